@@ -59,6 +59,7 @@ pub mod backup;
 mod busy_poll;
 mod callers;
 pub mod clock;
+mod collect;
 mod encoding;
 pub mod envelope;
 pub mod events;
@@ -74,6 +75,7 @@ mod registry;
 pub mod remote;
 mod replication;
 pub mod state_machine;
+mod tasks;
 pub mod transport;
 mod views;
 #[cfg(feature = "actix-web")]

@@ -1,6 +1,5 @@
 //! A concurrent map that returns clones, never guards.
 
-use std::collections::BTreeMap;
 use std::hash::Hash;
 
 use dashmap::DashMap;
@@ -48,8 +47,8 @@ impl<K: Eq + Hash + Ord + Clone, V: Clone> Registry<K, V> {
 
     /// Returns the values in the order of their keys, so that each iteration has the same order.
     pub(crate) fn values(&self) -> Vec<V> {
-        let sorted: BTreeMap<K, V> =
-            self.map.iter().map(|entry| (entry.key().clone(), entry.value().clone())).collect();
-        sorted.into_values().collect()
+        let mut all: Vec<(K, V)> = self.map.iter().map(|entry| (entry.key().clone(), entry.value().clone())).collect();
+        all.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
+        all.into_iter().map(|(_, value)| value).collect()
     }
 }

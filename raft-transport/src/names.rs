@@ -4,13 +4,13 @@
 //! each look-up has its own thread, and no task, runtime or shutdown waits for it. There is at most one look-up for
 //! each name. Callers that request the same name meanwhile share its answer.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use litemap::LiteMap;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -30,7 +30,7 @@ type Answer = (Instant, Result<Vec<SocketAddr>, (io::ErrorKind, String)>);
 pub(crate) struct Names {
     look_up: Arc<LookUp>,
     /// The look-ups by name. Each contains `None` until there is an answer.
-    lookups: Arc<Mutex<BTreeMap<String, watch::Receiver<Option<Answer>>>>>,
+    lookups: Arc<Mutex<LiteMap<String, watch::Receiver<Option<Answer>>>>>,
 }
 
 impl Names {

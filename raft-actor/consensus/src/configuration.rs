@@ -52,9 +52,12 @@ pub struct Wish {
 impl Configuration {
     /// Returns a configuration with these voters and their addresses.
     pub fn of_voters<A: Into<String>>(members: impl IntoIterator<Item = (NodeId, A)>) -> Self {
-        let addresses: BTreeMap<NodeId, String> =
-            members.into_iter().map(|(id, address)| (id, address.into())).collect();
-        Self { voters: addresses.keys().copied().collect(), addresses, ..Self::default() }
+        let mut configuration = Self::default();
+        for (id, address) in members {
+            configuration.voters.insert(id);
+            configuration.addresses.insert(id, address.into());
+        }
+        configuration
     }
 
     /// Returns this configuration with lease reads switched on, or off.

@@ -40,7 +40,9 @@ pub(crate) struct Directories {
 
 impl Directories {
     pub(crate) fn new(id: NodeId, own: Option<DirectoryId>) -> Self {
-        Self { own, met: own.map(|own| (id, own)).into_iter().collect() }
+        let mut met = BTreeMap::new();
+        met.extend(own.map(|own| (id, own)));
+        Self { own, met }
     }
 
     /// Records that a server has connected with this disk. Returns whether it had connected with another disk before.

@@ -25,7 +25,8 @@ pub struct Log {
 impl Log {
     /// Returns an empty log that continues after `base`, where `configuration` is in force.
     pub fn new(base: LogPosition, configuration: Configuration) -> Self {
-        let configurations = BTreeMap::from([(base.index, configuration)]);
+        let mut configurations = BTreeMap::new();
+        configurations.insert(base.index, configuration);
         Self { base, base_configured_at: base, configurations, ..Self::default() }
     }
 

@@ -114,7 +114,8 @@ impl Upkeep {
     fn measure(&mut self, raft: &Raft, now: Time) -> bool {
         let since = std::mem::replace(&mut self.looked_at, now);
         if std::mem::replace(&mut self.term, raft.term()) != raft.term() {
-            self.absences = raft.peers().map(|(id, _)| (id, Duration::ZERO)).collect();
+            self.absences.clear();
+            self.absences.extend(raft.peers().map(|(id, _)| (id, Duration::ZERO)));
             return false;
         }
         let passed = now.since(since).min(interval(raft.settings()) * 2);

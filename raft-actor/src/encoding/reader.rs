@@ -10,7 +10,8 @@ use std::io::{ErrorKind, Read};
 use rmp_serde::decode::Error;
 use serde::de::value::SeqDeserializer;
 use serde::de::{
-    Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error as _, MapAccess, SeqAccess, VariantAccess, Visitor,
+    Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error as _, MapAccess, SeqAccess, Unexpected,
+    VariantAccess, Visitor,
 };
 use serde::forward_to_deserialize_any;
 
@@ -24,15 +25,15 @@ const EMPTY_LIST: u8 = 0x90;
 const MAP_OF_ONE: u8 = 0x81;
 
 /// Reads values one after another. Never reads further than the end of a value.
-pub(super) struct Reader<'a> {
+///
+/// `OF_USER`: whether the values have types of the user. Their `Visitor`s may accept only one width of numbers, or only
+/// owned text and bytes. The framework's own types need fewer cases, for which the compiler generates much less code.
+pub(super) struct Reader<'a, const OF_USER: bool> {
     /// Bytes in memory. They are read before those of `stream`.
     bytes: &'a [u8],
     /// A trait object instead of a type parameter, so that the users' types are not compiled for each kind of stream.
     stream: Option<&'a mut dyn Read>,
     is_readable: bool,
-    /// Whether text and bytes are passed to visitors as owned values instead of borrowed ones. The `Visitor` of a
-    /// user's type may accept only those.
-    gives_away: bool,
     /// How many more levels the next value may have.
     depth_left: u16,
     is_too_deep: bool,
@@ -75,28 +76,28 @@ enum Token<'a> {
     Map(u32),
 }
 
-impl<'a> Reader<'a> {
+impl<'a> Reader<'a, false> {
     /// Returns a reader for a plain value of the framework's own.
     pub(super) fn new(bytes: &'a [u8], depth_max: u16) -> Self {
-        Self {
-            bytes,
-            stream: None,
-            is_readable: false,
-            gives_away: false,
-            depth_left: depth_max,
-            is_too_deep: false,
-            next: None,
-        }
+        Self::of_bytes(bytes, depth_max)
     }
+}
 
+impl<'a> Reader<'a, true> {
     /// Returns a reader for a value of a user's type in the form `Readable` or `Marked`.
     pub(super) fn of_user(bytes: &'a [u8], is_readable: bool, depth_max: u16) -> Self {
-        Self { is_readable, gives_away: true, ..Self::new(bytes, depth_max) }
+        Self { is_readable, ..Self::of_bytes(bytes, depth_max) }
     }
 
     /// Like [`of_user`](Self::of_user), from a stream. The stream should be buffered.
     pub(super) fn of_stream(stream: &'a mut dyn Read, is_readable: bool, depth_max: u16) -> Self {
         Self { stream: Some(stream), ..Self::of_user(&[], is_readable, depth_max) }
+    }
+}
+
+impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
+    fn of_bytes(bytes: &'a [u8], depth_max: u16) -> Self {
+        Self { bytes, stream: None, is_readable: false, depth_left: depth_max, is_too_deep: false, next: None }
     }
 
     /// Returns whether reading stopped because the value is nested deeper than allowed.
@@ -150,7 +151,7 @@ impl<'a> Reader<'a> {
         let in_memory = usize::try_from(length).ok().and_then(|length| self.bytes.split_at_checked(length));
         if let Some((content, rest)) = in_memory {
             self.bytes = rest;
-            return Ok(if self.gives_away { Cow::Owned(content.to_vec()) } else { Cow::Borrowed(content) });
+            return Ok(if OF_USER { Cow::Owned(content.to_vec()) } else { Cow::Borrowed(content) });
         }
         let stream = self.stream.as_mut().ok_or_else(ended)?;
         // Let the buffer grow with the bytes that arrive, because a damaged length may be huge.
@@ -168,7 +169,7 @@ impl<'a> Reader<'a> {
             0x00..=0x7f => (Token::U8(first), rest),
             0x80..=0x8f => (Token::Map(u32::from(first & 0x0f)), rest),
             0x90..=0x9f => (Token::List(u32::from(first & 0x0f)), rest),
-            0xa0..=0xbf if !self.gives_away => match rest.split_at_checked(usize::from(first & 0x1f)) {
+            0xa0..=0xbf if !OF_USER => match rest.split_at_checked(usize::from(first & 0x1f)) {
                 Some((text, rest)) => (Token::Text(std::str::from_utf8(text).map_err(Error::Utf8Error)?), rest),
                 None => return Ok(None),
             },
@@ -261,19 +262,41 @@ impl<'a> Reader<'a> {
             Token::LongText(text) => visitor.visit_string(text),
             Token::Bytes(Cow::Borrowed(bytes)) => visitor.visit_bytes(bytes),
             Token::Bytes(Cow::Owned(bytes)) => visitor.visit_byte_buf(bytes),
-            Token::List(count) => {
-                self.enter()?;
-                let mut items = Items { reader: self, left: count };
-                let value = visitor.visit_seq(&mut items);
-                items.end(count, value)
-            }
-            Token::Map(count) => {
-                self.enter()?;
-                let mut items = Items { reader: self, left: count };
-                let value = visitor.visit_map(&mut items);
-                items.end(count, value)
-            }
+            Token::List(count) => self.elements(count, visitor),
+            Token::Map(count) => self.entries(count, visitor),
         }
+    }
+
+    fn elements<'de, V: Visitor<'de>>(&mut self, count: u32, visitor: V) -> Result<V::Value, Error> {
+        self.enter()?;
+        let mut items = Items { reader: self, left: count };
+        let value = visitor.visit_seq(&mut items);
+        items.end(count, value)
+    }
+
+    fn entries<'de, V: Visitor<'de>>(&mut self, count: u32, visitor: V) -> Result<V::Value, Error> {
+        self.enter()?;
+        let mut items = Items { reader: self, left: count };
+        let value = visitor.visit_map(&mut items);
+        items.end(count, value)
+    }
+
+    /// Reads a struct or a map. The fields of a struct may also be a list, without their names.
+    fn fields<'de, V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+        if OF_USER {
+            return self.any(visitor);
+        }
+        match self.token()? {
+            Token::Map(count) => self.entries(count, visitor),
+            Token::List(count) => self.elements(count, visitor),
+            _ => Err(Error::invalid_type(Unexpected::Other("a value without fields"), &visitor)),
+        }
+    }
+
+    /// Reads the name of a field or of a variant in one of the framework's own values.
+    fn name(&mut self) -> Result<&'a str, Error> {
+        let Token::Text(name) = self.token()? else { return Err(Error::custom("a name is no text")) };
+        Ok(name)
     }
 
     /// Reads a list. A list of numbers may have been written as bytes.
@@ -307,7 +330,7 @@ fn ended() -> Error {
     Error::InvalidDataRead(ErrorKind::UnexpectedEof.into())
 }
 
-impl<'de> Deserializer<'de> for &mut Reader<'_> {
+impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'_, OF_USER> {
     type Error = Error;
 
     fn is_human_readable(&self) -> bool {
@@ -395,18 +418,35 @@ impl<'de> Deserializer<'de> for &mut Reader<'_> {
         self.list(visitor)
     }
 
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.fields(visitor)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        _: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.fields(visitor)
+    }
+
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if OF_USER { self.any(visitor) } else { visitor.visit_str(self.name()?) }
+    }
+
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit map struct identifier ignored_any
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit ignored_any
     }
 }
 
 /// The elements of a list, or the entries of a map.
-struct Items<'r, 'a> {
-    reader: &'r mut Reader<'a>,
+struct Items<'r, 'a, const OF_USER: bool> {
+    reader: &'r mut Reader<'a, OF_USER>,
     left: u32,
 }
 
-impl Items<'_, '_> {
+impl<const OF_USER: bool> Items<'_, '_, OF_USER> {
     /// Ends a list or map that had `count` items. Fails if the visitor has not read all of them.
     fn end<T>(self, count: u32, value: Result<T, Error>) -> Result<T, Error> {
         let value = self.reader.leave(value)?;
@@ -414,7 +454,7 @@ impl Items<'_, '_> {
     }
 }
 
-impl<'de> SeqAccess<'de> for &mut Items<'_, '_> {
+impl<'de, const OF_USER: bool> SeqAccess<'de> for &mut Items<'_, '_, OF_USER> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
@@ -428,7 +468,7 @@ impl<'de> SeqAccess<'de> for &mut Items<'_, '_> {
     }
 }
 
-impl<'de> MapAccess<'de> for &mut Items<'_, '_> {
+impl<'de, const OF_USER: bool> MapAccess<'de> for &mut Items<'_, '_, OF_USER> {
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
@@ -445,18 +485,18 @@ impl<'de> MapAccess<'de> for &mut Items<'_, '_> {
 }
 
 /// A variant of an enum. Its name comes next.
-struct Variant<'r, 'a> {
-    reader: &'r mut Reader<'a>,
+struct Variant<'r, 'a, const OF_USER: bool> {
+    reader: &'r mut Reader<'a, OF_USER>,
     has_content: bool,
 }
 
-impl Variant<'_, '_> {
+impl<const OF_USER: bool> Variant<'_, '_, OF_USER> {
     fn content(&mut self) -> Result<&mut Self, Error> {
         if self.has_content { Ok(self) } else { Err(Error::custom("a variant lacks its content")) }
     }
 }
 
-impl<'de> EnumAccess<'de> for Variant<'_, '_> {
+impl<'de, const OF_USER: bool> EnumAccess<'de> for Variant<'_, '_, OF_USER> {
     type Error = Error;
     type Variant = Self;
 
@@ -465,7 +505,7 @@ impl<'de> EnumAccess<'de> for Variant<'_, '_> {
     }
 }
 
-impl<'de> VariantAccess<'de> for Variant<'_, '_> {
+impl<'de, const OF_USER: bool> VariantAccess<'de> for Variant<'_, '_, OF_USER> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<(), Error> {
@@ -481,6 +521,6 @@ impl<'de> VariantAccess<'de> for Variant<'_, '_> {
     }
 
     fn struct_variant<V: Visitor<'de>>(mut self, _: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
-        self.content()?.reader.any(visitor)
+        self.content()?.reader.fields(visitor)
     }
 }

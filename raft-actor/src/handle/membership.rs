@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use bytes::Bytes;
+use litemap::LiteMap;
 use raft_consensus::{InvalidMembership, LogPosition, Membership, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +27,7 @@ pub(crate) fn check_addresses(
     let is_member = |id: &NodeId| wanted.voters.contains(id) || wanted.learners.contains(id);
     // An address that was wrong before must not prevent other changes.
     let is_new = |id: &NodeId| wanted.addresses.get(id).is_some_and(|given| Some(given) != known.get(id));
-    let mut places = BTreeMap::new();
+    let mut places = LiteMap::new_vec();
     for (id, address) in known.iter().filter(|(id, _)| is_member(id) && !is_new(id)) {
         places.extend(rule(address).ok().map(|place| (place, *id)));
     }

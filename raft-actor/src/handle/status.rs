@@ -8,6 +8,8 @@ use raft_consensus::{Configuration, LogIndex, LogPosition, NodeId, PeerState, Ra
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
+use crate::collect::collect;
+
 /// Maximum length of [`Status::log_terms`].
 const LOG_TERMS_MAX: usize = 16;
 
@@ -192,7 +194,7 @@ impl Status {
             learners: configuration.learners.iter().copied().collect(),
             addresses: configuration.addresses.clone(),
             changing_to: changing_to(configuration),
-            peers: peers.collect(),
+            peers: collect(peers),
             longest_silence: core.longest_silence,
         }
     }

@@ -20,8 +20,10 @@ use super::threads::{OwnThreads, spawn_arbiter};
 use super::{NodeThread, StartError};
 use crate::busy_poll::busy_poll;
 use crate::clock::Clock;
+use crate::collect::collect;
 use crate::log_storage::{LogShare, LogStorage, LogStorageActor};
 use crate::node::{MembersChanged, Timer, Turns};
+use crate::tasks::spawn;
 use crate::transport::Hello;
 
 /// Starts a host on this thread, without running any group, and without [connecting](HostActor::connect) it to others.
@@ -37,7 +39,7 @@ pub(super) fn assemble(
     let clock = builder.clock.take().unwrap_or_else(Clock::start);
     let (seed, founders, placement) = (builder.draw_seed(), builder.founders(), builder.placement.clone());
     if !placement.busy_poll_limit().is_zero() {
-        actix_rt::spawn(busy_poll(placement.busy_poll_limit()));
+        spawn(busy_poll(placement.busy_poll_limit()));
     }
     let gate = new_gate(&builder, transport.address(), &mut opened);
     let FoundGroups { states, addresses } = find_groups(&mut opened, only_group, &gate)?;
@@ -50,7 +52,7 @@ pub(super) fn assemble(
     let log_arbiter = (!log_is_inline).then(spawn_arbiter);
     let (timer, turns) = (Timer::new(clock.clone()), Turns::default());
     let (storage, log) = start_log(opened.storage, log_arbiter.as_ref(), clock.clone(), turns.clone());
-    let tasks = [actix_rt::spawn(timer.clone().run()), actix_rt::spawn(turns.clone().run())];
+    let tasks = [spawn(timer.clone().run()), spawn(turns.clone().run())];
     let message_bytes_max = transport.message_bytes_max();
     let defaults = Defaults { member: builder.member, founders, message_bytes_max, seed };
     let resources = Resources {
@@ -107,7 +109,7 @@ fn new_gate(builder: &HostBuilder, address: String, opened: &mut Opened) -> Gate
         // hosts cannot use, such as `0.0.0.0`.
         address: builder.peers.get(&node).cloned().unwrap_or(address),
     };
-    let founders = builder.founders().into_keys().collect();
+    let founders = collect(builder.founders().into_keys());
     Gate::new(hello, founders, opened.identity.clone(), opened.directory.take())
 }
 

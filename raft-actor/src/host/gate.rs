@@ -29,8 +29,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use litemap::LiteMap;
 use raft_consensus::{GroupId, LeaseReads, LogIndex, NodeId};
 
+use crate::collect::collect;
 use crate::log_storage::{DataDirectory, Identity, LogError};
 use crate::node::MembersChanged;
 use crate::recovery::identity::founding;
@@ -66,13 +68,13 @@ struct State {
     latest: BTreeMap<GroupId, (LogIndex, bool)>,
     /// What admitted hosts have proved with logs that are newer than ours. An item is removed once our log contains the
     /// configuration that it names.
-    ahead: BTreeMap<NodeId, BTreeMap<GroupId, LogIndex>>,
+    ahead: LiteMap<NodeId, BTreeMap<GroupId, LogIndex>>,
     /// The directories of the hosts that were admitted in this run. A host that leaves all groups is removed from here.
     admitted: BTreeMap<NodeId, DirectoryId>,
     /// Hosts that were admitted and have left all groups since. Their connections may still be open.
     departed: BTreeSet<NodeId>,
     /// The incarnations of the hosts in `admitted`.
-    incarnations: BTreeMap<NodeId, Incarnation>,
+    incarnations: LiteMap<NodeId, Incarnation>,
     /// Hosts that were admitted before this host knew that they belong to another incarnation.
     strangers: BTreeSet<NodeId>,
 }
@@ -91,7 +93,7 @@ impl State {
     /// Returns the directories of all known hosts. If a host was admitted in this run, the directory that it had then
     /// takes precedence over the one in the identity file.
     fn known(&self) -> BTreeMap<NodeId, DirectoryId> {
-        self.identity.peers.iter().chain(&self.admitted).map(|(peer, directory)| (*peer, *directory)).collect()
+        collect(self.identity.peers.iter().chain(&self.admitted).map(|(peer, directory)| (*peer, *directory)))
     }
 
     /// Durably records the directory of a host.
@@ -136,10 +138,10 @@ impl Gate {
             confirmed_by: BTreeMap::new(),
             members: BTreeMap::new(),
             latest: BTreeMap::new(),
-            ahead: BTreeMap::new(),
+            ahead: LiteMap::new(),
             admitted: BTreeMap::new(),
             departed: BTreeSet::new(),
-            incarnations: BTreeMap::new(),
+            incarnations: LiteMap::new(),
             strangers: BTreeSet::new(),
         };
         Self { hello, founders, state: Mutex::new(state), is_undecided }
@@ -206,12 +208,12 @@ impl Gate {
         let names_us = directories.get(&self.hello.node) == Some(&self.hello.directory);
         state.latest.insert(group, (latest, names_us));
         let left: BTreeSet<NodeId> =
-            left.iter().copied().filter(|node| !state.is_member_besides(group, *node)).collect();
+            collect(left.iter().copied().filter(|node| !state.is_member_besides(group, *node)));
         let State { identity, admitted, departed, ahead, incarnations, .. } = &mut *state;
-        ahead.retain(|_, configured| {
+        for (_, configured) in ahead.iter_mut() {
             configured.retain(|of, theirs| *of != group || latest < *theirs);
-            !configured.is_empty()
-        });
+        }
+        ahead.retain(|_, configured| !configured.is_empty());
         let before = identity.peers.clone();
         identity.peers.retain(|peer, _| !left.contains(peer));
         departed.extend(admitted.extract_if(.., |peer, _| left.contains(peer)).map(|(peer, _)| peer));
@@ -219,7 +221,7 @@ impl Gate {
             let configured = identity.configured.entry(group).or_default();
             *configured = committed.max(*configured);
         }
-        let mut are_others: BTreeSet<NodeId> = departed.extract_if(.., |peer| members.contains(peer)).collect();
+        let mut are_others: BTreeSet<NodeId> = collect(departed.extract_if(.., |peer| members.contains(peer)));
         for (peer, directory) in directories {
             if ahead.get(peer).is_some_and(|configured| configured.contains_key(&group)) {
                 // This host has proved that its own log contains a later configuration. So the directory that our log
@@ -258,9 +260,9 @@ impl Gate {
         let state = self.state();
         // A group without any member is one that this host has joined, and whose leader has not sent anything yet.
         let empty = state.members.iter().filter(|(_, members)| members.is_empty());
-        let joining = empty.map(|(group, _)| *group).take(Credentials::GROUPS_MAX).collect();
+        let joining = collect(empty.map(|(group, _)| *group).take(Credentials::GROUPS_MAX));
         let named = state.latest.iter().filter(|(_, (_, names_us))| *names_us);
-        let configured = named.map(|(group, (latest, _))| (*group, *latest)).take(Credentials::GROUPS_MAX).collect();
+        let configured = collect(named.map(|(group, (latest, _))| (*group, *latest)).take(Credentials::GROUPS_MAX));
         // The hello says what this host knew when it was started.
         let has_learned = self.hello.incarnation != state.identity.incarnation;
         let incarnation = if has_learned { state.identity.incarnation } else { Incarnation::default() };
@@ -289,13 +291,13 @@ impl Gate {
         }
         let state = self.state();
         let is_member = |group: &GroupId| state.members.get(group).is_some_and(|members| members.contains(&node));
-        groups.iter().copied().filter(|group| !is_member(group)).collect()
+        collect(groups.iter().copied().filter(|group| !is_member(group)))
     }
 
     /// Returns the other members of all groups on this host.
     pub(crate) fn others(&self) -> BTreeSet<NodeId> {
         let own = self.hello.node;
-        self.state().members.values().flatten().copied().filter(|node| *node != own).collect()
+        collect(self.state().members.values().flatten().copied().filter(|node| *node != own))
     }
 
     /// Returns whether a host is a member of another group than this one.

@@ -40,10 +40,17 @@ pub(super) struct NewGroup<S> {
     pub(super) hold: Arc<HostHold>,
 }
 
+/// A state machine without its type, so that the compiler generates the code that starts a node only once.
+struct NewMachine {
+    /// The version of commands that the state machine understands.
+    version: u32,
+    queue: ClientQueue,
+    into_actor: Box<dyn FnOnce(MachineParts) -> StateMachineActor + Send>,
+}
+
 /// A node that was just started, and what its handles need.
-struct StartedNode<S: StateMachine> {
+struct StartedNode {
     node: Addr<RaftNode>,
-    queue: Arc<Queue<S>>,
     status: watch::Receiver<Arc<Status>>,
     subscriptions: Subscriptions,
     events: EventFeed,
@@ -55,7 +62,21 @@ struct StartedNode<S: StateMachine> {
 impl HostActor {
     /// Starts a group on the node's thread, and returns its handle.
     pub(super) fn add_group<S: StateMachine>(&mut self, host: &Addr<Self>, new: NewGroup<S>) -> RaftHandle<S> {
-        let (group, seed, session_lifetime) = (new.group, new.seed, new.config.session_lifetime);
+        let NewGroup { group, opened, loaded, config, seed, lifetime, hold } = new;
+        let OpenedGroup { machine, owner, recovered, snapshots } = opened;
+        let (queue, node_queue) = Queue::<S>::new(config.queue_limits, self.resources.clock.clone());
+        let (version, views) = (machine.version(), Arc::clone(queue.views()));
+        let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
+        let machine = NewMachine { version, queue: node_queue, into_actor };
+        let opened = OpenedGroup { machine, owner, recovered, snapshots };
+        let sessions = Arc::new(SessionNames::new(seed, config.session_lifetime));
+        let node = self.run_group(host, NewGroup { group, opened, loaded, config, seed, lifetime, hold });
+        RaftHandle::new(HandleParts { gateway: Mutex::default(), queue, node, sessions })
+    }
+
+    /// Starts a group, and returns the part of its handle that does not depend on the state machine.
+    fn run_group(&mut self, host: &Addr<Self>, new: NewGroup<NewMachine>) -> Arc<NodeFace> {
+        let group = new.group;
         let (snapshots, lifetime, hold) = (new.opened.snapshots.clone(), new.lifetime, Arc::clone(&new.hold));
         self.life_signs.serve(&new.config.settings, self.resources.clock.now());
         let started = self.start_node(host, new);
@@ -105,21 +126,15 @@ impl HostActor {
         self.groups.insert(group, RunningGroup { node, snapshots, machine: started.machine, stopped });
         self.follow_hosts();
         self.keep_pulse();
-        RaftHandle::new(HandleParts {
-            gateway: Mutex::default(),
-            queue: started.queue,
-            node: Arc::new(face),
-            sessions: Arc::new(SessionNames::new(seed, session_lifetime)),
-        })
+        Arc::new(face)
     }
 
     /// Starts the actors of a group's node and its state machine.
-    fn start_node<S: StateMachine>(&self, host: &Addr<Self>, new: NewGroup<S>) -> StartedNode<S> {
+    fn start_node(&self, host: &Addr<Self>, new: NewGroup<NewMachine>) -> StartedNode {
         let NewGroup { group, opened, loaded, config, seed, .. } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let (resources, gate) = (&self.resources, &self.inbound.gate);
         let clock = resources.clock.clone();
-        let (queue, node_queue) = Queue::<S>::new(config.queue_limits, clock.clone());
         let raft = Raft::new(Start {
             id: resources.node,
             settings: config.settings,
@@ -132,8 +147,8 @@ impl HostActor {
             seed,
             now: clock.now(),
         });
-        let versions = (loaded.sessions.version(), machine.version());
-        let (front, status) = self.new_front(group, &raft, versions, node_queue);
+        let versions = (loaded.sessions.version(), machine.version);
+        let (front, status) = self.new_front(group, &raft, versions, machine.queue);
         let (subscriptions, events) = (front.subscriptions.clone(), front.events.clone());
         let sessions = SharedSessions::from(loaded.sessions);
         let latencies = GroupLatencies::default();
@@ -157,8 +172,7 @@ impl HostActor {
                 apply_times: Arc::clone(&latencies.apply),
                 exists,
             };
-            let views = Arc::clone(queue.views());
-            let machine = Box::new(|| StateMachineActor::new(machine, views, parts));
+            let machine = Box::new(|| (machine.into_actor)(parts));
             let machine = start_machine(machine, resources.machine_arbiter.as_ref());
             let persisted = Arc::new(node.clone().recipient());
             let (failed, room) = (node.clone().recipient(), node.recipient());
@@ -184,7 +198,7 @@ impl HostActor {
                 run: seed,
             })
         });
-        StartedNode { node, queue, status, subscriptions, events, latencies, machine: machine_exists }
+        StartedNode { node, status, subscriptions, events, latencies, machine: machine_exists }
     }
 
     /// Returns the node's side of what it shares with its handles, and the receiver of its status.

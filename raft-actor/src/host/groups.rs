@@ -7,6 +7,7 @@ use raft_consensus::GroupId;
 use tokio::sync::watch;
 
 use super::GroupError;
+use crate::collect::collect;
 
 /// The state of a group on this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +54,7 @@ impl Groups {
             GroupState::Running | GroupState::Stopping => Some(true),
             GroupState::Busy { .. } | GroupState::Destroyed => None,
         };
-        states.iter().filter_map(|(group, state)| Some((*group, runs(state)?))).collect()
+        collect(states.iter().filter_map(|(group, state)| Some((*group, runs(state)?))))
     }
 
     /// Claims a group that does not exist, so that only the caller can create it.

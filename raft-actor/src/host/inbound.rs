@@ -5,6 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::{Addr, Handler};
+use litemap::LiteMap;
 use raft_consensus::{GroupId, Message, MovedServer, NodeId, Time};
 
 use super::actor::{Disconnect, HostActor};
@@ -101,7 +102,7 @@ const TELL_INTERVAL: Duration = Duration::from_millis(50);
 struct Losses {
     /// For each host that could not be reached: when the groups were last told so, and whether messages to it were lost
     /// since then.
-    told: BTreeMap<NodeId, (Time, bool)>,
+    told: LiteMap<NodeId, (Time, bool)>,
 }
 
 /// When to tell the groups about a loss.

@@ -9,9 +9,10 @@
 //! the host and names the groups that have stopped. Groups that relied on a leader there are told that the host is
 //! silent.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use litemap::LiteMap;
 use raft_consensus::{GroupId, NodeId, Settings, Time};
 
 use crate::envelope::Pulse;
@@ -39,7 +40,7 @@ pub(super) struct LifeSigns {
     stopped: VecDeque<GroupId>,
     /// `None` as long as no group can become quiescent. The host then sends no pulses.
     pace: Option<Pace>,
-    peers: BTreeMap<NodeId, Peer>,
+    peers: LiteMap<NodeId, Peer>,
     /// When to send the next pulse.
     at: Time,
 }
@@ -61,7 +62,7 @@ struct Peer {
 
 impl LifeSigns {
     pub(super) fn new(run: u64) -> Self {
-        Self { run, stops: 0, stopped: VecDeque::new(), pace: None, peers: BTreeMap::new(), at: Time::NEVER }
+        Self { run, stops: 0, stopped: VecDeque::new(), pace: None, peers: LiteMap::new(), at: Time::NEVER }
     }
 
     /// Records that a group with these settings has started here.
@@ -108,7 +109,7 @@ impl LifeSigns {
         if now.since(self.at) >= silence {
             // This host was paused. The others may have sent pulses meanwhile that are still waiting to be processed,
             // so do not report any host as silent now.
-            self.peers.values_mut().for_each(|peer| peer.heard_at = now);
+            self.peers.iter_mut().for_each(|(_, peer)| peer.heard_at = now);
         }
         self.at = now.after(interval);
         let pulse = Pulse { run: self.run, stops: self.stops, stopped: self.stopped.iter().copied().collect() };

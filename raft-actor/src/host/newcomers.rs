@@ -14,6 +14,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::prelude::*;
+use litemap::LiteMap;
 use raft_consensus::{GroupId, NodeId, Time};
 
 use super::actor::HostActor;
@@ -31,7 +32,7 @@ pub(super) struct Newcomers(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    waiting: BTreeMap<NodeId, Newcomer>,
+    waiting: LiteMap<NodeId, Newcomer>,
     /// The hosts that this one is connected to, with the directory of each.
     reached: BTreeMap<NodeId, DirectoryId>,
 }
@@ -95,12 +96,13 @@ impl Newcomers {
 
     /// The members of a group have changed. Newcomers that became members no longer wait.
     pub(super) fn follow(&self, group: GroupId, members: &BTreeSet<NodeId>) {
-        self.state().waiting.retain(|node, newcomer| {
+        let waiting = &mut self.state().waiting;
+        for (node, newcomer) in waiting.iter_mut() {
             if newcomer.refused_at.is_none() && members.contains(node) {
                 newcomer.groups.remove(&group);
             }
-            !newcomer.groups.is_empty()
-        });
+        }
+        waiting.retain(|_, newcomer| !newcomer.groups.is_empty());
     }
 
     /// Returns the hosts that wait to be added to this group.

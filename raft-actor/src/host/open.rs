@@ -15,6 +15,7 @@ use super::StartError;
 use super::builder::{HostBuilder, LogPlace};
 use super::disk_check::DiskCheck;
 use super::gate::incarnation;
+use crate::collect::collect;
 use crate::log_storage::disk::Disk;
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, MemoryLog, RecoveredGroup, Wal, WalOptions};
 use crate::state_machine::snapshots::SnapshotStore;
@@ -50,7 +51,7 @@ pub(super) struct Home {
 pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Result<Opened, StartError> {
     let node = builder.node.expect("validated before");
     let founders = builder.founders();
-    let founder_ids: BTreeSet<NodeId> = founders.keys().copied().collect();
+    let founder_ids: BTreeSet<NodeId> = collect(founders.keys().copied());
     let OpenedLog { mut directory, mut identity, mut storage } = open_log(builder, node, &founder_ids)?;
     // Until all founders have met, all of them must be started with the same cluster name, first members and lease
     // reads. Otherwise they would create different clusters.

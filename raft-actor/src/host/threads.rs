@@ -1,7 +1,6 @@
 //! The threads of a host. The library owns them: nodes never run on a caller's runtime, unless the caller asks for
 //! that.
 
-use std::any::Any;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread::JoinHandle;
@@ -12,6 +11,7 @@ use actix_rt::ArbiterHandle;
 use tokio::sync::oneshot;
 
 use super::StartError;
+use crate::tasks::AnyResult;
 
 /// Stack size of a thread that may run state machines. Deeply nested commands are applied, cloned and dropped there,
 /// and a debug build needs about a kilobyte for each level of nesting. Only the part that is used takes memory.
@@ -110,20 +110,20 @@ impl OwnThreads {
     /// Stops the threads, and waits until they have ended. Must not run on one of them.
     pub(super) fn stop_and_join(self) {
         if let Some(arbiter) = self.log {
-            wait_for(move || {
+            wait_for(Box::new(move || {
                 arbiter.stop();
                 // An error means that the thread panicked. The panic hook has already reported that.
                 let _ = arbiter.join();
-            });
+            }));
         }
         for thread in [self.machines, self.nodes].into_iter().flatten() {
-            wait_for(move || thread.stop_and_join());
+            wait_for(Box::new(move || thread.stop_and_join()));
         }
     }
 }
 
 /// Waits until `join` returns, for at most [`JOIN_MAX`].
-fn wait_for(join: impl FnOnce() + Send + 'static) {
+fn wait_for(join: Box<dyn FnOnce() + Send>) {
     let (done, has_ended) = mpsc::channel();
     std::thread::spawn(move || {
         join();
@@ -153,8 +153,6 @@ pub(super) async fn on_a_thread<T: Send + 'static>(
     let result = run_on_a_thread(name, Box::new(move || Box::new(work()))).await?;
     Ok(*result.downcast().expect("the work returns a T"))
 }
-
-type AnyResult = Box<dyn Any + Send>;
 
 /// Has no type parameters, so that the compiler generates the code that starts a thread only once.
 async fn run_on_a_thread(name: &str, work: Box<dyn FnOnce() -> AnyResult + Send>) -> Result<AnyResult, StartError> {

@@ -11,6 +11,7 @@ use crate::callers::{Failure, Waiting};
 use crate::handle::StopReason;
 use crate::log_storage::LogError;
 use crate::state_machine::{Apply, Query};
+use crate::tasks::blocking;
 
 /// Maximum size of the entries in one message to the state machine.
 const APPLY_BATCH_BYTES_MAX: u64 = 1 << 20;
@@ -167,8 +168,7 @@ impl RaftNode {
         self.feed.reading();
         let reader = Arc::clone(&self.context.reader);
         let group = self.group;
-        let read =
-            tokio::task::spawn_blocking(move || reader.read(group, next.from, next.through, APPLY_BATCH_BYTES_MAX));
+        let read = blocking(move || reader.read(group, next.from, next.through, APPLY_BATCH_BYTES_MAX));
         let done = read.into_actor(self).map(move |result, node, ctx| {
             node.feed.read_done();
             if !node.feed.expects(next) {

@@ -1,7 +1,8 @@
 //! Detects a [`Forward`](crate::envelope::Forward) that arrives twice, so that the node does not serve it twice.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use litemap::LiteMap;
 use raft_consensus::NodeId;
 
 /// How many forwards the node remembers of each sender. No network delivers a copy after so many later messages.
@@ -10,7 +11,7 @@ const REMEMBERED_MAX: usize = 256;
 /// The ids of the latest forwards of every sender.
 #[derive(Debug, Default)]
 pub(super) struct SeenForwards {
-    of: BTreeMap<NodeId, VecDeque<u64>>,
+    of: LiteMap<NodeId, VecDeque<u64>>,
 }
 
 impl SeenForwards {

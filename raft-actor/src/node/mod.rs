@@ -6,12 +6,12 @@
 //! [`RaftNode::step`], and every effect through [`RaftNode::carry_out`].
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::WeakAddr;
 use actix::prelude::*;
+use litemap::LiteMap;
 use raft_consensus::{Effect, Effects, GroupId, Input, LogIndex, NodeId, Raft, ReplicationOrder, Term, Time, Upkeep};
 
 use crate::busy_poll;
@@ -94,7 +94,7 @@ pub(crate) struct RaftNode {
     storage: LogOrders,
     machine: Machine,
     done: Done,
-    streams: BTreeMap<NodeId, PeerStream>,
+    streams: LiteMap<NodeId, PeerStream>,
     front: Front,
     requests: Requests,
     to_leader: ToLeader,
@@ -170,7 +170,7 @@ impl RaftNode {
             storage,
             machine,
             done: Done::default(),
-            streams: BTreeMap::new(),
+            streams: LiteMap::new(),
             front,
             requests: Requests::new(parts.run),
             to_leader,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use litemap::LiteMap;
 use raft_consensus::{Configuration, GroupId, LogIndex, LogPosition, NodeId, Raft, Time};
 
 use super::{MembersChanged, RaftNode};
@@ -21,7 +22,7 @@ pub(crate) struct Peers {
     members: BTreeMap<NodeId, String>,
     /// Removed members, and when to close the connections to them. Not at once, because the last messages to them are
     /// still in flight.
-    leaving: BTreeMap<NodeId, Time>,
+    leaving: LiteMap<NodeId, Time>,
     /// The term and index of the configuration that `members` comes from, and whether it was committed.
     as_of: Option<(LogPosition, bool)>,
     /// The index of the last committed configuration that was handled, in this run of the node or an earlier one.
@@ -53,7 +54,7 @@ impl Peers {
     /// `operator`: the addresses given at the start. `committed`: the last committed configuration that this host
     /// handled in an earlier run.
     pub(crate) fn new(operator: BTreeMap<NodeId, String>, committed: LogIndex) -> Self {
-        Self { operator, members: BTreeMap::new(), leaving: BTreeMap::new(), as_of: None, committed }
+        Self { operator, members: BTreeMap::new(), leaving: LiteMap::new(), as_of: None, committed }
     }
 
     /// Handles a new configuration, and returns what has changed. To be called after every step: this is cheap unless
@@ -128,9 +129,8 @@ impl Peers {
 
     /// Closes the connections to members that were removed long enough ago.
     pub(super) fn hang_up(&mut self, now: Time, outbound: &dyn Outbound) {
-        for (peer, _) in self.leaving.extract_if(.., |_, at| *at <= now) {
-            outbound.forget(peer);
-        }
+        self.leaving.iter().filter(|(_, at)| **at <= now).for_each(|(peer, _)| outbound.forget(*peer));
+        self.leaving.retain(|_, at| *at > now);
     }
 
     /// Returns when to call [`hang_up`](Self::hang_up).

@@ -3,9 +3,10 @@
 //! The node passes chunks and replies to the actors that send and receive snapshots. The core only learns of complete
 //! snapshots ([`SnapshotReceived`](super::SnapshotReceived)).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use actix::prelude::*;
+use litemap::LiteMap;
 use raft_consensus::{NodeId, Role, SnapshotOrder};
 
 use super::RaftNode;
@@ -16,7 +17,7 @@ use crate::transport::Credit;
 /// The transfers in progress. Dropping this ends all of them.
 #[derive(Default)]
 pub(super) struct SnapshotTransfers {
-    sendings: BTreeMap<NodeId, SnapshotSending>,
+    sendings: LiteMap<NodeId, SnapshotSending>,
     /// Receives snapshots. Started when the first chunk arrives.
     reception: Option<SnapshotReception>,
 }

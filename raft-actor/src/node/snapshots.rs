@@ -1,9 +1,9 @@
 //! Has snapshots taken, installed and dropped as the core orders, and answers callers that requested one.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use actix::prelude::*;
+use litemap::LiteMap;
 use raft_consensus::{Input, InstallSnapshot, LogIndex, LogPosition, Message as RaftMessage, Time};
 use tokio::sync::oneshot;
 
@@ -12,6 +12,7 @@ use crate::handle::{AskForSnapshot, AskForSnapshotFile, StopReason, TakeSnapshot
 use crate::replication::beside;
 use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotId};
 use crate::state_machine::{Restore, SnapshotNews, TakeSnapshot};
+use crate::tasks::blocking;
 
 /// A caller that has requested a snapshot.
 struct SnapshotCaller {
@@ -35,7 +36,7 @@ pub(super) struct Snapshots {
     is_taking: bool,
     callers: Vec<SnapshotCaller>,
     /// Snapshots that have arrived and that the core has not decided on yet.
-    received: BTreeMap<LogPosition, ReceivedSnapshot>,
+    received: LiteMap<LogPosition, ReceivedSnapshot>,
 }
 
 impl Snapshots {
@@ -98,7 +99,7 @@ impl RaftNode {
     /// Deletes a received snapshot, on another thread because deleting a large file takes long.
     fn discard(&self, unwanted: Option<ReceivedSnapshot>) {
         if let Some(unwanted) = unwanted.filter(|_| !self.context.reader_is_fast) {
-            drop(tokio::task::spawn_blocking(move || drop(unwanted)));
+            drop(blocking(move || drop(unwanted)));
         }
     }
 

@@ -1,6 +1,5 @@
 //! Leadership transfers that were requested at this node, or forwarded to it (dissertation 3.10).
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::prelude::*;
@@ -42,25 +41,25 @@ impl Transfer {
 /// The transfers that this node's core has accepted and not answered.
 #[derive(Default)]
 pub(super) struct Transfers {
-    begun: BTreeMap<ProposalId, Transfer>,
+    begun: Vec<(ProposalId, Transfer)>,
 }
 
 impl Transfers {
     /// Returns the earliest deadline of the transfers.
     pub(super) fn earliest_deadline(&self) -> Time {
-        self.begun.values().map(|transfer| transfer.deadline).min().unwrap_or(Time::NEVER)
+        self.begun.iter().map(|(_, transfer)| transfer.deadline).min().unwrap_or(Time::NEVER)
     }
 
     /// Fails the transfers whose deadlines have passed.
     pub(super) fn expire(&mut self, now: Time) {
-        for (_, transfer) in self.begun.extract_if(.., |_, transfer| transfer.deadline <= now) {
+        for (_, transfer) in self.begun.extract_if(.., |(_, transfer)| transfer.deadline <= now) {
             transfer.answer(Err(TransferError::TimedOut {}));
         }
     }
 
     /// Fails all transfers, because the node stops.
     pub(super) fn fail_all(&mut self, reason: &StopReason) {
-        for transfer in std::mem::take(&mut self.begun).into_values() {
+        for (_, transfer) in self.begun.drain(..) {
             transfer.answer(Err(TransferError::NodeStopped { reason: reason.clone() }));
         }
     }
@@ -70,7 +69,7 @@ impl RaftNode {
     /// Begins a leadership transfer. Only called on the leader.
     pub(super) fn begin_transfer(&mut self, transfer: Transfer, ctx: &mut Context<Self>) {
         let (id, to) = (ProposalId(self.requests.next_id()), transfer.to);
-        self.transfers.begun.insert(id, transfer);
+        self.transfers.begun.push((id, transfer));
         self.step(Input::TransferLeadership { id, to }, ctx);
     }
 
@@ -79,7 +78,7 @@ impl RaftNode {
         // Requests that the transfer has held up can continue, here or at the new leader.
         self.retry_after_this_step();
         self.transfer_ended(id);
-        let Some(transfer) = self.transfers.begun.remove(&id) else { return };
+        let Some((_, transfer)) = self.transfers.begun.extract_if(.., |(begun, _)| *begun == id).next() else { return };
         transfer.answer(match outcome {
             TransferOutcome::Done { leader, term } => Ok(Leadership { leader, term }),
             TransferOutcome::Superseded { leader, term } => Err(TransferError::Superseded { leader, term }),

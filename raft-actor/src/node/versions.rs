@@ -15,11 +15,11 @@
 //! A version never falls. A member that comes back with an older build applies nothing from the entry with the version
 //! on, until a newer build runs there. It still votes and stores the log.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix::prelude::*;
 use bytes::Bytes;
+use litemap::LiteMap;
 use raft_consensus::{Commands, Input, NodeId, ProposalId, Role, Time};
 
 use super::RaftNode;
@@ -42,7 +42,7 @@ pub(super) struct Versions {
     in_use: u32,
     /// The version in the last entry that this leader has appended for this purpose.
     appended: u32,
-    others: BTreeMap<NodeId, Other>,
+    others: LiteMap<NodeId, Other>,
     /// Whether the version could be raised now and could not be before.
     is_open: bool,
 }
@@ -60,7 +60,7 @@ impl Versions {
     /// `own`: the version that this node's state machine understands. `in_use`: the one that the group used before the
     /// start.
     pub(super) fn new(own: u32, in_use: u32) -> Self {
-        Self { own, in_use, appended: 0, others: BTreeMap::new(), is_open: true }
+        Self { own, in_use, appended: 0, others: LiteMap::new(), is_open: true }
     }
 
     /// Returns whether the group does not use the latest version of this node yet.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use litemap::LiteMap;
 use raft_consensus::{Configuration, DamageId, GroupId, HardState, LogIndex, LogPosition, NodeId, Term};
 use serde::Serialize;
 
@@ -10,6 +11,7 @@ use super::RecoveryError;
 use super::choice::Choice;
 use super::identity::TERMS_APART;
 use super::survey::Survey;
+use crate::collect::collect;
 use crate::log_storage::{Identity, Kept, Remains};
 use crate::transport::DirectoryId;
 
@@ -60,7 +62,7 @@ pub(super) fn awaits_repair(hard_state: HardState) -> bool {
 pub(super) struct Plan<'a> {
     survey: &'a Survey,
     identity: &'a Identity,
-    groups: BTreeMap<GroupId, GroupPlan<'a>>,
+    groups: LiteMap<GroupId, GroupPlan<'a>>,
     /// The directory id that an interrupted recovery has written into the log.
     pub(super) begun_with: Option<DirectoryId>,
 }
@@ -81,7 +83,7 @@ pub(super) struct GroupPlan<'a> {
 
 impl<'a> Plan<'a> {
     pub(super) fn of(survey: &'a Survey, identity: &'a Identity) -> Result<Self, RecoveryError> {
-        let mut groups = BTreeMap::new();
+        let mut groups = LiteMap::new_vec();
         for (id, remains) in &survey.log.groups {
             if !remains.is_destroyed()
                 && let Some(group) = GroupPlan::of(survey, *id, remains, identity.node)?
@@ -133,7 +135,7 @@ impl<'a> Plan<'a> {
             let configuration = Some(group.configuration(self.identity.node, directory));
             (*id, Kept { hard_state: group.hard_state(), base, source, through, configuration })
         });
-        all.collect()
+        collect(all)
     }
 
     pub(super) fn report(&self) -> Recovery {
@@ -143,7 +145,7 @@ impl<'a> Plan<'a> {
                 group: *id,
                 last_log_index: last.index,
                 last_log_term: last.term,
-                voters: group.before.voter_sets().flatten().copied().collect(),
+                voters: collect(group.before.voter_sets().flatten().copied()),
                 learners: group.before.learners.clone(),
                 addresses: group.before.addresses.clone(),
                 lost: group.lost,
@@ -179,7 +181,7 @@ impl<'a> GroupPlan<'a> {
         let known = sources.into_iter().flatten().map(|(_, remains)| remains);
         let last_index = known.clone().map(Remains::last_index).max().unwrap_or_default();
         let term = known.map(|remains| remains.term_max.max(remains.hard_state.term)).max().unwrap_or_default();
-        let is_alone = before.voters == BTreeSet::from([node]) && before.is_settled() && before.learners.is_empty();
+        let is_alone = before.voters.iter().eq([&node]) && before.is_settled() && before.learners.is_empty();
         Ok(Some(Self {
             choice,
             term: Term::new(term.max(covered.term).get().saturating_add(TERMS_APART)),
@@ -201,9 +203,9 @@ impl<'a> GroupPlan<'a> {
     pub(super) fn configuration(&self, node: NodeId, directory: DirectoryId) -> Configuration {
         let address = self.before.addresses.get(&node);
         Configuration {
-            voters: BTreeSet::from([node]),
-            addresses: address.map(|address| (node, address.clone())).into_iter().collect(),
-            directories: BTreeMap::from([(node, directory)]),
+            voters: collect([node]),
+            addresses: collect(address.map(|address| (node, address.clone()))),
+            directories: collect([(node, directory)]),
             ..Configuration::default().with_lease_reads(self.before.lease_reads)
         }
     }

@@ -25,6 +25,7 @@ use crate::envelope::{Body, Envelope};
 use crate::log_storage::{LogCache, LogError, LogReader};
 use crate::node::{PeerUnreachable, Unreadable};
 use crate::state_machine::snapshots::SnapshotStore;
+use crate::tasks::blocking;
 use crate::transport::Outbound;
 
 mod disk_work;
@@ -190,9 +191,7 @@ impl ReplicationStream {
         self.waiting.push_front(order);
         let reader = Arc::clone(&self.context.reader);
         let group = self.context.group;
-        let read = tokio::task::spawn_blocking(move || {
-            reader.read(group, order.prev.index.next(), order.through.index, u64::MAX)
-        });
+        let read = blocking(move || reader.read(group, order.prev.index.next(), order.through.index, u64::MAX));
         let done = read.into_actor(self).map(move |result, stream, ctx| {
             let read = result.unwrap_or(Err(LogError::Stopped));
             stream.waiting.pop_front();

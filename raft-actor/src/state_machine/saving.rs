@@ -18,6 +18,7 @@ use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore, format_fo
 use super::{Snapshot, StateMachine};
 use crate::callers::{Failure, StopReason};
 use crate::clock::{Clock, Work};
+use crate::tasks::blocking;
 
 /// A future that writes a snapshot. Resolves to what the snapshot covers, or to the error.
 pub(super) type Saving = Pin<Box<dyn Future<Output = Result<SnapshotMeta, SnapshotError>>>>;
@@ -77,7 +78,7 @@ fn save_here(save: Save, clock: Clock) -> Saving {
 }
 
 fn save_elsewhere(save: Save) -> Saving {
-    let saved = tokio::task::spawn_blocking(move || in_background(save));
+    let saved = blocking(move || in_background(save));
     Box::pin(async move { saved.await.unwrap_or(Err(SnapshotError::Over { reason: "its thread has ended" })) })
 }
 
@@ -204,14 +205,14 @@ impl Handler<Restore> for StateMachineActor {
             return;
         }
         // Load on another thread, because the node or the machines of other groups may run on this one.
-        let restoring = tokio::task::spawn_blocking(move || {
+        let restoring = blocking(move || {
             let outcome = owned.restore(snapshot);
             (owned, outcome)
         });
         ctx.wait(restoring.into_actor(self).map(|restored, actor, ctx| match restored {
-            Ok((owned, outcome)) => actor.owned.borrow_mut().insert(owned).restored(outcome),
+            Some((owned, outcome)) => actor.owned.borrow_mut().insert(owned).restored(outcome),
             // The thread panicked outside of the user's code, where panics are caught. The state machine is lost.
-            Err(_) => ctx.stop(),
+            None => ctx.stop(),
         }));
     }
 }

@@ -1,13 +1,14 @@
 //! Connects the hosts of one process directly, without sockets or encoding.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use litemap::LiteMap;
 use raft_consensus::NodeId;
 
 use super::{Credentials, Credit, DirectoryId, Hello, Inbound, Outbound, Refusal, Transport};
@@ -52,7 +53,7 @@ struct Links {
     admitted: BTreeSet<(Seat, Seat)>,
     /// Pairs of hosts, each with its data directory at that time. The second host has refused the first, which
     /// presented these credentials.
-    refused: BTreeMap<(Seat, Seat), Credentials>,
+    refused: LiteMap<(Seat, Seat), Credentials>,
 }
 
 /// A node and its data directory.
@@ -222,7 +223,7 @@ struct LocalOutbound {
     network: LocalNetwork,
     station: Arc<Station>,
     /// Hosts that this one has reached since the network last changed.
-    reached: RefCell<BTreeMap<NodeId, Weak<Station>>>,
+    reached: RefCell<LiteMap<NodeId, Weak<Station>>>,
     reached_at: Cell<u64>,
 }
 

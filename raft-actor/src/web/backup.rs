@@ -7,7 +7,7 @@ use actix_web::body::{BoxBody, SizedStream};
 use actix_web::http::StatusCode;
 use actix_web::http::header::ContentType;
 use actix_web::web::Bytes;
-use actix_web::{HttpRequest, HttpResponse, ResponseError, rt, web};
+use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use futures_util::stream::{self, Stream};
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use super::{Node, timeout_of};
 use crate::TakeSnapshotError;
 use crate::backup::{Backup, TakeBackupError};
+use crate::tasks::{blocking, spawn};
 
 /// Default timeout until the first byte. A large state takes long to save.
 const TIMEOUT_MS_DEFAULT: u64 = 60_000;
@@ -45,12 +46,12 @@ pub(super) async fn head() -> HttpResponse {
 /// because the response is shorter than its header says.
 fn pieces(backup: Backup, patience: Duration) -> impl Stream<Item = io::Result<Bytes>> {
     let (sender, receiver) = mpsc::channel(1);
-    rt::spawn(async move {
+    spawn(async move {
         let mut rest = Some(backup);
         while let Some(mut backup) = rest.take() {
-            let read = web::block(move || (next_piece(&mut backup), backup));
-            // An error means that the server ends.
-            let Ok((piece, backup)) = read.await else { return };
+            let read = blocking(move || (next_piece(&mut backup), backup));
+            // There is no result if the server ends.
+            let Some((piece, backup)) = read.await else { return };
             // Drop the backup before its last piece is sent, so that the client can ask for another one at once.
             let is_last = piece.as_ref().map_or(true, |piece| piece.len() < PIECE_BYTES);
             rest = (!is_last).then_some(backup);

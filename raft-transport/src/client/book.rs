@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use litemap::LiteMap;
 use raft_actor::NodeId;
 use tokio::time::Instant;
 
@@ -19,13 +20,13 @@ pub(super) struct AddressBook {
     given: usize,
     next: usize,
     nodes: BTreeMap<NodeId, String>,
-    failures: BTreeMap<String, (Instant, AttemptError)>,
+    failures: LiteMap<String, (Instant, AttemptError)>,
 }
 
 impl AddressBook {
     pub(super) fn new(mut given: Vec<String>) -> Self {
         given.truncate(ADDRESSES_MAX);
-        Self { given: given.len(), addresses: given, next: 0, nodes: BTreeMap::new(), failures: BTreeMap::new() }
+        Self { given: given.len(), addresses: given, next: 0, nodes: BTreeMap::new(), failures: LiteMap::new() }
     }
 
     /// Returns the next address in turn, or `None` if there is no address.

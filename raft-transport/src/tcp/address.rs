@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
+use litemap::LiteMap;
 use raft_actor::NodeId;
 
 /// The host and port on which a node listens for others, for example `10.0.0.1:7101`, `db-1.local:7101` or
@@ -155,7 +156,7 @@ fn host_name(host: &str, text: &str) -> Result<String, AddressError> {
 
 /// Refuses a list that contains an invalid address, or the same address for two nodes.
 pub(super) fn check(own: NodeId, peers: &BTreeMap<NodeId, String>) -> Result<(), String> {
-    let mut known = BTreeMap::new();
+    let mut known = LiteMap::new_vec();
     for (id, text) in peers {
         let address: NodeAddress = match text.parse() {
             Ok(address) => address,

@@ -6,12 +6,12 @@
 //! Frames that fit into a normal read buffer need no budget, and neither do those of other hosts.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use litemap::LiteMap;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
@@ -38,7 +38,7 @@ pub(super) struct Budget {
 #[derive(Debug, Default)]
 struct State {
     /// The memory of each frame, oldest first.
-    frames: BTreeMap<u64, usize>,
+    frames: LiteMap<u64, usize>,
     next: u64,
     /// Number of frames that wait for memory.
     waiting: usize,
@@ -62,7 +62,7 @@ impl Budget {
     fn grant(&self, id: u64, bytes: usize) -> bool {
         let mut state = self.state.borrow_mut();
         let others: usize = state.frames.iter().filter(|(other, _)| **other != id).map(|(_, bytes)| bytes).sum();
-        let is_oldest = state.frames.first_key_value().is_some_and(|(first, _)| *first == id);
+        let is_oldest = state.frames.first().is_some_and(|(first, _)| *first == id);
         let may = is_oldest || others.saturating_add(bytes) <= self.bytes_max;
         if may {
             state.frames.insert(id, bytes);

@@ -1,10 +1,10 @@
 //! Decides which connections of a host are encrypted, and reports those that TLS has prevented.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use litemap::LiteMap;
 use raft_actor::transport::Refusal;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -21,7 +21,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// When each kind of warning was last logged.
 #[derive(Debug, Default)]
-pub(super) struct Warnings(BTreeMap<Count, Instant>);
+pub(super) struct Warnings(LiteMap<Count, Instant>);
 
 impl Warnings {
     /// Returns whether to log a warning of this kind now.

@@ -241,7 +241,8 @@ pub(super) async fn welcome_client(
         bytes += address.len() + size_of::<NodeId>();
         bytes <= MEMBERS_BYTES_MAX
     });
-    let welcome = ClientWelcome { version: VERSION, hello: hello.clone(), members: fit.collect() };
+    let mut welcome = ClientWelcome { version: VERSION, hello: hello.clone(), members: BTreeMap::new() };
+    welcome.members.extend(fit);
     write_frame(stream, WELCOME, &welcome).await
 }
 

@@ -1,6 +1,5 @@
 //! Accepts connections, and keeps track of the accepted peers.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
@@ -9,6 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use litemap::LiteMap;
 use raft_actor::NodeId;
 use raft_actor::envelope::codec::VERSION;
 use raft_actor::transport::{Hello, Refusal};
@@ -34,10 +34,10 @@ pub(super) struct Incoming {
     listener: Option<TcpListener>,
     next_connection: u64,
     /// Connections whose handshake is not complete, oldest first.
-    strangers: BTreeMap<u64, Task>,
-    admitted: BTreeMap<(NodeId, Lane), Admitted>,
+    strangers: LiteMap<u64, Task>,
+    admitted: LiteMap<(NodeId, Lane), Admitted>,
     /// Connections of clients, by connection number.
-    clients: BTreeMap<u64, Task>,
+    clients: LiteMap<u64, Task>,
 }
 
 /// What the transport remembers about an accepted peer.
@@ -55,9 +55,9 @@ impl Incoming {
         Self {
             listener: Some(listener),
             next_connection: 0,
-            strangers: BTreeMap::new(),
-            admitted: BTreeMap::new(),
-            clients: BTreeMap::new(),
+            strangers: LiteMap::new(),
+            admitted: LiteMap::new(),
+            clients: LiteMap::new(),
         }
     }
 
@@ -158,7 +158,8 @@ fn take_in(shared: &Rc<Shared>, stream: TcpStream, address: SocketAddr) {
         Supply::Scarce | Supply::Exhausted => shared.options.handshakes_max.min(SCARCE_HANDSHAKES_MAX),
     };
     while incoming.strangers.len() >= handshakes_max.max(1) {
-        incoming.strangers.pop_first();
+        let oldest = incoming.strangers.first().map(|(id, _)| *id);
+        incoming.strangers.retain(|id, _| Some(*id) != oldest);
         shared.counters.one(Count::HandshakeCrowdedOut);
     }
     let connection = incoming.next_connection;

@@ -32,6 +32,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -340,6 +341,8 @@ struct Task(Option<AbortHandle>);
 
 impl Task {
     fn spawn(future: impl Future<Output = ()> + 'static) -> Self {
+        // Box the future, because the compiler generates tokio's code for a task again for each type.
+        let future: Pin<Box<dyn Future<Output = ()>>> = Box::pin(future);
         Self(Some(tokio::task::spawn_local(future).abort_handle()))
     }
 

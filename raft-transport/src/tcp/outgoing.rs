@@ -1,9 +1,9 @@
 //! The known peers, their addresses, and the connections to them.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use litemap::LiteMap;
 use raft_actor::NodeId;
 use raft_actor::envelope::{Body, Envelope};
 
@@ -16,14 +16,14 @@ use super::{Count, Shared, Task, bulk, complain};
 /// All peers that this host may send to.
 #[derive(Default)]
 pub(super) struct Outgoing {
-    peers: BTreeMap<NodeId, Peer>,
+    peers: LiteMap<NodeId, Peer>,
 }
 
 /// A peer and the connections to it. Dropping it closes them.
 #[derive(Default)]
 pub(super) struct Peer {
     whereabouts: Rc<RefCell<Whereabouts>>,
-    links: BTreeMap<Lane, OpenLink>,
+    links: LiteMap<Lane, OpenLink>,
 }
 
 struct OpenLink {
@@ -99,7 +99,7 @@ impl Shared {
         let known = outgoing.peers.entry(peer).or_default();
         let is_new = known.whereabouts.borrow_mut().tell(address);
         // The peer has moved or will move, so the messages for the old address are dropped.
-        let closed = if is_new { std::mem::take(&mut known.links) } else { BTreeMap::new() };
+        let closed = if is_new { std::mem::take(&mut known.links) } else { LiteMap::new() };
         drop(outgoing);
         self.replaced(peer, &closed);
         self.link(peer, Lane::Raft, false);
@@ -140,7 +140,7 @@ impl Shared {
     }
 
     /// Reports the loss of messages that waited for the old address.
-    fn replaced(&self, peer: NodeId, closed: &BTreeMap<Lane, OpenLink>) {
+    fn replaced(&self, peer: NodeId, closed: &LiteMap<Lane, OpenLink>) {
         let Some(OpenLink { link, .. }) = closed.get(&Lane::Raft) else { return };
         if link.is_connected() {
             self.counters.one(Count::Disconnected);

@@ -68,7 +68,8 @@ impl Candidate {
         shared.election_timer.restart(shared.now);
         let request = PreVote { term: shared.term().next(), last: shared.log().last() };
         ask_voters(shared, &Message::PreVote(request), effects);
-        let mut candidate = Self { phase: Phase::PreVote, votes: BTreeMap::from([(shared.id, true)]) };
+        let mut candidate = Self { phase: Phase::PreVote, votes: BTreeMap::new() };
+        candidate.votes.insert(shared.id, true);
         if candidate.result(shared) == VoteResult::Won {
             candidate.begin_election(Cause::Timeout, shared, effects);
         }

@@ -15,6 +15,7 @@ use std::sync::atomic::Ordering;
 use raft_consensus::{LogIndex, NodeId};
 
 use super::{Gate, State};
+use crate::collect::collect;
 use crate::recovery::identity::is_founding;
 use crate::transport::{Credentials, Hello, Incarnation};
 
@@ -60,7 +61,7 @@ impl State {
         }
         let is_other = |theirs: &Incarnation| *theirs != UNKNOWN && *theirs != incarnation;
         self.strangers =
-            self.incarnations.iter().filter(|(_, theirs)| is_other(theirs)).map(|(peer, _)| *peer).collect();
+            collect(self.incarnations.iter().filter(|(_, theirs)| is_other(theirs)).map(|(peer, _)| *peer));
         true
     }
 }

@@ -157,13 +157,12 @@ impl LastWords {
     /// the undamaged beginning of the log.
     fn is_any_alone(&self, front: &Index) -> bool {
         let in_front = front.groups.iter().map(|(id, group)| (id, group.shape.last_configuration()));
-        let mut last: BTreeMap<_, _> = in_front.collect();
-        last.extend(&self.configurations);
+        let mut last = in_front.filter(|(id, _)| !self.configurations.contains_key(id)).chain(&self.configurations);
         let is_destroyed = |group| {
             let hard_state = self.hard_states.as_ref().and_then(|all| all.get(group));
             hard_state.is_some_and(|hard_state| hard_state.term == TOMBSTONE.term)
         };
-        last.into_iter().any(|(id, last)| !is_destroyed(id) && is_alone(last))
+        last.any(|(id, last)| !is_destroyed(id) && is_alone(last))
     }
 
     /// Forgets the hard states, because the unreadable record may have changed them.

@@ -28,6 +28,11 @@ pub(super) enum FileName {
 }
 
 impl SnapshotId {
+    /// Sorts snapshots by how much of the log they cover, the oldest first.
+    pub(super) fn sort(ids: &mut [Self]) {
+        ids.sort_unstable_by_key(|id| (id.position.index, *id));
+    }
+
     /// Returns `INDEX-TERM-SIZE-CHECKSUM`, so that alphabetical order is also the order by age.
     fn stem(&self) -> String {
         let LogPosition { term, index } = self.position;

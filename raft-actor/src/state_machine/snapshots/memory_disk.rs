@@ -1,9 +1,10 @@
 //! Stores the snapshots of hosts that keep no data on disk.
 
-use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+
+use litemap::LiteMap;
 
 use crate::log_storage::disk::{Disk, DiskFile, Lock};
 
@@ -11,14 +12,14 @@ use crate::log_storage::disk::{Disk, DiskFile, Lock};
 /// durable at once.
 #[derive(Debug, Default)]
 pub(super) struct MemoryDisk {
-    files: Mutex<BTreeMap<PathBuf, MemoryFile>>,
+    files: Mutex<LiteMap<PathBuf, MemoryFile>>,
 }
 
 #[derive(Debug, Clone, Default)]
 struct MemoryFile(Arc<RwLock<Vec<u8>>>);
 
 impl MemoryDisk {
-    fn files(&self) -> MutexGuard<'_, BTreeMap<PathBuf, MemoryFile>> {
+    fn files(&self) -> MutexGuard<'_, LiteMap<PathBuf, MemoryFile>> {
         self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

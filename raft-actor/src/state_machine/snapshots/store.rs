@@ -133,9 +133,8 @@ impl SnapshotStore {
                 FileName::Foreign => {}
             }
         }
-        let by_age = |id: &SnapshotId| (id.position.index, *id);
-        whole.sort_by_key(by_age);
-        received.sort_by_key(by_age);
+        SnapshotId::sort(&mut whole);
+        SnapshotId::sort(&mut received);
         let newest = whole.pop();
         // Keep a partly received snapshot only if it is newer than the newest complete one. An older one will never be
         // installed.

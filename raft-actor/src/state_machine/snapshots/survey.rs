@@ -34,11 +34,11 @@ pub(crate) fn survey(disk: &dyn Disk, directory: &Path, group: GroupId) -> Resul
         FileName::Received(_) | FileName::Written | FileName::Foreign => None,
     });
     let mut ids: Vec<SnapshotId> = ids.collect();
-    ids.sort_by_key(|id| std::cmp::Reverse((id.position.index, *id)));
+    SnapshotId::sort(&mut ids);
     let look = |id: SnapshotId| {
         let path = directory.join(id.whole_name());
         let meta = SnapshotFile::open(disk, &path, group, id).map(|file| file.meta().clone());
         SnapshotLeft { path, id, meta }
     };
-    Ok(ids.into_iter().map(look).collect())
+    Ok(ids.into_iter().rev().map(look).collect())
 }

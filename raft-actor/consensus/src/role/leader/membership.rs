@@ -11,8 +11,6 @@
 //! A server that is not in the latest configuration of the leader's log no longer counts (dissertation 4.2.3).
 //! `removed_members` describes how it learns of its removal.
 
-use std::collections::BTreeMap;
-
 use super::{Leader, Next, Peer};
 use crate::catch_up::CatchUp;
 use crate::progress::Progress;
@@ -153,12 +151,11 @@ impl Leader {
 /// Returns all other members of the latest configuration, by ascending id. `known` holds the replication states so far.
 /// A new peer's log is assumed to end at `last`, like this leader's, and its replies to messages up to number
 /// `last_round` are ignored as outdated.
-pub(super) fn peers(shared: &Shared, known: Vec<Peer>, last: LogIndex, last_round: Round) -> Vec<Peer> {
-    let mut known: BTreeMap<NodeId, Progress> = known.into_iter().map(|peer| (peer.id, peer.progress)).collect();
+pub(super) fn peers(shared: &Shared, mut known: Vec<Peer>, last: LogIndex, last_round: Round) -> Vec<Peer> {
     let others = shared.log().configuration().members().into_iter().filter(|id| *id != shared.id);
-    let peer = |id| {
-        let progress = known.remove(&id).unwrap_or_else(|| Progress::new(last, last_round, shared.now));
-        Peer { id, progress }
+    let peer = |id| match known.iter().position(|peer| peer.id == id) {
+        Some(at) => known.swap_remove(at),
+        None => Peer { id, progress: Progress::new(last, last_round, shared.now) },
     };
     others.map(peer).collect()
 }
