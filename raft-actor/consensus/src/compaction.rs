@@ -15,12 +15,14 @@ pub(crate) struct Compaction {
     is_taking: bool,
     /// Entries applied after this index count towards the next snapshot.
     counted_from: LogIndex,
+    /// Minimum size of the counted entries in bytes, before their number makes a snapshot due.
+    pub(crate) counted_bytes_min: u64,
 }
 
 impl Compaction {
     pub(crate) fn new(snapshot: Option<SnapshotMeta>) -> Self {
         let counted_from = snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
-        Self { snapshot, is_taking: false, counted_from }
+        Self { snapshot, is_taking: false, counted_from, counted_bytes_min: 0 }
     }
 
     /// Returns the newest durable snapshot.
@@ -40,8 +42,9 @@ impl Compaction {
     /// Returns whether enough entries were applied since the last snapshot to take the next one (dissertation 5.1.3).
     pub(crate) fn is_due(&self, settings: &Settings, log: &Log, applied: LogIndex) -> bool {
         let reaches = |count: u64, enough: u64| enough > 0 && count >= enough;
-        let has_enough = reaches(applied.since(self.counted_from), settings.snapshot_entries)
-            || reaches(log.bytes_between(self.counted_from, applied), settings.snapshot_bytes);
+        let (entries, bytes) = (applied.since(self.counted_from), log.bytes_between(self.counted_from, applied));
+        let has_enough = (reaches(entries, settings.snapshot_entries) && bytes >= self.counted_bytes_min)
+            || reaches(bytes, settings.snapshot_bytes);
         has_enough && self.may_take(applied)
     }
 

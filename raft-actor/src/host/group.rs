@@ -195,6 +195,7 @@ impl HostActor {
                 joining: Box::new(joining),
                 sessions,
                 session_lifetime: config.session_lifetime,
+                snapshot_expansion: config.snapshot_expansion,
                 run: seed,
             })
         });

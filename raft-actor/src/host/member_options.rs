@@ -27,6 +27,7 @@ pub(crate) struct MemberOptions {
     pub(crate) election_priority: Option<u8>,
     pub(crate) snapshot_entries: Option<u64>,
     pub(crate) snapshot_bytes: Option<u64>,
+    pub(crate) snapshot_expansion: Option<u32>,
     pub(crate) log_tail_entries: Option<u64>,
     pub(crate) rest_after: Option<Duration>,
     /// `Some(None)`: the group has no lease reads.
@@ -47,6 +48,8 @@ pub(super) struct MemberConfig {
     pub(super) lease_reads: Option<LeaseReads>,
     /// How many bytes of the newest log entries are kept in memory, in addition to entries that are not durable yet.
     pub(super) log_cache_bytes: u64,
+    /// How many times as large as the last snapshot the log grows before its length causes another one.
+    pub(super) snapshot_expansion: u32,
     pub(super) queue_limits: QueueLimits,
     pub(super) session_lifetime: Duration,
     /// What the leader may change without an operator.
@@ -71,6 +74,7 @@ impl MemberOptions {
             rest_after: self.rest_after.or(host.rest_after),
             lease_drift_percent_max: self.lease_drift_percent_max.or(host.lease_drift_percent_max),
             log_cache_bytes: self.log_cache_bytes.or(host.log_cache_bytes),
+            snapshot_expansion: self.snapshot_expansion.or(host.snapshot_expansion),
             adds_nodes: self.adds_nodes.or(host.adds_nodes),
             replaces_after: self.replaces_after.or(host.replaces_after),
             ..self.clone()
@@ -98,6 +102,7 @@ impl MemberOptions {
             settings,
             lease_reads: self.lease_drift_percent_max.flatten().map(lease_reads),
             log_cache_bytes: self.log_cache_bytes.unwrap_or(log_cache_bytes),
+            snapshot_expansion: self.snapshot_expansion.unwrap_or(0),
             queue_limits: self.queue_limits,
             session_lifetime: self.session_lifetime.unwrap_or(DEFAULT_LIFETIME),
             upkeep: UpkeepRules {
@@ -186,6 +191,17 @@ macro_rules! member_option_setters {
         /// entries that were written since the last one.
         pub fn snapshot_every_bytes(mut self, bytes: u64) -> Self {
             self.member.snapshot_bytes = Some(bytes);
+            self
+        }
+
+        /// Makes snapshots rarer as the state grows: [`snapshot_every`](Self::snapshot_every) also waits until the entries
+        /// since the last snapshot are `factor` times as large as that snapshot. With 0, the default, it does not wait.
+        /// [`snapshot_every_bytes`](Self::snapshot_every_bytes) never waits, so it limits the size of the log.
+        ///
+        /// With 4, snapshots are a fifth of what the node writes, and the disk needs six times the size of the state
+        /// (dissertation 5.1.3).
+        pub fn snapshot_expansion(mut self, factor: u32) -> Self {
+            self.member.snapshot_expansion = Some(factor);
             self
         }
 

@@ -175,7 +175,7 @@ impl RaftNode {
             requests: Requests::new(parts.run),
             to_leader,
             changes: Changes::default(),
-            snapshots: Snapshots::default(),
+            snapshots: Snapshots::new(parts.snapshot_expansion),
             snapshot_transfers: SnapshotTransfers::default(),
             log_time,
             new_sessions: NewSessions::new(parts.sessions),
@@ -419,6 +419,7 @@ impl Actor for RaftNode {
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.address = Some(ctx.address().downgrade());
         self.follow_members(self.clock.now());
+        self.tell_snapshot_size();
         self.alarm = Some(self.timer.alarm(ctx.address().recipient()));
         Self::add_stream(self.front.client_batches(self.turns.turn()), ctx);
         self.settle(ctx);

@@ -52,6 +52,8 @@ pub(crate) struct NodeParts {
     pub(crate) sessions: SharedSessions,
     /// How long an unused session is remembered.
     pub(crate) session_lifetime: Duration,
+    /// See [`HostBuilder::snapshot_expansion`](crate::HostBuilder::snapshot_expansion).
+    pub(crate) snapshot_expansion: u32,
     /// A number that differs each time the node starts.
     pub(crate) run: u64,
 }

@@ -32,6 +32,8 @@ impl SnapshotCaller {
 /// The snapshots that are being taken or have arrived, and the callers that wait for a snapshot.
 #[derive(Default)]
 pub(super) struct Snapshots {
+    /// See [`HostBuilder::snapshot_expansion`](crate::HostBuilder::snapshot_expansion).
+    expansion: u32,
     /// Whether the state machine is taking a snapshot.
     is_taking: bool,
     callers: Vec<SnapshotCaller>,
@@ -40,6 +42,10 @@ pub(super) struct Snapshots {
 }
 
 impl Snapshots {
+    pub(super) fn new(expansion: u32) -> Self {
+        Self { expansion, ..Self::default() }
+    }
+
     /// Returns the earliest deadline of a caller.
     pub(super) fn earliest_deadline(&self) -> Time {
         self.callers.iter().map(|caller| caller.deadline).min().unwrap_or(Time::NEVER)
@@ -61,6 +67,12 @@ impl Snapshots {
 }
 
 impl RaftNode {
+    /// Tells the core how large the log may grow after the newest snapshot. The core does not know the sizes of files.
+    pub(super) fn tell_snapshot_size(&mut self) {
+        let bytes = self.context.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
+        self.raft.postpone_snapshots(bytes.saturating_mul(self.snapshots.expansion.into()));
+    }
+
     /// Has a snapshot taken. The state machine first applies the entries that it has been given.
     pub(super) fn take_snapshot(&mut self) {
         self.snapshots.is_taking = true;
@@ -160,6 +172,7 @@ impl Handler<SnapshotNews> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, news: SnapshotNews, ctx: &mut Context<Self>) {
+        self.tell_snapshot_size();
         match news {
             SnapshotNews::Taken(meta) => {
                 let through = meta.position.index;

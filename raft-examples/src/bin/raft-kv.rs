@@ -5,7 +5,6 @@ use std::process::ExitCode;
 
 use raft_examples::kv::config::Start;
 use raft_examples::kv::options::Command;
-use raft_examples::kv::{dev, node};
 use raft_examples::output::log_to_stderr;
 
 #[actix_rt::main]
@@ -35,11 +34,7 @@ async fn main() -> ExitCode {
         Command::Dev(_) => "warn",
     };
     let log = log_to_stderr(default_filter);
-    let result = match start.command {
-        Command::Node(options) => node::run_with_log(options, Some(log.lines())).await,
-        Command::Dev(options) => dev::run_with_log(options, Some(log.lines())).await,
-    };
-    match result {
+    match start.run(Some(log.lines())).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             log.lines().say(format_args!("raft-kv: {failure}"));

@@ -16,6 +16,7 @@ use super::options::Dev;
 use super::report::Report;
 use super::seat::Seat;
 use super::serve::{Served, listen, prepare_process, serve};
+use super::snapshots::Snapshots;
 use crate::output::{Lines, Output};
 
 /// Runs the nodes until the process is asked to stop.
@@ -31,6 +32,10 @@ pub async fn run(options: Dev) -> Result<(), Failure> {
 /// # Errors
 /// Those of [`run`].
 pub async fn run_with_log(options: Dev, log: Option<Lines>) -> Result<(), Failure> {
+    run_with(options, Snapshots::AsOrdered, log).await
+}
+
+pub(super) async fn run_with(options: Dev, snapshots: Snapshots, log: Option<Lines>) -> Result<(), Failure> {
     options.check()?;
     let guard = options.access.guard()?;
     prepare_process();
@@ -63,7 +68,7 @@ pub async fn run_with_log(options: Dev, log: Option<Lines>) -> Result<(), Failur
         let of_seat = network.clone();
         let bind = move || of_seat.listen(raft, "--raft-base");
         let (options, peers) = (options.clone(), peers.clone());
-        let seat = Arc::new(Seat::new(id, true, bind, move || host(id, &options, &peers)));
+        let seat = Arc::new(Seat::new(id, true, bind, move || snapshots.apply_to(host(id, &options, &peers))));
         ports.push((seat.bind()?, Served { seat, listener, page: page.clone(), https: None, network }, http));
     }
     make_directories(&options.data_dir, options.nodes)?;

@@ -23,5 +23,6 @@ pub mod options;
 mod report;
 mod seat;
 pub(crate) mod serve;
+mod snapshots;
 pub mod state_machine;
 mod switch;

@@ -12,6 +12,7 @@ use super::options::{Node, Timing};
 use super::report::Report;
 use super::seat::Seat;
 use super::serve::{Served, listen, prepare_process, serve};
+use super::snapshots::Snapshots;
 use crate::output::{Lines, Output};
 
 /// Runs one node until the process is asked to stop.
@@ -27,6 +28,10 @@ pub async fn run(options: Node) -> Result<(), Failure> {
 /// # Errors
 /// Those of [`run`].
 pub async fn run_with_log(options: Node, log: Option<Lines>) -> Result<(), Failure> {
+    run_with(options, Snapshots::AsOrdered, log).await
+}
+
+pub(super) async fn run_with(options: Node, snapshots: Snapshots, log: Option<Lines>) -> Result<(), Failure> {
     options.check()?;
     let guard = options.access.guard()?;
     prepare_process();
@@ -41,7 +46,7 @@ pub async fn run_with_log(options: Node, log: Option<Lines>) -> Result<(), Failu
     let tls = if options.tls.tls_cert.is_some() { ", with TLS" } else { "" };
     let scheme = if https.is_some() { "https" } else { "http" };
     let bind = move || of_seat.transport(&of_transport);
-    let seat = Seat::new(id, options.allow_chaos, bind, move || host(&of_host));
+    let seat = Seat::new(id, options.allow_chaos, bind, move || snapshots.apply_to(host(&of_host)));
     seat.start(seat.bind()?).await?;
 
     report.say(

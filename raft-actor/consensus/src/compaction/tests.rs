@@ -35,6 +35,20 @@ fn a_snapshot_is_due_by_entries_or_by_bytes_or_never() {
 }
 
 #[test]
+fn a_postponed_snapshot_needs_its_entries_and_their_size_or_the_limit_in_bytes() {
+    let log = log(0, 100);
+    let due = |entries, bytes, applied| {
+        let settings = settings(|s| (s.snapshot_entries, s.snapshot_bytes) = (entries, bytes));
+        let compaction = Compaction { counted_bytes_min: 40 * ENTRY_BYTES, ..Compaction::new(Some(snapshot(10))) };
+        compaction.is_due(&settings, &log, LogIndex::new(applied))
+    };
+    assert!(!due(20, 0, 49) && due(20, 0, 50));
+    assert!(!due(60, 0, 69) && due(60, 0, 70));
+    assert!(due(20, 30 * ENTRY_BYTES, 40), "the limit in bytes is never postponed");
+    assert!(!due(0, 0, 100), "off");
+}
+
+#[test]
 fn one_snapshot_is_taken_at_a_time_and_one_that_failed_is_not_repeated_at_once() {
     let (log, settings) = (log(0, 100), settings(|s| s.snapshot_entries = 20));
     let mut compaction = Compaction::new(None);

@@ -6,6 +6,13 @@ use crate::role::RoleState;
 use crate::{Effect, Effects, LogPosition, SnapshotMeta, compaction};
 
 impl Raft {
+    /// Postpones snapshots that are due by [`snapshot_entries`](crate::Settings::snapshot_entries), until the entries
+    /// since the last snapshot also have this size in bytes. With a multiple of that snapshot's size, snapshots take a
+    /// fixed share of the disk's work, however large the state is (dissertation 5.1.3).
+    pub fn postpone_snapshots(&mut self, log_bytes_min: u64) {
+        self.shared.compaction.counted_bytes_min = log_bytes_min;
+    }
+
     /// Orders a snapshot if enough entries were applied since the last one.
     pub(super) fn take_snapshot_if_due(&mut self, effects: &mut Effects) {
         let shared = &self.shared;

@@ -19,6 +19,9 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 
 use super::failure::Failure;
 use super::options::{Command, RaftKv};
+use super::snapshots::Snapshots;
+use super::{dev, node};
+use crate::output::Lines;
 
 mod error;
 mod file;
@@ -115,6 +118,23 @@ impl Start {
             ConfigError::Options { error, origins }
         })?;
         Ok(Self { command, settings, unknown_variables })
+    }
+
+    /// Runs the command until the process is asked to stop. `log` is where the program logs.
+    ///
+    /// # Errors
+    /// The reason why a node cannot start or continue.
+    pub async fn run(self, log: Option<Lines>) -> Result<(), Failure> {
+        let snapshots = self.snapshots();
+        match self.command {
+            Command::Node(options) => node::run_with(options, snapshots, log).await,
+            Command::Dev(options) => dev::run_with(options, snapshots, log).await,
+        }
+    }
+
+    fn snapshots(&self) -> Snapshots {
+        let is_default = |setting: &Setting| setting.name == "snapshot-every" && setting.origin == Origin::Default;
+        if self.settings.iter().any(is_default) { Snapshots::BySize } else { Snapshots::AsOrdered }
     }
 
     /// Reads the files that the options name, as a start would.

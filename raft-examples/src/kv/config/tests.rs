@@ -135,3 +135,14 @@ fn a_check_shows_every_option_with_its_value_and_place() {
     assert!(line("snapshot-every").contains("100000") && line("snapshot-every").ends_with("default"), "{table}");
     assert!(Path::new(line("id").rsplit("  ").next().expect("an origin")).is_absolute(), "{table}");
 }
+
+#[test]
+fn a_number_of_entries_between_snapshots_is_exact_if_the_operator_has_chosen_it() {
+    let snapshots = |args: &str, variable: Option<&str>| {
+        let variables = variable.map(|value| ("RAFT_KV_SNAPSHOT_EVERY".into(), value.into()));
+        Start::read(args.split(' ').map(Into::into), variables).expect("it is valid").snapshots()
+    };
+    assert_eq!(snapshots("raft-kv", None), Snapshots::BySize);
+    assert_eq!(snapshots("raft-kv dev --snapshot-every 100000", None), Snapshots::AsOrdered);
+    assert_eq!(snapshots("raft-kv dev", Some("0")), Snapshots::AsOrdered);
+}

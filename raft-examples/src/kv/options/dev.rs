@@ -27,7 +27,8 @@ pub struct Dev {
     /// The election timeout and other times of the Raft protocol.
     #[command(flatten)]
     pub timing: Timing,
-    /// Take a snapshot after this many entries and delete the log before it; 0: only on request
+    /// Take a snapshot after this many entries and delete the log before it; 0: only on request. Without this option, a
+    /// node also waits until the log is four times as large as the last snapshot, and never for more than 1 GiB of log
     #[arg(long, default_value_t = SNAPSHOT_EVERY, value_name = "ENTRIES")]
     pub snapshot_every: u64,
     /// Who may use the HTTP interface.
