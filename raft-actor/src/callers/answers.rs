@@ -75,6 +75,17 @@ impl Answers {
         }
     }
 
+    /// Lets the next caller answer its input itself, if it is a task of this process that waits right now. Returns whether
+    /// that is so.
+    pub(crate) fn give_back<R: Request>(&mut self) -> bool {
+        let Some(Segment { callers: Callers::Local(page), start, .. }) = self.segments.front() else { return false };
+        let is_given = page_of::<R>(page).is_some_and(|page| page.give_back(*start));
+        if is_given {
+            self.advance();
+        }
+        is_given
+    }
+
     /// Returns whether the next caller waits at another node, so that its answer must be encoded.
     pub(crate) fn is_next_remote(&self) -> bool {
         self.segments.front().is_some_and(Segment::is_remote)

@@ -25,7 +25,7 @@ impl Request for Barrier {
 impl Barrier {
     /// Returns the caller that waits for `answer`, in the form in which the node holds all callers.
     pub(crate) fn waiting(answer: OneshotSender<Result<(), ReadError>>, deadline: Time, permit: Permit) -> Waiting {
-        let page = Page::<Self>::new(1);
+        let page = Page::<Self>::new(1, None);
         page.fill(0, deadline, (), Waiter::Sender(answer), 0);
         let segment = Segment { callers: Callers::Local(page), start: 0, end: 1, earliest: deadline, latest: deadline };
         Waiting::new(VecDeque::from([segment]), permit)

@@ -8,7 +8,7 @@ use raft_consensus::Time;
 use super::permits::{Admission, Amount};
 use super::request::Request;
 use super::segment::{Callers, Segment};
-use super::slots::{PAGE_SLOTS_MAX, PAGE_SLOTS_MIN, Page, Waiter};
+use super::slots::{PAGE_SLOTS_MAX, PAGE_SLOTS_MIN, Page, Resume, Waiter};
 use super::waiting::Waiting;
 
 /// The callers of one kind of request, in the order in which they came, and the page in which the next one gets its
@@ -26,9 +26,9 @@ pub(crate) struct Lane<R: Request> {
 }
 
 impl<R: Request> Lane<R> {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(resume: Option<Resume<R>>) -> Self {
         // Allocate nothing until there is a request of this kind.
-        let (page, segments) = (Page::new(0), VecDeque::new());
+        let (page, segments) = (Page::new(0, resume), VecDeque::new());
         Self { page, next: 0, segments, open: false, amount: Amount::default(), came_lately: 0 }
     }
 
@@ -51,7 +51,7 @@ impl<R: Request> Lane<R> {
     ) -> (&Arc<Page<R>>, usize) {
         if self.next == self.page.len() {
             let so_far = usize::try_from(self.amount.requests).unwrap_or(PAGE_SLOTS_MAX);
-            self.page = Page::new(self.came_lately.max(so_far).clamp(PAGE_SLOTS_MIN, PAGE_SLOTS_MAX));
+            self.page = self.page.next(self.came_lately.max(so_far).clamp(PAGE_SLOTS_MIN, PAGE_SLOTS_MAX));
             self.next = 0;
             self.open = false;
         }

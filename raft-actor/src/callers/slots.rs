@@ -28,6 +28,19 @@ pub(crate) const PAGE_SLOTS_MIN: usize = 8;
 /// The result that a caller gets.
 pub(crate) type Outcome<R> = Result<<R as Request>::Output, <R as Request>::Error>;
 
+/// What a caller finds in its slot in the end.
+enum Reply<R: Request> {
+    Outcome(Outcome<R>),
+    /// The caller has to answer its input itself; see [`Page::give_back`].
+    Returned {
+        input: R::Input,
+        deadline: Time,
+    },
+}
+
+/// Continues a request on its caller's thread, after the input was given back. The time is the caller's deadline.
+pub(crate) type Resume<R> = Arc<dyn Fn(<R as Request>::Input, Time) -> Pending<R> + Send + Sync>;
+
 /// A fixed number of slots. The queue fills them in order, under its mutex.
 pub(crate) struct Page<R: Request> {
     slots: Box<[Mutex<Slot<R>>]>,
@@ -36,6 +49,8 @@ pub(crate) struct Page<R: Request> {
     /// Set if the thread that used the first slot is busy-polling. Other threads leave the wakers of that thread's
     /// tasks here, and the thread wakes its tasks itself.
     post: Option<Arc<Post>>,
+    /// Set if callers can answer their inputs themselves.
+    resume: Option<Resume<R>>,
 }
 
 struct Slot<R: Request> {
@@ -50,6 +65,8 @@ enum State<R: Request> {
     Open { input: Option<R::Input>, waiter: Waiter<R> },
     /// The outcome is here, and the caller has yet to take it.
     Settled(Outcome<R>),
+    /// The node has done its part, and the caller answers this input itself.
+    Returned(R::Input),
     /// The caller has taken the outcome, or there is no caller any more.
     Over,
 }
@@ -88,13 +105,19 @@ enum Notify<R: Request> {
 impl<R: Request> Page<R> {
     /// Returns a page with this number of slots. Called on the thread that uses the first slot, because the page
     /// remembers where to leave wakers for that thread.
-    pub(crate) fn new(slots: usize) -> Arc<Self> {
+    pub(crate) fn new(slots: usize, resume: Option<Resume<R>>) -> Arc<Self> {
         let vacant = || Mutex::new(Slot { deadline: Time::NEVER, state: State::Vacant });
         Arc::new(Self {
             slots: (0..slots).map(|_| vacant()).collect(),
             bytes_through: (0..slots).map(|_| AtomicU64::new(0)).collect(),
             post: busy_poll::post(),
+            resume,
         })
+    }
+
+    /// Returns another page for the same kind of callers.
+    pub(crate) fn next(&self, slots: usize) -> Arc<Self> {
+        Self::new(slots, self.resume.clone())
     }
 
     /// Returns the number of slots.
@@ -154,16 +177,37 @@ impl<R: Request> Page<R> {
     /// Takes the input out of the slot, if its caller still waits for an answer.
     pub(crate) fn take_input(&self, index: usize) -> Option<R::Input> {
         match &mut self.slot(index).state {
-            State::Open { waiter: Waiter::Nobody, .. } | State::Vacant | State::Settled(_) | State::Over => None,
+            State::Open { waiter: Waiter::Nobody, .. }
+            | State::Vacant
+            | State::Settled(_)
+            | State::Returned(_)
+            | State::Over => None,
             State::Open { input, waiter: Waiter::Future | Waiter::Task(_) | Waiter::Posted(_) | Waiter::Sender(_) } => {
                 input.take()
             }
         }
     }
 
+    /// Gives the input back to its caller, if that is a task which waits right now. Returns whether it has done so.
+    pub(crate) fn give_back(&self, index: usize) -> bool {
+        let mut slot = self.slot(index);
+        let (input, what) = match std::mem::replace(&mut slot.state, State::Over) {
+            State::Open { input: Some(input), waiter: Waiter::Task(waker) } => (input, Notify::Wake(waker)),
+            State::Open { input: Some(input), waiter: Waiter::Posted(waker) } => (input, Notify::Post(waker)),
+            state => {
+                slot.state = state;
+                return false;
+            }
+        };
+        slot.state = State::Returned(input);
+        drop(slot);
+        self.deliver(Notice { what, _input: None });
+        true
+    }
+
     /// Returns the outcome if the caller has one. Otherwise, remembers to wake the caller's task. Must not be called
     /// again after it has returned the outcome.
-    fn poll(&self, index: usize, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
+    fn poll(&self, index: usize, cx: &mut Context<'_>) -> Poll<Reply<R>> {
         let is_posted = self.post.as_ref().is_some_and(|post| busy_poll::fetches(post, cx.waker()));
         if !is_posted {
             // The caller may block this thread until it has its answer. So wake the nodes now that this thread was
@@ -183,8 +227,9 @@ impl<R: Request> Page<R> {
                 }
                 Poll::Pending
             }
-            State::Settled(_) => match std::mem::replace(&mut slot.state, State::Over) {
-                State::Settled(outcome) => Poll::Ready(outcome),
+            State::Settled(_) | State::Returned(_) => match std::mem::replace(&mut slot.state, State::Over) {
+                State::Settled(outcome) => Poll::Ready(Reply::Outcome(outcome)),
+                State::Returned(input) => Poll::Ready(Reply::Returned { input, deadline: slot.deadline }),
                 State::Vacant | State::Open { .. } | State::Over => unreachable!("it was settled a line above"),
             },
             State::Vacant | State::Over => unreachable!("a future lets go of its slot when it is ready"),
@@ -196,7 +241,9 @@ impl<R: Request> Page<R> {
         let mut slot = self.slot(index);
         let dropped = match &mut slot.state {
             State::Open { waiter, .. } => Err(std::mem::replace(waiter, Waiter::Nobody)),
-            State::Vacant | State::Settled(_) | State::Over => Ok(std::mem::replace(&mut slot.state, State::Over)),
+            State::Vacant | State::Settled(_) | State::Returned(_) | State::Over => {
+                Ok(std::mem::replace(&mut slot.state, State::Over))
+            }
         };
         drop(slot);
         drop(dropped);
@@ -211,7 +258,7 @@ impl<R: Request> Page<R> {
 fn settle<R: Request>(slot: &mut Slot<R>, outcome: impl FnOnce() -> Outcome<R>) -> Option<Notice<R>> {
     match &slot.state {
         State::Open { .. } => Some(settle_open(slot, outcome())),
-        State::Vacant | State::Settled(_) | State::Over => None,
+        State::Vacant | State::Settled(_) | State::Returned(_) | State::Over => None,
     }
 }
 
@@ -255,6 +302,28 @@ impl<R: Request> Pending<R> {
     pub(crate) fn ready(outcome: Outcome<R>) -> Self {
         Self { place: None, ready: Mutex::new(Some(outcome)) }
     }
+
+    fn poll_slot(&mut self, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
+        while let Some((page, index)) = &self.place {
+            match ready!(page.poll(*index, cx)) {
+                Reply::Outcome(outcome) => {
+                    self.place = None;
+                    return Poll::Ready(outcome);
+                }
+                Reply::Returned { input, deadline } => {
+                    let resumed = page.resume.as_ref().expect("only queries are given back")(input, deadline);
+                    self.place = None;
+                    *self = resumed;
+                }
+            }
+        }
+        Poll::Ready(self.take_ready())
+    }
+
+    fn take_ready(&mut self) -> Outcome<R> {
+        let ready = self.ready.get_mut().unwrap_or_else(PoisonError::into_inner);
+        ready.take().expect("a future is not polled again after it was ready")
+    }
 }
 
 /// This type never pins its fields, so it is `Unpin` whatever the type of the answer is.
@@ -265,17 +334,14 @@ impl<R: Request> Future for Pending<R> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
         let this = self.get_mut();
-        if let Some((page, index)) = &this.place {
-            let outcome = ready!(page.poll(*index, cx));
-            this.place = None;
-            return Poll::Ready(outcome);
+        if this.place.is_some() {
+            return this.poll_slot(cx);
         }
         // Such a caller never waits. Without a limit, a task that only makes such requests would never let other tasks on
         // its thread run.
         let progress = ready!(poll_proceed(cx));
         progress.made_progress();
-        let ready = this.ready.get_mut().unwrap_or_else(PoisonError::into_inner);
-        Poll::Ready(ready.take().expect("a future is not polled again after it was ready"))
+        Poll::Ready(this.take_ready())
     }
 }
 

@@ -8,7 +8,7 @@
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use super::ClientQueue;
 use crate::busy_poll;
 use crate::callers::lane::Lane;
 use crate::callers::permits::{Admission, Amount, Permit, QueueLimits};
-use crate::callers::slots::{Page, Pending, Waiter};
+use crate::callers::slots::{Page, Pending, Resume, Waiter};
 use crate::callers::{Failure, Request, Waiting};
 use crate::clock::Clock;
 use crate::encoding::{decode, encode_request, with_scratch, written};
@@ -106,23 +106,42 @@ impl Encoded {
 impl<S: StateMachine> Queue<S> {
     /// Returns an empty queue: the callers' side and the node's side.
     pub(crate) fn new(limits: QueueLimits, clock: Clock) -> (Arc<Self>, ClientQueue) {
+        let queue = Arc::new_cyclic(|this| Self::empty(Weak::clone(this), limits, clock));
+        let face = ClientQueue::new(Arc::clone(&queue) as Arc<dyn AnyQueue>);
+        (queue, face)
+    }
+
+    fn empty(this: Weak<Self>, limits: QueueLimits, clock: Clock) -> Self {
+        let views = Arc::new(Views::new());
+        let resume = Some(Self::resume_reads(this, Arc::clone(&views)));
         let is_watched = Arc::<AtomicBool>::default();
         let inner = Inner {
             closed: None,
             admission: Admission::new(limits),
-            writes: Lane::new(),
+            writes: Lane::new(None),
             commands: CommandPacker::default(),
-            reads: Lane::new(),
-            lease_reads: Lane::new(),
-            local_reads: Lane::new(),
+            reads: Lane::new(resume.clone()),
+            lease_reads: Lane::new(resume.clone()),
+            local_reads: Lane::new(resume),
             node: None,
             gatherer: None,
             is_watched: Arc::clone(&is_watched),
         };
-        let views = Arc::new(Views::new());
-        let queue = Arc::new(Self { views, inner: Mutex::new(inner), is_watched, limits, clock });
-        let face = ClientQueue::new(Arc::clone(&queue) as Arc<dyn AnyQueue>);
-        (queue, face)
+        Self { views, inner: Mutex::new(inner), is_watched, limits, clock }
+    }
+
+    /// Returns what callers do with a query that the state machine's actor has given back: they answer it from the view.
+    fn resume_reads(this: Weak<Self>, views: Arc<Views<S>>) -> Resume<Reads<S>> {
+        Arc::new(move |query, deadline| {
+            let query = match views.answer_confirmed(query) {
+                Ok(outcome) => return Pending::ready(outcome),
+                Err(query) => query,
+            };
+            // The view was withdrawn meanwhile. The state machine has applied all that this read must see, so a local
+            // read is enough.
+            let Some(queue) = this.upgrade() else { return Pending::ready(Err(Failure::ShuttingDown.into())) };
+            pending(queue.push_read(query, Consistency::Local, deadline.since(queue.now()), Waiter::Future))
+        })
     }
 
     /// Enqueues a command, and returns a future for its outcome.

@@ -21,6 +21,10 @@
 //!
 //! If the lease was revoked after step 2, the read is still correct: it was in progress while the lease held, and what
 //! was committed later may or may not be seen. If any step fails, the read takes the usual way through the node.
+//!
+//! A linearizable read always takes that way. It reaches the state machine's actor after all entries that it must see, so
+//! the latest view contains them. The actor then gives the query back, and the caller answers it from that view or a later
+//! one. Each of them holds only committed entries, and the caller takes it before the read ends.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -79,17 +83,25 @@ impl<S: StateMachine> Views<S> {
         consistency: Consistency,
         clock: &Clock,
     ) -> Result<Outcome<Reads<S>>, S::Query> {
-        if consistency == Consistency::Linearizable || !self.is_open.load(Ordering::Acquire) {
-            return Err(query);
-        }
         if !self.is_read.load(Ordering::Relaxed) {
             self.is_read.store(true, Ordering::Relaxed);
+        }
+        if consistency == Consistency::Linearizable || !self.is_open.load(Ordering::Acquire) {
+            return Err(query);
         }
         let latest = self.latest.load();
         let Some(Published { view, through, .. }) = latest.as_deref() else { return Err(query) };
         if consistency == Consistency::Lease && !self.lease.covers(*through, clock) {
             return Err(query);
         }
+        Ok(ask(|| view.query(query)).map_err(Into::into))
+    }
+
+    /// Answers a query that the state machine's actor has given back to its caller. Returns the query if there is no view
+    /// any more.
+    pub(crate) fn answer_confirmed(&self, query: S::Query) -> Result<Outcome<Reads<S>>, S::Query> {
+        let latest = self.latest.load();
+        let Some(Published { view, .. }) = latest.as_deref() else { return Err(query) };
         Ok(ask(|| view.query(query)).map_err(Into::into))
     }
 

@@ -4,7 +4,8 @@ use std::sync::Mutex;
 use std::task::{Context, Poll, Wake, Waker};
 
 use super::*;
-use crate::callers::Failure;
+use crate::callers::slots::Pending;
+use crate::callers::{Failure, Waiting};
 
 fn start_with_views() -> Bench {
     start(List { has_views: true, ..List::default() })
@@ -66,6 +67,44 @@ async fn a_view_contains_a_command_before_its_caller_is_answered() {
     }
     let seen = reader.1.lock().expect("no panic").clone();
     assert_eq!(seen, vec![Some("a in a view".to_owned()); 2]);
+}
+
+impl Bench {
+    /// Returns a linearizable read of the first word, which the actor has handled while the caller waited.
+    async fn confirmed_read(&self) -> Pending<Reads<List>> {
+        let mut read = self.queue.read(0, Consistency::Linearizable, SECOND);
+        assert!(is_pending(&mut read), "a view alone answers no linearizable read");
+        self.answer(self.batch().reads).await;
+        read
+    }
+
+    async fn answer(&self, waiting: Option<Waiting>) {
+        let mut waiting = waiting.expect("a read waits");
+        self.machine.send(Query { answers: vec![waiting.answers()] }).await.expect("the actor runs");
+    }
+}
+
+fn is_pending(read: &mut Pending<Reads<List>>) -> bool {
+    std::pin::Pin::new(read).poll(&mut Context::from_waker(Waker::noop())).is_pending()
+}
+
+#[actix_rt::test]
+async fn a_linearizable_read_uses_the_view_after_its_round_even_if_the_node_begins_to_shut_down() {
+    let bench = start_with_views();
+    bench.has_applied(1, &["a"]).await;
+    let read = bench.confirmed_read().await;
+    bench.clients.close(Failure::ShuttingDown);
+    assert_eq!(read.await.expect("answered").as_deref(), Some("a in a view"));
+}
+
+#[actix_rt::test]
+async fn a_confirmed_read_whose_view_was_withdrawn_needs_no_second_round() {
+    let bench = start_with_views();
+    let mut read = bench.confirmed_read().await;
+    bench.has_applied(1, &["no view"]).await;
+    assert!(is_pending(&mut read));
+    bench.answer(bench.batch().local_reads).await;
+    assert_eq!(read.await.expect("answered").as_deref(), Some("no view 1@3"));
 }
 
 #[actix_rt::test]
