@@ -14,6 +14,8 @@ use crate::stream::Writer;
 
 /// A buffer that has grown beyond this size is released when it is empty.
 const KEPT_BUFFER_BYTES_MAX: usize = 1 << 20;
+/// Size at which gathered messages are written at once. A system call costs little compared with so many bytes.
+const GATHERED_BYTES_MAX: usize = 8 << 10;
 
 /// The writing half of a connection. If no earlier data waits, the caller writes to the socket itself, which avoids a
 /// switch to another thread. [`run`](Pipe::run) writes the data that the kernel did not accept at once.
@@ -34,6 +36,8 @@ struct Waiting {
     bytes: Vec<u8>,
     /// A buffer for a message that has to be encrypted. It is empty between uses.
     plain: Vec<u8>,
+    /// Whether `bytes` are next on the connection and were not offered to the kernel yet.
+    is_gathered: bool,
     /// Number of bytes that `run` is writing.
     writing: usize,
     /// Whether the other end has closed the connection or reads too slowly.
@@ -60,27 +64,46 @@ impl Pipe {
 
     /// Writes a message, at once or after the earlier ones. Never blocks.
     pub(crate) fn push(&self, envelope: &Envelope) -> Result<(), Untaken> {
+        self.accept(envelope, true)
+    }
+
+    /// Like [`push`](Self::push), but leaves the writing to [`run`](Self::run), so that all messages until its next turn
+    /// share a system call. Use this on the thread of `run`.
+    pub(crate) fn gather(&self, envelope: &Envelope) -> Result<(), Untaken> {
+        self.accept(envelope, false)
+    }
+
+    fn accept(&self, envelope: &Envelope, is_urgent: bool) -> Result<(), Untaken> {
         let mut waiting = self.waiting();
         if waiting.closed {
             return Err(Untaken::Closed);
         }
-        let (start, writing) = (waiting.bytes.len(), waiting.writing);
+        let idle = waiting.writing == 0 && (waiting.bytes.is_empty() || waiting.is_gathered);
         self.encode(envelope, &mut waiting)?;
-        let idle = start == 0 && writing == 0;
-        if !idle && waiting.bytes.len() + writing > self.bytes_max {
+        if !idle && waiting.bytes.len() + waiting.writing > self.bytes_max {
             *waiting = Waiting { closed: true, ..Waiting::default() };
             self.filled.notify_one();
             return Err(Untaken::Full);
         }
         if idle {
-            // This fails if the connection is broken. Ignore that, because `run` will report it.
-            let written = self.writer.half.try_write(&waiting.bytes).unwrap_or(0);
-            waiting.bytes.drain(..written);
+            waiting.is_gathered = true;
+            if is_urgent || waiting.bytes.len() >= GATHERED_BYTES_MAX.min(self.bytes_max) {
+                self.write_gathered(&mut waiting);
+            }
             if !waiting.bytes.is_empty() {
                 self.filled.notify_one();
             }
         }
         Ok(())
+    }
+
+    /// Writes as much of the gathered data as the kernel accepts at once.
+    fn write_gathered(&self, waiting: &mut Waiting) {
+        if std::mem::take(&mut waiting.is_gathered) {
+            // This fails if the connection is broken. Ignore that, because `run` will report it.
+            let written = self.writer.half.try_write(&waiting.bytes).unwrap_or(0);
+            waiting.bytes.drain(..written);
+        }
     }
 
     /// Appends a message to the waiting data.
@@ -128,6 +151,7 @@ impl Pipe {
         if waiting.closed {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "the other end reads too slowly"));
         }
+        self.write_gathered(&mut waiting);
         std::mem::swap(&mut waiting.bytes, buffer);
         waiting.writing = buffer.len();
         drop(waiting);
@@ -148,14 +172,77 @@ impl Pipe {
         waiting.bytes.len() + waiting.writing
     }
 
-    /// Closes the pipe: drops the data that waits, and accepts no more messages.
+    /// Closes the pipe: drops the data that the kernel does not accept at once, and accepts no more messages.
     pub(crate) fn close(&self) {
-        *self.waiting() = Waiting { closed: true, ..Waiting::default() };
+        let mut waiting = self.waiting();
+        self.write_gathered(&mut waiting);
+        *waiting = Waiting { closed: true, ..Waiting::default() };
     }
 
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
         // If a thread has panicked while it held this lock, the state is still consistent, because no code of the user
         // runs under the lock.
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A host that stops may end [`run`](Pipe::run) before that has written the last answers.
+impl Drop for Pipe {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use raft_actor::envelope::{Body, ForwardReply};
+    use tokio::io::AsyncReadExt;
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+    use crate::stream::Stream;
+
+    const FRAME_BYTES_MAX: u32 = 32 << 20;
+
+    async fn connected(bytes_max: usize) -> (Pipe, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let here = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (_, writer) = Stream::Plain(here).into_split().unwrap();
+        (Pipe::new(writer, bytes_max, FRAME_BYTES_MAX), listener.accept().await.unwrap().0)
+    }
+
+    /// Returns an answer of this size, and appends its frame to `sent`.
+    fn answer(bytes: usize, sent: &mut Vec<u8>) -> Envelope {
+        let reply = ForwardReply { id: sent.len() as u64, first: 0, outcomes: vec![Ok(Bytes::from(vec![7; bytes]))] };
+        let envelope = Envelope { from: 1.into(), to: 0.into(), group: 1.into(), body: Body::ForwardReply(reply) };
+        codec::encode(&envelope, FRAME_BYTES_MAX, sent).unwrap();
+        envelope
+    }
+
+    #[tokio::test]
+    async fn gathered_messages_do_not_fill_the_pipe_and_are_written_when_it_ends() {
+        let ((pipe, mut there), mut sent, mut received) = (connected(500).await, Vec::new(), Vec::new());
+        while sent.len() < 2_000 || pipe.bytes() == 0 {
+            pipe.gather(&answer(10, &mut sent)).unwrap();
+        }
+        drop(pipe);
+        there.read_to_end(&mut received).await.unwrap();
+        assert_eq!(received, sent);
+    }
+
+    #[tokio::test]
+    async fn messages_keep_their_order_if_the_kernel_accepts_only_a_part() {
+        let ((pipe, mut there), mut sent) = (connected(usize::MAX).await, Vec::new());
+        for bytes in [10, 16 << 20, 10] {
+            pipe.gather(&answer(bytes, &mut sent)).unwrap();
+            pipe.push(&answer(10, &mut sent)).unwrap();
+        }
+        let mut received = vec![0; sent.len()];
+        tokio::select! {
+            read = there.read_exact(&mut received) => assert_eq!(read.unwrap(), sent.len()),
+            Err(error) = pipe.run(Duration::from_secs(60)) => panic!("{error}"),
+        }
+        assert!(received == sent);
     }
 }

@@ -8,6 +8,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::thread::{self, ThreadId};
 
 use raft_actor::envelope::codec::{self, frame::LENGTH_BYTES};
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardReply};
@@ -93,15 +94,23 @@ async fn read(shared: &Shared, reader: Reader, pipe: &Arc<Pipe>) -> Reason {
 
 fn ask(shared: &Shared, group: GroupId, forward: Forward, pipe: &Arc<Pipe>) -> ClientRequest {
     let (node, pipe, counters) = (shared.hello.node, Arc::clone(pipe), Arc::clone(&shared.counters));
-    let replies = move |reply| answer(&pipe, &counters, (node, group), reply);
+    let home = thread::current().id();
+    let replies = move |reply| answer((&pipe, home), &counters, (node, group), reply);
     ClientRequest { group, forward, replies: Arc::new(replies) }
 }
 
-/// Writes an answer to the client. Called on the thread that has the answer.
-fn answer(pipe: &Pipe, counters: &TcpCounters, (from, group): (NodeId, GroupId), reply: ForwardReply) {
+/// Writes an answer to the client. Called on the thread that has the answer. `home` is the thread of the connection.
+fn answer(
+    (pipe, home): (&Pipe, ThreadId),
+    counters: &TcpCounters,
+    (from, group): (NodeId, GroupId),
+    reply: ForwardReply,
+) {
     let envelope = |reply| Envelope { from, to: NOBODY, group, body: Body::ForwardReply(reply) };
     let (id, first, count) = (reply.id, reply.first, reply.outcomes.len());
-    match pipe.push(&envelope(reply)) {
+    // One batch of entries often answers many messages of a client. Gather the answers, unless that would wake a thread.
+    let write = if thread::current().id() == home { Pipe::gather } else { Pipe::push };
+    match write(pipe, &envelope(reply)) {
         Ok(()) => counters.one(Count::MessagesOut),
         Err(Untaken::Unsendable(error)) => {
             tracing::warn!(%error, "an answer to a client cannot be sent");
