@@ -16,8 +16,10 @@ use tokio::task::yield_now;
 use tokio::time::Instant;
 
 mod post;
+mod yielder;
 
 pub(crate) use post::Post;
+pub(crate) use yielder::Yielder;
 
 /// The state of busy polling on one thread.
 #[derive(Default)]
@@ -178,7 +180,7 @@ pub async fn busy_poll(limit: Duration) {
     }
     let post = WATCH.with_borrow(|watch| Arc::clone(&watch.post));
     let _awake = Awake { post: Arc::clone(&post), _stays: PhantomData };
-    let mut spare = Vec::new();
+    let (mut spare, mut yielder) = (Vec::new(), Yielder::default());
     loop {
         poll_fn(|cx| {
             WATCH.with_borrow_mut(|watch| {
@@ -207,8 +209,8 @@ pub async fn busy_poll(limit: Duration) {
                 break;
             }
             // If tasks were woken, let them run at once. Otherwise let other threads use this processor.
-            if !is_news {
-                std::thread::yield_now();
+            if !is_news && !yielder.give_way() {
+                break;
             }
             yield_now().await;
         }

@@ -10,6 +10,7 @@ use actix::prelude::*;
 use raft_consensus::{GroupId, HardState, LogWrite, Room, Time, WriteSeq};
 
 use super::{GroupWrite, LogCounters, LogCounts, LogError, LogStorage};
+use crate::busy_poll::Yielder;
 use crate::clock::{Clock, Work};
 use crate::node::Turns;
 
@@ -207,6 +208,7 @@ pub(crate) struct LogStorageActor {
     newest: BTreeMap<GroupId, WriteSeq>,
     /// Whether the actor has a thread to itself. It may then block while it waits for more writes.
     is_alone: bool,
+    yielder: Yielder,
     /// Number of entries in the previous write.
     entries_before: u64,
     /// Data that was written and whose sync is not finished. In a simulation, this sync takes virtual time.
@@ -237,6 +239,7 @@ impl LogStorageActor {
             queue: Vec::new(),
             newest: BTreeMap::new(),
             is_alone: false,
+            yielder: Yielder::default(),
             entries_before: 0,
             syncing: None,
             share,
@@ -279,17 +282,16 @@ impl LogStorageActor {
     /// Waits briefly for more writes if the queued ones have less than half as many entries as the previous write.
     /// Clients that were answered together send their next requests one after another. Syncing after the first few
     /// would make the rest wait for another sync.
-    fn gather(&self) {
+    fn gather(&mut self) {
         let until = self.clock.now().after(GATHER_FOR);
         let is_little = || {
             let ordered = LogCounts::entries(self.share.orders().iter().map(|order| order.log.as_ref()));
             0 < ordered && 2 * ordered < self.entries_before
         };
         for _ in 0..LOOKS_MAX {
-            if !is_little() || self.clock.now() >= until {
+            if !is_little() || self.clock.now() >= until || !self.yielder.give_way() {
                 break;
             }
-            std::thread::yield_now();
         }
     }
 
