@@ -14,8 +14,8 @@ use crate::log_storage::disk::DiskFile;
 use crate::log_storage::error::{io_error, lacks_room};
 
 /// How far zeros are written ahead of small batches. A sync into blocks that were written before takes much less time
-/// than a sync that makes the file grow.
-const ZERO_AHEAD_BYTES: u64 = 1 << 20;
+/// than a sync that makes the file grow. The next sync also waits for the zeros, so more of them would be a longer pause.
+const ZERO_AHEAD_BYTES: u64 = 256 << 10;
 /// Minimum size of a large batch, in bytes. A large batch makes the file grow, because writing zeros first would double
 /// the work.
 const SMALL_BATCH_BYTES: usize = 64 << 10;

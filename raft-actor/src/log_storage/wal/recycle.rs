@@ -25,9 +25,6 @@ const MOVE_BYTES_MIN: u64 = 256 << 10;
 const IDLE_ZERO_BYTES: u64 = 256 << 10;
 /// Maximum distance to which zeros are prepared after the last record, in bytes.
 pub(super) const IDLE_AHEAD_BYTES: u64 = 4 << 20;
-/// Maximum number of segments that are recycled when a new one starts, because writes wait meanwhile. Each costs two
-/// changes of the directory, and one purge may release a hundred segments.
-const RETIRED_WITH_A_ROLL: usize = 2;
 /// The log may take up twice the size of its remaining entries, plus this number of segments. Beyond that, entries are
 /// copied to the end of the log, so that old segments can be removed.
 const SLACK_SEGMENTS: u64 = 4;
@@ -35,7 +32,9 @@ const SLACK_SEGMENTS: u64 = 4;
 impl Wal {
     /// Starts the next segment. Returns `Some` if there is no space for one; the log then continues where it was.
     pub(super) fn roll(&mut self) -> Result<Option<LogError>, LogError> {
-        self.retire(RETIRED_WITH_A_ROLL)?;
+        // Recycle only the segment that is needed now, because writes wait meanwhile. Other obsolete ones serve the next
+        // rolls, unless the log becomes idle or too large.
+        self.retire(1)?;
         let link = self.active.link_after();
         let beginning = encode_beginning(link, &self.shared.index());
         let next = match Active::prepare(&self.files, self.spare.take(), link, &beginning, &[]) {
