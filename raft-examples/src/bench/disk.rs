@@ -1,7 +1,8 @@
-//! Measures the disk alone. Every durable write takes at least this long.
+//! Measures the disk and the loopback network alone. Every durable write takes at least this long.
 
 use std::fs::File;
-use std::io::{self, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
@@ -22,6 +23,10 @@ pub(super) struct DiskTimes {
     /// own, all at the same time. This is the time until a majority of them has finished. On a single disk, the syncs
     /// delay each other.
     pub(super) quorum_append_us: f64,
+    /// The longest time that such a majority took. Requests wait as long when the disk pauses.
+    pub(super) quorum_append_us_max: f64,
+    /// A message of 256 bytes to another thread and back, over loopback TCP.
+    pub(super) round_trip_us: f64,
 }
 
 impl DiskTimes {
@@ -30,19 +35,45 @@ impl DiskTimes {
     /// # Errors
     /// If no files can be written in the directory.
     pub(super) fn measure(directory: &Path, nodes: u64) -> io::Result<Self> {
+        let synced_append_us = synced_append_us(directory)?;
+        let mut quorum = quorum_appends(directory, nodes, APPENDS)?;
         Ok(Self {
-            synced_append_us: synced_append_us(directory)?,
-            quorum_append_us: quorum_append_us(directory, nodes, APPENDS)?,
+            synced_append_us,
+            quorum_append_us: quiet_median_us(&mut quorum),
+            quorum_append_us_max: quorum.iter().max().map_or(0.0, |longest| longest.as_secs_f64() * 1e6),
+            round_trip_us: round_trip_us()?,
         })
     }
+
+    /// Returns the time of a remote client's write without Raft: a round trip to the leader, one to a follower, and a
+    /// majority of synced appends.
+    pub(super) fn floor_us(&self) -> f64 {
+        2.0 * self.round_trip_us + self.quorum_append_us
+    }
+}
+
+fn round_trip_us() -> io::Result<f64> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let mut here = TcpStream::connect(listener.local_addr()?)?;
+    let (mut there, _) = listener.accept()?;
+    here.set_nodelay(true)?;
+    there.set_nodelay(true)?;
+    let mut message = [0; RECORD_BYTES];
+    thread::spawn(move || while there.read_exact(&mut message).and_then(|()| there.write_all(&message)).is_ok() {});
+    repeated_us(|| here.write_all(&message).and_then(|()| here.read_exact(&mut message)))
 }
 
 fn synced_append_us(directory: &Path) -> io::Result<f64> {
     let mut appender = Appender::new(directory, RECORD_BYTES)?;
+    repeated_us(|| appender.append())
+}
+
+/// Returns how long `work` usually takes.
+fn repeated_us(mut work: impl FnMut() -> io::Result<()>) -> io::Result<f64> {
     let mut times = Vec::new();
     for _ in 0..APPENDS {
         let begun = Instant::now();
-        appender.append()?;
+        work()?;
         times.push(begun.elapsed());
     }
     Ok(quiet_median_us(&mut times))
@@ -80,7 +111,7 @@ impl Appender {
     }
 }
 
-fn quorum_append_us(directory: &Path, nodes: u64, appends: u64) -> io::Result<f64> {
+fn quorum_appends(directory: &Path, nodes: u64, appends: u64) -> io::Result<Vec<Duration>> {
     let (done, finished) = mpsc::channel();
     let mut writers = Vec::new();
     for _ in 0..nodes {
@@ -111,7 +142,7 @@ fn quorum_append_us(directory: &Path, nodes: u64, appends: u64) -> io::Result<f6
         }
         times.push(begun.elapsed());
     }
-    Ok(quiet_median_us(&mut times))
+    Ok(times)
 }
 
 /// Returns the lower quartile of the medians of all blocks.
@@ -143,7 +174,7 @@ mod tests {
     fn a_quorum_of_appends_comes_to_an_end_for_any_number_of_nodes() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         for nodes in [1, 2, 3] {
-            assert!(quorum_append_us(directory.path(), nodes, 20).expect("the directory takes files") > 0.0);
+            assert_eq!(quorum_appends(directory.path(), nodes, 20).expect("the directory takes files").len(), 20);
         }
     }
 }

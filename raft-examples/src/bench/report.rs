@@ -85,6 +85,9 @@ impl Report {
         if let (Some(sync), Some(quorum)) = (row.synced_append_us, row.quorum_append_us) {
             print!(" {sync:>8.1} {quorum:>10.1} {:>9.2}", row.p50_in_synced_appends.unwrap_or_default());
         }
+        if let Some(floor) = row.floor_us {
+            print!("  floor {floor:.0} us");
+        }
         if let Some(entries) = row.entries_per_sync {
             print!("  {entries:.1} entries/sync");
         }

@@ -120,6 +120,11 @@ pub(super) struct Row {
     pub(super) synced_append_us: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) quorum_append_us: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    quorum_append_us_max: Option<f64>,
+    /// The time of a write without Raft, if the nodes are processes; see [`DiskTimes::floor_us`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) floor_us: Option<f64>,
     /// The median latency divided by the time of a synced append.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) p50_in_synced_appends: Option<f64>,
@@ -176,6 +181,8 @@ impl Row {
             tried: Vec::new(),
             synced_append_us: disk.map(|disk| rounded(disk.synced_append_us, 10.0)),
             quorum_append_us: disk.map(|disk| rounded(disk.quorum_append_us, 10.0)),
+            quorum_append_us_max: disk.map(|disk| rounded(disk.quorum_append_us_max, 10.0)),
+            floor_us: disk.filter(|_| system.threads == Threads::Processes).map(|disk| rounded(disk.floor_us(), 10.0)),
             p50_in_synced_appends: disk.map(|disk| rounded(p50_us / disk.synced_append_us, 100.0)),
         }
     }
