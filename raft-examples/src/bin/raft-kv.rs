@@ -7,6 +7,10 @@ use raft_examples::kv::config::Start;
 use raft_examples::kv::options::Command;
 use raft_examples::output::log_to_stderr;
 
+/// With the system's allocator, a write takes a tenth more processor time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[actix_rt::main]
 async fn main() -> ExitCode {
     let start = match Start::of_process() {

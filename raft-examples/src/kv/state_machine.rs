@@ -108,7 +108,11 @@ impl Kv {
     }
 
     fn put(&mut self, key: String, value: String) -> Option<Arc<str>> {
-        self.values.insert(key.into(), value.into())
+        match self.values.get_mut(key.as_str()) {
+            // Keep the stored key, which saves an allocation.
+            Some(stored) => Some(std::mem::replace(stored, value.into())),
+            None => self.values.insert(key.into(), value.into()),
+        }
     }
 }
 

@@ -92,6 +92,8 @@ fn nothing_is_a_static() {
         }
     }
     found.retain(|place| !OF_A_THREAD.iter().any(|file| place.starts_with(file)));
+    // A program chooses its allocator with a static.
+    found.retain(|place| !(place.starts_with("raft-examples/src/bin/") && place.contains("static ALLOCATOR:")));
     none(found, "hosts, clusters and tests run in one process, so there must be no global state");
 }
 
