@@ -119,6 +119,26 @@ async fn a_cluster_starts_from_its_snapshots_without_applying_everything_again()
 }
 
 #[tokio::test]
+async fn a_snapshot_waits_until_the_log_is_a_multiple_of_the_last_one_also_after_a_restart() {
+    // A snapshot has a few hundred bytes, so the log grows to a few hundred kilobytes.
+    let builder = LocalCluster::<Ledger>::builder(1).durable().snapshot_every(10).snapshot_expansion(1_000);
+    let mut cluster = builder.start(Ledger::default).await.expect("starts");
+    write(cluster.node(1), 0..1, 10).await;
+    let first = cluster.node(1).with_timeout(PATIENCE).snapshot().await.expect("it is taken");
+    for _ in 0..2 {
+        for line in 0..200 {
+            write(cluster.node(1), line..line + 1, 10).await;
+        }
+        cluster.stop(1).await;
+        cluster.restart(1).await.expect("its directory is free and whole");
+        assert_eq!(cluster.node(1).status().snapshot_index, first);
+    }
+    write(cluster.node(1), 0..20, 100_000).await;
+    cluster.node(1).watch().wait_for(|status| status.snapshot_index > first).await.expect("it runs");
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
 async fn the_disk_holds_what_counts_and_a_few_segments() {
     let place = tempfile::tempdir().expect("a directory");
     let builder = LocalCluster::<Ledger>::builder(1).data_dir(place.path()).snapshot_every(500).log_tail(100);

@@ -39,6 +39,20 @@ fn the_disk_stays_bounded_although_an_idle_group_needs_the_oldest_segment() {
 }
 
 #[test]
+fn a_busy_log_reuses_each_of_the_segments_that_one_purge_has_released() {
+    let directory = temporary();
+    let (mut wal, mut model, mut next) = (open(directory.path()), Model::default(), 1);
+    for segment in 4..=7 {
+        while wal.active.segment.number < segment {
+            write(&mut wal, &mut model, &[append(1, commands(1, next..=next + 19))]);
+            next += 20;
+        }
+        write(&mut wal, &mut model, &[purge(1, next - 1)]);
+        assert_eq!(wal.older.len(), 3, "no file was removed, and none created, for segment {segment}");
+    }
+}
+
+#[test]
 fn nothing_of_a_recycled_segment_comes_back() {
     let directory = temporary();
     let (mut wal, mut model, mut next) = busy_and_idle(directory.path());
