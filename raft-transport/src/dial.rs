@@ -5,7 +5,7 @@
 //! parallel, as in RFC 8305 ("Happy Eyeballs"). The caller checks that the right node answers, and otherwise requests
 //! the next connection.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
@@ -55,7 +55,7 @@ impl Dialer {
             dialer: self,
             connect_timeout,
             waiting: addresses.into_iter().map(Place::new).collect(),
-            tried: BTreeSet::new(),
+            tried: Vec::new(),
             running: FuturesUnordered::new(),
             next_at: Instant::now(),
         }
@@ -136,7 +136,7 @@ pub(crate) struct Dial<'a> {
     dialer: &'a Dialer,
     connect_timeout: Duration,
     waiting: VecDeque<Place>,
-    tried: BTreeSet<SocketAddr>,
+    tried: Vec<SocketAddr>,
     running: FuturesUnordered<BoxFuture<'a, Step>>,
     /// When to try the next address in parallel.
     next_at: Instant,
@@ -184,8 +184,9 @@ impl Dial<'_> {
         let limit = self.connect_timeout;
         while let Some(place) = self.waiting.pop_front() {
             let attempt = match place.address {
-                Some(address) if self.tried.len() >= ADDRESSES_MAX || !self.tried.insert(address) => continue,
+                Some(address) if self.tried.len() >= ADDRESSES_MAX || self.tried.contains(&address) => continue,
                 Some(address) => {
+                    self.tried.push(address);
                     let opening = self.dialer.open(address, limit);
                     async move { Step::Opened(place, opening.await) }.boxed()
                 }

@@ -10,8 +10,7 @@ use std::io::{ErrorKind, Read};
 use rmp_serde::decode::Error;
 use serde::de::value::SeqDeserializer;
 use serde::de::{
-    Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error as _, MapAccess, SeqAccess, Unexpected,
-    VariantAccess, Visitor,
+    Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error as _, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 use serde::forward_to_deserialize_any;
 
@@ -281,16 +280,18 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
         items.end(count, value)
     }
 
-    /// Reads a struct or a map. The fields of a struct may also be a list, without their names.
+    /// Reads a struct or a map. The framework writes its own structs as maps.
     fn fields<'de, V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
         if OF_USER {
             return self.any(visitor);
         }
-        match self.token()? {
-            Token::Map(count) => self.entries(count, visitor),
-            Token::List(count) => self.elements(count, visitor),
-            _ => Err(Error::invalid_type(Unexpected::Other("a value without fields"), &visitor)),
-        }
+        let count = self.map_length()?;
+        self.entries(count, visitor)
+    }
+
+    fn map_length(&mut self) -> Result<u32, Error> {
+        let Token::Map(count) = self.token()? else { return Err(Error::custom("a record is no map")) };
+        Ok(count)
     }
 
     /// Reads the name of a field or of a variant in one of the framework's own values.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use actix::prelude::*;
+use litemap::LiteMap;
 use raft_consensus::{GroupId, LogIndex, NodeId};
 use tokio::sync::watch;
 
@@ -115,14 +116,14 @@ fn new_gate(builder: &HostBuilder, address: String, opened: &mut Opened) -> Gate
 
 /// The groups in a host's log.
 struct FoundGroups {
-    states: BTreeMap<GroupId, GroupState>,
+    states: LiteMap<GroupId, GroupState>,
     /// The addresses of their members.
     addresses: BTreeMap<NodeId, String>,
 }
 
 /// Reads from the log which groups the host has, and tells the gate who their members are.
 fn find_groups(opened: &mut Opened, only_group: Option<GroupId>, gate: &Gate) -> Result<FoundGroups, StartError> {
-    let (mut states, mut addresses) = (BTreeMap::new(), BTreeMap::new());
+    let (mut states, mut addresses) = (LiteMap::new_vec(), BTreeMap::new());
     // If this host joins its only group, the log does not contain that group before the group's leader has sent
     // something. So add it here.
     states.extend(opened.storage.groups().into_iter().chain(only_group).map(|group| (group, GroupState::Closed)));

@@ -62,10 +62,10 @@ struct State {
     /// The founders that have recorded our directory, each with the directory that it had itself at that time.
     confirmed_by: BTreeMap<NodeId, DirectoryId>,
     /// For each group, the members of its committed configuration and of later ones, which may still be committed.
-    members: BTreeMap<GroupId, BTreeSet<NodeId>>,
+    members: LiteMap<GroupId, BTreeSet<NodeId>>,
     /// For each group, the index of the latest configuration in our log, and whether that configuration records our
     /// present directory.
-    latest: BTreeMap<GroupId, (LogIndex, bool)>,
+    latest: LiteMap<GroupId, (LogIndex, bool)>,
     /// What admitted hosts have proved with logs that are newer than ours. An item is removed once our log contains the
     /// configuration that it names.
     ahead: LiteMap<NodeId, BTreeMap<GroupId, LogIndex>>,
@@ -136,8 +136,8 @@ impl Gate {
             directory,
             closed: false,
             confirmed_by: BTreeMap::new(),
-            members: BTreeMap::new(),
-            latest: BTreeMap::new(),
+            members: LiteMap::new(),
+            latest: LiteMap::new(),
             ahead: LiteMap::new(),
             admitted: BTreeMap::new(),
             departed: BTreeSet::new(),

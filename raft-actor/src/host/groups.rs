@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use litemap::LiteMap;
 use raft_consensus::GroupId;
 use tokio::sync::watch;
 
@@ -30,18 +31,18 @@ pub(super) enum GroupState {
 /// The states of all groups of a host. Shared by the host and its handles.
 #[derive(Debug, Default)]
 pub(super) struct Groups {
-    states: Mutex<BTreeMap<GroupId, GroupState>>,
+    states: Mutex<LiteMap<GroupId, GroupState>>,
     /// Each thread that prepares the start of a group, for example by loading its state machine, holds a receiver. So a
     /// stopping host can wait for these threads.
     preparations: watch::Sender<()>,
 }
 
 impl Groups {
-    pub(super) fn new(states: BTreeMap<GroupId, GroupState>) -> Self {
+    pub(super) fn new(states: LiteMap<GroupId, GroupState>) -> Self {
         Self { states: Mutex::new(states), preparations: watch::Sender::new(()) }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, GroupState>> {
+    fn lock(&self) -> MutexGuard<'_, LiteMap<GroupId, GroupState>> {
         // Every change is a single insertion or removal, so continue with a poisoned mutex.
         self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -173,7 +174,7 @@ mod tests {
     #[test]
     fn a_group_whose_destruction_was_given_up_is_busy_until_its_node_has_ended() {
         let group = GroupId::new(7);
-        let groups = Arc::new(Groups::new([(group, GroupState::Closed)].into()));
+        let groups = Arc::new(Groups::new(LiteMap::from_iter([(group, GroupState::Closed)])));
         groups.has_started(group);
         drop(groups.claim_to_destroy(group).expect("it runs"));
         assert!(matches!(groups.claim_closed(group), Err(GroupError::Busy { .. })) && groups.is_stopping(group));

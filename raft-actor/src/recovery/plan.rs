@@ -122,7 +122,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Returns the content of a new log for all groups of the host.
-    pub(super) fn new_log(&self, directory: DirectoryId) -> BTreeMap<GroupId, Kept<'a>> {
+    pub(super) fn new_log(&self, directory: DirectoryId) -> LiteMap<GroupId, Kept<'a>> {
         let log = &self.survey.log;
         let all = log.groups.iter().map(|(id, remains)| {
             let Some(group) = self.groups.get(id) else {
@@ -135,7 +135,9 @@ impl<'a> Plan<'a> {
             let configuration = Some(group.configuration(self.identity.node, directory));
             (*id, Kept { hard_state: group.hard_state(), base, source, through, configuration })
         });
-        collect(all)
+        let mut kept = LiteMap::new();
+        all.for_each(|(id, group)| drop(kept.insert(id, group)));
+        kept
     }
 
     pub(super) fn report(&self) -> Recovery {

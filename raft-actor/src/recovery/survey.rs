@@ -1,10 +1,10 @@
 //! Reads a data directory without changing anything.
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use litemap::{Entry, LiteMap};
 use raft_consensus::{GroupId, LogPosition};
 
 use super::RecoveryError;
@@ -67,7 +67,7 @@ pub(super) struct Survey {
     /// What the log was before its last repair. Empty unless that repair is not complete.
     pub(super) before_repair: Salvage,
     /// The snapshots of each group, newest first.
-    pub(super) snapshots: BTreeMap<GroupId, Vec<SnapshotLeft>>,
+    pub(super) snapshots: LiteMap<GroupId, Vec<SnapshotLeft>>,
 }
 
 impl Survey {
@@ -90,9 +90,9 @@ impl Survey {
         let log = Salvage::read(disk, &wal)?;
         let is_marked = log.groups.values().any(|remains| awaits_repair(remains.hard_state));
         let before_repair = if is_marked { Salvage::read_aside(disk, &wal)? } else { Salvage::default() };
-        let mut snapshots = BTreeMap::new();
+        let mut snapshots = LiteMap::new_vec();
         for group in groups_with_snapshots(disk, path)?.into_iter().chain(log.groups.keys().copied()) {
-            if let std::collections::btree_map::Entry::Vacant(place) = snapshots.entry(group) {
+            if let Entry::Vacant(place) = snapshots.entry(group) {
                 place.insert(survey(disk, &DataDirectory::snapshots_of(path, group), group)?);
             }
         }

@@ -36,11 +36,8 @@ pub(super) struct Parameters {
 }
 
 /// `GET /raft/events`: the present status of this node, and then everything that happens in it until it stops.
-pub(super) async fn events(
-    http: HttpRequest,
-    Node(node): Node,
-    parameters: Result<web::Query<Parameters>, actix_web::Error>,
-) -> actix_web::Result<HttpResponse> {
+pub(super) async fn events(http: HttpRequest, Node(node): Node) -> actix_web::Result<HttpResponse> {
+    let parameters = web::Query::<Parameters>::from_query(http.query_string());
     let known = "per_second=EVENTS";
     let parameters = parameters.map_err(|error| Refusal::of_parameter(&error, known))?;
     let limit = parameters.per_second.map(|per_second| Limit::new(per_second.max(2)));

@@ -29,7 +29,8 @@ use std::time::Duration;
 use actix_web::dev::{HttpServiceFactory, Payload};
 use actix_web::http::header::{ALLOW, HeaderValue};
 use actix_web::middleware::from_fn;
-use actix_web::{Error, FromRequest, HttpRequest, HttpResponse, Resource, ResponseError, Route, web};
+use actix_web::{Error, FromRequest, HttpRequest, HttpResponse, Resource, Responder, ResponseError, Route, web};
+use futures_util::future::{FutureExt, LocalBoxFuture};
 use serde::Deserialize;
 
 use crate::{RaftAdmin, RaftHandle, StateMachine};
@@ -81,19 +82,30 @@ pub fn admin_routes<S: StateMachine>(config: &mut web::ServiceConfig) {
 }
 
 fn add_routes(config: &mut web::ServiceConfig, finder: Finder) {
-    let shown = |path, get, head| shown(path, finder, get, head);
-    let posted = |path, post| posted(path, finder, post);
+    let live: Answer = |_, node, _| Box::pin(health::live(node).map(Ok));
+    let ready: Answer = |http, node, _| Box::pin(health::ready(http, node));
+    let status: Answer = |http, node, _| Box::pin(status::status(http, node));
+    let metrics: Answer = |http, node, _| {
+        Box::pin(async move { Ok(metrics::metrics(node).await.respond_to(&http).map_into_boxed_body()) })
+    };
+    let events: Answer = |http, node, _| Box::pin(events::events(http, node));
+    let backup: Answer = |http, node, _| Box::pin(backup::backup(http, node));
+    let read = |path, answer: Answer| shown(path, finder, web::get().to(answer), web::head().to(answer));
+    let posted = |path, answer: Answer| posted(path, finder, web::post().to(answer));
     config
-        .service(shown("/health/live", web::get().to(health::live), web::head().to(health::live)))
-        .service(shown("/health/ready", web::get().to(health::ready), web::head().to(health::ready)))
-        .service(shown("/raft/status", web::get().to(status::status), web::head().to(status::status)))
-        .service(shown("/raft/metrics", web::get().to(metrics::metrics), web::head().to(metrics::metrics)))
-        .service(shown("/raft/events", web::get().to(events::events), web::head().to(events::head)))
-        .service(fetched("/raft/backup", finder, web::get().to(backup::backup), web::head().to(backup::head)))
-        .service(posted("/raft/membership", web::post().to(membership::membership)))
-        .service(posted("/raft/snapshot", web::post().to(snapshot::snapshot)))
-        .service(posted("/raft/transfer", web::post().to(transfer::transfer)));
+        .service(read("/health/live", live))
+        .service(read("/health/ready", ready))
+        .service(read("/raft/status", status))
+        .service(read("/raft/metrics", metrics))
+        .service(shown("/raft/events", finder, web::get().to(events), web::head().to(events::head)))
+        .service(fetched("/raft/backup", finder, web::get().to(backup), web::head().to(backup::head)))
+        .service(posted("/raft/membership", |http, node, body| Box::pin(membership::membership(http, node, body))))
+        .service(posted("/raft/snapshot", |http, node, _| Box::pin(snapshot::snapshot(http, node))))
+        .service(posted("/raft/transfer", |http, node, body| Box::pin(transfer::transfer(http, node, body))));
 }
+
+/// A handler. All have this type, because the compiler generates actix-web's code for a route again for each type.
+type Answer = fn(HttpRequest, Node, web::Payload) -> LocalBoxFuture<'static, Result<HttpResponse, Error>>;
 
 /// Finds the node for a request, whatever the type of its state machine.
 #[derive(Clone, Copy)]

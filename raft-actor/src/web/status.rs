@@ -48,11 +48,8 @@ struct Answer<'a> {
 }
 
 /// `GET /raft/status`: the status of this node. It only waits, and can only fail, with `consistency=linearizable`.
-pub(super) async fn status(
-    http: HttpRequest,
-    Node(node): Node,
-    parameters: Result<web::Query<Parameters>, actix_web::Error>,
-) -> actix_web::Result<HttpResponse> {
+pub(super) async fn status(http: HttpRequest, Node(node): Node) -> actix_web::Result<HttpResponse> {
+    let parameters = web::Query::<Parameters>::from_query(http.query_string());
     let known = "consistency=stale|linearizable and timeout_ms=MILLISECONDS";
     let parameters = parameters.map_err(|error| Refusal::of_parameter(&error, known))?;
     match parameters.consistency {

@@ -3,7 +3,6 @@
 //! A marker file exists from before the first write until the identity is there. So no node starts in a directory that
 //! was filled only in part, and a later attempt may remove everything that an interrupted one has left.
 
-use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -83,11 +82,12 @@ fn remove_all(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     let (identity, others): (Vec<_>, Vec<_>) =
         files(disk, path)?.into_iter().partition(|file| *file == path.join(IDENTITY_FILE));
     for files in [identity, others] {
-        let mut directories = BTreeSet::new();
+        let mut directories = Vec::new();
         for file in &files {
             disk.remove(file).map_err(io_error("remove", file))?;
             directories.extend(file.parent());
         }
+        directories.dedup();
         for directory in directories {
             disk.sync_directory(directory).map_err(io_error("sync", directory))?;
         }

@@ -14,9 +14,9 @@
 //! After a crash before the new segment has its name, the damaged log is unchanged. After a later crash, the next
 //! opening continues with step 4.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use litemap::LiteMap;
 use raft_consensus::{Configuration, DamageId, GroupId, HardState};
 
 use super::active::{Active, Carried, Link, encode_beginning};
@@ -116,11 +116,11 @@ fn advised(damage: LogError, advice: &'static str) -> LogError {
 #[derive(Debug, Default)]
 struct LastWords {
     /// The hard states of all groups. `None` if they may have changed in a record that cannot be read.
-    hard_states: Option<BTreeMap<GroupId, HardState>>,
+    hard_states: Option<LiteMap<GroupId, HardState>>,
     /// A list of all hard states that is being read: the number of groups still to come, and the hard states so far.
-    restated: Option<(u64, BTreeMap<GroupId, HardState>)>,
+    restated: Option<(u64, LiteMap<GroupId, HardState>)>,
     /// The latest configuration that was read for each group.
-    configurations: BTreeMap<GroupId, Configuration>,
+    configurations: LiteMap<GroupId, Configuration>,
 }
 
 impl LastWords {
@@ -175,9 +175,9 @@ impl LastWords {
         match header.kind {
             Kind::Segment => {
                 let beginning: Option<Beginning> = decode_record(payload).ok();
-                self.restated = beginning.map(|beginning| (beginning.groups, BTreeMap::new()));
+                self.restated = beginning.map(|beginning| (beginning.groups, LiteMap::new()));
             }
-            Kind::Barrier if header.index > 0 => self.restated = Some((header.index, BTreeMap::new())),
+            Kind::Barrier if header.index > 0 => self.restated = Some((header.index, LiteMap::new())),
             Kind::GroupState => match decode_record::<Shape>(payload) {
                 Ok(shape) => {
                     self.configurations.insert(group, shape.last_configuration().clone());
@@ -255,7 +255,7 @@ fn beginning_of(files: &Files, number: u32) -> Result<Option<(Arc<Segment>, Begi
 }
 
 /// Sets the latest hard state of each group, and records in it that the group's log has this damage.
-fn mark(index: &mut Index, hard_states: BTreeMap<GroupId, HardState>, damage: DamageId) {
+fn mark(index: &mut Index, hard_states: LiteMap<GroupId, HardState>, damage: DamageId) {
     index.groups.retain(|group, _| hard_states.contains_key(group));
     for (id, hard_state) in hard_states {
         let group = index.groups.entry(id).or_default();

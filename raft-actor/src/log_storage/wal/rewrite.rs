@@ -3,10 +3,10 @@
 //! The new log is a single segment. It becomes the log when the file gets its name, and the old segments have no
 //! meaning from then on. So a crash leaves the old log or the new one.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use litemap::LiteMap;
 use raft_consensus::{Configuration, GroupId, HardState, LogIndex, LogPosition};
 
 use super::active::{Active, Link, encode_beginning, too_large};
@@ -50,7 +50,7 @@ type Record = (Label, Vec<u8>);
 pub(crate) fn rewrite(
     disk: &Arc<dyn Disk>,
     directory: &Path,
-    groups: &BTreeMap<GroupId, Kept<'_>>,
+    groups: &LiteMap<GroupId, Kept<'_>>,
 ) -> Result<(), LogError> {
     let files = Files::open(Arc::clone(disk), directory.to_owned())?;
     let survey = files.survey()?;

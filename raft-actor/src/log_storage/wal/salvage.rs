@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use litemap::LiteMap;
 use raft_consensus::{GroupId, LogIndex};
 
 use super::index::Location;
@@ -32,7 +33,7 @@ pub(crate) struct Salvage {
     /// The places that cannot be read although they were durable, in the order of the log.
     pub(crate) damage: Vec<DamagedPlace>,
     /// The groups of the log.
-    pub(crate) groups: BTreeMap<GroupId, Remains>,
+    pub(crate) groups: LiteMap<GroupId, Remains>,
 }
 
 /// A segment, and what it contains.
