@@ -88,7 +88,7 @@ groups:
           summary: "Node {{ $labels.node }} of {{ $labels.cluster }} runs a build that does not understand a command."
           what_to_do: docs/METRICS.md#cannot-apply
       - alert: No snapshots
-        expr: raft_last_applied - raft_snapshot_index > 500000
+        expr: raft_last_applied - raft_snapshot_index > 500000 unless raft_snapshot_postponed == 1
         for: 10m
         labels: {severity: ticket}
         annotations:

@@ -48,6 +48,13 @@ impl Compaction {
         has_enough && self.may_take(applied)
     }
 
+    /// Returns whether the entries since the newest snapshot are too small for another one, whatever their number is.
+    /// Snapshots that have failed do not count.
+    pub(crate) fn is_postponed(&self, settings: &Settings, log: &Log, applied: LogIndex) -> bool {
+        let bytes = log.bytes_between(self.covered().index, applied);
+        bytes < self.counted_bytes_min && (settings.snapshot_bytes == 0 || bytes < settings.snapshot_bytes)
+    }
+
     /// Returns whether a snapshot may be taken now: it would cover more than the newest one, and no other is in
     /// progress.
     pub(crate) fn may_take(&self, applied: LogIndex) -> bool {

@@ -64,6 +64,9 @@ pub struct Status {
     pub durable_index: LogIndex,
     /// The last index that the snapshot covers; zero without a snapshot.
     pub snapshot_index: LogIndex,
+    /// Whether the next snapshot [waits for a larger log](crate::HostBuilder::snapshot_expansion).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub snapshot_postponed: bool,
     /// The index of the first entry in the log. If the log is empty, the index of the next entry.
     pub first_log_index: LogIndex,
     /// The first entry of each term in the log, by ascending term; only the last 16.
@@ -188,6 +191,7 @@ impl Status {
             last_log_index: core.last.index,
             durable_index: core.durable,
             snapshot_index: core.snapshot.index,
+            snapshot_postponed: false,
             first_log_index: core.base.index.next(),
             log_terms: Vec::new(),
             voters: voters.collect(),
@@ -221,6 +225,7 @@ impl Status {
         self.last_log_index = raft.log().last().index;
         self.durable_index = raft.durable();
         self.snapshot_index = raft.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
+        self.snapshot_postponed = raft.is_snapshot_postponed();
         self.first_log_index = raft.log().base().index.next();
         let log_terms = || raft.log().terms().skip(raft.log().terms().len().saturating_sub(LOG_TERMS_MAX));
         if !log_terms().eq(self.log_terms.iter().copied()) {

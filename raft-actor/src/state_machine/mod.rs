@@ -108,8 +108,8 @@ pub trait StateMachine: Snapshot + Send + 'static {
         0
     }
 
-    /// Returns the present state in a form that other threads can read while later commands are applied. Stale reads, and
-    /// lease reads at the leader, are then answered on the caller's thread, without a message to the node. Return `None`,
+    /// Returns the present state in a form that other threads can read while later commands are applied. Queries then run
+    /// on the caller's thread. Stale reads, and lease reads at the leader, need no message to the node. Return `None`,
     /// the default, if that would copy much: the state machine's own thread then answers all queries.
     ///
     /// This is worth it for states that are cheap to share: in persistent maps, behind an `Arc`, or in a database with

@@ -160,6 +160,8 @@ impl Metrics {
         let help =
             "1 if the disk is nearly full. The node then takes no commands, and leads only if no other voter can.";
         self.gauge("raft_disk_full", help, (status.disk_room != Room::Enough).into());
+        let help = "1 while the next snapshot waits until the log is a multiple of the last one.";
+        self.gauge("raft_snapshot_postponed", help, status.snapshot_postponed.into());
         if let Some(free) = log.disk_free_bytes {
             self.gauge("raft_disk_free_bytes", "The free space of the log's disk.", free);
         }

@@ -129,6 +129,7 @@ async fn a_snapshot_waits_until_the_log_is_a_multiple_of_the_last_one_also_after
         for line in 0..200 {
             write(cluster.node(1), line..line + 1, 10).await;
         }
+        assert!(cluster.node(1).status().snapshot_postponed);
         cluster.stop(1).await;
         cluster.restart(1).await.expect("its directory is free and whole");
         assert_eq!(cluster.node(1).status().snapshot_index, first);

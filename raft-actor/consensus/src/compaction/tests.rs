@@ -49,6 +49,17 @@ fn a_postponed_snapshot_needs_its_entries_and_their_size_or_the_limit_in_bytes()
 }
 
 #[test]
+fn a_snapshot_that_is_overdue_does_not_count_as_postponed() {
+    let mut compaction = Compaction { counted_bytes_min: 40 * ENTRY_BYTES, ..Compaction::new(Some(snapshot(10))) };
+    compaction.failed(LogIndex::new(45));
+    let postponed = |bytes, applied| {
+        compaction.is_postponed(&settings(|s| s.snapshot_bytes = bytes), &log(0, 100), LogIndex::new(applied))
+    };
+    assert!(postponed(0, 49) && !postponed(0, 50));
+    assert!(!postponed(30 * ENTRY_BYTES, 49));
+}
+
+#[test]
 fn one_snapshot_is_taken_at_a_time_and_one_that_failed_is_not_repeated_at_once() {
     let (log, settings) = (log(0, 100), settings(|s| s.snapshot_entries = 20));
     let mut compaction = Compaction::new(None);

@@ -13,6 +13,12 @@ impl Raft {
         self.shared.compaction.counted_bytes_min = log_bytes_min;
     }
 
+    /// Returns whether the next snapshot [waits](Self::postpone_snapshots) for a larger log.
+    pub fn is_snapshot_postponed(&self) -> bool {
+        let shared = &self.shared;
+        shared.compaction.is_postponed(&shared.settings, shared.log(), shared.applied)
+    }
+
     /// Orders a snapshot if enough entries were applied since the last one.
     pub(super) fn take_snapshot_if_due(&mut self, effects: &mut Effects) {
         let shared = &self.shared;
