@@ -5,6 +5,7 @@
 //! ranges. Each slot is settled exactly once, by the first of these: the state machine's answer, the deadline, or the
 //! end of the node. Later ones find the slot settled and do nothing.
 
+use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -49,8 +50,8 @@ pub(crate) struct Page<R: Request> {
     /// Set if the thread that used the first slot is busy-polling. Other threads leave the wakers of that thread's
     /// tasks here, and the thread wakes its tasks itself.
     post: Option<Arc<Post>>,
-    /// Set if callers can answer their inputs themselves.
-    resume: Option<Resume<R>>,
+    /// Set if callers can answer their inputs themselves. It catches panics of the user's code.
+    resume: AssertUnwindSafe<Option<Resume<R>>>,
 }
 
 struct Slot<R: Request> {
@@ -111,7 +112,7 @@ impl<R: Request> Page<R> {
             slots: (0..slots).map(|_| vacant()).collect(),
             bytes_through: (0..slots).map(|_| AtomicU64::new(0)).collect(),
             post: busy_poll::post(),
-            resume,
+            resume: AssertUnwindSafe(resume),
         })
     }
 

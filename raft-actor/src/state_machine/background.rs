@@ -1,7 +1,8 @@
 //! Runs long work at a low priority.
 //!
 //! Writing a snapshot keeps a processor busy for as long as it takes to encode the state and to read it back. If all
-//! processors are in use, clients would wait for it. Nobody waits for the snapshot itself.
+//! processors are in use, clients would wait for it. The price is that a snapshot takes up to ten times as long then,
+//! also if an operator waits for it.
 
 use std::panic::resume_unwind;
 use std::thread::{Builder, scope};

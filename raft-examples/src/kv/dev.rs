@@ -19,7 +19,8 @@ use super::serve::{Served, listen, prepare_process, serve};
 use super::snapshots::Snapshots;
 use crate::output::{Lines, Output};
 
-/// Runs the nodes until the process is asked to stop.
+/// Runs the nodes until the process is asked to stop. Only `snapshot_every` decides when snapshots are taken;
+/// [`Start::run`](super::config::Start::run) also knows whether that is the default.
 ///
 /// # Errors
 /// The reason why a node cannot start or continue.

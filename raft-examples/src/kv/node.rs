@@ -15,7 +15,8 @@ use super::serve::{Served, listen, prepare_process, serve};
 use super::snapshots::Snapshots;
 use crate::output::{Lines, Output};
 
-/// Runs one node until the process is asked to stop.
+/// Runs one node until the process is asked to stop. Only `snapshot_every` decides when snapshots are taken;
+/// [`Start::run`](super::config::Start::run) also knows whether that is the default.
 ///
 /// # Errors
 /// The reason why the node cannot start or continue.

@@ -5,7 +5,7 @@ use std::io;
 use super::DiskFile;
 
 /// Number of bytes that are written before the next sync.
-const SYNC_EVERY_BYTES: usize = 256 << 10;
+const SYNC_EVERY_BYTES: usize = 1 << 20;
 
 /// Syncs a large file again and again while it is written, instead of only at its end. The disk would then be busy with the
 /// whole file at once, and the syncs of the log would wait for that: for 100 ms and more with a few dozen megabytes.
@@ -51,7 +51,7 @@ mod tests {
     use crate::log_storage::sim_disk::SimDisk;
 
     #[test]
-    fn a_file_is_durable_but_for_its_last_piece_and_a_failure_is_not_forgotten() {
+    fn a_file_is_durable_but_for_its_last_megabyte_and_a_failure_is_not_forgotten() {
         let (disk, path, piece) = (SimDisk::new(1), Path::new("/data/large"), vec![7; SYNC_EVERY_BYTES / 4]);
         let process = disk.process();
         process.create_directory(Path::new("/data")).unwrap();

@@ -386,6 +386,9 @@ impl LogStorage for Wal {
             if wal.active.shortage == Shortage::None {
                 wal.active.shortage = Shortage::Disk;
             }
+            if !wal.is_unsynced {
+                wal.retire(usize::MAX)?;
+            }
             wal.give_room_back()?;
             wal.active.shorten(IDLE_AHEAD_BYTES)
         })

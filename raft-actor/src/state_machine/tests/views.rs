@@ -163,3 +163,10 @@ async fn the_end_of_the_actor_withdraws_its_view() {
         tokio::task::yield_now().await;
     }
 }
+
+/// Programs may call `catch_unwind` on their requests.
+const _: () = {
+    const fn is<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
+    is::<crate::handle::PendingRead<List>>();
+    is::<crate::handle::PendingWrite<List>>();
+};

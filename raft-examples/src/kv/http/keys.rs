@@ -3,6 +3,8 @@
 //! actix-web matches patterns such as `/kv/{key}` with regular expressions. For a short write, that took an eighth of the
 //! time that the HTTP thread spends outside of the kernel.
 
+use actix_web::dev::Url;
+use actix_web::guard::GuardContext;
 use actix_web::http::Method;
 use actix_web::{HttpRequest, HttpResponse, web};
 use raft_actor::RaftHandle;
@@ -19,7 +21,15 @@ enum Place {
     Swap,
 }
 
-/// Answers any request whose path begins with `/kv/`.
+/// Returns whether a request is about a key. An application may have routes of its own for other paths below `/kv`, and it
+/// may put ours into a scope.
+pub(super) fn is_known(request: &GuardContext<'_>) -> bool {
+    let url = Url::new(request.head().uri.clone());
+    let path = url.path();
+    path.match_indices('/').any(|(at, _)| path[at..].strip_prefix("/kv").and_then(place_of).is_some())
+}
+
+/// Answers a request about a key.
 pub(super) async fn answer(
     http: HttpRequest,
     raft: RaftHandle<Kv>,
@@ -52,6 +62,17 @@ fn place_of(path: &str) -> Option<Place> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[actix_rt::test]
+    async fn an_application_keeps_its_own_routes_below_kv() {
+        use actix_web::{App, test};
+        let own = web::resource(["/kv", "/kv/{key}/history"]).to(HttpResponse::NoContent);
+        let app = test::init_service(App::new().configure(super::super::routes).service(own)).await;
+        for path in ["/kv", "/kv/x/history"] {
+            let response = test::call_service(&app, test::TestRequest::with_uri(path).to_request()).await;
+            assert_eq!(response.status(), 204, "{path}");
+        }
+    }
 
     #[test]
     fn a_path_stands_for_a_key_or_its_swap_or_nothing() {

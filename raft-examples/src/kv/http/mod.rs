@@ -20,6 +20,7 @@
 //! `?timeout_ms=`, with a default of 5000. Keys and values are UTF-8 text. A write returns the previous value as a JSON
 //! string, which cannot contain any other encoding.
 
+use actix_web::guard::fn_guard;
 use actix_web::http::header::{ALLOW, HeaderValue};
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
 use raft_actor::web::{admin_routes, page};
@@ -44,7 +45,7 @@ pub use request::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 /// Registers the routes. The application's data must contain the node's `RaftHandle<Kv>`.
 pub fn routes(config: &mut web::ServiceConfig) {
     config
-        .service(web::scope("/kv").default_service(web::to(keys::answer)))
+        .service(web::scope("/kv").guard(fn_guard(keys::is_known)).default_service(web::to(keys::answer)))
         // This route replaces the one for the same path in `admin_routes`, because it is registered first.
         .service(
             web::resource(["/raft/metrics", "/raft/metrics/"])

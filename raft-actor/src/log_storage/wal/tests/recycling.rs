@@ -50,6 +50,8 @@ fn a_busy_log_reuses_each_of_the_segments_that_one_purge_has_released() {
         write(&mut wal, &mut model, &[purge(1, next - 1)]);
         assert_eq!(wal.older.len(), 3, "no file was removed, and none created, for segment {segment}");
     }
+    wal.make_room().unwrap();
+    assert!(wal.older.is_empty(), "a full disk gets them back");
 }
 
 #[test]
