@@ -172,15 +172,21 @@ impl Drop for Awake {
 /// # tokio::task::yield_now().await;
 /// # }));
 /// ```
-#[expect(clippy::disallowed_methods, reason = "it is about this thread, not about the time of nodes")]
 pub async fn busy_poll(limit: Duration) {
+    let mut yielder = Yielder::default();
+    poll_with(limit, || yielder.give_way()).await;
+}
+
+/// Busy-polls, and calls `give_way` whenever there is nothing to do. If that returns `false`, the thread may sleep.
+#[expect(clippy::disallowed_methods, reason = "it is about this thread, not about the time of nodes")]
+async fn poll_with(limit: Duration, mut give_way: impl FnMut() -> bool) {
     if WATCH.with_borrow_mut(|watch| watch.limit.replace(limit)).is_some() {
         // Another task already busy-polls on this thread, and now uses the new limit. So this one has nothing to do.
         return std::future::pending().await;
     }
     let post = WATCH.with_borrow(|watch| Arc::clone(&watch.post));
     let _awake = Awake { post: Arc::clone(&post), _stays: PhantomData };
-    let (mut spare, mut yielder) = (Vec::new(), Yielder::default());
+    let mut spare = Vec::new();
     loop {
         poll_fn(|cx| {
             WATCH.with_borrow_mut(|watch| {
@@ -209,7 +215,7 @@ pub async fn busy_poll(limit: Duration) {
                 break;
             }
             // If tasks were woken, let them run at once. Otherwise let other threads use this processor.
-            if !is_news && !yielder.give_way() {
+            if !is_news && !give_way() {
                 break;
             }
             yield_now().await;
@@ -236,6 +242,11 @@ mod tests {
         }
     }
 
+    /// Busy-polls as on an idle machine, so that the tests do not depend on other programs.
+    fn busy_poll(limit: Duration) -> impl Future<Output = ()> {
+        poll_with(limit, || true)
+    }
+
     /// Polls the future once, and returns whether it wants another turn.
     fn turn(turns: &Arc<Turns>, polling: Pin<&mut impl Future<Output = ()>>) -> bool {
         let before = turns.0.load(Ordering::Relaxed);
@@ -251,6 +262,15 @@ mod tests {
         stir();
         assert_eq!(turns.0.load(Ordering::Relaxed), 1, "a request ends the sleep");
         assert!((0..100).all(|_| turn(&turns, polling.as_mut())), "it looks again and again");
+    }
+
+    #[test]
+    fn the_thread_sleeps_if_another_one_needs_the_processor() {
+        let turns = Arc::<Turns>::default();
+        let mut polling = pin!(poll_with(Duration::from_secs(3600), || false));
+        turn(&turns, polling.as_mut());
+        stir();
+        assert!(!turn(&turns, polling.as_mut()));
     }
 
     #[test]

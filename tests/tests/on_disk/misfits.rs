@@ -38,6 +38,18 @@ async fn live(disk: &SimDisk, till: &mut Till, writes: usize) {
     kill(disk, raft).await;
 }
 
+/// Takes a snapshot, and waits until the log on the disk is purged through it. A node that is killed may not have
+/// finished the snapshots that it began by itself.
+async fn purge_log(disk: &SimDisk, till: &mut Till) {
+    let raft = start(disk).await.expect("starts");
+    raft.read(Get(0)).await.expect("it leads");
+    let through = raft.snapshot().await.expect("there is room");
+    raft.watch().wait_for(|status| status.first_log_index > through).await.expect("it runs");
+    // The sync of this write also makes the purge durable.
+    till.write(&raft).await.expect("it works");
+    kill(disk, raft).await;
+}
+
 async fn refusal(disk: &SimDisk) -> StartError {
     match start(disk).await {
         Ok(raft) => panic!("it starts: {:?}", raft.status()),
@@ -63,6 +75,7 @@ async fn a_machine_that_is_behind_the_log_gets_the_snapshot_that_fills_the_gap()
     live(&disk, &mut till, 3).await;
     let backup = machine_of(&disk);
     live(&disk, &mut till, 40).await;
+    purge_log(&disk, &mut till).await;
     put_machine(&disk, &backup);
     let raft = start(&disk).await.expect("the snapshot covers the purged entries");
     assert!(raft.status().first_log_index.get() > 20);
@@ -81,6 +94,7 @@ async fn a_machine_that_is_behind_the_log_is_refused_without_such_a_snapshot() {
     live(&disk, &mut till, 3).await;
     let backup = machine_of(&disk);
     live(&disk, &mut till, 40).await;
+    purge_log(&disk, &mut till).await;
     put_machine(&disk, &backup);
     let process = disk.process();
     let directory = Path::new("/data/snapshots/1");
