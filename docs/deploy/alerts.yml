@@ -53,11 +53,11 @@ groups:
           summary: "One write in a hundred to the log of node {{ $labels.node }} of {{ $labels.cluster }} takes longer than 100 ms."
           what_to_do: docs/METRICS.md#slow-disk
       - alert: Disks full
-        expr: sum by (cluster) (raft_disk_full) > 0.5 * max by (cluster) (raft_voters)
+        expr: count by (cluster) (raft_disk_full == 1 unless ignoring (role) raft_role{role="learner"} == 1) >= 0.5 * max by (cluster) (raft_voters)
         for: 0s
         labels: {severity: page}
         annotations:
-          summary: "Clients of cluster {{ $labels.cluster }} cannot write: the disks of a majority are nearly full."
+          summary: "Clients of cluster {{ $labels.cluster }} cannot write: too many disks are nearly full."
           what_to_do: docs/METRICS.md#disks-full
       - alert: Disk full
         expr: raft_disk_full == 1
