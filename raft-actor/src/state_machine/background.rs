@@ -7,15 +7,19 @@
 use std::panic::resume_unwind;
 use std::thread::{Builder, scope};
 
+use tokio::runtime::Handle;
+
 /// Runs `work` on a thread that gets little time while others need the processors, and waits for the result. If no
 /// thread can be started, runs it on this one.
 pub(super) fn in_background<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-    let dispatch = tracing::dispatcher::get_default(Clone::clone);
+    // The user's code finds the same subscriber and runtime there as on this thread.
+    let (dispatch, runtime) = (tracing::dispatcher::get_default(Clone::clone), Handle::try_current().ok());
     let mut work = Some(work);
     let mut run = || work.take().map(|work| work());
     let result = scope(|scope| {
         let thread = Builder::new().name("raft-snapshot".to_owned()).spawn_scoped(scope, || {
             lower_priority();
+            let _runtime = runtime.as_ref().map(Handle::enter);
             tracing::dispatcher::with_default(&dispatch, &mut run)
         });
         thread.ok().map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
@@ -43,6 +47,12 @@ mod tests {
         let here = std::thread::current().id();
         assert_ne!(in_background(|| std::thread::current().id()), here);
         assert!(std::panic::catch_unwind(|| in_background(|| panic!("it fails"))).is_err());
+    }
+
+    #[tokio::test]
+    async fn the_work_can_use_the_runtime_of_its_caller() {
+        let task = in_background(|| tokio::spawn(async { 7 }));
+        assert_eq!(task.await.expect("it runs here"), 7);
     }
 
     #[cfg(target_os = "linux")]

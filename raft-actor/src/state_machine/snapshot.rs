@@ -45,7 +45,8 @@ pub trait Snapshot: Sized {
     /// Returns the current state. Runs on the state machine's actor, so nothing is applied meanwhile.
     fn freeze(&self) -> Self::Frozen;
 
-    /// Writes a frozen state. Runs on another thread than the state machine's actor.
+    /// Writes a frozen state. Runs on another thread than the state machine's actor. On Linux, that thread has a low
+    /// priority, which threads that it starts inherit.
     ///
     /// # Errors
     /// If `out` fails, or if the state cannot be encoded.
