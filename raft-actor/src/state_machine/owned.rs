@@ -260,7 +260,7 @@ impl<S: StateMachine> AnyMachine for Owned<S> {
     fn answer_queries(&self, callers: &mut Answers) {
         while !callers.is_empty() {
             // A view contains everything that was applied, so the caller finds at least the present state in it.
-            if self.publisher.has_view() && callers.give_back::<Reads<S>>() {
+            if self.publisher.has_lasting_view() && callers.give_back::<Reads<S>>() {
                 continue;
             }
             let Some(query) = callers.input::<Reads<S>>() else {

@@ -2,6 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use raft_consensus::LogIndex;
 use tokio::sync::watch;
@@ -35,6 +36,12 @@ impl<S: StateMachine> Publisher<S> {
         self.has_view
     }
 
+    /// Returns whether callers should answer their confirmed reads from the view. They should not while the node shuts
+    /// down, because the view may be gone before they run.
+    pub(crate) fn has_lasting_view(&self) -> bool {
+        self.has_view && self.views.is_open.load(Ordering::Acquire)
+    }
+
     /// Publishes the present state of the machine, if it has views and callers read them. `through`: the last entry that it
     /// has applied.
     pub(crate) fn publish(&mut self, machine: &S, through: LogIndex) {
@@ -45,10 +52,7 @@ impl<S: StateMachine> Publisher<S> {
         // `view` borrows the state machine immutably, so a panic in it cannot have changed the state.
         let view = catch_unwind(AssertUnwindSafe(|| machine.view())).unwrap_or_else(|panic| {
             let message = panic_message(&*panic);
-            tracing::error!(
-                message,
-                "the state machine panicked in view; until the next batch, its actor answers all reads"
-            );
+            tracing::error!(message, "the state machine panicked in view; without one, its actor answers all reads");
             None
         });
         let Some(view) = view else { return self.withdraw() };

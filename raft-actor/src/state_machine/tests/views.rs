@@ -98,6 +98,18 @@ async fn a_linearizable_read_uses_the_view_after_its_round_even_if_the_node_begi
 }
 
 #[actix_rt::test]
+async fn a_read_that_is_confirmed_during_the_shutdown_does_not_depend_on_the_view() {
+    let bench = start_with_views();
+    bench.has_applied(1, &["a"]).await;
+    let mut read = bench.queue.read(0, Consistency::Linearizable, SECOND);
+    assert!(is_pending(&mut read));
+    let waiting = bench.batch().reads;
+    bench.clients.close(Failure::ShuttingDown);
+    bench.answer(waiting).await;
+    assert_eq!(read.await.expect("answered").as_deref(), Some("a 1@3"));
+}
+
+#[actix_rt::test]
 async fn a_confirmed_read_whose_view_was_withdrawn_needs_no_second_round() {
     let bench = start_with_views();
     let mut read = bench.confirmed_read().await;
