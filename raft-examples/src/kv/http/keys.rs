@@ -21,12 +21,10 @@ enum Place {
     Swap,
 }
 
-/// Returns whether a request is about a key. An application may have routes of its own for other paths below `/kv`, and it
-/// may put ours into a scope.
+/// Returns whether a request is about a key. An application may have routes of its own for other paths below `/kv`.
 pub(super) fn is_known(request: &GuardContext<'_>) -> bool {
     let url = Url::new(request.head().uri.clone());
-    let path = url.path();
-    path.match_indices('/').any(|(at, _)| path[at..].strip_prefix("/kv").and_then(place_of).is_some())
+    url.path().strip_prefix("/kv").and_then(place_of).is_some()
 }
 
 /// Answers a request about a key.
@@ -68,7 +66,7 @@ mod tests {
         use actix_web::{App, test};
         let own = web::resource(["/kv", "/kv/{key}/history"]).to(HttpResponse::NoContent);
         let app = test::init_service(App::new().configure(super::super::routes).service(own)).await;
-        for path in ["/kv", "/kv/x/history"] {
+        for path in ["/kv", "/kv/x/history", "/kv/kv/history"] {
             let response = test::call_service(&app, test::TestRequest::with_uri(path).to_request()).await;
             assert_eq!(response.status(), 204, "{path}");
         }
