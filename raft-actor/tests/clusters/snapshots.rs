@@ -148,6 +148,9 @@ async fn the_disk_holds_what_counts_and_a_few_segments() {
     // 40 MiB in segments of 4 MiB.
     for part in 0..20 {
         write(node, part * 500..(part + 1) * 500, 4 << 10).await;
+        // Snapshots have a low priority, so on a busy computer they fall behind the writes.
+        let mut status = node.watch();
+        status.wait_for(|now| now.snapshot_index.get() + 500 > now.last_applied.get()).await.expect("it runs");
         let (bytes, files) = size(&place.path().join("1/wal"));
         assert!(bytes <= 24 << 20, "{bytes} bytes in {files} files after {part} parts");
         let (bytes, files) = size(&place.path().join("1/snapshots/1"));
@@ -250,6 +253,11 @@ async fn catches_up_by_snapshot(durable: bool) {
     }
     for part in 2..20 {
         write(cluster.node(1), part * 100..(part + 1) * 100, 10).await;
+    }
+    // The snapshots that the nodes take by themselves may be far behind, because they have a low priority.
+    for node in 1..=if durable { 2 } else { 3 } {
+        cluster.node(node).with_timeout(PATIENCE).read(()).await.expect("a majority runs");
+        cluster.node(node).with_timeout(PATIENCE).snapshot().await.expect("it is taken");
     }
     let before = AtomicU64::load(&applied, Ordering::Relaxed);
     let late = if durable { 3 } else { 4 };

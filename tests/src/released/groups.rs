@@ -81,7 +81,12 @@ pub(super) async fn write() -> (Disks, BTreeMap<u64, Told>) {
     let in_memory = host.create_group(IN_MEMORY, Register::default(), options()).await.expect("it is new");
     let on_disk = host.create_group(ON_DISK, DiskRegister::open(process), options()).await.expect("it is new");
     let (mut in_memory_told, mut on_disk_told) = (Told::default(), Told::default());
-    for _ in 0..4 {
+    for round in 0..4 {
+        if round == 3 {
+            // The snapshots that the groups begin by themselves may not be finished when the host is killed.
+            in_memory.snapshot().await.expect("there is space");
+            on_disk.snapshot().await.expect("there is space");
+        }
         in_memory_told.write(&in_memory, 16).await;
         on_disk_told.write(&on_disk, 16).await;
     }

@@ -13,8 +13,10 @@ const KEEPS: [Option<Keep>; 4] =
 async fn live(disk: &SimDisk, till: &mut Till) -> bool {
     let Ok(raft) = start(disk).await else { return false };
     let mut is_well = true;
-    for _ in 0..WRITES {
+    for write in 0..WRITES {
         is_well = is_well && till.write(&raft).await.is_ok();
+        // Wait for one snapshot, so that faults also strike while it is written, however busy the computer is.
+        is_well = is_well && (write != WRITES / 2 || raft.snapshot().await.is_ok());
     }
     kill(disk, raft).await;
     is_well

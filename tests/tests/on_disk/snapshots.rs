@@ -57,6 +57,10 @@ async fn a_member_that_was_away_gets_a_snapshot_into_its_machine_and_keeps_it() 
     for _ in 0..40 {
         till.write(&nodes[0]).await.expect("two of three run");
     }
+    for raft in &nodes {
+        raft.snapshot().await.expect("there is space");
+        raft.watch().wait_for(|status| status.first_log_index > before.next()).await.expect("it runs");
+    }
     // The process dies at later and later points of the installation, and starts again each time, until it succeeds.
     let mut deaths = 0;
     let back = loop {
