@@ -27,7 +27,7 @@ fn commands() -> Commands {
     (0..BATCH).map(|_| Bytes::from(vec![0x5a; COMMAND_BYTES])).collect()
 }
 
-/// The cores of three members whose disks and network take no time. Server 1 leads.
+/// A cluster of three Raft state machines, with disks and a network that take no time. Server 1 leads.
 struct Cluster {
     members: BTreeMap<NodeId, Raft>,
     logs: BTreeMap<NodeId, Entries>,
@@ -95,7 +95,7 @@ impl Cluster {
             }
             Effect::Send { to, message } => self.inputs.push_back((to, Input::Received { from: id, message })),
             Effect::Replicate(order) => {
-                // The leader only ever orders to send the newest batch.
+                // In this benchmark the leader sends only its newest batch of entries, which is all that `logs` keeps.
                 let message = Message::AppendEntries(AppendEntries {
                     term: order.term,
                     prev: order.prev,
@@ -186,7 +186,7 @@ fn measured<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
-/// The name of a benchmark, its limit in instructions, and its work.
+/// The name of a benchmark, its limit in instructions, and the function that runs it.
 type Path = (&'static str, u64, fn());
 
 const PATHS: [Path; 4] = [

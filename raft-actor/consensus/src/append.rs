@@ -50,7 +50,7 @@ pub(crate) enum Change {
 /// runs need a check.
 pub(crate) fn is_well_formed(message: &AppendEntries) -> bool {
     let mut before = message.prev;
-    // Index 0 is the place before the log's first entry. No entry is there, so the term must be 0, too.
+    // Index 0 stands for the position before the log's first entry. No entry is there, so its term must be 0, too.
     if before.term > message.term || (before.index == LogIndex::ZERO && before != LogPosition::ZERO) {
         return false;
     }

@@ -9,31 +9,33 @@ use std::time::Duration;
 
 use crate::{LogIndex, Time};
 
-/// The current round of one future voter, and whether the previous round was quick enough.
+/// The progress of a learner that is to become a voter: its current catch-up round, and whether the previous one was
+/// quick enough.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CatchUp {
-    /// The last index of the log when the current round began.
+    /// The last index of the leader's log when the current catch-up round began.
     end: LogIndex,
     began_at: Time,
-    /// Whether the previous round took less than an election timeout.
+    /// Whether the previous catch-up round took less than an election timeout.
     is_quick: bool,
 }
 
 impl CatchUp {
-    /// Begins the first round. The leader's log ends at `last`.
+    /// Begins the first catch-up round of a future voter. The leader's log ends at `last`.
     pub(crate) fn begin(last: LogIndex, now: Time) -> Self {
         Self { end: last, began_at: now, is_quick: false }
     }
 
-    /// Records that the peer holds the log through `matched`. If that ends the current round, the next one begins, with
-    /// a log that now ends at `last`.
+    /// Records that the peer holds the log through `matched`. If that ends the current catch-up round, the next one
+    /// begins, with a log that now ends at `last`.
     pub(crate) fn reached(&mut self, matched: LogIndex, last: LogIndex, now: Time, timeout: Duration) {
         if matched >= self.end {
             *self = Self { end: last, began_at: now, is_quick: now.since(self.began_at) < timeout };
         }
     }
 
-    /// Returns whether the previous round took less than `timeout`, and the current one has not taken longer yet.
+    /// Returns whether the previous catch-up round took less than `timeout`, and the current one has not taken longer
+    /// yet.
     pub(crate) fn keeps_up(&self, now: Time, timeout: Duration) -> bool {
         self.is_quick && now.since(self.began_at) < timeout
     }

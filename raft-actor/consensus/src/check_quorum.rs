@@ -16,16 +16,18 @@ use crate::{Round, Settings, Time};
 pub(crate) struct Rounds {
     elected_at: Time,
     last: Round,
-    /// The times at which some of the rounds were sent, oldest first. A round that is not listed counts as sent
-    /// together with the last listed one before it: perhaps a little too early, but never too late.
+    /// The numbers (rounds) of some of the sent messages with their sending times, oldest first. A round that is not
+    /// listed counts as sent together with the last listed one before it: perhaps a little too early, but never too
+    /// late.
     moments: VecDeque<(Round, Time)>,
-    /// Minimum time between two listed rounds, so that memory is bounded however many messages are sent.
+    /// Minimum time between two messages whose sending time is recorded, so that memory is bounded however many are
+    /// sent.
     grain: Duration,
-    /// How long `moments` keeps the time of a round, at least.
+    /// Minimum time for which the sending time of a message is remembered.
     memory: Duration,
 }
 
-/// Maximum number of rounds that are listed in `Rounds::moments` per minimum election timeout.
+/// Maximum number of messages per minimum election timeout whose sending time is recorded in `Rounds::moments`.
 const MOMENTS_PER_TIMEOUT: u32 = 64;
 
 impl Rounds {
@@ -40,12 +42,12 @@ impl Rounds {
         }
     }
 
-    /// Returns the round of the last message sent.
+    /// Returns the number (round) of the last AppendEntries sent.
     pub(crate) fn last(&self) -> Round {
         self.last
     }
 
-    /// Returns the round for a message that is sent now.
+    /// Returns the number (round) for an AppendEntries that is sent now.
     pub(crate) fn issue(&mut self, now: Time) -> Round {
         self.last = self.last.next();
         if self.moments.back().is_none_or(|(_, moment)| now >= moment.after(self.grain)) {

@@ -14,7 +14,7 @@ use crate::Entry;
 /// commands costs as much as a few. Use a [`CommandPacker`] to build them.
 #[derive(Clone, Default)]
 pub struct Commands {
-    /// The commands in order, divided into runs. No run is empty.
+    /// The commands in order, divided into runs that each lie in one block of memory. No run is empty.
     pub(crate) runs: Vec<CommandRun>,
 }
 
@@ -214,7 +214,7 @@ impl FromIterator<Bytes> for Commands {
 /// Packs commands into shared blocks of memory, one after another.
 #[derive(Debug, Default)]
 pub struct CommandPacker {
-    /// The finished blocks.
+    /// The commands in the blocks of memory that are already finished.
     done: Commands,
     bytes: BytesMut,
     /// The offset in `bytes` at which each command ends.

@@ -15,7 +15,8 @@ pub(crate) struct Compaction {
     is_taking: bool,
     /// Entries applied after this index count towards the next snapshot.
     counted_from: LogIndex,
-    /// Minimum size of the counted entries in bytes, before their number makes a snapshot due.
+    /// Minimum total size in bytes of the entries that count towards the next snapshot. Below it, their number alone
+    /// makes no snapshot due.
     pub(crate) counted_bytes_min: u64,
 }
 
@@ -48,8 +49,8 @@ impl Compaction {
         has_enough && self.may_take(applied)
     }
 
-    /// Returns whether the entries since the newest snapshot are too small for another one, whatever their number is.
-    /// Snapshots that have failed do not count.
+    /// Returns whether the entries applied since the newest snapshot have too few bytes to justify another one, however
+    /// many they are. A failed snapshot does not restart this count.
     pub(crate) fn is_postponed(&self, settings: &Settings, log: &Log, applied: LogIndex) -> bool {
         let bytes = log.bytes_between(self.covered().index, applied);
         bytes < self.counted_bytes_min && (settings.snapshot_bytes == 0 || bytes < settings.snapshot_bytes)

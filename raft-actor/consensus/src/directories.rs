@@ -11,7 +11,8 @@
 //!   commit, read, lease or contact with a quorum. Its *requests* are still handled, because our own configuration may
 //!   be outdated: the server may have been removed and added again since.
 //!
-//! The only way back is a membership change: the server is removed, and then added again with its new disk.
+//! A server that has lost its disk can vote again only after membership changes: it is removed, and then added again
+//! with its new disk.
 //!
 //! # Why this is safe
 //!

@@ -17,16 +17,16 @@ pub enum Effect {
     Persist {
         /// The number of this write.
         seq: WriteSeq,
-        /// The new term, vote and mark of a damaged log, if any of them changed.
+        /// The new term, vote and flag for a damaged log, if any of them changed.
         hard_state: Option<HardState>,
         /// The change to the log, if any.
         log: Option<LogWrite>,
     },
     /// Send this message now. All state that it depends on is already durable.
     Send {
-        /// The receiver.
+        /// The member to send the message to.
         to: NodeId,
-        /// The message.
+        /// The Raft message to send.
         message: Message,
     },
     /// Read these entries from the log and send them to a peer.
@@ -62,7 +62,7 @@ pub enum Effect {
     Proposed {
         /// The id of the proposal.
         id: ProposalId,
-        /// The result.
+        /// The position at which the commands were appended, or the reason why they were refused.
         outcome: ProposalOutcome,
     },
     /// Answers [`Input::ChangeMembership`](crate::Input::ChangeMembership).
@@ -83,7 +83,7 @@ pub enum Effect {
     Transfer {
         /// The id of the request.
         id: ProposalId,
-        /// The result.
+        /// Whether the leadership was transferred, or why it was not.
         outcome: TransferOutcome,
     },
     /// Answers [`Input::Read`](crate::Input::Read) and [`Input::ReadByLease`](crate::Input::ReadByLease): serve the
@@ -104,9 +104,9 @@ pub enum Effect {
     },
     /// The role, the term or the known leader changed.
     RoleChanged {
-        /// The new role.
+        /// The member's role after the change.
         role: Role,
-        /// The new term.
+        /// The member's term after the change.
         term: Term,
         /// The leader of that term, if known.
         leader: Option<NodeId>,
@@ -170,7 +170,7 @@ pub enum ProposalOutcome {
 /// Then drop the order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicationOrder {
-    /// The receiver.
+    /// The peer to send the entries to.
     pub peer: NodeId,
     /// The leader's term.
     pub term: Term,
@@ -195,7 +195,7 @@ pub struct ReplicationOrder {
 /// The receiver's node passes `term` and `round` to its core in [`InstallSnapshot`](crate::InstallSnapshot).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotOrder {
-    /// The receiver.
+    /// The peer to send the snapshot to.
     pub peer: NodeId,
     /// The leader's term.
     pub term: Term,

@@ -29,7 +29,7 @@ struct Piece {
 #[derive(Clone)]
 enum Content {
     Commands(CommandRun),
-    /// A single no-op. Only commands share a piece.
+    /// A single no-op entry. Only commands are stored several to a piece.
     Noop,
     Configuration(Arc<Configuration>),
 }

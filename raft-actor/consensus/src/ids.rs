@@ -56,8 +56,8 @@ pub struct Round(u64);
 pub struct DamageId(pub u64);
 
 impl DamageId {
-    /// Stands for entries that an operator has given up, because no other member is left that could have them. The next
-    /// start removes this mark.
+    /// The damage id for entries that an operator has declared lost, because no other member is left that could have
+    /// them. The next start removes it from the hard state.
     pub const GIVEN_UP: Self = Self(1 << 62);
 
     /// Returns the id for a loss that a leader has noticed. `round` is the number of the last AppendEntries that the
@@ -101,15 +101,15 @@ pub struct Time(u64);
 macro_rules! counting {
     ($name:ident, $prefix:literal) => {
         impl $name {
-            /// The value before the first one in use, which is 1.
+            /// Zero, which comes before the first number in use, 1.
             pub const ZERO: Self = Self(0);
 
-            /// Returns the value `n`.
+            /// Wraps the plain number `n`.
             pub const fn new(n: u64) -> Self {
                 Self(n)
             }
 
-            /// Returns the number.
+            /// Returns this value as a plain `u64`.
             pub const fn get(self) -> u64 {
                 self.0
             }
@@ -148,7 +148,7 @@ macro_rules! named {
                 Self(n)
             }
 
-            /// Returns the number.
+            /// Returns this id as a plain `u64`.
             pub const fn get(self) -> u64 {
                 self.0
             }

@@ -2,7 +2,7 @@
 
 /// The reason why a message was dropped. It had no effect, except perhaps a reply.
 ///
-/// The first seven do not occur between healthy members. The others do, rarely.
+/// The first seven reasons do not occur between healthy members. The others do, rarely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Ignored {
@@ -41,7 +41,7 @@ pub enum Ignored {
 }
 
 impl Ignored {
-    /// All reasons.
+    /// All reasons for which a message can be dropped.
     pub const ALL: [Self; 13] = [
         Self::FromSelf,
         Self::Malformed,

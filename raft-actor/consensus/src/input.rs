@@ -12,9 +12,9 @@ pub enum Input {
     Deadline,
     /// A message arrived.
     Received {
-        /// The sender.
+        /// The server that sent the message.
         from: NodeId,
-        /// The message.
+        /// The Raft message that arrived.
         message: Message,
     },
     /// A request from clients to append these commands. Either all of them are appended, at consecutive indexes, or
@@ -102,9 +102,9 @@ pub enum Input {
     /// sends this input before any message that it [receives](Input::Received) from that server. After a restart, it
     /// also sends this input for the servers that had connected before.
     Met {
-        /// The server.
+        /// The id of the server that has connected.
         peer: NodeId,
-        /// The id of its data directory.
+        /// The id of that server's data directory, as the server reported it.
         directory: DirectoryId,
     },
     /// All other founders of the cluster have recorded the id of this member's data directory, so they would notice if

@@ -10,15 +10,15 @@ use crate::{Configuration, Entries, Entry, LogIndex, LogPosition, NodeId, Payloa
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Log {
     base: LogPosition,
-    /// The term and index of the entry that holds the configuration in force at the base. It is the base or an earlier
-    /// entry.
+    /// The term and index of the entry that holds the configuration in force at the last purged entry (the base). That
+    /// entry is the base or an earlier one.
     base_configured_at: LogPosition,
     /// The term and index of the first entry of each term in the log, in ascending order.
     runs: VecDeque<LogPosition>,
     /// For each entry from `base.index + 1` on, the total size in bytes of all entries up to and including it. With
     /// running sums, a binary search finds the end of a batch.
     sums_bytes: VecDeque<u64>,
-    /// The configuration in force at the base and all configurations above it, by index.
+    /// The configuration in force at the last purged entry, and all later configurations, by index.
     configurations: BTreeMap<LogIndex, Configuration>,
 }
 
@@ -37,8 +37,8 @@ impl Log {
         log
     }
 
-    /// Takes the configuration in force at the base from a snapshot. A log that was read from the disk may lack it,
-    /// because its entry can be purged.
+    /// Copies from a snapshot the configuration that is in force at the last purged entry. A log that was read from the
+    /// disk may lack that configuration, because its entry can be purged.
     pub(crate) fn learn_configuration(&mut self, snapshot: &SnapshotMeta) {
         if snapshot.configured_at.index <= self.base.index {
             self.configurations = self.configurations.split_off(&self.base.index.next());
@@ -142,7 +142,7 @@ impl Log {
         }
     }
 
-    /// Removes the entries up to and including `through`, but keeps the configuration in force there.
+    /// Removes the entries up to and including `through`, but keeps the configuration that is in force at that index.
     ///
     /// # Panics
     /// If the log ends before `through`.
@@ -159,7 +159,7 @@ impl Log {
         let purged_bytes = self.bytes_through(through);
         self.sums_bytes.drain(..self.entries_through(through));
         self.sums_bytes.iter_mut().for_each(|sum_bytes| *sum_bytes -= purged_bytes);
-        // If the next entry has the same term as the new base, the entries of that term now begin right after the base.
+        // If the next entry has the same term as the last purged one, the log's entries of that term now begin with it.
         let goes_on = self.runs.partition_point(|run| run.index <= through.next());
         self.runs.drain(..goes_on.saturating_sub(1));
         if let Some(first) = self.runs.front_mut().filter(|first| first.index <= through) {
@@ -191,7 +191,8 @@ impl Log {
         self.configurations.split_off(&through.next());
     }
 
-    /// Returns the last entry at or below `limit` whose term is at most `term`, or the base if there is none.
+    /// Returns the last entry at or below `limit` whose term is at most `term`, or the last purged entry if there is
+    /// none.
     pub fn last_index_at_most(&self, term: Term, limit: LogIndex) -> LogPosition {
         let limit = limit.min(self.last().index);
         let runs_at_most = self.runs.partition_point(|run| run.term <= term);
@@ -217,8 +218,8 @@ impl Log {
         self.position_of_configuration(self.configuration_entry().0)
     }
 
-    /// Returns the term and index of the entry that holds the configuration in force at the base. The log does not
-    /// remember earlier ones.
+    /// Returns the term and index of the entry that holds the configuration in force at the last purged entry. The log
+    /// does not remember earlier configurations.
     pub(crate) fn base_configured_at(&self) -> LogPosition {
         self.base_configured_at
     }
@@ -291,7 +292,7 @@ impl Log {
         self.bytes_through(through).saturating_sub(self.bytes_through(after))
     }
 
-    /// Returns the total size of the entries after the base up to and including `index`, in bytes.
+    /// Returns the total size in bytes of the unpurged entries up to and including `index`.
     fn bytes_through(&self, index: LogIndex) -> u64 {
         let entries = self.entries_through(index);
         entries.checked_sub(1).and_then(|at| self.sums_bytes.get(at)).copied().unwrap_or(0)

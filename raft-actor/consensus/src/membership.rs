@@ -89,13 +89,13 @@ pub enum InvalidMembership {
     /// A server is listed as a voter and as a learner.
     #[error("node {id} cannot be a voter and a learner at the same time")]
     VoterAndLearner {
-        /// The server.
+        /// The server that is listed as both voter and learner.
         id: NodeId,
     },
     /// A new member has no address, or an empty one.
     #[error("no address is known for node {id}")]
     NoAddress {
-        /// The server.
+        /// The new member that lacks an address.
         id: NodeId,
     },
     /// A setting of the lease reads is out of range: the election timeout or the maximum clock drift.

@@ -35,8 +35,8 @@ pub struct PreVote {
     pub last: LogPosition,
 }
 
-/// Answers a [`PreVote`]. A voter whose state machine cannot apply the log also sends a denial in reply to
-/// [`TimeoutNow`], because it must not lead.
+/// Answers a [`PreVote`]. A voter also sends a denial in reply to [`TimeoutNow`] if it must not lead: its state machine
+/// cannot apply the log, or its storage is short of space.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreVoteReply {
     /// If granted, the term of the request. If denied, the replier's own term.
@@ -94,10 +94,10 @@ pub struct AppendEntries {
 /// The entries that a member must hold to be repaired, after it has lost some. The leader names them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepairTarget {
-    /// The loss of entries that this target is for. After another loss, the member needs a new target.
+    /// The loss of entries that this repair is for. After another loss, the leader must name the needed entries again.
     pub damage: DamageId,
-    /// The index of the leader's last entry when it first heard of that damage. A member that durably holds the
-    /// leader's log through this index has recovered all entries that it may have lost.
+    /// The index of the leader's last entry when it first heard that the member has lost entries. A member that durably
+    /// holds the leader's log through this index has recovered all entries that it may have lost.
     pub through: LogIndex,
 }
 
@@ -113,7 +113,7 @@ pub struct InstallSnapshot {
     pub term: Term,
     /// The number that the leader gave this message when it ordered the snapshot to be sent. The reply repeats it.
     pub round: Round,
-    /// What the snapshot covers.
+    /// The last entry that the snapshot covers, and the configuration in force at that entry.
     pub snapshot: SnapshotMeta,
 }
 
@@ -124,7 +124,7 @@ pub struct AppendEntriesReply {
     pub term: Term,
     /// The number (round) of the message that this answers.
     pub round: Round,
-    /// The result.
+    /// How far the replier's log matches the leader's, or why the request was refused.
     pub outcome: AppendOutcome,
     /// Set if the replier's log is damaged and not repaired yet. Then the outcome only tells the leader which entries
     /// to send next. It is not an acknowledgement and counts towards no majority.

@@ -1,29 +1,30 @@
-//! When the leader records that a member has another address than the one in the log.
+//! Decides when the leader writes a member's new address to the log.
 //!
 //! The addresses in the log do not matter for safety, because a connection shows which server answers. But servers that
-//! start later know no others. So an address is replaced only after this leader was connected to the member at the new
-//! one, and found that the member does not answer at the recorded one any more.
+//! start later know no other addresses. So the leader replaces an address only after it has connected to the member at
+//! the new one, and has found that the member no longer answers at the old one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::{Configuration, Membership, NodeId, Time};
 
-/// Minimum time between two such changes, so that a member whose address changes all the time does not fill the log.
+/// Minimum time between two configurations that record new addresses, so that a member whose address changes all the
+/// time does not fill the log.
 const RECORD_EVERY: Duration = Duration::from_secs(60);
 
 /// A member that runs at another address than before.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MovedServer {
-    /// Its id.
+    /// The id of the member whose address has changed.
     pub id: NodeId,
-    /// The address that it has sent itself, and at which it answers.
+    /// The member's new address. The member has reported this address itself, and answers at it.
     pub address: String,
-    /// The addresses at which it does not answer any more.
+    /// The member's former addresses, at which it no longer answers.
     pub left: Vec<String>,
 }
 
-/// The members that have moved, as far as this one is connected to them.
+/// The members that have a new address, and to which this server is connected.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Moves {
     moved: BTreeMap<NodeId, MovedServer>,
@@ -43,8 +44,8 @@ impl Moves {
         self.moved.is_empty()
     }
 
-    /// Returns the same members with their new addresses, if it is time to record any. `configuration` is the latest one,
-    /// and no change is in progress.
+    /// Returns the current membership with the members' new addresses, if it is time to write any to the log.
+    /// `configuration` must be the latest one, with no change in progress.
     pub(crate) fn next_record(&mut self, configuration: &Configuration, now: Time) -> Option<Membership> {
         let Configuration { voters, learners, addresses, .. } = configuration;
         self.moved.retain(|id, server| addresses.get(id).is_some_and(|recorded| server.left.contains(recorded)));

@@ -16,13 +16,13 @@ use crate::{
 /// The values of a member that event lines show, before or after a step. Unlike a [`Status`] they are cheap to copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
-    /// The member.
+    /// The id of the member that the trace line is about.
     pub id: NodeId,
-    /// Its role.
+    /// The member's role at this moment.
     pub role: Role,
-    /// Its term.
+    /// The member's term at this moment.
     pub term: Term,
-    /// Its commit index.
+    /// The member's commit index at this moment.
     pub commit: LogIndex,
 }
 
@@ -168,7 +168,7 @@ pub fn effect(before: &Moment, after: &Moment, effect: &Effect) -> Option<String
         }
         Effect::DropSnapshot { position } => Some(format!("{who} drops the snapshot through {position}")),
         Effect::Halt { violation } => Some(format!("{who} halts: {violation}")),
-        // Traces show no line for these effects, but what follows from them: the AppendEntries that the node sends, and
+        // Traces do not show these effects themselves, only their results: the AppendEntries that the node sends, and
         // the entries that the state machine applies.
         Effect::Replicate(_) | Effect::Apply { .. } => None,
     }

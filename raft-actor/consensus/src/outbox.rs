@@ -1,4 +1,4 @@
-//! Persist before reply.
+//! Holds outgoing messages back until the state that they depend on is durable.
 //!
 //! Every message that a member sends passes through the outbox. It waits there until the state that it promises is
 //! durable (Figure 2: "updated on stable storage before responding to RPCs"):
@@ -22,7 +22,7 @@ use crate::{
 /// The writes that were ordered from the storage, how far they are durable, and the messages that wait for them.
 #[derive(Debug, Clone)]
 pub(crate) struct Outbox {
-    /// The current term and vote, and the mark of a damaged log.
+    /// The current term and vote, and whether the log is marked as damaged.
     hard_state: HardState,
     /// The write that makes `hard_state` durable. While `hard_state_changed` is set, that write is not ordered yet.
     hard_state_seq: WriteSeq,
@@ -116,8 +116,8 @@ impl Outbox {
         self.writes.front().map(|write| write.ordered_at)
     }
 
-    /// Changes the term, the vote, or the mark of a damaged log. The next change of the log writes this change as well.
-    /// If the log does not change, [`Outbox::flush`] writes it.
+    /// Changes the term, the vote, or whether the log is marked as damaged. The next write to the log includes this
+    /// change. If the log does not change, [`Outbox::flush`] writes it.
     pub(crate) fn set_hard_state(&mut self, hard_state: HardState) {
         let is_marked = hard_state.damage.is_some() && self.hard_state.damage.is_none();
         if hard_state.term != self.hard_state.term || is_marked {

@@ -27,7 +27,7 @@ pub const TERM_JUMP_MAX: u64 = 1 << 40;
 pub struct Raft {
     pub(crate) shared: Shared,
     pub(crate) role: RoleState,
-    /// The state that the last [`Effect::RoleChanged`] reported, or the state at the start.
+    /// The role, term and leader as [`Effect::RoleChanged`] last reported them, or as they were at the start.
     last_report: RoleReport,
     /// The first term that this member led since it was started.
     first_led: Option<Term>,
@@ -231,8 +231,7 @@ impl Raft {
                 }
             },
             Input::Committed { term, through } => match &self.role {
-                // The log may differ from that of another term's leader (§5.3), so ignore what that leader has
-                // committed.
+                // Ignore the commit index of another term's leader, because its log may differ from this one (§5.3).
                 RoleState::Follower(_) if term == shared.term() => shared.hear_committed(through),
                 RoleState::Follower(_) | RoleState::Candidate(_) | RoleState::Leader(_) => {}
             },
@@ -344,7 +343,7 @@ impl Raft {
             }
         } else if theirs < ours {
             match &message {
-                // The role answers a PreVote; its refusal carries our term.
+                // The current role answers a stale PreVote itself, with a refusal that carries our term.
                 Message::PreVote(_) | Message::PreVoteReply(_) => {}
                 // Answer with our term, so that a stale leader or candidate learns of it (§5.1).
                 Message::RequestVote(_) => {
@@ -439,7 +438,7 @@ impl Raft {
             Transition::BecomeCandidate => self.role = RoleState::Candidate(Candidate::start(shared, effects)),
             Transition::TakeOver => self.role = RoleState::Candidate(Candidate::take_over(shared, effects)),
             Transition::BecomeLeader => {
-                // A transfer that began in an earlier leadership of this member is decided: this member leads again.
+                // This member leads again, which decides any transfer that it began in an earlier leadership.
                 shared.settle_transfer(Some(shared.id), effects);
                 self.first_led.get_or_insert(shared.term());
                 self.role = RoleState::Leader(Box::new(Leader::elected(shared, effects)));

@@ -16,9 +16,9 @@ use crate::{LogIndex, ReadId, Round};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReadIndex {
     waiting: VecDeque<Waiting>,
-    /// The lowest message number of the last heartbeat to all peers.
+    /// The number of the first message of the last heartbeat broadcast. Each peer's message has its own number.
     asked: Round,
-    /// The lowest message number of the last heartbeat to all peers that was sent because of reads.
+    /// The number of the first message of the last heartbeat broadcast that was sent to confirm reads.
     asked_for_reads: Round,
 }
 
@@ -43,7 +43,7 @@ impl ReadIndex {
         self.waiting.is_empty()
     }
 
-    /// Records that a heartbeat is being sent to all peers. `first_round` is its lowest message number.
+    /// Records that a heartbeat is being sent to all peers. `first_round` is the number of the first of these messages.
     pub(crate) fn asked(&mut self, first_round: Round) {
         self.asked = first_round;
     }

@@ -1,4 +1,5 @@
-//! Says why a vote is refused, for pictures and logs. `election` decides the vote; a test compares the two.
+//! Explains why a vote is refused, for visualizations and logs. The module `election` decides the vote; a test checks
+//! that the two agree.
 
 use crate::election::{Voter, is_up_to_date};
 use crate::{Message, NodeId};
@@ -22,7 +23,7 @@ pub enum VoteRefusal {
 }
 
 impl VoteRefusal {
-    /// A name for logs and pictures.
+    /// Returns the name of this reason in logs and visualizations.
     pub fn name(self) -> &'static str {
         match self {
             Self::TermPassed => "term_passed",
@@ -39,7 +40,7 @@ pub(crate) fn of(voter: &Voter, candidate: NodeId, message: &Message) -> Option<
     let (is_too_late, heeds_leader, has_voted, last) = match message {
         Message::PreVote(request) => (request.term <= voter.term, true, false, request.last),
         Message::RequestVote(request) => {
-            // A later term comes with a new vote (§5.1).
+            // In a later term the voter has not voted yet (§5.1).
             let has_voted = request.term == voter.term && voter.vote.is_some_and(|vote| vote != candidate);
             (request.term < voter.term, !request.leadership_transfer, has_voted, request.last)
         }

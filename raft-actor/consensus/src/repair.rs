@@ -1,8 +1,8 @@
 //! A member whose disk has lost entries of its log recovers them from its peers (protocol-aware recovery, Alagappan et
 //! al., FAST 2018). These are pure functions.
 //!
-//! The storage keeps the intact entries before the damage. It marks the group in its hard state, which every restart
-//! reads ([`HardState::damage`](crate::HardState::damage)). From then on, until the member is repaired:
+//! The storage keeps the intact entries before the damage. It marks the log as damaged in the group's hard state, which
+//! every restart reads ([`HardState::damage`](crate::HardState::damage)). From then on, until the member is repaired:
 //!
 //! - It does not campaign. It grants neither votes nor pre-votes until it knows what a candidate's log must hold.
 //! - It acknowledges no entries. Its replies say which entries it holds, so that the leader knows what to send, and
@@ -10,19 +10,19 @@
 //! - Everything else works as usual: it follows, appends, applies committed entries, and answers heartbeats.
 //!
 //! A storage cannot notice that its disk holds an older copy, or that entries at the end of the log are missing. The
-//! leader can: a member that refuses entries which it acknowledged in this term has lost them. The leader names the
-//! loss in the next heartbeat, and the member marks itself (`Shared::aim_at`).
+//! leader can: a member that refuses entries which it acknowledged in this term has lost them. The leader reports the
+//! loss in the next heartbeat, and the member marks its log as damaged (`Shared::aim_at`).
 //!
 //! When a leader first hears of a damage, it names its own last entry at that moment as the repair target. The member
 //! is repaired once it durably holds that leader's log through the target, without a gap.
 //!
 //! # Why this is safe
 //!
-//! *While the member is marked.* A committed entry is on a majority, which may include this member, although it has
-//! lost the entry. A candidate needs a majority without this member's vote. Two majorities share a member, and this
-//! member is not in the second one. So they share another member, which holds the entry and refuses a candidate that
-//! lacks it (§5.4.1). No wrong leader is elected. At most, no leader is elected at all: if no reachable member holds
-//! the entry, the group waits until its other holder is back.
+//! *While the member's log is marked as damaged.* A committed entry is on a majority, which may include this member,
+//! although it has lost the entry. A candidate needs a majority without this member's vote. Two majorities share a
+//! member, and this member is not in the second one. So they share another member, which holds the entry and refuses a
+//! candidate that lacks it (§5.4.1). No wrong leader is elected. At most, no leader is elected at all: if no reachable
+//! member holds the entry, the group waits until its other holder is back.
 //!
 //! *Once a leader has named a target*, the member votes again, but does not compare candidates with the rest of its
 //! log. Every entry that it ever acknowledged lies at or below the target in that leader's log, or was overwritten. So
@@ -55,14 +55,14 @@
 
 use crate::{DamageId, LogIndex, LogPosition};
 
-/// Returns whether a member may campaign. It may not while it has a damage that is not repaired.
+/// Returns whether a member may campaign. It may not while its log has lost entries that are not recovered yet.
 pub(crate) fn may_campaign(damage: Option<DamageId>) -> bool {
     damage.is_none()
 }
 
-/// Returns whether a member may vote. `pledge` is the position that a candidate's log must reach to get this member's
-/// vote, if a leader has named one. `is_unbound` is set once no lease can rely any more on this member to elect no
-/// other leader.
+/// Returns whether a member may vote, although its log may be damaged. `pledge` is the position that a candidate's log
+/// must reach to get this member's vote, if a leader has named one. `is_unbound` is set once no leader's lease can
+/// depend any more on this member refusing its vote.
 pub(crate) fn may_vote(damage: Option<DamageId>, pledge: Option<LogPosition>, is_unbound: bool) -> bool {
     damage.is_none() || (pledge.is_some() && is_unbound)
 }

@@ -11,7 +11,7 @@
 //!   the others. When there is space again, the leader's next question whether the entries have arrived gets an answer,
 //!   and the leader sends them again.
 //!
-//! Nothing is acknowledged that is not stored, so none of this affects safety.
+//! A member never acknowledges an entry that it has not stored, so a full disk does not affect safety.
 
 use crate::shared::Shared;
 use crate::{Entries, Run, Term};
@@ -19,17 +19,18 @@ use crate::{Entries, Run, Term};
 /// How much space the storage of a member has for more entries; see [`Raft::set_room`](crate::Raft::set_room).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Room {
-    /// Enough.
+    /// The storage has enough space, and the member works as usual.
     #[default]
     Enough,
-    /// Little. The member takes no commands from clients, and leads only if no other voter can.
+    /// The storage has little space left. The member takes no commands from clients, and leads only if no other voter
+    /// can.
     Low,
-    /// None, except for what was reserved. The member stores no commands, only votes, terms, configurations and the first
-    /// entries of leaders.
+    /// The storage has only its reserved space left. The member stores no commands, only votes, terms, configurations
+    /// and the no-op entries of new leaders.
     Full,
 }
 
-/// The space that a member's storage has, and what the member has refused because of it.
+/// How much space a member's storage has, and in which term the member last ignored commands for lack of it.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Space {
     pub(crate) room: Room,

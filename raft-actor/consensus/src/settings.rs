@@ -11,8 +11,9 @@ pub struct Settings {
     /// Shortest election timeout, in milliseconds. A follower campaigns if it hears from no leader for a random time in
     /// `[min, max)` (§5.2). At least 1.
     pub election_timeout_ms_min: u64,
-    /// End of that range, in milliseconds. With 0, it is twice the minimum; otherwise it must be at least the minimum.
-    /// A narrow range makes split votes likely, and an empty range makes nearly every vote split (§9.3, Figure 16).
+    /// Upper end of the range of election timeouts, in milliseconds. With 0, it is twice the minimum; otherwise it must
+    /// be at least the minimum. A narrow range makes split votes likely, and an empty range makes nearly every vote
+    /// split (§9.3, Figure 16).
     pub election_timeout_ms_max: u64,
     /// How soon this member campaigns compared with others, from 0 to [`ELECTION_PRIORITY_MAX`], the default. Each step
     /// below the default adds a minimum election timeout to its own timeouts (or the width of their range, if that is

@@ -49,7 +49,7 @@ pub(crate) struct Shared {
     pub(crate) transfer: Option<Transfer>,
     /// The snapshots of this member, and when the next one is due.
     pub(crate) compaction: Compaction,
-    /// The losses that this member has noticed as a leader.
+    /// The cases in which this member, as a leader, noticed that a follower had lost acknowledged entries.
     pub(crate) losses: Losses,
     /// The leader's snapshot that is being installed. No entries are applied meanwhile.
     pub(crate) installation: Option<Installation>,
@@ -158,17 +158,18 @@ impl Shared {
         self.outbox.hard_state().damage
     }
 
-    /// Handles the repair target that this term's leader has named. If this member lacks some of those entries and
-    /// knows of no damage, it has lost them without noticing. Then it marks itself, and the mark is durable before its
-    /// next message leaves.
+    /// Handles the leader's message that names the entries which this member must hold to be repaired. If this member
+    /// lacks some of them and knows of no damage, it has lost them without noticing. It then marks its log as damaged,
+    /// and that is durable before its next message leaves.
     pub(crate) fn aim_at(&mut self, target: RepairTarget) {
-        // A leader names no target below its first entry. So a member that holds the log through the target has an
-        // entry of this term there.
+        // A leader's repair target is never below its own first entry. So a member that holds the log through the
+        // target has an entry of this term there.
         let pledge = LogPosition::new(self.term(), target.through);
         if self.damage().is_none() && self.log.last() < pledge {
             self.outbox.set_hard_state(HardState { damage: Some(target.damage), ..self.outbox.hard_state() });
         }
-        // Ignore the target of an earlier damage, because entries that were acknowledged since may be lost as well.
+        // Ignore a repair target that belongs to an earlier loss of entries, because entries that were acknowledged
+        // since may be lost as well.
         if self.damage() == Some(target.damage) {
             self.repair_target = Some(target.through);
             self.pledge = Some(pledge);
@@ -181,13 +182,14 @@ impl Shared {
         self.pledge.filter(|_| self.damage().is_some())
     }
 
-    /// Returns the last [`pledge`](Self::pledge), even if the member is repaired by now: a vote that relied on it may
-    /// still wait for the disk.
+    /// Returns the position that a candidate's log last had to reach to get this member's vote
+    /// ([`pledge`](Self::pledge)), even if the member is repaired by now. A vote that relied on it may still wait for
+    /// the disk.
     pub(crate) fn last_pledge(&self) -> Option<LogPosition> {
         self.pledge
     }
 
-    /// Removes the damage mark once this member is repaired. That is durable before its next message leaves.
+    /// Stops marking the log as damaged once this member is repaired. That is durable before its next message leaves.
     pub(crate) fn end_repair(&mut self) {
         if self.damage().is_some() && repair::is_whole(self.repair_target, self.verified, self.outbox.durable()) {
             self.outbox.set_hard_state(HardState { damage: None, ..self.outbox.hard_state() });
@@ -228,12 +230,12 @@ impl Shared {
     /// Enters a later term, in which this member has not voted yet (§5.1).
     pub(crate) fn enter_term(&mut self, term: Term) {
         assert!(term > self.term(), "a term never decreases: {term} after {}", self.term());
-        // Damage outlives the term.
+        // A log that is marked as damaged stays marked in the new term.
         self.outbox.set_hard_state(HardState { term, vote: None, damage: self.damage() });
         self.leader_of_term = None;
         self.verified = LogIndex::ZERO;
         self.announced = LogIndex::ZERO;
-        // The target referred to another leader's log. The next leader may still truncate those entries.
+        // The repair target referred to the previous leader's log. The next leader may still truncate those entries.
         self.repair_target = None;
         self.leader_heard = None;
         self.wait_from(None);
@@ -372,8 +374,8 @@ impl Shared {
         }
     }
 
-    /// Returns whether this member needs a leader to repair it, and could lead itself after that. Members that cannot
-    /// apply the log campaign only if such a voter asks for votes (`leadership`), so it has to ask.
+    /// Returns whether this member needs a leader to repair its log, and could lead itself after that. It then has to
+    /// ask for votes, because members that cannot apply the log campaign only if such a voter asks (see `leadership`).
     pub(crate) fn waits_for_repair(&self) -> bool {
         self.damage().is_some() && self.can_apply && self.has_suffrage() && self.quorum.contains(self.id)
     }

@@ -27,7 +27,7 @@ impl SnapshotMeta {
     /// Returns whether the values are consistent. Those of a remote server may not be.
     pub fn is_sound(&self) -> bool {
         let Self { position, configuration, configured_at } = self;
-        // The index must leave space for later entries, and no log comes near the highest one.
+        // The snapshot's index must leave space for later entries. No real log comes near `INDEX_MAX`.
         let has_something = (1..INDEX_MAX).contains(&position.index.get());
         let is_in_order = configured_at.index <= position.index && configured_at.term <= position.term;
         // Entries cannot be committed without voters.

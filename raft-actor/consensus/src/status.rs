@@ -23,9 +23,9 @@ pub enum Role {
 pub struct Status {
     /// The member's id.
     pub id: NodeId,
-    /// Its role.
+    /// The member's current role.
     pub role: Role,
-    /// Its current term.
+    /// The member's current term.
     pub term: Term,
     /// The leader of the member's current term, if known.
     pub leader: Option<NodeId>,
@@ -57,19 +57,19 @@ pub struct Status {
 /// A leader's view of another member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerStatus {
-    /// The highest index that is known to be durable on that member and to match the leader's log.
+    /// The highest index that is known to be durable on the peer and to match the leader's log.
     pub matched: LogIndex,
-    /// The state of replication to that member.
+    /// Whether the leader probes the peer's log, sends it entries, or sends it a snapshot.
     pub state: PeerState,
-    /// The time of its last reply, by the leader's clock.
+    /// The time of the peer's last reply, by the leader's clock.
     pub last_contact: Option<Time>,
 }
 
-/// A loss of entries that a member had acknowledged to the leader that noticed it.
+/// A leader's report that a member has lost entries which it had acknowledged to that leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Loss {
-    /// The number of this loss among those that the leader has noticed since its start, from 1.
+    /// Counts the losses of entries that the leader has noticed since its start. The first one has number 1.
     pub number: u64,
     /// The member that lost the entries.
     pub member: NodeId,

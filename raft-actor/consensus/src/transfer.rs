@@ -45,16 +45,17 @@ pub enum TransferRefusal {
     /// The target has no vote in the latest configuration, or loses it when the joint configuration ends.
     #[error("node {to} is no voter")]
     NotVoter {
-        /// The target.
+        /// The server that was to take over the leadership.
         to: NodeId,
     },
     /// No target was named, and no other voter has replied within the minimum election timeout.
     #[error("no other voter can be reached")]
     NobodyElse,
-    /// The state machine of the target cannot apply an entry of the log, because its build does not understand it.
+    /// The target refused to lead. Either its build does not understand an entry of the log, so that its state machine
+    /// cannot apply it, or its storage is short of space.
     #[error("node {to} cannot apply the log")]
     CannotApply {
-        /// The target.
+        /// The voter that was to take over the leadership.
         to: NodeId,
     },
     /// A transfer to another member is under way, and ends within a minimum election timeout.
@@ -77,14 +78,15 @@ pub(crate) struct Transfer {
     pub(crate) until: Time,
     /// Whether the target was told to campaign.
     pub(crate) told: bool,
-    /// Whether the leader may choose another target.
+    /// Whether the leader may choose another voter to take over, because the request named none.
     pub(crate) is_free: bool,
     /// The requests for this transfer. Empty if the leader hands over its leadership by itself.
     asked: Vec<ProposalId>,
 }
 
 impl Transfer {
-    /// Returns a transfer to `target`. `is_free` is set if the leader chose the target, not the request.
+    /// Returns a leadership transfer to `target`. `is_free` is set if the leader chose the target, because the request
+    /// named none.
     pub(crate) fn new(target: NodeId, is_free: bool, term: Term, until: Time) -> Self {
         Self { target, term, until, told: false, is_free, asked: Vec::new() }
     }

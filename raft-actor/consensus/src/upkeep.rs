@@ -4,13 +4,14 @@
 //! one that an operator wants ([`Input::ChangeMembership`](crate::Input::ChangeMembership)). So these changes can do
 //! nothing that an operator could not do, and at most one is in progress.
 //!
-//! Safety does not depend on these rules. They protect the cluster's ability to serve: the voters that answer the leader
-//! now must be a majority of the voters before the change *and* after it. So no change makes the cluster rely on a voter
-//! that is gone, or on the new one. Only a single voter can get a second one on no other terms.
+//! Safety does not depend on these rules. They protect the cluster's ability to serve: the voters that answer the
+//! leader now must be a majority of the voters before the change *and* after it. So no change makes the cluster rely on
+//! a voter that is gone, or on the new one. The one exception is a cluster with a single voter, which could otherwise
+//! never get a second one.
 //!
-//! A voter is gone if the leader hears nothing from it. The leader adds up how long, look by look. It does not subtract
-//! two readings of the clock, because then a leader that was paused for an hour would find that all others were gone for
-//! an hour. A new leader begins at zero.
+//! A voter is gone if the leader hears nothing from it. The leader adds up this absence from one periodic check to the
+//! next. It does not subtract two readings of the clock, because then a leader that was paused for an hour would find
+//! that all others were gone for an hour. A new leader counts from zero.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,14 +19,14 @@ use std::time::Duration;
 use crate::moves::Moves;
 use crate::{Configuration, Membership, MovedServer, NodeId, Raft, Role, Settings, Term, Time, Wish};
 
-/// How often a leader looks, unless its election timeout is longer than this.
+/// How often a leader checks whether the membership should change, unless its election timeout is longer than this.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How long the leader must not have heard from a member before it removes the member because of its new disk. Until
-/// then, the process with the new disk may be one that was started under the member's id by mistake.
+/// How long a member must have been silent before the leader removes it because a server with its id and another disk
+/// has appeared. Until then, that server may be one that was started under the member's id by mistake.
 const DISK_LOST_AFTER: Duration = Duration::from_secs(10);
 /// How long a future voter may be silent before the leader calls off the change that waits for it.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(300);
-/// Maximum number of voters that a cluster gets without an operator. More of them make every commit slower, and the
+/// Maximum number of voters that a cluster gets without an operator. More voters make every commit slower, and the
 /// cluster hardly safer.
 const VOTERS_MAX: usize = 7;
 
@@ -33,10 +34,11 @@ const VOTERS_MAX: usize = 7;
 /// [moved](Upkeep::moved).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct UpkeepRules {
-    /// Servers that wait to be added become voters, or learners if there are seven voters already. A member whose disk
-    /// was replaced is removed and added again.
+    /// Whether servers that wait to be added become voters, or learners if there are seven voters already. If so, a
+    /// member whose disk was replaced is also removed and added again.
     pub adds_servers: bool,
-    /// A server that waits to be added takes the place of a voter that has been gone for this time.
+    /// How long a voter must be silent before a server that waits to be added replaces it. With `None`, silent voters
+    /// are never replaced.
     pub replaces_after: Option<Duration>,
 }
 
@@ -44,17 +46,17 @@ pub struct UpkeepRules {
 /// the member had. The leader can then reach it only after it has removed that member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WaitingServer {
-    /// Its id.
+    /// The id of the server that waits to be added.
     pub id: NodeId,
-    /// Its address.
+    /// The address of the server that waits to be added.
     pub address: String,
 }
 
-/// What a leader remembers from one look at the membership to the next.
+/// The state that a leader keeps between its periodic checks of the membership.
 #[derive(Debug, Clone)]
 pub struct Upkeep {
     rules: UpkeepRules,
-    /// The leadership in which the absences were measured.
+    /// The term in which this leader measured how long the other members have been silent.
     term: Term,
     looked_at: Time,
     /// How long the leader has heard nothing from each other member.
@@ -63,18 +65,18 @@ pub struct Upkeep {
 }
 
 impl Upkeep {
-    /// Begins without any absences.
+    /// Creates the state for these rules. No member counts as absent yet.
     pub fn new(rules: UpkeepRules) -> Self {
         Self { rules, term: Term::ZERO, looked_at: Time::ZERO, absences: BTreeMap::new(), moves: Moves::default() }
     }
 
-    /// This server is connected to a member that has moved. Leaders record its new address without any rule, at most once
-    /// a minute.
+    /// Records that this server is connected to a member at a new address. A leader writes that address to the log
+    /// whatever its rules are, at most once a minute.
     pub fn moved(&mut self, server: MovedServer) {
         self.moves.insert(server);
     }
 
-    /// The connection to this server was lost.
+    /// Records that the connection to `server` was lost, and forgets any new address of it.
     pub fn lost(&mut self, server: NodeId) {
         self.moves.remove(server);
     }
@@ -109,8 +111,8 @@ impl Upkeep {
         }
     }
 
-    /// Updates how long each member has been gone. Returns false at the first look of a leader, which does not know yet
-    /// which members answer it.
+    /// Updates how long each member has been silent. Returns false at a leader's first check, because it does not know
+    /// yet which members answer it.
     fn measure(&mut self, raft: &Raft, now: Time) -> bool {
         let since = std::mem::replace(&mut self.looked_at, now);
         if std::mem::replace(&mut self.term, raft.term()) != raft.term() {
@@ -129,12 +131,12 @@ impl Upkeep {
         true
     }
 
-    /// Returns how long a member has been gone. The leader itself never is.
+    /// Returns how long a member has been silent. For the leader itself that is zero.
     fn absence(&self, id: NodeId) -> Duration {
         self.absences.get(&id).copied().unwrap_or_default()
     }
 
-    /// Returns the next change, if none is in progress.
+    /// Returns the membership to change to next, if any. No other change may be in progress.
     fn change(&self, configuration: &Configuration, waiting: &[WaitingServer]) -> Option<Membership> {
         let Configuration { voters, learners, .. } = configuration;
         let present = voters.iter().filter(|id| self.absence(**id).is_zero()).count();
@@ -144,7 +146,8 @@ impl Upkeep {
         let is_lost =
             |server: &&WaitingServer| configuration.is_member(server.id) && self.absence(server.id) >= DISK_LOST_AFTER;
         if let Some(lost) = waiting.iter().find(is_lost).filter(|_| self.rules.adds_servers) {
-            // It waits on, and is added by the next look that finds this change complete.
+            // Remove the member first. The server with the new disk keeps waiting, and is added by the first check
+            // after the removal is complete.
             let without = |ids: &BTreeSet<NodeId>| ids.iter().copied().filter(|id| *id != lost.id).collect::<Vec<_>>();
             return Some(Membership::of_voters(without(voters)).learners(without(learners)));
         }
@@ -165,7 +168,7 @@ impl Upkeep {
         Some(Membership::of_voters(voters).learners(learners).address(*id, address))
     }
 
-    /// Returns the voter that has been gone for longest, if another server may take its place.
+    /// Returns the voter that has been silent for longest, if the rules allow replacing it by now.
     fn gone(&self, voters: &BTreeSet<NodeId>) -> Option<NodeId> {
         let after = self.rules.replaces_after?;
         let longest = voters.iter().copied().max_by_key(|id| self.absence(*id))?;
@@ -173,7 +176,7 @@ impl Upkeep {
     }
 
     /// Returns the membership without the future voters that do not answer, because the change would wait for them for
-    /// ever. If other voters were to leave in exchange for them, these stay.
+    /// ever. Current voters that they were to replace keep their votes.
     fn call_off(&self, configuration: &Configuration, wish: &Wish) -> Option<Membership> {
         let Configuration { voters, learners, .. } = configuration;
         let is_given_up = |id: &NodeId| !voters.contains(id) && self.absence(*id) >= GIVEN_UP_AFTER;
@@ -187,7 +190,8 @@ impl Upkeep {
     }
 }
 
-/// Returns the time between two looks. In that time, the leader hears from every member that answers.
+/// Returns the time between two checks of the membership. In that time, the leader hears from every member that
+/// answers.
 fn interval(settings: &Settings) -> Duration {
     LOOK_EVERY.max(settings.election_timeout_min())
 }

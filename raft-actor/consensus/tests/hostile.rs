@@ -118,7 +118,7 @@ impl Liar {
         }
     }
 
-    /// Passes an input to the server that its own node may produce at any time, such as a request of a client.
+    /// Passes the server an ordinary local input that may come at any time, such as a request of a client.
     fn ordinary(&mut self, lone: &mut Lone, number: u64) {
         match self.rng.random_range(0..7) {
             6 => lone.input(Input::Committed { term: self.term(lone), through: self.index(lone) }),

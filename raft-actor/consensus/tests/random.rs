@@ -34,7 +34,7 @@ fn survive(members: u64, default: Range<u64>) {
         tally.add(chaos.tally());
     }
     println!("{count} seeds of {members} members: {tally:?}");
-    // Without faults, these runs would test nothing.
+    // Check that the faults did occur, because without them these runs would test nothing.
     if count >= 50 {
         tally.assert_complete(count);
     }

@@ -13,7 +13,7 @@ impl Raft {
         self.shared.space.room = room;
     }
 
-    /// Returns how much space the storage has for more entries, as far as this member was told.
+    /// Returns how much space the storage has for more entries, as last passed to `set_room`.
     pub fn room(&self) -> Room {
         self.shared.space.room
     }

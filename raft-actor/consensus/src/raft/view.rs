@@ -57,8 +57,9 @@ impl Raft {
         candidate.into_iter().flat_map(|candidate| candidate.granted())
     }
 
-    /// Returns why this member would refuse a request for a vote if it arrived now. `None` if it would grant the vote, and
-    /// for any other message. This is for pictures and logs: [`step`](Self::step) decides the vote itself.
+    /// Returns why this member would refuse a request for a vote if it arrived now. `None` if it would grant the vote,
+    /// and for any other message. Use this only for visualizations and logs: [`step`](Self::step) decides the vote
+    /// itself.
     pub fn vote_refusal(&self, from: NodeId, message: &Message) -> Option<VoteRefusal> {
         let asks_for_vote = matches!(message, Message::PreVote(_) | Message::RequestVote(_));
         asks_for_vote

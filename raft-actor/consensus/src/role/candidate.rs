@@ -36,7 +36,7 @@ enum Cause {
     TimeoutNow,
 }
 
-/// The transitions of a candidate.
+/// The role changes that a candidate can make.
 #[derive(Debug)]
 pub(crate) enum Next {
     Stay,
@@ -194,7 +194,8 @@ impl Handle<RequestVote> for Candidate {
     type Next = Next;
 
     fn handle(&mut self, shared: &mut Shared, from: NodeId, message: RequestVote, effects: &mut Effects) -> Next {
-        // In an election this candidate has voted for itself. In the pre-vote phase its vote may still be free.
+        // During an election this candidate has voted for itself. In the pre-vote phase it may not have voted yet, and
+        // can grant the request.
         if answer_request_vote(shared, from, &message, effects) { Next::BecomeFollower } else { Next::Stay }
     }
 }

@@ -18,7 +18,7 @@ pub(crate) struct Follower {
     is_quiescent: bool,
 }
 
-/// The transitions of a follower.
+/// The role changes that a follower can make.
 #[derive(Debug)]
 pub(crate) enum Next {
     Stay,
@@ -63,8 +63,8 @@ impl Follower {
         }
     }
 
-    /// Handles the silence of a host. If the leader of a quiescent follower ran there, nothing shows any more that the
-    /// leader is alive.
+    /// Handles the report that a host has gone silent. If the leader ran there and this follower is quiescent, the
+    /// follower has no sign any more that the leader is alive.
     pub(crate) fn host_silent(&mut self, host: NodeId, shared: &mut Shared) {
         if self.is_quiescent && self.leader == Some(host) {
             self.is_quiescent = false;
@@ -162,9 +162,9 @@ impl Handle<AppendEntries> for Follower {
                     // Committed entries are in this leader's log (Leader Completeness, §5.4), even if they came with
                     // another leader's snapshot.
                     let durable = shared.verified().max(shared.commit()).min(shared.outbox.durable());
-                    // The acknowledged index tells the leader that this follower is now quiescent. If quiescence is
-                    // switched off here, stay awake: hosts may not watch each other, so the end of the leader could go
-                    // unnoticed.
+                    // The acknowledged index tells the leader that this follower is now quiescent. If this member's
+                    // settings switch quiescence off, keep expecting heartbeats: hosts may not monitor each other, so a
+                    // crash of the leader could go unnoticed.
                     if rest && durable >= prev.index && shared.settings.rest_after().is_some() {
                         self.is_quiescent = true;
                         shared.wait_from(None);

@@ -30,7 +30,7 @@ pub(crate) use leader::{Leader, Losses};
 
 /// Handles one kind of message.
 pub(crate) trait Handle<M> {
-    /// The transitions that this role can make.
+    /// The role changes that this role can make after a message.
     type Next: Into<Transition>;
 
     /// Handles `message`. Its term is the current one, except for pre-votes; see `Raft::receive`.
@@ -45,14 +45,14 @@ pub(crate) enum RoleState {
     Leader(Box<Leader>),
 }
 
-/// A transition of any role.
+/// A role change, starting from any role.
 #[derive(Debug)]
 pub(crate) enum Transition {
     Stay,
     BecomeFollower,
     /// A message had a later term. No role returns this; see `Raft::receive`.
     BecomeFollowerIn(Term),
-    /// Become a follower of the sender, and handle its message as one (§5.2).
+    /// Become a follower of the sender, and then handle the sender's message in that role (§5.2).
     Follow(NodeId, Box<Message>),
     BecomeCandidate,
     /// Become a candidate because the leader said so, without a pre-vote (dissertation 3.10).

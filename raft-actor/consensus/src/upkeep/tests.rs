@@ -1,4 +1,4 @@
-//! Which changes a leader makes without an operator.
+//! Tests of the membership changes that a leader makes without an operator.
 
 use proptest::prelude::*;
 
@@ -15,7 +15,8 @@ fn waiting(ids: impl IntoIterator<Item = u64>) -> Vec<WaitingServer> {
     ids.into_iter().map(|n| WaitingServer { id: id(n), address: format!("n{n}") }).collect()
 }
 
-/// Returns the upkeep of a leader that has not heard from these members for this long.
+/// Returns the state of a leader's membership checks, in which each of the given members has been silent for the given
+/// time.
 fn upkeep(rules: UpkeepRules, absences: &[(u64, Duration)]) -> Upkeep {
     Upkeep { absences: absences.iter().map(|(n, absence)| (id(*n), *absence)).collect(), ..Upkeep::new(rules) }
 }
@@ -78,7 +79,7 @@ fn a_change_that_waits_for_a_silent_server_is_called_off() {
     assert_eq!(called_off(&silent, &with_wish(&[1, 2, 3, 5], &[4])), None, "server 3 is a voter, and 4 shall be none");
 }
 
-/// Asks the leader of a running cluster once per interval for this long.
+/// Runs the cluster for `time`, and asks its leader once per interval whether the membership should change.
 fn look_for(cluster: &mut Cluster, upkeep: &mut Upkeep, time: Duration) -> Option<Membership> {
     let until = cluster.now.after(time);
     while cluster.now < until {
@@ -106,7 +107,7 @@ fn absence_is_measured_while_the_leader_runs_and_ends_with_an_answer() {
     cluster.cut.clear();
     assert_eq!(look_for(&mut cluster, &mut upkeep, 2 * limit), None, "server 3 is back");
 
-    // The leader is paused for an hour, and looks before it hears from any other server.
+    // The leader is paused for an hour, and then checks the membership before it hears from any other server.
     let later = cluster.now.after(60 * MINUTE);
     assert_eq!(upkeep.look(cluster.raft(1), &waiting([9]), later), None);
     assert!(upkeep.absence(id(3)) <= 2 * LOOK_EVERY, "{:?}", upkeep.absence(id(3)));

@@ -8,21 +8,22 @@ use rand::{RngExt, SeedableRng};
 #[derive(Debug)]
 pub(super) struct Leases {
     rng: ChaCha8Rng,
-    /// The maximum clock error in percent. With `None` the cluster never has lease reads, and clocks may be off by
-    /// more.
+    /// The maximum clock error in percent. With `None` the cluster never has lease reads, and the errors of the clocks
+    /// may be larger.
     drift_percent: Option<u8>,
 }
 
 impl Leases {
-    /// Draws the settings from a random generator of its own, so that they do not change runs without leases.
+    /// Draws the lease settings from a separate random generator, so that runs without leases get the same random
+    /// numbers as they would without this draw.
     pub(super) fn draw(seed: u64) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x001e_a5e0);
         let drift_percent = [None, None, Some(5), Some(15), Some(30), Some(30)][rng.random_range(0..6)];
         Self { rng, drift_percent }
     }
 
-    /// Returns lease settings for a configuration. The clock bound holds, and the timeout may differ from the members'
-    /// settings.
+    /// Returns lease settings for a configuration. They allow at least the real clock error of this run. Their election
+    /// timeout may differ from the members' own.
     fn lease_reads(&mut self, drift_percent: u8) -> LeaseReads {
         let election_timeout_ms_min = [60, 100, 100, 140][self.rng.random_range(0..4)];
         LeaseReads { election_timeout_ms_min, drift_percent_max: drift_percent + self.rng.random_range(0..=1) * 5 }

@@ -11,7 +11,8 @@ use super::{Chaos, node};
 pub(super) struct Pace {
     /// The percentage of steps in which a new or a received snapshot is stored.
     store: u32,
-    /// Per mille of the steps in which a member is asked for a snapshot, cannot store one, or gives up sending one.
+    /// The probabilities, per mille of the steps, that a member is asked for a snapshot, cannot store one, or gives up
+    /// sending one.
     ask: u32,
     fail: u32,
     give_up: u32,
@@ -32,7 +33,7 @@ pub(super) fn draw_settings(settings: &mut Settings, rng: &mut ChaCha8Rng) {
     settings.log_tail_bytes_max = [0, 200, 1 << 20][rng.random_range(0..3)];
 }
 
-/// The number of events with snapshots.
+/// Counts how often snapshots were taken, sent, installed and so on in random runs.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct SnapshotTally {
     pub(crate) taken: usize,

@@ -1,4 +1,4 @@
-//! The number of events in random runs.
+//! Counts the faults and other events that occur in random runs.
 
 use crate::chaos::snapshots::SnapshotTally;
 

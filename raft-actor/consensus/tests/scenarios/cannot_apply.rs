@@ -76,7 +76,7 @@ fn if_no_member_can_apply_there_is_no_leader() {
     cluster.run(30_000);
     assert_eq!(cluster.leader(), None);
     assert!((1..=3).all(|n| cluster.term(n) == term), "no member campaigns");
-    // Restarting n2 stands for another build that understands the command.
+    // The restart of n2 simulates an upgrade to a build that understands the command.
     cluster.crash(2);
     cluster.restart(2);
     cluster.run(10_000);

@@ -40,7 +40,8 @@ fn a_server_that_comes_back_does_not_disturb_the_cluster() {
     }
 }
 
-/// The longest silence is the longest time between two heartbeats. Times in which no heartbeat was due do not count.
+/// A follower reports the longest time that it has waited between two heartbeats. Times in which no heartbeat was due
+/// do not count.
 #[test]
 fn a_follower_remembers_how_long_its_leader_was_silent() {
     let ms = Duration::from_millis;

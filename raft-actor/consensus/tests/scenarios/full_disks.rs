@@ -57,8 +57,8 @@ fn a_follower_without_space_keeps_following_and_catches_up_when_it_has_some() {
     assert_eq!(cluster.log(3).len(), cluster.log(1).len());
 }
 
-/// The first entry of a leader and a change of the membership contain no commands. An operator may need both to replace
-/// a member with a full disk.
+/// A new leader's no-op and a membership change contain no commands, so members with full disks still store them. An
+/// operator may need both to replace a member with a full disk.
 #[test]
 fn members_without_space_elect_a_leader_and_change_the_membership() {
     let mut cluster = led_by_the_first(3);

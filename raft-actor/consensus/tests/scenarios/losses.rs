@@ -20,7 +20,7 @@ fn with_copy() -> (Cluster, Image) {
     (cluster, copy)
 }
 
-/// Restarts n3 with this copy on its disk.
+/// Restarts n3 with an older copy of its disk.
 fn put_back(cluster: &mut Cluster, copy: &Image) {
     if cluster.member(3).is_up() {
         cluster.crash(3);

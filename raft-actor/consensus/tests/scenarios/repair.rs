@@ -183,7 +183,8 @@ fn a_damaged_leader_is_repaired_by_its_successor() {
     assert_eq!(cluster.log(1), cluster.log(2));
 }
 
-/// Returns server 1 of three. Its log has lost all entries but the first, and is marked with damage number 1.
+/// Returns server 1 of three. Its log has lost all entries but the first, and is marked as damaged, with the damage id
+/// 1.
 fn lone_damaged() -> Lone {
     let mut member = Setup::of(3).log(1, log_of_terms(&[1, 1])).member(1);
     member.disk.damage(index(1));
@@ -245,7 +246,8 @@ fn a_target_is_not_reached_by_entries_that_are_not_known_to_match_the_leaders() 
     assert!(is_whole(&lone));
 }
 
-/// A crash can interrupt a write, so that its term, vote and damage mark are durable and its entries are not.
+/// A crash can interrupt a write, so that its term, vote and flag for a damaged log are durable, but its entries are
+/// not.
 #[test]
 fn the_mark_is_not_removed_by_the_write_that_brings_the_last_entries() {
     let mut lone = lone_damaged();
@@ -305,8 +307,8 @@ fn entries_of_a_damaged_member_do_not_count_until_it_is_repaired() {
     assert_eq!(leader.commit(), index(1));
 }
 
-/// A late reply reports a damage that is already repaired. If it began another repair, the leader would name entries
-/// that the member never had, and the member would mark itself as damaged again.
+/// A late reply reports a loss of entries that is already repaired. If it began another repair, the leader would
+/// require entries that the member never had, and the member would mark its log as damaged again.
 #[test]
 fn a_late_reply_from_before_the_end_of_a_repair_begins_no_other() {
     let mut leader = LeaderOfThree::new();

@@ -7,7 +7,7 @@ use raft_consensus::{
 
 use crate::support::{Cluster, Lone, Setup, at, index, log_of_terms};
 
-/// n3 has recovered and acknowledged all entries, but crashes before the mark is removed from its disk.
+/// n3 has recovered and acknowledged all lost entries, but crashes while its disk still marks the log as damaged.
 #[test]
 fn a_member_that_crashes_at_the_end_of_its_repair_is_repaired_without_writes() {
     let mut cluster = Cluster::of(3);
@@ -17,7 +17,7 @@ fn a_member_that_crashes_at_the_end_of_its_repair_is_repaired_without_writes() {
     cluster.crash(3);
     cluster.damage(3, 1);
     cluster.restart(3);
-    // Deliver one message at a time until n3 holds all entries and is still marked.
+    // Deliver one message at a time until n3 holds all entries, while its log is still marked as damaged.
     while cluster.member(3).disk.durable().entries.len() < cluster.log(1).len() {
         match cluster.network.in_flight.pop_front() {
             Some(packet) => cluster.hand_over(packet),

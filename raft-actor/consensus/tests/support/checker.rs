@@ -138,8 +138,8 @@ impl Checker {
         ensure!(after.applied <= after.commit, "n{id} applied {} beyond commit {}", after.applied, after.commit);
         ensure!(after.commit <= after.last.index, "n{id} commits {} beyond its log {}", after.commit, after.last);
         let durable = member.history().position_at(after.durable);
-        // The durable log may have two forms: a snapshot that is stored but not installed yet may replace uncommitted
-        // entries that the disk still holds.
+        // Accept either of two versions of the durable log, because a snapshot that is stored but not installed yet may
+        // replace uncommitted entries that the disk still holds.
         let is_on_disk = |position| member.durable().contains(position) || member.disk.durable().contains(position);
         let holds = durable.is_some_and(is_on_disk);
         ensure!(holds, "n{id} reports its log as durable up to {}, but it is not", after.durable);
@@ -213,7 +213,8 @@ impl Checker {
         let first = entries.first_index().ok_or("an empty write")?;
         let mut prev = self.ends[&after.id];
         while prev.index >= first {
-            // An older leader than the one that committed the entry may still remove a copy that never counted.
+            // A leader of a term before the one in which the entry was committed may still remove a copy of it. That
+            // copy never counted towards the commit.
             let counts = |committed: Committed| committed.position == prev && after.term >= committed.in_term;
             let removed = self.committed_at(prev.index).is_some_and(counts);
             let kept = entries.iter().any(|entry| entry.position == prev);

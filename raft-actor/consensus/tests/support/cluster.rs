@@ -38,7 +38,7 @@ pub struct Cluster {
     pub now: Time,
     /// The network with the messages in flight.
     pub network: Network,
-    /// The checker, with its record of the cluster so far.
+    /// The safety checker, with everything that it has recorded about the cluster so far.
     pub checker: Checker,
     /// One line per event, oldest first.
     pub trace: Vec<String>,
@@ -62,7 +62,7 @@ impl Cluster {
         super::Setup::of(count).start()
     }
 
-    /// Starts these members.
+    /// Starts a test cluster of the given members.
     pub fn start(members: Members) -> Self {
         let mut cluster = Self {
             now: Time::ZERO,
@@ -83,7 +83,7 @@ impl Cluster {
         cluster
     }
 
-    // ---- looking ----
+    // ---- inspecting the cluster ----
 
     /// Returns the ids of all members.
     pub fn ids(&self) -> Vec<NodeId> {
@@ -283,7 +283,7 @@ impl Cluster {
         }
     }
 
-    /// Lets the state machine carry out its oldest order.
+    /// Lets a member's simulated state machine carry out the oldest task that is queued for it.
     pub fn run_machine(&mut self, id: NodeId) {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
         match member.run_machine() {
@@ -422,7 +422,7 @@ impl Cluster {
         self.member_mut(n).wipe();
     }
 
-    /// Returns whether the disk of a member holds a damage mark.
+    /// Returns whether the disk of a member marks its log as damaged.
     pub fn is_damaged(&self, n: u64) -> bool {
         self.member(n).disk.durable().hard_state.damage.is_some()
     }
@@ -441,7 +441,7 @@ impl Cluster {
         self.judge(verdict);
     }
 
-    // ---- messages ----
+    // ---- delivering messages ----
 
     /// Delivers a packet, if its receiver is running.
     pub fn hand_over(&mut self, packet: Packet) {
@@ -507,7 +507,7 @@ impl Cluster {
         self.network.heal();
     }
 
-    // ---- time ----
+    // ---- advancing the clock ----
 
     /// Advances the clock to the deadline of a member, and tells only that member.
     pub fn deadline(&mut self, n: u64) {
@@ -554,7 +554,7 @@ impl Cluster {
         assert_eq!(self.role(n), Role::Leader, "n{n} was expected to win its election:\n{}", self.trace.join("\n"));
     }
 
-    // ---- judging ----
+    // ---- reporting failed checks ----
 
     /// Panics with the last events if a check failed.
     pub fn judge(&self, verdict: Verdict) {

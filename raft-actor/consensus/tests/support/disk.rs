@@ -9,7 +9,7 @@ use raft_consensus::{
 /// The content of a storage at one moment.
 #[derive(Debug, Clone, Default)]
 pub struct Image {
-    /// Term and vote.
+    /// The stored term and vote, and whether the log is marked as damaged.
     pub hard_state: HardState,
     /// The last entry that was purged.
     pub base: LogPosition,
@@ -135,8 +135,9 @@ impl Disk {
         &self.written
     }
 
-    /// Returns whether an entry on this disk counts towards a majority. It does if it is durable, or was until a damage
-    /// that the leader may not have heard of yet. Entries that a damaged log has recovered do not count.
+    /// Returns whether an entry on this disk counts towards a majority. It does if it is durable. On a damaged disk it
+    /// does only if it was durable before the damage, of which the leader may not have heard yet. Entries that a
+    /// damaged log has recovered do not count.
     pub fn counts(&self, position: LogPosition) -> bool {
         match (&self.before_damage, self.durable.hard_state.damage) {
             (Some(before), Some(_)) => before.contains(position),
@@ -145,7 +146,8 @@ impl Disk {
         }
     }
 
-    /// Returns the last entry before the damage, or [`LogPosition::ZERO`] without one.
+    /// Returns the last entry that the log held before the disk was damaged, or [`LogPosition::ZERO`] if it is not
+    /// damaged.
     pub fn last_before_damage(&self) -> LogPosition {
         self.before_damage.as_ref().map_or(LogPosition::ZERO, Image::last)
     }
@@ -201,8 +203,8 @@ impl Disk {
         self.written = self.durable.clone();
     }
 
-    /// Damages the disk: durable entries after `through` are lost. The storage keeps the intact ones and marks the
-    /// damage.
+    /// Damages the disk: durable entries after `through` are lost. The storage keeps the intact ones and marks the log
+    /// as damaged.
     pub fn damage(&mut self, through: LogIndex) {
         self.damages += 1;
         self.before_damage.get_or_insert_with(|| self.durable.clone());

@@ -22,8 +22,8 @@ fn at_rest_with(lease_reads: Option<LeaseReads>, seed: u64) -> Cluster {
         let log = Log::new(LogPosition::ZERO, configuration(1..=3).with_lease_reads(lease_reads));
         member.raft = Raft::new(Start { settings, log, seed: start.seed + seed, ..start });
     }
-    // A member that has just started may have heard a leader before. Because of leases, it elects no other one for a
-    // while.
+    // A member that has just started may have heard a leader before its restart. That leader may hold a lease, so the
+    // member helps to elect no other one for a while.
     cluster.run_for(lease_reads.map_or(Duration::ZERO, |lease_reads| lease_reads.promise() / 2));
     while cluster.leaders() != [id(1)] {
         cluster.time_out(1);

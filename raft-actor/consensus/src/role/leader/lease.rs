@@ -35,8 +35,8 @@ impl Leader {
         if shared.transfer.is_some() || self.has_called_election || shared.commit() < self.noop {
             return None;
         }
-        // A member that durably holds the leader's first entry and the latest configuration knows for how long it must
-        // elect no other leader, even after a restart.
+        // Count only members that durably hold the leader's first entry and the latest configuration. They know how
+        // long they must refuse to elect another leader, even after a restart.
         let known_from = configured_at.max(self.noop);
         let contact_of = |id| match self.progress(id) {
             Some(progress) => (progress.matched() >= known_from).then(|| progress.contact()),

@@ -52,7 +52,8 @@ impl Leader {
         self.quiescence = Quiescence::Active { since: shared.now };
     }
 
-    /// Handles the silence of a host. If a member runs there, the leader stops being quiescent and checks its quorum.
+    /// Handles the report that a host has gone silent. If a member runs there, the leader stops being quiescent and
+    /// checks its quorum.
     pub(crate) fn host_silent(&mut self, host: NodeId, shared: &Shared) {
         if self.is_quiescent() && self.progress(host).is_some() {
             self.wake(shared);

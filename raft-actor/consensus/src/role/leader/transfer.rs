@@ -37,7 +37,8 @@ impl Leader {
         let answer = |outcome, effects: &mut Effects| effects.push(Effect::Transfer { id, outcome });
         if let Some(under_way) = &mut shared.transfer {
             match to {
-                // Two targets would campaign against each other, and commands would have to wait for both.
+                // Refuse a second transfer target: the two would campaign against each other, and commands would have
+                // to wait for both.
                 Some(other) if other != under_way.target => {
                     let refusal = TransferRefusal::InProgress { to: under_way.target };
                     answer(TransferOutcome::Refused(refusal), effects);
@@ -65,7 +66,8 @@ impl Leader {
         shared.transfer.insert(Transfer::new(target, is_free, shared.term(), until))
     }
 
-    /// Begins to hand over, because this leader's state machine applies nothing. Returns whether a voter may take over.
+    /// Begins a leadership transfer, because this leader's state machine cannot apply the log. Returns whether there is
+    /// a voter that may take over.
     pub(super) fn begins_to_give_up(&mut self, shared: &mut Shared) -> bool {
         if shared.transfer.is_some() {
             return true;
@@ -100,8 +102,9 @@ impl Leader {
         true
     }
 
-    /// Forgets which voters have refused to lead, because no other is left. The next transfer asks them again: meanwhile
-    /// their disks may have got space. A leader that cannot apply the log steps down instead (`begins_to_give_up`).
+    /// Forgets which voters have refused to take over the leadership, because no other voter is left to ask. The next
+    /// transfer asks them again, because their disks may have space by then. A leader that cannot apply the log steps
+    /// down instead (`begins_to_give_up`).
     fn forget_refusals(&mut self, shared: &Shared) {
         if shared.can_apply {
             self.unwilling.clear();

@@ -9,7 +9,7 @@ use super::{Checker, Verdict};
 pub(super) struct Leases {
     /// A read that may use the lease, and that a member receives in the next step.
     beginning: Option<ReadId>,
-    /// The number of reads that were answered in the step that received them.
+    /// The number of reads that were answered by the lease, that is, in the same step that received them.
     served: usize,
 }
 
