@@ -1,4 +1,4 @@
-//! Defines the actions of users and applies them to the world.
+//! Defines the actions of users, such as stopping a server, and applies them to the simulated cluster.
 
 use std::collections::BTreeSet;
 
@@ -104,7 +104,7 @@ actions! {
         #[serde(flatten)]
         change: SettingsChange
     },
-    /// Replaces the world by a prepared scene.
+    /// Replaces the simulated cluster by the beginning of a prepared scenario.
     Scene = "scene" { name: String },
     /// Moves the next two election timeouts apart, so that a split vote is unlikely.
     SpreadTimers = "spread_timers" {},
@@ -112,12 +112,12 @@ actions! {
     AlignTimers = "align_timers" {},
 }
 
-/// The `node` of events that belong to no server.
+/// The node id in events that belong to no server.
 const NOBODY: NodeId = NodeId::new(0);
 
 impl World {
-    /// Applies an action and handles everything that follows at once. Fails with a sentence for the user if the action
-    /// is not possible now.
+    /// Applies an action of the user and handles its immediate consequences. Returns an error message for the user if
+    /// the action is not possible now.
     pub(crate) fn act(&mut self, action: &Action) -> Result<(), String> {
         self.scene.iter_mut().for_each(|playback| playback.is_taken_over = true);
         let done = self.begin_action(action);
@@ -125,7 +125,8 @@ impl World {
         done
     }
 
-    /// Applies an action. The caller calls [`settle`](Self::settle) to handle what follows.
+    /// Applies an action of the user or of a scene. The caller must call [`settle`](Self::settle) to handle its
+    /// consequences.
     pub(crate) fn begin_action(&mut self, action: &Action) -> Result<(), String> {
         self.tell(NOBODY, EventKind::Action { action: action.clone() });
         let done = self.carry_out(action);

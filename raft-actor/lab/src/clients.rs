@@ -13,7 +13,7 @@ use crate::small_map::SmallMap;
 /// Maximum number of clients.
 pub(crate) const CLIENTS_MAX: u64 = 20;
 
-/// The keys that clients write and read by themselves.
+/// The keys that clients write and read when they send commands automatically.
 const KEYS: [&str; 3] = ["x", "y", "z"];
 
 /// Identifies a command: the client and the number that it gave the command.
@@ -37,13 +37,13 @@ pub(crate) enum Reply {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Client {
-    /// The number of the last command.
+    /// The sequence number of this client's latest command.
     sequence: u64,
     pub(crate) waiting: Option<Waiting>,
     pub(crate) last: Option<Last>,
     /// The server that answered last.
     prefers: Option<NodeId>,
-    /// For a client that sends commands by itself: the time between two commands, and when it sends the next one.
+    /// If the client sends commands automatically: the time between two commands, and when it sends the next one.
     busy: Option<(u64, u64)>,
 }
 
@@ -58,12 +58,12 @@ pub(crate) struct Waiting {
     is_bound: bool,
     /// Whether the command was sent and the server has not replied.
     is_asked: bool,
-    /// When the client sends the command or, if it was sent, tries the next server. If the user has chosen the server,
-    /// the client gives up instead.
+    /// When the client acts next. If the command is not sent yet, the client sends it. Otherwise it tries the next
+    /// server, or gives up if the user has chosen the server.
     next_us: u64,
 }
 
-/// The outcome of the last command.
+/// A client's last finished command, and its outcome.
 #[derive(Debug, Clone)]
 pub(crate) struct Last {
     pub(crate) command: Command,
@@ -114,7 +114,7 @@ impl Clients {
             self.all.entry(id);
         }
         for (id, client) in self.all.iter_mut() {
-            // Spreads their first commands over the interval.
+            // Spread the first commands of the clients over the interval.
             let first_us = now_us + every_us / count.max(1) * (id - 1);
             client.busy = (*id <= count).then_some((every_us, first_us));
         }
@@ -170,7 +170,8 @@ impl Clients {
             }
             Reply::Refused { error, .. } if waiting.is_bound => Err(error),
             Reply::Refused { leader, .. } => {
-                // Continue with the leader, or after a while with the next server.
+                // Retry at the leader if the refusal names one. Otherwise try the next server after a heartbeat
+                // interval.
                 let after_us = if leader.is_some() { settings.one_way_us } else { settings.heartbeat_ms * 1_000 };
                 waiting.server = leader.or_else(|| following(servers, waiting.server)).unwrap_or(waiting.server);
                 (waiting.is_asked, waiting.next_us) = (false, now_us + after_us);

@@ -24,7 +24,7 @@ impl Clock {
         self.permille
     }
 
-    /// Returns the reading at a virtual time.
+    /// Returns the time that this clock shows at the virtual time `now_us`.
     pub(crate) fn read(&self, now_us: u64) -> Time {
         let passed_us = now_us.saturating_sub(self.set_at_us);
         Time::from_micros(self.shown_us.saturating_add(passed_us.saturating_mul(self.permille) / 1000))

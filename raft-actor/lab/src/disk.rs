@@ -48,7 +48,7 @@ impl Image {
         &self.entries[self.place(after).min(end)..end]
     }
 
-    /// Returns how many entries the log has up to and including `index`, if it is long enough.
+    /// Returns the number of entries from the start of the log through `index`, assuming that the log reaches that far.
     fn place(&self, index: LogIndex) -> usize {
         usize::try_from(index.since(self.base.index)).unwrap_or(usize::MAX)
     }
@@ -84,7 +84,7 @@ impl Disk {
         &self.written
     }
 
-    /// Returns what would survive a crash now.
+    /// Returns the content of the disk that would survive a crash now.
     pub(crate) fn durable(&self) -> &Image {
         &self.durable
     }
@@ -131,8 +131,8 @@ impl Disk {
         self.written = self.durable.clone();
     }
 
-    /// Opens the disk for a server that starts. `first` is the configuration before the first entry. Resets the log if
-    /// the server crashed after it stored a snapshot and before it reset the log.
+    /// Opens the disk for a server that starts. `first` is the configuration before the first entry. If the server
+    /// crashed between storing a snapshot and resetting its log, resets the log now.
     pub(crate) fn open(&mut self, first: &Configuration) -> Log {
         let log = shape(&self.durable, first);
         match LogAtStart::of(&log, self.snapshot.as_ref().map(|snapshot| &snapshot.meta)) {

@@ -8,7 +8,7 @@
 //! | `message_sent` | `reason` | why a vote is refused: `term_passed`, `leader_alive`, `cannot_vote`, `voted_for_another` or `log_outdated` |
 //! | `message_received` | `ignored` | why the receiver ignores the message, by the names of docs/METRICS.md |
 //!
-//! and events of its own:
+//! The lab also adds events that production nodes do not have:
 //!
 //! | event | fields | when |
 //! |---|---|---|
@@ -35,7 +35,7 @@ pub(crate) mod step;
 
 pub(crate) use message::MessageSummary;
 
-/// An event.
+/// An event of the simulation, such as a sent message or a change of role, with its server and time.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Event {
     event: &'static str,
@@ -47,7 +47,7 @@ pub(crate) struct Event {
     kind: EventKind,
 }
 
-/// The kinds of events.
+/// The kind of an event, with the fields that belong to that kind.
 #[derive(Debug, Clone, Serialize)]
 #[serde(untagged)]
 pub(crate) enum EventKind {
@@ -204,14 +204,14 @@ impl EventKind {
     }
 }
 
-/// Collects events while that is switched on. It is off while a part of the run is repeated only to reach a certain
-/// moment again.
+/// Collects the events of the simulation. Collecting is switched off while a part of the run is replayed only to reach
+/// a certain moment again.
 #[derive(Debug, Default)]
 pub(crate) struct EventLog {
     events: Option<Vec<Event>>,
 }
 
-/// A copy is empty, and collects no events until it is switched on.
+/// A clone of the event log is empty, and collects no events until collecting is switched on.
 impl Clone for EventLog {
     fn clone(&self) -> Self {
         Self::default()

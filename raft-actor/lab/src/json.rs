@@ -1,4 +1,5 @@
-//! Reads requests. The code that serde derives for them would be a third of the program that browsers load.
+//! Parses JSON requests by hand, because the code that serde derives for them would be a third of the WebAssembly
+//! program that browsers load.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,13 +16,13 @@ pub(crate) enum Value {
     Other,
 }
 
-/// The fields of an object that were not read yet.
+/// The fields of a JSON object that were not read yet.
 #[derive(Debug)]
 pub(crate) struct Fields(Vec<(String, Value)>);
 
 /// A type that can be read from JSON.
 pub(crate) trait FromJson: Sized {
-    /// Names the type in errors.
+    /// The description of this type in error messages.
     const WHAT: &'static str;
 
     fn from_json(value: Value) -> Result<Self, String>;
@@ -37,13 +38,13 @@ pub(crate) trait FromJson: Sized {
     }
 }
 
-/// Returns the elements of a list of two.
+/// Returns the two elements of a JSON list, or `None` if the value is not a list of two.
 pub(crate) fn pair(value: Value) -> Option<[Value; 2]> {
     if let Value::List(all) = value { all.try_into().ok() } else { None }
 }
 
 impl Fields {
-    /// Parses an object.
+    /// Parses a JSON object.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         match serde_json::from_str(text) {
             Ok(value) => Self::of(value),
@@ -58,7 +59,7 @@ impl Fields {
         }
     }
 
-    /// Reads a field.
+    /// Removes the field `name` from the JSON object and returns its value as a `T`.
     pub(crate) fn take<T: FromJson>(&mut self, name: &str) -> Result<T, String> {
         match self.find(name) {
             Some(value) => T::from_json(value).map_err(|why| explain(name, T::WHAT, &why)),
@@ -71,7 +72,7 @@ impl Fields {
         Some(self.0.swap_remove(place).1)
     }
 
-    /// Fails if a field was not read.
+    /// Fails if the JSON object has a field that was not read, and so is unknown.
     pub(crate) fn end(self) -> Result<(), String> {
         match self.0.first() {
             Some((name, _)) => Err(format!("There is no field \"{name}\" here.")),
@@ -84,7 +85,7 @@ fn explain(name: &str, what: &str, why: &str) -> String {
     if why.is_empty() { format!("\"{name}\" is {what}.") } else { why.to_owned() }
 }
 
-/// Fails because the value is of another kind. [`Fields::take`] adds the name of the field.
+/// Returns the error for a JSON value of the wrong type. [`Fields::take`] adds the name of the field.
 fn other_kind<T>() -> Result<T, String> {
     Err(String::new())
 }

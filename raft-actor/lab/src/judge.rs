@@ -4,7 +4,7 @@ use raft_consensus::{Log, LogIndex, LogPosition, NodeId, Term};
 
 use crate::small_map::SmallMap;
 
-/// What the judge has seen so far.
+/// The leaders, committed entries and violations that the safety checker has recorded so far.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Judge {
     leaders: SmallMap<Term, NodeId>,
@@ -41,7 +41,7 @@ impl Judge {
         run.filter(|_| index <= self.committed.index).map(|run| run.term)
     }
 
-    /// Checks a server that was elected.
+    /// Checks that a newly elected leader is the only one of its term, and has the entries committed in earlier terms.
     pub(crate) fn leads(&mut self, id: NodeId, term: Term, log: &Log) {
         // Election Safety (§5.2).
         let first = self.leaders.get(&term).copied().unwrap_or(id);

@@ -60,7 +60,7 @@ impl Lab {
     /// changed nothing.
     pub fn call(&mut self, request: &str) -> String {
         let answer = self.answer(request).unwrap_or_else(|error| Answer::Error { error });
-        // Every answer can be written as JSON.
+        // Serializing an answer to JSON cannot fail.
         serde_json::to_string(&answer).unwrap_or_default()
     }
 
@@ -116,7 +116,7 @@ impl Lab {
     }
 }
 
-/// Reads the last field of a request.
+/// Reads the field `name` of a request, and fails if any other field is left unread.
 fn last<T: FromJson>(mut fields: Fields, name: &str) -> Result<T, String> {
     let value = fields.take(name)?;
     fields.end().map(|()| value)

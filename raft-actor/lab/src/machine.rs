@@ -71,7 +71,7 @@ pub(crate) enum Answer {
     Written {
         /// The index of the command in the log.
         index: LogIndex,
-        /// The value before.
+        /// The value that the key had before this write.
         previous: Option<String>,
     },
     /// The answer to [`Command::Get`].
@@ -81,7 +81,7 @@ pub(crate) enum Answer {
     },
 }
 
-/// A write as it stands in the log, with the client and its number for the command.
+/// A write command as it is stored in the log, with the client's id and sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Logged<'a> {
     pub(crate) client: u64,
@@ -104,7 +104,7 @@ impl<'a> Logged<'a> {
     }
 }
 
-/// The replicated state.
+/// The replicated key-value store of one server.
 #[derive(Debug, Clone)]
 pub(crate) struct Machine {
     /// The last entry that was applied.
@@ -168,7 +168,7 @@ impl Machine {
     }
 
     /// Takes a snapshot. Returns `None` while the state machine knows no members, because no server could start from
-    /// that.
+    /// such a snapshot.
     pub(crate) fn snapshot(&self) -> Option<Snapshot> {
         let (configured_at, configuration) = self.configuration.clone();
         let meta = SnapshotMeta { position: self.applied, configuration, configured_at };

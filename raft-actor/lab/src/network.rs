@@ -32,7 +32,7 @@ pub(crate) enum Loss {
     Chance,
     /// The link is cut.
     Cut,
-    /// The user has dropped it.
+    /// The user has dropped the message.
     Dropped,
     /// The receiver does not run.
     Stopped,
@@ -50,7 +50,7 @@ impl Loss {
 }
 
 impl Packet {
-    /// Returns when the message leaves the network: when it arrives or, if it is lost, at half of that time.
+    /// Returns when the message leaves the network: at its arrival or, if it is lost, after half of its travel time.
     fn ends_us(&self) -> u64 {
         if self.loss.is_some() { self.sent_us.midpoint(self.arrives_us) } else { self.arrives_us }
     }
@@ -65,7 +65,7 @@ pub(crate) struct LinkState {
     pub(crate) is_cut: bool,
     /// The minimum delay, if it differs from the settings.
     pub(crate) delay_us: Option<u64>,
-    /// When the last message arrives. Later ones do not overtake it.
+    /// When the last message on this link arrives. Later messages do not overtake it.
     latest_us: u64,
 }
 

@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::Action;
 use crate::json::{Fields, FromJson, Value, pair};
 
-/// The format of a [`Run`].
+/// The version of the format in which a [`Run`] is saved.
 const VERSION: u64 = 1;
 
 /// Maximum number of servers.
@@ -108,7 +108,7 @@ macro_rules! settings {
         }
 
         impl SettingsChange {
-            /// Changes nothing.
+            /// A change that leaves all settings as they are.
             pub const NONE: Self = Self { $($name: None,)* };
 
             fn of(&self, old: &Settings) -> Settings {
@@ -149,7 +149,7 @@ settings! {
     disk_us: 1_000,
     /// How many entries a server applies before it takes the next snapshot. 0: it takes none by itself.
     snapshot_entries: 200,
-    /// How many entries the log keeps that a snapshot covers.
+    /// How many entries stay in the log although a snapshot covers them.
     log_tail_entries: 20,
     /// Maximum size of the entries in one AppendEntries, in bytes. With 1, each entry is sent alone.
     append_batch_bytes_max: 1 << 20,
@@ -170,7 +170,7 @@ impl Settings {
         Ok(new)
     }
 
-    /// Returns the settings of the core.
+    /// Returns the settings for the Raft core of a server.
     pub(crate) fn of_server(&self) -> raft::Settings {
         raft::Settings {
             election_timeout_ms_min: self.election_ms_min,

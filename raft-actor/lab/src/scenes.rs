@@ -1,4 +1,5 @@
-//! Prepared scenes. The core itself reaches their states, from logs that are on the disks at the beginning.
+//! Scenes: prepared scenarios that the user can watch. A scene sets the initial logs on the disks, and the Raft core
+//! reaches all later states by itself.
 
 use std::fmt;
 
@@ -25,9 +26,9 @@ pub(crate) struct Scene {
     settings: SettingsChange,
     /// The terms of the entries on the disk of each server, from S1 on.
     logs: &'static [&'static [u64]],
-    /// The steps that lead to the state in which the reader begins to watch.
+    /// The steps that set the scene up, before the user begins to watch.
     before: &'static [Step],
-    /// The steps that the reader watches.
+    /// The steps of the scene that the user watches.
     then: &'static [Step],
     /// Returns whether the final state of the scene has been reached.
     promise: fn(&World) -> bool,
@@ -46,9 +47,9 @@ pub(crate) struct Playback {
     since_us: u64,
     /// Number of steps of the scene that have been taken.
     done: usize,
-    /// When the reader begins to watch, if that moment has come.
+    /// When the setup of the scene ended and the user began to watch. `None` until then.
     pub(crate) begins_us: Option<u64>,
-    /// When the scene has ended, if it has.
+    /// When the scene ended. `None` until then.
     pub(crate) ends_us: Option<u64>,
     /// Whether the user has acted since the scene began. The scene then takes no more steps.
     pub(crate) is_taken_over: bool,
@@ -65,7 +66,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Scene> {
     [tour::SCENES, figures::SCENES, changes::SCENES, classics::SCENES].into_iter().flatten()
 }
 
-/// The defaults of a scene.
+/// Default values for the fields of a scene.
 const PLAIN: Scene = Scene {
     name: "",
     title: "",
@@ -84,7 +85,7 @@ const S1_IS_ELECTED: [Step; 2] = [
 ];
 
 impl World {
-    /// Replaces the world by the beginning of a scene.
+    /// Replaces the simulated cluster by the beginning of the scene with this name.
     pub(crate) fn begin_scene(&mut self, name: &str) -> Result<(), String> {
         let scene = all().find(|scene| scene.name == name).ok_or_else(|| format!("There is no scene \"{name}\"."))?;
         self.settings = Settings::default().changed(&scene.settings)?;
@@ -130,7 +131,7 @@ impl World {
 
     // ---- conditions ----
 
-    /// Returns a server that runs.
+    /// Returns the Raft core of a server, or `None` if the server is stopped.
     fn up(&self, server: u64) -> Option<&Raft> {
         self.core(NodeId::new(server))
     }
@@ -185,7 +186,7 @@ fn stored(logs: &[&[u64]], id: NodeId) -> Image {
         let position = LogPosition::new(Term::new(*term), LogIndex::new(index));
         Entry { position, payload: Payload::Command(command) }
     };
-    // All servers begin in the latest of these terms.
+    // All servers begin in the highest term that occurs in any of the logs.
     let latest = logs.iter().filter_map(|terms| terms.last()).max().copied().unwrap_or(0);
     let hard_state = HardState { term: Term::new(latest), ..HardState::default() };
     Image { hard_state, base: LogPosition::ZERO, entries: (1..).zip(terms).map(entry).collect() }

@@ -13,7 +13,7 @@ use crate::machine::{Machine, Snapshot};
 use crate::run::Settings;
 use crate::small_map::SmallMap;
 
-/// An input of the core, with the number of the message if it is one.
+/// An input of the Raft core. If the input is a received message, `message_id` is its number, otherwise 0.
 #[derive(Debug, Clone)]
 pub(crate) struct CoreInput {
     pub(crate) input: Input,
@@ -29,14 +29,14 @@ impl From<Input> for CoreInput {
 #[derive(Debug, Clone)]
 pub(crate) struct Server {
     pub(crate) id: NodeId,
-    /// `None` while the server does not run.
+    /// The server's Raft core. `None` while the server is stopped.
     pub(crate) core: Option<Box<Raft>>,
     pub(crate) clock: Clock,
     pub(crate) disk: Disk,
     pub(crate) machine: Machine,
     /// The configuration before the first entry of the log.
     pub(crate) first: Configuration,
-    /// The inputs that wait while the process is suspended. `None` if it is not.
+    /// The inputs that wait while the process is suspended. `None` while it is not suspended.
     pub(crate) paused_inputs: Option<Vec<CoreInput>>,
     /// The id of the disk of each server from which this server has received messages since its start.
     pub(crate) met: SmallMap<NodeId, DirectoryId>,
@@ -55,7 +55,7 @@ pub(crate) struct Server {
 /// The requests of clients that wait for this server.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PendingRequests {
-    /// Requests that the core has not answered yet, by the number of the proposal or read. For a read, with the key.
+    /// Client requests that the core has not answered yet, by proposal id or read id. A read is stored with its key.
     pub(crate) at_core: SmallMap<u64, (RequestId, String)>,
     /// Writes that wait until their entry is applied, by its index.
     pub(crate) entries: SmallMap<LogIndex, (Term, RequestId)>,
@@ -119,7 +119,7 @@ impl Server {
         self.disk.crash();
     }
 
-    /// Replaces the disk by an empty one. The server does not run.
+    /// Replaces the disk by an empty one. The server must be stopped.
     pub(crate) fn lose_disk(&mut self) {
         let (delay_us, losses) = (self.disk.delay_us, self.disk.directory.0 % DISKS_MAX + 1);
         self.first = Configuration::default();
@@ -128,12 +128,12 @@ impl Server {
         self.machine = Machine::new(Configuration::default());
     }
 
-    /// Returns when this server has something to do.
+    /// Returns when this server's next event is due: the end of a sync or of a snapshot, or a deadline of its core.
     pub(crate) fn due_us(&self) -> Option<u64> {
         earlier(self.disk.due_us(), earlier(self.snapshot_us(), self.deadline_us()))
     }
 
-    /// Returns when the next snapshot is durable. A suspended process waits.
+    /// Returns when the next snapshot becomes durable. Returns `None` while the process is suspended.
     fn snapshot_us(&self) -> Option<u64> {
         let ends_us = |writing: &Option<(u64, _)>| writing.as_ref().map(|(ends_us, _)| *ends_us);
         earlier(ends_us(&self.saving), ends_us(&self.installing)).filter(|_| self.paused_inputs.is_none())
@@ -156,7 +156,7 @@ impl Server {
         Some(due_us.max(self.deadline_given_us.map_or(0, |given_us| given_us.saturating_add(1))))
     }
 
-    /// Returns the input for a deadline that has come.
+    /// Returns the input that tells the core that its deadline has come, and records the time.
     pub(crate) fn deadline(&mut self, now_us: u64) -> CoreInput {
         self.deadline_given_us = Some(now_us);
         Input::Deadline.into()

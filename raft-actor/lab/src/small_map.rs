@@ -57,13 +57,13 @@ impl<K: Ord, V> SmallMap<K, V> {
         Some(self.0.remove(self.place(key).ok()?).1)
     }
 
-    /// Removes and returns everything from `key` on.
+    /// Removes and returns all entries whose keys are `key` or greater.
     pub(crate) fn split_off(&mut self, key: &K) -> impl Iterator<Item = (K, V)> {
         let place = self.place(key).unwrap_or_else(|place| place);
         self.0.split_off(place).into_iter()
     }
 
-    /// Returns the last key at or before this one, with its value.
+    /// Returns the greatest key that is at most `key`, with its value.
     pub(crate) fn at_or_before(&self, key: &K) -> Option<&(K, V)> {
         let place = self.place(key).map_or_else(|place| place, |place| place + 1);
         self.0.get(place.checked_sub(1)?)

@@ -1,4 +1,5 @@
-//! Moves through a run. To go back, it continues from a copy of an earlier moment.
+//! Moves forwards and backwards in the time of a simulation. To go back, it replays from a saved copy of an earlier
+//! state.
 
 use crate::Action;
 use crate::events::{self, Event};
@@ -8,21 +9,21 @@ use crate::small_map::SmallMap;
 use crate::view::SceneView;
 use crate::world::World;
 
-/// The time between two copies at first. It doubles whenever there are too many copies.
+/// Initial time between two saved copies of the simulation's state. It doubles whenever there are too many copies.
 const FIRST_SPACING_US: u64 = 2_000_000;
 
-/// Maximum length of a scene.
+/// Maximum duration of a scene, in microseconds of virtual time.
 const SCENE_US_MAX: u64 = 10_000_000;
 
-/// Maximum number of copies.
+/// Maximum number of saved copies of the simulation's state, which are used to go back in time.
 const COPIES_MAX: usize = 64;
 
-/// A run and the current moment in it.
+/// A run of the simulation, and its state at the moment that the user is looking at.
 #[derive(Debug)]
 pub(crate) struct Timeline {
     run: Run,
     world: World,
-    /// Copies of the world by their times, including the beginning.
+    /// Saved copies of the simulation's state by their virtual times, including the initial state.
     copies: SmallMap<u64, World>,
     spacing_us: u64,
 }
@@ -61,7 +62,8 @@ impl Timeline {
         Ok(self.world.events.take())
     }
 
-    /// Returns the current scene with the times at which the reader begins to watch and at which it ends.
+    /// Returns the current scene, with the times at which its setup ends and at which the scene ends. Finds these times
+    /// by advancing a copy of the simulation.
     pub(crate) fn scene_ahead(&self) -> Option<SceneView> {
         let mut ahead = self.world.clone();
         let until_us = ahead.now_us + SCENE_US_MAX;
@@ -112,7 +114,7 @@ impl Timeline {
         Ok((hash, count))
     }
 
-    /// Advances, applies the actions of the run, and keeps copies on the way.
+    /// Advances the simulation to `to_us`. On the way, applies the recorded actions and saves copies of the state.
     fn go(&mut self, to_us: u64) {
         let to_us = to_us.min(RUN_US_MAX);
         loop {
@@ -121,7 +123,7 @@ impl Timeline {
                 self.run.actions.get(self.world.actions_done).filter(|(at_us, _)| *at_us <= to_us.min(copy_us));
             if let Some((at_us, action)) = action {
                 self.world.advance(*at_us);
-                // Ignore the result, because an event reports it if the action fails.
+                // Ignore the result, because a failed action is reported by an event.
                 let _ = self.world.act(action);
                 self.world.actions_done += 1;
             } else if copy_us <= to_us {

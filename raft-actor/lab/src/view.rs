@@ -73,9 +73,9 @@ struct ServerView<'a> {
     changing_to: Option<MembersView>,
     /// The servers that have granted this candidate their vote or pre-vote. Null for other roles.
     votes: Option<Vec<NodeId>>,
-    /// The other members, if this server leads.
+    /// The replication progress of the other members, if this server leads.
     peers: SmallMap<NodeId, PeerView>,
-    /// The content of its state machine.
+    /// The keys and values in the server's state machine.
     data: &'a SmallMap<String, String>,
     disk_delay_us: u64,
     clock_permille: u64,
@@ -121,7 +121,7 @@ struct MessageView {
     /// Whether the message is lost. It then vanishes half-way.
     lost: bool,
     message: MessageSummary,
-    /// The entries of an `append_entries`.
+    /// The log entries in the message, if it is an `append_entries`.
     entries: Vec<EntryView>,
 }
 
@@ -157,7 +157,7 @@ struct LastView<'a> {
     at_us: u64,
 }
 
-/// A scene, with the times at which the reader begins to watch and at which it ends, if those have come.
+/// A scene, with the times at which its setup ended and at which the scene ended, as far as they are known.
 #[derive(Debug, Serialize)]
 pub(crate) struct SceneView {
     name: &'static str,
@@ -167,7 +167,7 @@ pub(crate) struct SceneView {
 }
 
 impl World {
-    /// Returns the world at this moment, with the last `entries` of each log.
+    /// Returns a view of the simulation at this moment, with the last `entries` entries of each log.
     pub(crate) fn view(&self, entries: u64) -> View<'_> {
         let servers: Vec<ServerView<'_>> =
             self.servers.iter().map(|(_, server)| self.of_server(server, entries)).collect();

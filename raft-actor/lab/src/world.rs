@@ -18,7 +18,7 @@ use crate::server::{CoreInput, Server, directory};
 use crate::small_map::SmallMap;
 use crate::steps::Environment;
 
-/// The whole simulation. A copy continues in exactly the same way.
+/// The whole state of the simulation. A clone continues in exactly the same way as the original.
 #[derive(Debug, Clone)]
 pub(crate) struct World {
     pub(crate) now_us: u64,
@@ -38,7 +38,7 @@ pub(crate) struct World {
     last_question: u64,
 }
 
-/// Where the next event happens.
+/// The part of the simulation in which the next event happens: the network, a server or a client.
 #[derive(Debug, Clone, Copy)]
 enum Turn {
     /// A message arrives or vanishes.
@@ -122,7 +122,7 @@ impl World {
         next
     }
 
-    /// Advances to this time.
+    /// Advances the virtual time to `to_us`, and handles all events on the way.
     pub(crate) fn advance(&mut self, to_us: u64) {
         let mut next_us = self.next_us();
         while let Some(at_us) = next_us.filter(|next_us| *next_us <= to_us) {

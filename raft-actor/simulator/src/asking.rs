@@ -77,7 +77,8 @@ impl<S: StateMachine> Sim<S> {
         if self.group().is_silent {
             return self.gives_up_trying(client);
         }
-        // A quiet Raft group gets no new requests, but clients with sessions still repeat their unfinished writes.
+        // If the group is marked as quiet, its clients begin no new requests. Clients with sessions still repeat their
+        // unfinished writes.
         let has_nothing_to_do = self.group().is_quiet && !self.sessions.has_to_try(client);
         if has_nothing_to_do || self.group().is_over || !self.clients.is_idle(client) {
             return;
@@ -108,7 +109,8 @@ impl<S: StateMachine> Sim<S> {
         self.hurries > 0 || self.crowd.is_some()
     }
 
-    /// Chooses any server. Where the membership changes, it is mostly a member, since the others cannot answer.
+    /// Chooses a random server for a request. In runs with membership changes it is mostly a voter, because servers
+    /// outside the cluster cannot answer.
     fn whom_to_ask(&mut self) -> NodeId {
         if let Some((node, left)) = self.crowd {
             self.crowd = left.checked_sub(1).map(|left| (node, left));

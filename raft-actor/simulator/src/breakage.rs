@@ -47,7 +47,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Kills the process, then flips a bit in a durable log record. Records of the last batch are spared, because
-    /// damage there looks like a write that a crash has interrupted. Returns whether there is another record.
+    /// damage there looks like a write that a crash has interrupted. Returns whether there was a record to damage.
     ///
     /// The server is then started again. Either its peers repair it, or it refuses to run: see
     /// [`is_lost`](Self::is_lost).
@@ -57,8 +57,9 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Flips a bit in a durable log entry while the process runs. Entries of the last batch are spared, as in
-    /// [`damage_disk`](Self::damage_disk). Of the other ones, the oldest of the latest `among` is damaged. The process
-    /// finds the damage when it reads the entry, or at the next start. Returns whether there is such an entry.
+    /// [`damage_disk`](Self::damage_disk). The damaged entry is the oldest of the last `among` entries before that
+    /// batch. The process finds the damage when it reads the entry, or at the next start. Returns whether there is such
+    /// an entry.
     pub fn rot_disk(&mut self, node: impl Into<NodeId>, among: usize) -> bool {
         self.flip_under_a_process(node.into(), among, 0, 0)
     }

@@ -51,7 +51,7 @@ impl Chance {
     /// Returns one of these elements. All are equally likely.
     ///
     /// # Panics
-    /// If there are none.
+    /// If the slice is empty.
     pub fn pick<'a, T>(&mut self, among: &'a [T]) -> &'a T {
         &among[self.0.random_range(0..among.len())]
     }

@@ -73,7 +73,7 @@ pub(super) struct Attempt<S: StateMachine> {
 pub(super) struct AnswerDue {
     /// The process that got the request, identified by how often the server had been started.
     pub(super) run: u64,
-    /// The time by the server's clock.
+    /// The deadline, by the server's own clock.
     pub(super) at: Time,
 }
 

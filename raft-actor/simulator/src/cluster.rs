@@ -105,7 +105,7 @@ pub struct Failure {
     pub seed: u64,
     /// The virtual time of the failure.
     pub at: Duration,
-    /// The violation that was found.
+    /// The property that was violated, with a description.
     pub violation: Violation,
     /// The faults that were planned to begin before the failure.
     pub faults: Vec<Fault>,
@@ -141,7 +141,7 @@ const LEASE_DRIFTS_PERCENT: [Option<u8>; 8] = [None, None, None, None, Some(5), 
 /// Fraction of clients that write in sessions, in parts per million.
 const SESSION_PARTS: [u32; 6] = [0, 0, 500_000, 500_000, 500_000, 1_000_000];
 
-/// Session lifetimes.
+/// Session lifetimes from which a run chooses one at random.
 const LIFETIMES: [Duration; 3] = [Duration::from_secs(10), Duration::from_secs(16), LONG_LIFETIMES[0]];
 /// Session lifetimes in runs with large clock jumps. A jump of the leader's clock makes sessions expire earlier. So a
 /// short lifetime could pass while a client is still opening its session, and that client would fail for good.
@@ -258,7 +258,8 @@ impl<S: StateMachine> SimCluster<S> {
     }
 
     /// Founds the cluster with lease reads, for clocks that drift by at most this percentage of an election timeout.
-    /// The simulated clocks keep to it. Default: drawn from the seed if the [settings](Self::settings) are.
+    /// The simulated clocks stay within this limit. Default: drawn from the seed, unless [settings](Self::settings) are
+    /// given.
     #[must_use]
     pub fn lease_reads(mut self, drift_percent_max: impl Into<Option<u8>>) -> Self {
         self.lease_drift_percent_max = drift_percent_max.into();
@@ -282,14 +283,14 @@ impl<S: StateMachine> SimCluster<S> {
         self
     }
 
-    /// Lets the leader add servers that wait, without an operator. Default: false.
+    /// Lets the leader add servers that wait to join the cluster, without an operator. Default: false.
     #[must_use]
     pub fn add_nodes(mut self, allowed: bool) -> Self {
         self.upkeep.adds_nodes = allowed;
         self
     }
 
-    /// Lets a server that waits take the place of a voter that has been gone for this time. Default: never.
+    /// Lets a server that waits to join the cluster replace a voter that has been gone for this time. Default: never.
     #[must_use]
     pub fn replace_after(mut self, time: impl Into<Option<Duration>>) -> Self {
         self.upkeep.replaces_after = time.into();
@@ -370,7 +371,7 @@ impl<S: StateMachine> SimCluster<S> {
     /// The run has its own thread, so any thread can call this method.
     ///
     /// # Errors
-    /// If a check fails.
+    /// If the run violates a property that the simulator checks.
     pub fn run(&self, seed: u64, workload: impl Workload<S> + Send) -> Result<Report, Box<Failure>> {
         let faults = self.planned(seed);
         let (clients, lasting) = (self.clients, self.lasting);

@@ -17,7 +17,7 @@ macro_rules! kinds {
         }
 
         impl FaultKind {
-            /// All kinds.
+            /// All kinds of faults.
             pub const ALL: &'static [Self] = &[$(Self::$kind,)+];
 
             /// Returns the name that reports use.
@@ -139,31 +139,31 @@ impl Faults {
         Self::of(FaultKind::ALL.iter().copied())
     }
 
-    /// Wipes and damages disks until only one founder has an intact one, which is more than any cluster can bear. The
-    /// cluster may stop serving, but must give no wrong answer.
+    /// Returns faults that wipe and damage disks until only one founding member has an intact disk. No cluster can
+    /// tolerate that: it may stop serving, but must give no wrong answer.
     pub fn lost() -> Self {
         let kinds = FaultKind::ALL.iter().copied().filter(|kind| kind.costs_a_server());
         Self { majority_may_be_lost: true, ..Self::of(kinds) }
     }
 
-    /// Only these kinds.
+    /// Returns a set with only these kinds of faults.
     pub fn of(kinds: impl IntoIterator<Item = FaultKind>) -> Self {
         Self { kinds: kinds.into_iter().collect(), ..Self::none() }
     }
 
-    /// All kinds of these families.
+    /// Returns a set with all kinds of faults in these families.
     pub fn of_families(families: &[FaultFamily]) -> Self {
         Self::of(FaultKind::ALL.iter().copied().filter(|kind| families.contains(&kind.family())))
     }
 
-    /// Removes one kind.
+    /// Removes one kind of fault from the set.
     #[must_use]
     pub fn without(mut self, kind: FaultKind) -> Self {
         self.kinds.remove(&kind);
         self
     }
 
-    /// Returns whether this kind is included.
+    /// Returns whether the set includes this kind of fault.
     pub fn contains(&self, kind: FaultKind) -> bool {
         self.kinds.contains(&kind)
     }
@@ -173,9 +173,9 @@ impl Faults {
         self.majority_may_be_lost
     }
 
-    /// At the end of the other faults, the majority of the disks is lost for good. One of the servers that are left is
-    /// [recovered](raft_actor::recovery::recover), others join it with empty disks, and a member of the old cluster
-    /// comes back and must stay out. Clusters with several groups are spared.
+    /// Makes the run lose a majority of the disks for good when the other faults end. One of the remaining servers is
+    /// [recovered](raft_actor::recovery::recover), and others join it with empty disks. A member of the old cluster
+    /// comes back and must be refused. This has no effect on clusters with several groups.
     #[must_use]
     pub fn then_recovery(self) -> Self {
         Self { ends_with_a_recovery: true, ..self }
@@ -186,7 +186,7 @@ impl Faults {
         self.ends_with_a_recovery
     }
 
-    /// Returns the kinds that are included.
+    /// Returns the kinds of faults in the set.
     pub fn kinds(&self) -> impl Iterator<Item = FaultKind> + '_ {
         self.kinds.iter().copied()
     }
@@ -240,7 +240,7 @@ const FAMILIES: [(&str, FaultFamily); 6] = [
     names()
 )]
 pub struct UnknownFault {
-    /// The word.
+    /// The word that is not the name of a fault.
     pub word: String,
 }
 
@@ -279,13 +279,13 @@ impl FromStr for Faults {
 /// One planned fault. All faults are planned before the run, so that leaving one out does not change the others.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
-    /// The position in the plan, which identifies the fault.
+    /// The fault's position in the plan of the run, which identifies it.
     pub number: usize,
     /// The kind of fault.
     pub kind: FaultKind,
-    /// When it happens, in microseconds of virtual time.
+    /// When the fault begins, in microseconds of virtual time.
     pub at_us: u64,
-    /// How long it lasts, in microseconds, if it has a duration.
+    /// How long the fault lasts, in microseconds, if its kind has a duration.
     pub duration_us: u64,
     /// Random numbers that select the affected servers and the severity.
     pub(super) dice: [u64; 3],
@@ -320,7 +320,8 @@ pub(super) fn plan(seed: u64, faults: &Faults, length_us: u64) -> Vec<Fault> {
         let kind = *chance.pick(&kinds);
         let duration_us = chance.between(DURATION_US);
         let dice = [chance.number(), chance.number(), chance.number()];
-        // Kinds that cost a server for the rest of the run are rare.
+        // Rarely plan a fault from which a server cannot recover by itself, because the server is lost for the rest of
+        // the run.
         if kind.costs_a_server() && !faults.majority_may_be_lost && !chance.happens(80_000) {
             continue;
         }
@@ -370,7 +371,7 @@ impl Default for Noise {
 }
 
 impl Noise {
-    /// Combines this with the effects of `other`.
+    /// Combines these network disturbances with those of `other`.
     pub(super) fn with(self, other: &Self) -> Self {
         let delay_us_max = *self.delay_us.end().max(other.delay_us.end());
         Self {
@@ -411,7 +412,7 @@ pub struct Tally {
     pub recoveries: u64,
     /// Groups created while clients were active.
     pub groups_begun: u64,
-    /// Destructions of a group on one server.
+    /// Number of times that a server destroyed its part of a Raft group.
     pub groups_destroyed: u64,
     /// Number of times that a group stopped on a server whose process went on.
     pub group_stops: u64,

@@ -65,7 +65,7 @@ pub(super) enum End {
 }
 
 impl<S: StateMachine> Group<S> {
-    /// Returns the name of the group for messages. It is empty for the first group.
+    /// Returns the words that name this Raft group in error messages. They are empty for the first group.
     pub(super) fn named(&self) -> String {
         if self.id.get() == 1 { String::new() } else { format!(" in group {}", self.id) }
     }
@@ -76,7 +76,7 @@ impl<S: StateMachine> Sim<S> {
     /// At the beginning they refer to the first one.
     ///
     /// # Panics
-    /// If there is no such group.
+    /// If the simulation has no Raft group with this id.
     pub fn speak_of(&mut self, group: impl Into<GroupId>) {
         let group = group.into();
         let place = self.groups.iter().position(|known| known.id == group);
@@ -91,7 +91,7 @@ impl<S: StateMachine> Sim<S> {
         &mut self.groups[self.focus]
     }
 
-    /// Runs `act` with this group as the current one.
+    /// Runs `act` while all methods that concern a Raft group refer to the group with this index.
     pub(super) fn within<R>(&mut self, group: usize, act: impl FnOnce(&mut Self) -> R) -> R {
         let before = std::mem::replace(&mut self.focus, group);
         let result = act(self);
@@ -286,8 +286,8 @@ impl<S: StateMachine> Sim<S> {
     /// Handles the result of destroying a group. Returns whether the whole server has to restart.
     pub(super) fn group_destroyed(&mut self, node: NodeId, group: GroupId, result: Result<(), GroupError>) -> bool {
         let end = match result {
-            // The server may crash after destroying the group and before confirming that. The repeated order then gets
-            // this error.
+            // The server may crash after destroying the group and before confirming that. The repeated order then fails
+            // with `Destroyed`, which counts as success.
             Ok(()) | Err(GroupError::Destroyed { .. }) => {
                 self.judge.has_destroyed(group, node);
                 self.tally.groups_destroyed += 1;

@@ -25,12 +25,12 @@ struct HeldMessage {
     until: Until,
 }
 
-/// What the receiver has to send before a message arrives.
+/// The kind of message that a server must send before a held-back message is delivered to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Until {
-    /// A vote request of a later term.
+    /// The receiver must send a RequestVote for a later term than this one.
     Campaigns(Term),
-    /// A reply to a leader.
+    /// The receiver must send a reply to an AppendEntries.
     Follows,
 }
 
@@ -45,7 +45,7 @@ impl Until {
 }
 
 impl Held {
-    /// Removes and returns the messages to `node` that waited for it to send this message.
+    /// Removes and returns the held-back messages to `node` that become due because `node` sends `message`.
     fn take(&mut self, node: NodeId, message: &Message) -> Vec<HeldMessage> {
         let is_due = |held: &mut HeldMessage| held.envelope.to == node && held.until.is_reached_by(message);
         self.messages.extract_if(.., is_due).collect()
@@ -69,7 +69,7 @@ impl<S: StateMachine> Sim<S> {
         None
     }
 
-    /// Sends the messages that waited for this one.
+    /// Delivers the held-back messages that waited for their receiver to send a message like `sent`.
     pub(super) fn release_held(&mut self, sent: &Envelope) {
         let Body::Raft(message) = &sent.body else { return };
         for HeldMessage { envelope, number, until: _ } in self.held.take(sent.from, message) {

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-/// Identifies a key. The recorder maps it to the real key.
+/// Identifies a key in a history. The code that records the history maps these numbers to the real keys.
 pub type Key = u64;
 
 /// Identifies a value. If each write uses its own value, a history shows which write a read has seen.
@@ -24,7 +24,7 @@ pub enum Action {
     Cas {
         /// The expected value. `None` means that the key must be absent.
         expect: Option<Value>,
-        /// The new value.
+        /// The value to store if the key has the expected value.
         value: Value,
     },
 }
@@ -36,7 +36,8 @@ pub enum Answer {
     Found(Option<Value>),
     /// The answer to a write that was applied.
     Changed {
-        /// The position in the log, if the answer contains it. Writes take effect in this order.
+        /// The index of the write in the log, if the answer contains it. Writes take effect in the order of these
+        /// indexes.
         index: Option<u64>,
         /// The previous value of the key. For a compare-and-swap, it is the expected one.
         previous: Option<Value>,
@@ -62,18 +63,18 @@ pub enum Outcome {
 /// One operation of one client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Operation {
-    /// The client. It is only for readers of a counterexample; the check does not use it.
+    /// The client that called the operation. It is only shown in counterexamples; the check does not use it.
     pub client: u64,
-    /// The key.
+    /// The key that the operation reads or writes.
     pub key: Key,
-    /// The operation.
+    /// The read, write, removal or compare-and-swap that the client requested.
     pub action: Action,
     /// When the request was sent, in microseconds. Read the clock before sending.
     pub called_us: u64,
     /// When the answer arrived, in microseconds. Read the clock after its arrival. `None` if there was no answer;
     /// operations with [`Outcome::Done`] need a time.
     pub returned_us: Option<u64>,
-    /// How it ended.
+    /// How the operation ended for its client.
     pub outcome: Outcome,
 }
 

@@ -1,4 +1,4 @@
-//! The faults that are in force, by their numbers.
+//! Tracks the faults that are currently active, by their numbers in the plan of the run.
 //!
 //! Several faults of one kind may affect the same place at the same time. Each of them ends separately, and the effects
 //! of the others remain.
@@ -46,7 +46,7 @@ impl<T> InForce<T> {
 pub(super) struct Broken {
     pub(super) sync: InForce<Pace>,
     pub(super) apply: InForce<Pace>,
-    /// In parts per million of the correct rate.
+    /// The clock rates that faults impose, in parts per million of the correct rate.
     pub(super) rate: InForce<u64>,
     pub(super) room: InForce<()>,
     /// The rate of the server's clock while no fault changes it. `None` means the correct rate.

@@ -30,20 +30,20 @@ use super::words::{ADVICE, Words};
 /// Hashes of the state machines' states, by the index of the last entry, with the node that reached each state first.
 pub(super) type States = BTreeMap<LogIndex, (NodeId, u64)>;
 
-/// A member: its group and its server.
+/// Identifies a member of a Raft group by the ids of the group and the server.
 pub(super) type Whose = (GroupId, NodeId);
 
-/// Stands for events of a server that belong to none of its groups.
+/// The group id for events of a server that belong to none of its Raft groups.
 const HOST: GroupId = GroupId::new(0);
 
-/// Runs all checks. Clones share their state.
+/// Runs all checks of a simulated cluster. Clones share their state.
 #[derive(Clone, Default)]
 pub(super) struct Judge {
     state: Arc<Mutex<State>>,
 }
 
 struct State {
-    /// Whether violations are ignored, because this judge only sees a server that belongs to no cluster any more.
+    /// Whether violations are ignored, because this checker only observes a server that belongs to no cluster any more.
     is_deaf: bool,
     now: Time,
     violation: Option<Violation>,
@@ -129,7 +129,7 @@ impl Case {
     }
 }
 
-/// Returns the index of a group in the list.
+/// Returns the index of a Raft group in the simulator's lists of groups: its id minus one.
 pub(super) fn place(group: GroupId) -> usize {
     usize::try_from(group.get()).expect("there are few groups") - 1
 }
@@ -142,17 +142,17 @@ fn unreadable(node: NodeId, damage: &Damage) -> Violation {
 /// The state of a running node after its last step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Seen {
-    /// The node.
+    /// The node's id.
     pub node: NodeId,
-    /// Its role.
+    /// The node's role.
     pub role: Role,
-    /// Its term.
+    /// The node's current term.
     pub term: Term,
-    /// Its commit index.
+    /// The node's commit index.
     pub commit: LogIndex,
-    /// The last entry that its state machine has applied.
+    /// The last entry that the node's state machine has applied.
     pub applied: LogIndex,
-    /// The last entry in its log.
+    /// The last entry in the node's log.
     pub last: LogIndex,
 }
 
@@ -191,7 +191,8 @@ impl Judge {
         self.state_of_things().of(group).seen.values().copied().collect()
     }
 
-    /// Checks the changes of the membership from now on, or no more, because an operator makes them.
+    /// Turns the check of automatic voter replacements on or off. It must be off once an operator changes the
+    /// membership.
     pub(super) fn watch_leaders_replace(&self, is_watched: bool) {
         self.state_of_things().replacing.watch(is_watched);
     }
@@ -341,14 +342,14 @@ impl Judge {
         state.cases.iter().all(|case| case.disks.snapshot_is_sound(node))
     }
 
-    /// Returns whether this server runs, and has lost nothing or was repaired.
+    /// Returns whether this server runs, and its disk has lost no data or was repaired.
     pub(super) fn is_whole(&self, node: NodeId) -> bool {
         let cases = &self.state_of_things().cases;
         let mut begun = cases.iter().filter(|case| case.checker.has_part(node)).peekable();
         begun.peek().is_some() && begun.all(|case| !case.disks.is_damaged(node) && case.checker.is_whole(node))
     }
 
-    /// Returns whether this server has lost nothing of this group, or was repaired.
+    /// Returns whether this server's disk has lost no data of this Raft group, or was repaired.
     pub(super) fn is_whole_in(&self, group: GroupId, node: NodeId) -> bool {
         let state = &mut *self.state_of_things();
         let case = state.of(group);
@@ -368,7 +369,7 @@ impl Judge {
     pub(super) fn earlier_records(&self, node: NodeId) -> Vec<RecordPlace> {
         let state = &mut *self.state_of_things();
         state.all(|case| case.follow(node));
-        // All groups read the same log, so the first one can answer.
+        // All Raft groups of a server share one log, so the reader of the first group knows all records.
         state.cases.first().map(|case| case.disks.earlier_records(node)).unwrap_or_default()
     }
 
@@ -434,7 +435,7 @@ impl Judge {
         state.rule(verdict);
     }
 
-    /// Runs a check on the log, and on the states after some of its entries.
+    /// Runs a check on the log, and on the hashes of the state machines' states after some of its entries.
     pub(super) fn with_states(&self, group: GroupId, look: impl FnOnce(&Oracle, &States) -> Verdict) {
         let state = &mut *self.state_of_things();
         let case = state.of(group);
@@ -450,7 +451,7 @@ impl Judge {
         case.oracle.finish(nodes.iter().map(last))
     }
 
-    /// Checks a command that a state machine has applied to the state after `after`.
+    /// Checks a command that a state machine has applied. `after` is the index of the state to which it was applied.
     pub(super) fn applied<R: Serialize>(
         &self,
         (group, node): Whose,
@@ -537,7 +538,7 @@ impl Judge {
     }
 }
 
-/// Observes one server.
+/// Passes the steps of one server's Raft cores to the checks.
 struct Eye {
     judge: Judge,
     node: NodeId,

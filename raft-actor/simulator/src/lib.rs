@@ -76,7 +76,7 @@ pub use script::Ticket;
 pub use workload::{Call, Return, Workload};
 pub use world::Sim;
 
-/// The examples of the page for users, compiled as doc-tests.
+/// The examples in `docs/SIMULATION.md`, compiled as doc-tests.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/SIMULATION.md")]
 struct PageForUsers;

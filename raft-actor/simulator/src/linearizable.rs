@@ -55,11 +55,11 @@ pub enum Refused {
     /// The search took too many steps, so the result is unknown.
     #[error("undecided: the {operations} operations on key {key} need more than {steps_max} steps of search")]
     Undecided {
-        /// The key.
+        /// The key whose operations could not be decided.
         key: Key,
         /// The number of operations on the key.
         operations: usize,
-        /// The maximum number of steps.
+        /// The limit on search steps that was reached.
         steps_max: u64,
     },
 }
@@ -68,7 +68,7 @@ pub enum Refused {
 /// do not contribute to the contradiction are left out. Writes that do not contribute stay, with an unknown outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Counterexample {
-    /// The key.
+    /// The key whose operations are not linearizable.
     pub key: Key,
     /// The contradictory operations, in the order in which they were called.
     pub operations: Vec<Operation>,
@@ -97,7 +97,7 @@ impl fmt::Display for Counterexample {
 /// Beyond linearizability, writes whose answers contain their position in the log must take effect in that order.
 ///
 /// # Errors
-/// The first key whose answers no order explains, or that needs more than [`STEPS_MAX`] steps.
+/// Returns the first key whose operations are not linearizable, or whose search needs more than [`STEPS_MAX`] steps.
 ///
 /// # Panics
 /// If an operation with an answer has no return time, or returned before it was called.
@@ -148,7 +148,7 @@ pub fn check_within(history: &[Operation], steps_max: u64) -> Result<(), Refused
     Ok(())
 }
 
-/// Shortens a history without an explanation as far as it still has none.
+/// Shortens a history that is not linearizable, as far as it stays not linearizable.
 fn explain(key: Key, operations: &[Operation]) -> Counterexample {
     let mut steps_left = EXPLAIN_STEPS_MAX;
     let mut refused = |fewer: &[Operation]| {

@@ -9,19 +9,19 @@ use raft_actor::{StateMachine, Status};
 
 use super::world::{Sim, place};
 
-/// What a [listener](super::SimCluster::listener) hears.
+/// A notification that the simulator passes to a [listener](super::SimCluster::listener).
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub enum Heard<'a> {
     /// A member of this group starts with this status.
     Begins(GroupId, &'a Status),
-    /// Something has happened in a node. Its own time is by the clock of that node, which may be wrong.
+    /// A node has reported an event. The time in the event is by that node's clock, which may be wrong.
     Event(&'a Event),
     /// The process of this node has ended.
     Gone(NodeId),
 }
 
-/// Gets everything with the virtual time since the beginning of the run.
+/// A callback that receives each notification, with the virtual time since the beginning of the run.
 pub(super) type Listener = Arc<dyn Fn(Duration, Heard<'_>) + Send + Sync>;
 
 impl<S: StateMachine> Sim<S> {
@@ -37,7 +37,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Passes on what has happened in the nodes of a server.
+    /// Passes the events that the nodes of a server have reported to the listener.
     pub(super) fn pass_on_events(&mut self, at: usize) {
         let Some(listener) = &self.setup.listener else { return };
         let now = self.now();
@@ -49,7 +49,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// The process of a server ends.
+    /// Passes a server's remaining events to the listener, and tells it that the server's process has ended.
     pub(super) fn pass_on_end(&mut self, node: NodeId) {
         self.pass_on_events(place(node));
         if let Some(listener) = &self.setup.listener

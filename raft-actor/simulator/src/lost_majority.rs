@@ -1,8 +1,9 @@
 //! Loses the majority of a cluster for good, and recovers one of the servers that are left.
 //!
-//! The run ends its faults at that moment, whatever state the servers are in. One of them is recovered with the functions
-//! that `raftctl recover` uses, which may crash on the way. All others begin with empty disks and join, except one that
-//! comes back with its old disk and must stay out. From then on, only what the recovered server had counts.
+//! The run ends its faults at that moment, whatever state the servers are in. One server is recovered with the
+//! functions that `raftctl recover` uses, and the recovery may crash on the way. All others begin with empty disks and
+//! join, except one that comes back with its old disk and must be refused. From then on, the checks rely only on the
+//! data of the recovered server.
 
 use std::time::Duration;
 
@@ -20,11 +21,12 @@ use super::rot::Rot;
 use super::servers::DATA_DIRECTORY;
 use super::world::{Event, Sim};
 
-/// Selects the random choices of this module, so that they do not depend on others: see [`Chance::of`].
+/// Gives this module its own sequence of random numbers, independent of other modules: see [`Chance::of`].
 const PURPOSE: u64 = 9;
 /// Number of members after the recovery, so that one of them can fail.
 const MEMBERS_MIN: usize = 3;
-/// Maximum number of times that the recovery itself crashes, and of changes that it makes before that.
+/// Maximum number of times that the recovery itself crashes, and maximum number of changes to the disk before each
+/// crash.
 const CRASHES_MAX: u64 = 3;
 const CHANGES_MAX: u64 = 60;
 /// Probability that a machine loses its power when the majority is lost, in parts per million.
@@ -34,7 +36,7 @@ const POWER_LOSS_PARTS: u32 = 300_000;
 pub(super) struct Anew {
     /// The server that was recovered.
     survivor: NodeId,
-    /// A server that has kept its disk of the old cluster, and the judge that ignores what it does.
+    /// A server that has kept its disk of the old cluster, and a separate checker that ignores its violations.
     old_member: Option<(NodeId, Judge)>,
 }
 
@@ -49,13 +51,15 @@ impl<S: StateMachine> Sim<S> {
         self.anew.as_ref().is_some_and(|anew| anew.survivor != id) && !self.is_old_member(id)
     }
 
-    /// Returns the judge of what this server does.
+    /// Returns the checker that observes this server. A server of the old cluster has its own, which ignores
+    /// violations.
     pub(super) fn judge_of(&self, id: NodeId) -> Judge {
         let anew = self.anew.as_ref().and_then(|anew| anew.old_member.as_ref());
         anew.filter(|(old, _)| *old == id).map_or_else(|| self.judge.clone(), |(_, judge)| judge.clone())
     }
 
-    /// Stops everything, loses most disks, and recovers a server. Does nothing if no server has enough data.
+    /// Crashes all servers, recovers one of them, and wipes most other disks. Recovers none if no server has enough
+    /// data.
     pub(super) fn loses_its_majority(&mut self) -> Result<(), Violation> {
         let mut chance = Chance::of(self.setup.seed, PURPOSE);
         for id in self.ids() {
@@ -65,7 +69,7 @@ impl<S: StateMachine> Sim<S> {
         self.settle()?;
         let finished = self.workload.finished();
         finished.map_err(|what| Violation { invariant: "workload", node: None, what })?;
-        // From now on, its clients only send requests. It does not know that some outcomes were lost.
+        // From now on the workload only generates requests, because it does not know that some outcomes were lost.
         self.workload_is_over = true;
         let Some(survivor) = self.recover_any(&mut chance)? else { return Ok(()) };
         self.tally.recoveries += 1;
@@ -77,7 +81,7 @@ impl<S: StateMachine> Sim<S> {
         Ok(())
     }
 
-    /// Recovers one server after another until that succeeds. Returns it.
+    /// Tries to recover the servers in random order until one recovery succeeds. Returns that server.
     fn recover_any(&mut self, chance: &mut Chance) -> Result<Option<NodeId>, Violation> {
         let mut left = self.ids();
         while !left.is_empty() {
@@ -90,8 +94,8 @@ impl<S: StateMachine> Sim<S> {
         Ok(None)
     }
 
-    /// Recovers a server as an operator would: again and again if it crashes. Returns whether the server has enough
-    /// data.
+    /// Recovers a server as an operator would: repeats the recovery whenever it crashes. Returns whether the server has
+    /// enough data to be recovered.
     fn recover_one(&mut self, id: NodeId, chance: &mut Chance) -> Result<bool, Violation> {
         let node = self.node(id);
         let (disk, is_sound) = (node.disk.clone(), node.is_sound());
@@ -99,7 +103,8 @@ impl<S: StateMachine> Sim<S> {
         disk.set_room(None);
         for _ in 0..chance.between(0..=CRASHES_MAX) {
             disk.kill_process_after(u32::try_from(chance.between(0..=CHANGES_MAX)).expect("it is small"));
-            // Whether it succeeds or dies on the way, the next attempt must find something that it can continue.
+            // Ignore the result. Whether this attempt succeeds or crashes, the next one must be able to continue from
+            // the disk.
             let _ = recover_on(&disk.process(), DATA_DIRECTORY, chance.number());
             if chance.happens(POWER_LOSS_PARTS) {
                 disk.crash_machine();
@@ -118,7 +123,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Replaces all disks except those of these servers, and begins to judge a new history.
+    /// Wipes all disks except those of `survivor` and `old_member`, and restarts the checks with a new history.
     fn begins_anew(&mut self, survivor: NodeId, old_member: Option<NodeId>) {
         let is_damaged = !self.node(survivor).is_sound();
         let applied = applied_on_disk(&mut self.setup.machine.open(&self.node(survivor).disk.fork().process()));
@@ -150,7 +155,7 @@ impl<S: StateMachine> Sim<S> {
     /// Checks that all members refuse a server of the old cluster, tell it why, and go on without it.
     pub(super) fn old_member_stays_out(&mut self, limit: Duration) -> Result<(), Violation> {
         let Some((old, _)) = self.anew.as_ref().and_then(|anew| anew.old_member.clone()) else { return Ok(()) };
-        // It introduces itself to all members when it starts.
+        // Restart the server of the old cluster, because it introduces itself to all members when it starts.
         self.crash(old);
         self.start(old);
         let members = self.sound();

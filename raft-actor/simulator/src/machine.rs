@@ -69,7 +69,7 @@ impl<S> Maker<S> {
 /// Number of entries between two comparisons of the whole state.
 const LOOK_EVERY: u64 = 256;
 
-/// A state machine that reports everything that it applies to the judge.
+/// A wrapper around the user's state machine that reports each applied command to the checks.
 pub(super) struct Watched<S> {
     machine: S,
     whose: Whose,
@@ -79,13 +79,13 @@ pub(super) struct Watched<S> {
     saves_alike: bool,
     /// The version of commands that the server's build understands, if the script has chosen one.
     version: Option<u32>,
-    /// Whether clients may read from views, if the machine publishes any.
+    /// Whether clients may read from the views of its state that the state machine publishes, if it publishes any.
     has_views: bool,
 }
 
 impl<S: StateMachine> Watched<S> {
-    /// `run`: how often the server was started. Views are used in every other run, so that both ways of reading are
-    /// tested, also side by side in one cluster.
+    /// Wraps a state machine. `run` is how often the server was started. Reads use published views of the state after
+    /// every other start, so that both ways of reading are tested, also side by side in one cluster.
     pub(super) fn new(machine: S, whose: Whose, run: u64, judge: Judge, saves_alike: bool) -> Self {
         let has_views = (whose.1.get() + run).is_multiple_of(2);
         let held = machine.durable_through();
@@ -101,7 +101,8 @@ impl<S: StateMachine> Watched<S> {
         Self { version, ..self }
     }
 
-    /// Reports a hash of the state. The judge compares it with the hashes of other members after the same entry.
+    /// Reports a hash of the state to the checks, which compare it with the hashes of other members after the same
+    /// entry.
     fn show_state(&self) {
         if !self.saves_alike {
             return;

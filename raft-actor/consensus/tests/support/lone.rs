@@ -9,7 +9,7 @@ use super::machine::Done;
 use super::member::Member;
 use super::{Setup, index, node, term};
 
-/// A single member. Its messages and effects are collected.
+/// A single Raft member under test. The messages and effects that it emits are collected for the test.
 pub struct Lone {
     pub now: Time,
     pub member: Member,
@@ -28,7 +28,7 @@ impl Lone {
         Self::started(setup.member(1))
     }
 
-    /// Starts this member.
+    /// Starts `member` alone, at time zero.
     pub fn started(mut member: Member) -> Self {
         member.start(Time::ZERO);
         Self { now: Time::ZERO, member, sent: Vec::new(), effects: Vec::new() }
@@ -55,8 +55,8 @@ impl Lone {
         self.member.status()
     }
 
-    /// Passes an input to the member. Then runs its simulated disk, its state machine and its orders to send entries,
-    /// except for what the test holds back.
+    /// Passes an input to the member. Then runs its simulated disk and state machine, and sends the entries that it has
+    /// ordered to send. Skips the work that the test holds back.
     pub fn input(&mut self, input: Input) {
         let effects = self.member.step(self.now, input);
         for effect in effects {
@@ -97,7 +97,7 @@ impl Lone {
         self.input(Input::Persisted(seq));
     }
 
-    /// Advances the clock to the member's deadline and reports it.
+    /// Advances the clock to the member's next deadline, and tells the member that the deadline has come.
     pub fn deadline(&mut self) {
         self.now = self.now.max(self.member.next_deadline());
         self.input(Input::Deadline);
@@ -122,7 +122,7 @@ impl Lone {
         all.into_iter().filter(|id| *id != self.member.id).map(|id| id.get()).collect()
     }
 
-    /// Delivers a message.
+    /// Delivers a message from server `from` to the member under test.
     pub fn receive(&mut self, from: u64, message: Message) {
         self.input(Input::Received { from: node(from), message });
     }
@@ -156,12 +156,12 @@ impl Lone {
         self.effects.clear();
     }
 
-    /// Returns the positions of the entries in its log.
+    /// Returns term and index of each entry in the member's log.
     pub fn log(&self) -> Vec<LogPosition> {
         self.member.disk.written().entries.iter().map(|entry| entry.position).collect()
     }
 
-    /// Returns the positions of the entries that its state machine applied.
+    /// Returns term and index of each entry that the member's state machine has applied.
     pub fn applied(&self) -> Vec<LogPosition> {
         self.member.machine.entries().iter().map(|entry| entry.position).collect()
     }
@@ -179,7 +179,7 @@ impl Lone {
     }
 }
 
-/// Returns an AppendEntries with number 1.
+/// Returns an AppendEntries whose round number is 1.
 pub fn append(in_term: u64, prev: LogPosition, entries: Vec<Entry>, commit: u64) -> Message {
     Message::AppendEntries(AppendEntries {
         term: term(in_term),

@@ -23,7 +23,7 @@ pub struct Member {
     pub suffrage: bool,
     /// The id of the member's disk, if the test tracks disks.
     pub directory: Option<DirectoryId>,
-    /// The servers from which the member has received messages since its start, with their disks.
+    /// The disk id of each server from which the member has received messages since its start.
     pub met: BTreeMap<NodeId, DirectoryId>,
     /// The seed of the member's random numbers. Each start derives a new one.
     pub seed: u64,

@@ -97,7 +97,7 @@ impl Setup {
         self
     }
 
-    /// Returns server `n` alone, not started.
+    /// Returns server `n` as a single member, without a cluster. It is not started yet.
     pub fn member(&self, n: u64) -> Member {
         let id = node(n);
         let image = self.images.get(&id).cloned().unwrap_or_default();

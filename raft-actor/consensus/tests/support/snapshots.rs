@@ -9,7 +9,7 @@ use super::disk::{Image, position_in};
 /// A snapshot of a simulated state machine, whose state is the list of entries that it has applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
-    /// What the snapshot covers.
+    /// Term and index of the snapshot's last entry, and the configuration at that entry.
     pub meta: SnapshotMeta,
     /// All entries that the snapshot covers.
     pub entries: Arc<Vec<Entry>>,
@@ -124,7 +124,7 @@ impl Snapshots {
     /// reset was durable.
     ///
     /// # Panics
-    /// If the log begins above the snapshot, because entries are lost then.
+    /// If the log begins after the end of the snapshot, because the entries between them are lost then.
     pub fn reset_needed(&self, log: &raft_consensus::Log) -> Option<LogPosition> {
         match LogAtStart::of(log, self.newest.as_ref().map(|snapshot| &snapshot.meta)) {
             LogAtStart::Continues => None,

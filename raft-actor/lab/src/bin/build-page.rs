@@ -43,7 +43,7 @@ fn folder() -> PathBuf {
     package.join("../page")
 }
 
-/// Returns the lab, compressed with `gzip` and encoded in base64.
+/// Returns the WebAssembly simulation `lab.wasm`, compressed with `gzip` and encoded in base64.
 fn compressed_lab(folder: &Path) -> io::Result<String> {
     let output = Command::new("gzip").args(["-9nc", "lab.wasm"]).current_dir(folder).stderr(Stdio::inherit()).output();
     let output = output.map_err(|error| named(&error, "gzip"))?;
@@ -73,8 +73,8 @@ fn build(folder: &Path, lab: &str) -> io::Result<String> {
             "<script type=\"module\" src=\"app.js\"></script>",
             format!("<style>{style}</style>\n<script type=\"module\">{script}</script>"),
         ),
-        // The lab stands at the end, so that the browser shows the page while the lab loads. The script of the page has
-        // the type `module`, so it runs only after the whole document has loaded.
+        // Put `lab.wasm` at the end of the document, so that the browser shows the page while it loads. The script of
+        // the page has the type `module`, so it runs only after the whole document has loaded.
         (
             "</body>",
             format!("<script type=\"text/plain\" id=\"lab.wasm\" data-sha256=\"{lab_hash}\">{lab}</script>\n</body>"),
@@ -150,7 +150,7 @@ fn variable(module: &str) -> String {
 
 fn read(folder: &Path, name: &str) -> io::Result<String> {
     let text = fs::read_to_string(folder.join(name)).map_err(|error| named(&error, name))?;
-    // If a script or a style contained one of these strings, the browser would end it there.
+    // These strings would make the browser end an inline script or style sheet in the wrong place.
     if name != "index.html" && (text.contains("</script") || text.contains("</style") || text.contains("<!--")) {
         return Err(io::Error::other(format!("{name} contains the end of a script, or a comment of HTML")));
     }

@@ -1,4 +1,4 @@
-//! Summaries of messages.
+//! Summaries of Raft messages, as events show them.
 
 use raft_consensus::{AppendOutcome, LogIndex, LogPosition, Message, Round, Term};
 use serde::Serialize;

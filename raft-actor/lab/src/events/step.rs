@@ -40,7 +40,8 @@ impl Before {
         counts.find(|((_, now), (_, before))| now > before).map(|((reason, _), _)| reason.name())
     }
 
-    /// Returns the events for changes that no effect shows.
+    /// Returns events for the changes of the core's state that none of its effects reports, such as a higher durable
+    /// index.
     pub(crate) fn changes(&self, raft: &Raft) -> Vec<EventKind> {
         let mut changes = Vec::new();
         if raft.durable() > self.durable {
@@ -106,7 +107,7 @@ pub(crate) fn of_input(to: NodeId, input: &Input, message_id: u64) -> Option<Eve
     }
 }
 
-/// Returns the events for a write.
+/// Returns the events that describe a write of the vote or the log to disk.
 pub(crate) fn of_write(hard_state: Option<HardState>, log: Option<&LogWrite>) -> Vec<EventKind> {
     let vote = hard_state.and_then(|hard_state| hard_state.vote);
     let mut events: Vec<EventKind> = vote.into_iter().map(|candidate| EventKind::Voted { candidate }).collect();

@@ -25,7 +25,7 @@ pub(super) const SCENES: &[Scene] = &[
         promise: |world| world.leads(1) && world.have_all_committed(11),
         ..PLAIN
     },
-    // Parts (c) and (d) of the figure. In addition, S1 has appended an empty entry of its own term, as leaders do (§8).
+    // Parts (c) and (d) of Figure 8. In addition, S1 has appended an empty entry of its own term, as leaders do (§8).
     Scene {
         name: "figure_8",
         title: "An entry of an earlier term can be lost although a majority has it (Figure 8)",

@@ -81,8 +81,8 @@ fn the_page_about_the_lab_names_every_request_action_and_setting() {
     }
 }
 
-/// Only the core implements the rules of Raft, so these files must not deal with votes and terms. The judge, the scenes
-/// and the views may do that, because they only look at the result.
+/// Only the core implements the rules of Raft, so these files must not deal with votes and terms. The safety checker,
+/// the scenes and the views may do that, because they only look at the result.
 #[test]
 fn the_lab_decides_nothing_about_raft() {
     for file in ["actions", "clients", "disk", "machine", "network", "server", "steps", "timeline", "world"] {

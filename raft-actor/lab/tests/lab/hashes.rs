@@ -1,7 +1,7 @@
 //! Compares the events of some runs with the hashes in `tests/hashes.txt`.
 //!
-//! The tests of the page compare the events of `raft-actor/page/lab.wasm` with the same file. So they fail if that lab
-//! was not built again after a change. If events have changed on purpose, update both:
+//! The tests of the page compare the events of `raft-actor/page/lab.wasm` with the same file. So they fail if
+//! `lab.wasm` was not built again after a change. If events have changed on purpose, update the hashes and `lab.wasm`:
 //!
 //! ```sh
 //! UPDATE_HASHES=1 cargo test -p raft-lab --test lab hashes && raft-actor/lab/build-wasm

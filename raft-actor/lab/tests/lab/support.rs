@@ -55,7 +55,7 @@ impl Asked {
         answer["error"].as_str().unwrap_or_else(|| panic!("{action} was not refused")).to_owned()
     }
 
-    /// Advances the time. Returns the events of this time.
+    /// Advances the virtual time by `ms` milliseconds. Returns the events that happened meanwhile.
     #[track_caller]
     pub(crate) fn pass_ms(&mut self, ms: u64) -> Vec<Value> {
         let to_us = self.now_us() + ms * 1_000;

@@ -23,7 +23,7 @@ fn started() -> Option<Tab> {
 }
 
 fn assert_soon(tab: &mut Tab, expression: &str) {
-    // Everything that the lab does takes less than a second of virtual time.
+    // Every action shows its result within a second of virtual time, so wait no longer than that.
     let reached: bool = tab.get(&format!(
         "(() => {{ const end = raft.player.now_us + 1e6; \
          while (!({expression}) && raft.player.now_us < end) raft.player.next(); return Boolean({expression}); }})()"
@@ -64,7 +64,7 @@ fn the_buttons_of_a_server_do_what_they_say() {
 #[test]
 fn the_panels_of_the_bar_do_what_they_say() {
     let Some(mut tab) = started() else { return };
-    // Clients.
+    // The panel of the clients: write a value.
     tab.click("[popovertarget=clients]");
     let _: bool = tab.get("document.querySelector('#clients input').value = 'colour', document.querySelectorAll('#clients input')[1].value = 'red', true");
     tab.click_text("#clients button", "Write");

@@ -37,7 +37,7 @@ impl Browser {
             println!("skipped: there is no Chromium on the PATH");
             return None;
         };
-        // A test that failed with this lock has left only its page open, so the browser is still usable.
+        // Ignore a poisoned lock. The test that panicked has only left its page open, so the browser is still usable.
         Some(browser.lock().unwrap_or_else(std::sync::PoisonError::into_inner))
     }
 
@@ -102,7 +102,7 @@ impl Browser {
         }
     }
 
-    /// Returns the events of this session since the last call.
+    /// Returns the browser's events for this DevTools session since the last call.
     pub(crate) fn take_events(&mut self, session: &str) -> Vec<Value> {
         self.events.extend(self.messages.try_iter());
         let (taken, kept) =

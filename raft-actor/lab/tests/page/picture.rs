@@ -13,7 +13,7 @@ const DRAWN: &str = r#"[...document.querySelectorAll("[data-node]")].map((server
         [Number(entry.dataset.index), Number(entry.dataset.entryTerm), entry.dataset.committed === "true"]),
 }))"#;
 
-/// Returns the same data from a view of the lab.
+/// Returns the id, role, term and log of each server from the simulation's state, in the form that `DRAWN` returns.
 fn reported(view: &Value) -> Value {
     let server = |server: &Value| {
         let commit = server["commit_index"].as_u64();
@@ -44,7 +44,7 @@ fn the_picture_equals_what_the_servers_report_at_the_same_event() {
     for at_us in (0..=1_500_000).step_by(75_000) {
         tab.seek(at_us);
         call(&mut native, &json!({ "do": "seek", "to_us": at_us }));
-        // Compare the picture after each of the next events.
+        // Compare the picture with the native simulation after each of the next events.
         for _ in 0..5 {
             let view = call(&mut native, &json!({ "do": "view" }));
             assert_eq!(tab.get::<Value>(DRAWN), reported(&view), "at {} us", view["now_us"]);

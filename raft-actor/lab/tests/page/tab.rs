@@ -51,12 +51,12 @@ impl Tab {
         self.browser.ask(Some(&self.session), method, params)
     }
 
-    /// Lets the page animate its steps, as most users have it.
+    /// Lets the page animate its steps, which is the default for most users.
     pub(crate) fn allow_motion(&mut self) {
         self.prefer_motion("no-preference");
     }
 
-    /// Lets the page show only the last picture of each step.
+    /// Turns animations off, so that the page shows only the last picture of each step.
     pub(crate) fn forbid_motion(&mut self) {
         self.prefer_motion("reduce");
     }
@@ -119,7 +119,7 @@ impl Tab {
         self.drag(at, at, 0);
     }
 
-    /// Clicks on the first of these elements that has this text.
+    /// Clicks on the first element that matches `selector` and has this text.
     pub(crate) fn click_text(&mut self, selector: &str, text: &str) {
         let (selector, label) = (json!(selector), json!(text));
         let marked: bool = self.get(&format!(

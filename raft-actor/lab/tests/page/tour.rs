@@ -114,7 +114,7 @@ const CLAIMS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Defines the variables and functions that these expressions use.
+/// JavaScript that defines the variables and functions used by the expressions in `CLAIMS`.
 const WORDS: &str = "const { servers, messages, links, clients, now_us } = raft.player.view; \
     const [s1, s2, s3, s4, s5, s6, s7] = servers; \
     const client = (id) => clients.find((one) => one.id === id); \
@@ -123,7 +123,7 @@ const WORDS: &str = "const { servers, messages, links, clients, now_us } = raft.
     const have = (index) => servers.filter((one) => one.log.some((entry) => entry.index === index) && one.durable_index >= index).length; \
     const terms = (index) => servers.map((one) => one.log.find((entry) => entry.index === index)?.term ?? '-').join('');";
 
-/// Whether the text is seen without scrolling.
+/// A JavaScript expression for whether the text of the tour is visible without scrolling.
 const FITS: &str =
     "(({ scrollHeight, clientHeight }) => scrollHeight <= clientHeight + 1)(document.querySelector('#tour .told'))";
 
@@ -143,7 +143,7 @@ fn go_on_until(tab: &mut Tab, claim: &str) {
 
 #[test]
 fn each_step_of_the_tour_shows_what_its_text_says() {
-    // The frame in which raft.github.io shows RaftScope.
+    // Use the size of the frame in which raft.github.io shows RaftScope, another visualization of Raft.
     let Some(mut tab) = Tab::open_with("#tour=consensus", 800, 580) else { return };
     for (chapter, claims) in CLAIMS {
         for (step, claim) in claims.iter().enumerate() {
@@ -242,10 +242,10 @@ fn each_task_of_the_tour_can_be_solved_and_is_not_solved_before() {
         ),
     ];
     assert_eq!(solutions.each_ref().map(|(name, _)| *name), *CLAIMS.iter().map(|(name, _)| *name).collect::<Vec<_>>());
-    // On a phone.
+    // Use the screen size of a phone.
     let Some(mut tab) = Tab::open_with("#task=consensus", 360, 640) else { return };
     for (chapter, solution) in solutions {
-        // A change of the address opens another task.
+        // Changing the fragment of the URL opens the task of another chapter.
         let _: bool = tab.get(&format!("location.hash = '#task={chapter}', true"));
         tab.wait_for(&format!("document.querySelector('#tour .told').dataset.place === '{chapter} task'"));
         assert!(tab.get::<bool>(FITS), "too long: the task of {chapter}");
@@ -264,7 +264,7 @@ fn each_task_of_the_tour_can_be_solved_and_is_not_solved_before() {
                 CutOffS1 => {
                     let (x, top) = tab.middle("[data-node='1'] .disc");
                     let (right, side) = tab.middle("[data-node='2'] .disc");
-                    // The line also has to pass between the names of the servers.
+                    // The line that cuts the links must also pass between the name labels of the servers.
                     let (y, half) = (f64::midpoint(top, side), 0.7 * (right - x));
                     tab.drag((x - half, y), (x + half, y), 0);
                 }
@@ -307,7 +307,7 @@ fn the_reader_can_take_over_at_any_step_and_go_on_with_the_tour() {
         0,
         "the text speaks of another picture"
     );
-    // The same step again, and then the next one. With motion, it ends in the same picture.
+    // Repeat the step of the tour, then go to the next one. With animations, the step must end in the same picture.
     tab.click("[aria-label='Show it again']");
     assert_eq!(tab.call(&json!({ "do": "view" })), before);
     tab.allow_motion();

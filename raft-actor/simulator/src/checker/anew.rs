@@ -4,8 +4,8 @@
 //! committed. Entries that it has may be committed from now on, although they never were. Later entries may have the
 //! same terms and indexes as lost ones.
 //!
-//! A state machine on disk may have applied committed entries that the damaged log has lost. Then its state counts, and
-//! the log goes on after a snapshot of it.
+//! A state machine on disk may have applied committed entries that the damaged log has lost. Then its state is kept,
+//! and the log continues after a snapshot of that state.
 
 use std::collections::BTreeSet;
 
@@ -17,14 +17,15 @@ use super::member::Member;
 use super::verdict::{Verdict, ensure};
 use super::{Checker, Knowledge};
 
-/// A state that counts although the log has lost some of its entries.
+/// The state of a recovered server's state machine, which is kept although the log has lost some of the applied
+/// entries.
 #[derive(Debug)]
 pub(super) struct KeptState {
     /// The server that was recovered.
     node: NodeId,
-    /// The committed entries of the old cluster that the state contains.
+    /// The committed entries of the old cluster that the recovered state machine has applied.
     entries: BTreeSet<LogPosition>,
-    /// The position that the snapshot of this state must have.
+    /// The term and index that the snapshot of the recovered state machine must have.
     snapshot: LogPosition,
 }
 
@@ -33,8 +34,8 @@ impl Checker {
     /// servers begin with empty disks. `is_damaged`: whether the disk had lost something before.
     ///
     /// # Errors
-    /// If a committed entry is missing that the node had, or if the log holds anything else than before and the new
-    /// configuration.
+    /// If the log lacks a committed entry that the node had, or if it contains anything but its earlier entries and the
+    /// new configuration.
     pub fn begins_anew(&mut self, node: NodeId, disk: &dyn Durable, is_damaged: bool) -> Verdict {
         self.begins_anew_with_state(node, disk, is_damaged, LogIndex::ZERO)
     }
@@ -69,7 +70,8 @@ impl Checker {
         ensure!("log_matching", node, kept.is_some(), "the recovered log of n{node} has {before}, which nobody wrote");
         let kept = kept.unwrap_or_default();
         let had = self.members.get(&node).map(|member| member.durable.log.last()).unwrap_or_default();
-        // The log may hold more than was durable. If the last run ended while it installed a snapshot, that counts.
+        // The recovered log may hold more than was durable. If the process ended while it installed a snapshot, the log
+        // may also continue from that snapshot.
         let has_all = had == LogPosition::ZERO || kept.contains(&had) || before == disk.snapshot();
         ensure!(
             "recovery_keeps_the_log",
@@ -92,8 +94,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Returns whether this entry is committed. After a recovery, entries count as well that only the state of the
-    /// recovered node contains.
+    /// Returns whether this entry is committed. After a recovery, this includes entries that the recovered node's state
+    /// machine has applied but its log has lost.
     pub fn is_committed(&self, position: LogPosition) -> bool {
         let in_state = self.known.kept_state.as_ref().is_some_and(|state| state.entries.contains(&position));
         in_state || self.known.commits.contains(position)
@@ -115,8 +117,8 @@ impl Checker {
 }
 
 impl Knowledge {
-    /// Begins a new history with the state after `applied`, because the log has lost entries that this state contains.
-    /// The recovered log ends with the configuration at `end`, after the entry `before`.
+    /// Begins a new history from the state machine's state after entry `applied`, because the log has lost some of the
+    /// applied entries. The recovered log ends with the entry `before`, followed by the new configuration at `end`.
     fn keep_state(&mut self, node: NodeId, applied: LogIndex, (before, end): (LogPosition, LogPosition)) -> Verdict {
         let committed = self.commits.list().iter().map(|commit| commit.position);
         let entries: BTreeSet<LogPosition> = committed.take_while(|position| position.index <= applied).collect();
@@ -129,8 +131,8 @@ impl Knowledge {
             "the recovered log of n{node} has {before}, but its state machine has applied another entry there"
         );
         self.sessions.go_back_to(applied, &entries, &mut self.situations.seen);
-        // The snapshot replaces the whole log, with the configuration. In the new history, no-ops stand for the entries
-        // from there to its end, because no log contains them any more.
+        // The snapshot replaces the whole log, including the new configuration. No log contains the entries between
+        // that configuration and the end of the snapshot any more, so record them as no-ops.
         let snapshot = LogPosition::new(end.term, applied.max(end.index.next()));
         self.commits.truncate_after(before.index);
         self.commits.push(Commit { position: end, in_term: end.term });

@@ -47,7 +47,7 @@ impl Commits {
         count.checked_sub(1).and_then(|at| self.list.get(at)).map_or(LogPosition::ZERO, |commit| commit.position)
     }
 
-    /// Keeps only the first entries that are among these.
+    /// Removes the first committed entry that is not in `kept`, and all later ones.
     pub(super) fn keep_only(&mut self, kept: &BTreeSet<LogPosition>) {
         let count = self.list.iter().take_while(|commit| kept.contains(&commit.position)).count();
         self.list.truncate(count);

@@ -9,13 +9,13 @@ use crate::durable::{PayloadKind, payload_hash};
 /// An entry on a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stored<'a> {
-    /// Its term and index.
+    /// The entry's term and index.
     pub position: LogPosition,
-    /// The kind of its content.
+    /// Whether the entry is a no-op, a command or a configuration.
     pub kind: PayloadKind,
     /// For a command, the [`payload_hash`] of its bytes.
     pub content: u64,
-    /// The configuration, if it contains one.
+    /// The cluster configuration, if the entry contains one.
     pub configuration: Option<&'a Configuration>,
 }
 

@@ -9,7 +9,7 @@ use super::disks::Disks;
 use super::member::{Cause, Facts, Run};
 use super::verdict::{Verdict, ensure};
 
-/// All elections so far.
+/// The leaders, votes and vote requests that the checker has seen so far.
 #[derive(Debug, Default)]
 pub(super) struct Elections {
     leaders: BTreeMap<Term, NodeId>,
@@ -84,8 +84,8 @@ impl Knowledge {
     /// Checks that a server grants each vote and pre-vote that no rule forbids (§5.4.1; dissertation 9.6). A wrong
     /// refusal does not endanger safety, but can prevent all elections.
     ///
-    /// `owes` says whether the disk had confirmed all writes before this step. A server with a stuck disk must not
-    /// vote.
+    /// `owes` says whether the disk had unconfirmed writes before this step. No vote is demanded then, because a server
+    /// with a stuck disk must not vote.
     pub(super) fn check_vote_is_given(
         id: NodeId,
         before: &Facts,
@@ -181,8 +181,8 @@ impl Knowledge {
         let begins = run.log.last().term == term && run.log.last().index > before.last.index;
         ensure!("leaders_begin_with_an_entry", id, begins, "leader n{id}@{term} has no entry of its own (§8)");
         let inherited = before.last;
-        // Do not count the entries with which the founders began as inherited, because they were on every disk from the
-        // start.
+        // The entries with which the cluster was founded do not count as inherited from an earlier leader, because they
+        // were on every disk from the start.
         let is_open = inherited.index > self.commits.last().index && self.elections.leader_of(inherited.term).is_some();
         run.inherited = is_open.then_some(inherited);
         Ok(())

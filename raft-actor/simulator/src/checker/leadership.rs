@@ -19,10 +19,10 @@ pub(super) struct Leadership {
     pub(super) now: Time,
     /// The sender and the term of the reply that the current step processes. `None` if it processes another input.
     answer: Option<(NodeId, Term)>,
-    /// When each other member last acknowledged it as leader in this term.
+    /// When each other member last acknowledged this server as leader in this term.
     heard: BTreeMap<NodeId, Time>,
-    /// The time from which on the leader must hear from a quorum: its election, the end of its quiescence, or the last
-    /// change of the quorum.
+    /// When the leader's wait for replies from a quorum began: at its election, at the end of its quiescence, or at the
+    /// last change of the quorum.
     counts_from: Time,
     /// When the server's log last grew, in true time.
     grew_at: Time,
@@ -31,7 +31,7 @@ pub(super) struct Leadership {
 }
 
 impl Leadership {
-    /// Begins a step.
+    /// Records the time at which a step begins, and the sender and term of its input if that is a reply.
     pub(super) fn takes_in(&mut self, input: &Input, now: Time) {
         self.now = now;
         self.answer = answer(input);
@@ -47,8 +47,8 @@ impl Leadership {
 pub(super) type Rests = BTreeMap<(NodeId, Term), Time>;
 
 impl Knowledge {
-    /// Records that a server with a wiped disk has forgotten its votes and entries. That matters only if `had_suffrage`
-    /// says that it was once a voter, because those of a learner never counted.
+    /// Records that a server with a wiped disk has forgotten its votes and entries. That matters only if it was once a
+    /// voter (`had_suffrage`), because a learner's votes and entries never counted.
     pub(super) fn forgets(&mut self, id: NodeId, had_suffrage: bool) {
         let mut all = self.written.configurations().rev();
         if let Some(at) = all.find(|at| had_suffrage && self.written.configuration(Some(*at)).is_voter(id)) {
@@ -116,9 +116,9 @@ impl Knowledge {
         Ok(())
     }
 
-    /// Returns whether this server's disk still holds all promises and acknowledgements that count. If the disk was
-    /// wiped, the lost ones count until a later configuration removes the server's vote. To become a voter again, it
-    /// must first receive the whole log.
+    /// Returns whether this server's disk still holds all votes and acknowledgements on which the cluster relies. After
+    /// a wipe it does not, until a later committed configuration removes the server's vote. To become a voter again,
+    /// the server must first receive the whole log.
     fn remembers(&self, id: NodeId) -> bool {
         let Some(counted_at) = self.forgetful.get(&id) else { return true };
         let later = self.written.configurations().rev().take_while(|at| at > counted_at);

@@ -93,8 +93,9 @@ impl Knowledge {
         let keeps = |voter: NodeId| {
             let promise = self.promises.get(&voter);
             let is_kept = promise.is_some_and(|given_at| self.now.since(*given_at) <= kept(lease_reads));
-            // A member that has lost the entry to damage does not vote until it is repaired. A member with a wiped disk
-            // has no vote until it was removed and added again, which needs a later configuration than this one.
+            // A member that has lost the configuration entry to damage does not vote until it is repaired. A member
+            // with a wiped disk has no vote until it was removed and added again, which needs a later configuration
+            // than this one.
             let held = || holds(disks, voter, configured_at) || self.counts(voter, configured_at, disks);
             voter == id || (is_kept && held())
         };

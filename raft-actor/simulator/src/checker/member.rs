@@ -12,7 +12,7 @@ use super::shape::LogShape;
 use super::tombstones::Tombstone;
 use super::transfer::Unheard;
 
-/// A server, running or not.
+/// The checker's record of one server, whether it is running or not.
 #[derive(Debug, Default)]
 pub(super) struct Member {
     /// The content of the server's disk when it was last read.
@@ -27,7 +27,8 @@ pub(super) struct Member {
     pub(super) may_have_lost: bool,
     /// Whether this server was ever allowed to vote, with this disk or an earlier one.
     pub(super) had_suffrage: bool,
-    /// The last command in the state that the state machine had loaded before the core of this run was created.
+    /// The index of the last command in the state that the state machine loaded before the server's current core was
+    /// created.
     pub(super) loaded: Option<LogIndex>,
     /// The last command in the state that the state machine keeps on disk. `None` if it keeps none there.
     pub(super) held: Option<LogIndex>,
@@ -37,7 +38,7 @@ pub(super) struct Member {
     pub(super) tombstone: Tombstone,
 }
 
-/// The content of a disk.
+/// The checker's copy of a disk's content: term and vote, the shape of the log, and the end of the snapshot.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Image {
     pub(super) hard_state: HardState,
@@ -92,17 +93,17 @@ pub(super) struct Run {
     pub(super) handing_over: BTreeSet<ProposalId>,
     pub(super) unheard: Unheard,
     pub(super) leadership: Leadership,
-    /// How far its state machine was told to apply entries (`apply_ordered`), has applied them (`machine_applied`), and
-    /// has reported that (`machine_told`).
+    /// The indexes through which the server's state machine was told to apply entries (`apply_ordered`), has applied
+    /// them (`machine_applied`), and has reported them as applied (`machine_told`).
     pub(super) apply_ordered: LogIndex,
     pub(super) machine_applied: LogIndex,
     pub(super) machine_told: LogIndex,
-    /// The number of steps so far, and the number at which everything is checked again from the beginning.
+    /// The number of steps that the core has taken, and the step at which its whole log is checked again.
     pub(super) steps: u64,
     pub(super) recheck_at: u64,
 }
 
-/// Entries that were sent to a peer.
+/// A batch of entries that was sent to a peer: its last index and its size.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Order {
     pub(super) through: LogIndex,

@@ -79,7 +79,7 @@ pub struct Checker {
     known: Knowledge,
 }
 
-/// What is known about the cluster as a whole.
+/// The checker's records about the cluster as a whole, as opposed to those about single servers.
 #[derive(Debug, Default)]
 struct Knowledge {
     now: Time,
@@ -105,7 +105,7 @@ struct Knowledge {
     forgetful: BTreeMap<NodeId, LogPosition>,
     rests: leadership::Rests,
     sessions: Sessions,
-    /// The state with which a recovered server has to start.
+    /// The state with which the state machine of a recovered server must start, if its log has lost applied entries.
     kept_state: Option<anew::KeptState>,
 }
 
@@ -129,7 +129,7 @@ impl Checker {
     /// Checks a server's new core, which was created from its disk and has not taken a step yet.
     ///
     /// # Errors
-    /// If it does not start with the content of the disk, or if the disk has lost something.
+    /// If the core does not start with the content of the disk, or if the disk has lost durable data.
     pub fn started(&mut self, node: NodeId, raft: &Raft, disk: &dyn Durable) -> Verdict {
         self.known.check_start(node, self.members.entry(node).or_default(), raft, disk)
     }
@@ -171,7 +171,7 @@ impl Checker {
     /// Checks a server's confirmation that it has destroyed its part of the group.
     ///
     /// # Errors
-    /// If that is not durable.
+    /// If the destruction of the group is not durable on the server's disk.
     pub fn has_destroyed(&mut self, node: NodeId, disk: &dyn Durable) -> Verdict {
         let is_durable = self.known.check_tombstone(node, self.members.entry(node).or_default(), disk)?;
         ensure!(
@@ -189,7 +189,8 @@ impl Checker {
         self.members.get(&node).is_some_and(|member| member.runs > 0 && member.tombstone == Tombstone::None)
     }
 
-    /// Records that a server's disk was damaged. It may have lost data at the next start, if it reports that.
+    /// Records that a server's disk was damaged. The server may then start with less data, provided that it reports the
+    /// damage.
     pub fn damaged(&mut self, node: NodeId) {
         let member = self.members.entry(node).or_default();
         if member.tombstone.is_closed() {
@@ -237,7 +238,7 @@ impl Checker {
     /// Checks a step that has just been taken. None of its effects has been carried out yet.
     ///
     /// # Errors
-    /// The first violation that is found.
+    /// Returns the first violation that the checks find in this step.
     pub fn after(&mut self, node: NodeId, raft: &Raft, effects: &[Effect], disks: &dyn Disks) -> Verdict {
         let Some(member) = self.members.get_mut(&node) else {
             ensure!("starts_with_what_is_durable", node, false, "n{node} takes a step, but was never started");
@@ -266,7 +267,7 @@ impl Checker {
     /// Checks a message that a server sends.
     ///
     /// # Errors
-    /// If its content is not durable or not true.
+    /// If the message relies on state that is not durable, or makes a false claim.
     pub fn leaves(&mut self, envelope: &Envelope, disks: &dyn Disks) -> Verdict {
         let tombstone = self.members.get(&envelope.from).map_or(Tombstone::None, |member| member.tombstone);
         self.known.check_lives(envelope.from, tombstone, "sends messages")?;
@@ -285,8 +286,8 @@ impl Checker {
     /// Checks that a server's state machine may apply the command at `position`. `command` and `response` are hashes.
     ///
     /// # Errors
-    /// If another server has applied a different command there or got a different response, or if other commands come
-    /// first.
+    /// If another server has applied a different command at this index or got a different response, or if this state
+    /// machine has skipped earlier commands.
     pub fn applied(&mut self, node: NodeId, position: LogPosition, command: u64, response: u64) -> Verdict {
         self.known.watches_machines = true;
         let run = self.members.get_mut(&node).and_then(|member| member.run.as_mut());
@@ -303,10 +304,11 @@ impl Checker {
         self.known.sessions.answered(index, bytes);
     }
 
-    /// Checks that a session has expired. Its client was told so, about this sequence number.
+    /// Checks that a session has really expired, after its client got that answer to the command with this sequence
+    /// number.
     ///
     /// # Errors
-    /// If the log does not show that.
+    /// If the log does not show that the session had expired.
     pub fn told_expired(&self, client: &str, sequence: u64) -> Verdict {
         self.known.check_expired(client, sequence)
     }
@@ -322,7 +324,7 @@ impl Checker {
     /// the core is created, or when a snapshot is installed.
     ///
     /// # Errors
-    /// If the state is older than the previous one.
+    /// If the loaded state is older than the state machine's previous state.
     pub fn loaded(&mut self, node: NodeId, index: LogIndex) -> Verdict {
         self.known.watches_machines = true;
         self.known.check_loaded(node, self.members.entry(node).or_default(), index)
@@ -331,7 +333,7 @@ impl Checker {
     /// Checks a disk after its durable content has changed, by a sync or a crash.
     ///
     /// # Errors
-    /// If it has lost something, or contains something that was not written.
+    /// If the disk has lost durable data, or contains data that no member has written.
     pub fn durable_changed(&mut self, node: NodeId, disk: &dyn Durable) -> Verdict {
         match self.members.get_mut(&node) {
             Some(member) if member.runs > 0 => self.known.check_disk(node, member, disk),
@@ -343,7 +345,7 @@ impl Checker {
     /// Checks all disks and all committed entries from the beginning.
     ///
     /// # Errors
-    /// The first violation that is found.
+    /// Returns the first violation that the checks find on any disk or in the committed entries.
     pub fn recheck(&self, disks: &dyn Disks) -> Verdict {
         self.known.recheck_commits()?;
         for (node, member) in self.members.iter().filter(|(_, member)| member.runs > 0) {

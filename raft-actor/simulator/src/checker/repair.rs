@@ -11,7 +11,7 @@ use super::verdict::{Verdict, ensure};
 
 impl Knowledge {
     /// Checks that a log is marked as damaged only after its disk was damaged, and only while its server does not run.
-    /// The rest of the log is then checked like a new one.
+    /// The entries that remain are then checked as if they were newly written.
     pub(super) fn check_cut(&mut self, id: NodeId, member: &mut Member, disk: &dyn Durable) -> Verdict {
         let is_expected = member.may_have_lost && member.run.is_none();
         let mark = disk.hard_state().damage;
@@ -26,8 +26,8 @@ impl Knowledge {
         Ok(())
     }
 
-    /// Checks that a disk loses its damage mark only after all committed entries that the server may have acknowledged
-    /// are there again.
+    /// Checks that a log stays marked as damaged until it again contains all committed entries that the server may have
+    /// acknowledged.
     pub(super) fn check_whole(&mut self, id: NodeId, member: &Member, disk: &dyn Durable) -> Verdict {
         let lost = self.lost.remove(&id);
         let held = |position: &LogPosition| lost.as_ref().is_some_and(|lost| lost.holds(*position));
@@ -54,9 +54,10 @@ impl Knowledge {
         Ok(())
     }
 
-    /// Returns whether a voter counts for the commit of an entry. It counts if it holds the entry, or did so before its
-    /// disk was wiped or damaged, because it may have acknowledged the entry just before. It does not vote until it is
-    /// repaired, so a new leader needs the votes of other members, and one of those holds the entry.
+    /// Returns whether a voter counts towards the majority that commits an entry. It counts if it holds the entry. It
+    /// also counts if it held the entry before its disk was wiped or damaged, because it may have acknowledged the
+    /// entry just before. Such a voter does not vote until it is repaired, so a new leader needs the votes of other
+    /// members, and one of those holds the entry.
     pub(super) fn counts(&self, id: NodeId, position: LogPosition, disks: &dyn Disks) -> bool {
         let is_marked = disks.disk(id).is_some_and(|disk| disk.hard_state().damage.is_some());
         let held = |images: &BTreeMap<NodeId, Image>| images.get(&id).is_some_and(|image| image.holds(position));

@@ -24,7 +24,7 @@ const IN_A_SESSION: u8 = 1;
 const VERSION: u8 = 2;
 /// Flag: the command may open its session.
 const MAY_OPEN: u8 = 1;
-/// Flag: there is no command, and the client only wants to be remembered.
+/// Flag: the entry has no command, and only keeps the client's session alive.
 const SIGN_OF_LIFE: u8 = 2;
 /// Limits from `docs/CLIENTS.md`: number of clients, answers for each client, and total size of all answers.
 /// `ANSWER_BYTES` is the overhead of each answer.
@@ -60,7 +60,7 @@ enum Due {
     Nothing,
 }
 
-/// The state of a client.
+/// The session of a client: when it expires, and which answers are remembered.
 #[derive(Debug, Clone, Default)]
 struct Client {
     ends_ms: u64,
@@ -77,7 +77,7 @@ pub(super) struct Sessions {
     written: BTreeMap<(LogIndex, Term), Numbered>,
     /// Entries in some log that contain a version of commands.
     versions: BTreeSet<LogPosition>,
-    /// Such entries that are committed, and that no state machine has reached.
+    /// Committed entries that contain a version of commands, and that no state machine has reached yet.
     committed_versions: BTreeSet<LogIndex>,
     /// The last index that is known to be committed.
     through: LogIndex,
@@ -90,7 +90,8 @@ pub(super) struct Sessions {
     bytes: u64,
     /// Clients that were forgotten to limit memory, and when they would have expired.
     evicted: BTreeMap<String, u64>,
-    /// The last command to be applied, until the size of its answer is known.
+    /// The index, client and sequence number of the latest command to apply. Kept until the size of its answer is
+    /// known.
     unanswered: Option<(LogIndex, String, u64)>,
     due: BTreeMap<LogIndex, Due>,
     /// Commands that arrived after their session or their sequence number was forgotten.
@@ -171,7 +172,7 @@ impl Sessions {
         }
     }
 
-    /// Begins again with a log that holds exactly these entries and is committed through `through`.
+    /// Rebuilds the sessions from a log that holds exactly the `kept` entries and is committed through `through`.
     pub(super) fn go_back_to(&mut self, through: LogIndex, kept: &BTreeSet<LogPosition>, situations: &mut Situations) {
         let mut every = std::mem::take(&mut self.every);
         every.retain(|(index, term), _| kept.contains(&LogPosition::new(*term, *index)));
@@ -181,11 +182,12 @@ impl Sessions {
         let committed = committed.into_iter().map(|((index, _), numbered)| (*index, numbered.clone())).collect();
         let written = written.into_iter().map(|(at, numbered)| (*at, numbered.clone())).collect();
         *self = Self { through, committed, written, every, versions, ..Self::default() };
-        // The sizes of these answers are not known any more. They matter only for the limit of all answers together.
+        // The sizes of the answers to the replayed commands are not known any more. They matter only for the limit on
+        // the total size of all answers.
         self.reach(through, situations);
     }
 
-    /// Processes the commands through `through`, which a state machine has reached.
+    /// Updates the sessions with the committed commands up to index `through`, which a state machine has reached.
     pub(super) fn reach(&mut self, through: LogIndex, situations: &mut Situations) {
         while self.committed_versions.first().is_some_and(|index| *index <= through) {
             self.committed_versions.pop_first();
@@ -266,7 +268,8 @@ impl Sessions {
         self.bytes -= known.map_or(0, |known| known.answered.values().sum());
     }
 
-    /// Returns whether state machines skip this committed entry. One of them must have reached it.
+    /// Returns whether state machines skip this committed entry. At least one state machine must have reached the
+    /// entry.
     pub(super) fn passes_over(&self, position: LogPosition) -> bool {
         self.versions.contains(&position)
             || self.due.get(&position.index).is_some_and(|due| !matches!(due, Due::Applied | Due::Again))
@@ -296,15 +299,16 @@ impl Knowledge {
         Ok(())
     }
 
-    /// Checks that a client was forgotten.
+    /// Checks that the log shows this command arriving after its session or its sequence number was forgotten.
     pub(super) fn check_expired(&self, client: &str, sequence: u64) -> Verdict {
         let is_it = |numbered: &Numbered| (&*numbered.client, numbered.sequence) == (client, sequence);
         let is_there = self.sessions.committed.iter().find(|(_, numbered)| is_it(numbered)).map(|(index, _)| *index);
         let refused = (client.to_owned(), sequence);
         let is_so = self.sessions.refused.contains(&refused)
             || is_there.is_some_and(|index| {
-                // The recorded state advances only when a state machine applies a command. The one that reported this
-                // may only have skipped commands since, so the recorded state is behind. Advance a copy of it.
+                // The recorded sessions advance only when a state machine applies a command. The member that reported
+                // the expiry may only have skipped commands since then, so the recorded sessions are behind. Advance a
+                // copy of them.
                 let mut ahead = self.sessions.clone();
                 ahead.reach(index, &mut self.situations.seen.clone());
                 ahead.refused.contains(&refused)

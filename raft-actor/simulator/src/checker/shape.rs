@@ -2,8 +2,9 @@
 
 use raft_actor::consensus::{LogIndex, LogPosition};
 
-/// Knows term and index of each entry in a log, and which entries contain a configuration. By Log Matching (§5.3), term
-/// and index of the last entry determine the whole log. This type finds the term at an index without walking there.
+/// Term and index of each entry in a log, and which entries contain a configuration. By Log Matching (§5.3), term and
+/// index of the last entry determine the whole log. This type finds the term at an index without walking back from the
+/// last entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct LogShape {
     base: LogPosition,

@@ -104,14 +104,14 @@ situations! {
     transfer_timed_out,
 }
 
-/// What the checker remembers to detect these situations.
+/// The counts of rare situations, and the state that the checker needs to detect them.
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     pub(super) seen: Situations,
     /// Entries of older terms that were on a majority without being committed, as seen by a later leader.
     figure_8: BTreeSet<LogPosition>,
     pre_votes: BTreeMap<Term, NodeId>,
-    /// The snapshot for which a sender has asked how much has arrived, for each sender and receiver. Removed when the
+    /// For each sender and receiver, the snapshot whose transfer progress the sender has asked for. Removed when the
     /// sender sends the next part.
     asked_for: BTreeMap<(NodeId, NodeId), SnapshotId>,
     contested_terms: BTreeSet<Term>,
@@ -156,7 +156,8 @@ impl Watch {
         }
     }
 
-    /// Counts the situations in which a leader commits the entries from `known` (exclusive) through `newest`.
+    /// Counts the rare situations that occur when a leader commits the entries after `known`, up to and including
+    /// `newest`.
     pub(super) fn commits_counted(&mut self, run: &Run, written: &Written, known: LogPosition, newest: LogPosition) {
         let is_new = |index: LogIndex| index > known.index && index <= newest.index;
         self.seen.commit_after_restart += u64::from(known.index < run.read_back.min(newest.index));

@@ -148,7 +148,7 @@ impl Knowledge {
         }
     }
 
-    /// Checks the consequences of the input.
+    /// Checks the consequences of the input that caused this step.
     fn check_cause(&mut self, id: NodeId, run: &mut Run, before: &Facts, after: &Facts, cause: Cause) -> Verdict {
         match cause {
             Cause::Read(read) | Cause::ReadByLease(read) => {
@@ -185,7 +185,8 @@ impl Knowledge {
     }
 }
 
-/// Checks the values that must never decrease, and their order.
+/// Checks that a member's term, commit index and applied index never decrease, and that its indexes are in the right
+/// order.
 fn check_progress(id: NodeId, run: &Run, before: &Facts, after: &Facts) -> Verdict {
     ensure!("term_never_falls", id, after.term >= before.term, "the term of n{id} decreases: {before:?} to {after:?}");
     let is_same_term = after.term == before.term;
@@ -240,7 +241,7 @@ fn check_durable(id: NodeId, run: &Run, before: &Facts, after: &Facts, disks: &d
     Ok(())
 }
 
-/// Checks that a stream is ordered to send only existing entries.
+/// Checks that an order to replicate entries to a peer names only entries that are in the log.
 fn check_order(id: NodeId, run: &Run, before: &Facts, after: &Facts, order: &ReplicationOrder) -> Verdict {
     let is_there = run.log.contains(order.prev) && run.log.contains(order.through);
     let is_some = order.prev.index < order.through.index;
@@ -258,7 +259,7 @@ fn check_order(id: NodeId, run: &Run, before: &Facts, after: &Facts, order: &Rep
     Ok(())
 }
 
-/// Returns the number of steps at which everything is checked again. In a long log, that is less frequent.
+/// Returns the step count at which the next full check is due. The longer the log, the less frequent these checks are.
 pub(super) fn next_recheck(steps: u64, log: LogIndex) -> u64 {
     const STEPS_MIN: u64 = 4096;
     steps + log.get().max(STEPS_MIN)

@@ -148,7 +148,8 @@ impl Knowledge {
         Ok(())
     }
 
-    /// Accepts what is on a disk before the first event as written by the founders.
+    /// Records the entries that are on a disk before the first event as valid, because the cluster was founded with
+    /// them.
     fn adopt(&mut self, id: NodeId, member: &Member, disk: &dyn Durable) -> Verdict {
         let mut prev = member.durable.log.last();
         for index in prev.index.next().get()..=disk.last().index.get() {
@@ -159,7 +160,7 @@ impl Knowledge {
         Ok(())
     }
 
-    /// Checks everything about a disk from the beginning.
+    /// Checks the whole content of a disk again, not only its latest changes.
     pub(super) fn recheck_disk(&self, id: NodeId, member: &Member, disk: &dyn Durable) -> Verdict {
         if member.tombstone.is_closed() {
             // The group is destroyed. Its tombstone is checked whenever the disk changes.
@@ -187,7 +188,7 @@ impl Knowledge {
         Ok(())
     }
 
-    /// Checks everything about a running member from the beginning.
+    /// Checks the whole log of a running member again, not only its latest changes.
     pub(super) fn recheck_run(&self, id: NodeId, run: &Run, raft: &Raft) -> Verdict {
         let mut at = run.log.last();
         while at.index > run.log.base().index {

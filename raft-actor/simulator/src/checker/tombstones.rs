@@ -83,7 +83,7 @@ impl Knowledge {
         }
     }
 
-    /// Checks that a member does nothing after its destruction.
+    /// Checks that a server does nothing in a Raft group after it has destroyed its part of that group.
     pub(super) fn check_lives(&self, id: NodeId, tombstone: Tombstone, does: &str) -> Verdict {
         ensure!("destroyed_for_good", id, !tombstone.is_closed(), "n{id} has destroyed the group, but {does}");
         Ok(())

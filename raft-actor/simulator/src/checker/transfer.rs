@@ -29,7 +29,8 @@ impl Told {
 /// hears of the wipe or the damage.
 #[derive(Debug, Default)]
 pub(super) struct Unheard {
-    /// The term and the last log entry that each such server had, as far as a leader may know.
+    /// The term and the last log entry that each server had before its disk was wiped or damaged, as far as a leader
+    /// may know.
     were: BTreeMap<NodeId, (Term, LogPosition)>,
     /// The disk with which each server last connected.
     met: BTreeMap<NodeId, DirectoryId>,
@@ -43,8 +44,8 @@ impl Unheard {
         *were = held.max(*were);
     }
 
-    /// Removes a server from this list if an input tells the leader of the damage. That is either a connection with the
-    /// id of another disk, or a reply that reports damage.
+    /// Forgets the leader's outdated belief about a server if this input tells the leader of the damage. Such an input
+    /// is a connection with the id of another disk, or a reply that reports damage.
     pub(super) fn hears(&mut self, input: &Input) {
         let news = match input {
             Input::Met { peer, directory } => (self.met.insert(*peer, *directory) != Some(*directory)).then_some(peer),
@@ -75,7 +76,8 @@ impl Unheard {
         }
     }
 
-    /// Clears this list when a leader is elected, because no member has reported anything to it yet.
+    /// Forgets all outdated beliefs when the server is elected, because no member has reported anything to the new
+    /// leader yet.
     pub(super) fn leads_anew(&mut self) {
         self.were.clear();
     }

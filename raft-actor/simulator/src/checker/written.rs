@@ -12,9 +12,9 @@ use crate::durable::PayloadKind;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Known {
     pub(super) kind: PayloadKind,
-    /// A hash of its command.
+    /// A hash of the entry's command.
     content: u64,
-    /// The previous entry.
+    /// Term and index of the preceding entry in the log.
     pub(super) prev: LogPosition,
     /// Total size of all entries in the log through this one.
     pub(super) sum_bytes: u64,
@@ -100,8 +100,8 @@ impl Written {
         self.compare(node, entry, prev, known)
     }
 
-    /// Forgets all entries that are not in the log that ends with `last`. Returns those that are. Returns `None` if
-    /// nobody wrote one of them.
+    /// Forgets all entries outside the log that ends with `last`. Returns the entries of that log, or `None` if one of
+    /// them was never written by a member.
     pub(super) fn keep_only_before(&mut self, last: LogPosition) -> Option<BTreeSet<LogPosition>> {
         let mut kept = BTreeMap::new();
         let mut at = last;

@@ -16,7 +16,7 @@ const MOVED: u8 = 2;
 const VOTED: u8 = 4;
 const DAMAGED: u8 = 8;
 
-/// The kind of a record.
+/// The kind of a record in a segment of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Segment,
@@ -53,9 +53,9 @@ impl Kind {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Raw<'a> {
     pub(super) kind: Kind,
-    /// The number of its batch within the segment.
+    /// The number of the record's batch within the segment.
     pub(super) batch: u32,
-    /// Whether it is the last record of its batch.
+    /// Whether this record is the last one of its batch.
     pub(super) is_last: bool,
     /// Whether the record is a log entry that was copied from an older segment.
     pub(super) is_moved: bool,
@@ -65,14 +65,14 @@ pub(super) struct Raw<'a> {
     pub(super) term: u64,
     pub(super) index: u64,
     pub(super) payload: &'a [u8],
-    /// Size of header and payload.
+    /// Size of the record's header and payload, in bytes.
     pub(super) length: usize,
     /// The offset of the next record.
     pub(super) end: usize,
 }
 
 impl Raw<'_> {
-    /// Returns the term, the vote and the damage mark of a hard state.
+    /// Decodes a hard state record: the term, the vote, and whether the log is marked as damaged.
     pub(super) fn hard_state(&self) -> Result<HardState, &'static str> {
         let vote = self.has_vote.then(|| NodeId::new(self.index));
         let number: [u8; 8] = match (self.is_damaged, self.payload.is_empty()) {
@@ -144,11 +144,11 @@ pub(super) fn holds_batch(bytes: &[u8], from: usize, epoch: u32, batch: u32) -> 
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Beginning {
     version: u32,
-    /// The number of the first batch, counted over the whole log.
+    /// The number of the segment's first batch, counted over the whole log.
     pub(super) first_batch: u64,
-    /// The end of the previous segment, or `None` for the first one.
+    /// The offset at which the previous segment ends, or `None` for the first segment.
     pub(super) previous_end: Option<u32>,
-    /// Number of groups whose state follows.
+    /// Number of Raft groups whose states follow this record in the segment.
     pub(super) groups: u64,
 }
 
@@ -172,7 +172,7 @@ pub(super) struct Restated {
     pub(super) base_configuration: Configuration,
     /// The first entry of each term.
     pub(super) terms: Vec<LogPosition>,
-    /// The configurations among the entries.
+    /// The configurations in the group's log, by the index of their entries.
     pub(super) configurations: BTreeMap<LogIndex, Configuration>,
 }
 

@@ -3,7 +3,8 @@
 use raft_actor::StateMachine;
 use raft_actor::consensus::LogIndex;
 
-/// The key of the record that contains the position, and the offset of the index in it.
+/// The key of the state machine's record that contains the last applied position, and the offset of the log index in
+/// that record.
 const HEAD: [u8; 1] = [0];
 const INDEX_AT: usize = 17;
 

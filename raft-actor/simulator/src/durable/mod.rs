@@ -39,11 +39,11 @@ use self::segment::{Fault, Groups, Segment, number_of};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{path}, offset {offset}: {what}", path = path.display())]
 pub struct Damage {
-    /// The file.
+    /// Path of the file that contains the invalid bytes.
     pub path: PathBuf,
-    /// The offset in the file.
+    /// The offset of the invalid bytes in the file.
     pub offset: u64,
-    /// What is wrong at this offset.
+    /// A description of how the bytes contradict the disk format.
     pub what: &'static str,
 }
 
@@ -61,7 +61,7 @@ pub struct DurableReader {
     directory: PathBuf,
     /// The version of the disk when it was last read. It increases whenever durable data changes.
     version: u64,
-    /// Oldest first.
+    /// The segments of the log that were read, oldest first.
     segments: VecDeque<Segment>,
     groups: Groups,
     nothing: DurableState,
@@ -80,7 +80,7 @@ impl DurableReader {
         }
     }
 
-    /// Returns the disk that it reads.
+    /// Returns the disk from which the log is read.
     pub fn disk(&self) -> &SimDisk {
         &self.disk
     }
@@ -98,8 +98,8 @@ impl DurableReader {
     /// Reads what has become durable since the last call. Returns whether there was anything new.
     ///
     /// # Errors
-    /// If the new bytes are not what a log may write there. Earlier bytes are not checked again. After an error, use
-    /// only [`reread`](Self::reread).
+    /// If the newly durable bytes are not a valid continuation of the log. Earlier bytes are not checked again. After
+    /// an error, use only [`reread`](Self::reread).
     pub fn follow(&mut self) -> Result<bool, Damage> {
         let synced = self.disk.synced_since(self.version);
         if synced.version == self.version {
@@ -153,7 +153,8 @@ impl DurableReader {
     /// Reads what is new, then reads everything again from the beginning, and compares the results.
     ///
     /// # Errors
-    /// If the durable bytes cannot be read, or the results differ.
+    /// If the durable bytes cannot be read, or if reading from the beginning gives another state than reading the
+    /// changes.
     pub fn check(&mut self) -> Result<(), Damage> {
         self.follow()?;
         let mut anew = Self::new(self.disk.clone(), &self.directory);
@@ -208,8 +209,9 @@ impl DurableReader {
         }
     }
 
-    /// Follows a change of the file names. Returns `false` if the log does not continue at the end that was read. That
-    /// happens after the log was opened again and its last batch was written to a new segment.
+    /// Updates the reader after segment files were added or deleted. Returns `false` if the log does not continue where
+    /// the reader has stopped. That happens after the log was opened again and its last batch was written to a new
+    /// segment.
     fn follow_segments(&mut self, found: &VecDeque<PathBuf>) -> Result<bool, Damage> {
         let oldest = found.front();
         let retired =
@@ -231,8 +233,8 @@ impl DurableReader {
         Ok(true)
     }
 
-    /// Reads to the end of the known segments, then the `new` ones, which it removes from the list. Returns `false` if
-    /// a segment does not continue where the previous one ends.
+    /// Reads the known segments to their end. Then reads the segments in `new`, and removes them from that list.
+    /// Returns `false` if a segment does not continue where the previous one ends.
     fn add_segments(&mut self, new: &mut VecDeque<PathBuf>) -> Result<bool, Damage> {
         loop {
             let Some(path) = new.front() else {
@@ -250,7 +252,7 @@ impl DurableReader {
         }
     }
 
-    /// Returns why the segment at `next` does not follow the last one.
+    /// Returns the error for a segment at path `next` that does not continue the last known segment.
     fn broken_link(&self, next: &Path) -> Damage {
         let follows = |last: &&Segment| number_of(next) == Some(last.number + 1);
         match self.segments.back().filter(follows) {
@@ -260,7 +262,8 @@ impl DurableReader {
         }
     }
 
-    /// Reads the last known segment up to the beginning of the one at `next`. Returns `false` if it does not end there.
+    /// Reads the last known segment up to the point where the segment at path `next` continues it. Returns `false` if
+    /// the last known segment does not end there.
     fn read_up_to(&mut self, next: &Path) -> Result<bool, Damage> {
         let link = self.disk.with_durable(next, |bytes| segment::link(next, bytes));
         let link = link.unwrap_or(Err((0, "the segment vanished while it was read")));

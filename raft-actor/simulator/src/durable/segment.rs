@@ -23,24 +23,24 @@ pub(super) fn number_of(path: &Path) -> Option<u32> {
 /// The content of a record that tests may damage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordSubject {
-    /// A hard state.
+    /// The record contains a term and a vote.
     HardState(HardState),
-    /// An entry.
+    /// The record contains the log entry with this term and index.
     Entry(LogPosition),
 }
 
-/// The place of a durable log record on the disk.
+/// The location of a durable log record on the disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordPlace {
-    /// The file of the segment.
+    /// Path of the segment file that contains the record.
     pub path: PathBuf,
-    /// The offset of the record.
+    /// The offset of the record in its segment file.
     pub offset: u64,
     /// The number of bytes that a checksum protects, so that a change is detected.
     pub length: u64,
-    /// The group of the record.
+    /// The Raft group to which the record belongs.
     pub group: GroupId,
-    /// The content of the record.
+    /// The hard state or log entry that the record contains.
     pub subject: RecordSubject,
 }
 
@@ -67,11 +67,11 @@ pub(super) struct Segment {
     pub(super) number: u32,
     pub(super) path: Arc<Path>,
     pub(super) beginning: Beginning,
-    /// The offset at which the last record that counts ends.
+    /// The offset at which the last valid record read so far ends.
     pub(super) end: usize,
-    /// The batch of the last record that counts, numbered from the beginning of the segment.
+    /// The batch of the last valid record read so far, numbered from the beginning of the segment.
     pub(super) batch: u32,
-    /// Whether the last record that counts is also the last one of its batch.
+    /// Whether the last valid record read so far completes its batch.
     is_complete: bool,
 }
 
@@ -150,7 +150,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Collects the places of the log entries and hard states (term and vote) in the `chosen` batches.
+    /// Collects the locations of the log entries and hard states (term and vote) in the `chosen` batches.
     pub(super) fn places(&self, bytes: &[u8], chosen: impl Fn(u32) -> bool, found: &mut Vec<RecordPlace>) {
         let mut offset = 0;
         while offset < self.end {

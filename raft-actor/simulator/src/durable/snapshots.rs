@@ -12,7 +12,7 @@ use super::segment::Fault;
 use super::{Damage, damage};
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";
-/// The format versions. The second one marks snapshots of groups that use a version of their commands.
+/// The versions of the snapshot format. Version 2 marks snapshots of Raft groups whose commands are versioned.
 const FORMAT_VERSIONS: std::ops::RangeInclusive<u32> = 1..=2;
 /// Size of the magic number, the version and the length of the header.
 const BEFORE_HEADER_BYTES: usize = 16;
@@ -40,7 +40,7 @@ pub struct DurableSnapshot {
     pub machine: Vec<u8>,
 }
 
-/// The content of the header.
+/// The content of a snapshot file's header.
 #[derive(Debug, Deserialize)]
 struct Header {
     group: GroupId,
@@ -54,7 +54,7 @@ struct Meta {
     configured_at: LogPosition,
 }
 
-/// The content of a file name: last index and its term, size of the file, CRC-32.
+/// The parts of a snapshot's file name: last index and its term, size of the file, CRC-32.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Name {
     position: LogPosition,
@@ -99,7 +99,7 @@ impl SnapshotReader {
     /// Reads what has become durable since the last call. Returns whether there is another newest snapshot.
     ///
     /// # Errors
-    /// If a file with a final name is not a complete snapshot.
+    /// If a file has the name of a complete snapshot, but does not contain one.
     pub fn follow(&mut self) -> Result<bool, Damage> {
         let synced = self.disk.synced_since(self.version);
         self.version = synced.version;
@@ -108,8 +108,8 @@ impl SnapshotReader {
         }
         let newest = self.newest_name();
         let is_known = newest.as_ref() == self.newest.as_ref().map(|(path, _)| path);
-        // Do not read a snapshot again that was read before, because it may be damaged by now. An older snapshot that
-        // was completed late is no reason to do so.
+        // Do not read the newest snapshot a second time, because it may be damaged by now. This also holds if an older
+        // snapshot was completed in the meantime.
         if is_known && newest.as_ref().is_none_or(|path| !synced.files.contains(path)) {
             return Ok(false);
         }

@@ -10,11 +10,11 @@ use super::format::{Kind, Raw, Restated};
 /// The kind of an entry's content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PayloadKind {
-    /// No content.
+    /// A no-op entry, which has no content.
     Noop,
     /// A command for the state machine.
     Command,
-    /// A configuration.
+    /// A configuration of the cluster's members.
     Configuration,
 }
 
@@ -23,11 +23,11 @@ pub enum PayloadKind {
 pub struct Record {
     /// The entry's term and index.
     pub position: LogPosition,
-    /// The kind of its content.
+    /// Whether the entry is a no-op, a command or a configuration.
     pub kind: PayloadKind,
-    /// The [`payload_hash`] of its content.
+    /// The [`payload_hash`] of the entry's content.
     pub payload_hash: u64,
-    /// The configuration, if it contains one.
+    /// The cluster configuration, if the entry contains one.
     pub configuration: Option<Arc<Configuration>>,
 }
 
@@ -44,17 +44,17 @@ pub struct DurableState {
     base_configuration: Arc<Configuration>,
     /// The entries after the base (the last purged entry), without gaps.
     slots: VecDeque<Slot>,
-    /// The configurations among these entries.
+    /// The configurations in the log, by the index of their entries.
     configurations: BTreeMap<LogIndex, Arc<Configuration>>,
     changed_from: Option<LogIndex>,
 }
 
-/// The place of an entry in the log.
+/// A log entry as the reader knows it: either found in a segment, or still missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Slot {
     /// The entry was in a segment that was deleted, so a copy of it must follow in a later segment.
     Missing(LogPosition),
-    /// The entry is in this segment.
+    /// The entry was found in the segment with this number.
     Held(u32, Record),
 }
 

@@ -1,4 +1,4 @@
-//! Begins to judge a new history after a server was recovered.
+//! Restarts the checks with a new history, after a server was recovered from the loss of the majority.
 
 use raft_actor::consensus::{GroupId, LogIndex, LogPosition, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
@@ -7,7 +7,8 @@ use super::{DiskReaders, Judge, unreadable};
 use crate::checker::Durable as _;
 
 impl Judge {
-    /// Creates a judge that accepts everything, for a server of an old cluster with one group.
+    /// Creates a checker that ignores all violations. It observes a server that still belongs to the cluster as it was
+    /// before a recovery, which had one Raft group.
     pub(crate) fn deaf() -> Self {
         let judge = Self::default();
         judge.state_of_things().is_deaf = true;
@@ -16,8 +17,8 @@ impl Judge {
     }
 
     /// Begins a new history of the first group after `node` was recovered, with the disks of all servers. Returns the
-    /// last command that is left. `is_damaged`: whether the disk of the node had lost something before. `applied`: the
-    /// last entry in the state that its state machine keeps on disk.
+    /// last command that has survived. `is_damaged` says whether the node's disk had lost data before. `applied` is the
+    /// last entry in the state that the node's state machine keeps on disk.
     pub(crate) fn begins_anew<'a>(
         &self,
         node: NodeId,

@@ -12,7 +12,7 @@ pub(super) enum Verdict {
     Linearizable,
     /// No order of the operations explains every answer.
     NotLinearizable,
-    /// The search used up its steps.
+    /// The search reached its limit of steps without a result.
     Undecided,
 }
 
@@ -164,20 +164,20 @@ fn sort_out(operations: &[Operation]) -> (Option<Vec<Step>>, BTreeMap<Effect, Ve
 
 #[derive(Debug, Clone, Copy)]
 enum Move {
-    /// Places this operation next in the order.
+    /// Places the answered operation with this index next in the linearization.
     Take(usize),
-    /// Places the next of these unknown operations, which then takes effect.
+    /// Places the next operation from this group of operations with unknown outcome. It then takes effect.
     Use(usize),
 }
 
-/// What is needed to undo a move.
+/// A move of the search, with the earlier state that is needed to undo it.
 struct Made {
     made: Move,
     value: Option<Value>,
     dangling: bool,
 }
 
-/// A point to return to: the number of moves that led there, and the moves that are still to be tried.
+/// A point to which the search can backtrack: the number of moves that led there, and the moves still to be tried.
 struct Fork {
     trail: usize,
     moves: Vec<Move>,
@@ -189,7 +189,7 @@ struct Search {
     /// The operations with answers, in the order of their calls.
     steps: Vec<Step>,
     taken: Vec<bool>,
-    /// All operations before this index in `steps` are placed.
+    /// All operations before this index in `steps` are already placed in the linearization.
     low: usize,
     taken_count: usize,
     /// The operations with a known log position, in the order of the log. `indexed_taken` is the number of those that
@@ -202,7 +202,7 @@ struct Search {
     /// Whether the last placed operation was an unknown one. The next one must need its effect; otherwise the unknown
     /// operation could have been left out.
     dangling: bool,
-    /// Identifies the set of placed operations: the exclusive or of their marks.
+    /// Identifies the set of operations placed so far: the exclusive or of one pseudorandom number for each.
     placed: u128,
     trail: Vec<Made>,
 }
@@ -265,8 +265,8 @@ impl Search {
         Verdict::Undecided
     }
 
-    /// Identifies the current configuration. Configurations with the same number have the same moves. If two different
-    /// ones had the same 128-bit number, a linearizable history could be refused. The probability is below 2^-80 for
+    /// Returns a 128-bit hash of the search's current state. States with the same hash allow the same moves. If two
+    /// different states had the same hash, a linearizable history could be refused. The probability is below 2^-80 for
     /// any search that ends.
     fn situation(&self) -> u128 {
         let value = self.value.map_or(0, |value| mark(0, value));
@@ -285,10 +285,11 @@ impl Search {
         }
     }
 
-    /// Returns the steps that may come next: not placed, and called before any other unplaced step returned.
+    /// Returns the answered operations that may come next in the linearization: those not placed yet, and called before
+    /// any other unplaced one returned.
     fn next_steps(&self) -> impl Iterator<Item = usize> {
-        // Only the returns of earlier steps matter. Every later step was called later, so it also returned after this
-        // one was called.
+        // Only the return times of earlier operations matter. Every later operation was called later, so it also
+        // returned after this one was called.
         let mut earliest_return = u64::MAX;
         (self.low..self.steps.len()).filter(|at| !self.taken[*at]).take_while(move |at| {
             let step = &self.steps[*at];
@@ -298,12 +299,12 @@ impl Search {
         })
     }
 
-    /// Returns whether all steps with an earlier position in the log are placed.
+    /// Returns whether all operations with an earlier position in the log are already placed in the linearization.
     fn is_next_in_log(&self, at: usize) -> bool {
         self.steps[at].index.is_none() || self.by_index[self.indexed_taken] == at
     }
 
-    /// Returns the moves to try from here, the most promising last.
+    /// Returns the moves that the search can try from its current state, the most promising last.
     fn moves(&self) -> Vec<Move> {
         let next: Vec<usize> = self.next_steps().filter(|at| self.is_next_in_log(*at)).collect();
         let now = self.next_steps().map(|at| self.steps[at].returned).min().unwrap_or(u64::MAX);
@@ -377,7 +378,7 @@ impl Search {
     }
 }
 
-/// Returns a pseudorandom number that stands for this pair.
+/// Returns a pseudorandom 128-bit number for this pair. The hash of the search's state is composed of such numbers.
 fn mark(kind: u64, number: u64) -> u128 {
     let low = mix(mix(kind.wrapping_add(0x9e37_79b9_7f4a_7c15)) ^ number);
     let high = mix(mix(kind.wrapping_add(0xd1b5_4a32_d192_ed03)).wrapping_add(number));

@@ -7,13 +7,13 @@ use super::world::World;
 use super::{at, node, refused};
 use crate::checker::Durable;
 
-/// The term of the recovery.
+/// The term in which the recovered server continues.
 const TERM: u64 = 1_000_001;
 /// The last entry that the damaged log has left.
 const LEFT: u64 = 5;
 
-/// Returns a cluster that has stopped after some writes, with the last committed entry. The log of the first server ends
-/// early, and the configuration of the recovery follows.
+/// Returns a cluster that has stopped after some writes, and its last committed entry. The first server's log is cut
+/// short, and ends with the configuration that a recovery appends.
 fn recovered() -> (World, LogPosition) {
     let mut world = World::of(3);
     world.elect(1);
@@ -87,7 +87,7 @@ fn only_the_snapshot_of_the_whole_state_may_exist() {
     // The log has everything that the state machine has applied, so the recovery adds no snapshot.
     start(LEFT, None).unwrap();
     refused(start(LEFT, Some(LEFT + 2)), "state_machine_safety");
-    // Nothing was committed there.
+    // The state machine claims to have applied entry 100, which was never committed.
     refused(start(100, Some(100)), "state_machine_safety");
 }
 

@@ -41,7 +41,7 @@ fn at_rest() -> World {
 }
 
 impl World {
-    /// Lets a server receive an expired deadline without doing anything.
+    /// Tells the checker that a server's deadline has come, and that the server has not reacted to it.
     fn overlooks_a_deadline(&mut self, n: u64) -> Verdict {
         self.checker.at(self.now);
         self.checker.before(node(n), &Input::Deadline, self.now);

@@ -64,7 +64,7 @@ fn a_disk_to_which_nothing_happened_may_not_call_itself_damaged() {
     let mut world = settled();
     world.lose(3, 1);
     refused(world.start(3), "what_is_durable_stays");
-    // A server that is running must not report damage without a cause either.
+    // A log must not be marked as damaged while its server runs, even if the disk was damaged.
     let mut world = settled();
     world.checker.damaged(node(3));
     world.disk(3).hard_state.damage = Some(DamageId(1));
@@ -178,8 +178,8 @@ impl World {
     }
 }
 
-/// The leader's host does not accept the new disk, so the leader still believes what the server told it with the old
-/// one.
+/// The leader's host does not accept the server's new disk, so the leader still believes what the server reported
+/// before its disk was wiped.
 #[test]
 fn a_leader_may_tell_a_server_to_campaign_of_whose_emptied_disk_it_has_not_heard() {
     let mut world = settled();

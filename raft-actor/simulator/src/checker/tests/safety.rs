@@ -39,7 +39,7 @@ impl World {
         let term = self.raft(n).term();
         while self.raft(n).term() == term {
             self.deadline(n).expect("a sound step");
-            // Grant its pre-vote.
+            // Let all other running servers grant the candidate's pre-vote.
             for other in self.ids_up().into_iter().filter(|other| *other != n) {
                 let reply = raft_actor::consensus::PreVoteReply { term: self.raft(n).term().next(), granted: true };
                 if self.raft(n).term() == term {

@@ -79,8 +79,8 @@ fn a_client_that_is_remembered_and_told_otherwise_is_refused() {
     cluster.0.checker.told_expired("till-8", 7).unwrap();
 }
 
-/// The command may have been applied before its client was forgotten. The leader must prevent that members take it for
-/// a new one.
+/// The command may have been applied before its client's session was evicted. The leader must keep members from
+/// treating it as a new command.
 #[test]
 fn a_client_that_made_room_and_begins_again_within_its_lifetime_is_refused() {
     let evicted = || {

@@ -31,7 +31,7 @@ impl World {
         }
     }
 
-    /// Takes and installs the ordered snapshots at once.
+    /// Lets server `n` immediately take and install the snapshots that its core has ordered.
     pub(super) fn work_on_snapshots(&mut self, n: u64) -> Verdict {
         if std::mem::take(&mut self.server(n).wants_snapshot) {
             let meta = self.meta(n, self.servers[&node(n)].applied);

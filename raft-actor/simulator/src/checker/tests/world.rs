@@ -85,7 +85,7 @@ impl Durable for ModelDisk {
     }
 }
 
-/// A server.
+/// A server of the test cluster: its Raft core, and the work that the core has ordered.
 #[derive(Default)]
 pub(super) struct Server {
     pub(super) raft: Option<Raft>,
@@ -99,7 +99,7 @@ pub(super) struct Server {
     pub(super) to_install: Option<SnapshotMeta>,
 }
 
-/// The whole cluster.
+/// The test cluster: its servers, their disks, the network and the checker.
 pub(super) struct World {
     pub(super) checker: Checker,
     pub(super) servers: BTreeMap<NodeId, Server>,
@@ -225,8 +225,8 @@ impl World {
         Ok(())
     }
 
-    /// Stops the process while some writes are pending. The first `whole` of them become durable, and the first `some`
-    /// entries of the next one.
+    /// Crashes the process while some writes are pending. The first `whole` writes become durable. Of the next write,
+    /// only the first `some` entries do.
     pub(super) fn crash(&mut self, n: u64, whole: usize, some: usize) -> Verdict {
         self.sync_quietly(n, whole);
         let server = self.server(n);
@@ -293,7 +293,8 @@ impl World {
         Ok(())
     }
 
-    /// Runs the streams, the disk (unless it is stuck) and the state machine of a server.
+    /// Lets a server send the entries that its core has ordered, sync its disk (unless it is stuck), and run its state
+    /// machine.
     pub(super) fn work(&mut self, n: u64) -> Verdict {
         while let Some(order) = self.server(n).orders.pop_front() {
             self.replicate(n, &order)?;

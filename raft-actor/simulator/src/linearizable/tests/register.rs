@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// The mix of operations.
+/// The parameters of a generated history, such as the numbers of operations and clients.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Mix {
     pub(super) operations: usize,
