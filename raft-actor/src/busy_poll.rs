@@ -26,7 +26,7 @@ pub(crate) use yielder::Yielder;
 struct Watch {
     /// How long the thread stays awake after the last request. `None` if the thread does not busy-poll.
     limit: Option<Duration>,
-    /// Whether there was a request since this was last checked.
+    /// Whether a request was made on this thread since the busy-polling task last checked.
     is_stirred: bool,
     /// Wakes the busy-polling task. Set while that task waits and the thread may sleep.
     asleep: Option<Waker>,
@@ -111,13 +111,13 @@ pub(crate) fn wake_nodes() {
     nodes.into_iter().for_each(Waker::wake);
 }
 
-/// If this thread uses busy polling, returns the post in which other threads leave wakers for it.
+/// If this thread uses busy polling, returns its `Post`: the list in which other threads leave wakers for it.
 pub(crate) fn post() -> Option<Arc<Post>> {
     WATCH.with_borrow(|watch| watch.limit.is_some().then(|| Arc::clone(&watch.post)))
 }
 
-/// Returns whether the task of `waker` can be woken by leaving its waker in `post`. The post has to belong to this
-/// thread, and the task to the runtime of the busy-polling task.
+/// Returns whether the task of `waker` can be woken by leaving its waker in the list `post`. The list has to belong to
+/// this thread, and the task to the runtime of the busy-polling task.
 pub(crate) fn fetches(post: &Arc<Post>, waker: &Waker) -> bool {
     WATCH.with_borrow(|watch| {
         let is_task = watch.wakes_by.is_some_and(|vtable| std::ptr::eq(vtable, waker.vtable()));
@@ -125,11 +125,11 @@ pub(crate) fn fetches(post: &Arc<Post>, waker: &Waker) -> bool {
     })
 }
 
-/// Wakes a task of the thread to which `post` belongs. If possible, leaves the waker there, so that the thread wakes
-/// the task itself.
+/// Wakes a task of the thread that owns the waker list `post`. If possible, leaves the waker in that list, so that the
+/// thread wakes the task itself.
 pub(crate) fn leave(post: &Arc<Post>, waker: Waker) {
     if WATCH.with_borrow(|watch| Arc::ptr_eq(&watch.post, post)) {
-        // This thread itself wakes its tasks, so nothing has to be left for it.
+        // The task belongs to the current thread, so wake it directly.
         waker.wake();
     } else {
         post.leave(waker);
@@ -334,7 +334,7 @@ mod tests {
         assert_eq!(woken(), 5, "nobody is forgotten in the end");
     }
 
-    /// Leaves a waker from another thread.
+    /// Calls `leave` with this waker on another thread.
     fn leave_elsewhere(post: &Arc<Post>, waker: Waker) {
         std::thread::scope(|scope| {
             scope.spawn(|| leave(post, waker));
@@ -387,7 +387,7 @@ mod tests {
         });
     }
 
-    /// A caller may block its thread until it has its answer. Then no task on that thread could wake it.
+    /// A caller may block its thread until it has its answer. Then no task on that thread could wake the caller.
     #[test]
     fn only_tasks_of_the_same_runtime_are_woken_that_way() {
         let waker = Waker::from(Arc::<Turns>::default());

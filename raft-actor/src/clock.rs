@@ -26,7 +26,7 @@ pub struct Clock {
 enum Source {
     Machine {
         start: Instant,
-        /// What [`boot_time`] returned just before `start`.
+        /// The time since boot, as [`boot_time`] returned it just before this clock started.
         boot_time_at_start: Option<Duration>,
     },
     Given(Arc<dyn TimeSource>),
@@ -75,7 +75,8 @@ impl Clock {
     /// Returns the machine's clock. It starts now, a little after [`Time::ZERO`].
     #[expect(clippy::disallowed_methods, reason = "this is the place")]
     pub fn start() -> Self {
-        // Read the boot time first. So the clock that includes suspensions is ahead of the other one, never behind it.
+        // Read the boot time first, so that the clock that includes suspensions is never behind the clock that omits
+        // them.
         let boot_time_at_start = boot_time();
         Self { source: Source::Machine { start: Instant::now(), boot_time_at_start } }
     }
@@ -118,7 +119,8 @@ impl Clock {
                 (None, _) | (_, None) => self.now(),
             },
             Source::Given(source) => {
-                // Read the clock that can stand still first. A suspension between the two readings is then included.
+                // First read the clock that stops while the machine is suspended. A suspension between the two readings
+                // is then included.
                 let now = source.now();
                 now.after(source.suspended())
             }
@@ -131,8 +133,8 @@ impl Clock {
     pub(crate) fn suspended(&self) -> Duration {
         match &self.source {
             Source::Machine { .. } => {
-                // Read the longer clock first. If the thread is interrupted between the two readings, the result is too
-                // small.
+                // First read the clock that includes suspensions. If the thread is interrupted between the two
+                // readings, the result is then too small, not too large.
                 let all = self.now_with_suspensions();
                 all.since(self.now())
             }

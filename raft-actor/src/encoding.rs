@@ -49,7 +49,7 @@ const RECORD_DEPTH_MAX: u16 = 64;
 const NOT_PLAIN: u8 = 0xc1;
 const MARKED: u8 = 1;
 const READABLE: u8 = 2;
-/// Stored instead of the number of a form, if an answer cannot be read back in any form.
+/// Stored instead of the byte that identifies the form of encoding, if an answer cannot be read back in any form.
 const NO_FORM: u8 = 0;
 
 thread_local! {
@@ -234,8 +234,9 @@ fn is_same<T: Serialize>(one: &T, other: &T, depth_max: u16) -> bool {
         && fingerprint(one, Form::Readable) == fingerprint(other, Form::Readable)
 }
 
-/// Returns whether `read` is written exactly like `value`, in every form that matters. `plain` is the plain form of
-/// `value`. If the result is `false`, the values may still be equal.
+/// Returns whether the decoded copy `read` is encoded to exactly the same bytes as the original `value`, in every form
+/// of encoding that matters. `plain` is `value` in plain MessagePack. If the result is `false`, the values may still be
+/// equal.
 fn is_written_alike<T: Serialize>(plain: &[u8], value: &T, read: &T, notes: &Notes, depth_max: u16) -> bool {
     let written = |value: &T, form| {
         let mut bytes = Vec::with_capacity(plain.len());
@@ -303,8 +304,8 @@ pub(crate) fn decode<T: DeserializeOwned + Send>(bytes: &[u8]) -> Result<T, deco
     } else if is_nested_less_than::<{ SHALLOW as usize }>(bytes) {
         return decode_here(bytes, SHALLOW);
     }
-    // If no such thread can be started, try on this one. Failing would be worse: a member that cannot decode a command
-    // applies nothing any more.
+    // If no thread with a large stack can be started, decode on this thread. Failing would be worse: a member that
+    // cannot decode a command applies nothing any more.
     on_large_stack(|| decode_deep(bytes)).unwrap_or_else(|_| decode_deep(bytes))
 }
 

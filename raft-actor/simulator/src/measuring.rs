@@ -1,4 +1,5 @@
-//! What scripts need to measure clusters: servers that are far apart, and counts of what costs time.
+//! Lets test scripts measure a simulated cluster: adds latency between servers, and counts slow operations such as
+//! syncs.
 
 use std::time::Duration;
 

@@ -14,7 +14,7 @@ use super::checker::Violation;
 use super::faults::FaultKind;
 use super::world::Sim;
 
-/// Minimum number of voters in each membership, so that one of them can lose its disk.
+/// Minimum number of voters in each membership, so that a majority remains if one voter loses its disk.
 const VOTERS_MIN: usize = 3;
 /// How long a change may take before the caller gets a timeout.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,8 +66,8 @@ impl Changes {
 }
 
 impl<S: StateMachine> Sim<S> {
-    /// Asks a server to change the members of the cluster. [`voters`](Self::voters) shows the result. Returns whether a
-    /// process runs there.
+    /// Asks a server to change the members of the cluster. [`voters`](Self::voters) shows the result. Returns whether
+    /// that server is running.
     pub fn change_membership(&mut self, node: impl Into<NodeId>, membership: Membership) -> bool {
         let Some(handle) = self.handle(node.into()) else { return false };
         self.judge.watch_leaders_replace(false);
@@ -99,7 +99,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Returns the voters that the leader knows, or the founders if there is no leader.
+    /// Returns the voters that the leader knows, or the cluster's initial voters if there is no leader.
     pub fn voters(&self) -> BTreeSet<NodeId> {
         let leader = self.leader().and_then(|leader| self.handle(leader));
         match leader {
@@ -145,7 +145,7 @@ impl<S: StateMachine> Sim<S> {
         all.fold(membership, |membership, id| membership.address(id, format!("sim:{id}")))
     }
 
-    /// Makes all healthy servers voters at the end.
+    /// Makes all healthy servers voters at the end of the simulation.
     pub(super) fn unite(&mut self, limit: Duration) -> Result<(), Violation> {
         let is_fixed = self.nodes.len() as u64 == self.setup.founders && self.group().ends.is_empty();
         if is_fixed && !self.setup.members_change && self.anew.is_none() {

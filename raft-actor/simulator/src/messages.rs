@@ -1,4 +1,4 @@
-//! What scripts can do to single messages.
+//! Lets test scripts drop, hold back or duplicate single messages.
 
 use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
@@ -38,7 +38,8 @@ impl<S: StateMachine> Sim<S> {
         self.interception.rule = Some(Box::new(rule));
     }
 
-    /// Removes the rule, so that all messages arrive. Messages that are held back stay so.
+    /// Removes the script's rule for intercepting messages, so that all messages arrive. Messages that are already held
+    /// back are not released.
     pub fn intercept_nothing(&mut self) {
         self.interception.rule = None;
     }

@@ -12,7 +12,7 @@ use raft_actor::transport::{Hello, Inbound, Outbound, Refusal, Transport};
 
 use super::judge::Judge;
 
-/// Sender and receiver.
+/// One direction between two nodes: the sender and the receiver.
 pub(super) type Link = (NodeId, NodeId);
 
 /// The links between the nodes. All clones share one network.
@@ -27,12 +27,12 @@ struct Wire {
     stations: BTreeMap<NodeId, Station>,
     /// Links on which the receiver has accepted the sender, and the sender knows it.
     connected: BTreeSet<Link>,
-    /// Links on which the sender tries to connect, or was refused. After a refusal it stays here until one of the two
-    /// nodes restarts.
+    /// Links on which the sender tries to connect, or was refused. A refused link stays in this set until one of its
+    /// two nodes restarts.
     connecting: BTreeSet<Link>,
     /// Links whose sender has [forgotten](Outbound::forget) the receiver.
     forgotten: BTreeSet<Link>,
-    /// The messages that wait for a link, because the first of them has caused the sender to connect.
+    /// The messages that wait until their link is connected. The first of them has caused the sender to connect.
     waiting: BTreeMap<Link, Vec<Envelope>>,
     /// The reason of the last refusal on each link.
     refused: BTreeMap<Link, Refusal>,
@@ -52,9 +52,9 @@ pub(super) struct Station {
     pub(super) run: u64,
 }
 
-/// What a node sends.
+/// What a node sends on the simulated network: a message or a handshake.
 pub(super) enum Outgoing {
-    /// A message.
+    /// An ordinary message to another node.
     Message(Box<Envelope>),
     /// The first message on a connection, with which the sender introduces itself.
     Hello(Link),
@@ -70,7 +70,7 @@ impl Network {
         self.wire.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the same network for a node whose messages another judge sees.
+    /// Returns a handle to the same network that reports a node's messages to the given safety checker.
     pub(super) fn seen_by(&self, judge: Judge) -> Self {
         Self { wire: Arc::clone(&self.wire), judge }
     }
@@ -114,7 +114,7 @@ impl Network {
         self.wire().cuts.clear();
     }
 
-    /// Makes the sender connect to the receiver once both run.
+    /// Makes the sender of this link connect to its receiver once both are running.
     pub(super) fn wants(&self, link: Link) {
         self.wire().outgoing.push(Outgoing::Hello(link));
     }
@@ -145,7 +145,8 @@ impl Network {
         wire.waiting.remove(&link).is_some()
     }
 
-    /// Refuses the sender. It tries again only if it waits to be added.
+    /// Records that the receiver has refused the sender's connection. The sender tries again only if it is waiting to
+    /// join the cluster.
     pub(super) fn refuse(&self, link: Link, refusal: Refusal) {
         let mut wire = self.wire();
         wire.connected.remove(&link);
@@ -181,7 +182,8 @@ impl Network {
         }
     }
 
-    /// Removes a node. If `is_told`, its connections are reset, so its peers notice at once.
+    /// Removes a node from the network. If `is_told` is true, the node's connections are reset, so its peers notice at
+    /// once.
     pub(super) fn leave(&self, node: NodeId, is_told: bool) {
         let mut wire = self.wire();
         wire.stations.remove(&node);
@@ -243,8 +245,8 @@ impl Outbound for SimOutbound {
             wire.outgoing.push(Outgoing::Message(Box::new(envelope)));
             return true;
         }
-        // A host that was forgotten can connect again. As with TCP, the first message to it then opens the connection in
-        // this direction and waits for it, and so do the messages after it.
+        // A host that this node has forgotten can connect again. As with TCP, the first message to that host then opens
+        // the connection in this direction. That message and later ones wait until the connection is open.
         if wire.connected.contains(&(link.1, link.0)) && wire.forgotten.remove(&link) {
             wire.waiting.insert(link, Vec::new());
             wire.outgoing.push(Outgoing::Hello(link));

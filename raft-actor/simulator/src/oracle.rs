@@ -22,7 +22,7 @@ mod tests;
 /// The kind of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// A command.
+    /// A write: a command for the state machine.
     Write,
     /// A linearizable read.
     Read,
@@ -43,20 +43,20 @@ pub enum Fate {
     },
     /// The request certainly did not and will not happen.
     Failed,
-    /// There was no answer, or it left the outcome open.
+    /// The client got no answer, or an error that does not say whether the request took effect.
     Unknown,
 }
 
 /// A command in the log that a member has applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Applied {
-    /// The number of the request.
+    /// The unique number of the client's request that contained the command.
     pub request: u64,
-    /// The position in the log.
+    /// The position of the command in the log.
     pub position: LogPosition,
     /// The hash of the response.
     pub response: u64,
-    /// The index of the command before it.
+    /// The log index of the previous command.
     after: LogIndex,
 }
 
@@ -70,7 +70,7 @@ struct Request {
     floor: LogIndex,
     /// The outcome that the client was told, if it was told one.
     fate: Option<Fate>,
-    /// The index in the log, once a member has applied it.
+    /// The log index of the request's command, once a member has applied it.
     place: Option<LogIndex>,
 }
 
@@ -84,7 +84,7 @@ pub struct Oracle {
     times: BTreeMap<LogIndex, Duration>,
     /// The [versions](raft_actor::ApplyContext::version) that state machines were given, each with its first command.
     versions: BTreeMap<LogIndex, u32>,
-    /// The last command whose version is known.
+    /// The index of the last command for which a state machine has reported the version that it was given.
     versions_through: LogIndex,
     /// The latest index that a client has learned of from the answer to a write or a linearizable read.
     seen: LogIndex,
@@ -106,7 +106,7 @@ impl Oracle {
     /// all attempts are one request and only its final outcome is reported.
     ///
     /// # Panics
-    /// If the number was used before.
+    /// If an earlier request had the same number.
     pub fn called(&mut self, request: u64, at_us: u64, kind: Kind) {
         let floor = match kind {
             Kind::Write | Kind::Read => self.seen,
@@ -305,7 +305,7 @@ impl Oracle {
     /// Checks that a request was not applied. Its client was told that the attempt failed, and will repeat it.
     ///
     /// # Errors
-    /// If a member has applied it.
+    /// If a member has applied the request.
     pub fn has_failed_so_far(&self, request: u64) -> Verdict {
         let Some(asked) = self.requests.get(&request) else { return Ok(()) };
         let (place, who) = (asked.place.unwrap_or_default(), Named(request, asked));
@@ -321,7 +321,8 @@ impl Oracle {
     /// Checks the last command of each node that can answer, after the run and all its faults have ended.
     ///
     /// # Errors
-    /// If it is not the end of the log. Then acknowledged or visible commands are lost on that node.
+    /// If a node's last command is not the last one in the log. That node has then lost commands that were acknowledged
+    /// or visible to clients.
     pub fn finish(&self, states: impl IntoIterator<Item = (NodeId, LogIndex)>) -> Verdict {
         let end = self.end();
         for (node, state) in states {
@@ -335,9 +336,10 @@ impl Oracle {
         Ok(())
     }
 
-    /// Begins a new history after a node was recovered from what it had. `is_kept` returns whether a command is in the
-    /// committed log of that node. All others are lost, although they may have been answered. Requests that have failed
-    /// may happen after all, because the node may have had them. No request may be in progress.
+    /// Begins a new history after the cluster was recovered from the data of one node. `is_kept` returns whether a
+    /// command is in the committed log of that node. All other commands are lost, although they may have been answered.
+    /// Requests that have failed may take effect after all, because the node may have stored them. No request may be in
+    /// progress.
     pub fn begins_anew(&mut self, is_kept: impl Fn(LogPosition) -> bool) {
         self.log.retain(|_, applied| is_kept(applied.position));
         let end = self.end();

@@ -21,7 +21,7 @@ use super::machine::Watched;
 /// Maximum number of times that the tasks of a process are polled at one moment. If they need more, they are in an
 /// endless loop.
 const TURNS_MAX: u32 = 100_000;
-/// Maximum number of orders in a process's queue.
+/// Maximum number of orders from the simulation, such as to run or destroy a group, that can wait for a process.
 const ORDERS_MAX: usize = 256;
 
 /// A handle to a member of a simulated group.
@@ -29,7 +29,8 @@ pub(super) type Handle<S> = RaftHandle<Watched<S>>;
 
 /// Reports of a process about itself and its groups.
 pub(super) enum News<S: StateMachine> {
-    /// The process runs, and its log knows these groups. If the host has a single group, that group runs as well.
+    /// The process has started, and its log contains these Raft groups. If the host has a single group, that group runs
+    /// as well.
     Started(Vec<GroupId>),
     /// The process cannot start.
     Fails(StartError),
@@ -64,11 +65,11 @@ type AllNews<S> = Rc<RefCell<VecDeque<News<S>>>>;
 
 /// A simulated process. Dropping it is a crash: everything that runs in it ends at once.
 ///
-/// Its tasks are a set of their own. Not polling them stops the process, like SIGSTOP.
+/// The tasks of the process run in their own `LocalSet`. Not polling that set pauses the process, like SIGSTOP.
 pub(super) struct Process<S: StateMachine> {
     // The handles are dropped first, because dropping one may still send a message to the tasks.
     pub(super) handles: BTreeMap<GroupId, Handle<S>>,
-    /// The events of the members, if the run has a listener.
+    /// The event stream of each group's member, if the simulation has a listener for events.
     pub(super) events: BTreeMap<GroupId, Events>,
     orders: Option<Sender<Order<S>>>,
     /// The disk of the server, as this process sees it.

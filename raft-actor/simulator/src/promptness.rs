@@ -45,8 +45,8 @@ impl<S: StateMachine> Sim<S> {
             let what = format!("request {request} has waited for {waits:?} at n{node} although nothing is broken");
             return Err(Violation { invariant: "answers_promptly", node: Some(node), what });
         }
-        // With 0 bytes, the log keeps no entries that a snapshot covers, so even a slightly slow follower needs a
-        // snapshot.
+        // If `log_tail_bytes_max` is 0, the log keeps no entries that a snapshot covers, so even a slightly slow
+        // follower needs a snapshot.
         let waits_for_followers = self.setup.settings.log_tail_bytes_max > 0 && self.setup.groups == 1;
         // A server that has lost its disk may need a snapshot, so skip this check if there is one.
         let waits_for_followers = waits_for_followers && sound.len() == self.nodes.len();

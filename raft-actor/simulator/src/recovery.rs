@@ -95,8 +95,8 @@ impl<S: StateMachine> Sim<S> {
         self.run_for(longest.unwrap_or_default())
     }
 
-    /// Counts whether the cluster still accepts writes after it has lost more disks than a majority can bear. It need
-    /// not, but its answers must stay correct.
+    /// Records in the statistics whether the cluster still accepts writes after so many disks were lost that no
+    /// majority is left. The cluster may stop accepting them, but its answers must stay correct.
     fn see_whether_it_stands_still(&mut self) -> Result<(), Violation> {
         self.run_for(SETTLES_AFTER)?;
         let before = self.acked_writes;

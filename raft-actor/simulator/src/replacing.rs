@@ -1,4 +1,4 @@
-//! Checks the voters that leaders replace without an operator: none of them may lose its place while it answers.
+//! Checks the automatic replacement of voters: a leader must not replace a voter that still answers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,21 +8,21 @@ use raft_actor::envelope::{Body, Envelope};
 
 use super::checker::{Verdict, Violation};
 
-/// A voter whose answer has arrived within this time is there. The leaders wait much longer than that before they replace
-/// one, but messages may arrive late.
+/// A voter counts as reachable if the leader has received a reply from it within this time. Leaders wait much longer
+/// than that before they replace a voter, but messages may arrive late.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
-/// Watches the changes of the membership, as long as only leaders make them.
+/// Checks membership changes, as long as leaders make all of them automatically.
 #[derive(Debug, Default)]
 pub(super) struct Replacing {
     is_watched: bool,
-    /// The term and the time of the last answer to an AppendEntries, by its sender and its receiver.
+    /// The term and the arrival time of the last AppendEntries reply, for each pair of sender and receiver.
     answers: BTreeMap<(NodeId, NodeId), (Term, Time)>,
     replaced: u64,
 }
 
 impl Replacing {
-    /// All changes are those of leaders from now on, or no more.
+    /// Switches the check on or off. It may be on only while leaders make all membership changes automatically.
     pub(super) fn watch(&mut self, is_watched: bool) {
         self.is_watched = is_watched;
     }
@@ -40,7 +40,8 @@ impl Replacing {
         }
     }
 
-    /// Looks at the effects of a step.
+    /// Checks a step of the leader. If the step begins a membership change, the change must remove neither the leader
+    /// nor a voter that has replied recently.
     pub(super) fn after(&mut self, leader: NodeId, raft: &Raft, effects: &[Effect], now: Time) -> Verdict {
         let begins = |effect: &Effect| matches!(effect, Effect::MembershipChange { outcome: Ok(_), .. });
         if !self.is_watched || !effects.iter().any(begins) {
@@ -62,7 +63,8 @@ impl Replacing {
     }
 }
 
-/// Returns the voters that a change takes the vote from. `configuration` is the first one of the change.
+/// Returns the voters that lose their vote in a membership change. `configuration` is the first configuration of that
+/// change.
 fn leaving(configuration: &Configuration) -> Vec<NodeId> {
     let next = configuration.wish.as_ref().map_or(&configuration.voters, |wish| &wish.voters);
     let before = configuration.voter_sets().flatten();

@@ -35,7 +35,7 @@ pub struct Replay<S: StateMachine> {
     /// The encoded command or query of each request. Commands are kept, because [`finish`](Replay::finish) applies them
     /// again.
     asked: BTreeMap<u64, Request<Vec<u8>, Vec<u8>>>,
-    /// Answers from states that the state machine had already left when they arrived, by the index of the state.
+    /// Answers that arrived after the replay had passed the state that they come from, by the index of that state.
     /// [`finish`](Replay::finish) checks them.
     late: BTreeMap<LogIndex, Vec<Answered>>,
 }
@@ -61,8 +61,8 @@ impl<S: StateMachine> Replay<S> {
         Self { fresh, machine, applied: LogIndex::ZERO, is_possible, asked, late }
     }
 
-    /// Begins again with the first command. Answers from states after `end` are forgotten, because these states are
-    /// lost.
+    /// Restarts the replay from the first command. Answers from states after `end` are forgotten, because these states
+    /// are lost.
     pub(super) fn begins_anew(&mut self, end: LogIndex) {
         self.machine = self.fresh.fresh();
         self.applied = LogIndex::ZERO;
@@ -93,8 +93,8 @@ impl<S: StateMachine> Replay<S> {
         }
     }
 
-    /// Applies the commands that were applied since the last call. `words` provides the servers' responses for error
-    /// messages.
+    /// Replays the commands that the servers have applied since the last call. `words` provides the servers' responses
+    /// for error messages.
     ///
     /// # Errors
     /// If a response differs from that of the servers.
@@ -123,8 +123,8 @@ impl<S: StateMachine> Replay<S> {
     /// [`follow`](Self::follow) must have reached that state.
     ///
     /// # Errors
-    /// If the state machine gives another answer in that state. For a state that it has already left,
-    /// [`finish`](Self::finish) reports the error.
+    /// If the replay's state machine gives another answer in that state. If the replay has already passed that state,
+    /// [`finish`](Self::finish) reports the error instead.
     pub fn answered(&mut self, request: u64, index: LogIndex, answer: &S::Answer) -> Verdict {
         let Some(asked) = self.asked.remove(&request).filter(|_| self.is_possible) else { return Ok(()) };
         let answered = Answered { request, query: bytes_of(&asked).to_vec(), answer: number_of(answer) };
@@ -173,9 +173,9 @@ impl<S: StateMachine> Replay<S> {
     }
 }
 
-/// Compares the state of `node` after the entry at `index` with that of `machine`.
+/// Compares the state that `node` had after the entry at `index` with the state of the replay's state machine.
 fn compare_state<S: StateMachine>(machine: &S, index: LogIndex, node: NodeId, seen: u64) -> Verdict {
-    // A state that cannot be saved was reported when it was seen.
+    // Ignore a state that cannot be saved, because that error was already reported when a server had this state.
     let is_other = fingerprint(machine).is_ok_and(|state| state != seen);
     if !is_other {
         return Ok(());

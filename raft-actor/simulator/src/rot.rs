@@ -1,5 +1,5 @@
-//! Flips bits in logs and snapshots, with or without a running process. Decides for which of them a process may stop or
-//! refuse to start, and checks that damaged members do not hold up the others.
+//! Simulates bit rot: flips bits in logs and snapshots, whether or not the server is running. Decides which damage
+//! allows a process to stop or refuse to start, and checks that damaged members do not hold up the others.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -19,8 +19,8 @@ use super::world::{Node, Sim, place};
 pub(super) struct Rot {
     /// Log records with a bit that was flipped since the process was started. The process may stop because of them.
     records: Vec<(PathBuf, Range<u64>)>,
-    /// The file of the snapshot with a flipped bit, and the version of the disk when the file was last found there. The
-    /// version increases whenever durable data changes.
+    /// The path of the snapshot with a flipped bit, and the disk's change counter when that file was last seen on the
+    /// disk. The counter increases whenever durable data changes.
     snapshot: Option<(PathBuf, u64)>,
 }
 
@@ -42,8 +42,8 @@ impl Rot {
 }
 
 impl<S: StateMachine> Node<S> {
-    /// Returns whether its process may stop with this error: it names a record with a flipped bit, or the disk has
-    /// failed since the start.
+    /// Returns whether an injected fault justifies that this server stops with this log error. Either the error names a
+    /// record with a flipped bit, or the disk has failed since the process started.
     pub(super) fn may_stop_for_log(&self, error: &LogError) -> bool {
         match error {
             LogError::Damaged { path, offset, .. } => {
@@ -53,8 +53,8 @@ impl<S: StateMachine> Node<S> {
         }
     }
 
-    /// Returns whether its process may report this error about a snapshot: it names the file with the flipped bit, or
-    /// the disk has failed since the start.
+    /// Returns whether an injected fault justifies that this server reports this snapshot error. Either the error names
+    /// the file with the flipped bit, or the disk has failed since the process started.
     pub(super) fn may_say_of_snapshot(&self, error: &SnapshotError) -> bool {
         match error {
             SnapshotError::Damaged { path, .. } => self.has_flipped(path),
@@ -156,7 +156,7 @@ impl<S: StateMachine> Sim<S> {
             self.crash(*id);
             self.plan_start(*id);
         }
-        // Only after their start is it known whether these servers have lost anything.
+        // Whether the servers with damaged disks have lost data is known only after they have restarted.
         self.check(limit, "servers with damaged disks notice that when they start", |sim| {
             rotten.iter().all(|id| sim.node(*id).is_lost || sim.seen(*id).is_some())
         })

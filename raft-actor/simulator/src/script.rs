@@ -59,8 +59,8 @@ impl<S: StateMachine> Sim<S> {
         Some(Ticket { request })
     }
 
-    /// Sends a [command of a session](Self::write_sequenced) to this server again, under the same sequence number. Its
-    /// outcome is open again. Returns whether a process runs there.
+    /// Sends a [command of a session](Self::write_sequenced) to this server again, under the same sequence number. The
+    /// outcome of the previous attempt is discarded. Returns whether the server is running.
     pub fn try_again(&mut self, ticket: Ticket, node: impl Into<NodeId>) -> bool {
         let Some(what) = self.group().replay.asked(ticket.request) else { return false };
         let Some(scripted) = &mut self.scripted else { return false };
@@ -171,7 +171,7 @@ impl<S: StateMachine> Sim<S> {
     /// Returns what is durable on a server's disk now, so that it would survive any crash.
     ///
     /// # Errors
-    /// If the disk holds something that a log cannot leave there.
+    /// If the disk holds data that a correct log could not have left there.
     pub fn durable(&self, node: impl Into<NodeId>) -> Result<DurableReader, Damage> {
         let mut reader = DurableReader::new(self.node(node.into()).disk.clone(), WAL_DIRECTORY);
         reader.reread()?;
@@ -203,7 +203,7 @@ impl<S: StateMachine> Sim<S> {
     /// Checks a condition of the script.
     ///
     /// # Errors
-    /// If it does not hold.
+    /// If the condition is false.
     pub fn require(&self, holds: bool, claim: &str) -> Result<(), Violation> {
         if holds {
             return Ok(());

@@ -20,7 +20,8 @@ pub(super) const DATA_DIRECTORY: &str = "/data";
 const SEGMENT_BYTES: u64 = 64 << 10;
 /// How long the supervisor of a process takes to start it again, in microseconds.
 const START_AGAIN_US: std::ops::RangeInclusive<u64> = 5_000..=400_000;
-/// Probability that a server stays away for long, if voters that do so are replaced, in parts per million.
+/// Probability that a server stays down for a long time before it restarts, in parts per million. It applies only if
+/// leaders replace absent voters.
 const LONG_ABSENCE_PARTS: u32 = 200_000;
 
 impl<S: StateMachine> Node<S> {
@@ -190,7 +191,8 @@ impl<S: StateMachine> Sim<S> {
         self.drop_messages_of(id);
     }
 
-    /// Returns the handle to the group's member on this server. `None` if there is none in this cluster.
+    /// Returns the handle to the group's member on this server. Returns `None` if no member runs there, or if the
+    /// server still belongs to the cluster from before a recovery.
     pub(super) fn handle(&self, id: NodeId) -> Option<Handle<S>> {
         if self.is_old_member(id) {
             return None;
@@ -247,7 +249,7 @@ impl<S: StateMachine> Sim<S> {
         if let Some(after) = self.setup.upkeep.replaces_after
             && self.chance.happens(LONG_ABSENCE_PARTS)
         {
-            // Another server may take its place meanwhile.
+            // Stay down for so long that the leader may replace this server with another one.
             delay += self.chance.between(1..=3) * after.as_micros() as u64;
         }
         self.plan(delay, Event::Start { node: id });

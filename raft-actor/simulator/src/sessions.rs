@@ -23,13 +23,13 @@ const JOIN_PARTS: u32 = 400_000;
 const SHARED_MAX: usize = 3;
 /// Probability that a client gives up a write without an answer, in parts per million.
 const GIVE_UP_PARTS: u32 = 20_000;
-/// Probability that a session becomes silent for a while after one of its writes has ended, in parts per million.
+/// Probability that the clients of a session pause for a while after one of its writes has ended, in parts per million.
 const SILENCE_PARTS: u32 = 6_000;
 /// How long a client repeats a write that could open its session, in microseconds. After the lifetime of a session,
 /// such a write could open the session a second time.
 const OPENS_WITHIN_US: u64 = 1_000_000;
-/// Minimum age of a session before it may become silent, in microseconds. By then, all attempts that may have opened it
-/// have ended.
+/// Minimum age of a session before its clients may pause, in microseconds. By then, all write attempts that may have
+/// opened the session have ended.
 const SILENT_FROM_US: u64 = 4_000_000;
 
 /// The sequence number of a command.
@@ -71,10 +71,10 @@ struct Session {
     clients: usize,
     next: u64,
     outstanding: BTreeSet<u64>,
-    /// When one of its commands was answered for the first time.
+    /// When a command of this session was answered for the first time.
     open_since_us: Option<u64>,
     silent_until_us: u64,
-    /// When one of its commands was last answered.
+    /// When a command of this session was last answered.
     used_us: u64,
 }
 
@@ -84,7 +84,7 @@ pub(super) struct Sessions {
     list: Vec<Session>,
     /// The session of each client.
     of: BTreeMap<usize, usize>,
-    /// The request of each client that got no answer, with its number.
+    /// For each client, the request that got no answer and is to be repeated, with its sequence number.
     again: BTreeMap<usize, (u64, Number)>,
 }
 
@@ -132,8 +132,8 @@ impl Sessions {
         if number.session.is_some() {
             let known = self.session_of(&number);
             let first = |session: &Session| session.outstanding.first().copied().unwrap_or(session.next);
-            // If the client has changed to another session, it knows that this one was forgotten. The command must not
-            // open it again.
+            // If the client has changed to another session, it knows that the cluster has forgotten the old session.
+            // The command must not open the old session again.
             number.may_open = known.as_ref().is_some_and(|session| session.open_since_us.is_none());
             number.acknowledged = known.map_or(0, |session| first(session) - 1);
         }
@@ -179,7 +179,8 @@ impl Sessions {
         }
     }
 
-    /// Gives all clients new names. What the servers know about the old ones may be lost.
+    /// Gives all clients new sessions with new names, because the servers may have lost what they knew about the old
+    /// sessions.
     pub(super) fn begin_all_anew(&mut self) {
         for (place, session) in self.list.iter_mut().enumerate() {
             *session = Session { clients: session.clients, ..Session::new(session.group, place, session.before + 1) };
@@ -292,7 +293,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Sometimes makes a session silent, in runs that are long enough for sessions to expire.
+    /// Sometimes makes the clients of a session pause, in runs that are long enough for sessions to expire.
     fn may_fall_silent(&mut self, number: &Number) {
         let (now_us, Some(lifetime_us)) = (self.now_us(), self.setup.session_silence_us) else { return };
         if !self.chance.happens(SILENCE_PARTS) {

@@ -14,9 +14,11 @@ use super::world::Sim;
 
 /// Fraction of runs without requests after the faults, in parts per million.
 const SILENT_PARTS: u32 = 300_000;
-/// Fraction of the other runs with an outage that is longer than the lifetime of a session, in parts per million.
+/// Among the runs that do have requests after the faults, the fraction with an outage that is longer than the lifetime
+/// of a session, in parts per million.
 const OUTAGE_PARTS: u32 = 300_000;
-/// Selects the random choices of this module, so that they do not depend on others: see [`Chance::of`].
+/// Identifies this module's stream of random numbers, so that its choices do not depend on those of other modules: see
+/// [`Chance::of`].
 const PURPOSE: u64 = 8;
 
 /// A time without any leader, in microseconds since the beginning.

@@ -22,7 +22,7 @@ pub(super) enum Repair {
     Room(NodeId),
     Rate(NodeId),
     Hurry,
-    /// Carry out both repairs, in this order.
+    /// Undo two effects of one fault, in this order.
     Both(Box<(Self, Self)>),
     /// The fault has slowed the disk down. Now the machine loses power.
     Power(NodeId),
@@ -33,21 +33,24 @@ pub(super) enum Repair {
 /// Links that are cut.
 pub(super) struct Cut {
     links: Vec<Link>,
-    /// The fault to count as soon as a message is dropped on these links. `None` if it was counted.
+    /// The kind of fault to add to the statistics as soon as a message is dropped on these links. `None` once it was
+    /// added.
     kind: Option<FaultKind>,
 }
 
 /// A server with a slow disk or state machine.
 pub(super) struct Slow {
     node: NodeId,
-    /// Number of syncs that the server had started before the fault, or of batches that it had applied.
+    /// Number of syncs (for a slow disk) or of applied batches (for a slow state machine) that the server had started
+    /// before the fault.
     begun: u64,
-    /// The fault to count if the server has started another sync, or applied another batch, when the fault ends.
+    /// The kind of fault to add to the statistics when the fault ends, provided that the server has started a sync or
+    /// applied a batch meanwhile.
     kind: Option<FaultKind>,
 }
 
-/// Each fault has its own random choices, so that they do not depend on other faults. Their purposes (see
-/// [`Chance::of`]) are numbered from here.
+/// The first id of the faults' streams of random numbers (see [`Chance::of`]). Each fault has its own stream, so that
+/// its choices do not depend on other faults.
 const FAULTS_FROM: u64 = 1 << 32;
 /// Maximum time before a power loss, in microseconds. The disk is slow until then, so it is probably in the middle of a
 /// sync.
@@ -55,7 +58,7 @@ const POWER_GOES_AFTER_US: u64 = 60_000;
 /// Maximum duration of a retry storm, in microseconds. It is short, because each client sends as many requests as
 /// dozens do otherwise.
 const HURRY_US_MAX: u64 = 600_000;
-/// Number of latest entries that bit flips prefer: half of the flips in entries are among them.
+/// Number of log entries at the end of the log that bit flips prefer: half of all flips in entries hit one of them.
 const LATEST: usize = 16;
 /// Number of requests that go to a leader after it was cut off.
 const CROWD: u32 = 80;
@@ -70,8 +73,8 @@ impl Repair {
         }
     }
 
-    /// Handles a message that was dropped on this link. Returns the fault to count if it is the first message that this
-    /// cut has dropped.
+    /// Handles a message that was dropped on this link. If it is the first message that this cut has dropped, returns
+    /// the kind of fault to add to the statistics.
     fn meets(&mut self, link: Link) -> Option<FaultKind> {
         match self {
             Self::Links(cut) if cut.links.contains(&link) => cut.kind.take(),
@@ -107,7 +110,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Counts the faults that have now dropped their first message.
+    /// Adds a network fault to the statistics when it drops its first message.
     pub(super) fn meets_a_cut(&mut self, link: Link) {
         for repair in self.repairs.values_mut() {
             if let Some(kind) = repair.meets(link) {
@@ -129,7 +132,8 @@ impl<S: StateMachine> Sim<S> {
         Repair::Sync(Slow { node: id, begun: node.clock.syncs(), kind })
     }
 
-    /// Returns the server that this number selects. Half of the time it is the leader, because that does the most harm.
+    /// Returns the server that a fault hits, chosen by a random number. Half of the time it is the leader, because that
+    /// does the most harm.
     fn victim(&self, die: u64) -> NodeId {
         let any = NodeId::from(die / 2 % self.nodes.len() as u64 + 1);
         if die.is_multiple_of(2) { self.leader().unwrap_or(any) } else { any }
@@ -221,7 +225,7 @@ impl<S: StateMachine> Sim<S> {
     fn cut_some(&mut self, fault: &Fault, victim: NodeId) -> Option<Repair> {
         let [_, how, _] = fault.dice;
         let ids = self.ids();
-        // Bit i of `how` decides on which side server i is.
+        // Bit i of the random number `how` decides on which side of the partition server i is.
         let side = |id: NodeId| how >> (id.get() % 64) & 1 == 1;
         let is_cut = |(from, to): Link| match fault.kind {
             FaultKind::OneWayPartition => from == victim && (how.is_multiple_of(2) || side(to)),
@@ -276,7 +280,8 @@ impl<S: StateMachine> Sim<S> {
         match fault.kind {
             FaultKind::Crash | FaultKind::PowerLoss if !self.is_up(victim) => None,
             FaultKind::Crash if how.is_multiple_of(2) => {
-                // The process dies in the middle of a later change to its disk. `look_after` notices that.
+                // The process dies in the middle of a later change to its disk. `Sim::look_after` then notices that it
+                // has died.
                 self.node(victim).disk.kill_process_after((how / 2 % 12) as u32);
                 None
             }
@@ -349,8 +354,8 @@ impl<S: StateMachine> Sim<S> {
             }
             FaultKind::BitFlip if self.may_lose_a_server(victim) => {
                 let is_unbearable = !self.can_bear_to_lose(victim);
-                // In the first case, the process is killed and finds the damage when it starts again. In the others, it
-                // continues and may find the damage later.
+                // In case 0, the process is killed and finds the damage when it starts again. In the other cases, it
+                // keeps running and may find the damage later.
                 let is_flipped = match how % 4 {
                     0 => self.flip_a_bit(victim, how / 4, more),
                     1 if self.flip_in_a_snapshot(victim, more) => true,

@@ -39,7 +39,7 @@ pub(super) struct NodeClock {
 
 #[derive(Debug)]
 struct State {
-    /// The time that the clock showed at `world_base`.
+    /// The time that this server's clock showed at the virtual time `world_base`.
     local_base: u64,
     /// The virtual time at which the clock showed `local_base`.
     world_base: u64,
@@ -85,7 +85,7 @@ impl Pace {
 }
 
 impl NodeClock {
-    /// Creates a correct clock for a server whose syncs have this pace.
+    /// Creates a correct clock for a server. `sync` is the range of durations of the server's disk syncs.
     pub(super) fn new(world: WorldTime, seed: u64, sync: Pace) -> Self {
         let state = State {
             // Clocks of different machines show unrelated times.

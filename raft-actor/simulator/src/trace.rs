@@ -17,7 +17,7 @@ use super::hash::StableHasher;
 
 mod digest;
 
-/// An event.
+/// An event in the trace of a simulation.
 #[derive(Debug, Clone)]
 pub enum Event {
     /// The core of a member has emitted an effect.
@@ -26,7 +26,7 @@ pub enum Event {
         before: Moment,
         /// The member's state after the step.
         after: Moment,
-        /// The effect.
+        /// The effect that the core has emitted.
         effect: Effect,
     },
     /// The commit index of a member has advanced.
@@ -40,7 +40,7 @@ pub enum Event {
     Applies {
         /// The node of the state machine.
         node: NodeId,
-        /// The position of the command.
+        /// The position of the applied command in the log.
         position: LogPosition,
         /// A hash of the response. Equal responses have equal hashes.
         response: u64,
@@ -49,16 +49,16 @@ pub enum Event {
     Travels {
         /// What happened to the message.
         how: Travel,
-        /// The message.
+        /// The message that was sent, has arrived or was lost.
         envelope: Envelope,
     },
     /// Any other event, such as a fault, a crash, a start or a client's request.
     Note {
         /// The server that the event concerns, if any.
         node: Option<NodeId>,
-        /// The event, for example `crashes`.
+        /// A short description of the event, for example `crashes`.
         what: &'static str,
-        /// A number that describes the event.
+        /// A numeric detail of the event. Its meaning depends on the description.
         number: u64,
     },
 }
@@ -74,7 +74,7 @@ pub enum Travel {
     IsLost,
 }
 
-/// Records events.
+/// Records the events of a simulation: hashes all of them, and keeps the latest ones.
 pub struct Trace {
     hash: StableHasher,
     events: u64,
@@ -101,7 +101,8 @@ impl Trace {
         Self { hash, events: 0, kept_max, group, kept: VecDeque::new(), out: None }
     }
 
-    /// Assigns the next events to this group. Lines name the group, except for the first one.
+    /// Assigns the next events to this Raft group. Their lines in the trace name the group, unless it is the first
+    /// group.
     pub fn about(&mut self, group: GroupId) {
         self.group = group;
     }
@@ -221,7 +222,7 @@ fn line_of(at: Time, group: GroupId, event: &Event) -> Option<String> {
     Some(if group.get() > 1 { format!("{line} (group {group})") } else { line })
 }
 
-/// Returns the line of an event, if it has one.
+/// Formats an event as a line of the trace. Returns `None` for events that are not shown.
 pub fn line(at: Time, event: &Event) -> Option<String> {
     let what = match event {
         Event::Effect { before, after, effect } => notation::effect(before, after, effect)?,

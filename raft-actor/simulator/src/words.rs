@@ -9,7 +9,7 @@ use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 
 use super::checker::Violation;
 
-/// Which inputs `apply` may depend on, for error messages.
+/// Advice for error messages: which inputs the state machine's `apply` may depend on.
 pub(super) const ADVICE: &str = "apply must depend on the state and the command alone, never on a clock, an address, \
                                  chance, a thread, or the order of a HashMap or HashSet";
 
@@ -44,7 +44,7 @@ impl Words {
         self.said.split_off(&end.next());
     }
 
-    /// Adds both responses to the error about different responses to one entry.
+    /// If the violation is that two members responded differently to one entry, adds both responses to its message.
     pub(super) fn explain(&self, violation: Violation, position: LogPosition, response: &impl Serialize) -> Violation {
         let Some(node) = violation.node.filter(|_| violation.invariant == "same_response_everywhere") else {
             return violation;
@@ -86,7 +86,7 @@ impl<'de> Deserialize<'de> for Readable {
     }
 }
 
-/// Formats any value.
+/// A serde visitor that formats a value of any type as readable text.
 struct AnyValue;
 
 impl<'de> Visitor<'de> for AnyValue {

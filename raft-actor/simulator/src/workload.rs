@@ -21,7 +21,7 @@ pub trait Workload<S: StateMachine>: 'static {
     /// Called when a request has ended.
     ///
     /// # Errors
-    /// A description of what is wrong with the outcome. It ends the run.
+    /// A description of what is wrong with the request's outcome. The error ends the simulation.
     fn returned(&mut self, returned: &Return<'_, S>) -> Result<(), String> {
         let _ = returned;
         Ok(())
@@ -30,7 +30,7 @@ pub trait Workload<S: StateMachine>: 'static {
     /// Called at the end of the run.
     ///
     /// # Errors
-    /// A description of what is wrong, if anything is.
+    /// A description of what the workload's final checks have found to be wrong.
     fn finished(&mut self) -> Result<(), String> {
         Ok(())
     }
@@ -39,36 +39,36 @@ pub trait Workload<S: StateMachine>: 'static {
 /// A request that is being sent.
 #[derive(Debug)]
 pub struct Call<'a, S: StateMachine> {
-    /// The number of the request.
+    /// The unique number of the request. Later requests have higher numbers.
     pub request: u64,
     /// The group that gets the request. The first one has the id 1.
     pub group: GroupId,
-    /// The client. It always sends to the same group.
+    /// The client that sends the request. A client always sends to the same group.
     pub client: usize,
     /// The node that gets the request.
     pub node: NodeId,
-    /// When it is sent, in microseconds of virtual time.
+    /// When the request is sent, in microseconds of virtual time.
     pub at_us: u64,
-    /// The request.
+    /// The command or query that the client sends.
     pub what: &'a Request<S::Command, S::Query>,
 }
 
 /// A request that has ended.
 #[derive(Debug)]
 pub struct Return<'a, S: StateMachine> {
-    /// The number of the request.
+    /// The unique number that the request got when it was sent.
     pub request: u64,
     /// The group that got the request.
     pub group: GroupId,
-    /// The client.
+    /// The client that sent the request.
     pub client: usize,
     /// The node that got the request.
     pub node: NodeId,
-    /// When it ended, in microseconds of virtual time.
+    /// When the request ended, in microseconds of virtual time.
     pub at_us: u64,
     /// The index of the write's log entry. For a read, the index of the last command in the state that answered it.
     pub index: Option<LogIndex>,
-    /// The outcome.
+    /// The outcome that the client was told, with the response or answer if there is one.
     pub outcome: Outcome<&'a S::Response, &'a S::Answer>,
 }
 

@@ -52,7 +52,7 @@ pub struct Sim<S: StateMachine> {
     pub(super) setup: Setup<S>,
     pub(super) time: WorldTime,
     pub(super) schedule: Schedule<Event>,
-    /// Decides about the network, the order of simultaneous events, and restarts.
+    /// The random number generator for the network, the order of simultaneous events, and restarts.
     pub(super) chance: Chance,
     pub(super) network: Network,
     pub(super) judge: Judge,
@@ -76,7 +76,7 @@ pub struct Sim<S: StateMachine> {
     pub(super) events: u64,
     /// How to repair each fault that is in force, by the number of the fault.
     pub(super) repairs: BTreeMap<usize, Repair>,
-    /// Number of faults in force that make clients hurry.
+    /// Number of retry storms in progress. During one, clients give up early and retry at once.
     pub(super) hurries: u32,
     /// The node to which all clients send their requests without pauses, and the number of requests until that ends.
     pub(super) crowd: Option<(NodeId, u32)>,
@@ -94,7 +94,7 @@ pub struct Sim<S: StateMachine> {
     pub(super) snapshots_sent: u64,
     /// The last time without any leader that the simulation has caused, if there was one.
     pub(super) outage: Option<Outage>,
-    /// Set after a server was recovered because the majority was lost.
+    /// The state of the recovery, once the cluster has lost its majority and was recovered from one server.
     pub(super) anew: Option<Anew>,
     /// Whether the workload has made its last checks. Its clients may still send requests.
     pub(super) workload_is_over: bool,
@@ -103,12 +103,12 @@ pub struct Sim<S: StateMachine> {
 /// The configuration of a simulated cluster.
 pub(super) struct Setup<S> {
     pub(super) seed: u64,
-    /// Number of groups at the beginning. With one, no other group is ever created.
+    /// Number of Raft groups at the beginning. If it is 1, no other group is ever created.
     pub(super) groups: u64,
     /// Number of clients for each group that is created later.
     pub(super) clients: usize,
     pub(super) founders: u64,
-    /// Number of servers that wait to be added.
+    /// Number of servers that are not initial members, and wait to be added to the cluster.
     pub(super) joiners: u64,
     /// Whether membership changes are planned.
     pub(super) members_change: bool,
@@ -139,7 +139,7 @@ pub(super) struct Setup<S> {
     pub(super) listener: Option<Listener>,
 }
 
-/// What the leaders may change without an operator.
+/// The membership changes that leaders may make without an operator: adding nodes and replacing absent voters.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Upkeep {
     pub(super) adds_nodes: bool,
@@ -152,9 +152,9 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) disk: SimDisk,
     pub(super) clock: Arc<NodeClock>,
     pub(super) process: Option<Process<S>>,
-    /// How often its process was started.
+    /// How often this server's process was started.
     pub(super) run: u64,
-    /// The version of commands that its build understands, if the script has chosen one.
+    /// The version of commands that this server's build understands, if the script has chosen one.
     pub(super) version: Option<u32>,
     /// Number of faults in force that pause this server's process.
     pub(super) pauses: u32,
@@ -163,10 +163,11 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) is_lost: bool,
     /// Whether the server's disk was emptied, so that the server has forgotten its votes and log entries.
     pub(super) is_wiped: bool,
-    /// Whether it was a voter when its disk was emptied. The other members know the old disk, and accept no vote from a
-    /// new one.
+    /// Whether this server was a voter when its disk was emptied. The other members know the old disk, and accept no
+    /// vote from a new one.
     pub(super) has_lost_its_vote: bool,
-    /// Number of disk failures before its process was started. Only a later failure excuses the process if it ends.
+    /// Number of disk failures before this server's process was started. Only a later failure justifies that the
+    /// process stops.
     pub(super) failures_before: u64,
     pub(super) broken: Broken,
     /// Whether the process was told to shut down and still runs.
@@ -175,9 +176,9 @@ pub(super) struct Node<S: StateMachine> {
     /// to start.
     pub(super) disk_is_damaged: bool,
     pub(super) rot: Rot,
-    /// Why its process last ended by itself.
+    /// Why this server's process last ended by itself.
     pub(super) last_words: Option<String>,
-    /// The earliest time for the next jump of its clock, if clock errors are limited.
+    /// The earliest time for the next jump of this server's clock, if clock errors are limited.
     pub(super) leaps_again_us: u64,
     /// The time for which the next check of this server's timers is scheduled. `None` if there is none.
     armed_at: Option<u64>,
@@ -427,7 +428,7 @@ impl<S: StateMachine> Sim<S> {
         self.arm(at);
     }
 
-    /// Schedules an alarm for the first timer of a node.
+    /// Schedules an event for the time at which the earliest timer of a node expires.
     pub(super) fn arm(&mut self, at: usize) {
         let now = self.now_us();
         let node = &mut self.nodes[at];
@@ -451,7 +452,7 @@ impl<S: StateMachine> Sim<S> {
         true
     }
 
-    /// Gives the messages that the nodes have sent to the network.
+    /// Passes the messages that the nodes have sent on to the simulated network.
     fn send_out(&mut self) {
         let mut outgoing = std::mem::take(&mut self.outgoing);
         self.network.take_outgoing(&mut outgoing);
@@ -557,7 +558,8 @@ impl<S: StateMachine> Sim<S> {
                 self.network.refuse(link, refusal.clone());
                 sender.inbound.refused(link.1, refusal);
                 if !sender.inbound.credentials().joining.is_empty() {
-                    // It waits until an operator or the leader has made room for it.
+                    // The refused node wants to join. It keeps trying until an operator or the leader has changed the
+                    // membership so that it is accepted.
                     self.plan(REFUSED_AGAIN_US, Event::Hello { link, run });
                 }
             }
@@ -569,7 +571,7 @@ impl<S: StateMachine> Sim<S> {
     }
 }
 
-/// Returns the index of a node in the list.
+/// Returns the index of a node in the simulation's list of servers.
 pub(super) fn place(id: NodeId) -> usize {
     usize::try_from(id.get()).expect("there are few nodes") - 1
 }

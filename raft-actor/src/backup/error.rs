@@ -17,10 +17,10 @@ pub enum TakeBackupError {
     #[error("another backup of this node is under way; wait until it is complete, or ask another node")]
     #[non_exhaustive]
     InProgress {},
-    /// The node cannot learn what was committed before the call.
+    /// The node cannot learn which entries were committed before the backup was requested.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The state cannot be saved.
+    /// The node cannot take a snapshot of its state machine.
     #[error(transparent)]
     Snapshot(#[from] TakeSnapshotError),
 }
@@ -34,7 +34,7 @@ pub enum BackupError {
     Io {
         /// What was attempted, as a verb: `open`, `write to`, `sync`.
         action: &'static str,
-        /// The file or directory.
+        /// Path of the file or directory on which the operation failed.
         path: PathBuf,
         /// The error of the operating system.
         #[source]
@@ -43,17 +43,17 @@ pub enum BackupError {
     /// The file is not a backup.
     #[error("{path} is no backup; raftctl backup makes one")]
     NoBackup {
-        /// The file.
+        /// Path of the file that is not a backup.
         path: PathBuf,
     },
     /// The content of the file is not what was written.
     #[error("{path} is damaged at byte {offset}: {what}. Nothing can be restored from it; use another backup")]
     Damaged {
-        /// The file.
+        /// Path of the damaged backup.
         path: PathBuf,
         /// Position of the damage, in bytes from the start of the file.
         offset: u64,
-        /// What is wrong at that position.
+        /// A description of the damage.
         what: &'static str,
     },
     /// A later build has written the file.
@@ -62,9 +62,9 @@ pub enum BackupError {
          {supported}): use that build, or a later one"
     )]
     Version {
-        /// The file.
+        /// Path of the backup whose format is too new.
         path: PathBuf,
-        /// The version found.
+        /// The format version of the backup file.
         found: u32,
         /// The newest version that this build reads.
         supported: u32,
@@ -74,13 +74,13 @@ pub enum BackupError {
     /// A file with this name exists.
     #[error("{path} exists already; choose another name, or have it replaced (--force)")]
     Exists {
-        /// The file.
+        /// Path of the file that already exists.
         path: PathBuf,
     },
     /// Another process writes a backup with the same name.
     #[error("another process is writing {path}; wait until it is done, or choose another name")]
     InUse {
-        /// The file.
+        /// Path of the backup that another process is writing.
         path: PathBuf,
     },
     /// The address of the new cluster's node is unknown.
@@ -88,13 +88,13 @@ pub enum BackupError {
         "the backup does not say where node {node} listens for other nodes; name the address (--address HOST:PORT)"
     )]
     NoAddress {
-        /// The node.
+        /// The node whose address is unknown.
         node: NodeId,
     },
     /// The backups cannot be restored together.
     #[error("{what}")]
     Together {
-        /// What is wrong, and how to correct it.
+        /// Why the backups do not fit together, and how to correct that.
         what: &'static str,
     },
     /// The data directory cannot be used, or its log cannot be written.
@@ -105,7 +105,7 @@ pub enum BackupError {
     Snapshot(SnapshotError),
 }
 
-/// Converts an error of the operating system. Adds what was attempted with which file.
+/// Returns a function that converts an I/O error to a `BackupError`, adding the attempted operation and the path.
 pub(super) fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> BackupError {
     let path = path.to_owned();
     move |source| BackupError::Io { action, path, source }

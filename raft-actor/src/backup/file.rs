@@ -10,17 +10,17 @@ use super::part::{Part, of_snapshot};
 use crate::log_storage::disk::{Disk, HostDisk};
 use crate::state_machine::snapshots::{GrowingSnapshot, SnapshotFile};
 
-/// What a backup contains.
+/// A description of a backup: its cluster, group, log position, members and size.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackupInfo {
     /// The name of the cluster.
     pub cluster: String,
-    /// The group. Hosts with a single group call it 1.
+    /// The Raft group that was backed up. On a host with a single group, its id is 1.
     pub group: GroupId,
     /// The last entry of the log whose effect the state contains.
     pub position: LogPosition,
-    /// The members at that entry, with their addresses.
+    /// The members as of the last entry in the backup, with their addresses.
     pub configuration: Configuration,
     /// The name and the version of the program that wrote the backup.
     pub written_by: String,
@@ -29,7 +29,7 @@ pub struct BackupInfo {
 }
 
 impl BackupInfo {
-    /// `start`: the offset at which the snapshot begins.
+    /// Describes a backup by its header. `start` is the offset in the file at which the snapshot begins.
     pub(super) fn of(header: Header, start: u64) -> Self {
         let Header { written_by, cluster, group, configuration, snapshot_format: _, snapshot } = header;
         let size_bytes = start.saturating_add(snapshot.size_bytes);

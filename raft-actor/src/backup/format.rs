@@ -22,7 +22,7 @@ const HEADER_BYTES_MAX: usize = 16 << 20;
 /// Maximum size of everything before the snapshot.
 pub(super) const BEGINNING_BYTES_MAX: u64 = (PREAMBLE_BYTES + HEADER_BYTES_MAX + 4) as u64;
 
-/// What a backup contains.
+/// The header of a backup file. It describes the snapshot that follows.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Header {
     /// The name and the version of the program that wrote the file.
@@ -36,7 +36,7 @@ pub(super) struct Header {
     pub(super) snapshot: SnapshotId,
 }
 
-/// The only field that a header has in every version of the format.
+/// The name of the program that wrote a backup. It is the only field that a header has in every version of the format.
 #[derive(Deserialize)]
 struct Author {
     #[serde(default)]

@@ -10,9 +10,9 @@ use crate::state_machine::SnapshotError;
 /// The part of a file that begins at an offset, as if it were a file of its own. It is only read.
 pub(super) struct Part {
     pub(super) file: Box<dyn DiskFile>,
-    /// Where the part begins.
+    /// The offset in the whole file at which this part begins.
     pub(super) start: u64,
-    /// Is told the position in the whole file after each read.
+    /// Called after each read with the position that was reached in the whole file.
     pub(super) progress: Box<dyn Fn(u64) + Send + Sync>,
 }
 
@@ -50,7 +50,8 @@ pub(super) fn of_snapshot(start: u64) -> impl Fn(SnapshotError) -> BackupError {
         SnapshotError::Damaged { path, offset, what, advice: _ } => {
             BackupError::Damaged { path, offset: start + offset, what }
         }
-        // The header of the backup names the version, and that one was fit.
+        // The backup's header names a snapshot version that this build can read. So a snapshot of another version is
+        // damaged.
         SnapshotError::Version { path, .. } => {
             BackupError::Damaged { path, offset: start, what: "the state has another format than the header says" }
         }

@@ -14,7 +14,7 @@ use crate::recovery::identity::{TERMS_APART, new_beginning};
 use crate::state_machine::SnapshotError;
 use crate::state_machine::snapshots::SnapshotStore;
 
-/// How a new cluster begins with the content of a backup: which node it consists of at first.
+/// The settings of the new cluster that is restored from a backup: its name, and the only node that it has at first.
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct NewCluster {
@@ -25,7 +25,7 @@ pub struct NewCluster {
 }
 
 impl NewCluster {
-    /// Begins with this node.
+    /// Creates the settings for a new cluster whose only member is this node.
     pub fn of(node: impl Into<NodeId>) -> Self {
         Self { node: node.into(), name: None, address: None, seed: None }
     }
@@ -50,8 +50,8 @@ impl NewCluster {
         self
     }
 
-    /// Returns the identity of the new cluster's first node. It differs from all others, so that no member of the old
-    /// cluster is admitted. The node may vote at once, because there are no other founders to wait for.
+    /// Returns the identity of the new cluster's first node. It differs from all other identities, so that no member of
+    /// the old cluster is admitted. The node may vote at once, because there are no other initial members to wait for.
     #[expect(clippy::disallowed_methods, reason = "new clusters without a given seed must all differ")]
     fn identity(&self, name: &str) -> Identity {
         let identity = new_beginning(self.node, name, self.seed.unwrap_or_else(rand::random));
@@ -65,7 +65,7 @@ impl NewCluster {
 pub struct Restored {
     /// The name of the new cluster.
     pub cluster: String,
-    /// Its only node.
+    /// The only node of the new cluster.
     pub node: NodeId,
     /// Where this node listens for others.
     pub address: String,
@@ -103,7 +103,7 @@ pub fn restore_on(
     let plan = plan(backups, cluster)?;
     let mut directory = DataDirectory::begin_restore(Arc::clone(disk), data_dir)?;
     let filled = fill(disk, backups, &directory, &plan).and_then(|()| {
-        // With the identity, the directory becomes valid, in one step.
+        // Writing the node's identity makes the directory valid, in one step.
         Ok(directory.finish_restore(&cluster.identity(&plan.cluster))?)
     });
     match filled {
@@ -165,7 +165,7 @@ fn fill(
         let format = snapshot.format().map_err(io_error("read", snapshot.path()))?;
         match store.and_then(|store| store.write_checked(covered, format, copy, check)) {
             Ok(_) => {}
-            // The file was in order when it was opened.
+            // The backup file was intact when it was opened, so report this as a failure to read it.
             Err(SnapshotError::Machine { action: "save", source }) => {
                 return Err(io_error("read", snapshot.path())(source));
             }

@@ -9,17 +9,17 @@ use super::file::BackupInfo;
 use super::format::{self, Header};
 use crate::state_machine::snapshots::{SNAPSHOT_FORMAT, SnapshotFile};
 
-/// The bytes of a backup, as they belong into a file. Reading them may wait for the disk of the node.
+/// The content of a backup file, as a stream of bytes. Reading it may wait for the disk of the node.
 ///
-/// It takes as little memory as its reader wants. It does not keep the node running, and can be read to its end after
-/// the node has stopped or has taken other snapshots. While it exists, the node makes no other backup, and the disk
-/// holds this state. So drop it when its reader is gone.
+/// A `Backup` needs little memory besides the buffer of its reader. It does not keep the node running, and can be read
+/// to its end after the node has stopped or has taken other snapshots. While it exists, the node makes no other backup,
+/// and its snapshot takes space on the disk. So drop it when its reader is gone.
 pub struct Backup {
     info: BackupInfo,
-    /// Everything before the snapshot.
+    /// The bytes of the backup file that come before the snapshot, including the header.
     beginning: Vec<u8>,
     snapshot: SnapshotFile,
-    /// Number of bytes that were read.
+    /// Number of bytes of the backup that were read so far.
     offset: u64,
     _turn: OwnedSemaphorePermit,
 }
@@ -31,7 +31,7 @@ impl Backup {
             cluster: cluster.to_owned(),
             group: snapshot.group(),
             configuration: snapshot.meta().configuration.clone(),
-            // If the file cannot be read, reading the backup fails, too.
+            // The default does no harm: if the snapshot file cannot be read, reading the backup fails, too.
             snapshot_format: snapshot.format().unwrap_or(SNAPSHOT_FORMAT),
             snapshot: snapshot.id(),
         };

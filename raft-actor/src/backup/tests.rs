@@ -1,4 +1,4 @@
-//! Tests the file on a simulated disk.
+//! Tests backup files on a simulated disk.
 
 use std::io::{Read, Write};
 use std::path::Path;
@@ -75,12 +75,12 @@ fn a_byte_that_has_changed_is_found_and_its_place_is_named() {
         altered[at] ^= 1 << (at % 8);
         match open(disk.as_ref(), &altered).expect_err("it is not what was written") {
             BackupError::NoBackup { .. } => assert!(at < 8, "byte {at}"),
-            // A changed length moves the place where the checksum is expected.
+            // If the changed byte is part of a length, the checksum is expected at another offset.
             BackupError::Damaged { offset, .. } => assert!(offset <= whole.len() as u64, "byte {at}: {offset}"),
             error => panic!("byte {at}: {error}"),
         }
     }
-    // In a large file, the place is that of a block.
+    // In a large file, the error names the offset of the damaged block.
     let mut altered = backup(500_000);
     altered[300_000] ^= 1;
     let error = open(disk.as_ref(), &altered).expect_err("a bit has flipped");
@@ -112,7 +112,7 @@ fn a_backup_of_a_newer_build_is_refused_with_the_name_of_that_build() {
 
 #[test]
 fn a_file_gets_its_name_when_it_is_complete_and_replaces_another_only_if_that_is_wanted() {
-    // Larger than what the writer leaves unchecked until the end.
+    // The backup is so large that the writer checks parts of it before it is complete.
     let whole = backup(20 << 20);
     let disk = SimDisk::new(1);
     let process = disk.process();

@@ -24,10 +24,11 @@ pub struct BackupWriter {
     /// Whether the file has its final name.
     is_complete: bool,
     replaces: bool,
-    /// The file. The snapshot begins within it, at an offset that is known once the header was read.
+    /// The backup file that is being written. The snapshot begins within it, at an offset that is known once the header
+    /// was read.
     file: Part,
     sync: GradualSync,
-    /// Number of bytes that were written.
+    /// Number of bytes that were written to the backup file so far.
     length: u64,
     header: Option<Header>,
     checked: GrowingSnapshot,
@@ -56,7 +57,7 @@ impl BackupWriter {
     /// [`replace`](Self::replace).
     ///
     /// # Errors
-    /// Those of `create` and `replace`.
+    /// The errors of `create` and `replace`.
     pub fn create_on(disk: Arc<dyn Disk>, path: &Path, replaces: bool) -> Result<Self, BackupError> {
         refuse_existing(disk.as_ref(), path, replaces)?;
         let mut partial = path.as_os_str().to_owned();

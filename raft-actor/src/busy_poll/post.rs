@@ -2,7 +2,8 @@
 //!
 //! Waking a task of another thread takes a lock of that thread's runtime, and touches data in that thread's caches.
 //! Every task costs that again. So a thread that has answers for tasks of a busy-polling thread leaves their wakers in
-//! the post of the busy-polling thread. The busy-polling thread then wakes the tasks itself, at almost no cost.
+//! a list of the busy-polling thread, its `Post`. The busy-polling thread then wakes the tasks itself, at almost no
+//! cost.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
@@ -16,7 +17,7 @@ pub(crate) struct Post {
 #[derive(Debug, Default)]
 struct Inner {
     wakers: Vec<Waker>,
-    /// Whether the thread will soon take the wakers.
+    /// Whether the owning thread is busy-polling, and so will soon take the wakers from this list.
     is_open: bool,
 }
 
@@ -41,8 +42,8 @@ impl Post {
         self.lock().is_open = true;
     }
 
-    /// Wakes the tasks of all wakers that were left. Called on the thread to which the post belongs. Returns whether
-    /// there were any. `spare` is an empty list whose capacity is reused.
+    /// Wakes the tasks of all wakers that were left. Called on the thread that owns this list of wakers. Returns
+    /// whether there were any. `spare` is an empty list whose capacity is reused.
     pub(super) fn fetch(&self, spare: &mut Vec<Waker>) -> bool {
         std::mem::swap(&mut self.lock().wakers, spare);
         let is_any = !spare.is_empty();

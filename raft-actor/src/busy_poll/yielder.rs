@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 /// A yield that takes this long shows that another thread has used up a time slice.
 const LONG: Duration = Duration::from_millis(1);
-/// How long a thread does not yield after that.
+/// How long a thread stops yielding after one of its yields has taken a whole time slice.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Yields the processor for a thread that waits in a loop.
@@ -26,7 +26,8 @@ impl Yielder {
         })
     }
 
-    /// `give_way` returns the time when this thread runs again.
+    /// Yields by calling `give_way`, which returns the time when this thread runs again. Returns `false` if the caller
+    /// should stop waiting in a loop.
     fn give_way_at(&mut self, now: Instant, give_way: impl FnOnce() -> Instant) -> bool {
         if self.paused_until.is_some_and(|until| now < until) {
             return false;

@@ -1,4 +1,4 @@
-//! The right of the state machine's actor to answer callers.
+//! Lets the state machine's actor answer the callers that wait for it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const REMOTE_ANSWERS_MAX: usize = 256;
 /// its callers would get an answer.
 const REMOTE_ANSWERS_BYTES_MAX: usize = 1 << 20;
 
-/// The right to answer the callers of a [`Waiting`](super::Waiting) once, one after another.
+/// A handle that answers each caller of a [`Waiting`](super::Waiting) once, one after another.
 ///
 /// It may be used on another thread than the node's. Meanwhile the node can still fail the callers when their deadline
 /// passes; the first outcome counts. If this is dropped too early, it fails the callers that are left. So no caller
@@ -31,7 +31,7 @@ pub(crate) struct Answers {
     /// Outcomes for callers at another node, collected to be sent in one message. Their callers come directly before
     /// those in `segments`.
     remote: Vec<Result<Bytes, ForwardError>>,
-    /// The total size of `remote` in bytes.
+    /// The total size in bytes of the collected outcomes for callers at another node.
     remote_bytes: usize,
     shared: Arc<HandedOut>,
 }
@@ -75,8 +75,8 @@ impl Answers {
         }
     }
 
-    /// Lets the next caller answer its input itself, if it is a task of this process that waits right now. Returns whether
-    /// that is so.
+    /// Gives the next caller its query back, so that it runs the query on its own thread. That works only for a task of
+    /// this process that is waiting right now. Returns whether the query was given back.
     pub(crate) fn give_back<R: Request>(&mut self) -> bool {
         let Some(Segment { callers: Callers::Local(page), start, .. }) = self.segments.front() else { return false };
         let is_given = page_of::<R>(page).is_some_and(|page| page.give_back(*start));
@@ -208,8 +208,8 @@ impl Drop for Answers {
     }
 }
 
-/// Returns the page of slots with the type of its requests. The type always fits, because the queue and the state
-/// machine's actor are created together.
+/// Downcasts a page of callers' slots to the type of its requests. The type always fits, because the queue and the
+/// state machine's actor are created together.
 fn typed<R: Request>(page: &Arc<dyn AnyPage>) -> Option<&Page<R>> {
     let page = page_of(page);
     debug_assert!(page.is_some(), "answers of one state machine's actor belong to its own queue");

@@ -23,7 +23,7 @@ impl Request for Barrier {
 }
 
 impl Barrier {
-    /// Returns the caller that waits for `answer`, in the form in which the node holds all callers.
+    /// Wraps the caller that waits for `answer` in a `Waiting`, the type in which the node holds all callers.
     pub(crate) fn waiting(answer: OneshotSender<Result<(), ReadError>>, deadline: Time, permit: Permit) -> Waiting {
         let page = Page::<Self>::new(1, None);
         page.fill(0, deadline, (), Waiter::Sender(answer), 0);

@@ -151,7 +151,7 @@ impl WriteError {
         }
     }
 
-    /// Returns the error for a command that was also sent before, and may have been applied then.
+    /// Adjusts this error for a command that was a retry, because an earlier attempt may have been applied.
     pub(crate) fn of_one_more_try(self) -> Self {
         match self {
             Self::TimedOut { maybe_applied: _ } => Self::TimedOut { maybe_applied: true },

@@ -78,7 +78,7 @@ impl Failure {
         Self::NodeStopped { reason: StopReason::Lost { part }, maybe_applied }
     }
 
-    /// Returns the same reason in the form that is sent to other nodes.
+    /// Converts this failure to the error that is sent to the node that forwarded the request.
     pub(crate) fn to_wire(&self) -> ForwardError {
         match self {
             Self::NoLeader { leader } => ForwardError::NotLeader { leader: *leader },

@@ -11,17 +11,19 @@ use super::segment::{Callers, Segment};
 use super::slots::{PAGE_SLOTS_MAX, PAGE_SLOTS_MIN, Page, Resume, Waiter};
 use super::waiting::Waiting;
 
-/// The callers of one kind of request, in the order in which they came, and the page in which the next one gets its
-/// slot.
+/// The queued callers of one kind of request, in the order in which they came, and the page of slots in which the next
+/// caller will wait.
 pub(crate) struct Lane<R: Request> {
     page: Arc<Page<R>>,
     /// The index of the next free slot of `page`.
     next: usize,
-    /// The callers that have not been taken out. While `open` is set, the last segment grows with every new caller.
+    /// The callers that the node has not yet taken out of the queue. While `open` is true, the last segment grows with
+    /// every new caller.
     segments: VecDeque<Segment>,
     open: bool,
     amount: Amount,
-    /// The number of callers between the last two calls of `take`. The next page gets about as many slots.
+    /// The number of callers that arrived between the last two calls of `take`. The next page of slots is made for
+    /// about as many callers.
     came_lately: usize,
 }
 

@@ -14,7 +14,7 @@ use super::error::no_leader;
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum MembershipError {
-    /// The membership is never possible. Nothing was changed.
+    /// The requested membership is invalid, whatever the state of the cluster. Nothing was changed.
     #[error("{0}; nothing was changed")]
     Invalid(#[from] InvalidMembership),
     /// A member cannot be reached at the address that was given for it. Nothing was changed.

@@ -1,4 +1,5 @@
-//! Limits on the requests in progress. They replace those of the mailbox, which do not apply to all requests.
+//! Limits on the requests in progress. They replace the limit of the actix mailbox, which does not apply to all
+//! requests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,12 +35,12 @@ impl Default for QueueLimits {
 #[derive(Debug)]
 pub(crate) struct Admission {
     limits: QueueLimits,
-    /// The total of everything ever taken. It never decreases.
+    /// The total queue capacity that was ever taken. It never decreases.
     taken: Amount,
     returned: Arc<Returned>,
 }
 
-/// The total of everything ever released, by any thread. It never decreases.
+/// The total queue capacity that was ever released, by any thread. It never decreases.
 #[derive(Debug, Default)]
 struct Returned {
     requests: AtomicU64,
@@ -92,7 +93,7 @@ pub(crate) struct Permit {
 }
 
 impl Permit {
-    /// Splits off a part, which is then released separately.
+    /// Splits off a part of this permit's capacity, which is then released separately.
     pub(crate) fn split(&mut self, part: Amount) -> Self {
         self.amount.requests -= part.requests;
         self.amount.bytes -= part.bytes;

@@ -63,14 +63,14 @@ impl<R: Request> AnyPage for Page<R> {
 /// Sends answers to callers at another node. Must not block.
 pub(crate) type Outlet = Arc<dyn Fn(ForwardReply) + Send + Sync>;
 
-/// The callers of one [`Forward`](crate::envelope::Forward), at the node that serves it. It is the counterpart of a
-/// page: each caller is settled exactly once, by the first outcome.
+/// The callers of one [`Forward`](crate::envelope::Forward), at the node that serves it. Like a local caller in a page
+/// of slots, each of them gets exactly one outcome: the first.
 pub(crate) struct RemotePage {
     forward_id: u64,
-    /// The number of the first caller within the Forward.
+    /// The position of the first caller's request within the `Forward` message.
     first: u32,
     bytes_through: Vec<u64>,
-    /// The encoded request of each caller. It is empty for writes. `None` means that the caller is settled.
+    /// The encoded request of each caller. It is empty for writes. `None` means that the caller has its outcome.
     open: Mutex<Vec<Option<Bytes>>>,
     outlet: Outlet,
 }
@@ -97,17 +97,18 @@ impl RemotePage {
         before(end) - before(start)
     }
 
-    /// Returns the encoded request, if its caller is not settled.
+    /// Returns the encoded request, if its caller has no outcome yet.
     pub(crate) fn request(&self, index: usize) -> Option<Bytes> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)[index].clone()
     }
 
-    /// Fails the open callers in `start..end`.
+    /// Fails the callers in `start..end` that have no outcome yet.
     pub(crate) fn fail(&self, start: usize, end: usize, error: ForwardError) {
         self.settle(start, (start..end).map(|_| Err(error)).collect());
     }
 
-    /// Settles the open callers from `start` on, and sends one message for each row of consecutive callers.
+    /// Gives these outcomes to the callers from `start` on, except those that already have one. Sends one message for
+    /// each run of consecutive callers.
     pub(crate) fn settle(&self, start: usize, outcomes: Vec<Result<Bytes, ForwardError>>) {
         let mut replies = Vec::with_capacity(1);
         {
@@ -144,16 +145,16 @@ pub(crate) enum Callers {
     Gone,
 }
 
-/// Consecutive slots of one page.
+/// A range of consecutive callers that wait in the same page of slots.
 #[derive(Clone)]
 pub(crate) struct Segment {
     pub(crate) callers: Callers,
     pub(crate) start: usize,
     pub(crate) end: usize,
-    /// The earliest deadline in this segment, or an earlier time, because the caller with that deadline may be settled
-    /// already.
+    /// A lower bound for the deadlines of these callers. It need not be exact, because the caller with the earliest
+    /// deadline may already have its outcome.
     pub(crate) earliest: Time,
-    /// The latest deadline in this segment, or a later time.
+    /// An upper bound for the deadlines of these callers.
     pub(crate) latest: Time,
 }
 

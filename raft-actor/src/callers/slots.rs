@@ -29,28 +29,30 @@ pub(crate) const PAGE_SLOTS_MIN: usize = 8;
 /// The result that a caller gets.
 pub(crate) type Outcome<R> = Result<<R as Request>::Output, <R as Request>::Error>;
 
-/// What a caller finds in its slot in the end.
+/// What a caller finds in its slot when its wait ends: an outcome, or its own query to run.
 enum Reply<R: Request> {
     Outcome(Outcome<R>),
-    /// The caller has to answer its input itself; see [`Page::give_back`].
+    /// The caller gets its query back and has to run it itself; see [`Page::give_back`].
     Returned {
         input: R::Input,
         deadline: Time,
     },
 }
 
-/// Continues a request on its caller's thread, after the input was given back. The time is the caller's deadline.
+/// A function that continues a read on its caller's thread, after the caller got its query back. The `Time` argument is
+/// the caller's deadline.
 pub(crate) type Resume<R> = Arc<dyn Fn(<R as Request>::Input, Time) -> Pending<R> + Send + Sync>;
 
-/// A fixed number of slots. The queue fills them in order, under its mutex.
+/// A fixed number of slots, in each of which one caller waits for its outcome. The client queue fills them in order,
+/// under its mutex.
 pub(crate) struct Page<R: Request> {
     slots: Box<[Mutex<Slot<R>>]>,
-    /// The total size in bytes of the requests in all slots up to and including each slot.
+    /// For each slot, the total size in bytes of the requests in that slot and all earlier ones.
     bytes_through: Box<[AtomicU64]>,
     /// Set if the thread that used the first slot is busy-polling. Other threads leave the wakers of that thread's
     /// tasks here, and the thread wakes its tasks itself.
     post: Option<Arc<Post>>,
-    /// Set if callers can answer their inputs themselves. It catches panics of the user's code.
+    /// The function with which callers run their own queries, if they can. It catches panics of the user's code.
     resume: AssertUnwindSafe<Option<Resume<R>>>,
 }
 
@@ -66,7 +68,7 @@ enum State<R: Request> {
     Open { input: Option<R::Input>, waiter: Waiter<R> },
     /// The outcome is here, and the caller has yet to take it.
     Settled(Outcome<R>),
-    /// The node has done its part, and the caller answers this input itself.
+    /// The node has confirmed the read and given the query back. The caller runs it itself.
     Returned(R::Input),
     /// The caller has taken the outcome, or there is no caller any more.
     Over,
@@ -74,13 +76,13 @@ enum State<R: Request> {
 
 /// The way in which the caller of a slot waits for the outcome.
 pub(crate) enum Waiter<R: Request> {
-    /// The caller's future, which has not been polled yet.
+    /// The caller has a future, but has not polled it yet.
     Future,
-    /// A task.
+    /// A task that has polled the future. This waker wakes it.
     Task(Waker),
     /// A task of a busy-polling thread. Its waker is left in the page's `post`, and the thread wakes the task itself.
     Posted(Waker),
-    /// The sender of a message to the gateway. This is actix's own reply channel.
+    /// An actor or task that sent its request as a message to the `Gateway` actor. This is actix's own reply channel.
     Sender(OneshotSender<Outcome<R>>),
     /// No caller: the future was dropped, or the message was sent with `do_send`.
     Nobody,
@@ -116,7 +118,7 @@ impl<R: Request> Page<R> {
         })
     }
 
-    /// Returns another page for the same kind of callers.
+    /// Returns a new page with this number of slots, for the same kind of request.
     pub(crate) fn next(&self, slots: usize) -> Arc<Self> {
         Self::new(slots, self.resume.clone())
     }
@@ -149,8 +151,8 @@ impl<R: Request> Page<R> {
         notice.into_iter().for_each(|notice| self.deliver(notice));
     }
 
-    /// Like `settle`, if the deadline of the slot has passed. Otherwise returns the deadline as the error, or
-    /// [`Time::NEVER`] if the slot was settled before.
+    /// Like `settle`, gives the caller an outcome, but only if its deadline has passed. Otherwise returns the deadline
+    /// as the error, or [`Time::NEVER`] if the slot already had an outcome.
     pub(crate) fn expire(&self, index: usize, now: Time, outcome: impl FnOnce() -> Outcome<R>) -> Result<(), Time> {
         let mut slot = self.slot(index);
         if slot.deadline > now {
@@ -189,7 +191,8 @@ impl<R: Request> Page<R> {
         }
     }
 
-    /// Gives the input back to its caller, if that is a task which waits right now. Returns whether it has done so.
+    /// Gives a query back to its caller to run, if the caller is a task that is waiting right now. Returns whether it
+    /// has done so.
     pub(crate) fn give_back(&self, index: usize) -> bool {
         let mut slot = self.slot(index);
         let (input, what) = match std::mem::replace(&mut slot.state, State::Over) {
@@ -211,8 +214,8 @@ impl<R: Request> Page<R> {
     fn poll(&self, index: usize, cx: &mut Context<'_>) -> Poll<Reply<R>> {
         let is_posted = self.post.as_ref().is_some_and(|post| busy_poll::fetches(post, cx.waker()));
         if !is_posted {
-            // The caller may block this thread until it has its answer. So wake the nodes now that this thread was
-            // going to wake later.
+            // The caller may block this thread until it has its answer. If this thread has postponed waking any nodes,
+            // wake them now.
             busy_poll::wake_nodes();
         }
         let mut slot = self.slot(index);
@@ -338,8 +341,8 @@ impl<R: Request> Future for Pending<R> {
         if this.place.is_some() {
             return this.poll_slot(cx);
         }
-        // Such a caller never waits. Without a limit, a task that only makes such requests would never let other tasks on
-        // its thread run.
+        // A caller whose outcome was known at once never waits. Without tokio's cooperative budget, a task that only
+        // makes such requests would never let other tasks on its thread run.
         let progress = ready!(poll_proceed(cx));
         progress.made_progress();
         Poll::Ready(this.take_ready())

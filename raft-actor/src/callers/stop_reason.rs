@@ -49,7 +49,7 @@ pub enum StopReason {
     /// A part of the node ended without a reason: it panicked, or its thread was ended.
     #[error("its {part} ended unexpectedly; the log of the process says why. Restart the node")]
     Lost {
-        /// The name of the part.
+        /// The name of the part of the node that ended, such as `state machine`.
         part: &'static str,
     },
 }

@@ -38,8 +38,8 @@ pub enum TransferError {
         /// The node that is to lead.
         to: NodeId,
     },
-    /// The node did not take over within an election timeout, or its success was not confirmed before the deadline. The
-    /// former leader continues, unless the node still wins its election.
+    /// The target node did not take over within an election timeout, or its success was not confirmed before the
+    /// deadline. The former leader continues, unless the target still wins its election.
     #[error("the node did not take over in time; check that it runs and is not far behind, and ask again")]
     #[non_exhaustive]
     TimedOut {},

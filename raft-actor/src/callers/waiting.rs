@@ -14,7 +14,7 @@ use super::permits::{Amount, Permit};
 use super::segment::{Callers, Outlet, RemotePage, Segment};
 use crate::envelope::ForwardError;
 
-/// Consecutive callers that wait for an answer, and the node's responsibility for them.
+/// Consecutive callers that wait for an answer. The node holds this value as long as it is responsible for them.
 ///
 /// It does not know the types of their requests. The callers wait in this process, or at the node that forwarded their
 /// requests. When it is dropped, all callers without an answer get `NodeStopped`, so that none can be forgotten, and
@@ -32,7 +32,8 @@ enum Held {
     Shared(Arc<HandedOut>),
 }
 
-/// The result of the answers that another node sent for forwarded requests.
+/// What is left to do after another node has replied to forwarded requests: which requests to retry, and at which
+/// leader.
 #[derive(Default)]
 pub(crate) struct Forwarded {
     /// The callers whose requests the other node certainly did not append. Consecutive callers are kept together, with
@@ -78,7 +79,7 @@ impl Waiting {
         self
     }
 
-    /// Returns the number of positions. Callers that were taken out or answered keep theirs.
+    /// Returns the number of callers, including those that were removed or answered, because they keep their positions.
     pub(crate) fn len(&self) -> usize {
         self.segments.iter().map(Segment::len).sum()
     }
@@ -97,7 +98,7 @@ impl Waiting {
     /// Splits off the first `n` callers.
     ///
     /// # Panics
-    /// If there are fewer callers.
+    /// If there are fewer than `n` callers.
     pub(crate) fn split_to(&mut self, n: usize) -> Self {
         let mut first = VecDeque::new();
         let mut missing = n;
@@ -138,13 +139,13 @@ impl Waiting {
         }
     }
 
-    /// Fails the callers whose deadline has passed. Their positions stay.
+    /// Fails the callers whose deadline has passed. All callers keep their positions.
     pub(crate) fn expire(&mut self, now: Time, failure: Failure) {
         self.expire_places(now, &failure);
     }
 
-    /// Like [`expire`](Waiting::expire), but removes the expired callers. Returns the others, with consecutive callers
-    /// together, and the position of the first one.
+    /// Like [`expire`](Waiting::expire), but removes the expired callers. Returns each run of consecutive remaining
+    /// callers, with the position of its first caller.
     pub(crate) fn expire_out(mut self, now: Time, failure: &Failure) -> Vec<(usize, Self)> {
         let len = self.len();
         let mut kept = Vec::new();
@@ -180,8 +181,8 @@ impl Waiting {
         self.segments.iter().map(|segment| segment.latest).max().unwrap_or(Time::ZERO)
     }
 
-    /// Returns the right to answer these callers, for the state machine's actor. After this call, the callers must not
-    /// be split.
+    /// Returns the handle through which the state machine's actor answers these callers. After this call, the callers
+    /// must not be split.
     pub(crate) fn answers(&mut self) -> Answers {
         let shared = match std::mem::replace(&mut self.permit, Held::None) {
             Held::None => Arc::new(HandedOut::default()),

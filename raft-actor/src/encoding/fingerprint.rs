@@ -19,7 +19,7 @@ pub(super) struct Fingerprint {
 
 #[derive(Debug)]
 struct Open {
-    /// The number of its values that are still to come.
+    /// The number of values of this list or map that are still to come.
     left: u64,
     content: Content,
     sum: u64,
@@ -29,11 +29,11 @@ struct Open {
 
 #[derive(Debug, Clone, Copy)]
 enum State {
-    /// Before the first byte of a value.
+    /// The parser is before the first byte of a MessagePack value.
     Between,
-    /// Within the number that follows the first byte.
+    /// The parser is within the length or count that follows the first byte of a value.
     Number { first: u8, left: u8, number: u64 },
-    /// Within the bytes of a text, a number or the like.
+    /// The parser is within the content of a text, a number or the like.
     Bytes { left: u64, hash: u64, word: u64 },
 }
 
@@ -52,8 +52,8 @@ impl Fingerprint {
         (self.open.is_empty() && matches!(self.state, State::Between)).then_some(self.sum)
     }
 
-    /// Adds as many whole words of the current text as `bytes` begins with. Returns the other bytes. Most bytes of a state
-    /// are texts, so this decides how long a check takes.
+    /// Hashes the bytes of the current text at the start of `bytes`, in whole words of eight bytes. Returns the
+    /// remaining bytes. Most bytes of a state are texts, so this decides how long a check takes.
     fn add_words<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
         let State::Bytes { left, mut hash, word } = self.state else { return bytes };
         let count = usize::try_from(left).unwrap_or(usize::MAX).min(bytes.len()) & !7;

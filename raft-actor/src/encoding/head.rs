@@ -3,8 +3,8 @@
 /// What the first byte of a value says about the bytes that follow.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Head {
-    /// How many of the bytes after the first one hold a big-endian number. That number plus `fixed` is how much content
-    /// follows, in the unit that `content` names.
+    /// Size in bytes of the big-endian length that follows the value's first byte. That length plus `fixed` is how much
+    /// content follows, in the unit that `content` names.
     pub(super) width: u8,
     pub(super) fixed: u8,
     pub(super) content: Content,
@@ -34,7 +34,7 @@ impl Head {
             0xc8 => (2, 1, Content::Bytes),
             0xc9 => (4, 1, Content::Bytes),
             0xd4..=0xd8 => (0, 1 + (1 << (first - 0xd4)), Content::Bytes),
-            // Numbers.
+            // Integers and floats of 1, 2, 4 and 8 bytes.
             0xcc | 0xd0 => (0, 1, Content::Bytes),
             0xcd | 0xd1 => (0, 2, Content::Bytes),
             0xca | 0xce | 0xd2 => (0, 4, Content::Bytes),

@@ -28,12 +28,12 @@ const MAP_OF_ONE: u8 = 0x81;
 /// `OF_USER`: whether the values have types of the user. Their `Visitor`s may accept only one width of numbers, or only
 /// owned text and bytes. The framework's own types need fewer cases, for which the compiler generates much less code.
 pub(super) struct Reader<'a, const OF_USER: bool> {
-    /// Bytes in memory. They are read before those of `stream`.
+    /// The input that is already in memory. It is read before the input from `stream`.
     bytes: &'a [u8],
     /// A trait object instead of a type parameter, so that the users' types are not compiled for each kind of stream.
     stream: Option<&'a mut dyn Read>,
     is_readable: bool,
-    /// How many more levels the next value may have.
+    /// How many more levels of nesting the next value may have.
     depth_left: u16,
     is_too_deep: bool,
     /// The start of the next value, if it has been read.
@@ -45,11 +45,11 @@ enum Next {
     Nil {
         somes: u16,
     },
-    /// The first byte of any other value.
+    /// The first byte of a value that is not a nil.
     Byte(u8),
 }
 
-/// A value without parts, or the start of a list or map.
+/// A MessagePack token: a scalar value, or the start of a list or map.
 enum Token<'a> {
     Nil,
     /// A `Some`. Its content comes next.
@@ -132,7 +132,7 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
         }
     }
 
-    /// Reads how many bytes, elements or entries the value has that begins with `first`.
+    /// Reads the length of a value in bytes, elements or entries. `first` is the value's first byte.
     fn count(&mut self, first: u8) -> Result<u32, Error> {
         let Head { width, fixed, .. } = Head::of(first);
         let number = match width {
@@ -144,7 +144,7 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
         Ok(number.saturating_add(u32::from(fixed)))
     }
 
-    /// Reads the text or the bytes that begin with `first`.
+    /// Reads the content of a text or binary value. `first` is the value's first byte.
     fn content(&mut self, first: u8) -> Result<Cow<'a, [u8]>, Error> {
         let length = self.count(first)?;
         let in_memory = usize::try_from(length).ok().and_then(|length| self.bytes.split_at_checked(length));
@@ -221,7 +221,7 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
         })
     }
 
-    /// Enters a value that has parts. [`leave`](Self::leave) ends it.
+    /// Enters a nested value, and fails if it is nested too deeply. [`leave`](Self::leave) ends it.
     fn enter(&mut self) -> Result<(), Error> {
         let Some(depth_left) = self.depth_left.checked_sub(1) else {
             self.is_too_deep = true;

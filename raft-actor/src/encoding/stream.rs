@@ -122,7 +122,7 @@ fn decode_stream<T: DeserializeOwned>(input: &mut dyn Read) -> Result<T, decode:
 /// from the order of the items in lists and maps.
 ///
 /// # Errors
-/// Like [`read_from`], and if the state differs.
+/// The errors of [`read_from`], and an error if the state that was read differs from the one that was written.
 pub(crate) fn check<T: Value>(input: &mut dyn Read) -> io::Result<()> {
     let mut seen = Seen { input, fingerprint: Fingerprint::new(), head: [0; 2], read: 0 };
     let mut state = read_from::<T>(&mut seen)?;
@@ -143,8 +143,8 @@ pub(crate) fn check<T: Value>(input: &mut dyn Read) -> io::Result<()> {
     ))
 }
 
-/// Returns the fingerprint of a state. Uses the form that `head` stands for, the first two bytes of an encoded state.
-/// `None` if the state cannot be written.
+/// Encodes a state again and returns the hash of that encoding, or `None` if the state cannot be encoded. `head`, the
+/// first two bytes of the original encoding, selects the form of encoding.
 fn written_again<T: Serialize>(state: &T, head: [u8; 2], depth_max: u16) -> Option<u64> {
     let mut fingerprint = Fingerprint::new();
     let form = match head {

@@ -28,7 +28,7 @@ fn kept<T: Value + Clone + Debug + PartialEq>(value: T) -> Vec<u8> {
     request
 }
 
-/// Checks a value that released builds read and wrote.
+/// Checks that a value is read back unchanged, and is written in plain MessagePack as released builds wrote it.
 #[track_caller]
 fn plain<T: Value + Clone + Debug + PartialEq>(value: T) {
     assert_eq!(kept(value.clone()), rmp_serde::to_vec_named(&value).unwrap(), "{value:?}");
@@ -116,7 +116,7 @@ fn direct<T: Value + Clone + Debug + Ord>(value: T) -> impl Value + Clone + Debu
     )
 }
 
-/// The value in every kind of type for which serde first holds it in memory, without knowing its type.
+/// Wraps the value in every kind of type that serde buffers before it knows the content's type, such as untagged enums.
 fn buffered<T: Value + Clone + Debug + PartialEq>(value: T) -> impl Value + Clone + Debug + PartialEq {
     let pair = |first: T| Pair { first, second: 1 };
     (
@@ -139,7 +139,8 @@ fn what_plain_messagepack_keeps_is_written_as_released_builds_write_it() {
     );
     plain(buffered((1.5_f32, f64::INFINITY, Internal::<u8>::Unit, Adjacent::<u8>::Unit, several.clone())));
     let address = IpAddr::from([10, 0, 0, 1]);
-    // Plain MessagePack keeps these in types that serde reads directly: it can then ask for their binary form.
+    // Plain MessagePack keeps these values if serde reads them without buffering, because serde can then ask for their
+    // binary form.
     plain(direct((several, Nothing, PhantomData::<u8>, address, SocketAddr::from((address, 7)), u128::MAX, i128::MIN)));
     let json = serde_json::json!({"a": [1, -2.5, "b", true, null, {}], "b": null, "c": "long ".repeat(100)});
     plain((Some(Nothing), (), None::<()>, None::<Option<()>>, Arc::new(5), json));
@@ -324,7 +325,7 @@ fn bytes_that_are_nested_without_end_are_refused() {
         Not(Box<Formula>),
         Value,
     }
-    /// A type without an end: reading it only stops at a nil.
+    /// A recursive type: reading it goes deeper and deeper until it meets a nil.
     #[derive(Debug, Serialize, Deserialize)]
     struct Endless(Option<Box<Endless>>);
 

@@ -91,7 +91,7 @@ where
 struct Watched<'a, S> {
     inner: S,
     notes: &'a Notes,
-    /// The number of `serialize` calls that contain this one.
+    /// The nesting depth: the number of `serialize` calls that enclose the current one.
     depth: u16,
     /// The number of `Some` directly around the next value.
     somes: u16,
@@ -214,7 +214,8 @@ impl<'a, S: Serializer> Serializer for Watched<'a, S> {
         serialize_unit_variant(name: &'static str, index: u32, variant: &'static str);
     }
 
-    /// Notes the value, because serde cannot read 128-bit numbers inside of `flatten` and tagged enums.
+    /// Notes that the value may not be read back, because serde cannot read 128-bit numbers inside of `flatten` and
+    /// tagged enums.
     #[inline]
     fn serialize_i128(self, v: i128) -> Result<S::Ok, S::Error> {
         self.notes.has_other_doubts.set(true);

@@ -18,13 +18,13 @@ pub use snapshot::{SnapshotChunk, SnapshotOutcome, SnapshotReply};
 /// A message on its way from one host to another.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Envelope {
-    /// The sender.
+    /// The node that sends the message.
     pub from: NodeId,
-    /// The receiver.
+    /// The node that receives the message.
     pub to: NodeId,
     /// The group that the message belongs to.
     pub group: GroupId,
-    /// The message itself.
+    /// The content of the message.
     pub body: Body,
 }
 
@@ -75,7 +75,7 @@ pub struct Forward {
     pub id: u64,
     /// How long the callers will still wait, in milliseconds.
     pub timeout_ms: u32,
-    /// The kind of request that this carries.
+    /// The kind of the forwarded requests.
     pub kind: ForwardKind,
     /// The term in which the receiver leads, as far as the sender knows. If the receiver has restarted since then, it
     /// may already have accepted this same `Forward` and forgotten it, so it refuses the requests. `None` if a

@@ -15,7 +15,7 @@ use crate::state_machine::SnapshotId;
 pub struct SnapshotChunk {
     /// The term in which the sender leads.
     pub term: Term,
-    /// The number of the leader's decision to send a snapshot. A decision with a higher number replaces this one.
+    /// Identifies the leader's attempt to send a snapshot. An attempt with a higher number replaces this one.
     pub round: Round,
     /// Identifies the snapshot.
     pub id: SnapshotId,
@@ -43,7 +43,7 @@ impl SnapshotChunk {
 pub struct SnapshotReply {
     /// Identifies the snapshot.
     pub id: SnapshotId,
-    /// The `round` of the chunk that this answers.
+    /// The number of the leader's attempt to send the snapshot, copied from the chunk that this answers.
     pub round: Round,
     /// Number of bytes that the receiver's file holds, counted from its beginning.
     pub received: u64,

@@ -25,7 +25,7 @@ pub(super) struct Shared {
     channel: Mutex<Channel>,
 }
 
-/// The buffer exists only while there are listeners.
+/// The state of the channel for events. Its buffer exists only while there are listeners.
 enum Channel {
     Idle,
     Open(broadcast::Sender<Arc<Event>>),

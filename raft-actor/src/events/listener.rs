@@ -42,7 +42,7 @@ pub(crate) struct ListenFromStatus {
 /// ```
 pub struct Events {
     feed: Arc<Shared>,
-    /// `None` once the node has stopped and all events were received.
+    /// The channel from which events are received. `None` once the node has stopped and all events were received.
     receiver: Option<broadcast::Receiver<Arc<Event>>>,
     /// Term and time of the last event.
     heard_last: (Term, Time),

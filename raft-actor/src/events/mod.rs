@@ -53,10 +53,10 @@ pub enum EventKind {
     /// The node's role, its term or the leader that it knows has changed.
     #[non_exhaustive]
     RoleChanged {
-        /// The role before.
+        /// The node's role before the change.
         #[serde(serialize_with = "role_name")]
         from: Role,
-        /// The role after.
+        /// The node's role after the change.
         #[serde(serialize_with = "role_name")]
         role: Role,
         /// The leader of the term, if known.
@@ -71,21 +71,21 @@ pub enum EventKind {
     /// The node sends a message to a peer, or is about to read the entries of that message from its log.
     #[non_exhaustive]
     MessageSent {
-        /// This node.
+        /// The sender, which is this node.
         from: NodeId,
-        /// The peer.
+        /// The peer to which the message is sent.
         to: NodeId,
-        /// The message.
+        /// A summary of the message that is sent.
         message: MessageSummary,
     },
     /// A message from a peer arrived. The node may still ignore it, for example because it is outdated.
     #[non_exhaustive]
     MessageReceived {
-        /// The peer.
+        /// The peer that sent the message.
         from: NodeId,
-        /// This node.
+        /// The receiver, which is this node.
         to: NodeId,
-        /// The message.
+        /// A summary of the message that arrived.
         message: MessageSummary,
     },
     /// Entries were appended to the log.
@@ -135,9 +135,9 @@ pub enum EventKind {
     /// The node sends a snapshot to a peer, because the peer needs entries that were purged here.
     #[non_exhaustive]
     SnapshotSent {
-        /// This node.
+        /// The sender of the snapshot, which is this node.
         from: NodeId,
-        /// The peer.
+        /// The peer to which the snapshot is sent.
         to: NodeId,
         /// The last entry that the snapshot covers.
         through: LogPosition,
@@ -164,9 +164,9 @@ pub enum EventKind {
     /// until its log is repaired.
     #[non_exhaustive]
     EntriesLost {
-        /// The peer.
+        /// The peer that has lost entries.
         peer: NodeId,
-        /// The last entry that it had acknowledged.
+        /// The last entry that the peer had acknowledged.
         acknowledged_index: LogIndex,
         /// The last entry that the peer may still hold.
         holds_index: LogIndex,
@@ -182,7 +182,7 @@ pub enum EventKind {
     /// A peer could not be reached, or the connection to it broke.
     #[non_exhaustive]
     PeerUnreachable {
-        /// The peer.
+        /// The peer that could not be reached.
         peer: NodeId,
     },
     /// The node has stopped. This is the last event.
@@ -250,7 +250,7 @@ impl Event {
 
 impl Serialize for Event {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        /// The JSON object. The name comes first, to help people who read the lines.
+        /// The JSON object of an event. The event's name comes first, to help people who read the lines.
         #[derive(Serialize)]
         struct Line<'a> {
             event: &'static str,

@@ -123,7 +123,7 @@ fn of_effect(role_before: Role, raft: &Raft, effect: &Effect, kinds: &mut Vec<Ev
         | Effect::Transfer { .. }
         | Effect::ReadReady { .. }
         | Effect::ReadRefused { .. }
-        // The node stops and reports this as its reason.
+        // A halt needs no event of its own, because the node stops and reports the halt as the reason.
         | Effect::Halt { .. } => {}
     }
 }

@@ -1,4 +1,4 @@
-//! The handle that does not depend on the type of the state machine.
+//! The operator's handle of a node. It does not depend on the type of the state machine.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,14 +41,15 @@ pub(crate) trait HostControl: Send + Sync + 'static {
 pub(crate) struct NodeFace {
     /// The latest status. The node publishes a new one when it changes.
     pub(crate) status: watch::Receiver<Arc<Status>>,
-    /// `Some` once the node has stopped. The node drops the sender last of all. If it drops the sender without a
-    /// reason, it has ended unexpectedly.
+    /// The reason why the node stopped; `None` while it runs. The node drops the sender of this channel last of all. If
+    /// it drops the sender without a reason, it has ended unexpectedly.
     pub(crate) stopped: watch::Receiver<Option<StopReason>>,
     /// The counters of the host's log.
     pub(crate) log: Arc<LogCounters>,
-    /// How long commits take in this group, and its state machine.
+    /// Histograms of how long this group takes to commit entries and to apply them.
     pub(crate) latencies: GroupLatencies,
-    /// The first members of the cluster that this host still waits for. `None` if that is unknown at the moment.
+    /// Returns the initial members of a new cluster that this host still waits for, or `None` if that is unknown at the
+    /// moment.
     pub(crate) waiting_for: Box<dyn Fn() -> Option<Vec<u64>> + Send + Sync>,
     /// The nodes that wait to be added to the group.
     pub(crate) joining: Box<dyn Fn() -> Vec<JoiningNode> + Send + Sync>,
@@ -69,9 +70,10 @@ pub(crate) struct NodeFace {
     pub(crate) address_rule: Option<AddressRule>,
     /// The disk of the host, or `None` if its log is in memory.
     pub(crate) disk: Option<DiskCheck>,
-    /// Has one permit, for the backup that is being made.
+    /// A semaphore with one permit, so that only one backup is made at a time.
     pub(crate) backups: Arc<Semaphore>,
-    /// The host. Its own actors must not hold this, or it would never stop.
+    /// Keeps the host running and can shut it down. The host's own actors must not hold this, or the host would never
+    /// stop.
     pub(crate) host: Arc<dyn HostControl>,
 }
 
@@ -126,7 +128,7 @@ impl RaftAdmin {
         Self { node, timeout: DEFAULT_TIMEOUT }
     }
 
-    /// Returns the same node with another timeout for its requests. The default is five seconds.
+    /// Returns a handle to the same node with another timeout for its requests. The default is five seconds.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { node: Arc::clone(&self.node), timeout }
@@ -283,7 +285,7 @@ impl RaftAdmin {
     /// node.
     ///
     /// # Errors
-    /// [`MembershipError::Outdated`] if the membership is another one, and the errors of `change_membership`.
+    /// [`MembershipError::Outdated`] if the present membership is not `former`, and the errors of `change_membership`.
     ///
     /// ```
     /// use raft_actor::{Membership, MembershipError};
@@ -355,8 +357,8 @@ impl RaftAdmin {
         async move {
             let lost = |reason| Err(ReadError::NodeStopped { reason });
             answer_or_stop(answered, &mut stopped).await.unwrap_or_else(lost)?;
-            // The node publishes its status from time to time. Here it has to be as new as the applied state, so ask
-            // for it.
+            // The node publishes its status only from time to time. After this barrier, the status has to be as new as
+            // the applied state, so ask the node to publish it now.
             let (answer, published) = oneshot::channel();
             if let Some(node) = listen.upgrade() {
                 node.do_send(ListenFromStatus { answer });
@@ -527,7 +529,7 @@ impl StatusWatch {
     /// that this watch has not returned.
     ///
     /// # Errors
-    /// The reason why the node stopped, if it has.
+    /// If the node has stopped, the reason why.
     pub async fn changed(&mut self) -> Result<Arc<Status>, StopReason> {
         if self.receiver.changed().await.is_err() {
             return Err(wait_for_stop(&mut self.stopped).await);
@@ -538,7 +540,7 @@ impl StatusWatch {
     /// Waits until the status fulfils the condition. Returns at once if it already does.
     ///
     /// # Errors
-    /// The reason why the node stopped, if it stopped first.
+    /// If the node stops before the condition is fulfilled, the reason why it stopped.
     pub async fn wait_for(&mut self, mut wanted: impl FnMut(&Status) -> bool) -> Result<Arc<Status>, StopReason> {
         if let Ok(status) = self.receiver.wait_for(|status| wanted(status)).await {
             return Ok(Arc::clone(&status));
@@ -549,7 +551,7 @@ impl StatusWatch {
     /// Waits until this node is the leader.
     ///
     /// # Errors
-    /// The reason why the node stopped, if it stopped first.
+    /// If the node stops before it becomes the leader, the reason why it stopped.
     pub async fn leading(&mut self) -> Result<Arc<Status>, StopReason> {
         self.wait_for(|status| status.role == Role::Leader).await
     }

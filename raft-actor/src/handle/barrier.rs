@@ -7,7 +7,7 @@ use actix::prelude::*;
 
 use crate::callers::ReadError;
 
-/// Answer as soon as this node has applied all entries that were committed when the message was sent.
+/// Asks the node to answer as soon as it has applied all entries that were committed when this message was sent.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct AwaitBarrier {

@@ -25,8 +25,8 @@ const BATCH_BYTES_MAX: usize = 8 << 20;
 /// Dropping it closes the queue, so that no caller waits for a node that has stopped.
 pub(crate) struct ClientQueue {
     queue: Arc<dyn AnyQueue>,
-    /// Requests that were taken out of the callers' mutex, but not yet returned to the node. Only the node's side locks
-    /// this.
+    /// Requests that were moved out of the shared client queue, and that the node has not processed yet. Only the node
+    /// locks this mutex.
     staged: Mutex<ClientBatch>,
 }
 
@@ -94,7 +94,7 @@ impl ClientQueue {
         self.queue.is_watched()
     }
 
-    /// Returns the place where the node publishes its lease for the callers' threads.
+    /// Returns the shared value through which the node publishes its leader lease to the callers' threads.
     pub(crate) fn lease(&self) -> &SharedLease {
         self.queue.lease()
     }
@@ -208,8 +208,8 @@ impl ClientQueue {
     }
 
     /// Refuses commands that cannot be decoded, because a committed one would stop the state machine of every member.
-    /// Also refuses commands of sessions with impossible numbers. Otherwise, the cluster would remember any number of
-    /// answers for such a session.
+    /// Also refuses a command of a session that acknowledges its own or a later sequence number. Otherwise, the cluster
+    /// would remember any number of answers for such a session.
     fn only_commands(&self, requests: Vec<Bytes>, mut waiting: Waiting) -> Option<WriteBatch> {
         let mut accepted = ClientBatch::default();
         let small = requests.iter().map(Bytes::len).filter(|bytes| *bytes <= CommandPacker::COPIED_BYTES_MAX);
@@ -233,7 +233,7 @@ impl ClientQueue {
         accepted.writes
     }
 
-    /// Moves all requests from the callers' mutex to the end of `staged`. Returns whether the queue is closed.
+    /// Moves all requests from the shared client queue to the end of `staged`. Returns whether the queue is closed.
     fn stage(&self, staged: &mut ClientBatch, cx: Option<&mut Context<'_>>) -> bool {
         let Drained { commands, writes, reads, lease_reads, local_reads, closed } = self.queue.drain(cx);
         let writes = writes.map(|waiting| WriteBatch { commands, waiting });

@@ -47,13 +47,13 @@ pub(crate) fn check_addresses(
     Ok(())
 }
 
-/// Change the membership, and send the outcome to the caller.
+/// Asks the node to change the membership, and to send the outcome to the caller.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct ChangeMembership {
     pub(crate) wanted: Membership,
-    /// If set, change the membership only if the voters and learners are still these, or are already being changed to
-    /// these.
+    /// The membership that the caller expects to replace. If set, the request fails unless the voters and learners
+    /// equal it or the wanted membership, or are already being changed to one of the two.
     pub(crate) instead_of: Option<Membership>,
     pub(crate) timeout: Duration,
     pub(crate) asker: Asker<Result<LogPosition, MembershipError>>,
@@ -74,7 +74,8 @@ impl Outcome for Result<LogPosition, MembershipError> {
     fn to_wire(self) -> Result<Bytes, ForwardError> {
         let verdict = match self {
             Ok(position) => Verdict::Done(position),
-            // The first node checks the addresses before it forwards a change, so this error never has to be sent.
+            // The node that receives the request checks the addresses before it forwards the change, so this error
+            // never has to be sent.
             Err(MembershipError::BadAddress { .. }) => return Err(ForwardError::BadRequest),
             Err(MembershipError::InProgress {}) => Verdict::InProgress,
             Err(MembershipError::Superseded {}) => Verdict::Superseded,

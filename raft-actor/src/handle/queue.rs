@@ -27,20 +27,21 @@ use crate::state_machine::command::{self, Framed, Once};
 use crate::state_machine::{Reads, StateMachine, Writes};
 use crate::views::{SharedLease, Views};
 
-/// The share of the waiting callers that has to send another request before an idle node is woken: one in this many. If
-/// the node waited for all callers, callers and node would take turns. If it did not wait, it would do most of its work
-/// for batches of only a few requests.
+/// An idle node is woken once a quarter of the waiting callers have sent another request. If the node waited for all
+/// callers, callers and node would take turns. If it did not wait, it would do most of its work for batches of only a
+/// few requests.
 const GATHERED_SHARE: u64 = 4;
 /// Maximum number of commands enqueued while holding the queue's mutex.
 const TOGETHER_MAX: usize = 64;
-/// Maximum size of those commands in bytes. It limits the memory of commands that have been encoded but not yet
-/// admitted to the queue.
+/// Maximum total size in bytes of the commands that are enqueued while holding the queue's mutex. It limits the memory
+/// of commands that have been encoded but not yet admitted to the queue.
 const TOGETHER_BYTES_MAX: usize = 32 * 1024;
 
 /// The callers' side of the queue. It can be used from any thread. Callers only wait for the mutex, which is held for a
 /// few memory accesses.
 pub(crate) struct Queue<S: StateMachine> {
-    /// The views of the state machine. Callers that can read from them do not enter the queue.
+    /// Read-only views of the state that the state machine publishes. Callers that can read from a view do not enter
+    /// the queue.
     views: Arc<Views<S>>,
     inner: Mutex<Inner<S>>,
     is_watched: Arc<AtomicBool>,
@@ -61,10 +62,10 @@ struct Inner<S: StateMachine> {
     /// The waker of the node's task. Set when the node has found the queue empty. The push that makes the queue
     /// non-empty takes the waker out and wakes the node.
     node: Option<Waker>,
-    /// The busy-polling thread that will wake `node` later, if there is one.
+    /// The busy-polling thread that has postponed waking the node, if there is one.
     gatherer: Option<usize>,
-    /// Whether `node` is set. The node is also polled for other reasons. With this flag it can see, without locking,
-    /// that the queue has not woken it.
+    /// Whether the node has found the queue empty, and no push has woken it or scheduled its waking since. The node is
+    /// also polled for other reasons, and can check this flag without taking the lock.
     is_watched: Arc<AtomicBool>,
 }
 
@@ -89,7 +90,7 @@ pub(crate) type Place<R> = (Arc<Page<R>>, usize);
 
 /// A command in the form in which it is stored in the log.
 enum Encoded {
-    /// A small command. It is in this range of a buffer.
+    /// A small command, stored in this byte range of a separate buffer.
     Small(Range<usize>),
     Own(Bytes),
 }
@@ -130,15 +131,16 @@ impl<S: StateMachine> Queue<S> {
         Self { views, inner: Mutex::new(inner), is_watched, limits, clock }
     }
 
-    /// Returns what callers do with a query that the state machine's actor has given back: they answer it from the view.
+    /// Returns the function with which a caller runs a query that the state machine's actor has given back. It answers
+    /// the query from the published view of the state.
     fn resume_reads(this: Weak<Self>, views: Arc<Views<S>>) -> Resume<Reads<S>> {
         Arc::new(move |query, deadline| {
             let query = match views.answer_confirmed(query) {
                 Ok(outcome) => return Pending::ready(outcome),
                 Err(query) => query,
             };
-            // The view was withdrawn meanwhile. The state machine has applied all that this read must see, so a local
-            // read is enough.
+            // The state machine has withdrawn its read-only view meanwhile. It has applied all that this read must see,
+            // so a local read is enough.
             let Some(queue) = this.upgrade() else { return Pending::ready(Err(Failure::ShuttingDown.into())) };
             pending(queue.push_read(query, Consistency::Local, deadline.since(queue.now()), Waiter::Future))
         })
@@ -215,7 +217,7 @@ impl<S: StateMachine> Queue<S> {
         }
     }
 
-    /// Returns the place where the state machine publishes its views.
+    /// Returns the shared value through which the state machine publishes read-only views of its state.
     pub(crate) fn views(&self) -> &Arc<Views<S>> {
         &self.views
     }
@@ -386,7 +388,7 @@ impl<S: StateMachine> WakeNode for MutexGuard<'_, Inner<S>> {
     }
 }
 
-/// The requests that were in the queue.
+/// The requests that the node has taken out of the client queue at once.
 #[derive(Default)]
 pub(crate) struct Drained {
     /// One command for each caller of `writes`.
@@ -410,12 +412,12 @@ pub(crate) trait AnyQueue: Send + Sync {
     fn earliest_deadline(&self) -> Time;
     /// Returns the deadline of a caller that begins to wait now.
     fn deadline(&self, timeout: Duration) -> Time;
-    /// Returns the place where the node publishes its lease for the callers' threads.
+    /// Returns the shared value through which the node publishes its leader lease to the callers' threads.
     fn lease(&self) -> &SharedLease;
-    /// Takes capacity for callers at another node.
+    /// Reserves queue capacity for requests that another node has forwarded.
     fn admit(&self, amount: Amount) -> Result<Permit, Failure>;
-    /// Returns whether these bytes are a command of this state machine that is not too large. If it is a command of a
-    /// session, its numbers must be possible as well.
+    /// Returns whether these bytes are a command of this state machine that is not too large. A command of a session
+    /// must also acknowledge only sequence numbers below its own.
     fn is_command(&self, bytes: &[u8]) -> bool;
 }
 

@@ -172,7 +172,7 @@ impl<S: StateMachine> RaftHandle<S> {
         PendingRead { pending: self.shared.queue.read(query, Consistency::Local, self.timeout) }
     }
 
-    /// Returns the same node with another timeout for its requests. The default is five seconds.
+    /// Returns a handle to the same node with another timeout for its requests. The default is five seconds.
     ///
     /// ```
     /// use std::time::Duration;

@@ -126,7 +126,7 @@ impl<S: StateMachine> Session<S> {
     /// of the handle, it is sent again as often as necessary.
     ///
     /// # Errors
-    /// Those of [`RaftHandle::write`]. The outcome is unknown only if the deadline passes or this node stops.
+    /// The errors of [`RaftHandle::write`]. The outcome is unknown only if the deadline passes or this node stops.
     /// [`WriteError::SessionExpired`] if the cluster has forgotten the session.
     pub fn write(&self, command: S::Command) -> SessionWrite<S> {
         let (name, sequence, acknowledged, may_open) = self.client.begin(self.raft.queue().now());
@@ -169,8 +169,8 @@ impl<S: StateMachine> RaftHandle<S> {
     /// remembers the last 1 024 answers of each client, for as long as those of a [`Session`].
     ///
     /// # Errors
-    /// Those of [`Session::write`]. [`WriteError::BadRequest`] if the client's name is empty or longer than 128 bytes,
-    /// or if the sequence is 0.
+    /// The errors of [`Session::write`]. [`WriteError::BadRequest`] if the client's name is empty or longer than 128
+    /// bytes, or if the sequence is 0.
     ///
     /// ```
     /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
@@ -190,8 +190,8 @@ impl<S: StateMachine> RaftHandle<S> {
     /// can then forget those answers.
     ///
     /// # Errors
-    /// Those of [`write_once`](Self::write_once), and [`WriteError::BadRequest`] if `acknowledged` is not less than
-    /// `sequence`.
+    /// The errors of [`write_once`](Self::write_once), and [`WriteError::BadRequest`] if `acknowledged` is not less
+    /// than `sequence`.
     ///
     /// ```
     /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
@@ -221,8 +221,8 @@ pub struct SessionWrite<S: StateMachine> {
     pending: Pending<Writes<S>>,
     framed: Bytes,
     deadline: Time,
-    /// After this time, the cluster may have forgotten a client that began with this command. It would then take the
-    /// client for a new one and apply the command again.
+    /// The latest time at which this command may open its session. Later, the cluster may have forgotten a session that
+    /// an earlier attempt opened. It would then take the client for a new one and apply the command again.
     may_begin_until: Time,
     tries: u32,
     /// Counts the command as in progress. The cluster has to remember its answer until this is dropped.
@@ -289,7 +289,8 @@ impl<S: StateMachine> SessionWrite<S> {
         self.pending = self.queue.write_framed(self.framed.clone(), deadline);
     }
 
-    /// Returns whether the command may open a session, but only until a time before the caller's deadline.
+    /// Returns whether the command may open a session, and the time limit for opening it ends before the caller's
+    /// deadline.
     fn has_to_begin_soon(&self) -> bool {
         self.may_begin_until < self.deadline && command::begins(&self.framed).is_some()
     }
@@ -375,8 +376,8 @@ mod tests {
         Client { names, numbers }
     }
 
-    /// Otherwise, a command whose answer was lost would get "expired" when it is sent again, although its session is in
-    /// use.
+    /// If more commands were in progress under one client name than the cluster remembers answers, a retry after a lost
+    /// answer would get "expired", although its session is in use.
     #[test]
     fn no_more_commands_are_under_way_under_one_name_than_answers_are_remembered() {
         let client = Arc::new(client());
@@ -395,7 +396,7 @@ mod tests {
         assert_eq!(begin(0).0, second, "the first one is still to be remembered");
         answered(&first, 1);
         assert_eq!(begin(0), (Arc::clone(&first), window + 1, 2, false));
-        // The second name was idle for so long that the cluster may have forgotten it.
+        // The session's second client name was idle for so long that the cluster may have forgotten it.
         [1, 2].into_iter().for_each(|sequence| answered(&second, sequence));
         assert_eq!(begin(0).0, first, "it is full again");
         let (third, sequence, ..) = begin(6_000);

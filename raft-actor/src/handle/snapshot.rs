@@ -10,7 +10,8 @@ use tokio::sync::oneshot;
 use crate::callers::TakeSnapshotError;
 use crate::state_machine::snapshots::{SnapshotError, SnapshotFile};
 
-/// Take a snapshot of everything that has been applied, and answer with the last index that it covers.
+/// Asks the node to take a snapshot of everything that has been applied, and to answer with the last index that it
+/// covers.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct AskForSnapshot {
@@ -18,8 +19,8 @@ pub(crate) struct AskForSnapshot {
     pub(crate) answer: oneshot::Sender<Result<LogIndex, TakeSnapshotError>>,
 }
 
-/// Read the newest snapshot to its end, and answer with its file. If it cannot be read, take another one in its place, and
-/// answer with the reason.
+/// Asks the node to read its newest snapshot to the end, and to answer with the file. If the snapshot cannot be read,
+/// the node takes another one in its place, and answers with the error.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct AskForSnapshotFile {

@@ -102,14 +102,14 @@ pub struct MembershipStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct JoiningNode {
-    /// Its id.
+    /// The id of the node that waits to be added.
     pub node_id: NodeId,
-    /// Where it listens for other nodes, as it says itself. Empty if it does not know.
+    /// The address at which the joining node says that it listens for other nodes. Empty if it does not know.
     pub address: String,
-    /// Whether the node that reports this is connected to it.
+    /// Whether the node that reports this is connected to the joining node.
     pub is_reached: bool,
-    /// Whether it has the id of a member that is gone, and another disk than the member had. Remove the member first, and
-    /// then add this node.
+    /// Whether the joining node has the id of a member that is gone, but another disk than that member had. Remove the
+    /// member first, and then add the joining node.
     pub has_other_disk: bool,
 }
 
@@ -144,12 +144,12 @@ impl CannotApply {
 pub struct PeerStatus {
     /// The highest index known to be durable on that member; zero while it is damaged.
     pub match_index: LogIndex,
-    /// How the leader replicates to it.
+    /// How the leader replicates its log to that member.
     pub state: PeerState,
     /// Whether the member has lost entries that it had acknowledged. Until it has them back, its copies of entries do
     /// not count towards a majority.
     pub damaged: bool,
-    /// The time since its last answer; `None` if it has never answered.
+    /// The time since that member last answered the leader; `None` if it has never answered.
     pub last_contact: Option<Duration>,
 }
 
@@ -165,9 +165,9 @@ impl Serialize for PeerStatus {
 }
 
 impl Status {
-    /// Returns the status that the core reports at `now`. The core does not report damaged peers, the vote, the terms in
-    /// the log, the room on the disk, and entries that cannot be applied; [`refresh`](Self::refresh) adds these.
-    /// `versions`: the version of commands that the group uses, and the one that this node understands.
+    /// Returns the status that the core reports at `now`. The core does not report damaged peers, the vote, the terms
+    /// in the log, the free space on the disk, and entries that cannot be applied; [`refresh`](Self::refresh) adds
+    /// these. `versions`: the version of commands that the group uses, and the one that this node understands.
     pub(crate) fn new(cluster: Arc<str>, core: &raft_consensus::Status, versions: (u32, u32), now: Time) -> Self {
         let configuration = &core.configuration;
         let voters = configuration.members().into_iter().filter(|id| configuration.is_voter(*id));

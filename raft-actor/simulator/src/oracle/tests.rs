@@ -21,7 +21,8 @@ fn node(id: u64) -> NodeId {
     NodeId::from(id)
 }
 
-/// A scripted cluster: only the oracle is real, and each event happens when the test says so.
+/// A scripted cluster: only the checker of client outcomes (`Oracle`) is real, and each event happens when the test
+/// says so.
 #[derive(Default)]
 struct Story {
     oracle: Oracle,

@@ -9,7 +9,7 @@ use super::*;
 use crate::oracle::{Fate, Kind};
 use crate::{Chance, FaultKind, Faults, SimCluster};
 
-/// Adds its commands, and responds with the sum.
+/// A state machine that adds up the numbers in its commands, and responds with the sum.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Sum(u64);
 
@@ -120,7 +120,7 @@ fn a_command_whose_client_was_told_that_it_failed_ends_the_replay_without_a_pani
     story.replay.follow(&story.oracle, &Words::default()).unwrap();
 }
 
-/// Claims to keep its state on a disk.
+/// A state machine that claims to keep its state on a disk.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Durable;
 
@@ -150,7 +150,7 @@ fn a_machine_that_comes_with_a_state_is_not_replayed() {
     replay.follow(&oracle, &Words::default()).unwrap();
 }
 
-/// Gives a wrong answer to every tenth query of a process.
+/// A faulty state machine that gives a wrong answer to every tenth query of a process.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Moody {
     sum: u64,
@@ -187,7 +187,7 @@ fn a_machine_whose_answers_depend_on_more_than_its_state_is_found_in_a_simulatio
     assert_eq!(failure.violation.invariant, "answer_of_a_replay", "{failure}");
 }
 
-/// Has a different state in each process, but gives the same answers.
+/// A faulty state machine that has a different state in each process, but gives the same answers.
 #[derive(Clone, Serialize, Deserialize)]
 struct Sly {
     sum: u64,

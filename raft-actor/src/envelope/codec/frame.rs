@@ -26,9 +26,9 @@ pub const FRAME_BYTES_MIN: usize = PREFIX_BYTES + CRC_BYTES;
 pub struct Frame<'a> {
     /// The kind of message.
     pub kind: u8,
-    /// MessagePack with named fields.
+    /// The header of the message, in MessagePack with named fields.
     pub header: &'a [u8],
-    /// Raw bytes, described by the header.
+    /// The payload of the message: raw bytes that the header describes.
     pub payload: &'a [u8],
 }
 
@@ -39,7 +39,7 @@ pub enum FrameError {
     /// The frame's version is not the one that the two hosts agreed on.
     #[error("frame of version {found}, expected {expected}")]
     Version {
-        /// The version agreed on.
+        /// The format version that the two hosts agreed on.
         expected: u8,
         /// The version in the frame.
         found: u8,
@@ -64,7 +64,7 @@ pub enum FrameError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a frame of {bytes} bytes or more exceeds the limit of {bytes_max}")]
 pub struct TooLarge {
-    /// The frame's minimum size.
+    /// A lower bound for the size that the frame would have, in bytes.
     pub bytes: usize,
     /// The size limit.
     pub bytes_max: u32,
@@ -126,7 +126,7 @@ impl<'a> FrameWriter<'a> {
         Self { out, start, bytes_max, finished: false }
     }
 
-    /// Announces at least `payload_bytes` more bytes, so that a frame that would be too large fails before they are
+    /// Reserves space for `payload_bytes` more bytes. If the frame would be too large, this fails before the bytes are
     /// copied.
     ///
     /// # Errors

@@ -123,7 +123,7 @@ pub enum DecodeError {
     /// The frame is intact, but this build does not know its kind.
     #[error("unknown message kind {kind}")]
     UnknownKind {
-        /// The kind byte.
+        /// The byte in the frame that names the unknown kind of message.
         kind: u8,
     },
     /// The frame is intact, but its header does not fit its kind.

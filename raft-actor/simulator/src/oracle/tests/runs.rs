@@ -20,7 +20,8 @@ pub(super) enum Event {
         index: LogIndex,
         request: u64,
     },
-    /// `older` is a state that is too old for this answer. `None` if there is none.
+    /// A client is told the outcome of its request. `older` is a state that is too old to give this answer, or `None`
+    /// if there is no such state.
     Returned {
         request: u64,
         fate: Fate,
@@ -42,7 +43,7 @@ impl Event {
         Ok(())
     }
 
-    /// Returns the event with one false detail.
+    /// Returns a copy of the event in which one detail is falsified.
     pub(super) fn lie(&self, rng: &mut StdRng) -> Option<Self> {
         match *self {
             Self::Called { .. } | Self::Started { .. } => None,
@@ -79,7 +80,8 @@ struct UnderWay {
     place: Option<usize>,
 }
 
-/// The tests number the states by their commands. In the log, only every second index contains a command.
+/// Returns the log index of a state. The tests number a state by how many commands it contains, and only every second
+/// log index holds a command.
 fn index_of(state: usize) -> LogIndex {
     LogIndex::new(2 * state as u64)
 }

@@ -113,7 +113,7 @@ fn a_piece_does_not_keep_the_read_buffer_alive() {
     assert!(chunk.bytes.is_unique());
 }
 
-/// Valid messages of both kinds.
+/// Generates valid snapshot chunks and valid replies to them.
 pub(super) fn any_body() -> impl Strategy<Value = Body> {
     let id = |size_bytes| {
         (position(), any::<u32>()).prop_map(move |(position, checksum)| SnapshotId { position, size_bytes, checksum })
