@@ -26,7 +26,8 @@ impl Histogram {
         self.sum_us.fetch_add(us.saturating_mul(count), Ordering::Relaxed);
     }
 
-    /// Returns the counts. They may differ by what was recorded between the reads.
+    /// Returns the histogram's counts. They are read one by one, so an event that is recorded meanwhile may be in only
+    /// some of them.
     pub(crate) fn read(&self) -> Latency {
         let counts: Vec<u64> = self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect();
         let mut count = 0;
@@ -46,11 +47,11 @@ impl Histogram {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Latency {
-    /// For each limit, in ascending order: how many events took at most this long.
+    /// For each upper limit of a bucket, in ascending order: how many events took at most this long.
     pub up_to: Vec<(Duration, u64)>,
-    /// Number of all events.
+    /// Total number of measured events.
     pub count: u64,
-    /// Time that all events took together.
+    /// Sum of the durations of all measured events.
     pub sum: Duration,
 }
 
@@ -64,7 +65,7 @@ pub struct Latencies {
     /// Writing and syncing the log of the host, for all its groups. One event for each sync. Empty if the log does not use
     /// a disk.
     pub sync: Latency,
-    /// What the state machine needs for the entries that it is given together. One event for each such batch.
+    /// How long the state machine takes to apply a batch of entries. One event for each batch.
     pub apply: Latency,
 }
 

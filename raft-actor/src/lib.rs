@@ -44,7 +44,7 @@
 //! | look at the data of a stopped node, or go on after a majority was lost | [`recovery`] |
 //! | use a cluster from a program without a node | `RemoteClient` of the crate `raft-transport` |
 //!
-//! The folder `docs` of the repository has a page for each of these. Nodes log through
+//! The folder `docs` of the repository has a page for each of these topics. Nodes log through
 //! [tracing](https://docs.rs/tracing). Without a subscriber, nothing is printed.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
@@ -98,12 +98,12 @@ pub use raft_consensus::{
 };
 pub use state_machine::{ApplyContext, MachineError, OnDisk, Records, Snapshot, SnapshotError, StateMachine, View};
 
-/// Compiles the program on the page about the lab.
+/// Compiles the program in `docs/LAB.md` as a doctest.
 #[cfg(all(doctest, feature = "actix-web"))]
 #[doc = include_str!("../../docs/LAB.md")]
 struct PageOnLab;
 
-/// Compiles the program on the page about reads.
+/// Compiles the program in `docs/READS.md` as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/READS.md")]
 struct PageOnReads;

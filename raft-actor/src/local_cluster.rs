@@ -112,7 +112,7 @@ impl LocalClusterBuilder {
     /// Starts the cluster. Each node gets a state machine from `machine`.
     ///
     /// # Errors
-    /// As for [`HostBuilder::start`](crate::HostBuilder::start).
+    /// Fails for the same reasons as [`HostBuilder::start`](crate::HostBuilder::start).
     pub async fn start<S: StateMachine>(
         self,
         machine: impl Fn() -> S + Send + Sync + 'static,
@@ -146,7 +146,7 @@ impl<S: StateMachine> LocalCluster<S> {
     /// Starts a cluster of `nodes` nodes with logs in memory.
     ///
     /// # Errors
-    /// As for [`HostBuilder::start`](crate::HostBuilder::start).
+    /// Fails for the same reasons as [`HostBuilder::start`](crate::HostBuilder::start).
     pub async fn start(nodes: u64) -> Result<Self, StartError>
     where
         S: Default,
@@ -181,7 +181,7 @@ impl<S: StateMachine> LocalCluster<S> {
     /// [`change_membership`](crate::RaftHandle::change_membership). Its address is `local:ID`.
     ///
     /// # Errors
-    /// As for [`HostBuilder::start`](crate::HostBuilder::start).
+    /// Fails for the same reasons as [`HostBuilder::start`](crate::HostBuilder::start).
     ///
     /// ```
     /// use raft_actor::Membership;
@@ -206,7 +206,7 @@ impl<S: StateMachine> LocalCluster<S> {
     /// Returns the handle of a node.
     ///
     /// # Panics
-    /// If there is no such node, or if it does not run.
+    /// Panics if the cluster has no node with this id, or if that node does not run.
     pub fn node(&self, id: impl Into<NodeId>) -> &RaftHandle<S> {
         let id = id.into();
         self.nodes.get(&id).unwrap_or_else(|| panic!("node {id} does not run in this cluster"))
@@ -221,7 +221,7 @@ impl<S: StateMachine> LocalCluster<S> {
     /// yet. In that case they wait.
     ///
     /// # Panics
-    /// If no node runs.
+    /// Panics if no node of the cluster runs.
     pub async fn leader(&self) -> &RaftHandle<S> {
         let leading = self.nodes.values().map(|node| {
             let mut watch = node.watch();
@@ -254,7 +254,7 @@ impl<S: StateMachine> LocalCluster<S> {
     /// [`durable`](LocalClusterBuilder::durable) to avoid that.
     ///
     /// # Errors
-    /// As for [`HostBuilder::start`](crate::HostBuilder::start).
+    /// Fails for the same reasons as [`HostBuilder::start`](crate::HostBuilder::start).
     pub async fn restart(&mut self, id: impl Into<NodeId>) -> Result<(), StartError> {
         let id = id.into();
         self.stop(id).await;

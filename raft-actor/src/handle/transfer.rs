@@ -15,13 +15,13 @@ use crate::envelope::ForwardError;
 /// The leader of the group, and its term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leadership {
-    /// The leader.
+    /// The id of the node that leads the group.
     pub leader: NodeId,
     /// The term of this leader.
     pub term: Term,
 }
 
-/// Transfer the leadership, and send the outcome to the caller.
+/// Asks a node to transfer the leadership, and to send the outcome to the caller.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct TransferLeadership {

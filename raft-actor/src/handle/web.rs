@@ -61,8 +61,8 @@ impl Body {
     }
 }
 
-/// 503 with `{"error", "maybe_applied", "leader_id", "detail"}`. 400 and 413 for a command that cannot be accepted, 409
-/// for a session that has expired.
+/// Responds with status 503 and the JSON fields `{"error", "maybe_applied", "leader_id", "detail"}`. The status is 400
+/// or 413 for a command that cannot be accepted, and 409 for a session that has expired.
 impl ResponseError for WriteError {
     fn status_code(&self) -> StatusCode {
         match self {
@@ -100,8 +100,8 @@ impl ResponseError for WriteError {
     }
 }
 
-/// 503 with the same fields as for a [`WriteError`]. 400 for a membership that is never possible, 409 if another change
-/// takes precedence.
+/// Responds with status 503 and the same fields as for a [`WriteError`]. The status is 400 for a membership that is
+/// never possible, and 409 if another change takes precedence.
 impl ResponseError for MembershipError {
     fn status_code(&self) -> StatusCode {
         match self {
@@ -132,8 +132,9 @@ impl ResponseError for MembershipError {
     }
 }
 
-/// 503 with the same fields as for a [`WriteError`]. 400 for a node that can never lead, 409 if another transfer is in
-/// progress, if another node was elected, or if no other node can lead at the moment.
+/// Responds with status 503 and the same fields as for a [`WriteError`]. The status is 400 for a node that can never
+/// lead. It is 409 if another transfer is in progress, if another node was elected, or if no other node can lead at the
+/// moment.
 impl ResponseError for TransferError {
     fn status_code(&self) -> StatusCode {
         match self {
@@ -161,7 +162,8 @@ impl ResponseError for TransferError {
     }
 }
 
-/// 503 with the same fields as for a [`WriteError`]. 500 if the snapshot could not be written.
+/// Responds with status 503 and the same fields as for a [`WriteError`]. The status is 500 if the snapshot could not be
+/// written.
 impl ResponseError for TakeSnapshotError {
     fn status_code(&self) -> StatusCode {
         match self {
@@ -182,8 +184,8 @@ impl ResponseError for TakeSnapshotError {
     }
 }
 
-/// 503 with `{"error", "maybe_applied", "leader_id", "detail"}`. 400 if the query is not valid, 500 if the state
-/// machine panicked on it.
+/// Responds with status 503 and the JSON fields `{"error", "maybe_applied", "leader_id", "detail"}`. The status is 400
+/// if the query is not valid, and 500 if the state machine panicked on it.
 impl ResponseError for ReadError {
     fn status_code(&self) -> StatusCode {
         match self {

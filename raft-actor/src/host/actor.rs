@@ -59,7 +59,7 @@ pub(super) struct Resources {
     pub(super) timer: Timer,
     pub(super) turns: Turns,
     pub(super) log: LogAccess,
-    /// Whether no thread may be started.
+    /// Whether the host runs entirely on the caller's thread, and may start no other.
     pub(super) is_on_one_thread: bool,
     /// The thread of the state machines. `None` if they run on the nodes' thread.
     pub(super) machine_arbiter: Option<ArbiterHandle>,
@@ -83,7 +83,8 @@ pub(super) struct LogAccess {
 /// A group that runs on this host.
 pub(super) struct RunningGroup {
     pub(super) node: Addr<RaftNode>,
-    /// Closed when the group stops, which cancels snapshots that are being written or loaded.
+    /// The group's snapshot store. It is closed when the group stops, which cancels snapshots that are being written or
+    /// loaded.
     pub(super) snapshots: SnapshotStore,
     /// This channel closes when the state machine has been dropped, because the state machine's actor owns the sender.
     pub(super) machine: watch::Receiver<()>,
@@ -96,7 +97,7 @@ pub(super) struct RunningGroup {
 pub(super) struct HostActor {
     pub(super) resources: Resources,
     pub(super) inbound: Arc<HostInbound>,
-    /// The transport before its start. `None` after that.
+    /// The transport, until it is started. `None` after that.
     pub(super) transport: Option<ReadyTransport>,
     /// The started transport. `None` once the host winds down. The transport stops when the last reference is dropped.
     /// Nodes and streams have references, too, so they must end first.
@@ -110,7 +111,7 @@ pub(super) struct HostActor {
     pub(super) is_ending: bool,
     /// Set when the last group has stopped.
     pub(super) is_winding_down: bool,
-    /// The tasks that run the timer and wake the groups in turn.
+    /// The task that runs the host's timer, and the task that wakes groups with pending work, a few at a time.
     pub(super) tasks: [actix_rt::task::JoinHandle<()>; 2],
     pub(super) threads: OwnThreads,
     /// Tells the handles that the host has stopped. Another host may then use its data directory.
@@ -187,8 +188,8 @@ impl Handler<MembersChanged> for HostActor {
         self.inbound.newcomers.follow(changed.group, &changed.members);
         if let Some(outbound) = &self.outbound {
             for peer in replaced {
-                // This id was used with two disks. The host that is connected may have the wrong one, and the host with
-                // the right one may have been refused. Let both introduce themselves again.
+                // This node id was used with two disks. The host that is connected may have the wrong disk, and the
+                // host with the right one may have been refused. Disconnect, so that both introduce themselves again.
                 outbound.forget(peer);
                 for addresses in [&changed.addresses, &self.resources.peers] {
                     if let Some(address) = addresses.get(&peer) {
@@ -229,8 +230,8 @@ impl HostActor {
         for running in self.groups.values() {
             running.node.do_send(StopNode { reason: reason.clone() });
         }
-        // A host with several groups stops for this `reason`. A host with only one group takes over the reason of that
-        // group once the group has stopped.
+        // A host with several groups records `reason` as the reason why it stops. A host with only one group takes over
+        // the reason of that group once the group has stopped.
         if self.groups.values().all(|running| running.stopped.is_some()) {
             self.reason.get_or_insert(reason);
         }

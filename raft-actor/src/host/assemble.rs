@@ -117,11 +117,12 @@ fn new_gate(builder: &HostBuilder, address: String, opened: &mut Opened) -> Gate
 /// The groups in a host's log.
 struct FoundGroups {
     states: LiteMap<GroupId, GroupState>,
-    /// The addresses of their members.
+    /// The addresses of the members of all groups in the log.
     addresses: BTreeMap<NodeId, String>,
 }
 
-/// Reads from the log which groups the host has, and tells the gate who their members are.
+/// Reads from the log which groups the host has. Reports their members to `gate`, which decides which hosts may
+/// connect.
 fn find_groups(opened: &mut Opened, only_group: Option<GroupId>, gate: &Gate) -> Result<FoundGroups, StartError> {
     let (mut states, mut addresses) = (LiteMap::new_vec(), BTreeMap::new());
     // If this host joins its only group, the log does not contain that group before the group's leader has sent

@@ -23,14 +23,14 @@ pub enum DiskCheckError {
     Refused {
         /// The file that the check writes.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The error that the operating system reported for the check's file.
         source: Arc<io::Error>,
     },
     /// The operating system could not start a thread for the check.
     #[error("no thread can be started to check the disk: {source}")]
     #[non_exhaustive]
     Thread {
-        /// The error of the operating system.
+        /// The error that the operating system reported instead of starting the thread.
         source: Arc<io::Error>,
     },
 }
@@ -69,7 +69,7 @@ impl DiskCheck {
                 return Err(DiskCheckError::Thread { source: Arc::new(error) });
             }
         }
-        // This only fails if the sender was dropped, and `self` holds the sender.
+        // Waiting for the outcome fails only if the channel's sender was dropped, and `self` holds that sender.
         let _ = outcome.changed().await;
         match outcome.borrow().clone() {
             Some(source) => Err(DiskCheckError::Refused { path: self.shared.path.clone(), source }),

@@ -48,7 +48,8 @@ pub(crate) struct Gate {
     hello: Hello,
     founders: BTreeSet<NodeId>,
     state: Mutex<State>,
-    /// Whether this host may still learn to which history of the cluster it belongs.
+    /// Whether this host may still learn its incarnation: whether it belongs to the original cluster, or to one that
+    /// was restored or recovered from it.
     is_undecided: AtomicBool,
 }
 
@@ -59,23 +60,25 @@ struct State {
     directory: Option<DataDirectory>,
     /// Whether the data directory was released, so that nothing can be recorded any more.
     closed: bool,
-    /// The founders that have recorded our directory, each with the directory that it had itself at that time.
+    /// The founders that have recorded the id of this host's data directory, each with the id of its own directory at
+    /// that time.
     confirmed_by: BTreeMap<NodeId, DirectoryId>,
     /// For each group, the members of its committed configuration and of later ones, which may still be committed.
     members: LiteMap<GroupId, BTreeSet<NodeId>>,
     /// For each group, the index of the latest configuration in our log, and whether that configuration records our
     /// present directory.
     latest: LiteMap<GroupId, (LogIndex, bool)>,
-    /// What admitted hosts have proved with logs that are newer than ours. An item is removed once our log contains the
-    /// configuration that it names.
+    /// For admitted hosts whose logs are newer than ours: the index of the configuration, by group, with which each has
+    /// proved that it is a member. An item is removed once our log contains that configuration.
     ahead: LiteMap<NodeId, BTreeMap<GroupId, LogIndex>>,
     /// The directories of the hosts that were admitted in this run. A host that leaves all groups is removed from here.
     admitted: BTreeMap<NodeId, DirectoryId>,
     /// Hosts that were admitted and have left all groups since. Their connections may still be open.
     departed: BTreeSet<NodeId>,
-    /// The incarnations of the hosts in `admitted`.
+    /// For each admitted host, the incarnation of the cluster that it belongs to. A restore or recovery begins a new
+    /// incarnation.
     incarnations: LiteMap<NodeId, Incarnation>,
-    /// Hosts that were admitted before this host knew that they belong to another incarnation.
+    /// Hosts that were admitted before this host knew that they belong to another incarnation of the cluster.
     strangers: BTreeSet<NodeId>,
 }
 
@@ -190,8 +193,8 @@ impl Gate {
         Ok(())
     }
 
-    /// Returns the index of the last committed configuration of a group that this gate has processed, in this run of
-    /// the host or an earlier one. It may be too low if no member has left since then, which does no harm.
+    /// Returns the index of the last committed configuration of a group that this host has processed, in this run or an
+    /// earlier one. The index may be too low if no member has left since then, which does no harm.
     pub(crate) fn configured(&self, group: GroupId) -> LogIndex {
         self.state().identity.configured.get(&group).copied().unwrap_or(LogIndex::ZERO)
     }
@@ -224,7 +227,7 @@ impl Gate {
         let mut are_others: BTreeSet<NodeId> = collect(departed.extract_if(.., |peer| members.contains(peer)));
         for (peer, directory) in directories {
             if ahead.get(peer).is_some_and(|configured| configured.contains_key(&group)) {
-                // This host has proved that its own log contains a later configuration. So the directory that our log
+                // The peer has proved that its own log contains a later configuration. So the directory that our log
                 // records for it is outdated.
                 continue;
             }
@@ -249,7 +252,8 @@ impl Gate {
             && !state.closed
             && let Err(error) = state.store()
         {
-            // Go on: the change applies in memory, and after a restart the host reads it from the log again.
+            // Continue despite the error: the membership change applies in memory, and after a restart the host reads
+            // it from the log again.
             tracing::error!(%error, node = %self.hello.node, "cannot record the members on the disk");
         }
         are_others
@@ -263,7 +267,8 @@ impl Gate {
         let joining = collect(empty.map(|(group, _)| *group).take(Credentials::GROUPS_MAX));
         let named = state.latest.iter().filter(|(_, (_, names_us))| *names_us);
         let configured = collect(named.map(|(group, (latest, _))| (*group, *latest)).take(Credentials::GROUPS_MAX));
-        // The hello says what this host knew when it was started.
+        // This host's `Hello` message only has the incarnation that it knew at its start. So send one that it has
+        // learned since.
         let has_learned = self.hello.incarnation != state.identity.incarnation;
         let incarnation = if has_learned { state.identity.incarnation } else { Incarnation::default() };
         Credentials { configured, incarnation, joining, labels: BTreeMap::new() }
@@ -313,8 +318,8 @@ impl Gate {
             return false;
         }
         if state.identity.peers.get(&by.node).is_some_and(|known| *known != by.directory) {
-            // That host's disk was wiped since we met it. If that happens again, the host forgets our directory. So do
-            // not count its confirmation.
+            // That host's disk was wiped since we met it. If that happens again, it forgets the id of our data
+            // directory. So do not count its confirmation that it has recorded this id.
             tracing::warn!(node = %self.hello.node, by = %by.node, "this peer has another data directory than when this node met it, so it does not count as met");
             return false;
         }

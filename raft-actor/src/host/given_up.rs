@@ -1,4 +1,4 @@
-//! Starts a group for the first time after entries of its log were given up.
+//! Starts a group for the first time after an operator's recovery has discarded entries of its damaged log.
 //!
 //! When an operator [recovers](crate::recovery) a node with a damaged log, the log ends in front of the damage. A state
 //! machine on disk may have applied entries after that. They are committed, so its state is better than what the log
@@ -14,13 +14,13 @@ use crate::log_storage::{GroupWrite, LogStorage};
 use crate::state_machine::{StateMachine, freeze, on_disk, save};
 
 impl<S: StateMachine> OpenedGroup<S> {
-    /// Returns whether entries were given up since the last start.
+    /// Returns whether an operator's recovery has discarded entries of the log since the last start.
     pub(super) fn has_given_up(&self) -> bool {
         self.recovered.hard_state.damage == Some(DamageId::GIVEN_UP)
     }
 
-    /// Saves a snapshot of a state machine on disk, if that has applied entries that were given up. Returns whether it
-    /// saved one.
+    /// Saves a snapshot of a state machine on disk, if that has applied entries that an operator's recovery has
+    /// discarded. Returns whether it saved one.
     pub(super) fn save_what_was_given_up(&mut self) -> Result<bool, StartError> {
         let Self { machine, owner, recovered, snapshots } = self;
         let held = held(machine, owner)?;
@@ -30,12 +30,13 @@ impl<S: StateMachine> OpenedGroup<S> {
         };
         let newest = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
         let (log, configured_at) = (&recovered.log, recovered.log.configured_at());
-        // The recovery has appended the latest configuration. What was applied at its index or later is not in the log.
+        // The recovery has appended the latest configuration. Entries that were applied at its index or later are not
+        // in the log.
         if applied <= newest || applied < configured_at.index {
             return Ok(false);
         }
-        // The log must not contain the position. It would then stay as it is, and members that join could get it from its
-        // beginning, without what was given up.
+        // Choose a position for the snapshot that the log does not contain. Otherwise the log would stay as it is, and
+        // members that join could get it from its beginning, without the discarded entries.
         let position = LogPosition::new(configured_at.term, applied.max(configured_at.index.next()));
         tracing::info!(%position, "the state machine holds what was given up with the damaged log");
         let covered = SnapshotMeta { position, configuration: log.configuration().clone(), configured_at };
@@ -46,7 +47,8 @@ impl<S: StateMachine> OpenedGroup<S> {
     }
 }
 
-/// Removes the mark from the log, after the state machine and the log agree. Returns the new hard state.
+/// Clears the hard state's note that entries were discarded, after the state machine and the log agree. Returns the new
+/// hard state.
 pub(super) fn accept(
     storage: &mut dyn LogStorage,
     group: GroupId,

@@ -202,8 +202,9 @@ impl HostActor {
         StartedNode { node, status, subscriptions, events, latencies, machine: machine_exists }
     }
 
-    /// Returns the node's side of what it shares with its handles, and the receiver of its status.
-    /// `versions`: the version of commands that the group uses, and the one that this node understands.
+    /// Returns the node's side of the request queue, status and events that it shares with its handles, and the
+    /// receiver of its status. `versions`: the version of commands that the group uses, and the one that this node
+    /// understands.
     fn new_front(
         &self,
         group: GroupId,
@@ -229,7 +230,7 @@ impl HostActor {
         (front, status_seen)
     }
 
-    /// Returns what the streams to the group's other members need.
+    /// Returns the context that the replication streams to the group's other members need.
     fn stream_context(
         &self,
         group: GroupId,
@@ -274,7 +275,7 @@ impl HostActor {
         let remove = move || home.remove_snapshots(group);
         let forget = move |host: &mut Self| {
             host.inbound.gate.destroyed(group);
-            // An error means that the caller has given up.
+            // Sending fails only if the caller no longer waits, so ignore the error.
             let _ = done.send(());
         };
         if !may_block {
@@ -313,7 +314,7 @@ fn start_machine(new: Box<dyn FnOnce() -> StateMachineActor + Send>, arbiter: Op
 struct GroupHold {
     node: WeakRecipient<StopNode>,
     stopped: watch::Receiver<Option<StopReason>>,
-    /// The host runs at least as long as its groups.
+    /// Keeps the host running for at least as long as this group.
     host: Arc<HostHold>,
 }
 

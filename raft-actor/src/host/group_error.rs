@@ -11,32 +11,32 @@ pub enum GroupError {
     /// The host already has this group.
     #[error("group {group} exists on this host; open it")]
     Exists {
-        /// The group.
+        /// The id of the group that already exists.
         group: GroupId,
     },
     /// The host does not have this group.
     #[error("there is no group {group} on this host; create it")]
     Unknown {
-        /// The group.
+        /// The id of the group that was not found.
         group: GroupId,
     },
     /// The group runs already.
     #[error("group {group} runs on this host already; use the handle that opening it has returned")]
     Running {
-        /// The group.
+        /// The id of the group that already runs.
         group: GroupId,
     },
     /// The group was destroyed on this host, which has forgotten its votes and the entries that it has acknowledged
     /// there.
     #[error("group {group} was destroyed on this host for good; take another id")]
     Destroyed {
-        /// The group.
+        /// The id of the destroyed group.
         group: GroupId,
     },
     /// Another caller is creating, opening or destroying the group.
     #[error("group {group} is being created, opened or destroyed at this moment; try again when that is done")]
     Busy {
-        /// The group.
+        /// The id of the group that another caller is working on.
         group: GroupId,
     },
     /// The group cannot start because of its settings, log, snapshot or state machine.

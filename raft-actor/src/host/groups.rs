@@ -138,7 +138,7 @@ impl Groups {
 pub(super) struct Claim {
     groups: Arc<Groups>,
     group: GroupId,
-    /// The group's state after the drop. `None` if the group does not exist.
+    /// The state that the group gets when this claim is dropped. `None` if the group does not exist.
     on_drop: Option<GroupState>,
 }
 

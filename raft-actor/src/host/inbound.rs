@@ -55,7 +55,7 @@ impl LogLimit {
 /// Limits how often refusals are logged.
 #[derive(Debug)]
 struct LogLimits {
-    /// For refusals because of another incarnation of the cluster.
+    /// Limits log messages about hosts that belong to another incarnation of the cluster.
     old_hosts: LogLimit,
     others: LogLimit,
 }
@@ -77,15 +77,15 @@ macro_rules! log_limited {
     };
 }
 
-/// The host, as its transport sees it. Any thread may use it.
+/// The side of a host that its transport calls with incoming connections and messages. Any thread may use it.
 pub(crate) struct HostInbound {
     pub(super) gate: Gate,
     pub(super) groups: Registry<GroupId, Addr<RaftNode>>,
     pub(super) newcomers: Newcomers,
     labels: KnownLabels,
-    /// Limits messages about other hosts that this one refuses.
+    /// Limits log messages about other hosts that this one refuses.
     refusing: LogLimits,
-    /// Limits messages about other hosts that refuse this one.
+    /// Limits log messages about other hosts that refuse this one.
     refused: LogLimits,
     losses: Mutex<Losses>,
     /// The host's actor. `None` until it has started.
@@ -105,14 +105,14 @@ struct Losses {
     told: LiteMap<NodeId, (Time, bool)>,
 }
 
-/// When to tell the groups about a loss.
+/// When to tell the groups that messages to a host were lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Tell {
     Now,
-    /// At this later time, because the groups were told about an earlier loss a moment ago. They need another report,
-    /// because messages that they have sent since that one are lost, too.
+    /// Tell the groups at this later time, because they were told about an earlier loss of messages a moment ago. They
+    /// need another report, because messages that they have sent since that one are lost, too.
     At(Time),
-    /// Not at all: a report about an earlier loss is due soon, and covers this one.
+    /// Send no separate report: one about an earlier loss of messages is due soon, and covers this loss.
     WithEarlier,
 }
 

@@ -21,7 +21,8 @@ use crate::envelope::Pulse;
 /// that all groups have stopped.
 const STOPPED_MAX: usize = 64;
 
-/// Which groups must no longer rely on a host.
+/// The groups that may have stopped on another host, so that their members here can no longer assume that a leader
+/// there is alive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Lost {
     Nothing,
@@ -29,7 +30,8 @@ pub(super) enum Lost {
     All,
 }
 
-/// When a host sends its pulses, what they contain, and what it has received from others.
+/// Tracks when a host sends its pulses (signs of life), what they contain, and which ones it has received from other
+/// hosts.
 #[derive(Debug)]
 pub(super) struct LifeSigns {
     /// Distinguishes this run of the host from all others.
@@ -38,16 +40,17 @@ pub(super) struct LifeSigns {
     stops: u64,
     /// The groups that have stopped most recently, latest last.
     stopped: VecDeque<GroupId>,
-    /// `None` as long as no group can become quiescent. The host then sends no pulses.
+    /// The timing of this host's signs of life. `None` as long as no group can become quiescent: the host then sends
+    /// none.
     pace: Option<Pace>,
     peers: LiteMap<NodeId, Peer>,
-    /// When to send the next pulse.
+    /// When to send the next sign of life to other hosts.
     at: Time,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Pace {
-    /// Time between two pulses.
+    /// Time between two signs of life that this host sends.
     interval: Duration,
     /// How long another host may send nothing before it counts as silent.
     silence: Duration,
@@ -56,7 +59,7 @@ struct Pace {
 #[derive(Debug)]
 struct Peer {
     heard_at: Time,
-    /// What the latest pulse said: in which run the host was, and how many groups had stopped in that run.
+    /// From the peer's latest sign of life: the id of its run, and how many groups had stopped there in that run.
     said: Option<(u64, u64)>,
 }
 
@@ -92,18 +95,19 @@ impl LifeSigns {
             self.stopped.pop_front();
         }
         if self.pace.is_some() {
-            // Send the next pulse at once. If this host had the group's leader, the other members have to elect a new
-            // one.
+            // Send the next sign of life at once. If this host had the stopped group's leader, the other members have
+            // to elect a new one.
             self.at = self.at.min(now);
         }
     }
 
-    /// Returns when to call [`beat`](Self::beat).
+    /// Returns when the next sign of life is due, and so when to call [`beat`](Self::beat).
     pub(super) fn next_deadline(&self) -> Time {
         self.at
     }
 
-    /// If a pulse is due, returns it, the hosts that it goes to, and the hosts that are silent.
+    /// If a sign of life is due, returns it, the hosts that it goes to, and the hosts that have been silent for too
+    /// long.
     pub(super) fn beat(&mut self, now: Time) -> Option<(Pulse, Vec<NodeId>, Vec<NodeId>)> {
         let Pace { interval, silence } = self.pace.filter(|_| now >= self.at)?;
         if now.since(self.at) >= silence {
@@ -118,14 +122,14 @@ impl LifeSigns {
         Some((pulse, self.peers.keys().copied().collect(), silent))
     }
 
-    /// Processes a pulse. Returns which groups must no longer rely on its sender.
+    /// Processes a sign of life from another host. Returns the groups that may have stopped there.
     pub(super) fn heard(&mut self, from: NodeId, pulse: &Pulse, now: Time) -> Lost {
         let Some(peer) = self.peers.get_mut(&from) else { return Lost::Nothing };
         peer.heard_at = now;
         match peer.said.replace((pulse.run, pulse.stops)) {
             Some((run, stops)) if run == pulse.run => {
                 if pulse.stops < stops {
-                    // This pulse was overtaken by a later one.
+                    // This sign of life was overtaken by a later one, so keep what the later one said.
                     peer.said = Some((run, stops));
                 }
                 match usize::try_from(pulse.stops.saturating_sub(stops)) {
@@ -152,7 +156,7 @@ mod tests {
         Settings { heartbeat_ms: 100, election_timeout_ms_min: 1000, rest_after_ms: 500, ..Settings::default() }
     }
 
-    /// Returns a host that has B as a peer and sends its first pulse at 0 ms.
+    /// Returns a host that has B as a peer and sends its first sign of life at 0 ms.
     fn host() -> LifeSigns {
         let mut host = LifeSigns::new(7);
         host.serve(&settings(), Time::ZERO);

@@ -30,13 +30,13 @@ pub(crate) struct MemberOptions {
     pub(crate) snapshot_expansion: Option<u32>,
     pub(crate) log_tail_entries: Option<u64>,
     pub(crate) rest_after: Option<Duration>,
-    /// `Some(None)`: the group has no lease reads.
+    /// Maximum drift of clocks for lease reads, in percent. `Some(None)`: the group has no lease reads.
     pub(crate) lease_drift_percent_max: Option<Option<u8>>,
     pub(crate) log_cache_bytes: Option<u64>,
     pub(crate) queue_limits: QueueLimits,
     pub(crate) session_lifetime: Option<Duration>,
     pub(crate) adds_nodes: Option<bool>,
-    /// `Some(None)`: no voter is replaced.
+    /// How long a voter must be gone before the leader replaces it. `Some(None)`: no voter is replaced.
     pub(crate) replaces_after: Option<Option<Duration>>,
 }
 
@@ -48,11 +48,12 @@ pub(super) struct MemberConfig {
     pub(super) lease_reads: Option<LeaseReads>,
     /// How many bytes of the newest log entries are kept in memory, in addition to entries that are not durable yet.
     pub(super) log_cache_bytes: u64,
-    /// How many times as large as the last snapshot the log grows before its length causes another one.
+    /// Before the number of new entries triggers a snapshot, they must be this many times as large as the last
+    /// snapshot.
     pub(super) snapshot_expansion: u32,
     pub(super) queue_limits: QueueLimits,
     pub(super) session_lifetime: Duration,
-    /// What the leader may change without an operator.
+    /// The membership changes that the leader may make without an operator.
     pub(super) upkeep: UpkeepRules,
 }
 
@@ -198,8 +199,8 @@ macro_rules! member_option_setters {
         /// since the last snapshot are `factor` times as large as that snapshot. With 0, the default, it does not wait.
         /// [`snapshot_every_bytes`](Self::snapshot_every_bytes) never waits, so it limits the size of the log.
         ///
-        /// With 4, snapshots are a fifth of what the node writes, and the disk needs six times the size of the state
-        /// (dissertation 5.1.3).
+        /// With a `factor` of 4, snapshots are a fifth of what the node writes, and the disk needs six times the size
+        /// of the state (dissertation 5.1.3).
         pub fn snapshot_expansion(mut self, factor: u32) -> Self {
             self.member.snapshot_expansion = Some(factor);
             self

@@ -33,7 +33,7 @@ pub(super) struct Newcomers(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     waiting: LiteMap<NodeId, Newcomer>,
-    /// The hosts that this one is connected to, with the directory of each.
+    /// The hosts that this one is connected to, each with the id of its data directory.
     reached: BTreeMap<NodeId, DirectoryId>,
 }
 
@@ -41,9 +41,10 @@ struct State {
 struct Newcomer {
     directory: DirectoryId,
     address: String,
-    /// The groups that it waits for. Never empty.
+    /// The groups to which this waiting host wants to be added. Never empty.
     groups: BTreeSet<GroupId>,
-    /// When it was last refused, because it has the id of a member and another disk. `None` if it was admitted.
+    /// When the waiting host was last refused, because it has the id of a member and another disk. `None` if it was
+    /// admitted.
     refused_at: Option<Time>,
 }
 
@@ -53,8 +54,8 @@ impl Newcomers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Handles the introduction of an admitted host that is no member of the groups that it is `joining`. Returns the
-    /// order to connect to it, if it waits for any.
+    /// Records an admitted host that is not yet a member of the groups that it is `joining`. If it waits for any group,
+    /// returns the message that makes this host connect to it.
     pub(super) fn admitted(&self, hello: &Hello, joining: BTreeSet<GroupId>) -> Option<MeetNewcomer> {
         let is_known = self.introduced(hello, joining, None);
         is_known.then(|| MeetNewcomer { peer: hello.node, address: hello.address.clone() })
@@ -76,17 +77,18 @@ impl Newcomers {
         is_waiting
     }
 
-    /// This host has connected to another one.
+    /// Records that this host has connected to another one.
     pub(super) fn reached(&self, by: &Hello) {
         self.state().reached.insert(by.node, by.directory);
     }
 
-    /// The connection of this host to another one has ended.
+    /// Records that the connection of this host to another one has ended.
     pub(super) fn lost(&self, peer: NodeId) {
         self.state().reached.remove(&peer);
     }
 
-    /// The process of another host has ended. Returns whether it was a newcomer.
+    /// Records that the process of another host has ended. Returns whether that host was admitted and waited to be
+    /// added to a group.
     pub(super) fn gone(&self, peer: NodeId) -> bool {
         let mut state = self.state();
         state.reached.remove(&peer);
@@ -150,7 +152,7 @@ impl Handler<ForgetNewcomer> for HostActor {
     type Result = ();
 
     fn handle(&mut self, ForgetNewcomer(peer): ForgetNewcomer, _: &mut Context<Self>) {
-        // It may have become a member meanwhile.
+        // Keep the connection if the waiting host has become a member meanwhile.
         if let Some(outbound) = self.outbound.as_ref().filter(|_| !self.inbound.gate.others().contains(&peer)) {
             outbound.forget(peer);
         }
@@ -174,7 +176,7 @@ mod tests {
         }
     }
 
-    /// Returns the nodes that wait for the group, and whether each of them is reached.
+    /// Returns the nodes that wait to be added to the group, and whether this host is connected to each of them.
     fn waiting(newcomers: &Newcomers) -> Vec<(u64, bool)> {
         newcomers.of(GROUP, Time::ZERO).iter().map(|node| (node.node_id.get(), node.is_reached)).collect()
     }

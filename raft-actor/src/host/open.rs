@@ -28,7 +28,7 @@ pub(crate) const GROUP: GroupId = GroupId::new(1);
 /// What a host has on its disk. All of it is durable.
 pub(super) struct Opened {
     pub(super) identity: Identity,
-    /// `None` if the log is not in a directory.
+    /// The open data directory. `None` if the log is not in a directory.
     pub(super) directory: Option<DataDirectory>,
     pub(super) storage: Box<dyn LogStorage>,
     pub(super) home: Home,
@@ -40,7 +40,7 @@ pub(super) struct Home {
     pub(super) node: NodeId,
     cluster: Arc<str>,
     disk: Arc<dyn Disk>,
-    /// The data directory. `None`: in memory.
+    /// Path of the data directory. `None` if the host keeps its data in memory.
     pub(super) path: Option<PathBuf>,
 }
 
@@ -123,7 +123,7 @@ impl Home {
     }
 }
 
-/// A log, the identity that belongs to it, and the directory that contains both. `None` if they are not in a directory.
+/// An open log, the identity of its host, and the data directory that contains both, if they are in one.
 struct OpenedLog {
     directory: Option<DataDirectory>,
     identity: Identity,

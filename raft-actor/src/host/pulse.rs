@@ -27,11 +27,11 @@ pub(super) struct LostAgain {
     pub(super) at: Time,
 }
 
-/// The group id in the envelope of a pulse. It names no group, because a pulse concerns all of them.
+/// The group id in the envelope of a host's sign of life. It names no group, because that message concerns all of them.
 const NO_GROUP: GroupId = GroupId::new(0);
 
 impl HostActor {
-    /// If a pulse is due, sends it to the other hosts, and tells the groups which hosts are silent.
+    /// If a sign of life is due, sends it to the other hosts, and tells the groups which hosts are silent.
     pub(super) fn keep_pulse(&mut self) {
         let now = self.resources.clock.now();
         if let Some((pulse, peers, silent)) = self.life_signs.beat(now)
@@ -48,7 +48,7 @@ impl HostActor {
         self.alarm.set(self.life_signs.next_deadline());
     }
 
-    /// Updates which hosts get pulses, after the members of a group may have changed.
+    /// Updates which hosts get signs of life from this one, after the members of a group may have changed.
     pub(super) fn follow_hosts(&mut self) {
         self.life_signs.follow(&self.inbound.gate.others(), self.resources.clock.now());
     }

@@ -67,7 +67,7 @@ pub(super) struct Shared {
     pub(super) groups: Arc<Groups>,
     host: Recipient<WithHost>,
     log: Recipient<WithLog>,
-    /// Whether no thread may be started.
+    /// Whether the host runs entirely on the caller's thread, and may start no other.
     pub(super) is_on_one_thread: bool,
     pub(super) defaults: Defaults,
     /// Counts the groups that were started, so that each gets another seed.
@@ -75,7 +75,7 @@ pub(super) struct Shared {
     pub(super) hold: Arc<HostHold>,
 }
 
-/// Options for groups that set none of their own, and the limit that the transport sets for all of them.
+/// Options for groups that set none of their own, and the transport's limit on the size of messages.
 pub(super) struct Defaults {
     pub(super) member: MemberOptions,
     pub(super) founders: BTreeMap<NodeId, String>,
@@ -253,8 +253,8 @@ impl RaftHost {
         Ok(config)
     }
 
-    /// Claims a group. An earlier caller may have given up while the log or the host was still working on the group. In
-    /// that case, waits for that work and tries again.
+    /// Takes the exclusive right to create, open or destroy a group. An earlier caller may have given up while the log
+    /// or the host was still working on the group. In that case, waits for that work and tries again.
     async fn claim<T>(
         &self,
         group: GroupId,

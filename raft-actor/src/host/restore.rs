@@ -79,7 +79,7 @@ pub(super) struct Loaded {
     pub(super) covered: SnapshotMeta,
     /// The sessions of clients at that entry, with the answers that are remembered for them.
     pub(super) sessions: Sessions,
-    /// What a state machine on disk has already stored of these values. `None`: nothing.
+    /// Which position and configuration a state machine on disk has already stored. `None` if it has stored none.
     pub(super) stored: Option<Stored>,
 }
 

@@ -36,7 +36,7 @@ impl HostBuilder {
     /// listen.
     ///
     /// # Examples
-    /// See [`RaftHost`].
+    /// The documentation of [`RaftHost`] has an example.
     pub async fn start_host(self) -> Result<RaftHost, StartError> {
         let host = self.launch(None).await?;
         let connected = host.with_host(|host, _| host.connect()).await;
@@ -66,8 +66,8 @@ impl HostBuilder {
     }
 }
 
-/// Returns the result of a start. If the start has failed, first stops the host, so that its directory and address are
-/// free.
+/// Returns the result of starting a host. If the start has failed, first stops the host, so that its directory and
+/// address are free.
 async fn or_stop<T>(host: &RaftHost, started: Result<T, GroupError>) -> Result<T, StartError> {
     let error = match started {
         Ok(started) => return Ok(started),

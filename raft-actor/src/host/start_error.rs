@@ -44,7 +44,7 @@ pub enum StartError {
         if snapshot.get() == 0 { "nothing".to_owned() } else { format!("everything through {snapshot}") }
     )]
     SnapshotMissing {
-        /// The data directory.
+        /// Path of the data directory in which the entries are missing.
         path: std::path::PathBuf,
         /// The node that owns the directory.
         node: NodeId,
@@ -60,7 +60,7 @@ pub enum StartError {
          cluster, let it join with an empty directory (--join) and add it again"
     )]
     LogMissing {
-        /// The data directory.
+        /// Path of the data directory whose log is gone.
         path: std::path::PathBuf,
         /// The node that owns the directory.
         node: NodeId,
@@ -71,7 +71,7 @@ pub enum StartError {
          backup (raftctl restore), or keep what is left (raftctl recover)"
     )]
     NobodyToRepair {
-        /// The data directory.
+        /// Path of the data directory with the damaged log.
         path: std::path::PathBuf,
         /// The node that owns the directory.
         node: NodeId,
@@ -117,9 +117,9 @@ pub enum StartError {
     /// The transport cannot listen.
     #[error("cannot listen on {address}: {source}")]
     Transport {
-        /// The address.
+        /// The address on which the transport tried to listen.
         address: String,
-        /// The error of the operating system.
+        /// The error that the operating system reported when the transport tried to listen.
         #[source]
         source: io::Error,
     },

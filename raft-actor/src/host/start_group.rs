@@ -20,12 +20,12 @@ use crate::log_storage::RecoveredGroup;
 use crate::state_machine::StateMachine;
 use crate::state_machine::snapshots::SnapshotStore;
 
-/// How long a group runs.
+/// Whether a group stops together with its host, or on its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lifetime {
-    /// The host's only group. They stop together.
+    /// The group is the host's only one, and both stop together.
     WithHost,
-    /// One of several groups. It stops when its last handle is dropped, and leaves the host running.
+    /// The group is one of several. It stops when its last handle is dropped, and leaves the host running.
     OfItsOwn,
 }
 
@@ -93,8 +93,8 @@ impl RaftHost {
         if !may_block || self.shared.is_on_one_thread {
             return Ok(work());
         }
-        // The work may use the host's data directory. So a host that is shut down waits until the work has ended
-        // (`preparing`), and a host whose caller gives up runs until the result is dropped as well (`hold`).
+        // The work may use the host's data directory. So `preparing` makes a shutdown of the host wait until the work
+        // has ended. If the caller gives up, `hold` keeps the host running until the result is dropped as well.
         let (preparing, hold) = (self.shared.groups.prepare(), Arc::clone(&self.shared.hold));
         let work = move || {
             let result = work();

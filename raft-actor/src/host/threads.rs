@@ -94,7 +94,8 @@ impl Drop for Inner {
     }
 }
 
-/// The threads that end with a host. A part that runs on another thread has none here.
+/// The threads that a host owns, and that end with it. A field is `None` if that part of the host runs on another
+/// thread.
 #[derive(Default)]
 pub(super) struct OwnThreads {
     pub(super) log: Option<Arbiter>,
@@ -154,7 +155,8 @@ pub(super) async fn on_a_thread<T: Send + 'static>(
     Ok(*result.downcast().expect("the work returns a T"))
 }
 
-/// Has no type parameters, so that the compiler generates the code that starts a thread only once.
+/// Runs `work` on a new thread. Has no type parameters, so that the compiler generates the code that starts a thread
+/// only once.
 async fn run_on_a_thread(name: &str, work: Box<dyn FnOnce() -> AnyResult + Send>) -> Result<AnyResult, StartError> {
     let (done, result) = oneshot::channel();
     let dispatch = tracing::dispatcher::get_default(Clone::clone);

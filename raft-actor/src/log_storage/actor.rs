@@ -115,7 +115,7 @@ impl LogShare {
         Arc::clone(&self.counters)
     }
 
-    /// Returns what a node needs to queue writes for the log's actor, `flush`.
+    /// Returns what a node needs to queue writes for the log's actor. `flush` is the address of that actor.
     pub(crate) fn orders_to(&self, flush: Recipient<Flush>) -> LogOrders {
         LogOrders::Sent { share: self.clone(), flush }
     }
@@ -131,7 +131,7 @@ impl LogShare {
 pub(crate) enum LogOrders {
     /// The node queues its writes for the log's actor, which performs the writes of all nodes together.
     Sent {
-        /// Contains the queue of writes.
+        /// The data that the log shares with the nodes, including the queue of writes.
         share: LogShare,
         /// The log's actor. It is notified when a write is added to the empty queue.
         flush: Recipient<Flush>,
@@ -139,7 +139,7 @@ pub(crate) enum LogOrders {
     /// The node calls the log directly, because both are on the same thread. This log is volatile, so its writes need
     /// no sync.
     Here {
-        /// The log.
+        /// The log storage that the node writes to directly.
         storage: Rc<RefCell<Box<dyn LogStorage>>>,
         /// The log's actor, which stops the host if the log fails.
         refused: RefusedBy,
@@ -223,7 +223,7 @@ pub(crate) struct LogStorageActor {
 
 /// Data that was written and not synced yet.
 struct Written {
-    /// When the write began.
+    /// When the write to the log began, to measure how long it takes together with its sync.
     began: Time,
     newest: BTreeMap<GroupId, WriteSeq>,
     counts: LogCounts,

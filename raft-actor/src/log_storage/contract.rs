@@ -32,7 +32,7 @@ pub use model::Model;
 /// ([`is_volatile`](LogStorage::is_volatile)) is not opened again.
 ///
 /// # Panics
-/// If the log violates the contract.
+/// Panics if the log under test violates the contract.
 pub fn check<L: LogStorage>(mut open: impl FnMut(usize) -> L) {
     let cases: &[fn(&mut Subject<'_, L>)] = &[
         a_group_that_was_never_written_is_empty,

@@ -12,7 +12,7 @@ use crate::latency::Histogram;
 /// Number of syncs, writes and entries since the host started, for all its groups together. Shows how many writes share
 /// a sync.
 ///
-/// All zero if the log does not use a disk. With them comes the free space of the disk.
+/// The counts are all zero if the log does not use a disk. This struct also reports the free space of the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 #[non_exhaustive]
 pub struct LogCounts {
@@ -26,7 +26,7 @@ pub struct LogCounts {
     pub disk_free_bytes: Option<u64>,
 }
 
-/// Stands for a free space that is not known.
+/// The value that is stored when the free space of the disk is not known.
 const UNKNOWN: u64 = u64::MAX;
 
 /// The counters, written by the log and readable from any thread.
@@ -54,7 +54,7 @@ impl Default for LogCounters {
 }
 
 impl LogCounters {
-    /// Adds the counts of one sync to the totals. It took this long, together with its write.
+    /// Adds the counts of one sync to the totals. `took` is the duration of the sync together with its write.
     pub(super) fn synced(&self, done: LogCounts, took: Duration) {
         self.sync_times.record(took, 1);
         self.syncs.fetch_add(done.syncs, Ordering::Relaxed);
@@ -67,7 +67,8 @@ impl LogCounters {
         self.disk_free_bytes.store(free_bytes.unwrap_or(UNKNOWN), Ordering::Relaxed);
     }
 
-    /// Returns the counts. Each is exact, but they may differ by the time between the reads.
+    /// Returns the log's counts. Each is exact, but they are read one by one, so they may be from slightly different
+    /// moments.
     pub(crate) fn read(&self) -> LogCounts {
         let free = self.disk_free_bytes.load(Ordering::Relaxed);
         LogCounts {

@@ -48,7 +48,7 @@ impl DataDirectory {
     /// Like [`open`](Self::open), on a given disk instead of the machine's file system.
     ///
     /// # Errors
-    /// As for [`open`](Self::open).
+    /// Fails for the same reasons as [`open`](Self::open).
     pub fn open_on(disk: Arc<dyn Disk>, path: impl Into<PathBuf>) -> Result<Self, LogError> {
         let path = path.into();
         disk.create_directory(&path).map_err(io_error("open the data directory", &path))?;

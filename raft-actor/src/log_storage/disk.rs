@@ -37,26 +37,27 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     /// Creates a directory and its missing parents, durably. Succeeds if the directory already exists.
     ///
     /// # Errors
-    /// The error of the operating system; [`ErrorKind::NotADirectory`] if something else has this name.
+    /// Fails if the operating system cannot create the directory; with [`ErrorKind::NotADirectory`] if something else
+    /// has this name.
     fn create_directory(&self, path: &Path) -> io::Result<()>;
 
     /// Returns the names of everything in a directory, in no particular order.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system cannot list the directory.
     fn list(&self, directory: &Path) -> io::Result<Vec<String>>;
 
     /// Creates an empty file for reading and writing. If the file exists, it is emptied.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system cannot create the file.
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
 
     /// Like [`create`](Disk::create), for a file that is not strictly needed: fails at once if the process has no free
     /// file descriptor, instead of waiting for one. The default calls `create`.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system cannot create the file.
     fn create_ahead(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
         self.create(path)
     }
@@ -64,14 +65,14 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     /// Opens an existing file for reading and writing.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system cannot open the file.
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>>;
 
     /// Opens an existing file for reading only. It may be on a read-only file system, or belong to another user. The
     /// default calls [`open`](Disk::open).
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system cannot open the file.
     fn open_to_read(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
         self.open(path)
     }
@@ -79,33 +80,33 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     /// Renames a file. Replaces the file that had the new name.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system cannot rename the file.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
     /// Removes a file.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system cannot remove the file.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
     /// Makes the names in a directory durable.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system cannot sync the directory.
     fn sync_directory(&self, directory: &Path) -> io::Result<()>;
 
     /// Locks a file exclusively, even within this process, until the lock is dropped. Returns `None` if the file is
     /// already locked. Creates the file if needed.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system reports an error when it opens or locks the file.
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>>;
 
     /// Returns the free space of the file system that contains a directory, in bytes, as far as this process may use it.
     /// The default returns `None`: the space is unknown or without a limit.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system reports an error when it is asked for the free space.
     fn free_bytes(&self, directory: &Path) -> io::Result<Option<u64>> {
         let _ = directory;
         Ok(None)
@@ -116,7 +117,7 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     /// [`sync_directory`](Disk::sync_directory).
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system cannot link or copy the file.
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
         copy(self, from, to)
     }
@@ -132,26 +133,26 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
     /// Returns the file's length in bytes.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system cannot determine the file's length.
     fn length(&self) -> io::Result<u64>;
 
     /// Reads at `offset` until `buffer` is full or the file ends. Returns the number of bytes read.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system cannot read the file.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
 
     /// Writes all of `bytes` at `offset`. The file grows if needed.
     ///
     /// # Errors
-    /// The error of the operating system. Any part of the bytes may have been written.
+    /// Fails if the operating system cannot write to the file. Any part of the bytes may have been written then.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
 
     /// Makes everything durable that was written to this file.
     ///
     /// # Errors
-    /// The error of the operating system. After an error, the content of the disk is unknown, even if a later sync
-    /// succeeds.
+    /// Fails if the operating system cannot sync the file. After an error, the content of the disk is unknown, even if
+    /// a later sync succeeds.
     fn sync_data(&self) -> io::Result<()>;
 
     /// Makes the file at least `length` bytes long and allocates their space, so that writing there never fails for lack
@@ -168,7 +169,7 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
     /// Frees the space after the first `length` bytes, if the file system supports this. The default does nothing.
     ///
     /// # Errors
-    /// The error of the operating system.
+    /// Fails if the operating system reports an error when it truncates the file.
     fn truncate(&self, length: u64) -> io::Result<()> {
         let _ = length;
         Ok(())

@@ -12,20 +12,20 @@ pub enum LogError {
     Io {
         /// What was attempted, as a verb: `open`, `write to`, `sync`.
         action: &'static str,
-        /// The file or directory.
+        /// Path of the file or directory on which the operation failed.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The error that the operating system reported for the operation.
         #[source]
         source: io::Error,
     },
     /// A record that was durable cannot be read any more.
     #[error("{path} is damaged at byte {offset}: {what}. {advice}")]
     Damaged {
-        /// The file.
+        /// Path of the damaged file.
         path: PathBuf,
         /// Position of the damage, in bytes from the start of the file.
         offset: u64,
-        /// What is wrong at that position.
+        /// A description of the damage, for the error message.
         what: &'static str,
         /// What the operator can do about the damage.
         advice: &'static str,
@@ -33,17 +33,17 @@ pub enum LogError {
     /// Another process is using the directory.
     #[error("{path} is in use by another process; stop that one first, or choose another directory")]
     Locked {
-        /// The directory.
+        /// Path of the directory that is in use.
         path: PathBuf,
     },
     /// The directory belongs to another node or cluster.
     #[error("{path} belongs to {found}, not to {expected}; check --data-dir, --id and --cluster")]
     Foreign {
-        /// The directory.
+        /// Path of the directory that has another owner.
         path: PathBuf,
         /// The node and cluster that own the directory.
         found: String,
-        /// The node and cluster that tried to open it.
+        /// The node and cluster that tried to open the directory.
         expected: String,
     },
     /// A backup was to be restored into the directory, but the directory is not empty.
@@ -52,27 +52,27 @@ pub enum LogError {
          one away, or name another"
     )]
     NotEmpty {
-        /// The directory.
+        /// Path of the directory into which the backup was to be restored.
         path: PathBuf,
-        /// Something that the directory contains.
+        /// Path of one of the files or directories that are in the way of the restore.
         found: PathBuf,
     },
     /// A crash or an error has interrupted the restore of a backup, so the directory is incomplete.
     #[error("a backup was being restored into {path}, and that did not end; restore it again, into the same directory")]
     HalfRestored {
-        /// The directory.
+        /// Path of the incompletely restored directory.
         path: PathBuf,
     },
-    /// A later version has written the directory.
+    /// A newer build has written the directory, in a format that this build cannot read.
     #[error(
         "{path} has format version {found}, and this build reads up to {supported}: a newer build wrote it; start that one"
     )]
     Version {
-        /// The file.
+        /// Path of the file that has the newer format.
         path: PathBuf,
-        /// The version found.
+        /// The format version of the file.
         found: u32,
-        /// The newest version that this build reads.
+        /// The newest format version that this build reads.
         supported: u32,
     },
     /// An earlier write or sync failed. The content of the disk is unknown until the log is opened again.

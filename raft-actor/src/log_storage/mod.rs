@@ -72,8 +72,8 @@ pub trait LogStorage: Send + 'static {
     /// Makes all previous writes durable.
     ///
     /// # Errors
-    /// As for [`write`](LogStorage::write). Never retry a failed sync, because the content of the disk is unknown after
-    /// it.
+    /// Fails like [`write`](LogStorage::write). Never retry a failed sync, because the content of the disk is unknown
+    /// after it.
     fn sync(&mut self) -> Result<(), LogError>;
 
     /// Returns a reader for other threads.
@@ -88,7 +88,7 @@ pub trait LogStorage: Send + 'static {
     /// writes. Returns whether there is more to do.
     ///
     /// # Errors
-    /// As for [`write`](LogStorage::write).
+    /// An error stops the log, like an error of [`write`](LogStorage::write).
     fn idle(&mut self) -> Result<bool, LogError> {
         Ok(false)
     }
@@ -111,7 +111,7 @@ pub trait LogStorage: Send + 'static {
     /// same disk, for example a snapshot, found the disk full.
     ///
     /// # Errors
-    /// As for [`write`](LogStorage::write).
+    /// An error stops the log, like an error of [`write`](LogStorage::write).
     fn make_room(&mut self) -> Result<(), LogError> {
         Ok(())
     }
@@ -121,7 +121,8 @@ pub trait LogStorage: Send + 'static {
     /// interrupted write, and the batch would be dropped without a warning although it was acknowledged.
     ///
     /// # Errors
-    /// As for [`write`](LogStorage::write). Data that was durable before stays durable.
+    /// An error stops the log, like an error of [`write`](LogStorage::write). Data that was durable before stays
+    /// durable.
     fn close(&mut self) -> Result<(), LogError> {
         Ok(())
     }

@@ -46,7 +46,7 @@ struct NextBatch {
 }
 
 impl ApplyFeed {
-    /// Returns a feed that continues after `applied`, the last entry that the state machine has applied.
+    /// Starts feeding the state machine after `applied`, the last entry that it has applied.
     pub(super) fn new(applied: LogIndex) -> Self {
         Self {
             target: applied,
@@ -85,7 +85,7 @@ impl ApplyFeed {
         self.reading = true;
     }
 
-    /// The read from disk has ended, with or without success.
+    /// Records that reading entries from disk has ended, with or without success.
     fn read_done(&mut self) {
         self.reading = false;
     }
@@ -109,8 +109,8 @@ impl ApplyFeed {
         self.target = self.target.max(through);
     }
 
-    /// The state machine has stopped applying. It still gets entries, so that it can fail their callers. These entries
-    /// do not count towards the limit, because it does not apply them.
+    /// Records that the state machine has stopped applying. It still gets entries, so that it can fail their callers.
+    /// These do not count towards the limit on unapplied bytes, because it does not apply them.
     fn halt(&mut self) {
         self.halted = true;
         self.inflight.clear();

@@ -1,6 +1,6 @@
 //! Requests of clients: accepts them from this node's handles and from other nodes, and serves them if this node leads.
 //!
-//! What happens to requests that another node has to serve is in [`to_leader`](super::to_leader).
+//! The module [`to_leader`](super::to_leader) handles the requests that another node has to serve.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ pub(super) struct Proposing {
     waiting: Waiting,
     /// Whether the node has inserted an entry before these commands that tells the state machine the time.
     has_tick: bool,
-    /// When that was.
+    /// When the commands were passed to the consensus core.
     at: Time,
 }
 
@@ -32,7 +32,8 @@ impl StreamHandler<ClientBatch> for RaftNode {
         self.settle(ctx);
     }
 
-    /// The queue was closed. Unless the node has closed it itself, the last handle was dropped.
+    /// Called when the queue of client requests was closed. Unless the node has closed it itself, the last handle was
+    /// dropped.
     fn finished(&mut self, ctx: &mut Context<Self>) {
         if self.shutdown.is_none() {
             self.stop(StopReason::Dropped, ctx);
@@ -121,7 +122,7 @@ impl RaftNode {
         self.new_sessions.holds_writes
     }
 
-    /// Handles the core's answer to the proposal of this step.
+    /// Handles the consensus core's decision to append or refuse the commands that were just proposed.
     pub(super) fn proposed(&mut self, outcome: ProposalOutcome) {
         let Some(Proposing { waiting, has_tick, at }) = self.proposing.take() else { return };
         let failure = match outcome {

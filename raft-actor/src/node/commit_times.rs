@@ -17,7 +17,7 @@ pub(super) struct CommitTimes {
 }
 
 impl CommitTimes {
-    /// Returns a value that records its measurements in `times`.
+    /// Creates a tracker of commit times that records them in the histogram `times`.
     pub(super) fn new(times: Arc<Histogram>) -> Self {
         Self { appended: VecDeque::new(), times }
     }

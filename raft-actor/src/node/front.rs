@@ -56,8 +56,8 @@ impl Front {
             Some(status) if has_same_members => {
                 status.refresh(raft, cannot_apply, versions.0, now);
                 status.was_removed = self.was_removed;
-                // Compare with a new status, but only at some steps. At every step, this would take a tenth of a
-                // simulation's time.
+                // In debug builds, check the updated status against a newly built one, but only at some steps. At every
+                // step, this would take a tenth of a simulation's time.
                 if cfg!(debug_assertions) && now.as_micros().is_multiple_of(8) {
                     assert_eq!(*status, fresh());
                 }
@@ -111,7 +111,7 @@ impl Front {
     }
 }
 
-/// See [`Front::client_batches`].
+/// The stream of the clients' requests that [`Front::client_batches`] returns.
 pub(super) struct ClientBatches {
     queue: Arc<ClientQueue>,
     turn: Turn,

@@ -16,9 +16,9 @@ pub(super) enum LeaderRequest {
     /// Callers of linearizable reads. The queries stay with the callers until the state machine answers them.
     /// `by_lease`: the leader may rely on its lease instead of asking a majority.
     Read { waiting: Waiting, by_lease: bool },
-    /// A membership change. Boxed, because it is much larger than the other requests.
+    /// A request to change the membership. Boxed, because it is much larger than the other requests.
     Change(Box<Change>),
-    /// A leadership transfer.
+    /// A request to transfer the leadership.
     Transfer(Transfer),
 }
 
@@ -36,8 +36,8 @@ impl LeaderRequest {
         matches!(self, Self::Read { .. })
     }
 
-    /// Returns whether this request may be sent again if its answer is lost. A read changes nothing. A transfer joins
-    /// the one that is in progress, or finds that another node leads.
+    /// Returns whether this request may be sent again if its answer is lost. A read changes nothing. A repeated
+    /// leadership transfer joins the one that is in progress, or finds that another node leads.
     pub(super) fn may_repeat(&self) -> bool {
         matches!(self, Self::Read { .. } | Self::Transfer(_))
     }

@@ -17,10 +17,10 @@ use crate::state_machine::command::{self, Stamp};
 /// of their own. If the stamp is older, the leader first appends an entry with a new one.
 const RESOLUTION_MS: u64 = 10;
 
-/// The log time as this server knows it.
+/// This server's view of the log time: the clock whose values the leader stamps on commands.
 #[derive(Debug)]
 pub(super) struct LogTime {
-    /// The log time at the moment `base_at`.
+    /// The log time in milliseconds when the local clock showed `base_at`. Later log times are counted from here.
     base_ms: u64,
     base_at: Time,
     /// The last time stamp that the state machine has applied.
@@ -58,7 +58,7 @@ impl LogTime {
 
     /// The state machine has applied entries. `time_ms`: the last time stamp that it has applied.
     pub(super) fn applied(&mut self, time_ms: u64, now: Time) {
-        // The entries of elections and membership changes have no time stamp.
+        // `time_ms` may not have advanced, because the entries of elections and membership changes have no time stamp.
         let is_new = time_ms > self.applied_ms;
         self.applied_ms = self.applied_ms.max(time_ms);
         // A follower continues from the leader's last stamp, even if its own count is ahead: its clock may be too fast.
@@ -199,7 +199,8 @@ mod tests {
         assert_eq!(stamped(&time, at_ms(10_000)), 1_200);
     }
 
-    /// The entries of elections and membership changes say nothing about the time.
+    /// The entries of elections and membership changes have no time stamp, so applying them must not set the log time
+    /// back.
     #[test]
     fn an_entry_without_a_stamp_takes_no_time_back() {
         let mut time = LogTime::new(Duration::from_millis(500), 1_000, at_ms(0));

@@ -48,7 +48,7 @@ impl Change {
     }
 }
 
-/// The changes that may be in the log and are not answered yet.
+/// The membership changes that may be in the log, and whose callers have no answer yet.
 #[derive(Default)]
 pub(super) struct Changes {
     /// The change that was passed to the core, until the core accepts or refuses it within the same step.
@@ -110,7 +110,7 @@ impl RaftNode {
         }
     }
 
-    /// Handles the core's answer to the change of this step.
+    /// Handles the consensus core's decision to begin or refuse the membership change that was just requested.
     pub(super) fn change_answered(&mut self, outcome: Result<LogPosition, MembershipRefusal>) {
         let Some(change) = self.changes.asking.take() else { return };
         match outcome {
@@ -175,8 +175,8 @@ impl RaftNode {
         self.changes.in_doubt.push((term, change));
     }
 
-    /// Decides about the changes in doubt as soon as an entry of the next leader's own term is committed. If the former
-    /// leader's change is not in this node's log by then, it will never happen.
+    /// Resolves the forwarded membership changes that a former leader never answered, as soon as an entry of the next
+    /// leader's own term is committed. If such a change is not in this node's log by then, it will never happen.
     fn look_at_doubted_changes(&mut self) {
         let (log, term) = (self.raft.log(), self.raft.term());
         if self.changes.in_doubt.is_empty() || log.term_at(self.raft.commit()) != Some(term) {

@@ -17,7 +17,7 @@ use crate::transport::{ClientRequest, Credit, DirectoryId};
 #[rtype(result = "()")]
 pub(crate) struct Received {
     pub(crate) envelope: Envelope,
-    /// Lets the sender send more. Returned when this message has been processed.
+    /// Flow control credit. It is released when this message has been processed, which lets the sender send more.
     pub(crate) credit: Credit,
 }
 
@@ -26,7 +26,7 @@ pub(crate) struct Received {
 #[rtype(result = "()")]
 pub(crate) struct RemoteClientRequest {
     pub(crate) request: ClientRequest,
-    /// Lets the client send more. Returned when the request has been accepted.
+    /// Flow control credit. It is released when the request has been accepted, which lets the client send more.
     pub(crate) credit: Credit,
 }
 
@@ -88,11 +88,11 @@ pub(crate) struct StopNode {
 pub(crate) enum Unreadable {
     /// Entries of the log cannot be read.
     Log(LogError),
-    /// The snapshot.
+    /// A snapshot cannot be read.
     Snapshot {
-        /// The damaged snapshot.
+        /// The id of the damaged snapshot.
         id: SnapshotId,
-        /// The damage.
+        /// The error that occurred when the snapshot was read.
         error: SnapshotError,
     },
 }
@@ -109,7 +109,7 @@ pub(crate) struct GroupStopped {
 #[derive(Debug, Clone, Message)]
 #[rtype(result = "()")]
 pub(crate) struct MembersChanged {
-    /// The group.
+    /// The group whose members have changed.
     pub(crate) group: GroupId,
     /// The index of the last committed configuration.
     pub(crate) committed: LogIndex,

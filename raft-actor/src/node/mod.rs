@@ -127,8 +127,8 @@ pub(crate) struct RaftNode {
     /// Whether a committed configuration has removed this node, in this run.
     was_removed: bool,
     suspension: Suspension,
-    /// The number of the last loss of entries at another member that this node has reported. The core numbers these
-    /// losses.
+    /// The consensus core numbers each case in which another member has lost entries. This is the number of the last
+    /// case that this node has reported.
     losses_told: u64,
     /// The term that this node leads and the index of its no-op, until the no-op is applied here.
     unapplied_noop: Option<(Term, LogIndex)>,
@@ -145,7 +145,8 @@ pub(crate) struct RaftNode {
 struct Done {
     persisted: Option<Persisted>,
     applied: Option<Applied>,
-    /// Whether the node is already passing such results to the core. The steps that this causes only add theirs.
+    /// Whether the node is already passing results of effects to the core. Steps that this causes only add their
+    /// results, instead of passing them on themselves.
     is_in_hand: bool,
 }
 
@@ -450,8 +451,8 @@ impl Handler<Received> for RaftNode {
             // The host handles pulses, the signs of life between hosts, itself.
             Body::Pulse(_) => {}
             Body::SnapshotChunk(chunk) => {
-                // The sender of the snapshot may send more once the credit is returned. So keep the credit until the
-                // chunk is written.
+                // The sender of the snapshot may send more once its flow control credit is released. So keep the credit
+                // until the chunk is written.
                 self.snapshot_chunk(from, chunk, credit, ctx);
                 return self.settle(ctx);
             }

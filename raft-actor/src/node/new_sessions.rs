@@ -16,7 +16,7 @@ use raft_consensus::{Commands, LogIndex};
 
 use crate::state_machine::{SharedSessions, command};
 
-/// The sessions that begin in entries of this leader.
+/// Tracks the client sessions that begin in entries which this leader has proposed and not applied yet.
 #[derive(Debug)]
 pub(super) struct NewSessions {
     /// The sessions that the state machine has applied.
@@ -28,7 +28,8 @@ pub(super) struct NewSessions {
     /// The clients whose first command is in the log, but is not applied here yet. Each item belongs to one proposal,
     /// and begins with the index of its last entry: once that is applied, the item is removed.
     under_way: VecDeque<(LogIndex, Vec<String>)>,
-    /// The names of all clients in `proposing` and `under_way`.
+    /// The names of all clients that begin a session in the current proposal (`proposing`) or in an entry that is not
+    /// applied yet (`under_way`).
     names: BTreeSet<String>,
     /// The index of the last entry of the last proposal that contained commands of sessions.
     last: LogIndex,
@@ -88,7 +89,8 @@ impl NewSessions {
         }
     }
 
-    /// The core has decided on the proposal. `last`: its last entry, if it was appended.
+    /// Records that the core has appended or refused the proposed commands. `last`: their last entry, if they were
+    /// appended.
     pub(super) fn proposed(&mut self, last: Option<LogIndex>) {
         let clients = std::mem::take(&mut self.proposing);
         match last {

@@ -27,7 +27,7 @@ pub(crate) struct Machine {
     pub(crate) restore: Recipient<Restore>,
 }
 
-/// The parts of a node.
+/// Everything that the host passes to a new node.
 pub(crate) struct NodeParts {
     pub(crate) raft: Raft,
     pub(crate) clock: Clock,
@@ -52,7 +52,8 @@ pub(crate) struct NodeParts {
     pub(crate) sessions: SharedSessions,
     /// How long an unused session is remembered.
     pub(crate) session_lifetime: Duration,
-    /// See [`HostBuilder::snapshot_expansion`](crate::HostBuilder::snapshot_expansion).
+    /// The factor that makes snapshots rarer as the state grows; see
+    /// [`HostBuilder::snapshot_expansion`](crate::HostBuilder::snapshot_expansion).
     pub(crate) snapshot_expansion: u32,
     /// A number that differs each time the node starts.
     pub(crate) run: u64,

@@ -133,7 +133,7 @@ impl Peers {
         self.leaving.retain(|_, at| *at > now);
     }
 
-    /// Returns when to call [`hang_up`](Self::hang_up).
+    /// Returns when the next connection to a removed member is to be closed with [`hang_up`](Self::hang_up).
     pub(super) fn earliest_deadline(&self) -> Time {
         self.leaving.values().copied().min().unwrap_or(Time::NEVER)
     }

@@ -32,7 +32,8 @@ hears!(BecameFollower);
 hears!(BecameCandidate);
 hears!(NodeStopped);
 
-/// Returns the number of events. The answer comes after all earlier messages have been handled.
+/// Asks the listener for the number of events that it has received. It answers after it has handled all earlier
+/// messages.
 #[derive(Message)]
 #[rtype(result = "usize")]
 struct Count;

@@ -212,7 +212,7 @@ fn a_client_that_acknowledges_what_it_has_yet_to_send_is_refused() {
         let once = Once { client: "mallory", sequence: 101, acknowledged: 100, may_open: true };
         let mut framed = Vec::new();
         begin_once(&once, &mut framed).expect("plausible");
-        // The sequence comes after the tag, the stamp and the flags.
+        // Overwrite the command's sequence number, which comes after the tag, the time stamp and the flags.
         framed[14..22].copy_from_slice(&sequence.to_le_bytes());
         framed.extend_from_slice(&encoded("a"));
         Bytes::from(framed)

@@ -1,4 +1,5 @@
-//! Tests of the clients' side. Most of them check that no caller waits for ever.
+//! Tests of the handle and the queue through which clients send requests. Most of them check that no caller waits for
+//! ever.
 
 mod events;
 mod forward;

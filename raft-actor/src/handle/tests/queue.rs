@@ -175,7 +175,7 @@ fn a_command_larger_than_the_queue_is_told_its_size() {
     assert!(!error.maybe_applied());
 }
 
-/// The transport could not send such a command. It would be sent again and again, and would block all later ones.
+/// The transport could not send an oversized command. It would be sent again and again, and would block all later ones.
 #[test]
 fn a_command_too_large_to_be_replicated_is_refused_at_the_edge_and_when_it_was_forwarded() {
     let (queue, node) = words();
@@ -291,8 +291,8 @@ fn a_batch_is_limited_in_bytes_but_never_empty() {
     assert!(node.batch().is_none());
 }
 
-/// Has `skip_serializing_if` without `default`. This mistake is easy to make, and no member could decode such a
-/// command.
+/// A command that no member could decode, because it has `skip_serializing_if` without `default`. This mistake is easy
+/// to make.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct OneWay {
     #[serde(skip_serializing_if = "is_zero")]

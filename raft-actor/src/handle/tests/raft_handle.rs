@@ -20,7 +20,7 @@ use crate::handle::{
 };
 use crate::latency::GroupLatencies;
 
-/// A host that only counts calls.
+/// A stand-in for the host that only counts how often it is shut down and dropped.
 #[derive(Default)]
 struct Host {
     shutdowns: Arc<AtomicUsize>,

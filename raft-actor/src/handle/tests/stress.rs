@@ -64,7 +64,7 @@ fn settle_somehow(mut part: Waiting, writes: bool, rng: &mut StdRng, elsewhere: 
         }
         3 => drop(part.answers()),
         _ => {
-            // Another thread answers them, while the node may expire them.
+            // Another thread answers these callers, while the node may time them out.
             let answers = part.answers();
             elsewhere.send(Task { part, answers, writes }).expect("the other thread outlives this one");
         }
@@ -194,7 +194,7 @@ fn closing_in_the_middle_of_a_rush_leaves_nobody_behind() {
                     answered += 1;
                 }
             }
-            // The last batch was taken out but not answered.
+            // Take one last batch of requests out of the queue, and leave it unanswered.
             let taken = node.batch();
             if seed % 2 == 0 {
                 node.close(Failure::ShuttingDown);

@@ -63,7 +63,7 @@ impl Queue<Words> {
 }
 
 impl ClientQueue {
-    /// Returns what a node gets if it polls now.
+    /// Returns the batch of requests that a node would get if it polled the queue now.
     pub(super) fn batch(&self) -> Option<ClientBatch> {
         match self.poll_batch(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(batch) => batch,
@@ -124,7 +124,7 @@ pub(super) fn block_on<F: Future>(future: F) -> F::Output {
     }
 }
 
-/// Counts how often it was woken.
+/// A waker that counts how often it was woken.
 #[derive(Default)]
 pub(super) struct Wakes(AtomicUsize);
 
@@ -140,7 +140,7 @@ impl Wake for Wakes {
     }
 }
 
-/// Returns an outlet, and the list in which it stores the replies.
+/// Returns a function that stands in for sending replies to another node, and the list in which it stores them.
 pub(super) fn outlet() -> (Outlet, Arc<Mutex<Vec<ForwardReply>>>) {
     let replies = Arc::<Mutex<Vec<ForwardReply>>>::default();
     let kept = Arc::clone(&replies);

@@ -1,4 +1,4 @@
-//! Tests of callers in the form in which the node holds them.
+//! Tests of `Waiting`, in which a node keeps the callers that wait for an answer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -21,7 +21,8 @@ use crate::transport::{Credentials, Hello, Incarnation};
 
 const UNKNOWN: Incarnation = Incarnation(0);
 
-/// Returns the incarnation of another host. It may have learned it only after it was started.
+/// Returns the incarnation of the cluster that another host belongs to. If that host has learned it only after its
+/// start, it is in the credentials.
 pub(super) fn incarnation_of(other: &Hello, credentials: &Credentials) -> Incarnation {
     if other.incarnation == UNKNOWN { credentials.incarnation } else { other.incarnation }
 }
@@ -36,7 +37,7 @@ impl State {
         if ours != UNKNOWN && theirs != UNKNOWN {
             return ours == theirs;
         }
-        // One of the two hosts has joined and not learned its incarnation yet.
+        // One of the two hosts has joined, and does not know yet to which incarnation of the cluster it belongs.
         let (known, is_blank) =
             if ours == UNKNOWN { (theirs, self.is_blank()) } else { (ours, credentials.configured.is_empty()) };
         let is_known_disk = || self.identity.peers.get(&other.node) == Some(&other.directory);
@@ -48,7 +49,7 @@ impl State {
         self.latest.values().all(|(latest, _)| *latest == LogIndex::ZERO)
     }
 
-    /// Takes over the incarnation of a leader, durably. Returns whether that has succeeded.
+    /// Durably adopts the incarnation of the cluster that a leader belongs to. Returns whether that has succeeded.
     fn join_history_of(&mut self, leader: NodeId, incarnation: Incarnation) -> bool {
         self.identity.incarnation = incarnation;
         if self.closed {
@@ -66,18 +67,20 @@ impl State {
     }
 }
 
-/// Who sends a message, as far as it matters to a host that does not know its incarnation.
+/// The role of a message's sender. It matters to a host that does not know yet to which incarnation of the cluster it
+/// belongs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sender {
-    /// Only a leader sends such a message.
+    /// The message is of a kind that only a leader sends.
     Leader,
-    /// Only a candidate sends such a message.
+    /// The message is of a kind that only a candidate sends.
     Candidate,
     Any,
 }
 
 impl Gate {
-    /// Returns whether [`takes_from`](Self::takes_from) must be asked about each message. Nearly always `false`.
+    /// Returns whether each incoming message must be checked with [`takes_from`](Self::takes_from), because its sender
+    /// may belong to another incarnation of the cluster. Nearly always `false`.
     pub(crate) fn is_undecided(&self) -> bool {
         self.is_undecided.load(Ordering::Acquire)
     }
@@ -97,7 +100,7 @@ impl Gate {
         let is_unknown = state.identity.incarnation == UNKNOWN;
         self.is_undecided.store(is_unknown || !state.strangers.is_empty(), Ordering::Release);
         // A candidate of an old cluster could raise the term of a host without entries, which disturbs the leader that
-        // adds it. Nobody needs its vote yet.
+        // adds this host. No election needs this host's vote yet.
         let is_useless = sender == Sender::Candidate && is_unknown && state.is_blank();
         (!is_useless && !state.strangers.contains(&peer), to_disconnect)
     }

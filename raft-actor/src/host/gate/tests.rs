@@ -1,11 +1,11 @@
-//! Which hosts may connect, and which get a vote.
+//! Tests of which hosts may connect, and which get a vote.
 
 use super::*;
 use crate::transport::DirectoryId;
 
 const CLUSTER: &str = "c";
 const GROUP: GroupId = GroupId::new(1);
-/// The credentials of a host whose directory is in no configuration.
+/// What a host presents when it connects if no configuration records its data directory.
 const NOTHING: Credentials = Credentials {
     configured: BTreeMap::new(),
     incarnation: Incarnation(0),
@@ -33,12 +33,12 @@ fn identity() -> Identity {
     Identity::new(hello.node, CLUSTER, hello.incarnation, hello.directory)
 }
 
-/// Returns the gate of node 1 of three, in memory.
+/// Returns the `Gate`, which admits other hosts, of node 1 of three. Its identity is in memory.
 fn gate() -> Gate {
     Gate::new(hello(1, 11), founders(3), identity(), None)
 }
 
-/// Returns the gate of node 1 of three, with the identity in this directory.
+/// Returns the `Gate`, which admits other hosts, of node 1 of three. Its identity is in this directory.
 fn gate_in(path: &std::path::Path) -> Gate {
     let mut directory = DataDirectory::open(path).expect("opens");
     let identity = directory.identity().cloned().unwrap_or_else(|| {
@@ -62,7 +62,7 @@ fn a_directory_gets_a_vote_when_all_other_founders_have_confirmed_it() {
     assert!(!gate.confirmed(&hello(3, 33)), "that was news once");
 }
 
-/// The same id returns with an empty disk.
+/// A known node connects again with the same id and an empty disk.
 #[test]
 fn a_wiped_disk_is_refused_and_its_confirmation_does_not_count() {
     let gate = gate();
@@ -339,10 +339,10 @@ fn a_host_that_joins_replays_old_configurations_and_keeps_its_leader() {
     assert_eq!(gate.credentials(), shows(10));
 }
 
-/// The incarnation of a cluster that was recovered from the one of [`hello`].
+/// Identifies a cluster that was recovered from the original cluster, which the hosts of [`hello`] belong to.
 const RECOVERED: Incarnation = Incarnation(5);
 
-/// Returns the gate of a host that has joined, with an identity in this directory.
+/// Returns the `Gate`, which admits other hosts, of a host that has joined. Its identity is in this directory.
 fn joined(path: &std::path::Path) -> Gate {
     let mut directory = DataDirectory::open(path).expect("opens");
     let hello = Hello { incarnation: Incarnation::default(), ..hello(4, 44) };

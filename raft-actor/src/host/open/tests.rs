@@ -70,7 +70,8 @@ fn a_crash_before_the_log_is_noted_founds_nothing_twice() {
     let place = tempfile::tempdir().expect("a directory");
     let mut identity = identity_only(place.path());
     drop(open_in(place.path()).expect("opens"));
-    // Restore the state before the last step: the log contains the founding entry, and the identity does not say so.
+    // Restore the state before the last step of the founding: the log contains the founding entry, and the identity
+    // file does not record that yet.
     identity.has_log = false;
     std::fs::remove_file(place.path().join("identity")).expect("removes");
     let wal = place.path().join("wal");

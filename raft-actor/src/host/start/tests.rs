@@ -110,7 +110,8 @@ async fn directory_and_address_are_free_after_a_start_that_fails() {
     }
 }
 
-/// If the directory were free earlier, the next start could load a second state machine that works on the same files.
+/// If the data directory were released before the state machine has ended, the next start could load a second state
+/// machine that works on the same files.
 #[actix_rt::test]
 async fn a_start_that_is_given_up_keeps_its_directory_until_the_state_machine_has_ended() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));

@@ -28,7 +28,7 @@ impl LogStorageActor {
         }
     }
 
-    /// Tells the nodes if there is more or less space for entries than they know.
+    /// Tells the nodes if the log's space for more entries has changed since they were last told.
     pub(super) fn tell_room(&mut self) {
         let room = self.storage.borrow().room();
         if std::mem::replace(&mut self.room, room) == room {

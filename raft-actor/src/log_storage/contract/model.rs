@@ -74,7 +74,7 @@ impl Model {
     /// Compares everything that `log` holds with this model.
     ///
     /// # Panics
-    /// If they differ.
+    /// Panics if the content of the log differs from the model.
     pub fn assert_same(&self, log: &mut dyn LogStorage) {
         let groups: Vec<_> = self.groups.keys().copied().collect();
         assert_eq!(log.groups(), groups, "the groups of the log");
@@ -88,7 +88,7 @@ impl Model {
     /// Compares the entries that `reader` returns with this model.
     ///
     /// # Panics
-    /// If they differ.
+    /// Panics if the entries that are read differ from those of the model.
     pub fn assert_readable(&self, reader: &dyn LogReader) {
         for (id, group) in &self.groups {
             let everything = (group.base.index.next(), LogIndex::new(u64::MAX));

@@ -1,7 +1,7 @@
 //! Fills an empty data directory from backups.
 //!
-//! A marker file exists from before the first write until the identity is there. So no node starts in a directory that
-//! was filled only in part, and a later attempt may remove everything that an interrupted one has left.
+//! A marker file exists from before the first write until the identity file is stored. So no node starts in a directory
+//! that was filled only in part, and a later restore may remove everything that an interrupted one has left.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -20,9 +20,11 @@ impl DataDirectory {
     /// Creates and locks a directory that will be filled from backups. Removes what an interrupted attempt has left.
     ///
     /// # Errors
-    /// [`LogError::NotEmpty`] if it contains anything else. [`LogError::Locked`], [`LogError::Io`].
+    /// [`LogError::NotEmpty`] if the directory contains anything but the remains of an interrupted restore.
+    /// [`LogError::Locked`] if it is in use. [`LogError::Io`] if the operating system returns an error.
     pub(crate) fn begin_restore(disk: Arc<dyn Disk>, path: &Path) -> Result<Self, LogError> {
-        // Look before anything is written, because this may be a wrong directory.
+        // Check that the directory is empty before anything is written, because the operator may have named a wrong
+        // one.
         refuse_full(disk.as_ref(), path)?;
         disk.create_directory(path).map_err(io_error("create the data directory", path))?;
         let lock = Self::lock(disk.as_ref(), path)?;
@@ -34,32 +36,35 @@ impl DataDirectory {
         Ok(Self { path: path.to_owned(), disk, identity: None, _lock: lock })
     }
 
-    /// Makes the filled directory valid. A crash leaves a complete directory, or one that no node starts in.
+    /// Completes a restore by storing the identity file. A crash leaves a complete directory, or one that no node
+    /// starts in.
     ///
     /// # Errors
-    /// [`LogError::Io`].
+    /// [`LogError::Io`] if the identity file cannot be written.
     pub(crate) fn finish_restore(&mut self, identity: &Identity) -> Result<(), LogError> {
         self.store(identity)?;
         remove_marker(self.disk.as_ref(), &self.path);
         Ok(())
     }
 
-    /// Removes everything that was written, after an error.
+    /// Removes everything that a failed restore has written.
     pub(crate) fn abandon_restore(self) {
         match remove_all(self.disk.as_ref(), &self.path) {
             Ok(()) => remove_marker(self.disk.as_ref(), &self.path),
-            // The marker stays, so that the next attempt can remove the rest.
+            // The file that marks an unfinished restore stays, so that the next attempt can remove the remaining files.
             Err(error) => tracing::warn!(%error, "some files of the interrupted restore are left"),
         }
     }
 }
 
-/// Returns whether an attempt to fill the directory has not ended, or has ended just before it could remove the marker.
+/// Returns whether the directory has the marker file of a restore. That restore is then unfinished, or has ended just
+/// before it could remove the marker.
 pub(super) fn is_marked(disk: &dyn Disk, path: &Path) -> Result<bool, LogError> {
     Ok(list(disk, path)?.iter().any(|name| name == MARKER_FILE))
 }
 
-/// Removes the marker. If that fails, or a crash brings the marker back, the next start removes it.
+/// Removes the file that marks an unfinished restore. If that fails, or a crash brings the file back, the next start
+/// removes it.
 pub(super) fn remove_marker(disk: &dyn Disk, path: &Path) {
     let removed = disk.remove(&path.join(MARKER_FILE)).and_then(|()| disk.sync_directory(path));
     if let Err(error) = removed {
@@ -77,7 +82,8 @@ fn refuse_full(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     }
 }
 
-/// Removes all files of an attempt, durably. The identity goes first, because it would make the rest valid.
+/// Durably removes all files that a restore has written. The identity file goes first, because it would make the rest
+/// look like a valid data directory.
 fn remove_all(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     let (identity, others): (Vec<_>, Vec<_>) =
         files(disk, path)?.into_iter().partition(|file| *file == path.join(IDENTITY_FILE));
@@ -95,8 +101,8 @@ fn remove_all(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     Ok(())
 }
 
-/// Returns the files in a data directory, and everything that does not belong into one. Empty directories, the lock and
-/// the marker do not count.
+/// Returns the files in a data directory, and everything that does not belong into one. Empty directories, the lock
+/// file and the marker file of a restore do not count.
 fn files(disk: &dyn Disk, path: &Path) -> Result<Vec<PathBuf>, LogError> {
     let within = |directory: &Path| {
         let names = list(disk, directory)?;

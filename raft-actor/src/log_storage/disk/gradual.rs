@@ -7,8 +7,8 @@ use super::DiskFile;
 /// Number of bytes that are written before the next sync.
 const SYNC_EVERY_BYTES: usize = 1 << 20;
 
-/// Syncs a large file again and again while it is written, instead of only at its end. The disk would then be busy with the
-/// whole file at once, and the syncs of the log would wait for that: for 100 ms and more with a few dozen megabytes.
+/// Syncs a large file repeatedly while it is written. A single sync at the end would keep the disk busy with the whole
+/// file at once, and the syncs of the log would wait for that: for 100 ms and more with a few dozen megabytes.
 #[derive(Debug, Default)]
 pub(crate) struct GradualSync {
     unsynced: usize,
@@ -33,7 +33,7 @@ impl GradualSync {
     /// Makes everything durable that was written.
     ///
     /// # Errors
-    /// Those of [`wrote`](Self::wrote).
+    /// Fails if the file cannot be synced, now or earlier, as in [`wrote`](Self::wrote).
     pub(crate) fn end(&mut self, file: &dyn DiskFile) -> io::Result<()> {
         if self.has_failed {
             return Err(io::Error::other("an earlier sync of this file failed"));

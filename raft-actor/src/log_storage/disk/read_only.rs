@@ -1,4 +1,4 @@
-//! The machine's file system for programs that only look at it.
+//! Read-only access to the machine's file system, for programs that only inspect data.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -7,8 +7,7 @@ use std::path::Path;
 use super::real::{RealDisk, RealFile, lock_shared};
 use super::{Disk, DiskFile, Lock};
 
-/// The file system of this machine, which nothing can be changed through. It also works on a disk that is mounted
-/// read-only.
+/// A view of this machine's file system that refuses all changes. It also works on a disk that is mounted read-only.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct ReadOnlyDisk;
 

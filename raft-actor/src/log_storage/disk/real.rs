@@ -39,7 +39,7 @@ impl Disk for RealDisk {
             self.create_directory(parent)?;
         }
         match fs::create_dir(path) {
-            // Another process has created it first. If it is not a directory, using it will fail.
+            // Another process has created this path first. If it is not a directory, using it will fail.
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             other => other?,
         }

@@ -49,7 +49,7 @@ impl Reserve {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Opens the missing descriptors, as far as the limit allows.
+    /// Refills the reserve of file descriptors, as far as the limit of open files allows.
     fn refill(&self) {
         let mut kept = self.kept();
         while kept.len() < RESERVED {
@@ -181,7 +181,7 @@ impl Disk for HostDisk {
 /// An open file. When it is closed, its descriptor refills the reserve if needed.
 #[derive(Debug)]
 struct HostFile {
-    /// `None` only while the file is being dropped.
+    /// The open file. `None` only while this value is being dropped.
     file: Option<RealFile>,
     reserve: Arc<Reserve>,
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::{Disk, DiskFile, Lock};
 
-/// Refuses every operation.
+/// A disk that refuses every operation, because this platform is not supported.
 #[derive(Debug, Default)]
 pub(crate) struct HostDisk;
 

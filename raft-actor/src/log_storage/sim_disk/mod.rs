@@ -108,9 +108,9 @@ struct Orders {
 /// Which unsynced data a crash of the machine keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Keep {
-    /// Nothing.
+    /// The crash loses all unsynced data.
     Nothing,
-    /// Everything.
+    /// The crash keeps all unsynced data.
     Everything,
     /// Keeps the n-th unsynced sector, counted from 1, if bit n (modulo 64) is set. Of n unsynced changes of file
     /// names, keeps the first `bits` modulo n + 1.
@@ -150,7 +150,7 @@ pub struct Happened {
 /// The data that became durable between two versions of the disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Synced {
-    /// The current version. Pass it to the next call.
+    /// The current version of the disk's content. Pass it to the next call of `synced_since`.
     pub version: u64,
     /// Whether the disk was wiped, so that everything durable before is gone.
     pub emptied: bool,
@@ -196,7 +196,8 @@ impl SimDisk {
         self
     }
 
-    /// Returns an independent copy, without a process, without ordered faults and without a limit of its space.
+    /// Returns an independent copy of the disk. The copy has no running process, no pending faults and no limit of its
+    /// space.
     pub fn fork(&self) -> Self {
         let mut state = self.state().clone();
         state.end_process();

@@ -20,7 +20,7 @@ const ZERO_AHEAD_BYTES: u64 = 256 << 10;
 /// the work.
 const SMALL_BATCH_BYTES: usize = 64 << 10;
 
-/// Zeros, written in pieces of at most this size.
+/// A buffer of zeros. Files are filled with zeros in pieces of at most this size.
 pub(super) static ZEROS: [u8; 256 << 10] = [0; 256 << 10];
 
 /// The last segment of the log, and where to write next.
@@ -70,7 +70,7 @@ pub(super) struct Link {
     pub(super) number: u32,
     /// The offset at which the previous segment ends, if there is one.
     pub(super) previous_end: Option<u32>,
-    /// The number of its first batch, counted from the beginning of the log.
+    /// The number of the new segment's first batch, counted from the beginning of the log.
     pub(super) first_batch: u64,
 }
 
@@ -182,7 +182,7 @@ impl Active {
     /// number, so the remains of this one could otherwise be mistaken for a part of it.
     pub(super) fn undo(&mut self, batch_bytes: usize, error: &LogError) -> Result<(), LogError> {
         let Segment { path, file, .. } = self.segment.as_ref();
-        // If the file has reached its maximum size, this makes the log continue in the next segment.
+        // If the file has reached its maximum size, recording that makes the log continue in the next segment.
         self.shortage = Shortage::of(error, self.end);
         truncate(file.as_ref(), path, self.end)?;
         // Not every file system can truncate, so overwrite the remains with zeros.
@@ -259,7 +259,8 @@ pub(super) fn seal(segment: &Segment, end: u32, batch: u32) -> Result<(), LogErr
     };
     match segment.file.write_at(&header.encode(end), u64::from(end)) {
         Ok(()) => segment.file.sync_data().map_err(io_error("sync", &segment.path)),
-        // Ignore the lack of space, because the log does not depend on the seal, and the next opening writes it again.
+        // Ignore the lack of space. The log does not depend on the seal, the record that ends a segment, and the next
+        // opening writes it again.
         Err(error) if lacks_room(&error) => Ok(()),
         Err(error) => Err(io_error("write to", &segment.path)(error)),
     }

@@ -31,7 +31,7 @@ pub(super) struct Label {
 }
 
 impl Label {
-    /// Creates the label of a record that concerns the segment and no group.
+    /// Returns the header fields for a record that concerns the segment and no group.
     pub(super) const fn of_segment(kind: Kind, index: u64) -> Self {
         Self { kind, flags: 0, group: 0, term: 0, index }
     }

@@ -22,7 +22,7 @@ pub(super) struct Files {
 pub(super) struct Spare {
     pub(super) name: String,
     pub(super) file: Box<dyn DiskFile>,
-    /// Number of bytes that were already written, so that writing there again needs no allocation.
+    /// Number of bytes of the spare file that were already written, so that writing there again needs no allocation.
     pub(super) length: u64,
 }
 
@@ -98,7 +98,7 @@ impl Files {
         Ok(Spare { name: spare_name(0), file, length: 0 })
     }
 
-    /// Opens the file in reserve, or creates it, and allocates its space.
+    /// Opens or creates the file that reserves space for a full disk, and allocates its space.
     pub(super) fn open_reserve(&self, bytes: u64) -> io::Result<Spare> {
         let path = self.directory.join(RESERVE_NAME);
         let file = match self.disk.open(&path) {
@@ -114,7 +114,8 @@ impl Files {
         Ok(Spare { name: RESERVE_NAME.to_owned(), length: file.length()?, file })
     }
 
-    /// Turns the file in reserve into a spare one. Returns whether there was one.
+    /// Turns the file that reserves space for a full disk into a spare file, which the next segment can reuse. Returns
+    /// whether there was such a file.
     pub(super) fn release_reserve(&self) -> Result<bool, LogError> {
         let path = self.directory.join(RESERVE_NAME);
         match self.disk.rename(&path, &self.directory.join(spare_name(0))) {
@@ -148,7 +149,7 @@ impl Files {
         Ok((spare.file, spare.length))
     }
 
-    /// Gives the prepared file its final name. From now on it is part of the log.
+    /// Gives the file of the next segment its final name. From now on it is part of the log.
     pub(super) fn publish_next(&self, number: u32) -> Result<(), LogError> {
         self.rename(NEXT_NAME, &segment_name(number))?;
         self.sync_directory()

@@ -202,7 +202,7 @@ pub(super) fn size_bytes(configuration: Option<&Configuration>, length: u32) -> 
 /// Decodes a hard state record.
 ///
 /// # Errors
-/// Why the record cannot be decoded.
+/// Returns the reason if the record cannot be decoded.
 pub(super) fn hard_state(header: &Header, payload: &[u8]) -> Result<HardState, &'static str> {
     let vote = (header.flags & VOTED != 0).then(|| NodeId::from(header.index));
     let number = || payload.try_into().map_err(|_| "the number of a damage cannot be decoded");
@@ -221,7 +221,7 @@ impl Index {
     /// Updates the index with a record.
     ///
     /// # Errors
-    /// Why the record is not valid at this place.
+    /// Returns the reason if the record is not valid at this position in the log.
     pub(super) fn apply(
         &mut self,
         segment: &Arc<Segment>,

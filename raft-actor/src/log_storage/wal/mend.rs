@@ -130,8 +130,8 @@ impl LastWords {
         let mut offset = 0;
         // The batch that the next record must belong to. `None` after an unreadable place.
         let mut expected = Some(0);
-        // If a record of this batch or a later one follows, the unreadable place is damage, and not the end of an
-        // interrupted write.
+        // If a record with this batch number or a higher one follows unreadable bytes, those are damage, and not the
+        // end of an interrupted write.
         let mut later = 1;
         loop {
             let place = u32::try_from(offset).unwrap_or(u32::MAX);
@@ -192,7 +192,8 @@ impl LastWords {
             Kind::Configuration => {
                 self.configurations.extend(decode_record(payload).ok().map(|found| (group, found)));
             }
-            // The next segment is missing, and may have changed the hard states.
+            // A seal means that another segment followed. That segment is missing, and may have changed the hard
+            // states.
             Kind::Seal => self.forget(),
             Kind::Noop | Kind::Command | Kind::Truncate | Kind::Reset | Kind::Purge | Kind::Barrier => {}
         }

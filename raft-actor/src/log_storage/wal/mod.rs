@@ -80,10 +80,11 @@ use super::{GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup};
 /// restatement can be repaired. The number is a fraction of a segment's size, within these bounds. With many groups it
 /// is larger, see `RESTATEMENTS_APART`.
 const RESTATED_AFTER_BYTES: std::ops::RangeInclusive<u64> = 4 << 10..=64 << 10;
-/// Other records must take up this many times the space of all hard states before these are written again.
+/// The hard states of all groups are written again only after other records have taken up this many times their size.
 const RESTATEMENTS_APART: u64 = 16;
 
-/// Capacity in bytes up to which the buffer is kept. If one large batch needed more, the buffer is freed.
+/// Maximum capacity in bytes that the buffer for encoding batches keeps. If one large batch needed more, the buffer is
+/// freed.
 const BUFFER_KEPT_BYTES: usize = 8 << 20;
 
 /// An entry to copy to the end of the log, so that its old segment can be removed.
@@ -150,11 +151,12 @@ impl Wal {
     /// Like [`open`](Self::open), on a given disk instead of the machine's file system.
     ///
     /// # Errors
-    /// As for [`open`](Self::open).
+    /// Fails for the same reasons as [`open`](Self::open).
     pub fn open_on(disk: Arc<dyn Disk>, directory: impl Into<PathBuf>, options: WalOptions) -> Result<Self, LogError> {
         let files = Files::open(disk, directory.into())?;
         let opened = match open::open(&files, &options) {
-            // After a crash, the log continues in a new file. If the disk is full, that is the one in reserve.
+            // After a crash, the log continues in a new file. If the disk is full, use the file that reserves space for
+            // this case.
             Err(error) if error.is_lack_of_room() && files.release_reserve()? => open::open(&files, &options),
             opened => opened,
         };
@@ -397,7 +399,8 @@ impl LogStorage for Wal {
     fn close(&mut self) -> Result<(), LogError> {
         self.step(|wal| {
             wal.sync_batch()?;
-            // Skip this if at most a barrier follows the last restatement.
+            // Write the hard states again, unless nothing but a barrier record, which has no data, was written since
+            // the last time.
             if wal.unrestated_bytes > record::record_bytes(0) {
                 let hard_states = wal.hard_states();
                 wal.restate(&hard_states)?;
@@ -427,7 +430,7 @@ fn take_in(index: &mut Index, segment: &Arc<Segment>, start: u64, batch: &[u8]) 
 /// Checks that a batch fits the logs of its groups, before any of it is written.
 ///
 /// # Panics
-/// If it does not fit.
+/// Panics if a write of the batch does not fit the log of its group.
 fn check(index: &Index, writes: &[GroupWrite]) {
     let mut bounds: BTreeMap<GroupId, (LogIndex, LogIndex)> = BTreeMap::new();
     for write in writes {

@@ -165,8 +165,8 @@ fn read_older(index: &mut Index, found: &mut Found, is_oldest: bool, next: &Begi
     if found.beginning.first_batch + u64::from(tail.next_batch()) != next.first_batch {
         return Err(damaged(&path, tail.end, "batches are missing behind its end"));
     }
-    // Write the seal if it is missing. This happens if a crash came after the next segment was created, and before this
-    // one was sealed.
+    // Write the seal, the record that ends a segment, if it is missing. This happens if a crash came after the next
+    // segment was created, and before this one was sealed.
     if !matches!(found.scanner.record(end)?, Some((header, _)) if header.kind == Kind::Seal) {
         seal(&found.segment, end, tail.next_batch())?;
     }
@@ -285,7 +285,8 @@ fn carry_over(
     let first = active.end - buffer.len() as u64;
     super::take_in(index, &active.segment, first, &buffer)
         .map_err(|what| damaged(&active.segment.path, first, what))?;
-    // The seal overwrites the first of the records that were copied, which are not needed here any more.
+    // The seal, which ends the old segment, overwrites the first of the copied records. They are not needed there any
+    // more.
     seal(&last.segment, previous_end, batches)?;
     Ok(active)
 }

@@ -32,8 +32,8 @@ const SLACK_SEGMENTS: u64 = 4;
 impl Wal {
     /// Starts the next segment. Returns `Some` if there is no space for one; the log then continues where it was.
     pub(super) fn roll(&mut self) -> Result<Option<LogError>, LogError> {
-        // Recycle only the segment that is needed now, because writes wait meanwhile. Other obsolete ones serve the next
-        // rolls, unless the log becomes idle or too large.
+        // Recycle only the one segment that is needed now, because writes wait meanwhile. Other obsolete ones are
+        // recycled when later segments start, unless the log becomes idle or too large.
         self.retire(1)?;
         let link = self.active.link_after();
         let beginning = encode_beginning(link, &self.shared.index());

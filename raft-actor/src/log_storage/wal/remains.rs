@@ -1,7 +1,7 @@
-//! What is left of one group's log, however much of it cannot be read.
+//! Tracks which parts of one group's log can still be read, however damaged the log is.
 //!
-//! The index of an open log has no gaps. This one knows for each entry whether it can still be read. Records after a
-//! damaged place still count, so that only the entries that were hit are missing.
+//! The index of an open log has no gaps. This module instead records for each entry whether it can still be read.
+//! Records after the damage still count, so that only the damaged entries are missing.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -27,12 +27,12 @@ pub(crate) struct Remains {
     /// The highest term that any record of the group contains.
     pub(crate) term_max: Term,
     base_configuration: Configuration,
-    /// The entries after the base.
+    /// The entries after the last purged one, readable or not.
     slots: VecDeque<Slot>,
     configurations: BTreeMap<LogIndex, Configuration>,
 }
 
-/// An entry.
+/// What is known about one entry of a log that may be damaged.
 #[derive(Debug, Clone, Copy)]
 struct Slot {
     /// The term of the entry. Zero if it is not known.
@@ -44,7 +44,7 @@ struct Slot {
 /// The location of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Place {
-    /// The number of the segment.
+    /// The number of the segment that contains the record.
     pub(super) segment: u32,
     pub(super) location: Location,
 }
@@ -68,7 +68,7 @@ impl Remains {
         self.slot(index).map(|slot| LogPosition::new(slot.term, index))
     }
 
-    /// Returns the latest configuration up to `through`.
+    /// Returns the configuration that is in force at index `through`.
     pub(crate) fn configuration(&self, through: LogIndex) -> &Configuration {
         self.configurations.range(..=through).next_back().map_or(&self.base_configuration, |(_, last)| last)
     }
@@ -144,7 +144,7 @@ impl Remains {
         }
         let at = usize::try_from(index.since(self.base.index)).unwrap_or(usize::MAX).saturating_sub(1);
         match self.slots.get_mut(at) {
-            // A copy of an entry that is known. Nothing after it changes.
+            // The record is a copy of a known entry, made to empty an old segment. So the entries after it stay.
             Some(known) if is_moved && known.term == slot.term => known.place = slot.place.or(known.place),
             _ => {
                 self.truncate_after(index.prev());
@@ -181,8 +181,8 @@ impl Remains {
         (self.base, self.base_configuration) = (base, configuration);
     }
 
-    /// Takes over the state of the group at the beginning of a segment. Entries that are known remain readable if they
-    /// still are part of the log.
+    /// Adopts the state of the group that is stored at the beginning of a segment. Entries that were found before
+    /// remain readable if they still are part of the log.
     pub(super) fn restate(&mut self, shape: &Shape) {
         let known = self.clone();
         self.restart(shape.base, shape.base_configuration.clone());

@@ -25,21 +25,21 @@ use crate::log_storage::disk::Disk;
 /// Number of bytes after which entries are written as a batch.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// What the new log holds of a group.
+/// The hard state and the entries of one group that the rewritten log keeps.
 #[derive(Debug)]
 pub(crate) struct Kept<'a> {
     pub(crate) hard_state: HardState,
-    /// The new log continues after this entry.
+    /// The last entry before the beginning of the rewritten log.
     pub(crate) base: LogPosition,
-    /// The log that the entries come from, and what is left of the group there.
+    /// The old log that the entries come from, and the readable part of this group in it.
     pub(crate) source: (&'a Salvage, &'a Remains),
     /// The last entry of the old log that the new one contains.
     pub(crate) through: LogIndex,
-    /// A configuration that follows as one more entry, in the term of the hard state.
+    /// A configuration to append after the kept entries, in the term of the hard state.
     pub(crate) configuration: Option<Configuration>,
 }
 
-/// A record for the new log.
+/// The header fields and the payload of a record for the rewritten log.
 type Record = (Label, Vec<u8>);
 
 /// Writes a new log in `directory`, and removes the old one. All entries that are kept must be readable.
@@ -68,7 +68,7 @@ pub(crate) fn rewrite(
         kept.carry(*id, &mut next)?;
     }
     next.write()?;
-    // A barrier shows that everything before it was durable.
+    // End with a barrier: a record that shows that everything before it was durable.
     next.add((Label::of_segment(Kind::Barrier, 0), Vec::new()))?;
     next.write()?;
     files.publish_next(number)?;
@@ -98,7 +98,7 @@ impl Next {
         self.active.encode(&mut buffer, &|batch| {
             self.records.iter().for_each(|(label, payload)| batch.record(*label, payload));
         });
-        // The seal that ends the segment needs a place, too.
+        // Leave space for the seal, the record that ends the segment.
         if self.active.end + (buffer.len() + HEADER_BYTES) as u64 > u64::from(u32::MAX) {
             return Err(too_large(&self.active.segment.path));
         }
@@ -113,7 +113,7 @@ impl Next {
 }
 
 impl Kept<'_> {
-    /// Returns the position of the configuration that is added.
+    /// Returns the term and index of the configuration entry that is appended after the kept entries.
     fn added_at(&self) -> LogPosition {
         LogPosition::new(self.hard_state.term, self.through.next())
     }

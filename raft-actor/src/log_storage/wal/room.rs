@@ -1,12 +1,12 @@
-//! Space in reserve for a full disk.
+//! Reserves disk space, so that the log can continue when the disk is full.
 //!
 //! A node must be able to write votes and terms although the disk is full, or it has to stop. So the log keeps a file
 //! whose space is allocated and which it does not use. If a batch fits nowhere else, that file becomes the next segment.
 //! No other program can take its space, not even in the moment in which the disk becomes full.
 //!
-//! The nodes learn from [`Room`] that they have to take no more commands, before the reserve is needed and when it is in
-//! use. It has room for what they have already ordered by then. When the disk has space again, the log creates another
-//! reserve.
+//! [`Room`] tells the nodes to accept no more commands, both before the reserve is needed and while it is in use. The
+//! reserve is large enough for the writes that they have already ordered by then. When the disk has space again, the
+//! log creates another reserve.
 
 use std::io::ErrorKind;
 
@@ -22,14 +22,14 @@ use crate::log_storage::error::lacks_room;
 /// (`Settings::uncommitted_bytes_max`). If segments are smaller, the reserve has the size of a segment.
 const RESERVE_BYTES_MAX: u64 = 64 << 20;
 
-/// The file in reserve.
+/// The state of the file that reserves space for a full disk.
 #[derive(Debug)]
 pub(super) enum Reserve {
-    /// It is not created yet, there is no space for it, or the log continues in it.
+    /// The reserve file is not created yet, there is no space for it, or it has become a segment of the log.
     Missing,
-    /// It is there, and its space is allocated.
+    /// The reserve file exists, and its space is allocated.
     Ready(Spare),
-    /// The file system cannot allocate space without writing it.
+    /// There is no reserve file, because the file system cannot allocate space without writing it.
     Unsupported,
 }
 
@@ -48,8 +48,8 @@ impl Wal {
             Reserve::Ready(_) => free + reserve_bytes,
             Reserve::Unsupported => free,
         };
-        // Take commands again only when there is clearly more space than when the log stopped. Otherwise the leadership
-        // would go back and forth.
+        // Accept commands again only when there is clearly more space than when the log began to refuse them. Otherwise
+        // the leadership would go back and forth.
         let enough = if self.room == Room::Enough { 2 * reserve_bytes } else { 3 * reserve_bytes };
         self.room = match usable {
             usable if usable < reserve_bytes => Room::Full,
@@ -72,7 +72,7 @@ impl Wal {
     fn open_reserve(&self, bytes: u64) -> Reserve {
         match self.files.open_reserve(bytes) {
             Ok(file) => Reserve::Ready(file),
-            // The largest size of a file (`ulimit -f`) says nothing about the space of the disk.
+            // Hitting the limit on the size of a file (`ulimit -f`) does not mean that the disk is full.
             Err(error) if lacks_room(&error) && error.kind() != ErrorKind::FileTooLarge => Reserve::Missing,
             Err(error) => {
                 let is_usual = matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::FileTooLarge);
@@ -84,8 +84,8 @@ impl Wal {
         }
     }
 
-    /// Continues the log in the reserve, because the disk has no other space. Returns `no_room`, the error of the batch
-    /// that did not fit, if there is no reserve.
+    /// Continues the log in the reserve file, because the disk has no other space. If there is no such file, returns
+    /// `no_room`, the error of the batch that did not fit.
     pub(super) fn continue_in_reserve(&mut self, no_room: LogError) -> Result<(), LogError> {
         let Reserve::Ready(reserve) = std::mem::replace(&mut self.reserve, Reserve::Missing) else {
             return Err(no_room);

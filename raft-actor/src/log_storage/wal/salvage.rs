@@ -22,39 +22,39 @@ use crate::log_storage::LogError;
 use crate::log_storage::disk::Disk;
 use crate::log_storage::error::io_error;
 
-/// Maximum number of damaged places that are listed.
+/// Maximum number of damaged locations that are reported for one log.
 const DAMAGE_MAX: usize = 1_000;
 
-/// What is left of a log.
+/// Everything that can still be read of a log, and where the log is damaged.
 #[derive(Debug, Default)]
 pub(crate) struct Salvage {
     /// The segments that belong to the log, oldest first.
     pub(crate) segments: Vec<SegmentLeft>,
-    /// The places that cannot be read although they were durable, in the order of the log.
+    /// The locations that cannot be read although they were durable, in the order of the log.
     pub(crate) damage: Vec<DamagedPlace>,
-    /// The groups of the log.
+    /// For each group, its hard state and entries as far as they can be read.
     pub(crate) groups: LiteMap<GroupId, Remains>,
 }
 
-/// A segment, and what it contains.
+/// A segment of a log that may be damaged, and which entries were found in it.
 #[derive(Debug)]
 pub(crate) struct SegmentLeft {
     pub(super) segment: Arc<Segment>,
     /// Size of the file in bytes.
     pub(crate) length: u64,
-    /// Offset after the last record that counts.
+    /// Offset after the last valid record that was read from the segment.
     pub(crate) end: u64,
     /// The lowest and the highest index of the entries of each group in this segment.
     pub(crate) entries: BTreeMap<GroupId, (LogIndex, LogIndex)>,
 }
 
-/// A place that cannot be read although it was durable.
+/// A location in a segment that cannot be read although it was durable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DamagedPlace {
     pub(crate) path: PathBuf,
-    /// Position in bytes from the start of the file.
+    /// Position of the damage, in bytes from the start of the file.
     pub(crate) offset: u64,
-    /// What is wrong there.
+    /// A description of the damage, for the operator.
     pub(crate) what: &'static str,
 }
 
@@ -85,7 +85,7 @@ impl Salvage {
     /// Reads the segments that were set aside when the log was repaired the last time.
     ///
     /// # Errors
-    /// As for [`read`](Self::read).
+    /// Fails for the same reasons as [`read`](Self::read).
     pub(crate) fn read_aside(disk: &dyn Disk, directory: &Path) -> Result<Self, LogError> {
         Self::read_those(disk, directory, |name| match FileName::parse(name) {
             FileName::Aside(number) => Some((number, aside_name(number))),
@@ -108,7 +108,7 @@ impl Salvage {
         for (number, name) in chosen {
             found.push(Found::open(disk, number, directory.join(name))?);
         }
-        // If the log was repaired, it begins with the last segment that continues no other one.
+        // If the log was repaired, it begins with the last segment that has no predecessor.
         let begins_at = found.iter().rposition(|found| found.continues_nothing()).unwrap_or(0);
         let mut salvage = Self::default();
         salvage.follow(&found[begins_at..], directory)?;
@@ -117,7 +117,8 @@ impl Salvage {
 
     /// Reads the segments of a log in order.
     fn follow(&mut self, found: &[Found], directory: &Path) -> Result<(), LogError> {
-        // Whether the groups may differ from what the next segment says. The first segment is the only source.
+        // Whether to adopt the state of the groups from the beginning of the next segment. That is needed after damage,
+        // and for the first segment, which has no records before it.
         let mut is_doubtful = true;
         for (at, current) in found.iter().enumerate() {
             let number = current.segment.number;
@@ -144,8 +145,8 @@ impl Salvage {
         }
     }
 
-    /// Reads one segment. `end` is the offset at which it ends, if the next segment says so. Returns whether a seal was
-    /// found before that.
+    /// Reads one segment. `end` is the offset at which it ends, if the next segment says so. Returns whether a seal,
+    /// the record that ends a segment, was found before that offset.
     fn scan(&mut self, found: &Found, end: Option<u32>, is_doubtful: &mut bool) -> Result<bool, LogError> {
         let segment = &found.segment;
         let mut scanner = Scanner::new(segment)?;
@@ -154,7 +155,8 @@ impl Salvage {
         let limit = end.map_or(u64::MAX, u64::from);
         let restates = *is_doubtful;
         *is_doubtful = found.beginning.is_none();
-        // The batch that the next record must belong to. After a damaged place, a later one is possible as well.
+        // `batch` is the number of the batch that the next record must belong to. After damage, a later batch is
+        // possible as well.
         let (mut offset, mut batch, mut is_after_damage) = (0, 0, false);
         while offset < limit {
             let Ok(place) = u32::try_from(offset) else { break };
@@ -179,7 +181,7 @@ impl Salvage {
             let header = Header::decode(scanner.bytes(offset, HEADER_BYTES)?, place);
             let header = header.filter(|header| header.epoch == segment.number && fits(header));
             if let Some(header) = header.filter(|header| offset + header.record_bytes() <= length) {
-                // Only the content is damaged, so it is known which entry is lost.
+                // Only the record's payload is damaged, so its header shows which entry is lost.
                 self.take(segment.number, place, &header, None, false);
                 offset += header.record_bytes();
                 (batch, is_after_damage) = (next_batch(&header), false);

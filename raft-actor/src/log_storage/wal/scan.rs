@@ -30,7 +30,7 @@ pub(super) struct Tail {
     pub(super) batch_start: u64,
     /// Number of the last batch within the segment.
     pub(super) batch: u32,
-    /// Whether the last record of that batch was found.
+    /// Whether the last batch is complete: its final record was found.
     pub(super) is_complete: bool,
     /// The header of the last valid record.
     pub(super) last: Header,
@@ -70,7 +70,7 @@ impl Scanner {
     /// `None` if not even the first record is valid.
     ///
     /// # Errors
-    /// If the file cannot be read, and the errors of `take`.
+    /// Fails if the file cannot be read, or if `take` returns an error.
     pub(super) fn walk(
         &mut self,
         limit: u64,

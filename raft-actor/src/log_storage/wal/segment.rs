@@ -33,7 +33,7 @@ pub(super) struct Beginning {
     /// Offset at which the previous segment ends; everything after it is ignored. `None` for the first segment of a
     /// log. If there are segments before that one, they are not part of the log.
     pub(super) previous_end: Option<u32>,
-    /// Number of group states that follow.
+    /// Number of records with the state of a group that follow this record.
     pub(super) groups: u64,
 }
 
@@ -42,7 +42,7 @@ const SPARE_PREFIX: &str = "spare-";
 const ASIDE_PREFIX: &str = "damaged-";
 const SUFFIX: &str = ".wal";
 
-/// The name of a segment in preparation.
+/// The temporary file name of the next segment while it is prepared.
 pub(super) const NEXT_NAME: &str = "next.tmp";
 /// The name of the file whose space is kept for a full disk.
 pub(super) const RESERVE_NAME: &str = "reserve.wal";
@@ -58,7 +58,7 @@ pub(super) enum FileName {
     Spare(u32),
     /// A damaged segment with this number, set aside when the log was repaired.
     Aside(u32),
-    /// An unfinished file.
+    /// A temporary file that was not completed.
     Temporary,
     /// A file that does not belong to the log.
     Foreign,

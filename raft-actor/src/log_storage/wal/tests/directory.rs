@@ -71,7 +71,8 @@ fn a_cut_in_an_older_segment_is_refused() {
     let directory = temporary();
     let found = several_segments(directory.path());
     let whole = fs::read(&found[1]).unwrap();
-    // Cut the segment only before its last record. That is the seal, which the next opening can write again.
+    // Cut the segment only before its last record. That record only marks the end, and the next opening can write it
+    // again.
     let last = records(&whole).last().unwrap().offset;
     for length in (0..last).step_by(997) {
         fs::write(&found[1], &whole[..length]).unwrap();

@@ -52,7 +52,7 @@ fn what_is_found_after_a_failed_sync_is_written_again_before_it_counts() {
             ["sync directory"].as_slice(),
             // Then the state of all groups and the entries become durable, before the new segment gets its name.
             &["write", "write", "sync", "rename", "sync directory"],
-            // Last, the old copy is sealed and becomes a spare file.
+            // Last, the old segment gets the record that marks its end, and becomes a spare file.
             &["write", "sync", "rename", "sync directory"],
         ]
         .concat(),

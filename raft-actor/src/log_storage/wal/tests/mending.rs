@@ -141,7 +141,7 @@ fn what_is_kept_comes_to_one_segment() {
     drop(written(&disk));
     let files = named(&disk, "segment-");
     let places = records(&durable(&disk, &files[files.len() - 2]));
-    // Do not damage the seal at the end, because the next opening can write that again.
+    // Do not damage the record that marks the end of the segment, because the next opening can write that again.
     let late = places.iter().rfind(|place| place.header.kind == Kind::Command).expect("it holds entries");
     assert!(disk.flip_bit(&files[files.len() - 2], late.offset as u64, 0));
     let kept = |options| held(&mut Wal::open_on(disk.fork().process(), WAL, options).expect("it is mended"), 1).1;

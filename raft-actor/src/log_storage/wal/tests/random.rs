@@ -8,27 +8,27 @@ use crate::log_storage::sim_disk::{Keep, SimDisk};
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// Writes a batch and syncs it. The numbers determine its content.
+    /// Writes a batch and syncs it. The random numbers in this step determine its content.
     Write(Vec<u64>),
     /// Writes a batch, then crashes before the sync.
     Crash(Vec<u64>, Ending),
-    /// Does this many pieces of work that can wait.
+    /// Lets the log do this many steps of the work that it defers until it is idle.
     Idle(usize),
     /// Closes and opens the log.
     Reopen,
-    /// Makes the process die after this many changes, or a sync fail after this many syncs, in whatever step that
-    /// happens.
+    /// Makes the process die after `after` changes to the disk, or with `is_sync` makes a sync fail after `after`
+    /// syncs. This may happen in any later step.
     Fault { after: u32, is_sync: bool, ending: Ending },
     /// Limits the space for new data to this many bytes.
     Room { bytes: u64, ending: Ending },
 }
 
-/// What happens after a failure.
+/// Whether only the process or the whole machine goes down after a failure.
 #[derive(Debug, Clone, Copy)]
 enum Ending {
     /// The process ends, and the page cache stays.
     Process,
-    /// The machine crashes. The bits determine which of the unsynced sectors stay.
+    /// The machine crashes. The bits of `kept` determine which of the unsynced sectors stay.
     Machine { kept: u64 },
 }
 
@@ -52,7 +52,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Creates a batch that fits `model`. The numbers determine its content.
+/// Creates a batch of writes that are valid for `model`. The numbers in `choices` determine its content.
 fn batch(model: &Model, choices: &[u64]) -> Vec<GroupWrite> {
     let mut after = model.clone();
     let mut choices = choices.iter().copied().cycle();

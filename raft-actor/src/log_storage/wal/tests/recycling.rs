@@ -125,8 +125,8 @@ fn a_log_opens_with_another_segment_size() {
     }
 }
 
-/// Moving an entry once copied the rest of its run, so a segment of a million small entries stopped the log for hours.
-/// If that happened again, this test would not end.
+/// In an earlier version, moving one entry copied the locations of the later entries in its segment. So a segment of a
+/// million small entries stopped the log for hours. If that happened again, this test would not end.
 #[test]
 fn moving_a_long_run_takes_time_in_proportion() {
     let directory = temporary();

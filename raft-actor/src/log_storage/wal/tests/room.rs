@@ -86,7 +86,8 @@ fn a_log_gives_back_what_it_prepared_when_something_else_needs_the_room() {
     assert_eq!(last_index(&mut wal), 6);
 }
 
-/// Returns a log on a disk that another program has filled, and the disk. The log has one entry and its reserve.
+/// Returns a log on a disk that another program has filled, and the disk. The log has one entry, and its file that
+/// reserves space for a full disk.
 fn on_a_full_disk() -> (Wal, SimDisk) {
     let disk = SimDisk::new(0);
     disk.set_quota(Some(1 << 20));

@@ -250,7 +250,8 @@ fn records_inside_a_command_are_no_records() {
     assert_eq!(last_index(&mut open(directory.path())), 9);
 }
 
-/// Two crashes in a row keep different parts of two batches that have the same number and the same place.
+/// Two crashes in a row keep different parts of two batches that have the same number and the same offset in the
+/// segment.
 #[test]
 fn a_batch_never_mixes_with_what_a_crash_left_of_another() {
     let directory = temporary();
