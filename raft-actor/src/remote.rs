@@ -80,8 +80,8 @@ pub struct Sequence<'a> {
     pub client: &'a str,
     /// The number of the command. The client counts its commands from 1.
     pub sequence: u64,
-    /// The client needs no answers through this sequence any more, so the cluster may forget them. Always less than
-    /// `sequence`.
+    /// The client needs no more answers to commands up to this sequence number, so the cluster may forget them. Always
+    /// less than `sequence`.
     pub acknowledged: u64,
     /// Whether the cluster may not know the client yet, because none of its commands has been answered. If it is
     /// `false` and the cluster does not know the client, the session has expired and the command fails.

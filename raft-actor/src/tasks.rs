@@ -5,7 +5,7 @@ use std::pin::Pin;
 
 use tokio::task::{JoinHandle, spawn_blocking};
 
-/// The result of work on another thread, without its type.
+/// The type-erased result of work on another thread.
 pub(crate) type AnyResult = Box<dyn Any + Send>;
 
 /// Runs a future on this thread, which must be in an actix System.

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Stock {
     pieces: u64,
-    /// The build that runs. It stands in for two different programs.
+    /// The number of the build that this node runs. It lets one program stand in for two releases.
     #[serde(skip)]
     build: u32,
 }
@@ -21,7 +21,7 @@ struct Stock {
 #[derive(Serialize, Deserialize)]
 enum Command {
     Take(u64),
-    /// New in build 2: takes as many as there are.
+    /// New in build 2: takes this many pieces, or all that are left if the stock has fewer.
     TakeUpTo(u64),
 }
 
@@ -51,7 +51,7 @@ impl StateMachine for Stock {
     }
 }
 
-/// Takes 100 pieces, or fewer if the cluster can do that already.
+/// Takes 100 pieces. Once all nodes understand `TakeUpTo`, takes what is left if the stock has fewer.
 async fn take(raft: &RaftHandle<Stock>) -> Result<u64, WriteError> {
     let is_known_to_all = raft.version() >= 2;
     raft.write(if is_known_to_all { Command::TakeUpTo(100) } else { Command::Take(100) }).await

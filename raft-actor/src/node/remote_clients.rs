@@ -19,8 +19,8 @@ impl Handler<RemoteClientRequest> for RaftNode {
 }
 
 impl RaftNode {
-    /// Serves a request, or sends it back with the leader's id. It is never forwarded: the client connects to the
-    /// leader itself, so its next requests take no detour.
+    /// Serves a remote client's request, or refuses it with the leader's id. The request is never forwarded: the client
+    /// connects to the leader itself, so its next requests take no detour.
     fn serve_remote_client(&mut self, request: ClientRequest, ctx: &mut Context<Self>) {
         match (request.forward.kind, self.raft.role()) {
             (ForwardKind::ReadLocal, _)

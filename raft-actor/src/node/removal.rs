@@ -1,8 +1,9 @@
 //! Tells a member that was away that it was removed meanwhile.
 //!
-//! A leader tells a removed member so only for a short time. Later, the others ignore its requests for votes (dissertation
-//! 4.2.3). So it would look for a leader for ever, and its operator for a broken network. Therefore a member that has had no
-//! leader for a while asks the others whether they still count it. The answer changes only what this node reports.
+//! A leader tells a removed member of its removal only for a short time. Later, the other members ignore its requests
+//! for votes (dissertation 4.2.3). So the removed member would look for a leader for ever, and its operator for a
+//! broken network. Therefore a member that has had no leader for a while asks the others whether it is still a member.
+//! The answer changes only what this node reports.
 
 use std::time::Duration;
 
@@ -12,26 +13,27 @@ use raft_consensus::{LogIndex, NodeId, Role, Time};
 use super::RaftNode;
 use crate::envelope::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
 
-/// Asks whether the sender is still a member. Like the [question for a version](super::versions), it has the form of a
-/// request for the read index.
+/// Content of the request that asks whether its sender is still a member. Like the [question for a
+/// version](super::versions), it is sent as a request for the read index.
 const QUESTION: &[u8] = b"member";
-/// The first byte of the answer to a removed member. The index of the configuration without it follows (u64).
+/// The first byte of the answer to a removed member. The index of the configuration without that member follows (u64).
 const REMOVED: u8 = 1;
 
-/// How long a member waits for a leader before it asks, and for an answer before it asks again.
+/// How long a member without a leader waits before it asks whether it was removed, and before it asks again.
 const ASK_EVERY: Duration = Duration::from_secs(5);
 
-/// When this node has asked.
+/// Tracks when this node asks the other members whether it was removed.
 #[derive(Debug, Default)]
 pub(super) struct Removal {
-    /// The id of the last question. `None` if this node has had a leader since.
+    /// The id of the last request that asked whether this node was removed. `None` if this node has had a leader since.
     asked: Option<u64>,
-    /// When to ask next. `None` as long as there is a leader.
+    /// When to ask next whether this node was removed. `None` as long as there is a leader.
     next: Option<Time>,
 }
 
 impl Removal {
-    /// Returns whether to ask now. `is_served`: whether this node has a leader, or another reason not to ask.
+    /// Returns whether it is time to ask the other members about a removal. `is_served`: whether this node has a
+    /// leader, or another reason not to ask.
     fn must_ask(&mut self, is_served: bool, now: Time) -> bool {
         if is_served {
             *self = Self::default();
@@ -72,7 +74,7 @@ impl RaftNode {
         }
     }
 
-    /// Tells another node whether it is still a member. Returns whether the Forward asks for that.
+    /// Tells another node whether it is still a member, if `forward` asks that. Returns `false` for any other request.
     pub(super) fn tell_whether_removed(&self, other: NodeId, forward: &Forward) -> bool {
         if forward.kind != ForwardKind::ReadIndex || !forward.requests.iter().eq([QUESTION]) {
             return false;
@@ -89,7 +91,7 @@ impl RaftNode {
         true
     }
 
-    /// Handles the answer of another member. Returns whether the reply is one.
+    /// Handles another member's answer to whether this node was removed. Returns `false` for any other reply.
     pub(super) fn told_whether_removed(&mut self, member: NodeId, reply: &ForwardReply) -> bool {
         if self.removal.asked != Some(reply.id) {
             return false;
@@ -133,7 +135,7 @@ mod tests {
     #[test]
     fn only_a_complete_answer_says_that_a_node_was_removed() {
         assert_eq!(removed_by(&[1, 7, 0, 0, 0, 0, 0, 0, 0]), Some(LogIndex::new(7)));
-        // Nothing, a part, and the read index that an older build answers with.
+        // An empty answer, a truncated one, and the read index that an older build answers with.
         for other in [&[][..], &[1], &[0; 9], &[1; 16]] {
             assert_eq!(removed_by(other), None);
         }

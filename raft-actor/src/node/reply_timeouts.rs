@@ -27,7 +27,7 @@ impl ReplyTimeouts {
         if is_read { self.reads } else { self.writes }
     }
 
-    /// An answer has come after this time. Adapts the timeout.
+    /// Adapts the timeout to `after`, the time that the leader took to answer.
     pub(super) fn answered(&mut self, is_read: bool, after: Duration) {
         *self.of_mut(is_read) = after.saturating_mul(SPREAD).max(self.shortest);
     }

@@ -1,9 +1,9 @@
 //! The requests of clients that this node serves, from the moment it accepts them until they are answered.
 //!
-//! A command is in exactly one place: proposed (in the log, identified by its term and index) or applying (the state
-//! machine has it). A read is asked (the core confirms its read index), confirmed (waits until the state machine has
-//! the entry with that index) or querying (the state machine has it). Dropping the callers of a request answers them,
-//! so that none can be forgotten.
+//! A command is in exactly one state: *proposed* (in the log, identified by its term and index) or *applying* (the
+//! state machine has it). A read is *asked* (the core is confirming its read index), *confirmed* (waits until the state
+//! machine has the entry with that index) or *querying* (the state machine has it). Dropping the callers of a request
+//! answers them, so that none can be forgotten.
 //!
 //! Requests that wait for a leader are in [`to_leader`](super::to_leader).
 
@@ -56,13 +56,13 @@ pub(super) struct Requests {
     applying: VecDeque<(LogIndex, Waiting)>,
     /// Reads that were given to the state machine, oldest first.
     querying: VecDeque<Waiting>,
-    /// The earliest deadline of all callers, or an earlier time.
+    /// A lower bound for the deadlines of all waiting callers.
     earliest_deadline: Time,
 }
 
 impl Requests {
-    /// `run` differs each time the node starts. So the ids differ too, and an answer to an earlier run of this node is
-    /// not mistaken for the answer to a request of this run.
+    /// Creates an empty set of requests. `run` seeds the request ids and differs each time the node starts, so that an
+    /// answer to a request from before a restart is not mistaken for the answer to a new one.
     pub(super) fn new(run: u64) -> Self {
         Self {
             // Begin in the lower half of all numbers, so that the ids never run out.
@@ -152,7 +152,8 @@ impl Requests {
         self.confirmed.extract_if(.., |(index, _)| *index <= sent).map(|(_, waiting)| waiting).collect()
     }
 
-    /// Adds reads that are now given to the state machine. Returns the right to answer them.
+    /// Records reads that are now given to the state machine. Returns the handle through which it answers their
+    /// callers.
     pub(super) fn query(&mut self, mut waiting: Waiting) -> Answers {
         self.note_deadline(&waiting);
         while self.querying.front().is_some_and(Waiting::is_answered) {
@@ -163,8 +164,8 @@ impl Requests {
         answers
     }
 
-    /// The state machine gets these entries now. Returns the right to answer the callers whose commands are among them,
-    /// with the index of the first command of each batch.
+    /// Records that the state machine gets these entries now. Returns the handles for answering the callers whose
+    /// commands are among them, each with the index of the first command of its batch.
     ///
     /// A command is identified by the term and index of its entry (Log Matching, §5.3). If the entry at its index has
     /// another term, the command was certainly not applied, and its caller learns that (§8). The same is true for

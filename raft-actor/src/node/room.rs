@@ -1,5 +1,5 @@
-//! What a node does when its disk is nearly full: it takes no more commands, and leaves leading to a voter with more
-//! space. The module `room` of the core has the rules for entries of other leaders.
+//! What a node does when its disk is nearly full: it takes no more commands, and transfers the leadership to a voter
+//! with more space. The core's module `room` decides whether such a node accepts entries from a leader.
 
 use actix::prelude::*;
 use raft_consensus::{Input, ProposalId, Role, Room, Time};
@@ -20,8 +20,8 @@ impl RaftNode {
         lacks_room.then(|| Failure::DiskFull { free_bytes: self.storage.disk_free_bytes() })
     }
 
-    /// Returns the failure for commands that the leader has refused, if this node's disk is full, too. The leader has
-    /// then found no voter that could lead. Its answer only says that it is overloaded.
+    /// Returns a "disk full" failure for commands that the leader has refused as overloaded, if this node's disk is
+    /// nearly full. A leader with a full disk that has found no voter to take over only answers that it is overloaded.
     pub(super) fn refusal_of_leader<T>(&self, outcomes: &[Result<T, ForwardError>]) -> Option<Failure> {
         let is_overloaded = |outcome: &Result<T, ForwardError>| matches!(outcome, Err(ForwardError::Overloaded));
         self.refusal_for_room().filter(|_| outcomes.iter().all(is_overloaded))

@@ -3,8 +3,8 @@
 
 use super::RaftNode;
 
-/// The end of the lease is published once it has moved by this part of a lease: one in this many. Each time costs the
-/// threads that read it a cache miss.
+/// A new end of the lease is published only once it has advanced by the lease's duration divided by this number,
+/// because each update costs the reading threads a cache miss.
 const PARTS: u32 = 16;
 
 impl RaftNode {

@@ -50,7 +50,7 @@ impl RaftNode {
         }
     }
 
-    /// Stops the node if it is time. Otherwise returns when to check again.
+    /// Stops the node if its shutdown is complete or has timed out. Otherwise returns when to check again.
     pub(super) fn continue_shutdown(&mut self, now: Time, ctx: &mut Context<Self>) -> Time {
         let heartbeat = self.raft.settings().heartbeat();
         let is_done = self.to_leader.is_empty() && self.requests.is_empty();

@@ -1,4 +1,4 @@
-//! Has snapshots taken, installed and dropped as the core orders, and answers callers that requested one.
+//! Takes, installs and drops snapshots as the core orders, and answers callers that requested one.
 
 use std::sync::Arc;
 
@@ -73,13 +73,13 @@ impl RaftNode {
         self.raft.postpone_snapshots(bytes.saturating_mul(self.snapshots.expansion.into()));
     }
 
-    /// Has a snapshot taken. The state machine first applies the entries that it has been given.
+    /// Asks the state machine for a snapshot. The state machine first applies the entries that it has been given.
     pub(super) fn take_snapshot(&mut self) {
         self.snapshots.is_taking = true;
         self.machine.take_snapshot.do_send(TakeSnapshot);
     }
 
-    /// A snapshot on this member's disk is damaged, but the state machine is intact. So has another snapshot taken,
+    /// Handles a damaged snapshot on this member's disk. The state machine is intact, so it takes another snapshot,
     /// which replaces the damaged one and can be sent to peers.
     pub(super) fn snapshot_lost(&mut self, id: SnapshotId, error: &SnapshotError, ctx: &mut Context<Self>) {
         if self.context.snapshots.newest().is_some_and(|newest| newest.id() == id) {
@@ -90,7 +90,7 @@ impl RaftNode {
         self.settle(ctx);
     }
 
-    /// Has a snapshot from the leader loaded into the state machine (Figure 13, rule 8).
+    /// Asks the state machine to load a snapshot from the leader (Figure 13, rule 8).
     pub(super) fn install_snapshot(&mut self, position: LogPosition, ctx: &mut Context<Self>) {
         let Some(snapshot) = self.snapshots.received.remove(&position) else {
             let violation = format!("the snapshot of {position} that is to be installed has not been received");
@@ -129,7 +129,7 @@ impl RaftNode {
         self.feed_machine(ctx);
     }
 
-    /// Answers the callers when a snapshot was taken or has failed. Has another one taken for callers whose entries
+    /// Answers the callers when a snapshot was taken or has failed. Requests another snapshot for callers whose entries
     /// this one does not cover.
     fn snapshot_ended(&mut self, outcome: Result<LogIndex, TakeSnapshotError>, ctx: &mut Context<Self>) {
         let callers = std::mem::take(&mut self.snapshots.callers);
@@ -146,7 +146,7 @@ impl RaftNode {
         self.order_snapshot(ctx);
     }
 
-    /// Has a snapshot taken for the callers, as soon as the entries that it must cover are applied. To be called
+    /// Requests a snapshot for the waiting callers, as soon as the entries that it must cover are applied. Call this
     /// whenever entries were applied.
     pub(super) fn order_snapshot(&mut self, ctx: &mut Context<Self>) {
         let applied = self.raft.applied();

@@ -78,10 +78,11 @@ mod tests {
             for lasts in [Duration::from_micros(500), Duration::from_millis(30), Duration::from_secs(60)] {
                 let (mut now, mut suspended, mut published) = (Time::from_millis(1), Duration::ZERO, 0);
                 let mut suspension = Suspension::new(suspended);
-                // The last round that the others have answered, with the time of suspensions when it was sent.
+                // The last round of messages that the followers have answered: when it was sent, and how long the
+                // computer had been suspended by then.
                 let mut round = (now, suspended);
                 for moment in 0..60 {
-                    // The node reads its clock at one moment, and the time of suspensions at a later one.
+                    // The node reads its clock first, and only later how long the computer has been suspended.
                     let stepped_at = now;
                     if moment == suspended_at {
                         suspended += lasts;

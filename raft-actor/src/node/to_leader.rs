@@ -55,14 +55,14 @@ struct Forwarded {
     request: LeaderRequest,
     /// Whether messages to or from the node `to` were lost since the request was sent.
     is_cut: bool,
-    /// Set when another node leads: the time until which this node still waits for the answer.
+    /// The time until which this node still waits for the former leader's answer. Set once another node leads.
     given_up_at: Option<Time>,
     sent_at: Time,
     /// The time at which the answer is considered lost.
     overdue_at: Time,
 }
 
-/// The requests of this node's callers, or of those at other nodes, that wait for a leader.
+/// The requests that wait for a leader, whether their callers are at this node or at another one.
 pub(super) struct ToLeader {
     parked: VecDeque<LeaderRequest>,
     /// The requests that were sent to a leader, by the id of the [`Forward`] that contains them.
@@ -120,8 +120,8 @@ impl ToLeader {
         taken.map(|(_, forwarded)| forwarded.request).collect()
     }
 
-    /// `leader` leads now. Other nodes that were asked may still answer before `until`. After that, no answer will
-    /// come.
+    /// Records that `leader` leads now. Former leaders may still answer forwarded requests before `until`. After that,
+    /// no answer will come.
     fn leader_changed(&mut self, leader: NodeId, until: Time) {
         for forwarded in self.forwarded.values_mut() {
             if forwarded.to == leader {
@@ -315,7 +315,8 @@ impl RaftNode {
     fn reply_timeout(&self, request: &LeaderRequest) -> Duration {
         match request {
             LeaderRequest::Write(_) | LeaderRequest::Read { .. } => self.to_leader.reply_timeouts.of(request.is_read()),
-            // A transfer takes a minimum election timeout at most. A change may take longer, but by then it has begun.
+            // A leadership transfer takes a minimum election timeout at most. A membership change may take longer, but
+            // it has begun when this timeout ends.
             LeaderRequest::Change(_) | LeaderRequest::Transfer(_) => self.raft.settings().election_timeout_min() * 2,
         }
     }
@@ -475,7 +476,7 @@ impl RaftNode {
             return false;
         }
         if !self.is_in_its_log() {
-            // This node is being added to the group. If that fails, no message says so. So check again after a moment.
+            // This node is being added to the group. It gets no message if that fails, so check again after a moment.
             self.retry_soon();
         }
         true

@@ -75,7 +75,7 @@ impl RaftNode {
 
     /// Handles the core's answer to a transfer, which may come long after the request.
     pub(super) fn transfer_answered(&mut self, id: ProposalId, outcome: TransferOutcome) {
-        // Requests that the transfer has held up can continue, here or at the new leader.
+        // Requests that had to wait for the leadership transfer can continue, here or at the new leader.
         self.retry_after_this_step();
         self.transfer_ended(id);
         let Some((_, transfer)) = self.transfers.begun.extract_if(.., |(begun, _)| *begun == id).next() else { return };

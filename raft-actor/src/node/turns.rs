@@ -21,7 +21,7 @@ const BEGIN_TOGETHER: usize = 8;
 /// time as a handful of writes, so the groups that are about to write should share it.
 const ROUNDS_BEFORE_SYNC: usize = 4;
 
-/// The line in which the groups of a host wait until they are woken, a few at a time. Clones share one line.
+/// The queue in which the groups of a host wait until they are woken, a few at a time. Clones share one queue.
 #[derive(Clone, Default)]
 pub(crate) struct Turns {
     line: Arc<Mutex<Line>>,
@@ -34,36 +34,37 @@ struct Line {
     answers: VecDeque<Answer>,
     /// Nodes with new requests.
     waiting: VecDeque<Arc<NodeWaker>>,
-    /// Set if nodes have ordered writes: the log, and the number of rounds after which it is told about them. It is
-    /// told earlier if the line is empty.
+    /// The log that has to be told about new writes, and the number of rounds until it is told. It is told earlier if
+    /// no node waits to be woken. `None` if there are no new writes.
     log: Option<(Recipient<Flush>, usize)>,
     /// How many nodes were woken in this round.
     begun: usize,
-    /// The waker of the task that runs the rounds. Set while that task sleeps, because the line is empty.
+    /// The waker of the task that wakes the nodes in rounds. Set while that task sleeps, because no node waits.
     asleep: Option<Waker>,
-    /// Whether the task that runs the rounds has ended. Nodes are then woken at once and never wait.
+    /// Whether the task that wakes the nodes in rounds has ended. Nodes are then woken at once and never wait.
     is_closed: bool,
 }
 
 /// Tells a node that its writes are durable.
 pub(crate) type Answer = (Arc<Recipient<Persisted>>, Persisted);
 
-/// The waker of one node. If other nodes wait, or enough were woken in this round, the node waits in the line first.
+/// The waker of one node. It queues the node instead of waking it if other nodes wait, or if enough were woken in this
+/// round.
 struct NodeWaker {
     line: Weak<Mutex<Line>>,
     /// The waker of the node's task.
     task: Mutex<Option<Waker>>,
 }
 
-/// Lets one node wait in the line until it is woken.
+/// One node's access to the host's queue of nodes that wait to be woken.
 pub(crate) struct Turn {
     node: Arc<NodeWaker>,
-    /// The same as `node`, as a [`Waker`].
+    /// The field `node`, converted to a [`Waker`].
     waker: Waker,
 }
 
 impl Turns {
-    /// Returns the object with which another node can wait in this line.
+    /// Returns a handle with which one more node can wait in this queue until it is woken.
     pub(crate) fn turn(&self) -> Turn {
         let node = Arc::new(NodeWaker { line: Arc::downgrade(&self.line), task: Mutex::default() });
         Turn { waker: Waker::from(Arc::clone(&node)), node }
@@ -85,7 +86,8 @@ impl Turns {
         }
     }
 
-    /// Tells the log that writes were ordered: at once if the line is empty, otherwise after a few rounds at most.
+    /// Tells the log that there are new writes: at once if no node waits to be woken, otherwise after a few rounds at
+    /// most.
     pub(crate) fn tell_log(&self, log: &Recipient<Flush>) {
         let mut line = lock(&self.line);
         if line.is_closed || line.is_empty() {
@@ -95,7 +97,7 @@ impl Turns {
         line.log = Some((log.clone(), ROUNDS_BEFORE_SYNC));
     }
 
-    /// Wakes the nodes in the line, a few at a time. Never returns.
+    /// Wakes the queued nodes, a few at a time. Never returns.
     pub(crate) async fn run(self) {
         let open = Open(self);
         poll_fn(|cx| open.0.next_round(cx)).await
@@ -129,7 +131,7 @@ impl Turns {
 }
 
 impl Line {
-    /// Returns whether no node waits.
+    /// Returns whether no node waits to be woken.
     fn is_empty(&self) -> bool {
         self.answers.is_empty() && self.waiting.is_empty()
     }
@@ -140,12 +142,12 @@ fn tell((node, persisted): Answer) {
 }
 
 fn lock(line: &Mutex<Line>) -> MutexGuard<'_, Line> {
-    // No panic can leave the line inconsistent, so continue with a poisoned mutex.
+    // No panic can leave the queue inconsistent, so continue with a poisoned mutex.
     line.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Exists while a task wakes the nodes in the line. When it is dropped, all nodes in the line are woken, and later ones
-/// are woken at once.
+/// A guard held by the task that wakes the queued nodes. Dropping it wakes all queued nodes, and later ones are woken
+/// at once.
 struct Open(Turns);
 
 impl Drop for Open {
@@ -163,8 +165,8 @@ impl Drop for Open {
 }
 
 impl Turn {
-    /// Returns a waker for the task of `cx`, which may have to wait in the line before it is woken. It is the same
-    /// waker each time.
+    /// Returns a waker for the task of `cx` that may queue the task behind other nodes instead of waking it at once. It
+    /// is the same waker each time.
     pub(crate) fn waker(&self, cx: &Context<'_>) -> &Waker {
         let mut task = self.node.task.lock().unwrap_or_else(PoisonError::into_inner);
         match &mut *task {
@@ -222,7 +224,7 @@ mod tests {
         }
     }
 
-    /// Returns nodes of a host, each with the waker that lets it wait in the line.
+    /// Returns `count` fake nodes, each with a waker that goes through the host's queue.
     fn nodes(turns: &Turns, count: usize) -> Vec<(Arc<Node>, Waker)> {
         let node = |_| {
             let (node, turn) = (Arc::<Node>::default(), turns.turn());

@@ -9,8 +9,8 @@ use super::RaftNode;
 use crate::handle::JoiningNode;
 
 impl RaftNode {
-    /// If it is time, asks the core for the next such change, and begins it. No caller waits for the outcome. If the
-    /// change is refused or lost, a later look repeats it.
+    /// Asks the core for the next automatic membership change, if a check is due, and begins it. No caller waits for
+    /// the outcome. If the change is refused or lost, a later check repeats it.
     pub(super) fn keep_up(&mut self, now: Time, ctx: &mut Context<Self>) {
         if now < self.upkeep.next_look(&self.raft) {
             return;

@@ -40,35 +40,36 @@ pub(super) struct Versions {
     own: u32,
     /// The version that the group uses, as far as this node has applied the log.
     in_use: u32,
-    /// The version in the last entry that this leader has appended for this purpose.
+    /// The last version of commands that this leader has proposed in a log entry.
     appended: u32,
     others: LiteMap<NodeId, Other>,
-    /// Whether the version could be raised now and could not be before.
+    /// Whether the leader has to check again if it can raise the version of commands, because something has changed.
     is_open: bool,
 }
 
 /// What the leader knows about the state machine of another member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Other {
-    /// It was asked at this time, in the Forward with this id.
+    /// The member was asked for its version at time `at`, in the request with this id.
     Asked { id: u64, at: Time },
-    /// It understands this version.
+    /// The member's state machine understands this version of commands.
     Understands(u32),
 }
 
 impl Versions {
-    /// `own`: the version that this node's state machine understands. `in_use`: the one that the group used before the
-    /// start.
+    /// `own`: the version of commands that this node's state machine understands. `in_use`: the version that the group
+    /// used before this node started.
     pub(super) fn new(own: u32, in_use: u32) -> Self {
         Self { own, in_use, appended: 0, others: LiteMap::new(), is_open: true }
     }
 
-    /// Returns whether the group does not use the latest version of this node yet.
+    /// Returns whether this node understands a later version of commands than the group uses or this leader has
+    /// proposed.
     fn may_rise(&self) -> bool {
         self.own > self.in_use.max(self.appended)
     }
 
-    /// Returns whether to ask a member now.
+    /// Returns whether to ask this member for its version of commands now.
     fn must_ask(&self, member: NodeId, now: Time) -> bool {
         match self.others.get(&member) {
             None => true,
@@ -77,7 +78,8 @@ impl Versions {
         }
     }
 
-    /// Handles a reply, if it answers the question to this member. Returns whether it does.
+    /// Records a member's version of commands, if `reply` answers the request for it. Returns `false` for any other
+    /// reply.
     fn answered(&mut self, member: NodeId, reply: &ForwardReply) -> bool {
         match self.others.get(&member) {
             Some(Other::Asked { id, .. }) if *id == reply.id => {}
@@ -87,7 +89,7 @@ impl Versions {
             Some(Ok(answer)) => <[u8; 4]>::try_from(&**answer).ok().map(u32::from_le_bytes),
             Some(Err(_)) | None => None,
         };
-        // Builds without versions give other answers.
+        // Any other answer comes from a build that does not know versions of commands, and counts as version 0.
         self.others.insert(member, Other::Understands(answer.unwrap_or(0)));
         self.is_open = true;
         true
@@ -104,19 +106,21 @@ impl Versions {
         (lowest > self.in_use.max(self.appended)).then_some(lowest)
     }
 
-    /// The connection to this member was lost or is new. It may run another build from now on.
+    /// Forgets a member's version when the connection to it was lost or is new, because it may run another build from
+    /// now on.
     pub(super) fn forget(&mut self, member: NodeId) {
         self.others.remove(&member);
     }
 
-    /// Another node leads, or none, or this one has been elected.
+    /// Forgets the other members' versions when the group gets another leader, which may be this node, or loses its
+    /// leader.
     pub(super) fn leader_changed(&mut self) {
         self.others.clear();
         self.appended = 0;
         self.is_open = true;
     }
 
-    /// The members have changed.
+    /// Notes that the membership has changed, so that the leader checks again whether it can raise the version.
     pub(super) fn members_changed(&mut self) {
         self.is_open = true;
     }
@@ -130,7 +134,8 @@ impl Versions {
 }
 
 impl RaftNode {
-    /// Asks a member that has just sent a message for its version, if this leader needs to know that.
+    /// Asks a member which version of commands it understands, if this leader needs to know that. Called when the
+    /// member has just sent a message.
     pub(super) fn ask_for_version(&mut self, member: NodeId) {
         if !self.versions.may_rise() || self.raft.role() != Role::Leader {
             return;
@@ -148,7 +153,8 @@ impl RaftNode {
         }
     }
 
-    /// Answers the question of a leader for the version of this node. Returns whether the Forward asks for it.
+    /// Tells the leader which version of commands this node understands, if `forward` asks that. Returns `false` for
+    /// any other request.
     pub(super) fn tell_version(&self, leader: NodeId, forward: &Forward) -> bool {
         let asks = forward.kind == ForwardKind::ReadIndex && forward.requests.iter().eq([QUESTION]);
         if asks {
@@ -158,7 +164,7 @@ impl RaftNode {
         asks
     }
 
-    /// Handles a member's answer for its version. Returns whether the reply is one.
+    /// Handles a member's answer to which version of commands it understands. Returns `false` for any other reply.
     pub(super) fn version_told(&mut self, member: NodeId, reply: &ForwardReply) -> bool {
         self.versions.answered(member, reply)
     }
@@ -254,7 +260,8 @@ mod tests {
         assert_eq!(versions.next(others()), None, "it runs an older build now");
     }
 
-    /// Such a build says that it does not lead, or takes the question for a request for the read index.
+    /// A build that does not know versions of commands answers that it does not lead, or mistakes the question for a
+    /// request for the read index.
     #[test]
     fn a_build_without_versions_understands_version_0() {
         for answer in [Err(ForwardError::NotLeader { leader: None }), Ok(vec![0; 16]), Ok(Vec::new())] {

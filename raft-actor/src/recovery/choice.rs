@@ -7,10 +7,10 @@ use raft_consensus::{LogIndex, LogPosition, Term};
 
 use crate::log_storage::{Remains, Salvage};
 
-/// What can be kept of a group.
+/// The range of a group's log entries that a recovery can keep.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Choice<'a> {
-    /// The log that the entries come from, and what is left of the group there.
+    /// The log that the kept entries come from, and the readable data of the group in that log.
     pub(super) source: (&'a Salvage, &'a Remains),
     /// The last entry before those that are kept.
     pub(super) base: LogPosition,

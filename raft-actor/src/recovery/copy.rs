@@ -10,7 +10,7 @@ use crate::log_storage::disk::{Disk, copy};
 use crate::log_storage::{DataDirectory, LogError};
 use crate::state_machine::snapshots::SnapshotLeft;
 
-/// The names of copies begin with this. A number follows.
+/// Prefix of the names of the data directory's copies. A number follows.
 const PREFIX: &str = "before-recovery-";
 
 /// Returns the newest complete copy in a data directory.
@@ -18,12 +18,12 @@ pub(super) fn newest(disk: &dyn Disk, path: &Path) -> Result<Option<PathBuf>, Lo
     Ok(find(disk, path)?.0)
 }
 
-/// Returns the newest complete copy in a data directory, and the place for the next one.
+/// Returns the newest complete copy in a data directory, and the path for the next copy.
 fn find(disk: &dyn Disk, path: &Path) -> Result<(Option<PathBuf>, PathBuf), LogError> {
     let mut newest = None;
     for number in 1_u64.. {
         let copy = path.join(format!("{PREFIX}{number}"));
-        // The identity is copied last, so a copy without one is not complete.
+        // The identity file is copied last, so a copy without one is not complete.
         let is_complete = match disk.list(&copy) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => false,
             Err(source) => return Err(failed("list", &copy)(source)),
@@ -37,9 +37,9 @@ fn find(disk: &dyn Disk, path: &Path) -> Result<(Option<PathBuf>, PathBuf), LogE
     unreachable!("there are fewer copies than numbers")
 }
 
-/// Copies the identity, the log and the snapshots into a directory below the data directory, and returns it. The copy
-/// is a complete data directory. Snapshots never change, so they get a second name instead, where the file system has
-/// that.
+/// Copies the identity file, the log and the snapshots into a directory below the data directory, and returns its path.
+/// The copy is a complete data directory. Snapshots never change, so they are hard-linked instead, if the file system
+/// supports that.
 pub(super) fn keep<'a>(
     disk: &dyn Disk,
     path: &Path,
@@ -49,7 +49,7 @@ pub(super) fn keep<'a>(
     let (wal, wal_copy) = (path.join(WAL_DIRECTORY), target.join(WAL_DIRECTORY));
     disk.create_directory(&wal_copy).map_err(failed("create the directory", &wal_copy))?;
     for name in disk.list(&wal).map_err(failed("list", &wal))? {
-        // Files that are only prepared for later, and the lock, hold nothing.
+        // Skip the lock file and the spare segments that are prepared for later use, because they hold no data.
         if Path::new(&name).extension().is_some_and(|extension| extension == "wal") && !name.starts_with("spare-") {
             copy(disk, &wal.join(&name), &wal_copy.join(&name)).map_err(failed("copy", &wal.join(&name)))?;
         }

@@ -14,10 +14,10 @@ pub enum RecoveryError {
     /// There is no data directory of a node at this path.
     #[error("{path} is no data directory of a node: it holds neither an identity nor a log; check the path")]
     NoData {
-        /// The path.
+        /// The path that was given as the data directory.
         path: PathBuf,
     },
-    /// The identity or the log cannot be read or written.
+    /// The node's identity file or its log cannot be read or written.
     #[error(transparent)]
     Log(#[from] LogError),
     /// The snapshots cannot be read or written.
@@ -29,7 +29,7 @@ pub enum RecoveryError {
          is left"
     )]
     Empty {
-        /// The node.
+        /// The id of the node that has no data.
         node: NodeId,
     },
     /// The snapshot on which the log relies is lost.
@@ -38,7 +38,7 @@ pub enum RecoveryError {
          recover another node that is left, or restore a backup"
     )]
     StateLost {
-        /// The group.
+        /// The group whose snapshot is lost.
         group: GroupId,
         /// The last entry that was purged from the log.
         log_base: LogIndex,

@@ -1,4 +1,4 @@
-//! What a data directory holds, for people and programs.
+//! The report on the contents of a data directory, for people and programs to read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -12,28 +12,28 @@ use crate::transport::{DirectoryId, Incarnation};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Inspection {
-    /// The data directory.
+    /// Path of the inspected data directory.
     pub path: PathBuf,
     /// Whether a process uses the directory. Only the identity is shown then, because everything else changes while it
     /// is read.
     pub in_use: bool,
-    /// The owner of the directory. `None` if the file is missing or damaged.
+    /// The node and cluster that the directory belongs to. `None` if the identity file is missing or damaged.
     pub identity: Option<IdentityFound>,
     /// The groups in the log.
     pub groups: Vec<GroupFound>,
     /// The files of the log, oldest first.
     pub segments: Vec<SegmentFound>,
-    /// Everything that cannot be read although it was durable. The list ends after a thousand places of the log.
+    /// Everything that cannot be read although it was durable. At most a thousand damaged places of the log are listed.
     pub damage: Vec<DamageFound>,
 }
 
-/// The owner of a data directory.
+/// The node and cluster that a data directory belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct IdentityFound {
     /// The id of the node.
     pub node_id: NodeId,
-    /// The name of its cluster.
+    /// The name of the node's cluster.
     pub cluster: String,
     /// Distinguishes clusters with the same name. Zero if the node has not heard a leader yet.
     #[serde(serialize_with = "incarnation")]
@@ -53,7 +53,7 @@ pub struct GroupFound {
     pub is_destroyed: bool,
     /// The last term that the node was in.
     pub term: Term,
-    /// The node that got its vote in this term.
+    /// The candidate that the node voted for in its last term.
     pub vote: Option<NodeId>,
     /// The voters of the latest configuration that can be read.
     pub voters: BTreeSet<NodeId>,
@@ -65,7 +65,7 @@ pub struct GroupFound {
     pub first_log_index: LogIndex,
     /// The index of the last entry that the node has without a gap, from the newest snapshot on.
     pub last_log_index: LogIndex,
-    /// The term of that entry.
+    /// The term of the entry at `last_log_index`.
     pub last_log_term: Term,
     /// The snapshots, newest first. Only the newest is needed.
     pub snapshots: Vec<SnapshotFound>,
@@ -79,15 +79,15 @@ pub struct GroupFound {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct SnapshotFound {
-    /// The file.
+    /// Path of the snapshot file.
     pub file: PathBuf,
     /// Size of the file in bytes.
     pub bytes: u64,
     /// The index of the last entry that the snapshot covers.
     pub last_index: LogIndex,
-    /// The term of that entry.
+    /// The term of the last entry that the snapshot covers.
     pub last_term: Term,
-    /// Whether all of it can be read.
+    /// Whether the whole snapshot can be read.
     pub is_intact: bool,
 }
 
@@ -95,7 +95,7 @@ pub struct SnapshotFound {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct SegmentFound {
-    /// The file.
+    /// Path of the log file.
     pub file: PathBuf,
     /// Size of the file in bytes.
     pub bytes: u64,
@@ -105,15 +105,15 @@ pub struct SegmentFound {
     pub entries: BTreeMap<GroupId, (LogIndex, LogIndex)>,
 }
 
-/// A place that cannot be read although it was durable.
+/// A damaged part of a file: it cannot be read although it was durable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct DamageFound {
-    /// The file.
+    /// Path of the damaged file.
     pub file: PathBuf,
     /// Position of the damage, in bytes from the start of the file.
     pub byte: u64,
-    /// What is wrong there.
+    /// A description of the damage.
     pub what: String,
 }
 

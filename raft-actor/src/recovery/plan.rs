@@ -1,4 +1,4 @@
-//! Decides how the groups of the only host that is left go on.
+//! Plans the recovery of all groups on the only host that is left.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -15,16 +15,16 @@ use crate::collect::collect;
 use crate::log_storage::{Identity, Kept, Remains};
 use crate::transport::DirectoryId;
 
-/// How a node goes on without the other members of its groups; see [`recover`](super::recover).
+/// The report of a recovery, after which a node serves without the other members of its groups; see
+/// [`recover`](super::recover).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Recovery {
-    /// The node.
+    /// The id of the node that is recovered.
     pub node_id: NodeId,
-    /// The name of its cluster.
+    /// The name of the node's cluster.
     pub cluster: String,
-    /// Whether there is anything to do. `false` if the node is the only member of its groups already, and has lost
-    /// nothing.
+    /// Whether the node needs a recovery. `false` if it is the only member of its groups already, and has lost nothing.
     pub is_needed: bool,
     /// The groups that the node serves alone from then on.
     pub groups: Vec<GroupRecovery>,
@@ -32,7 +32,7 @@ pub struct Recovery {
     pub copy: Option<PathBuf>,
 }
 
-/// What is kept of a group.
+/// The entries that a recovery keeps of one group, and the group's former members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct GroupRecovery {
@@ -40,7 +40,7 @@ pub struct GroupRecovery {
     pub group: GroupId,
     /// The last entry that the node has, which is kept.
     pub last_log_index: LogIndex,
-    /// The term of that entry.
+    /// The term of the last entry that is kept.
     pub last_log_term: Term,
     /// The voters before the recovery, of both sets if a membership change was in progress.
     pub voters: BTreeSet<NodeId>,
@@ -58,7 +58,7 @@ pub(super) fn awaits_repair(hard_state: HardState) -> bool {
     hard_state.damage.is_some_and(|damage| damage != DamageId::GIVEN_UP)
 }
 
-/// How all groups of a host go on.
+/// The recovery plan for all groups of a host.
 pub(super) struct Plan<'a> {
     survey: &'a Survey,
     identity: &'a Identity,
@@ -67,12 +67,12 @@ pub(super) struct Plan<'a> {
     pub(super) begun_with: Option<DirectoryId>,
 }
 
-/// How a group goes on.
+/// The recovery plan for one group.
 pub(super) struct GroupPlan<'a> {
     pub(super) choice: Choice<'a>,
     /// The configuration before the recovery.
     before: Configuration,
-    /// A term that the old cluster never reaches.
+    /// The group's term after the recovery. It is so high that the old cluster never reaches it.
     pub(super) term: Term,
     lost: Option<(LogIndex, LogIndex)>,
     /// Whether an earlier recovery has given up entries, and the node was not started since.
@@ -100,12 +100,13 @@ impl<'a> Plan<'a> {
         Ok(Self { survey, identity, groups, begun_with })
     }
 
-    /// Returns whether there is anything to do.
+    /// Returns whether the recovery has to change anything.
     pub(super) fn is_needed(&self) -> bool {
         self.begun_with.is_some() || self.needs_new_log() || self.groups.values().any(|group| !group.is_alone)
     }
 
-    /// Returns whether the log cannot go on as it is, because something in it is damaged or was lost earlier.
+    /// Returns whether the recovery has to write a new log, because the present one is damaged or has lost entries
+    /// earlier.
     pub(super) fn needs_new_log(&self) -> bool {
         let is_marked = |remains: &Remains| awaits_repair(remains.hard_state);
         !self.survey.log.damage.is_empty() || self.survey.log.groups.values().any(is_marked)
@@ -126,7 +127,7 @@ impl<'a> Plan<'a> {
         let log = &self.survey.log;
         let all = log.groups.iter().map(|(id, remains)| {
             let Some(group) = self.groups.get(id) else {
-                // A group that was destroyed, or that has nothing yet.
+                // The group was destroyed, or has no entries yet.
                 let (base, through) = (remains.base, remains.base.index);
                 let hard_state = HardState { damage: None, ..remains.hard_state };
                 return (*id, Kept { hard_state, base, source: (log, remains), through, configuration: None });
@@ -164,13 +165,14 @@ impl<'a> Plan<'a> {
 }
 
 impl<'a> GroupPlan<'a> {
-    /// Returns `None` if the node has nothing of the group.
+    /// Plans the recovery of one group. Returns `None` if the node has neither entries nor a snapshot of it.
     fn of(survey: &'a Survey, id: GroupId, remains: &'a Remains, node: NodeId) -> Result<Option<Self>, RecoveryError> {
         let covered = survey.covered(id);
         let earlier = survey.before_repair.groups.get(&id).map(|earlier| (&survey.before_repair, earlier));
         let sources = [Some((&survey.log, remains)), earlier];
-        // After an earlier repair, the log may hold less than before, or more of what the leader has sent since. The
-        // more up-to-date one contains everything that was committed in the other (§5.4.1).
+        // After an earlier repair there are two logs. The present one may hold less than the one from before the
+        // repair, or more if the leader has sent entries since. The more up-to-date log contains everything that was
+        // committed in the other (§5.4.1).
         let choices = sources.into_iter().flatten().filter_map(|source| Choice::of(source, covered));
         let Some(choice) = choices.reduce(|best, next| if next.last() > best.last() { next } else { best }) else {
             return Err(RecoveryError::StateLost { group: id, log_base: remains.base.index });
@@ -194,8 +196,8 @@ impl<'a> GroupPlan<'a> {
         }))
     }
 
-    /// Returns the new hard state. If entries are given up, it says so: a state machine on disk may have applied them,
-    /// and the next start has to know that.
+    /// Returns the hard state after the recovery. It records whether entries were given up, because a state machine on
+    /// disk may have applied them, and the next start has to know that.
     pub(super) fn hard_state(&self) -> HardState {
         let gives_up = self.lost.is_some() || self.has_given_up;
         HardState { term: self.term, vote: None, damage: gives_up.then_some(DamageId::GIVEN_UP) }

@@ -5,8 +5,8 @@
 //!    a new id for the data directory. If the log is damaged, write a new one from what can be read.
 //! 3. Replace the identity: a new incarnation, and the id from step 2.
 //!
-//! A crash leaves a directory with which the node does not serve. Before step 2, it needs the other members. Between
-//! steps 2 and 3, the log records another directory id than the identity, so the node neither votes nor campaigns. The
+//! After a crash during the recovery, the node does not serve. Before step 2, it needs the other members. Between steps
+//! 2 and 3, the log records another directory id than the identity file, so the node neither votes nor campaigns. The
 //! next recovery sees from the log how far the last one came, and continues.
 //!
 //! The new incarnation keeps the hosts of the old cluster out. Their logs may hold other entries at the same indexes, so
@@ -86,7 +86,8 @@ pub fn recover_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>, seed: u64) -> Re
     };
     let mut next = new_beginning(identity.node, &identity.cluster, seed);
     next.directory = plan.begun_with.unwrap_or(next.directory);
-    // A node refuses to start on a damaged snapshot, even if it does not need it. The copy still has the file.
+    // Remove damaged snapshots, because a node refuses to start on one even if it does not need it. The copy of the
+    // data directory still has the file.
     for (_, damaged) in snapshots.filter(|(_, snapshot)| snapshot.meta.is_err()) {
         let failed = |source| SnapshotError::Io { action: "remove", path: damaged.path.clone(), source };
         disk.remove(&damaged.path).map_err(failed)?;

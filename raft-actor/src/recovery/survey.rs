@@ -64,7 +64,7 @@ pub(super) struct Survey {
     path: PathBuf,
     pub(super) identity: Result<Option<Identity>, LogError>,
     pub(super) log: Salvage,
-    /// What the log was before its last repair. Empty unless that repair is not complete.
+    /// The log as it was before its last repair. Empty unless that repair is still in progress.
     pub(super) before_repair: Salvage,
     /// The snapshots of each group, newest first.
     pub(super) snapshots: LiteMap<GroupId, Vec<SnapshotLeft>>,

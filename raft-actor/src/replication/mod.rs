@@ -73,12 +73,12 @@ pub(crate) struct StreamContext {
 #[derive(Default)]
 pub(crate) struct PeerStream {
     actor: Option<Addr<ReplicationStream>>,
-    /// Number of orders that the actor has not completed yet.
+    /// Number of the core's orders to send entries that the stream's actor has not completed yet.
     handed_over: Rc<Cell<usize>>,
 }
 
 impl PeerStream {
-    /// Sends the entries of an order, or passes the order to the actor.
+    /// Sends the entries that the core has ordered, or passes the order to the stream's actor.
     pub(crate) fn carry_out(&mut self, context: &StreamContext, order: ReplicationOrder) {
         if let Some(actor) = &self.actor {
             if actor.connected() && self.handed_over.get() > 0 {
@@ -107,12 +107,12 @@ pub(crate) struct ReplicationStream {
     context: StreamContext,
     /// Orders that wait for a read from disk. While a read is in progress, its order is the first one.
     waiting: VecDeque<ReplicationOrder>,
-    /// Number of orders not completed yet.
+    /// Number of the core's orders to send entries that are not completed yet.
     left: Rc<Cell<usize>>,
 }
 
 impl StreamContext {
-    /// Sends the entries of an order if that needs no disk. Returns whether it did.
+    /// Sends the entries that the core has ordered, if they need not be read from disk. Returns whether it sent them.
     fn send_now(&self, order: &ReplicationOrder) -> bool {
         let cached = self.cache.borrow().read_exactly(order.prev, order.through);
         if let Some(entries) = cached {
@@ -143,8 +143,8 @@ impl StreamContext {
                 self.cannot_send_to(order.peer);
             }
             Ok(entries) => self.send(order, entries),
-            // There is nothing to report about the log: the node already knows that it has stopped, or the runtime is
-            // shutting down.
+            // Report no error of the log: the node already knows that the log has stopped, or the runtime is shutting
+            // down.
             Err(LogError::Stopped) => self.cannot_send_to(order.peer),
             // Retrying would fail again, and the peer would wait for ever for entries that this leader cannot send. So
             // report the error to the node.

@@ -20,7 +20,8 @@ use crate::transport::Credit;
 pub(super) struct Arrived {
     from: NodeId,
     chunk: SnapshotChunk,
-    /// Dropped once the chunk is written. The transport then lets the sender continue.
+    /// The chunk's share of the transport's flow control. Dropped once the chunk is written, which lets the sender
+    /// continue.
     credit: Credit,
 }
 
@@ -64,27 +65,27 @@ struct SnapshotReceiver {
 struct Reception {
     serial: u64,
     id: SnapshotId,
-    /// The latest leader that has sent chunks of it, with its term and round.
+    /// The latest leader that has sent chunks of this snapshot, with its term and round.
     from: NodeId,
     term: Term,
     round: Round,
     stage: Stage,
     /// Number of bytes on disk, counted from the beginning of the file.
     written: u64,
-    /// Number of bytes on disk, and of those in `waiting`.
+    /// Number of snapshot bytes accepted so far: those on disk plus those that wait to be written.
     accepted: u64,
     waiting: VecDeque<(u64, Bytes, Credit)>,
 }
 
 /// The stage that a [`Reception`] has reached.
 enum Stage {
-    /// Finding out how much of the file already exists.
+    /// The receiver is finding out how much of the snapshot file already exists.
     Opening,
-    /// Ready to write chunks.
+    /// The snapshot file is open, and chunks can be written to it.
     Ready(PartialSnapshot),
-    /// Writing chunks.
+    /// Chunks are being written to the snapshot file.
     Writing,
-    /// Verifying the complete file.
+    /// The complete snapshot file is being verified.
     Checking,
     /// The node has the complete snapshot.
     HandedOver,
@@ -94,7 +95,7 @@ enum Stage {
 enum Found {
     /// No chunks are needed: this snapshot, or a newer one, is already complete.
     Enough,
-    /// The beginning of the file, which may be empty.
+    /// The member has only the beginning of the snapshot file, possibly zero bytes.
     Beginning(PartialSnapshot),
 }
 
@@ -154,7 +155,8 @@ impl SnapshotReceiver {
         self.beside(ctx, move || find(&store, id), Self::opened);
     }
 
-    /// Runs `work` on the disk, then `then`, unless another snapshot has replaced the current one.
+    /// Runs the disk operation `work`, and passes its result to `then`, unless another snapshot has replaced the
+    /// current one meanwhile.
     fn beside<T: Send + 'static>(
         &self,
         ctx: &mut Context<Self>,
@@ -204,7 +206,7 @@ impl SnapshotReceiver {
             let waiting = std::mem::take(&mut current.waiting);
             let write = move || {
                 let written = waiting.iter().try_for_each(|(offset, bytes, _)| partial.append(*offset, bytes));
-                // Dropping the chunks also returns their credit.
+                // Dropping the chunks also returns their flow-control credit to the transport.
                 written.map(|()| partial)
             };
             self.beside(ctx, write, Self::written);

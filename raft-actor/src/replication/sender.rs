@@ -186,8 +186,8 @@ impl SnapshotSender {
         self.wake_later(ctx);
     }
 
-    /// Reports that the peer could not be served. The core determines again what the peer needs, once it can be
-    /// reached.
+    /// Ends the transfer, and tells the node that the snapshot could not be sent. The core determines again what the
+    /// peer needs, once the peer can be reached.
     fn give_up(&mut self, ctx: &mut Context<Self>) {
         tracing::debug!(peer = %self.peer(), snapshot = %self.file.id().position, "gave up sending a snapshot");
         self.context.cannot_send_to(self.peer());
@@ -223,7 +223,7 @@ impl Handler<Answered> for SnapshotSender {
             SnapshotOutcome::Gap => self.window.lost_behind(received),
             SnapshotOutcome::Whole => {}
             SnapshotOutcome::Covered => return ctx.stop(),
-            // Do not report this at once, because the peer's problem will probably persist for a while.
+            // Do not report the failed transfer at once, because the peer's problem will probably persist for a while.
             SnapshotOutcome::Failed => self.is_in_vain = true,
         }
         self.go_on(ctx);

@@ -93,7 +93,7 @@ impl LogReader for Disk {
 struct Bench {
     context: StreamContext,
     stream: Addr<ReplicationStream>,
-    /// The actor lives as long as its address is held.
+    /// Keeps the fake node running, because an actor lives only as long as its address is held.
     _owner: Addr<Owner>,
     cache: Rc<RefCell<LogCache>>,
     disk: mpsc::Sender<Result<Entries, LogError>>,

@@ -46,7 +46,7 @@ pub(super) struct Window {
     acknowledged: Option<u64>,
     /// All bytes before this offset were sent.
     next: u64,
-    /// Where the last gap begins that the peer reported and the sender went back to.
+    /// Offset of the last gap that the peer reported, from which the sender has sent the file again.
     gap: Option<u64>,
 }
 

@@ -34,7 +34,7 @@ pub(crate) struct Apply {
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct Query {
-    /// The callers.
+    /// The callers that wait for answers, with their queries.
     pub(crate) answers: Vec<Answers>,
 }
 
@@ -59,7 +59,7 @@ pub(crate) enum StateMachineStopped {
     /// This build cannot decode a committed command. The node continues to replicate and vote, but its `applied` index
     /// does not advance any more.
     Poisoned {
-        /// The entry with the command.
+        /// The index of the entry whose command cannot be decoded.
         index: LogIndex,
         /// Why the command cannot be decoded.
         error: Arc<str>,
@@ -76,7 +76,7 @@ pub(crate) struct TakeSnapshot;
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct Restore {
-    /// The complete snapshot.
+    /// The complete snapshot that was received from the leader.
     pub(crate) snapshot: ReceivedSnapshot,
 }
 
@@ -109,7 +109,7 @@ pub(crate) struct MachineParts {
     pub(crate) covered: SnapshotMeta,
     /// The answers to the commands of clients up to that entry, in case a client repeats a command.
     pub(crate) sessions: SharedSessions,
-    /// The part of `covered` that a state machine on disk has already stored.
+    /// The applied entry and the configuration that a state machine on disk has last stored.
     pub(crate) stored: Option<Stored>,
     /// The group's snapshots.
     pub(crate) snapshots: SnapshotStore,
@@ -119,8 +119,8 @@ pub(crate) struct MachineParts {
     pub(crate) clock: Clock,
     /// Where the actor records how long the entries of each [`Apply`] take.
     pub(crate) apply_times: Arc<Histogram>,
-    /// Closes its channel when it is dropped, which happens after the state machine and its views were dropped. So the
-    /// receiver notices when they no longer exist.
+    /// Signals that the state machine and its views no longer exist: this sender is dropped after them, which closes
+    /// its channel.
     pub(crate) exists: watch::Sender<()>,
 }
 
@@ -138,20 +138,22 @@ pub(crate) struct StateMachineActor {
 /// sends no entries.
 pub(super) type Place = Option<Box<dyn AnyMachine>>;
 
-/// A state machine of any type, with everything that belongs to it. The compiler generates the code behind this trait
-/// again for each type of state machine, and the actor only once.
+/// A state machine of any type, with its sessions, snapshots and views. The compiler generates the code behind this
+/// trait again for each type of state machine, and the actor only once.
 pub(super) trait AnyMachine: Send {
     /// Applies the entries and answers their callers. Returns how far the state machine has applied the log. Returns
-    /// `None` if it has to stop, which a message tells the node.
+    /// `None` if the state machine has to stop; the node learns that from a message.
     fn apply_and_answer(&mut self, apply: Apply) -> Option<Applied>;
 
     /// Answers queries from the current state.
     fn answer_queries(&self, callers: &mut Answers);
 
-    /// Lets callers read the present state on their own threads, if the state machine supports that, and callers do so.
+    /// Publishes a view of the present state that callers can read on their own threads. Does so only if the state
+    /// machine supports views and callers use them.
     fn publish_view(&mut self);
 
-    /// Publishes a view if there is none. To be called after queries: their callers have found none.
+    /// Publishes a view of the state if there is none. Call this after queries, because their callers have found no
+    /// view to read from.
     fn publish_missing_view(&mut self);
 
     /// Takes a read-only copy of the current state for a snapshot. Entries that are applied later are not part of it.
@@ -161,7 +163,8 @@ pub(super) trait AnyMachine: Send {
     /// for a larger state, but ends early if the group stops.
     fn restore(&mut self, received: ReceivedSnapshot) -> Result<LogPosition, StopReason>;
 
-    /// Continues after [`restore`](Self::restore).
+    /// Handles the outcome of [`restore`](Self::restore): tells the node that the snapshot is loaded, or stops the
+    /// state machine.
     fn restored(&mut self, outcome: Result<LogPosition, StopReason>);
 
     /// Why the state machine must not be used any more. Every later caller gets this error.
@@ -178,7 +181,7 @@ pub(crate) trait ApplyHere {
 }
 
 impl StateMachineActor {
-    /// `views`: where callers find the views of the machine.
+    /// Creates the actor. `views`: where it publishes views of the state for callers on other threads.
     pub(crate) fn new<S: StateMachine>(machine: S, views: Arc<Views<S>>, parts: MachineParts) -> Self {
         let (feedback, clock, saves_here) = (parts.feedback.clone(), parts.clock.clone(), parts.saves_here);
         let mut owned = Box::new(Owned::new(machine, views, parts));

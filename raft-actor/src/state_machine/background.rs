@@ -1,8 +1,8 @@
 //! Runs long work at a low priority.
 //!
 //! Writing a snapshot keeps a processor busy for as long as it takes to encode the state and to read it back. If all
-//! processors are in use, clients would wait for it. The price is that a snapshot takes up to ten times as long then,
-//! also if an operator waits for it.
+//! processors are in use, clients would wait for that work. At the low priority, a snapshot takes up to ten times as
+//! long on busy processors, even if an operator waits for it.
 
 use std::panic::resume_unwind;
 use std::thread::{Builder, scope};
@@ -27,7 +27,8 @@ pub(super) fn in_background<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     result.flatten().or_else(run).expect("one of the two has done the work")
 }
 
-/// How much lower the priority is. Such a thread gets a tenth of the time that a thread with the normal priority gets.
+/// How much lower the priority of a background thread is, as a nice value. Such a thread gets a tenth of the time that
+/// a thread with the normal priority gets.
 #[cfg(target_os = "linux")]
 const NICENESS: i32 = 10;
 

@@ -99,19 +99,20 @@ pub(crate) struct Stamp {
 /// A command in its log format, split into its parts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Framed<'a> {
-    /// What makes the command unique, and the leader's time stamp. `None` for a command outside of sessions.
+    /// The client and sequence number that identify the command, and the leader's time stamp. `None` for a command
+    /// outside of sessions.
     pub(crate) once: Option<(Once<'a>, Stamp)>,
     /// The state machine's own bytes. `None` if the entry only extends a session.
     pub(crate) command: Option<&'a [u8]>,
 }
 
-/// Starts a command outside of any session.
+/// Writes the header of a command outside of any session.
 pub(crate) fn begin_plain(out: &mut Vec<u8>) {
     out.push(PLAIN);
 }
 
-/// Starts a command that must be applied only once. Returns `None` if the client's name is empty or too long, or if the
-/// numbers are not [plausible](Once::is_plausible).
+/// Writes the header of a command that must be applied only once. Returns `None` if the client's name is empty or too
+/// long, or if the numbers are not [plausible](Once::is_plausible).
 pub(crate) fn begin_once(once: &Once<'_>, out: &mut Vec<u8>) -> Option<()> {
     if !once.is_plausible() {
         return None;
@@ -246,7 +247,8 @@ mod tests {
         assert_eq!(parse(&out), Some(Framed { once: Some((once, given)), command: None }));
     }
 
-    /// Builds without versions call `parse` for every entry, and stop applying if it returns `None`.
+    /// Builds that do not know versions of commands call `parse` for every entry, and stop applying if it returns
+    /// `None`.
     #[test]
     fn an_entry_with_a_version_is_no_command() {
         let framed = use_version(3);

@@ -1,4 +1,4 @@
-//! A state machine with everything that belongs to it: applies entries and answers queries.
+//! A state machine with its sessions, snapshots and views: applies entries and answers queries.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -24,7 +24,7 @@ use crate::views::{Publisher, Views};
 /// How long the state machine may take for the entries of one [`Apply`] before a warning is logged.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// The state machine and everything that belongs to it.
+/// The user's state machine, with its sessions, snapshots and views.
 pub(super) struct Owned<S: StateMachine> {
     pub(super) owner: Owner,
     pub(super) machine: S,
@@ -35,9 +35,10 @@ pub(super) struct Owned<S: StateMachine> {
     /// The log time of the entry that is being applied, in milliseconds. This copy of the time in `sessions` can be
     /// read without locking them.
     time_ms: u64,
-    /// The version of commands that the group uses at the entry that is being applied; also a copy.
+    /// The version of commands that the group uses at the entry that is being applied. Copied from `sessions`, like
+    /// `time_ms`.
     version: u32,
-    /// The part of `covered` that a state machine on disk has already stored.
+    /// The applied entry and the configuration that a state machine on disk has last stored.
     pub(super) stored: Option<Stored>,
     pub(super) snapshots: SnapshotStore,
     pub(super) saves_here: bool,
@@ -259,7 +260,8 @@ impl<S: StateMachine> AnyMachine for Owned<S> {
 
     fn answer_queries(&self, callers: &mut Answers) {
         while !callers.is_empty() {
-            // A view contains everything that was applied, so the caller finds at least the present state in it.
+            // Let the caller answer its query from the published view. The view contains everything that was applied,
+            // so it is at least as new as the present state.
             if self.publisher.has_lasting_view() && callers.give_back::<Reads<S>>() {
                 continue;
             }

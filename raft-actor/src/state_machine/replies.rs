@@ -12,8 +12,8 @@ use crate::encoding::encode_to_bytes;
 
 /// The outcome of an entry with a command.
 pub(super) enum Outcome<S: StateMachine> {
-    /// The response to a command that was applied, now or earlier. If it was encoded anyway, also in that form, which a
-    /// caller at another node needs.
+    /// The response to a command that was applied, now or earlier. Includes the encoded response if that exists
+    /// already, because a caller at another node needs it.
     Response(S::Response, Option<Bytes>),
     /// The entry had no command. It extended the lifetime of its session.
     KeptAlive(Stamp),
@@ -26,8 +26,8 @@ pub(super) struct Replies<S: StateMachine> {
     /// The callers without an answer, in ascending order of index. Each item holds the index of an entry, and the callers
     /// that wait for that entry and for those directly after it.
     callers: VecDeque<(LogIndex, Answers)>,
-    /// The outcomes that callers get after the whole batch, because the view that other threads read does not contain
-    /// these commands yet. `None` if there is no such view: each caller then gets its answer at once.
+    /// The outcomes that are held back until the end of the batch, because the view that other threads read does not
+    /// contain these commands yet. `None` if there is no such view: each caller then gets its answer at once.
     held: Option<Vec<(LogIndex, Outcome<S>)>>,
 }
 

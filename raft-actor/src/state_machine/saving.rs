@@ -120,7 +120,8 @@ fn check<S: Snapshot>(saved: &mut dyn io::Read) -> Result<(), SnapshotError> {
 /// Loads a state, and returns the sessions that were saved with it. Turns a panic in the user's code into an error.
 ///
 /// # Errors
-/// Also if the group uses a later version of commands than `known`, which the state machine understands.
+/// If the snapshot cannot be loaded, or if the group uses a later version of commands than `known`, the newest that the
+/// state machine understands.
 pub(crate) fn load<S: Snapshot>(
     machine: &mut S,
     known: u32,

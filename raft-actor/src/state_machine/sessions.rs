@@ -68,16 +68,17 @@ pub(crate) enum SessionKey {
 /// The value of the record with a given [`SessionKey`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SessionValue {
-    /// For a client: until when it is remembered, and which answers it has acknowledged.
+    /// The record of a client: until when the client is remembered, and which of its answers are forgotten.
     Client {
-        /// The end of its lifetime, in milliseconds of log time.
+        /// The end of the session's lifetime, in milliseconds of log time.
         ends_ms: u64,
-        /// The client has received all answers through this sequence number.
+        /// The answers through this sequence number are forgotten, because the client has received them or had too
+        /// many.
         forgotten: u64,
     },
-    /// For an answer: its bytes.
+    /// The record of an answer to a client: the encoded answer.
     Answer(Bytes),
-    /// For an evicted client: the end of its lifetime, in milliseconds of log time.
+    /// The record of an evicted client: the end of its session's lifetime, in milliseconds of log time.
     Evicted(u64),
 }
 
@@ -107,11 +108,12 @@ pub(crate) enum Seen {
 #[derive(Serialize)]
 struct Saving<'a> {
     time_ms: u64,
-    /// Builds that do not know this field do not read the snapshot: its file has another format version.
+    /// The version of commands that the group uses. Builds that do not know this field refuse the snapshot, because its
+    /// file has another format version.
     #[serde(skip_serializing_if = "is_zero")]
     version: u32,
     clients: &'a BTreeMap<String, Arc<Client>>,
-    /// Earlier builds do not know this field, and skip it when they read a snapshot.
+    /// The evicted clients. Earlier builds do not know this field, and skip it when they read a snapshot.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     evicted: &'a BTreeMap<u64, u64>,
 }

@@ -168,8 +168,8 @@ impl LocalNetwork {
                 true
             }
             Err(refusal) => {
-                // A busy host is asked again with the next message, so its refusal is not recorded. Neither is that of a
-                // host that waits to be added, because it may be admitted at any time.
+                // A busy receiver is asked again with the next message, so its refusal is not recorded. Neither is the
+                // refusal of a sender that waits to be added, because that sender may be admitted at any time.
                 if refusal != Refusal::Busy && credentials.joining.is_empty() {
                     links.refused.insert(seats, credentials);
                 }

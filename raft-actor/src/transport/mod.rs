@@ -124,20 +124,20 @@ pub trait Inbound: Send + Sync {
     /// transport continues to read as credit is returned.
     fn deliver(&self, envelope: Envelope, credit: Credit);
 
-    /// Messages to this host are being lost, because there is no connection or its queue is full.
+    /// Reports that messages to `peer` are being lost, because there is no connection or its queue is full.
     fn unreachable(&self, peer: NodeId);
 
-    /// This host is connected to a peer at `address`, which the peer has sent itself, and the peer does not answer any more
-    /// at the addresses in `left`, which came from [`Outbound::set_address`]. Holds until the connection ends. The leader
-    /// then records the new address in the log. The default ignores this.
+    /// Reports that `peer` has moved. This host is connected to it at `address`, which the peer has sent itself. The
+    /// peer no longer answers at the addresses in `left`, which came from [`Outbound::set_address`]. The report holds
+    /// until the connection ends. The leader then records the new address in the log. The default ignores this.
     fn has_moved(&self, peer: NodeId, address: &str, left: &[String]) {
         let _ = (peer, address, left);
     }
 
-    /// The process of this host has probably ended: it was connected before, and its machine now refuses connections.
-    /// Do not call this if the host is only silent, or if a proxy or firewall may have closed the connection, because
-    /// the followers of leaders on that host start an election at once. The default treats this like any other loss of
-    /// messages.
+    /// Reports that the process of `peer` has probably ended: it was connected before, and its machine now refuses
+    /// connections. Do not call this if the peer is only silent, or if a proxy or firewall may have closed the
+    /// connection, because the followers of leaders on that peer start an election at once. The default treats this
+    /// like any other loss of messages.
     fn hung_up(&self, peer: NodeId) {
         self.unreachable(peer);
     }
@@ -177,7 +177,8 @@ impl fmt::Debug for ClientRequest {
     }
 }
 
-/// Limits how much a sender may send before the receiver has processed it.
+/// A received message's share of the transport's flow control. It limits how much a sender may send before the receiver
+/// has processed it.
 #[derive(Debug, Default)]
 pub struct Credit(#[allow(dead_code, reason = "held for its Drop")] Option<OwnedSemaphorePermit>);
 
@@ -187,7 +188,7 @@ impl Credit {
         Self(None)
     }
 
-    /// Creates a credit that returns the permit when it is dropped.
+    /// Creates a flow-control credit that returns `permit` to its semaphore when it is dropped.
     pub const fn new(permit: OwnedSemaphorePermit) -> Self {
         Self(Some(permit))
     }
@@ -196,7 +197,7 @@ impl Credit {
 /// How a host introduces itself. It is the first message on a connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// The sender.
+    /// The id of the host that introduces itself.
     pub node: NodeId,
     /// The name of the sender's cluster.
     pub cluster: String,
@@ -209,8 +210,8 @@ pub struct Hello {
     pub address: String,
 }
 
-/// What a host says about its groups when it connects. Above all, it proves to hosts with an outdated log that it is a
-/// member with its present data directory.
+/// What a host says about its groups when it connects. Above all, this proves to hosts with an outdated log that the
+/// connecting host is a member with its present data directory.
 ///
 /// A host whose disk was replaced is removed from the cluster and added again. Another host that missed this still
 /// knows the old directory. It may admit the replaced host if that host's log holds a later configuration than its own,
@@ -230,7 +231,7 @@ pub struct Credentials {
     /// [`GROUPS_MAX`](Credentials::GROUPS_MAX) groups.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub joining: BTreeSet<GroupId>,
-    /// The [labels](crate::HostBuilder::label) of the host. They prove nothing.
+    /// The [labels](crate::HostBuilder::label) of the host. They do not prove that it is a member.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
 }
@@ -284,13 +285,13 @@ pub enum Refusal {
          that one of the nodes was started with (--id)"
     )]
     Target {
-        /// The refusing host.
+        /// The id of the host that refuses the connection.
         ours: NodeId,
     },
     /// The other host has the same id as this one, or an invalid id.
     #[error("both nodes are started as node {node}; each needs a number of its own (--id)")]
     Identity {
-        /// The id in question.
+        /// The id that both hosts use, or that is invalid.
         node: NodeId,
     },
     /// This id was seen before with another data directory, so its disk was wiped or replaced.
@@ -303,7 +304,7 @@ pub enum Refusal {
     Wiped {
         /// The host whose directory has changed.
         node: NodeId,
-        /// The directory that it had before.
+        /// The id of the data directory that the host had before.
         known: DirectoryId,
     },
     /// The host cannot record another peer now, because it has too many or its disk does not respond. Try again later.

@@ -1,4 +1,4 @@
-//! The leader's lease, for threads other than the node's.
+//! Shares the leader's lease with threads other than the node's, so that they can answer lease reads.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -14,7 +14,7 @@ pub(crate) struct SharedLease {
     until_us: AtomicU64,
     /// The node's commit index. Only kept up to date while there is a lease.
     commit: AtomicU64,
-    /// Whether any thread may use this lease.
+    /// Whether the node has to publish its lease, because other threads may read from a view.
     is_wanted: AtomicBool,
 }
 
@@ -56,7 +56,8 @@ impl SharedLease {
     /// Returns whether a lease read may be answered from a state that contains all entries through `through`.
     pub(super) fn covers(&self, through: LogIndex, clock: &Clock) -> bool {
         let until = Time::from_micros(self.until_us.load(Ordering::Acquire));
-        // Read the commit index after the lease. An earlier one might lack entries that other nodes have answered since.
+        // Read the commit index after the lease. An earlier commit index might not cover entries that reads at other
+        // nodes have seen since.
         if until == Time::ZERO || through.get() < self.commit.load(Ordering::Acquire) {
             return false;
         }

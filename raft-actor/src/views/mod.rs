@@ -52,7 +52,7 @@ pub(crate) struct Views<S: StateMachine> {
     latest: ArcSwapOption<Published<S>>,
     /// Whether a caller has looked for a view since the state machine's actor asked last.
     is_read: AtomicBool,
-    /// Whether the node accepts requests. Otherwise its queue knows the reason, and refuses the reads.
+    /// Whether the node accepts requests. If not, reads go to the node's queue, which refuses them with the reason.
     is_open: AtomicBool,
     lease: SharedLease,
 }
@@ -61,7 +61,8 @@ struct Published<S: StateMachine> {
     view: View<S>,
     /// The last entry that is part of the view.
     through: LogIndex,
-    /// Exists as long as the state machine or one of its views. Declared after `view`, so that it is dropped later.
+    /// Keeps a channel open as long as the state machine or one of its views exists. Declared after `view`, so that it
+    /// is dropped later.
     _exists: Arc<watch::Sender<()>>,
 }
 

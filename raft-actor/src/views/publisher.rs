@@ -1,4 +1,4 @@
-//! The side of the state machine's actor.
+//! How the state machine's actor publishes views for callers on other threads.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -10,18 +10,18 @@ use tokio::sync::watch;
 use super::{Published, Views};
 use crate::state_machine::{StateMachine, panic_message};
 
-/// How many views in a row nobody reads before the actor publishes no more of them.
+/// Number of consecutive unread views after which the state machine's actor stops publishing views.
 const UNREAD_MAX: u32 = 256;
 
 /// Publishes the views of one state machine. Dropping it withdraws the last one.
 pub(crate) struct Publisher<S: StateMachine> {
     views: Arc<Views<S>>,
-    /// Closes its channel when neither the state machine nor a view of it exists any more. A view may keep a database
-    /// open that the next state machine needs.
+    /// Keeps a channel open until neither the state machine nor a view of it exists any more. A view may keep a
+    /// database open that the next state machine needs.
     exists: Arc<watch::Sender<()>>,
     /// Whether callers can read from a view now.
     has_view: bool,
-    /// How many views nobody has read since somebody has read one.
+    /// Number of consecutive views that no caller has read.
     unread: u32,
 }
 
@@ -30,8 +30,8 @@ impl<S: StateMachine> Publisher<S> {
         Self { views, exists: Arc::new(exists), has_view: false, unread: 0 }
     }
 
-    /// Returns whether callers can read from a view now. If so, answers about later commands must wait until these are
-    /// part of a view, too.
+    /// Returns whether callers can read from a view now. If so, the answers to later commands must wait until a view
+    /// contains those commands.
     pub(crate) fn has_view(&self) -> bool {
         self.has_view
     }
@@ -63,7 +63,7 @@ impl<S: StateMachine> Publisher<S> {
         }
     }
 
-    /// Lets the state machine's actor answer all reads.
+    /// Removes the published view, so that the state machine's actor answers all reads.
     pub(crate) fn withdraw(&mut self) {
         if std::mem::take(&mut self.has_view) {
             self.views.latest.store(None);

@@ -50,7 +50,7 @@ fn pieces(backup: Backup, patience: Duration) -> impl Stream<Item = io::Result<B
         let mut rest = Some(backup);
         while let Some(mut backup) = rest.take() {
             let read = blocking(move || (next_piece(&mut backup), backup));
-            // There is no result if the server ends.
+            // The read has no result if the server is shutting down.
             let Some((piece, backup)) = read.await else { return };
             // Drop the backup before its last piece is sent, so that the client can ask for another one at once.
             let is_last = piece.as_ref().map_or(true, |piece| piece.len() < PIECE_BYTES);
@@ -75,7 +75,7 @@ fn next_piece(backup: &mut Backup) -> io::Result<Bytes> {
     Ok(piece.into())
 }
 
-/// 503 with `overloaded` while another backup is made. Otherwise the response of the error within.
+/// Responds with 503 and `overloaded` while another backup is made. Otherwise responds as the wrapped error does.
 impl ResponseError for TakeBackupError {
     fn status_code(&self) -> StatusCode {
         match self {

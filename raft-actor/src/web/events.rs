@@ -25,11 +25,11 @@ const TOGETHER_MAX: u32 = 256;
 /// limit allows for one period, it leaves out all others until the period is over.
 const WINDOW: Duration = Duration::from_millis(500);
 
-/// How long a stream with a limit waits after an event, so that it sends the next ones together with it. Each message that a
-/// busy node sends takes a little from its clients.
+/// How long a rate-limited stream waits after an event, so that it sends the next ones together with it. Each message
+/// that a busy node sends takes a little time from its clients.
 const GATHER: Duration = Duration::from_millis(10);
 
-/// The query parameters.
+/// The query parameters of `GET /raft/events`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Parameters {
     per_second: Option<u32>,
@@ -58,7 +58,7 @@ fn headers() -> HttpResponseBuilder {
     response
 }
 
-/// The first message of the stream, and the first one after a gap.
+/// The node's status, sent as the first message of an event stream and again after events were left out.
 #[derive(Serialize)]
 struct Begin<'a> {
     event: &'static str,
@@ -67,12 +67,12 @@ struct Begin<'a> {
     http: Option<&'a BTreeMap<NodeId, String>>,
 }
 
-/// What a stream sends.
+/// Produces the lines of one event stream.
 struct Source {
     listener: Listener,
     http: Option<BTreeMap<NodeId, String>>,
-    /// `None` before the first status is sent, and while the limit leaves out events. Without a listener, the node does
-    /// not even create events.
+    /// The subscription to the node's events. `None` before the first status is sent, and while the rate limit leaves
+    /// out events. Without a subscription, the node does not even create events.
     events: Option<Events>,
     limit: Option<Limit>,
 }

@@ -89,7 +89,7 @@ impl Metrics {
         self.samples(name, help, "counter", values.into_iter().map(sample));
     }
 
-    /// Adds durations, counted by size.
+    /// Adds a histogram of durations.
     fn histogram(&mut self, name: &str, help: &str, latency: &Latency) {
         self.head(name, help, "histogram");
         for (limit, count) in &latency.up_to {

@@ -104,14 +104,15 @@ fn add_routes(config: &mut web::ServiceConfig, finder: Finder) {
         .service(posted("/raft/transfer", |http, node, body| Box::pin(transfer::transfer(http, node, body))));
 }
 
-/// A handler. All have this type, because the compiler generates actix-web's code for a route again for each type.
+/// The type of all route handlers. They share one type, because the compiler generates actix-web's code for a route
+/// again for each type.
 type Answer = fn(HttpRequest, Node, web::Payload) -> LocalBoxFuture<'static, Result<HttpResponse, Error>>;
 
 /// Finds the node for a request, whatever the type of its state machine.
 #[derive(Clone, Copy)]
 struct Finder(fn(&HttpRequest) -> Result<RaftAdmin, Error>);
 
-/// The node for a request.
+/// The Raft node that an HTTP request is for.
 struct Node(RaftAdmin);
 
 impl FromRequest for Node {

@@ -40,7 +40,7 @@ where
     }
 }
 
-/// Returns why a new cluster does not serve requests yet, or a new node. `None` if the cluster has begun and the node
+/// Returns why a new cluster or a new node does not serve requests yet. `None` if the cluster has begun and the node
 /// belongs to it, as far as this node knows.
 fn not_begun(node: &RaftAdmin) -> Option<String> {
     let missing: Vec<String> = node.waiting_for().iter().map(ToString::to_string).collect();

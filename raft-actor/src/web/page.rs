@@ -76,8 +76,8 @@ impl PageOptions {
         self
     }
 
-    /// Offers actions on the page's nodes, such as stopping them. The application serves them at this path, relative to
-    /// the page: docs/HTTP.md describes those of `raft-kv`. By default, the page only shows.
+    /// Lets the page offer actions on nodes, such as stopping them. The application serves the actions at this path,
+    /// relative to the page: docs/HTTP.md describes those of `raft-kv`. By default, the page is read-only.
     #[must_use]
     pub fn actions(mut self, path: &'static str) -> Self {
         self.actions = Some(path);

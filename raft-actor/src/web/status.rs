@@ -11,7 +11,7 @@ use super::{Node, PageOptions, TIMEOUT_MS_DEFAULT, explained, timeout};
 use crate::Status;
 use crate::handle::JoiningNode;
 
-/// The query parameters.
+/// The query parameters of `GET /raft/status`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Parameters {
@@ -27,12 +27,12 @@ enum Freshness {
     /// The present status of the node, without waiting.
     #[default]
     Stale,
-    /// At least everything that was committed when the request came. So the membership in the status can be the basis
-    /// of a change.
+    /// The status reflects at least everything that was committed when the request arrived. So its membership can be
+    /// the basis of a membership change.
     Linearizable,
 }
 
-/// The body of the answer.
+/// The body of the response to `GET /raft/status`.
 #[derive(Serialize)]
 struct Answer<'a> {
     #[serde(flatten)]
@@ -43,7 +43,7 @@ struct Answer<'a> {
     joining: Vec<JoiningNode>,
     /// The labels of the members.
     labels: BTreeMap<NodeId, BTreeMap<String, String>>,
-    /// Where the nodes serve HTTP, as far as the application says it.
+    /// The HTTP addresses of the nodes, as far as the application has configured them.
     http: Option<&'a BTreeMap<NodeId, String>>,
 }
 

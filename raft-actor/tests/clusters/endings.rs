@@ -12,7 +12,8 @@ use tokio::sync::oneshot;
 
 use crate::counter::Counter;
 
-/// A log on disk. While the gate is closed, its syncs wait, and so does its work between writes.
+/// A log on disk that the test can block: while the gate is closed, its syncs wait, and so does its work between
+/// writes.
 struct Gated {
     wal: Wal,
     gate: Arc<Gate>,
@@ -29,7 +30,7 @@ struct Gate {
 #[derive(Default)]
 struct GateState {
     is_shut: bool,
-    /// Whether the log is waiting at the gate.
+    /// Whether the log's thread is blocked at the closed gate.
     has_visitor: bool,
 }
 
@@ -53,7 +54,7 @@ impl Gate {
         self.changed.notify_all();
     }
 
-    /// Blocks until the log is waiting at the gate.
+    /// Waits until the log's thread is blocked at the closed gate.
     fn wait_for_visitor(&self) {
         let state = self.state.lock().expect("nothing panics with it");
         drop(self.changed.wait_while(state, |state| !state.has_visitor).expect("nothing panics with it"));

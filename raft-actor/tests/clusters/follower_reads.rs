@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use raft_actor::{ApplyContext, LocalCluster, StateMachine};
 use serde::{Deserialize, Serialize};
 
-/// A sum that also knows which member it belongs to.
+/// A state machine that adds numbers, and knows which member it belongs to.
 #[derive(Clone, Serialize, Deserialize)]
 struct Sum {
     of: u64,

@@ -11,7 +11,8 @@ use crate::counter::Counter;
 
 /// A timeout that is longer than any step of these tests takes.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// So many entries that the log repeats the term and the vote after the first records.
+/// Number of writes in each test. It is high enough that the log stores the term and the vote again after its first
+/// records.
 const WRITES: u64 = 4_000;
 
 fn segments(data: &Path, node: u64) -> Vec<PathBuf> {

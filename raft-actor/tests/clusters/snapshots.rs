@@ -145,7 +145,7 @@ async fn the_disk_holds_what_counts_and_a_few_segments() {
     let builder = LocalCluster::<Ledger>::builder(1).data_dir(place.path()).snapshot_every(500).log_tail(100);
     let cluster = builder.start(Ledger::default).await.expect("starts");
     let node = cluster.node(1);
-    // 40 MiB in segments of 4 MiB.
+    // Write 40 MiB to a log whose segments have 4 MiB each.
     for part in 0..20 {
         write(node, part * 500..(part + 1) * 500, 4 << 10).await;
         // Snapshots have a low priority, so on a busy computer they fall behind the writes.
@@ -413,7 +413,7 @@ fn end_after(time: Duration, loads: Arc<Loads>) {
     });
 }
 
-/// A host that is started again at once must have the state machine's files for itself.
+/// A host that is restarted at once must not find the old state machine still using its files.
 #[tokio::test]
 async fn a_node_is_not_down_while_its_state_machine_still_loads_a_snapshot() {
     let (loads, exists) = <(Arc<Loads>, Arc<()>)>::default();

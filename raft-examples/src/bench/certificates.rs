@@ -23,7 +23,7 @@ pub(super) fn create(dir: &Path, cluster: &str, nodes: u64) -> io::Result<()> {
     [Kind::Ca(place()), nodes, client].iter().try_for_each(|kind| create_files(kind).map_err(io::Error::other))
 }
 
-/// Gives the client its certificate.
+/// Configures the client to use TLS with its certificate from `dir`.
 #[cfg(feature = "tls")]
 pub(super) fn give(dir: &Path, client: ClientBuilder<Kv>) -> io::Result<ClientBuilder<Kv>> {
     let file = |end: &str| dir.join(format!("client-{CLIENT}.{end}"));

@@ -17,7 +17,7 @@ const BLOCK: usize = 100;
 /// Times of the disk, in microseconds.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct DiskTimes {
-    /// One synced append of 256 bytes to a file that was filled with zeros before.
+    /// The time of one synced append of 256 bytes to a file that was filled with zeros before.
     pub(super) synced_append_us: f64,
     /// The cost of a replicated write without Raft. One thread for each node makes a synced append to a file of its
     /// own, all at the same time. This is the time until a majority of them has finished. On a single disk, the syncs
@@ -25,7 +25,7 @@ pub(super) struct DiskTimes {
     pub(super) quorum_append_us: f64,
     /// The longest time that such a majority took. Requests wait as long when the disk pauses.
     pub(super) quorum_append_us_max: f64,
-    /// A message of 256 bytes to another thread and back, over loopback TCP.
+    /// The time for a message of 256 bytes to go to another thread and back, over loopback TCP.
     pub(super) round_trip_us: f64,
 }
 

@@ -13,7 +13,7 @@ use super::report::Report;
 use super::row::{FailoverRow, rounded};
 use super::target::Target;
 
-/// Short times, as for a local network.
+/// A short election timeout and heartbeat interval, as for a local network.
 const EAGER: Timing = Timing { election_timeout_ms: 100, heartbeat_ms: 10 };
 
 /// The time between two failures. A client that loses several connections in a short time waits longer and longer

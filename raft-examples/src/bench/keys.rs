@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// Number of different keys. All clients together use one after another.
+/// Number of different keys. The clients share one sequence that cycles through them.
 const KEYS: u64 = 100_000;
 
 /// Returns one key after another. Clones continue the same sequence.

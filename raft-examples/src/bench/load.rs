@@ -39,7 +39,8 @@ pub(super) struct LoadResult {
     pub(super) latencies_ns: Histogram<u64>,
     /// The time from the end of the warm-up to the last answer.
     pub(super) seconds: f64,
-    /// The processor time in these seconds of this process, and of the nodes if they are processes of their own.
+    /// The processor time used during the measurement by this process, and by the nodes if they are processes of their
+    /// own.
     pub(super) cpu_seconds: f64,
     pub(super) errors: u64,
     /// The maximum memory of a node, if the nodes are processes.
@@ -50,7 +51,7 @@ pub(super) struct LoadResult {
     pub(super) parts: Vec<Figures>,
 }
 
-/// The records of all clients. The clients run on one thread, so they can share these records.
+/// The measurements that all clients record. The clients run on one thread, so they can share them.
 struct Notes {
     latencies_ns: Histogram<u64>,
     /// The latencies in the present part of the run. They are added to `latencies_ns` when the part ends.
@@ -238,8 +239,8 @@ impl<T: Target> Client<T> {
 struct Mix {
     /// The percentage of reads.
     reads: u32,
-    /// Each request adds `reads` to this number. When the sum reaches 100, the request is a read, and 100 is
-    /// subtracted.
+    /// Accumulates the percentage of reads: each request adds `reads`. When the sum reaches 100, the request is a read,
+    /// and 100 is subtracted.
     share: u32,
 }
 

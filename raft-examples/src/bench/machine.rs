@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub(super) struct Tally {
     /// The number of writes.
     pub(super) writes: u64,
-    /// The total size of their data in bytes.
+    /// The total size of the data of all writes, in bytes.
     pub(super) bytes: u64,
 }
 

@@ -41,25 +41,25 @@ use processes::Processes;
 use report::Report;
 use row::{Row, System};
 
-/// The reason why there are no results.
+/// Why a benchmark has no results, or no reliable ones.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BenchError {
     /// A node of the cluster could not start.
     #[error("cannot start node {node}: {source}")]
     Start {
-        /// The id of the node.
+        /// The id of the node that could not start.
         node: u64,
-        /// The reason.
+        /// Why the node could not start.
         #[source]
         source: StartError,
     },
     /// A node stopped without being asked to.
     #[error("node {node} stopped while it was measured: {reason}")]
     Stopped {
-        /// The id of the node.
+        /// The id of the node that stopped.
         node: u64,
-        /// The reason.
+        /// Why the node stopped.
         reason: StopReason,
     },
     /// No leader was elected.
@@ -74,7 +74,7 @@ pub enum BenchError {
         program.display(), profile_of(program)
     )]
     NoProgram {
-        /// The expected path.
+        /// The path at which the program of the nodes was expected.
         program: PathBuf,
     },
     /// This measurement needs the nodes in this process.
@@ -103,7 +103,7 @@ pub enum BenchError {
     /// The node that is to be slow is the leader, and the leadership could not be transferred.
     #[error("the node that is to be the slow follower leads, and no other node takes over; use --nodes 2 or more: {0}")]
     SlowLeader(TransferError),
-    /// The cluster does not survive the loss of a node.
+    /// The cluster has too few nodes to survive the loss of one, so no failover can be measured.
     #[error("{nodes} nodes do not survive the loss of one; a failover needs --nodes 3 or more")]
     TooFewNodes {
         /// The requested number of nodes.
@@ -126,18 +126,18 @@ pub enum BenchError {
         program.display()
     )]
     NoEtcd {
-        /// The path or name of the program.
+        /// The path or name of the etcd program.
         program: PathBuf,
-        /// The reason why it cannot be run.
+        /// Why the etcd program cannot be run.
         #[source]
         source: io::Error,
     },
     /// The other system of the comparison failed.
     #[error("{peer}: {reason}")]
     Peer {
-        /// The name of the system.
+        /// The name of the compared system that failed.
         peer: &'static str,
-        /// The error that it reported.
+        /// The error that the compared system reported.
         reason: String,
     },
     /// The results are not reliable, because the cluster lost its leader, or its followers waited too long for a
@@ -158,9 +158,9 @@ pub enum BenchError {
     /// The results in a file could not be drawn.
     #[error("cannot draw {}: {reason}", path.display())]
     Plot {
-        /// The file with the results, or the picture.
+        /// Path of the file with the results, or the path or title of the picture.
         path: PathBuf,
-        /// The reason.
+        /// Why the results could not be drawn.
         reason: String,
     },
     /// The log failed in `raft-bench storage`, which measures a log without a node.
@@ -172,7 +172,7 @@ pub enum BenchError {
     /// No request was answered during the measurement.
     #[error("none of {clients} clients got an answer within {seconds} s; last error: {last}")]
     NothingDone {
-        /// The number of clients.
+        /// The number of clients that sent requests.
         clients: usize,
         /// The duration of the measurement in seconds.
         seconds: u64,

@@ -62,7 +62,7 @@ enum Told {
 
 type Answer = Pin<Box<dyn Future<Output = Told>>>;
 
-/// The network of the node.
+/// A fake network that connects the tested node to the peers that the test plays.
 #[derive(Clone, Default)]
 struct Wire(Arc<Mutex<Peers>>);
 
@@ -328,7 +328,8 @@ fn a_request_without_a_deadline_waits_for_ever() {
     });
 }
 
-/// These callers are told that nothing was applied. So their commands must not be sent to a later leader.
+/// Callers that time out without a leader are told that nothing was applied. So their commands must not be sent to a
+/// later leader.
 #[test]
 fn callers_that_give_up_while_there_is_no_leader_take_their_commands_along() {
     with_follower(async |node| {

@@ -73,7 +73,7 @@ impl Handler<PeerUnreachable> for Owner {
 
     fn handle(&mut self, PeerUnreachable(peer): PeerUnreachable, _: &mut Context<Self>) {
         assert_eq!(peer, FOLLOWER);
-        // The test may have ended already.
+        // Ignore a failure to send the event, because the test may have ended already.
         drop(self.0.send(Event::Unreachable));
     }
 }

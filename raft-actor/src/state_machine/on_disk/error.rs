@@ -15,7 +15,7 @@ pub enum MachineError {
     Failed {
         /// What the state machine was asked to do, as a verb.
         action: &'static str,
-        /// The machine's error.
+        /// The error that the state machine returned, or the message of its panic.
         #[source]
         source: io::Error,
     },
@@ -24,7 +24,7 @@ pub enum MachineError {
     Apply {
         /// The index of the entry. It will be applied at the next start.
         index: LogIndex,
-        /// The machine's error.
+        /// The error that the state machine reported for the command.
         #[source]
         source: io::Error,
     },
@@ -44,7 +44,7 @@ pub enum MachineError {
          newer build"
     )]
     Version {
-        /// The version found.
+        /// The format version of the stored records.
         found: u8,
         /// The newest version that this build reads.
         supported: u8,

@@ -1,7 +1,7 @@
 //! State machines that keep their state on a disk of their own. `docs/STATE_MACHINES.md` describes them.
 //!
-//! Such a machine stores the effects of a batch of commands in one transaction with everything that the framework has
-//! to know after a restart. [`records`] describes the latter.
+//! Such a state machine stores the effects of a batch of commands in one transaction with the [`records`] that the
+//! framework needs after a restart.
 
 use std::fmt;
 use std::io;
@@ -172,9 +172,9 @@ pub trait OnDisk {
 
 /// Changes to the framework's records since the last [`commit`](OnDisk::commit).
 ///
-/// The content has no meaning to the machine. Without sessions it is one record of 50 bytes and the name of the
-/// cluster. Each command of a [session](crate::Session) adds two or three records, however much is already stored. A
-/// key has at most 160 bytes. A value is at most as long as the longest response, or as the list of the members.
+/// The state machine need not understand the records. Without sessions there is one record, of 50 bytes and the name of
+/// the cluster. Each command of a [session](crate::Session) adds two or three records, however much is already stored.
+/// A key has at most 160 bytes. A value is at most as long as the longest response, or as the list of the members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Records {
     through: LogIndex,

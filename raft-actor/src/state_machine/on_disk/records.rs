@@ -23,11 +23,12 @@ use super::super::sessions::{SessionKey, SessionValue, Sessions};
 use super::{Changes, Held, MachineError, Owner};
 use crate::encoding::decode_record;
 
-/// The newest version that this build writes and reads: that of groups which use a version of their commands.
+/// The newest format version of the records that this build writes and reads. It is written for groups that use a
+/// version of their commands.
 pub(super) const VERSION: u8 = 3;
-/// The version of records with [`EVICTED`] ones.
+/// The format version if there are records of [`EVICTED`] clients.
 const VERSION_WITH_EVICTED: u8 = 2;
-/// The version of records without any. Earlier builds can read these as well.
+/// The format version if there are no records of evicted clients. Earlier builds can read it as well.
 const VERSION_PLAIN: u8 = 1;
 
 const HEAD: u8 = 0;
@@ -51,7 +52,7 @@ impl Stored {
     }
 }
 
-/// The content of record 0.
+/// The content of record 0, which is written with every batch of commands.
 struct Head {
     owner: Owner,
     position: LogPosition,

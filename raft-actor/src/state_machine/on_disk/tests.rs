@@ -180,7 +180,7 @@ fn what_is_stored_is_always_what_is_remembered() {
             whole.covered.configured_at = at(index);
         }
         if draw(20) == 0 {
-            // A snapshot of another member, with other clients.
+            // Replace the sessions as if a snapshot of another member, with other clients, were loaded.
             let mut others = Whole::new();
             (0..draw(5)).for_each(|client| others.once(&format!("c{client}"), 1, 0, time_ms));
             whole.sessions.replace(others.sessions);
@@ -325,7 +325,7 @@ fn a_machine_that_fails_or_panics_says_what_it_was_asked() {
         let error = sync(&mut whole.keeper).expect_err("asked to");
         assert!(error.to_string().ends_with(said), "{error}");
         assert!(held(&whole.keeper, &owner()).is_err());
-        // The failed records do not count as stored.
+        // The records of a failed commit do not count as stored.
         whole.keeper.fails = None;
         assert_eq!(whole.stored, None);
     }

@@ -16,7 +16,7 @@ const EVICTED_MAX: usize = 1 << 19;
 pub(super) struct Evicted {
     /// The end of each client's lifetime, in milliseconds of log time, by hash.
     ends: BTreeMap<u64, u64>,
-    /// The same data as pairs of end and hash, earliest end first.
+    /// The evicted clients as pairs of the end of their lifetime and the hash of their name, earliest end first.
     order: BTreeSet<(u64, u64)>,
 }
 
@@ -50,9 +50,9 @@ impl Evicted {
             self.order.remove(&(before, hash));
         }
         self.order.insert((ends_ms, hash));
-        // Once the limit is reached, no client can open a session. But clients that have one may still be evicted
-        // because of large answers, so record those, too. There can be more only if a leader of an earlier build
-        // ignores the limit.
+        // Once `EVICTED_MAX` is reached, no client can open a session. But clients that have one may still be evicted
+        // because of large answers, so record those, too. This higher bound is exceeded only if a leader of an earlier
+        // build ignores `EVICTED_MAX`.
         let has_too_many = self.ends.len() > EVICTED_MAX + 2 * CLIENTS_MAX;
         let dropped = has_too_many.then(|| self.pop_first()).flatten();
         std::iter::once(hash).chain(dropped)

@@ -15,16 +15,17 @@ pub enum SnapshotError {
     Io {
         /// What was attempted, as a verb: `open`, `write to`, `sync`.
         action: &'static str,
-        /// The file or directory.
+        /// Path of the file or directory on which the operation failed.
         path: PathBuf,
         /// The error of the operating system.
         #[source]
         source: io::Error,
     },
-    /// The state machine could not write its state, or could not read it back.
+    /// The state machine could not write its state, load it, or read it back.
     #[error("the state machine cannot {action} its state: {source}{}", advice(action))]
     Machine {
-        /// `save`, `load`, or `read back` if the saved state differs from the original.
+        /// The operation that failed: `save`, `load`, or `read back`. The last also fails if the saved state differs
+        /// from the original.
         action: &'static str,
         /// The state machine's error.
         #[source]
@@ -33,11 +34,11 @@ pub enum SnapshotError {
     /// The file's content is not what was written.
     #[error("{path} is damaged at byte {offset}: {what}. {advice}")]
     Damaged {
-        /// The file.
+        /// Path of the damaged snapshot file.
         path: PathBuf,
         /// Position of the damage, in bytes from the start of the file.
         offset: u64,
-        /// What is wrong at that position.
+        /// A description of the damage.
         what: &'static str,
         /// What the operator can do about the damage.
         advice: &'static str,
@@ -45,9 +46,9 @@ pub enum SnapshotError {
     /// The file was written by a later version.
     #[error("{path} has format version {found}; this build reads up to {supported}: use a newer build")]
     Version {
-        /// The file.
+        /// Path of the snapshot file that this build cannot read.
         path: PathBuf,
-        /// The version found.
+        /// The format version of the snapshot file.
         found: u32,
         /// The newest version that this build reads.
         supported: u32,
@@ -66,7 +67,7 @@ pub enum SnapshotError {
     /// the host stops.
     #[error("this reception is over: {reason}")]
     Over {
-        /// Why it cannot be written or received any further.
+        /// Why the snapshot cannot be written or received any further.
         reason: &'static str,
     },
 }

@@ -61,7 +61,7 @@ impl SnapshotFile {
         Ok(Self::new(id, meta, path.to_owned(), group, file))
     }
 
-    /// Returns the file itself if there are no other clones.
+    /// Returns the open file, if no other clone of this snapshot exists.
     pub(super) fn into_file(self) -> Option<Box<dyn DiskFile>> {
         Arc::into_inner(self.inner).map(|inner| inner.file)
     }

@@ -17,7 +17,8 @@ const MAGIC: &[u8; 8] = b"raft-sn\n";
 /// The newest format version that this build can read. It marks snapshots of groups that use a version of their commands,
 /// so that builds which do not know such versions refuse them.
 pub(crate) const VERSION: u32 = 2;
-/// The format version of all other snapshots. All builds can read it, and it differs in nothing else.
+/// The format version of snapshots of groups that use no version of their commands. All builds can read it. The two
+/// formats differ only in this number.
 const VERSION_PLAIN: u32 = 1;
 /// Offset of the version in the file.
 pub(super) const VERSION_AT: u64 = 8;
@@ -31,10 +32,10 @@ const BLOCK_HEADER_BYTES: usize = 12;
 const BLOCK_BYTES: usize = 64 << 10;
 /// Maximum number of bytes in one block.
 const BLOCK_BYTES_MAX: usize = 1 << 20;
-/// Size of the last block's content: the size of the file, and the CRC of the whole.
+/// Size of the last block's content, which holds the size and the CRC of the whole file.
 const END_BYTES: usize = 12;
 
-/// Maximum size of the header or of a block, with everything that belongs to it.
+/// Maximum size of one part of a snapshot file, the header or a block, including its length and CRC.
 pub(super) const PART_BYTES_MAX: u64 = (PREAMBLE_BYTES + HEADER_BYTES_MAX + 4) as u64;
 
 /// The kinds of blocks.

@@ -14,7 +14,7 @@ use crate::log_storage::disk::DiskFile;
 /// has to read nothing, however large the file is.
 #[derive(Debug, Default)]
 pub(crate) struct GrowingSnapshot {
-    /// `None` until the header was verified.
+    /// The parser that verifies the file. `None` until the header was verified.
     parser: Option<Parser>,
 }
 
@@ -43,7 +43,7 @@ impl GrowingSnapshot {
     /// Verifies the rest of a complete file, and that it is the expected snapshot. Returns what it covers.
     ///
     /// # Errors
-    /// Those of [`follow`](Self::follow).
+    /// As for [`follow`](Self::follow).
     pub(crate) fn finish(
         self,
         file: &dyn DiskFile,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct SnapshotId {
     /// The last entry that the snapshot covers.
     pub position: LogPosition,
-    /// Size of the complete file.
+    /// Size of the complete snapshot file, in bytes.
     pub size_bytes: u64,
     /// CRC-32 of the file up to its last block.
     pub checksum: u32,
@@ -21,7 +21,7 @@ pub(super) enum FileName {
     Whole(SnapshotId),
     /// A snapshot that is being received.
     Received(SnapshotId),
-    /// A snapshot that is being written here.
+    /// A snapshot that this node is writing from its own state.
     Written,
     /// A file that does not belong to this store.
     Foreign,

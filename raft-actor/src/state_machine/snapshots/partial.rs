@@ -217,7 +217,7 @@ pub(crate) struct ReceivedSnapshot {
     id: SnapshotId,
     meta: SnapshotMeta,
     path: PathBuf,
-    /// `None` once this snapshot is being adopted as the newest one of the member.
+    /// The open snapshot file. `None` once this snapshot is being adopted as the newest one of the member.
     file: Option<Box<dyn DiskFile>>,
     /// Whether the file has its final name.
     pub(super) is_adopted: bool,

@@ -108,7 +108,7 @@ impl Shared {
 
 /// Writes the content of a snapshot.
 type Fill<'a> = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + 'a>;
-/// Reads a snapshot back, before it counts.
+/// Reads a new snapshot back to verify it, before it replaces the older ones.
 type Check<'a> = Box<dyn FnOnce(&mut dyn Read) -> Result<(), SnapshotError> + 'a>;
 
 impl SnapshotStore {
@@ -318,7 +318,7 @@ impl<T: Read> Read for UnlessClosed<'_, T> {
 /// Removes an unfinished file when dropped.
 struct Temporary<'a> {
     shared: &'a Shared,
-    /// `None` once the file has its final name.
+    /// Path of the unfinished file. `None` once the file has its final name.
     path: Option<PathBuf>,
 }
 

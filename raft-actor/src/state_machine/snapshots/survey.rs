@@ -11,7 +11,7 @@ use super::file::SnapshotFile;
 use super::id::{FileName, SnapshotId};
 use crate::log_storage::disk::Disk;
 
-/// A snapshot with a final name.
+/// A snapshot file that was completed, so has its final name. It may have been damaged since.
 #[derive(Debug)]
 pub(crate) struct SnapshotLeft {
     pub(crate) path: PathBuf,

@@ -15,7 +15,7 @@ use crate::transport::LocalNetwork;
 use crate::web::admin_routes;
 use crate::{ApplyContext, HostBuilder, LocalCluster, RaftHandle, RaftHost, StateMachine, Status};
 
-/// Adds numbers. For a zero it waits until the test lets it go on.
+/// A state machine that adds numbers. Applying a zero blocks until the test releases it.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Sum {
     sum: u64,

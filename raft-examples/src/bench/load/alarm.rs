@@ -19,7 +19,7 @@ pub(super) struct Alarm {
 }
 
 impl Alarm {
-    /// Must be called within a runtime.
+    /// Creates the alarm. Must be called within a tokio runtime.
     ///
     /// # Errors
     /// If the system has no timer left.

@@ -50,7 +50,7 @@ impl Schedule {
 /// The state that the clients share with the task that wakes them.
 struct Shared {
     schedule: Schedule,
-    /// The number of the next request.
+    /// The position in the schedule of the next request to send.
     next: Cell<u64>,
     mix: RefCell<Mix>,
     late: Cell<u64>,

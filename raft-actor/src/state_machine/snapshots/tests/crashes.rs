@@ -27,7 +27,7 @@ fn check(disk: &SimDisk, was_told: bool, length: usize) {
     let names = names(process.as_ref());
     let others: Vec<_> = names.iter().filter(|name| **name != newest.id().whole_name()).collect();
     assert!(others.iter().all(|name| name.starts_with("received-")), "{others:?}");
-    // New snapshots can be written after that.
+    // New snapshots can still be written after the crash.
     write(&store, 7, length).unwrap();
     assert_eq!(store.newest().unwrap().meta(), &meta(7));
 }
