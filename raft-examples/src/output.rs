@@ -62,7 +62,7 @@ struct Queue {
     /// How many dropped lines have been reported to the reader so far, in a line of their own.
     dropped_told: u64,
     is_closed: bool,
-    /// What selects the lines, if they are a log.
+    /// The filter that selects which messages are logged, if this output is the program's log.
     filter: Option<LogFilter>,
 }
 
@@ -155,7 +155,7 @@ impl Lines {
         self.push(format!("{message}\n").into_bytes());
     }
 
-    /// Returns what selects the lines of a log, or `None` if this is another output.
+    /// Returns the filter that selects which messages are logged, or `None` if this output is not the program's log.
     pub fn filter(&self) -> Option<LogFilter> {
         self.shared.queue().filter.clone()
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::{env, io};
 
-/// What to build.
+/// The programs to build again, with their cargo features and profile.
 #[derive(Debug, Clone, Copy)]
 pub struct Rebuild<'a> {
     /// The programs to build. The first one then runs with the arguments of this process.
@@ -16,7 +16,7 @@ pub struct Rebuild<'a> {
     pub features: &'a str,
     /// The name of the cargo profile, or `None` for that of this program.
     pub profile: Option<&'a str>,
-    /// What the features are for, to tell people why they wait.
+    /// What the features are needed for. It is printed to tell the user why the build runs.
     pub purpose: &'a str,
 }
 

@@ -35,10 +35,11 @@ pub use unlimited::{raise_limit, supply};
 /// How many file descriptors a process has left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Supply {
-    /// More descriptors are left than the part that is reserved for the node.
+    /// More file descriptors are left than the number that is reserved for the node.
     Ample,
-    /// Clients have begun to use the reserved part. Answer that the server is overloaded, and close the connection.
+    /// Clients have begun to use the file descriptors that are reserved for the node. Answer that the server is
+    /// overloaded, and close the connection.
     Scarce,
-    /// Half of the reserved part is used. Close the connection at once.
+    /// Half of the file descriptors that are reserved for the node are in use. Close the connection at once.
     Exhausted,
 }

@@ -178,7 +178,7 @@ impl Dial<'_> {
         }
     }
 
-    /// Begins with the next address that has not been tried.
+    /// Starts a look-up or a connection attempt for the next address that has not been tried.
     fn begin_next(&mut self) {
         let names = &self.dialer.names;
         let limit = self.connect_timeout;

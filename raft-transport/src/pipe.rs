@@ -36,7 +36,7 @@ struct Waiting {
     bytes: Vec<u8>,
     /// A buffer for a message that has to be encrypted. It is empty between uses.
     plain: Vec<u8>,
-    /// Whether `bytes` are next on the connection and were not offered to the kernel yet.
+    /// Whether the buffered `bytes` are the next data for the socket, and no write of them has been tried yet.
     is_gathered: bool,
     /// Number of bytes that `run` is writing.
     writing: usize,
@@ -113,7 +113,7 @@ impl Pipe {
             return codec::encode(envelope, self.frame_bytes_max, bytes).map_err(Untaken::Unsendable);
         };
         let encoded = codec::encode(envelope, self.frame_bytes_max, plain).map_err(Untaken::Unsendable);
-        // This fails if the session is broken. Then its task, which reads from it, ends the connection.
+        // Encryption fails if the TLS session is broken. The task that reads from the session then ends the connection.
         let sealed = encoded.and_then(|()| session.seal(plain, bytes).map_err(|_| Untaken::Closed));
         plain.clear();
         plain.shrink_to(KEPT_BUFFER_BYTES_MAX);
@@ -186,7 +186,7 @@ impl Pipe {
     }
 }
 
-/// A host that stops may end [`run`](Pipe::run) before that has written the last answers.
+/// Closes the pipe, because a host that stops may cancel [`run`](Pipe::run) before the last answers are written.
 impl Drop for Pipe {
     fn drop(&mut self) {
         self.close();

@@ -11,7 +11,8 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use crate::tls::{Opener, Session, TlsStream};
 
-/// A connection. The match in each of its functions costs nothing beside the system call that follows.
+/// A TCP connection, with or without TLS. The `match` in each method costs nothing compared with the system call that
+/// follows.
 #[derive(Debug)]
 pub(crate) enum Stream {
     Plain(TcpStream),
@@ -109,8 +110,8 @@ impl AsyncRead for Reader {
     }
 }
 
-/// The half of a connection that any thread can write to. With a session, everything that is written to `half` has to be
-/// encrypted by the session first.
+/// The half of a connection that any thread can write to. With a TLS session, everything that is written to `half` has
+/// to be encrypted by the session first.
 #[derive(Debug)]
 pub(crate) struct Writer {
     pub(crate) half: OwnedWriteHalf,

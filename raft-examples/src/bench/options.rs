@@ -260,7 +260,7 @@ pub enum ReadKind {
     Stale,
 }
 
-/// The rate of an open loop.
+/// The request rate of an open-loop run, in which requests are sent on a schedule without waiting for answers.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Rate {
     /// Requests per second.
@@ -344,17 +344,18 @@ impl RaftBench {
         all
     }
 
-    /// Returns the number of nodes of one combination.
+    /// Returns the number of nodes. Call it on options that `combinations` has returned, which have only one such
+    /// number.
     pub(super) fn nodes(&self) -> u64 {
         self.nodes[0]
     }
 
-    /// Returns the size of the data in each write of one combination, in bytes.
+    /// Returns the size of the data in each write, in bytes. Call it on options that `combinations` has returned.
     pub(super) fn payload(&self) -> usize {
         self.payload[0]
     }
 
-    /// Returns the percentage of reads of one combination.
+    /// Returns the percentage of requests that are reads. Call it on options that `combinations` has returned.
     pub(super) fn reads(&self) -> u32 {
         self.reads[0]
     }

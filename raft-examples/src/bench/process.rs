@@ -18,17 +18,17 @@ pub(super) struct Meter {
 }
 
 impl Meter {
-    /// Returns a meter for this process and those with these ids.
+    /// Returns a meter for this process and for the node processes with these process ids.
     pub(super) fn with_nodes(nodes: impl IntoIterator<Item = u32>) -> Self {
         Self { nodes: nodes.into_iter().collect() }
     }
 
-    /// Returns the processor time that all of them have used so far.
+    /// Returns the processor time that this process and the node processes have used so far.
     pub(super) fn cpu_seconds(&self) -> f64 {
         cpu_seconds() + self.nodes.iter().map(|id| cpu_seconds_of(&id.to_string())).sum::<f64>()
     }
 
-    /// Returns the present resident memory of all of them.
+    /// Returns the present resident memory of this process and the node processes together.
     pub(super) fn resident_bytes(&self) -> u64 {
         resident_bytes() + self.nodes.iter().map(|id| resident_bytes_of(&id.to_string())).sum::<u64>()
     }

@@ -39,7 +39,7 @@ pub(super) struct Processes {
     addresses: BTreeMap<u64, (String, String)>,
     running: BTreeMap<u64, Running>,
     directory: TempDir,
-    /// The directory with the certificates, with TLS.
+    /// The directory with the nodes' certificates, or `None` without TLS.
     certificates: Option<PathBuf>,
 }
 
@@ -174,7 +174,8 @@ impl Processes {
         Ok(HttpClient::new(&self.addresses[&leader].1))
     }
 
-    /// Returns what each node reports about its leader. The values are zero for a node that does not answer.
+    /// Returns each node's term and the longest time that it has not heard from its leader. Both are zero for a node
+    /// that does not answer.
     pub(super) fn seen(&self) -> Vec<Vec<Seen>> {
         let seen = self.running.keys().map(|id| {
             let status = status(&self.addresses[id].1);
@@ -189,7 +190,7 @@ impl Processes {
         Meter::with_nodes(self.running.values().map(|running| running.0.id()))
     }
 
-    /// Stops all nodes. Dropping the result removes the directory.
+    /// Stops all nodes, and returns the temporary directory with their data. Dropping that value removes the directory.
     pub(super) fn stop(self) -> TempDir {
         self.directory
     }

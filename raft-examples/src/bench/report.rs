@@ -25,7 +25,7 @@ impl Report {
         Self { json, header_printed: false, irregular: Vec::new() }
     }
 
-    /// Shows the present activity. On a terminal, the next output replaces it.
+    /// Shows what the benchmark is doing now. On a terminal, the next output replaces this line.
     pub(super) fn progress(&self, text: &str) {
         if stderr().is_terminal() {
             eprint!("\r\x1b[K{text} ...");

@@ -24,7 +24,7 @@ pub(super) struct System {
 }
 
 impl System {
-    /// Returns this system.
+    /// Returns the description of raft-actor as the measured system.
     pub(super) fn ours(options: &RaftBench) -> Self {
         Self { name: "raft-actor", threads: options.threads(), workers: None, through: None, connections: None }
     }
@@ -97,7 +97,7 @@ pub(super) struct Row {
     snapshot_every: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     slow_follower: Option<u32>,
-    /// The schedule of an open loop.
+    /// The request rate and the numbers of late and unsent requests, if requests were sent on a schedule (open loop).
     #[serde(flatten)]
     pub(super) pace: Option<Pace>,
     /// The part of a run that this row describes, if it is not the whole run.

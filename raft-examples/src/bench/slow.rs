@@ -50,7 +50,7 @@ async fn hand_over(mut waiting: mpsc::UnboundedReceiver<(Envelope, Credit)>, inb
         let begun = Instant::now();
         let Ok(own) = Arc::clone(&handled).acquire_owned().await else { return };
         inbound.deliver(envelope, Credit::new(own));
-        // Wait until the node has handled the message. Only then does it return the permit.
+        // Wait until the node has handled the message, which it signals by releasing the semaphore's permit.
         let Ok(_back) = handled.acquire().await else { return };
         sleep(begun.elapsed() * factor.saturating_sub(1)).await;
         drop(credit);

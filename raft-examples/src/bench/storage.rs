@@ -23,7 +23,7 @@ const GROUP: GroupId = GroupId::new(1);
 /// so on, so that other work of the machine slows down both.
 const BATCHES_IN_TURN: u64 = 64;
 
-/// Number of entries in each batch of the log that is opened.
+/// Number of entries per batch when the benchmark fills the log whose opening time it measures.
 const OPENED_BATCH: u64 = 256;
 
 /// The results of appending, as JSON.
@@ -146,7 +146,7 @@ fn open(directory: &Path, options: &StorageBench) -> Result<OpenRow, BenchError>
     })
 }
 
-/// Makes consecutive entries of a group.
+/// Generates consecutive log entries of one Raft group for the storage benchmark.
 struct Source {
     payload: Bytes,
     last: u64,

@@ -12,7 +12,7 @@ pub(super) trait Target: Clone + 'static {
     /// Sends a write. Returns when the state machine has answered.
     ///
     /// # Errors
-    /// The error as text.
+    /// If the write fails. The error is the measured system's message.
     async fn write(&self, data: Data) -> Result<(), String>;
 
     /// Submits a number of writes with one call. Returns when all of them have been answered.
@@ -24,7 +24,7 @@ pub(super) trait Target: Clone + 'static {
     /// Sends a read.
     ///
     /// # Errors
-    /// The error as text.
+    /// If the read fails. The error is the measured system's message.
     async fn read(&self, kind: ReadKind) -> Result<(), String>;
 }
 

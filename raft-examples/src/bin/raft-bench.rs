@@ -1,7 +1,8 @@
 //! Measures throughput, latency and failover of clusters; see `raft-bench --help`.
 //!
-//! The packages for measuring take as long to build as everything else here, so they belong to a cargo feature. If this
-//! program was built without that feature, it builds itself with it and runs with the same arguments.
+//! The benchmark's dependencies take as long to build as everything else here, so they are behind a cargo feature. If
+//! this program was built without that feature, it rebuilds itself with the feature and runs again with the same
+//! arguments.
 
 use std::process::ExitCode;
 

@@ -14,7 +14,7 @@ pub enum Failure {
         "{url:?} is not the address of a node; expected http://HOST:PORT, as in --node http://127.0.0.1:8101 (without a path)"
     )]
     BadNode {
-        /// The given address.
+        /// The invalid address that the user gave.
         url: String,
     },
     /// The node does not answer.
@@ -33,11 +33,11 @@ pub enum Failure {
         "what answers at {url} is not the HTTP port of a raft-kv node (HTTP {status}: {text:.200}); correct --node"
     )]
     NoNode {
-        /// The address.
+        /// The address at which something other than a node answered.
         url: String,
         /// The HTTP status.
         status: u16,
-        /// The text of the answer.
+        /// The body of the HTTP response.
         text: String,
     },
     /// The node refused the request. Its text says what to do.
@@ -57,7 +57,7 @@ pub enum Failure {
     /// The node to remove is not a member.
     #[error("node {id} is no member of the cluster, so there is nothing to remove; raftctl members shows the members")]
     NoMember {
-        /// The id of the node.
+        /// The id of the node that was to be removed.
         id: u64,
     },
     /// Another member already has this address.
@@ -70,7 +70,7 @@ pub enum Failure {
         id: u64,
         /// The member that has this address.
         other: u64,
-        /// The address.
+        /// The address that both nodes would have.
         address: String,
     },
     /// The node to add is already a member, but the leader hears nothing from it. Adding it again does not help.
@@ -80,7 +80,7 @@ pub enum Failure {
          again"
     )]
     MemberIsSilent {
-        /// The id of the node.
+        /// The id of the member that the leader does not hear from.
         id: u64,
     },
     /// The node is being added, but has no vote yet.
@@ -90,9 +90,9 @@ pub enum Failure {
          command again (--timeout gives it longer); to call it off: raftctl remove {id}"
     )]
     NotAddedYet {
-        /// The id of the node.
+        /// The id of the node that is being added.
         id: u64,
-        /// The text of the node that answered.
+        /// The error message with which the cluster reported that the membership change timed out.
         detail: String,
     },
     /// A cluster needs at least one voter.
@@ -100,7 +100,7 @@ pub enum Failure {
         "node {id} is the last voter: add another voter before it is removed, or stop the node if the cluster is to end"
     )]
     LastVoter {
-        /// The id of the node.
+        /// The id of the last voter, which cannot be removed.
         id: u64,
     },
     /// The stream of events has ended.
@@ -111,10 +111,10 @@ pub enum Failure {
         /// The address of the node.
         url: String,
     },
-    /// The recording cannot be written.
+    /// The file for the recorded events cannot be written.
     #[error("cannot write {path}: {source}{}", file_advice(source))]
     Recording {
-        /// The file.
+        /// Path of the file for the recorded events.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
@@ -124,7 +124,7 @@ pub enum Failure {
         "cannot read the key of the CA, {path}: {source}. Create the CA first (raftctl cert ca), or name its --dir"
     )]
     NoCa {
-        /// The file with the key.
+        /// Path of the CA's private key, which cannot be read.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
@@ -132,7 +132,7 @@ pub enum Failure {
     /// A new certificate cannot be written.
     #[error("cannot create {path}: {source}{}", certificate_advice(source))]
     CertificateFile {
-        /// The file.
+        /// Path of the certificate or key file that cannot be created.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
@@ -163,28 +163,28 @@ pub enum Failure {
         /// The error of the connection.
         source: io::Error,
     },
-    /// The token cannot be read, or is none.
+    /// The access token cannot be read, or is not a valid token.
     #[error("cannot take the token from {place}: {reason}")]
     BadToken {
-        /// The file or the variable.
+        /// The file or the environment variable that should contain the token.
         place: String,
-        /// What is wrong.
+        /// Why the token cannot be used.
         reason: String,
     },
     /// A file for HTTPS cannot be used.
     #[error("{path} has no {wanted} in PEM format, or cannot be read")]
     BadPem {
-        /// The file.
+        /// Path of the PEM file that cannot be used.
         path: PathBuf,
-        /// The missing part.
+        /// What the file should contain: "certificate" or "private key".
         wanted: &'static str,
     },
     /// The file with the tokens cannot be changed.
     #[error("nothing was added to {path}: {reason}")]
     TokenNotAdded {
-        /// The file.
+        /// Path of the token file.
         path: PathBuf,
-        /// What is wrong.
+        /// Why the new token could not be added.
         reason: String,
     },
     /// The data directory cannot be inspected or recovered.

@@ -26,7 +26,7 @@ pub(super) fn run(options: &Inspecting, out: Out) -> Result<(), Failure> {
     out.say(|| text(&found), [json!(found)])
 }
 
-/// Formats everything for people.
+/// Formats the contents of an inspected data directory as text for people.
 fn text(found: &Inspection) -> String {
     let path = found.path.display();
     let owner = match &found.identity {

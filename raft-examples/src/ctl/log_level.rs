@@ -19,7 +19,7 @@ pub struct LogLevel {
     pub time: Option<Duration>,
 }
 
-/// Shows or changes the level.
+/// Shows or changes the log level of a node.
 pub(super) fn log_level(node: &Node, out: Out, options: &LogLevel) -> Result<(), Failure> {
     let answer = match &options.level {
         None => node.get("/raft/log-level")?,

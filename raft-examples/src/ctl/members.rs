@@ -14,11 +14,11 @@ use crate::kv::options::Peer;
 pub(super) struct Member {
     pub(super) id: u64,
     pub(super) is_voter: bool,
-    /// The next role, if it is changing: "voter", "learner" or "removed".
+    /// The member's next role, if a membership change is changing it: "voter", "learner" or "removed".
     pub(super) becomes: Option<&'static str>,
     pub(super) leads: bool,
     pub(super) address: Option<String>,
-    /// An object with its labels, or null if it has none.
+    /// The member's labels as a JSON object, or null if it has none.
     pub(super) labels: Value,
     /// The leader's view of this member, if the status is from the leader.
     pub(super) peer: Value,
@@ -51,11 +51,11 @@ impl Member {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Newcomer {
     pub(super) id: u64,
-    /// Empty if the node does not know where others reach it.
+    /// The address of the waiting node. Empty if that node does not know where others reach it.
     pub(super) address: String,
-    /// Whether the node with this status can connect to it.
+    /// Whether the node that reported the status can connect to the waiting node.
     pub(super) is_reached: bool,
-    /// Whether it has the number of a member that is gone, and another disk than the member had.
+    /// Whether the waiting node has the id of a member that is gone, but another disk than that member had.
     pub(super) has_other_disk: bool,
 }
 
@@ -82,7 +82,7 @@ pub(super) fn waiting(status: &Value) -> Vec<Newcomer> {
     nodes.filter_map(newcomer).collect()
 }
 
-/// Returns whether a member is gone, and a node with its number and another disk waits to be added.
+/// Returns whether member `id` is gone, and a node with the same id but another disk waits to be added.
 pub(super) fn has_other_disk(status: &Value, id: u64) -> bool {
     waiting(status).iter().any(|newcomer| newcomer.id == id && newcomer.has_other_disk)
 }

@@ -136,19 +136,19 @@ fn add(node: &Node, out: Out, peer: &Peer, learner: bool) -> Result<(), Failure>
     out.say(sentence, [answer.clone()])
 }
 
-/// What answers under the number of a member.
+/// Which node, if any, answers under the id of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Contact {
-    /// The member itself, as far as `node` knows. Also if there is no such member.
+    /// The member itself answers, as far as the queried node knows. Also used if there is no such member.
     Member,
-    /// A node with another disk, which waits to be added. The member is gone.
+    /// A node with the same id but another disk answers, and waits to be added. The member is gone.
     OtherDisk,
-    /// Nothing.
+    /// No node answers the leader under this id.
     Nothing,
 }
 
-/// Finds out what answers under the number `id`. If nothing does, waits a moment for it. Only the leader knows whether a
-/// member answers.
+/// Finds out which node answers under the member id `id`. If none does, waits a moment for one. Only the leader knows
+/// whether a member answers.
 fn contact(node: &Node, id: u64) -> Result<Contact, Failure> {
     let begun = Instant::now();
     let timeout = CONTACT_TIMEOUT.min(node.time_left());

@@ -1,6 +1,6 @@
 //! The commands that begin a cluster with the data of one node, after a restore or a recovery.
 
-/// The only node of a cluster, and those that may join it.
+/// The only node of a restored or recovered cluster, and the former members that may join it.
 pub(super) struct Beginning<'a> {
     pub(super) cluster: &'a str,
     pub(super) node: u64,
@@ -12,7 +12,7 @@ pub(super) struct Beginning<'a> {
 }
 
 impl Beginning<'_> {
-    /// Returns the commands, with what to do.
+    /// Returns the shell commands that start the cluster, with instructions for the operator.
     pub(super) fn commands(&self) -> String {
         let Self { cluster, node, address, data_dir, others } = *self;
         let (cluster, data_dir, http) = (word(cluster), word(data_dir), http_of(address));

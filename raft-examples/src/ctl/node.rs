@@ -38,7 +38,7 @@ impl Node {
         Ok(Self { agent: config.build().new_agent(), url, give_up_at: Instant::now() + timeout, reach })
     }
 
-    /// Returns how requests reach the nodes, for other nodes of the same cluster.
+    /// Returns the token and TLS settings, so that the caller can use them for other nodes of the same cluster.
     pub(super) fn reach(&self) -> &Reach {
         &self.reach
     }
@@ -70,12 +70,12 @@ impl Node {
         }
     }
 
-    /// Reads what the node has at this path.
+    /// Sends a `GET` for this path to the node, and returns the JSON response.
     pub(super) fn get(&self, path: &str) -> Result<Value, Failure> {
         self.ask(Method::GET, path, "")
     }
 
-    /// Sends a request with this text.
+    /// Sends a `POST` with this text as its body.
     pub(super) fn post_text(&self, path: &str, text: &str) -> Result<Value, Failure> {
         self.ask(Method::POST, path, text)
     }
@@ -104,7 +104,8 @@ impl Node {
         }
     }
 
-    /// Returns the error for an answer that is not what was asked for.
+    /// Converts an HTTP error response into a `Failure`: a node's refusal, or an answer of something that is not a
+    /// node.
     fn refusal(&self, status: u16, text: String) -> Failure {
         let answer: Value = serde_json::from_str(&text).unwrap_or_default();
         match (answer["error"].as_str(), answer["detail"].as_str()) {

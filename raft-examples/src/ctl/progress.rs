@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 /// How long a line stays before it is replaced.
 const SHOWN_FOR: Duration = Duration::from_millis(100);
 
-/// A line on standard error, if that is a terminal. It is removed at the end.
+/// A progress line on standard error, shown only if that is a terminal. The line is removed at the end.
 #[derive(Debug)]
 pub(super) struct Progress {
-    /// What is done with the bytes, for example `saved`.
+    /// The verb that the progress line uses for the bytes, for example `saved`.
     done: &'static str,
     total_bytes: u64,
-    /// When the next line may be shown. `None` if nothing is shown at all.
+    /// When the progress line may be updated next. `None` if no progress is shown at all.
     next: Mutex<Option<Instant>>,
 }
 
@@ -24,13 +24,13 @@ impl Progress {
         Self { done, total_bytes, next: Mutex::new(next) }
     }
 
-    /// Shows how many bytes are done.
+    /// Updates the progress line with the number of bytes that have been processed.
     pub(super) fn reached(&self, bytes: u64) {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         if next.is_some_and(|next| next <= now) {
             *next = Some(now + SHOWN_FOR);
-            // Nothing depends on this line, so ignore errors.
+            // The progress line is only informative, so ignore a failure to write it.
             let _ = write!(stderr(), "\r\x1b[K{}", self.line(bytes));
         }
     }

@@ -1,4 +1,4 @@
-//! How requests reach nodes that do not answer everybody.
+//! The token and the certificates with which `raftctl` reaches nodes that restrict access.
 
 use std::{env, fs};
 
@@ -10,21 +10,21 @@ use ureq::typestate::AgentScope;
 
 use super::{Failure, RaftCtl};
 
-/// The variable with the token, for people who have no file.
+/// The environment variable that holds the access token if no token file is given.
 const VARIABLE: &str = "RAFT_TOKEN";
 
-/// What a request needs besides the address of a node.
+/// The token and the TLS settings for requests to a node.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Reach {
-    /// The header with the token.
+    /// The value of the `Authorization` header, which contains the token.
     token: Option<HeaderValue>,
-    /// The CA that the certificates of the nodes must have, and the own certificate.
+    /// The CA that must have issued the nodes' certificates, and the client certificate of `raftctl`.
     #[cfg(feature = "tls")]
     tls: Option<ureq::tls::TlsConfig>,
 }
 
 impl Reach {
-    /// Reads what the command line names.
+    /// Reads the token and the certificates that the command line or the environment gives.
     pub(super) fn of(options: &RaftCtl) -> Result<Self, Failure> {
         let token = match &options.token_file {
             Some(path) => {

@@ -24,7 +24,7 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
 /// What the threads that listen to the nodes send to the thread that writes the file.
 enum Heard {
-    /// A line of a node's stream.
+    /// A line of a node's event stream.
     Line(String),
     /// The stream of a node has begun, with the node's status.
     Begins(Value),
@@ -90,14 +90,14 @@ impl Nodes<'_> {
         show::ids(&json!(self.known)).unwrap_or_default()
     }
 
-    /// Records the node of this status, unless it is recorded already.
+    /// Starts recording the events of the node that reported this status, unless they are recorded already.
     fn follow(&mut self, status: &Value, node: Node) {
         if let Some(id) = status["node_id"].as_u64() {
             self.begin(id, node);
         }
     }
 
-    /// Records the nodes whose addresses a status names.
+    /// Starts recording the events of the nodes whose HTTP addresses this status lists.
     fn find_more(&mut self, status: &Value) {
         for (id, url) in status["http"].as_object().into_iter().flatten() {
             let node = url.as_str().and_then(|url| Node::new(url, ASK_AGAIN_AFTER, self.reach.clone()).ok());

@@ -41,7 +41,7 @@ pub(super) fn run(options: &Recovering, out: Out) -> Result<(), Failure> {
     out.say(text, [object])
 }
 
-/// Says what the command would do.
+/// Returns a description of what `raftctl recover` would do.
 fn intended(recovery: &Recovery, path: &Path) -> String {
     let Recovery { node_id, cluster, groups, .. } = recovery;
     let path = word(&path.to_string_lossy());
@@ -61,7 +61,7 @@ To go on: raftctl recover --data-dir {path} --yes"
     text
 }
 
-/// Says what this node has of a group.
+/// Returns a description of the data that this node has for one Raft group.
 fn kept(recovery: &Recovery, group: &GroupRecovery) -> String {
     let of_group = if recovery.groups.len() == 1 { String::new() } else { format!("Group {}: ", group.group) };
     let voters = show::list(&group.voters);
@@ -82,7 +82,7 @@ fn kept(recovery: &Recovery, group: &GroupRecovery) -> String {
     text
 }
 
-/// Says what was done, and how to go on.
+/// Returns a description of the completed recovery, and the operator's next steps.
 fn done(recovery: &Recovery, path: &Path) -> String {
     let Recovery { node_id, cluster, groups, copy, .. } = recovery;
     let mut text = format!("Node {node_id} is the only member of cluster {cluster:?} now.\n");

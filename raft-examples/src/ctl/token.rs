@@ -40,7 +40,7 @@ fn add(Token { role, name, tokens: path }: &Token) -> Result<String, Failure> {
     };
     let end = if present.is_empty() || present.ends_with('\n') { "" } else { "\n" };
     let line = format!("{end}{}\n", AccessList::line(*role, &token, name));
-    // A name with a new line would be an entry of its own.
+    // Refuse a name with a line break, because it would add a second entry to the token file.
     let is_line = line.trim().lines().count() == 1;
     let checked = format!("{present}{line}").parse::<AccessList>().map_err(|error| error.to_string());
     checked.and_then(|_| is_line.then_some(()).ok_or("the name has to be on one line".into())).map_err(failed)?;

@@ -55,12 +55,14 @@ impl Doorkeeper {
     }
 }
 
-/// Returns whether few file descriptors were left when this connection came. It then has to close after an answer.
+/// Returns whether few file descriptors were left when this request's connection was accepted. Such a connection has to
+/// close after one response.
 pub(super) fn is_marked(request: &ServiceRequest) -> bool {
     request.conn_data::<Refused>().is_some()
 }
 
-/// Returns the answer to a request on a marked connection, unless it is one that is always served.
+/// Returns a 503 response if the request's connection was accepted while file descriptors were scarce. Returns `None`
+/// otherwise, and for the paths that are always served.
 pub(super) fn refusal(request: &ServiceRequest) -> Option<HttpResponse> {
     // Serve these paths even now. A supervisor that gets no answer would stop the node, although it only has too many
     // clients.

@@ -31,7 +31,7 @@ pub async fn run(options: Dev) -> Result<(), Failure> {
 /// Like [`run`], for a program that logs to `log`. `GET /raft/metrics` then reports how many lines were lost.
 ///
 /// # Errors
-/// Those of [`run`].
+/// The same errors as [`run`].
 pub async fn run_with_log(options: Dev, log: Option<Lines>) -> Result<(), Failure> {
     run_with(options, Snapshots::AsOrdered, log).await
 }
@@ -90,7 +90,7 @@ pub(super) async fn run_with(options: Dev, snapshots: Snapshots, log: Option<Lin
     Ok(())
 }
 
-/// Returns the first commands for somebody who sees this program for the first time. `nodes` are the HTTP addresses.
+/// Returns example commands for a first-time user. `nodes` are the HTTP addresses.
 fn what_to_try(nodes: &[SocketAddr]) -> String {
     let (first, last) = (nodes[0], nodes[nodes.len() - 1]);
     format!(

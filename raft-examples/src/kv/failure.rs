@@ -17,13 +17,13 @@ pub enum Failure {
     /// The command line is not valid.
     #[error("{0}\nraft-kv --help and raft-kv node --help have complete examples.")]
     Options(#[from] OptionsError),
-    /// The list of those who may use the HTTP interface is not valid.
+    /// The token file, which controls access to the HTTP interface, cannot be used.
     #[error(transparent)]
     Access(#[from] AccessError),
     /// An HTTP or Raft port cannot be opened.
     #[error("cannot listen on {address}: {source}{}", port_advice(source, option))]
     Port {
-        /// The address.
+        /// The address on which the node cannot listen.
         address: SocketAddr,
         /// The option that selects the address.
         option: &'static str,
@@ -37,33 +37,33 @@ pub enum Failure {
     /// The certificate for HTTPS cannot be used.
     #[error("cannot serve HTTPS with {certificate} (--https-cert) and {key} (--https-key): {reason}")]
     HttpsCertificate {
-        /// The file with the certificate.
+        /// Path of the HTTPS certificate.
         certificate: PathBuf,
-        /// The file with its key.
+        /// Path of the HTTPS certificate's private key.
         key: PathBuf,
-        /// What is wrong.
+        /// Why the certificate or its key cannot be used.
         reason: String,
     },
     /// This program was built without TLS.
     #[error("this program was built without TLS; install it with --features tls")]
     NoTls,
-    /// The directory contains the data of another number of nodes.
+    /// The data directory was created for a cluster with a different number of nodes.
     #[error(
         "{path} holds the data of {found} nodes, not of {asked}; use --nodes {found}, or another --data-dir \
          (to change the members of a cluster, run its nodes one by one: raft-kv node --help)"
     )]
     OtherSize {
-        /// The directory.
+        /// Path of the data directory.
         path: PathBuf,
         /// The number of nodes that have data in the directory.
         found: u16,
         /// The requested number of nodes.
         asked: u16,
     },
-    /// The directory cannot be used.
+    /// The data directory cannot be used.
     #[error("cannot use {path} as --data-dir: {source}")]
     Directory {
-        /// The directory.
+        /// Path of the data directory that cannot be used.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
@@ -71,20 +71,20 @@ pub enum Failure {
     /// The node could not start.
     #[error("node {id} cannot start: {source}")]
     Start {
-        /// The id of the node.
+        /// The id of the node that could not start.
         id: u64,
-        /// The reason.
+        /// Why the node could not start.
         source: StartError,
     },
     /// The node stopped without being asked to.
     #[error("node {id} stopped: {reason}{}", stop_advice(reason))]
     Stopped {
-        /// The id of the node.
+        /// The id of the node that stopped.
         id: u64,
-        /// The reason.
+        /// Why the node stopped.
         reason: StopReason,
     },
-    /// The operating system refused another operation.
+    /// An error of the operating system that no other variant covers.
     #[error("{0}")]
     System(#[from] io::Error),
 }

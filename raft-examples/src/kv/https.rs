@@ -63,7 +63,7 @@ mod present {
     pub(in crate::kv) fn config(options: &Node, network: &Network) -> Result<Option<Config>, Failure> {
         match options.https.files(&options.tls)? {
             None => Ok(None),
-            // The transport reads these files again when they change.
+            // The transport reloads the node's TLS files when they change, so HTTPS need not watch them.
             Some(HttpsFiles::OfNode) => Ok(network.certificate(&options.tls)?.map(|tls| tls.server_config())),
             Some(HttpsFiles::Own([certificate, key])) => {
                 let own = Arc::new(Own::open([certificate.clone(), key.clone()])?);
@@ -86,7 +86,7 @@ mod present {
         Some(socket)
     }
 
-    /// Returns the algorithms to use.
+    /// Returns the cryptographic algorithms for HTTPS.
     #[allow(
         deprecated,
         reason = "only for its lack of post-quantum algorithms; the alternative takes minutes to build"
@@ -105,7 +105,7 @@ mod present {
 
     #[derive(Debug)]
     struct Present {
-        /// The last content of the files, also if it could not be used.
+        /// The certificate file and the key file as they were last read, even if they could not be used.
         files: [Vec<u8>; 2],
         certified: Arc<CertifiedKey>,
     }

@@ -10,7 +10,7 @@ use raft_transport::{Count, Tcp, TcpCounters};
 use super::failure::Failure;
 use super::options::{Node, Tls};
 
-/// What the present transport of a node reports. A node that is stopped and started again has a new transport.
+/// The counters and the certificate of a node's current transport. A node that is restarted has a new transport.
 #[derive(Clone, Default)]
 pub(super) struct Network(Arc<Mutex<Reported>>);
 
@@ -19,7 +19,8 @@ struct Reported {
     counters: Option<Arc<TcpCounters>>,
     /// Returns when the certificate of the node expires.
     expiry: Option<Expiry>,
-    /// The certificate of the node. All its servers share it, so that all of them use a new one.
+    /// The certificate of the node. All its servers share this value, so that all of them switch to a renewed
+    /// certificate.
     #[cfg(feature = "tls")]
     certificate: Option<raft_transport::tls::Tls>,
 }

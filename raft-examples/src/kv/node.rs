@@ -27,7 +27,7 @@ pub async fn run(options: Node) -> Result<(), Failure> {
 /// Like [`run`], for a program that logs to `log`. `GET /raft/metrics` then reports how many lines were lost.
 ///
 /// # Errors
-/// Those of [`run`].
+/// The same errors as [`run`].
 pub async fn run_with_log(options: Node, log: Option<Lines>) -> Result<(), Failure> {
     run_with(options, Snapshots::AsOrdered, log).await
 }
@@ -83,7 +83,7 @@ fn host(options: &Node) -> HostBuilder {
 }
 
 impl Timing {
-    /// Returns the settings of the framework.
+    /// Returns the raft-actor settings with this election timeout and heartbeat interval.
     pub(super) fn settings(self) -> Settings {
         Settings {
             election_timeout_ms_min: self.election_timeout_ms,

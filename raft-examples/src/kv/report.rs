@@ -23,7 +23,7 @@ impl Report {
         Self { out: out.lines(), json, leader: Arc::default() }
     }
 
-    /// Reports something in the selected form.
+    /// Prints `object` if JSON output was selected, and `sentence` otherwise.
     pub(super) fn say(&self, sentence: &str, object: &Value) {
         if self.json { self.out.say(object) } else { self.out.say(sentence) }
     }

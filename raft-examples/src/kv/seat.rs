@@ -11,7 +11,7 @@ use super::failure::Failure;
 use super::state_machine::Kv;
 use super::switch::Switch;
 
-/// What people can do to a node.
+/// A fault that a user can cause or undo on a node, for demonstrations and tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Act {
@@ -50,7 +50,7 @@ pub(super) struct Seat {
     id: u64,
     bind: Bind,
     build: Build,
-    /// `None` if people may not stop, pause or cut off the node.
+    /// The switch that pauses or cuts off the node. `None` if users may not stop, pause or cut off the node.
     switch: Option<Arc<Switch>>,
     node: watch::Sender<Option<RaftHandle<Kv>>>,
     /// Held while the node is being started or stopped.

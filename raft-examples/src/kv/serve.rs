@@ -49,7 +49,8 @@ pub(super) fn listen(address: SocketAddr, option: &'static str) -> Result<TcpLis
     TcpListener::bind(address).map_err(|source| Failure::Port { address, option, source })
 }
 
-/// Serves until the process is asked to stop, or a node stops by itself. With a guard, clients need a token.
+/// Serves HTTP until the process is asked to stop, or a node stops by itself. If `guard` is set, clients need a token
+/// or certificate from its access list.
 pub(super) async fn serve(nodes: Vec<Served>, log: Option<Lines>, guard: Option<Arc<Guard>>) -> Result<(), Failure> {
     if let Some(guard) = guard.clone() {
         actix_web::rt::spawn(guard.keep_current());

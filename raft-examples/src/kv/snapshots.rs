@@ -10,14 +10,15 @@ const LOG_BYTES_MAX: u64 = 1 << 30;
 /// What the number of `--snapshot-every` means.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Snapshots {
-    /// The operator has chosen the number, so it alone decides.
+    /// The operator has set `--snapshot-every`, so only that number of entries decides when a snapshot is taken.
     AsOrdered,
-    /// The number is the default. The nodes save a large state less often, because each snapshot writes all of it.
+    /// `--snapshot-every` has its default value. The nodes then take snapshots of a large state less often, because
+    /// each snapshot writes all of it.
     BySize,
 }
 
 impl Snapshots {
-    /// Adds this rule to the settings of a node.
+    /// Adds this snapshot policy to the settings of a node.
     pub(super) fn apply_to(self, host: HostBuilder) -> HostBuilder {
         match self {
             Self::AsOrdered => host,

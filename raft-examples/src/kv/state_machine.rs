@@ -21,23 +21,23 @@ pub struct Kv {
 pub enum Command {
     /// Sets a key, whatever its value was.
     Put {
-        /// The key.
+        /// The key to set.
         key: String,
-        /// Its new value.
+        /// The new value of the key.
         value: String,
     },
     /// Removes a key, if it is there.
     Delete {
-        /// The key.
+        /// The key to remove.
         key: String,
     },
     /// Sets a key only if it has the expected value.
     CompareAndSwap {
-        /// The key.
+        /// The key whose value is compared and replaced.
         key: String,
         /// The value that the key must have. `None` means that the key must be absent.
         expect: Option<String>,
-        /// Its new value.
+        /// The value that the key gets if it has the expected one.
         value: String,
     },
 }
@@ -62,9 +62,9 @@ pub enum Outcome {
 /// A query that reads the map.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
-    /// The value of a key.
+    /// Reads the value of a key.
     Get {
-        /// The key.
+        /// The key to read.
         key: String,
     },
 }

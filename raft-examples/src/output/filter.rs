@@ -14,29 +14,29 @@ use tracing_subscriber::reload::{Handle, Layer};
 pub struct LogFilter {
     targets: Handle<Targets, Registry>,
     levels: Arc<Mutex<Levels>>,
-    /// Notified when another level is in force for a time.
+    /// Notified when the log level is changed, so that the timer for a temporary level is set again.
     changed: Arc<Notify>,
 }
 
 #[derive(Debug)]
 struct Levels {
     usual: String,
-    /// The level that is in force for a time, and when that ends.
+    /// The temporary log level, if there is one, and when it ends.
     passing: Option<(String, Instant)>,
 }
 
-/// What is logged at present.
+/// The log level that is in force now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLevel {
     /// The level in the form of `RUST_LOG`.
     pub level: String,
-    /// The level that is in force when the time is over.
+    /// The log level that applies again when a temporary level ends.
     pub usual: String,
     /// How long `level` remains in force, or `None` if there is no end.
     pub left: Option<Duration>,
 }
 
-/// A text is not a level. It says what is expected.
+/// The error for a text that is not a valid log level. Its message says which form is expected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}; expected something like info or warn,raft_actor=debug")]
 pub struct LogLevelError {
@@ -54,7 +54,7 @@ impl LogFilter {
     /// Changes what is logged, for a time or until the next change. `level` has the form of `RUST_LOG`.
     ///
     /// # Errors
-    /// The text is not a level. Nothing was changed.
+    /// If `level` is not a valid log level. Nothing was changed.
     pub fn set(&self, level: &str, time: Option<Duration>) -> Result<LogLevel, LogLevelError> {
         let level = level.trim();
         let targets = parse(level)?;
@@ -73,12 +73,13 @@ impl LogFilter {
         self.levels().present()
     }
 
-    /// Returns to the usual level whenever the time of another one is over. Run this once, as long as the program runs.
+    /// Restores the usual log level whenever a temporary level ends. Run this once, as long as the program runs.
     pub async fn keep_times(&self) -> Infallible {
         loop {
             match self.present().left {
                 Some(left) => {
-                    // An error means that the time is over. Otherwise, the level was changed meanwhile.
+                    // A timeout means that the temporary log level has ended. Otherwise, the level was changed
+                    // meanwhile.
                     let _ = tokio::time::timeout(left, self.changed.notified()).await;
                     self.end_passing(Instant::now());
                 }

@@ -33,7 +33,7 @@ fn refused(args: &[&str]) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Returns the command line of a first member with another data directory. With `joins`, it joins a cluster.
+/// Returns the command line of an initial member with another data directory. With `joins`, the node joins a cluster.
 fn args_in(cluster: &Cluster, at: usize, data_dir: &Path, joins: bool) -> Vec<String> {
     let mut args = cluster.args(at);
     let place = args.iter().position(|arg| arg == "--data-dir").expect("each node has one");

@@ -149,7 +149,7 @@ impl Asked {
         Self::send(node, &format!("GET {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n"))
     }
 
-    /// Sends these bytes.
+    /// Connects to the node and sends `request` as raw HTTP, without reading the response.
     pub(crate) fn send(node: &Client, request: &str) -> Self {
         let address = node.base.strip_prefix("http://").expect("a plain address");
         let mut stream = TcpStream::connect(address).expect("the node listens");

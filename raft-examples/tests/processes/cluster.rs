@@ -167,7 +167,7 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// The number of ports.
+    /// The number of ports in a reserved block.
     const COUNT: u16 = 11;
 
     pub(crate) fn reserve() -> Self {
@@ -210,12 +210,12 @@ pub(crate) struct Cluster {
     pub(crate) clients: Vec<Client>,
     /// The proxies between the nodes, if there are any.
     pub(crate) mesh: Option<Mesh>,
-    /// The number of first members.
+    /// The number of the cluster's initial members.
     size: usize,
     ports: Ports,
     /// The ports of the nodes that joined later.
     more_ports: Vec<Ports>,
-    /// Additional options for the first members.
+    /// Additional command-line options for the initial members.
     options: Vec<String>,
 }
 
@@ -227,7 +227,7 @@ impl Cluster {
         cluster
     }
 
-    /// Like `start`, with additional options for the first members.
+    /// Like `start`, with additional command-line options for the initial members.
     pub(crate) fn start_with(size: usize, options: &[&str]) -> Self {
         let mut cluster = Self::planned(size);
         cluster.options = options.iter().map(ToString::to_string).collect();
@@ -272,7 +272,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts all first members except the last one. [`Process::restart`] starts that.
+    /// Starts all initial members except the last one, which the test can start later with [`Process::restart`].
     pub(crate) fn spawn_without_the_last(size: usize) -> Self {
         let mut cluster = Self::planned(size);
         for at in 0..size {
@@ -307,7 +307,7 @@ impl Cluster {
         });
     }
 
-    /// Returns the command line of a first member.
+    /// Returns the command line of an initial member of the cluster.
     pub(crate) fn args(&self, at: usize) -> Vec<String> {
         let mut args = self.common_args(at + 1, self.ports.raft(at), self.ports.http(at));
         for peer in 0..self.size {
@@ -321,7 +321,7 @@ impl Cluster {
         args
     }
 
-    /// Returns the options that first members and joining nodes have in common.
+    /// Returns the options that initial members and joining nodes have in common.
     fn common_args(&self, id: usize, raft: String, http: String) -> Vec<String> {
         let mut args: Vec<String> = ["node", "--cluster", "test"].map(str::to_owned).into();
         let mut option = |name: &str, value: String| args.extend([name.to_owned(), value]);

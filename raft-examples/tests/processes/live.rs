@@ -1,4 +1,5 @@
-//! The page at `/` in a real browser: it shows the cluster that serves it, does harm to nodes, and plays recordings.
+//! The page at `/` in a real browser: it shows the cluster that serves it, causes faults in nodes, and plays
+//! recordings.
 
 use std::sync::Arc;
 use std::time::Duration;

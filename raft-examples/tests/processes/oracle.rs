@@ -7,20 +7,20 @@ use crate::client::{Answer, NoAnswer};
 /// What the responses tell about the outcome of a write. No other write uses the same value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fate {
-    /// Acknowledged. The value must exist.
+    /// The write was acknowledged, so its value must exist.
     Done,
-    /// Certainly not applied. The value must never be seen.
+    /// The write was certainly not applied, so its value must never be seen.
     Refused,
-    /// No response, or one that says "maybe applied".
+    /// The write got no response, or one that says "maybe applied".
     Unknown,
 }
 
 /// Collects the responses of all clients.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
-    /// The fate of each write by its key. Each key is written once, with its own name as the value.
+    /// The outcome of each write, by its key. Each key is written once, with its own name as the value.
     pub(crate) once: BTreeMap<String, Fate>,
-    /// The fate of each compare-and-swap by its new value.
+    /// The outcome of each compare-and-swap, by its new value.
     pub(crate) swaps: BTreeMap<String, Fate>,
     /// The log indexes of all acknowledged writes.
     indexes: HashSet<u64>,

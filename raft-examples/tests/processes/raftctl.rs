@@ -69,7 +69,7 @@ fn members_are_added_demoted_and_removed_and_leadership_moves() {
     assert_eq!(roles(&objects(second, &["members"]))[3], (4, "waiting"));
     assert!(done(second, &["add", &peer]).contains("voters 1, 2, 3, 4"));
 
-    // The disk of node 4 is replaced. One command gives its number to the new disk.
+    // The disk of node 4 is replaced. A single command adds the node again, with its old id and the new disk.
     cluster.nodes[3].kill();
     fs::remove_dir_all(cluster.data_dir(3)).expect("the directory of the killed node");
     cluster.nodes[3].restart();

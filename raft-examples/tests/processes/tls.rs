@@ -10,7 +10,7 @@ use raft_transport::tls::Tls;
 use crate::cluster::Cluster;
 use crate::rolling::{Load, restart};
 
-/// Creates certificates, and returns what an operator is told.
+/// Runs `raftctl cert` to create certificates, and returns its output.
 fn cert(dir: &Path, args: &str) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_raftctl"));
     let output = command.arg("cert").args(args.split(' ')).arg("--dir").arg(dir).output().expect("raftctl");
@@ -41,7 +41,7 @@ fn a_running_cluster_changes_to_tls_node_by_node_and_no_write_fails() {
     load.progress();
     for mode in ["prefer", "require"] {
         for (at, line) in options.lines().enumerate() {
-            // The options are in the line for this node.
+            // `raftctl cert` has printed one line for each node. Take this node's TLS options from its line.
             let mut args = cluster.args(at);
             args.extend(line.split(' ').skip_while(|word| *word != "--tls-ca").map(str::to_owned));
             args.extend(["--tls-mode".to_owned(), mode.to_owned()]);

@@ -1,4 +1,4 @@
-//! Nodes that ask for a token, for programs and for people.
+//! Tests of nodes that require an access token from programs and from people.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};

@@ -49,7 +49,7 @@ impl<T: DeserializeOwned> Future for RemoteAnswer<T> {
     type Output = Result<T, RemoteError>;
 
     /// # Panics
-    /// If it is polled again after it was ready.
+    /// If the future is polled again after it has completed.
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         let maybe_applied = this.is_write;
@@ -78,7 +78,7 @@ pub struct RemoteAnswers<T> {
     /// The futures that have no outcome yet. Requests are answered in order, so the last one is polled first, which
     /// wakes the caller only once for all of them.
     answers: Vec<RemoteAnswer<T>>,
-    /// The outcomes, in reverse order.
+    /// The outcomes of the requests that have completed, with the last request first.
     outcomes: Vec<Result<T, RemoteError>>,
 }
 

@@ -16,7 +16,8 @@ const ADDRESSES_MAX: usize = 256;
 pub(super) struct AddressBook {
     /// The addresses, which are tried in turn.
     addresses: Vec<String>,
-    /// Number of addresses from the user. The others are replaced when a node sends the current ones.
+    /// Number of addresses that the user gave. The addresses after them are replaced when a node sends the current
+    /// members.
     given: usize,
     next: usize,
     nodes: BTreeMap<NodeId, String>,

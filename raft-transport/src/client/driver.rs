@@ -35,7 +35,7 @@ const READ_BUFFER_BYTES: usize = 64 << 10;
 /// The state that the task and all handles of a client share.
 pub(super) struct Shared {
     requests: Mutex<Requests>,
-    /// Notified when there is something to send, or a reason to change the node.
+    /// Notified when there is something to send, or a reason to connect to another node.
     news: Notify,
     /// Notified when the next deadline is earlier than before.
     alarm: Notify,
@@ -54,8 +54,8 @@ impl Shared {
         Self { requests, news, alarm, attempts, options, cluster, dialer, tls }
     }
 
-    /// Changes the requests. The outcomes are delivered after the lock is released, because a waker may run arbitrary
-    /// code.
+    /// Calls `change` on the locked set of unanswered requests. Outcomes are delivered to callers after the lock is
+    /// released, because a waker may run arbitrary code.
     pub(super) fn with<R>(&self, change: impl FnOnce(&mut Requests) -> R) -> R {
         let mut requests = self.lock();
         let before = requests.alarm();
@@ -187,8 +187,8 @@ async fn open(shared: &Shared, address: &str) -> Result<(Stream, ClientWelcome),
         };
         match introduced {
             Ok(welcomed) => return Ok(welcomed),
-            // Prefer a failure that may pass to a final refusal. Then the client tries this name again, although one of
-            // its addresses refuses the client for good.
+            // Report a temporary failure rather than a permanent refusal. The client then tries this host name again,
+            // even if one of its addresses always refuses the client.
             Err(error) if failure.as_ref().is_none_or(AttemptError::is_final) => failure = Some(error),
             Err(_) => {}
         }
@@ -238,7 +238,8 @@ async fn serve(shared: &Shared, stream: Stream, node: NodeId) -> Option<io::Erro
         Ok(halves) => halves,
         Err(error) => return Some(error),
     };
-    // The pipe needs no limit of its own, because the client already limits the total size of all requests.
+    // The connection's write buffer needs no limit of its own, because the client already limits the total size of all
+    // requests.
     let pipe = Arc::new(Pipe::new(writer, usize::MAX, options.frame_bytes_max));
     shared.with(|requests| requests.connected(node, Arc::clone(&pipe), Instant::now()));
     shared.attempts.send_replace(true);

@@ -213,7 +213,8 @@ impl From<TlsProblem> for AttemptError {
 impl From<HandshakeError> for AttemptError {
     fn from(error: HandshakeError) -> Self {
         match error {
-            // A node checks the certificate of the client only after TLS is established here.
+            // A node checks the client's certificate only after the client has finished its TLS handshake, so a refused
+            // certificate appears as an I/O error.
             HandshakeError::Io(error) => match TlsProblem::in_error(&error) {
                 Some(problem) => problem.into(),
                 None => Self::Io(Arc::new(error)),

@@ -197,8 +197,8 @@ impl<S: StateMachine> RemoteClient<S> {
         self.ask(ForwardKind::Write, command)
     }
 
-    /// Sends many commands like [`write`](RemoteClient::write), in common messages. Returns the outcomes in the order
-    /// of the commands.
+    /// Sends many commands like [`write`](RemoteClient::write), several of them in each message. Returns the outcomes
+    /// in the order of the commands.
     pub fn write_many(&self, commands: impl IntoIterator<Item = S::Command>) -> RemoteAnswers<S::Response> {
         let encoded = commands.into_iter().map(|command| self.encode(command)).collect();
         RemoteAnswers::new(self.push_all(ForwardKind::Write, encoded))

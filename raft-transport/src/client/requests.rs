@@ -58,7 +58,7 @@ pub(super) struct Request {
     trouble: Option<Trouble>,
 }
 
-/// The receiver of the outcome.
+/// The receiver of a request's outcome.
 pub(super) enum Waiter {
     Caller(oneshot::Sender<Outcome>),
     /// No caller: this request only tells the cluster that the session is still in use.
@@ -108,7 +108,7 @@ struct Line {
 pub(super) enum Destination {
     /// The address of the leader, as far as the client knows.
     Address(String),
-    /// Any other node.
+    /// No particular node: the client tries the next of its known addresses.
     Elsewhere,
 }
 
@@ -296,7 +296,7 @@ impl Requests {
         let first = usize::try_from(first).unwrap_or(usize::MAX);
         for (at, outcome) in outcomes.into_iter().enumerate() {
             let Some(flight) = self.flights.get_mut(&id) else { return };
-            // A request is missing here if its deadline has passed.
+            // The message's list no longer contains a request whose deadline has passed, so skip its answer.
             let place = flight.requests.get_mut(first.saturating_add(at));
             let Some(request) = place.and_then(Option::take) else { continue };
             flight.left -= 1;

@@ -25,8 +25,8 @@ pub(super) struct Session {
     /// When the cluster last confirmed that it knows the session. `None` if it never did.
     known_at: Option<Instant>,
     sign_every: Duration,
-    /// Whether the message that keeps the idle session from expiring waits for its answer, or when the last one was
-    /// lost.
+    /// The state of the message that keeps the idle session from expiring: none is pending, one waits for its answer,
+    /// or the last one was lost at a given time.
     sign: Sign,
 }
 
@@ -116,8 +116,8 @@ impl Session {
         })
     }
 
-    /// Records that the client no longer waits for the answer to this number. `answered_at` is set if the answer has
-    /// arrived.
+    /// Records that the client no longer waits for the answer to the command with this sequence number. `answered_at`
+    /// is set if the answer has arrived.
     pub(super) fn done(&mut self, number: &Number, answered_at: Option<Instant>) {
         if number.client == self.name {
             self.outstanding.remove(&number.sequence);

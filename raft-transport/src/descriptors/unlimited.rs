@@ -7,7 +7,7 @@ use super::Supply;
 /// Does nothing, because there is no limit. Returns `None`.
 ///
 /// # Errors
-/// None.
+/// This function never fails.
 pub fn raise_limit() -> io::Result<Option<u64>> {
     Ok(None)
 }

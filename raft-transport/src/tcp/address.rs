@@ -19,7 +19,8 @@ use raft_actor::NodeId;
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeAddress {
-    /// In lower case. IP addresses are in their shortest form, and `localhost` is replaced by its IP address.
+    /// The host name or IP address, in lower case. IP addresses are in their shortest form, and `localhost` is replaced
+    /// by its IP address.
     host: String,
     port: u16,
 }
@@ -32,42 +33,42 @@ pub enum AddressError {
     #[error("{text:?} is a URL; expected HOST:PORT, where the node listens for other nodes, as in 10.0.0.1:7101")]
     #[non_exhaustive]
     Url {
-        /// The text.
+        /// The URL that was given in place of an address.
         text: String,
     },
     /// The host before the colon is missing.
     #[error("{text:?} lacks a host; expected HOST:PORT, as in 10.0.0.1:7101")]
     #[non_exhaustive]
     NoHost {
-        /// The text.
+        /// The given address, which has no host.
         text: String,
     },
     /// The colon or the port is missing.
     #[error("{text:?} lacks a port; expected HOST:PORT, as in 10.0.0.1:7101")]
     #[non_exhaustive]
     NoPort {
-        /// The text.
+        /// The given address, which has no port.
         text: String,
     },
     /// An IPv6 address needs brackets, because the port could be a part of it.
     #[error("{text:?} looks like an IPv6 address; put it into brackets, as in [::1]:7101")]
     #[non_exhaustive]
     NoBrackets {
-        /// The text.
+        /// The given IPv6 address, which has no brackets.
         text: String,
     },
     /// The text after the colon is not a port.
     #[error("{port:?} is not a port; ports go from 1 to 65535")]
     #[non_exhaustive]
     Port {
-        /// That text.
+        /// The text that was given as the port.
         port: String,
     },
     /// The text before the colon is not a host.
     #[error("{host:?} is neither the name of a host nor an IP address")]
     #[non_exhaustive]
     Host {
-        /// That text.
+        /// The text that was given as the host.
         host: String,
     },
 }

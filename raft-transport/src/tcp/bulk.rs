@@ -1,8 +1,8 @@
 //! The connection for snapshots. It is opened when there is a snapshot to send, and closed afterwards.
 //!
-//! It does not show whether a peer is reachable. The other connection does, because it carries the heartbeats. The
-//! sender of a snapshot waits for answers from the receiver, repeats its question when there are none, and finally
-//! gives up.
+//! The snapshot connection is not used to tell whether a peer is reachable. The other connection is, because it carries
+//! the heartbeats. The sender of a snapshot waits for answers from the receiver, asks again when there are none, and
+//! finally gives up.
 
 use std::cell::RefCell;
 use std::io;

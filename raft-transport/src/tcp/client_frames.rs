@@ -58,7 +58,7 @@ impl Budget {
         Claim { budget: Rc::clone(self), id, late_at: Cell::new(Instant::now() + self.patience) }
     }
 
-    /// Grants a frame this many bytes in total, if possible.
+    /// Lets a frame use this many bytes of the shared memory budget in total, if possible. Returns whether it may.
     fn grant(&self, id: u64, bytes: usize) -> bool {
         let mut state = self.state.borrow_mut();
         let others: usize = state.frames.iter().filter(|(other, _)| **other != id).map(|(_, bytes)| bytes).sum();
@@ -80,7 +80,7 @@ pub(super) struct Claim {
     late_at: Cell<Instant>,
 }
 
-/// Counts a frame as waiting while this value exists.
+/// Counts a frame as waiting for memory while this value exists.
 struct Waiting<'a>(&'a Budget);
 
 impl<'a> Waiting<'a> {

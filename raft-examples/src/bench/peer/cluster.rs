@@ -1,6 +1,6 @@
 //! Does the same work on the openraft crate.
 //!
-//! Where there is a choice, it is the one that is better for openraft; see `docs/BENCHMARKS.md`.
+//! Wherever the setup leaves a choice, the benchmark takes the one that favours openraft; see `docs/BENCHMARKS.md`.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -22,7 +22,7 @@ mod network;
 #[cfg(feature = "openraft")]
 mod store;
 
-/// The threads on which the tasks of the other system run.
+/// The threads on which the system that is compared with raft-actor runs its tasks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Placement {
     /// On this number of worker threads; the clients have a thread of their own
@@ -135,7 +135,7 @@ pub(super) struct RatioRow {
     pub(super) min: f64,
     pub(super) median: f64,
     pub(super) max: f64,
-    /// The ratio of the processor time for an operation.
+    /// The median ratio of the two systems' processor time per operation: raft-actor's divided by the other's.
     pub(super) cpu_median: f64,
     runs: usize,
 }

@@ -129,7 +129,7 @@ pub(super) struct Machine {
     snapshot: Arc<Mutex<Option<State>>>,
 }
 
-/// The state. A snapshot is a copy of it.
+/// The contents of the benchmark's openraft state machine. A snapshot is a copy of them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct State {
     tally: Tally,

@@ -39,7 +39,7 @@ struct Row {
     p99_us: f64,
 }
 
-/// A line in a picture.
+/// One curve in a chart of benchmark results.
 #[derive(Debug, Clone)]
 struct Series {
     /// The name of the system, and the settings in which this line differs from the others of the picture.
@@ -148,7 +148,7 @@ impl Row {
             beside(Axis::Groups, unless(self.groups == 1, format!("{} groups", self.groups))),
             beside(Axis::Payload, Some(format!("{} bytes", self.payload_bytes))),
             beside(Axis::Reads, unless(self.reads == 0, format!("{} % reads", self.reads))),
-            // `None` if there are no reads.
+            // The kind of reads is `None` if the run had no reads.
             self.read_kind.clone(),
             unless(self.batch == 1, format!("batches of {}", self.batch)),
             unless(self.rate.is_none(), format!("{:.0}/s due", self.rate.unwrap_or_default())),

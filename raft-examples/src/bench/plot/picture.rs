@@ -160,7 +160,8 @@ fn draw(
     Ok(())
 }
 
-/// Returns whether this axis is logarithmic. It is if people usually measure values like 1, 10 and 100.
+/// Returns whether this axis is logarithmic. That is the case for quantities that are usually measured at values like
+/// 1, 10 and 100.
 fn is_logarithmic(x: Axis) -> bool {
     match x {
         Axis::Clients | Axis::Payload | Axis::Groups => true,
@@ -201,7 +202,7 @@ fn decades(values: impl Iterator<Item = f64>) -> Range<f64> {
     from..10f64.powf(high.log10().floor() + 1.0)
 }
 
-/// Returns the positions of an axis's lines: these multiples of each power of ten in the range.
+/// Returns the positions of an axis's grid lines: the given `multiples` of each power of ten in `range`.
 fn ticks(range: &Range<f64>, multiples: &[f64]) -> Vec<f64> {
     let mut ticks = Vec::new();
     let mut decade = range.start;

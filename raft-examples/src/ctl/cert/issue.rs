@@ -26,7 +26,7 @@ const CLOCKS_BEHIND: Duration = Duration::from_secs(3600);
 pub(super) struct Created {
     certificate: PathBuf,
     key: PathBuf,
-    /// The CA that has issued it. `None` if this is a CA.
+    /// Path of the certificate of the issuing CA. `None` if the new certificate is itself a CA.
     ca: Option<PathBuf>,
     is_node: bool,
 }
@@ -132,7 +132,8 @@ fn issue(terms: &Terms, file: &str, params: CertificateParams) -> Result<Created
     let key = new_key()?;
     let certificate = valid_for(params, terms.days).signed_by(&key, &issuer).map_err(unissued)?;
     let created = write(terms.out.as_ref().unwrap_or(dir), file, &certificate.pem(), &key, Some(ca_file.clone()))?;
-    // This fails if another tool has created the CA, because its name is different then.
+    // Check the new certificate against the CA. This fails if another tool has created the CA, because the CA then has
+    // another name than the one derived from its key.
     if let Err(error) = Tls::from_files(ca_file, &created.certificate, &created.key) {
         let _ = fs::remove_file(&created.certificate);
         let _ = fs::remove_file(&created.key);
@@ -162,7 +163,7 @@ fn write(dir: &Path, file: &str, certificate: &str, key: &KeyPair, ca: Option<Pa
     let mut key_file = create_file(&created.key, 0o600).map_err(fail(&created.key))?;
     let written = create_file(&created.certificate, 0o644).and_then(|mut file| file.write_all(certificate.as_bytes()));
     written.and_then(|()| key_file.write_all(key.serialize_pem().as_bytes())).map_err(|source| {
-        // The key belongs to no certificate.
+        // Remove the key file, because the key and its certificate could not both be written.
         let _ = fs::remove_file(&created.key);
         fail(&created.certificate)(source)
     })?;

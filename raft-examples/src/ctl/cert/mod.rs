@@ -54,7 +54,7 @@ pub enum Kind {
     },
 }
 
-/// Where the files are.
+/// The directory of the CA's files.
 #[derive(Debug, Args)]
 pub struct Place {
     /// Directory of the CA, with ca.pem and ca.key
@@ -62,7 +62,7 @@ pub struct Place {
     pub dir: PathBuf,
 }
 
-/// For which cluster a certificate is, and how long.
+/// The cluster that a new certificate is for, how long it is valid, and where its files go.
 #[derive(Debug, Args)]
 pub struct Terms {
     /// Name of the cluster (--cluster of raft-kv node)

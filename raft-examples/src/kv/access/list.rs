@@ -1,11 +1,11 @@
-//! The list of those who may use the HTTP interface.
+//! The access list: the tokens and certificates that may use the HTTP interface.
 
 use std::fmt;
 use std::str::FromStr;
 
 use hmac_sha256::Hash;
 
-/// What somebody may do. Each role includes the ones before it.
+/// The permissions of an HTTP client. Each role includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// Read keys, the status, the metrics and the events.
@@ -41,17 +41,17 @@ impl FromStr for Role {
     }
 }
 
-/// Somebody who may use the HTTP interface.
+/// A person or program that holds a token or certificate for the HTTP interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Holder {
-    /// The name, for the log.
+    /// The holder's name, which appears in the node's log messages.
     pub name: String,
-    /// What this holder may do.
+    /// The permissions of this token or certificate holder.
     pub role: Role,
 }
 
-/// The list, in the form of its file: on each line a role, the SHA-256 of a token or the name in a certificate, and the
-/// name of the holder.
+/// The access list. Each line of its file has a role, the SHA-256 of a token or the name in a certificate, and the name
+/// of the holder.
 ///
 /// The file does not contain the tokens, so whoever reads it cannot use them. This needs tokens that cannot be guessed,
 /// such as those of `raftctl token`.
@@ -68,29 +68,29 @@ enum Proof {
     Certificate(String),
 }
 
-/// A line of the list is not valid.
+/// A line of the access list is not valid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {reason}")]
 pub struct AccessListError {
-    /// The line, counted from 1.
+    /// The number of the invalid line, counted from 1.
     pub line: usize,
-    /// What is wrong with it.
+    /// Why the line is not valid.
     pub reason: String,
 }
 
 impl AccessList {
-    /// Returns the line that lets this token be used. The caller adds it to the file.
+    /// Returns the line of the access list that grants `role` to this token. The caller adds the line to the file.
     pub fn line(role: Role, token: &str, name: &str) -> String {
         let hash: String = Hash::hash(token.as_bytes()).iter().map(|byte| format!("{byte:02x}")).collect();
         format!("{role:10} sha256:{hash} {name}")
     }
 
-    /// Returns whether the list is empty. Then nobody could use the HTTP interface.
+    /// Returns whether the access list is empty, so that no client could use the HTTP interface.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// Returns who has this token. The time that this takes says nothing about the tokens in the list.
+    /// Returns the holder of this token. The duration of the look-up reveals nothing about the tokens in the list.
     pub fn holder_of_token(&self, token: &str) -> Option<&Holder> {
         let mut hash = Hash::new();
         hash.update(token);
@@ -100,7 +100,8 @@ impl AccessList {
         })
     }
 
-    /// Returns who has the certificate with these names. If there are several, the one with the highest role counts.
+    /// Returns the holder of the certificate with these names. If several holders match, returns the one with the
+    /// highest role.
     pub fn holder_of_certificate(&self, names: &[String]) -> Option<&Holder> {
         let is_named = |proof: &Proof| matches!(proof, Proof::Certificate(name) if names.contains(name));
         let holders = self.entries.iter().filter(|(proof, _)| is_named(proof)).map(|(_, holder)| holder);
@@ -140,7 +141,8 @@ fn entry(line: &str) -> Result<(Proof, Holder), String> {
     Ok((proof, Holder { name, role }))
 }
 
-/// Parses the second word. The message must not repeat it, because it may be a token.
+/// Parses the second word of a line of the access list: a token's hash or a certificate's name. The error message must
+/// not repeat the word, because it may be a token.
 fn proof(word: &str) -> Result<Proof, String> {
     if word.starts_with("raft:") {
         return Ok(Proof::Certificate(word.to_owned()));

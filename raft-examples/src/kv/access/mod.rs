@@ -1,7 +1,7 @@
-//! Who may use the HTTP interface of a node, and what for. `--tokens` names the file that says it.
+//! Access control for the HTTP interface of a node. `--tokens` names the file that lists the clients and their roles.
 //!
-//! `list` reads the file, and finds the holder of a token. This file keeps the list up to date while the node runs.
-//! [`http`](super::http) says which role a request needs.
+//! The module `list` parses the token file, and finds the holder of a token. This module keeps the access list up to
+//! date while the node runs. [`http`](super::http) says which role a request needs.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -15,41 +15,41 @@ mod list;
 
 pub use list::{AccessList, AccessListError, Holder, Role};
 
-/// How often the file is read. A token that was removed from it works for at most this time.
+/// How often the token file is read. A token that was removed from it works for at most this time.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 
-/// Why the file cannot be used.
+/// Why the token file cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AccessError {
-    /// The file cannot be read.
+    /// The token file cannot be read.
     #[error("cannot read {path} (--tokens): {source}")]
     Unreadable {
-        /// The file.
+        /// Path of the token file that cannot be read.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
     },
-    /// A line is not valid.
+    /// A line of the token file is not valid.
     #[error("{path} (--tokens), {source}")]
     Invalid {
-        /// The file.
+        /// Path of the token file with the invalid line.
         path: PathBuf,
-        /// The line, and what is wrong with it.
+        /// The number of the invalid line, and why it is not valid.
         source: AccessListError,
     },
-    /// The file has no entry.
+    /// The token file has no entry.
     #[error(
         "{path} (--tokens) names nobody, so no request would be allowed; add a line with \
          raftctl token administer NAME --tokens {path}"
     )]
     Empty {
-        /// The file.
+        /// Path of the token file that has no entry.
         path: PathBuf,
     },
 }
 
-/// The list of those who may use a node, and the file that it comes from.
+/// A node's current access list, and the token file that it is read from.
 #[derive(Debug)]
 pub struct Guard {
     path: PathBuf,
@@ -58,7 +58,7 @@ pub struct Guard {
 
 #[derive(Debug)]
 struct Present {
-    /// The content of the file, to notice when it changes.
+    /// The content of the token file, to notice when it changes.
     text: String,
     list: Arc<AccessList>,
     /// The last warning, so that it is not repeated every few seconds.
@@ -66,22 +66,22 @@ struct Present {
 }
 
 impl Guard {
-    /// Reads the file.
+    /// Reads the access list from the token file at `path`.
     ///
     /// # Errors
-    /// The file cannot be used.
+    /// If the token file cannot be read, has an invalid line, or has no entry.
     pub fn open(path: &Path) -> Result<Self, AccessError> {
         let text = read(path)?;
         let list = Arc::new(parse(path, &text)?);
         Ok(Self { path: path.to_owned(), present: Mutex::new(Present { text, list, warning: None }) })
     }
 
-    /// Returns the present list.
+    /// Returns the current access list.
     pub fn list(&self) -> Arc<AccessList> {
         Arc::clone(&self.present().list)
     }
 
-    /// Reads the file again whenever it changes. Run this as long as the node runs.
+    /// Reads the token file again whenever it changes. Run this as long as the node runs.
     pub async fn keep_current(self: Arc<Self>) -> Infallible {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
@@ -91,7 +91,7 @@ impl Guard {
         }
     }
 
-    /// Reads the file again. If it cannot be used, the old list remains, and the log says so.
+    /// Reads the token file again. If it cannot be used, keeps the old access list and logs a warning.
     fn reload(&self) {
         let read = read(&self.path).and_then(|text| {
             let is_new = text != self.present().text;
@@ -123,7 +123,7 @@ impl Access {
     /// Reads the file with the tokens, if there is one.
     ///
     /// # Errors
-    /// The file cannot be used.
+    /// If the token file cannot be read, has an invalid line, or has no entry.
     pub fn guard(&self) -> Result<Option<Arc<Guard>>, AccessError> {
         self.tokens.as_deref().map(|path| Guard::open(path).map(Arc::new)).transpose()
     }

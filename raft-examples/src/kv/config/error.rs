@@ -15,39 +15,40 @@ pub enum ConfigError {
     Usage {
         /// The error or the help, as clap shows it.
         error: Box<clap::Error>,
-        /// Where the options that the error names come from, if they were not typed. Each has a line of its own.
+        /// One line for each option that the error names and that was set in the configuration file or the environment.
+        /// The line says where.
         origins: String,
     },
     /// The options contradict each other.
     #[error("{error}{origins}\nraft-kv --help and raft-kv node --help have complete examples.")]
     Options {
-        /// The contradiction.
+        /// Which options contradict each other, and how.
         error: OptionsError,
-        /// See [`Usage`](Self::Usage).
+        /// Where the options that the error names were set, as in [`Usage`](Self::Usage).
         origins: String,
     },
-    /// The file or a variable contains a value that is not allowed, or a name that is no option.
+    /// The configuration file or an environment variable has a value that is not allowed, or names an unknown option.
     #[error("{origin}: {reason}")]
     Value {
-        /// Where the value is.
+        /// The line of the configuration file, or the environment variable, that is not valid.
         origin: Origin,
-        /// What is wrong with it.
+        /// Why the value or the option's name is not valid.
         reason: String,
     },
-    /// A variable has almost the name of an option.
+    /// An environment variable looks like a misspelling of an option's variable.
     #[error("variable {variable}: there is no such option; did you mean {option}? If not, unset it")]
     MistypedVariable {
-        /// The variable.
+        /// The name of the misspelled environment variable.
         variable: String,
-        /// The variable that exists.
+        /// The name of the valid environment variable that was probably meant.
         option: String,
     },
     /// The configuration file cannot be read.
     #[error("cannot read the configuration file {path} (given by: {named_by}): {source}")]
     File {
-        /// The file.
+        /// Path of the configuration file that cannot be read.
         path: PathBuf,
-        /// What names the file.
+        /// Where the path was given: on the command line or in an environment variable.
         named_by: Origin,
         /// The error of the operating system.
         source: io::Error,

@@ -62,7 +62,8 @@ fn unknown(known: &Known, name: &str) -> String {
     format!("there is no option {name}; {advice}")
 }
 
-/// Returns what an option gets. A table stands for a list of `NAME=VALUE`, such as the addresses of the nodes.
+/// Converts a TOML value into an option's value. A table stands for a list of `NAME=VALUE`, such as the addresses of
+/// the nodes.
 fn value_of(value: DeValue<'_>) -> Option<Value> {
     match value {
         DeValue::Boolean(value) => Some(Value::Switch(value)),

@@ -9,12 +9,13 @@ use clap::{Arg, ArgAction, Command, CommandFactory};
 use super::{ConfigError, Origin};
 use crate::kv::options::RaftKv;
 
-/// The option that names the file.
+/// The option that names the configuration file.
 pub(super) const CONFIG: &str = "config";
 /// Options that only the command line can have.
 const TYPED_ONLY: [&str; 3] = ["check", "help", "version"];
 
-/// Returns the command line without required options, because these can also come from elsewhere.
+/// Returns the command-line parser with every option made optional, because a required option can also come from the
+/// configuration file or the environment.
 pub(super) fn without_required() -> Command {
     let optional = |option: Arg| option.required(false).requires(Resettable::<clap::Id>::Reset);
     let command = RaftKv::command().mut_args(optional);
@@ -27,7 +28,7 @@ pub(super) struct Known {
     name: String,
 }
 
-/// What a file or a variable says about an option.
+/// The value of an option in the configuration file or in an environment variable.
 #[derive(Debug)]
 pub(super) enum Value {
     /// `true` or `false`.
@@ -41,7 +42,7 @@ pub(super) enum Value {
 /// An option with a value from a file or a variable.
 #[derive(Debug)]
 pub(super) struct Given {
-    /// The arguments that say the same on a command line. There are none if the option is switched off.
+    /// The command-line arguments that give the option the same value. There are none if the option is switched off.
     pub(super) args: Vec<OsString>,
     pub(super) origin: Origin,
 }
@@ -65,7 +66,7 @@ impl Known {
         self.options().find(|option| option.get_long() == Some(name))
     }
 
-    /// Returns the other command that has this option.
+    /// Returns the name of another subcommand that has this option, if there is one.
     pub(super) fn other_command_with(&self, name: &str) -> Option<&str> {
         let mut others = self.program.get_subcommands().map(Command::get_name).filter(|other| *other != self.name);
         others.find(|other| options_of(&self.program, other).any(|option| option.get_long() == Some(name)))
@@ -83,7 +84,7 @@ impl Known {
         let args = ["raft-kv", &self.name].map(OsString::from).into_iter().chain(given.args.iter().cloned());
         match self.program.clone().try_get_matches_from(args) {
             Ok(_) => Ok(()),
-            // This concerns several options: the complete command line is checked later.
+            // A conflict involves several options, so leave it to the later check of the complete command line.
             Err(error) if error.kind() == ErrorKind::ArgumentConflict => Ok(()),
             Err(error) => {
                 let text = error.to_string();

@@ -1,8 +1,8 @@
 //! One configuration of `raft-kv`, from a TOML file, the environment and the command line.
 //!
 //! The option `--data-dir` is `data-dir` in a file, and the variable `RAFT_KV_DATA_DIR`. The command line wins over the
-//! environment, and the environment over the file. What the other two give is added to the command line, and clap checks
-//! the result, so each new option works in all three places.
+//! environment, and the environment over the file. Values from the environment and the file are added to the command
+//! line, and clap checks the result, so each new option works in all three places.
 //!
 //! | file | content |
 //! |---|---|
@@ -40,11 +40,11 @@ pub use origin::{Origin, Setting};
 /// A valid configuration.
 #[derive(Debug)]
 pub struct Start {
-    /// What to run, with all its options.
+    /// The subcommand to run, with all its options.
     pub command: Command,
     /// The options with their values, in the order of `--help`.
     pub settings: Vec<Setting>,
-    /// Variables that begin with `RAFT_KV_` and are no options.
+    /// Environment variables that begin with `RAFT_KV_` but match no option.
     pub unknown_variables: Vec<String>,
 }
 
@@ -68,7 +68,8 @@ impl Start {
         let mut args: Vec<OsString> = args.into_iter().collect();
         let lenient = known::without_required();
         let all = lenient.clone().try_get_matches_from(&args).map_err(|error| {
-            // The strict parser has the complete usage in its messages, and in the help.
+            // Report the error of the parser that still has its required options, because its messages and its help
+            // show the complete usage.
             ConfigError::usage(RaftKv::try_parse_from(&args).err().unwrap_or(error), String::new())
         })?;
         let (command, typed) = all.subcommand().unwrap_or(("dev", &all));
@@ -94,7 +95,7 @@ impl Start {
         Self::complete(&args, &known, &origins, variables.unknown)
     }
 
-    /// Parses the command line to which the values from elsewhere have been added.
+    /// Parses the command line after the values from the configuration file and the environment have been added to it.
     fn complete(
         args: &[OsString],
         known: &Known,
@@ -140,7 +141,7 @@ impl Start {
     /// Reads the files that the options name, as a start would.
     ///
     /// # Errors
-    /// A file cannot be used.
+    /// If a file that an option names cannot be used.
     pub fn check_files(&self) -> Result<(), Failure> {
         let access = match &self.command {
             Command::Dev(dev) => &dev.access,

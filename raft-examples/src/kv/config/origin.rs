@@ -8,15 +8,15 @@ use clap::ArgMatches;
 
 use super::Known;
 
-/// Where a value comes from.
+/// Where the value of an option was set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Origin {
-    /// Nobody has set the option.
+    /// The option was not set, so it has its default value.
     Default,
     /// A line of the configuration file.
     File {
-        /// The file.
+        /// Path of the configuration file.
         path: PathBuf,
         /// The line, counted from 1.
         line: usize,
@@ -45,7 +45,7 @@ pub struct Setting {
     pub name: String,
     /// The values: none if the option has no value, several if it is a list.
     pub values: Vec<String>,
-    /// Where they come from.
+    /// Where the option's values were set.
     pub origin: Origin,
 }
 
@@ -58,8 +58,8 @@ impl Origins {
         self.0.insert(name.to_owned(), origin);
     }
 
-    /// Returns a line for each option that this message names, if its value was not typed. The reader of the message
-    /// finds the value there.
+    /// Returns a line for each option that this error message names and that was not set on the command line. The line
+    /// says where the option was set, so that the user can find its value.
     pub(super) fn named_in(&self, message: &str) -> String {
         let is_named = |name: &str| {
             let continues = |next: char| next.is_ascii_alphanumeric() || next == '-';

@@ -30,7 +30,7 @@ impl Start {
         };
         let longest = |lengths: &mut dyn Iterator<Item = usize>| lengths.max().unwrap_or_default();
         let name = longest(&mut self.settings.iter().map(|setting| setting.name.len()));
-        // A long list may stand out, so that the others remain readable.
+        // Ignore long values when choosing the column's width, so that the other rows remain readable.
         let value =
             longest(&mut self.settings.iter().map(|setting| values(setting).len()).filter(|length| *length <= 40));
         lines.extend(

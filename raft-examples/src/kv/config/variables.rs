@@ -7,16 +7,17 @@ use std::path::PathBuf;
 use super::known::{self, Value, arguments, is_switch};
 use super::{ConfigError, Given, Known, Origin};
 
-/// The first part of the names.
+/// The prefix of the environment variables that set options.
 const PREFIX: &str = "RAFT_KV_";
 
-/// What the environment says.
+/// The configuration that was read from environment variables.
 pub(super) struct Variables {
-    /// The options that it gives, by their names.
+    /// The options that environment variables set, by option name.
     pub(super) given: BTreeMap<String, Given>,
     /// The path of the configuration file, and the variable that names it.
     path: Option<(PathBuf, Origin)>,
-    /// Variables that are no options. Other programs have some, and Kubernetes sets more for a service named `raft-kv`.
+    /// Variables with the prefix `RAFT_KV_` that match no option. Other programs have some, and Kubernetes sets more
+    /// for a service named `raft-kv`.
     pub(super) unknown: Vec<String>,
 }
 
@@ -29,8 +30,8 @@ impl Variables {
 /// Reads the variables that are options of the command.
 ///
 /// # Errors
-/// A value is not what its option takes, or a name is almost that of an option. To ignore a mistyped name could leave a
-/// node without its protection.
+/// If a variable has an invalid value, or its name looks like a misspelled option. Ignoring a misspelled name could
+/// leave a node without a protection that the operator meant to switch on.
 pub(super) fn read(
     known: &Known,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
@@ -72,7 +73,8 @@ fn variable_of(option: &str) -> String {
     format!("{PREFIX}{}", option.to_uppercase().replace('-', "_"))
 }
 
-/// Returns whether a name differs from that of an option by at most two letters, in three or more of them.
+/// Returns whether `name` looks like a misspelling of `option`: it differs by at most two edits, and by at most one for
+/// every three letters of `option`.
 fn is_mistyped(name: &str, option: &str) -> bool {
     let distance = strsim::osa_distance(name, option);
     distance <= 2 && distance * 3 <= option.len()

@@ -14,8 +14,8 @@ use raft_actor::web::PageOptions;
 use super::Problem;
 use crate::kv::access::{Guard, Role};
 
-/// Paths below `/raft/` that only show something. Everything else there needs the role `administer`, also what is added
-/// later.
+/// Paths below `/raft/` that the role `read` may fetch. All other requests below `/raft/` need the role `administer`,
+/// including those to paths that are added later.
 const SHOWN: [&str; 5] = ["/raft/status", "/raft/metrics", "/raft/events", "/raft/chaos", "/raft/log-level"];
 
 /// The names in the certificate of the client on this connection.
@@ -35,8 +35,8 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
     }
 }
 
-/// Returns the answer to a request whose sender lacks the role that it needs, if the node has a list of those who may use
-/// it. Also answers browsers that ask whether a page may send a token.
+/// Returns an error response if the node has an access list and the sender lacks the role that the request needs. Also
+/// answers CORS preflight requests, in which a browser asks whether a page may send a token.
 pub(super) fn refusal(request: &ServiceRequest) -> Option<HttpResponse> {
     let guard = request.app_data::<Option<Arc<Guard>>>()?.as_ref()?;
     let mut answer = match preflight(request) {
@@ -44,7 +44,7 @@ pub(super) fn refusal(request: &ServiceRequest) -> Option<HttpResponse> {
         None => refused(&allow(guard, request).err()?),
     };
     if let Some(origin) = allowed_origin(request) {
-        // Without this header, the page of another node could not read what is wrong.
+        // Without this CORS header, a page that another node serves could not read the error response.
         answer.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     }
     answer.headers_mut().append(VARY, HeaderValue::from_static("Origin"));
@@ -76,7 +76,7 @@ fn allow(guard: &Guard, request: &ServiceRequest) -> Result<(), Problem> {
 /// Returns the token of a request, without `Bearer` in front of it.
 fn token(request: &ServiceRequest) -> Option<&str> {
     let header = request.headers().get(AUTHORIZATION)?;
-    // A header in another form has a token that nobody has.
+    // If the header does not have the form `Bearer TOKEN`, return an empty token, so that the request is refused.
     let (scheme, token) = header.to_str().ok().and_then(|text| text.split_once(' ')).unwrap_or_default();
     Some(if scheme.eq_ignore_ascii_case("bearer") { token.trim() } else { "" })
 }

@@ -1,4 +1,4 @@
-//! Reads short bodies.
+//! Reads short bodies of HTTP requests.
 
 use std::time::Duration;
 
@@ -6,12 +6,12 @@ use actix_web::web;
 
 use super::Problem;
 
-/// Maximum size of the body.
+/// Maximum size of a short request body, in bytes.
 const BODY_BYTES_MAX: usize = 1024;
-/// How long the body may take.
+/// How long a short request body may take to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Reads the body of a request that fits into a line. `bad` makes the error for a body that is invalid.
+/// Reads a request body that is about one line long. `bad` makes the error for a body that is invalid.
 pub(super) async fn short(body: web::Payload, bad: impl Fn(String) -> Problem) -> Result<web::Bytes, Problem> {
     let too_slow = |_elapsed| Problem::BodyTooSlow { timeout_ms: 5_000 };
     let body = tokio::time::timeout(BODY_TIMEOUT, body.to_bytes_limited(BODY_BYTES_MAX)).await.map_err(too_slow)?;

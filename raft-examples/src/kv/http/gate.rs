@@ -1,6 +1,7 @@
 //! Everything that is checked before a request gets to its handler.
 //!
-//! This is one middleware, because each one allocates memory for every request, and moves its response once more.
+//! All checks are in a single middleware, because each additional middleware allocates memory for every request, and
+//! moves the response once more.
 
 use actix_web::Error;
 use actix_web::body::MessageBody;

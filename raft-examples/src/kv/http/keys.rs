@@ -12,16 +12,17 @@ use raft_actor::RaftHandle;
 use super::{no_such_route, read, write, wrong_method};
 use crate::kv::state_machine::Kv;
 
-/// What a path stands for.
+/// The routes below `/kv/`.
 #[derive(Debug, PartialEq, Eq)]
 enum Place {
-    /// `/kv/{key}`
+    /// The route `/kv/{key}`, which reads, sets or deletes a key.
     Key,
-    /// `/kv/{key}/cas`
+    /// The route `/kv/{key}/cas`, for compare-and-swap.
     Swap,
 }
 
-/// Returns whether a request is about a key. An application may have routes of its own for other paths below `/kv`.
+/// Returns whether a request's path is one of the routes for a key. An application may have routes of its own for other
+/// paths below `/kv`.
 pub(super) fn is_known(request: &GuardContext<'_>) -> bool {
     let url = Url::new(request.head().uri.clone());
     url.path().strip_prefix("/kv").and_then(place_of).is_some()
@@ -45,7 +46,7 @@ pub(super) async fn answer(
     }
 }
 
-/// Returns what a path stands for. `path` is the part behind `/kv`.
+/// Returns the route that a path matches. `path` is the part after `/kv`.
 fn place_of(path: &str) -> Option<Place> {
     let path = path.strip_prefix('/')?;
     let (key, rest) = path.split_once('/').map_or((path, None), |(key, rest)| (key, Some(rest)));

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{Problem, body};
 use crate::output::{Lines, LogFilter, LogLevel};
 
-/// Maximum time for a level that ends by itself.
+/// Maximum duration of a temporary log level.
 const TIME_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 #[derive(Debug, Deserialize)]
@@ -38,7 +38,8 @@ pub(super) async fn change(http: HttpRequest, body: web::Payload) -> Result<Http
 
 fn filter(http: &HttpRequest) -> Result<LogFilter, Problem> {
     let lines = http.app_data::<Option<Lines>>().and_then(Option::as_ref);
-    // A program that logs in another way does not have this route.
+    // A program that sets up its logging in another way has no filter to change, so answer that the route does not
+    // exist.
     lines.and_then(Lines::filter).ok_or_else(|| Problem::NoSuchRoute { path: http.path().to_owned() })
 }
 

@@ -17,7 +17,7 @@ pub enum Problem {
     /// The key is too long.
     #[error("the key has {bytes} bytes; at most {KEY_BYTES_MAX} are allowed")]
     KeyTooLong {
-        /// Its length in bytes.
+        /// The length of the key in bytes.
         bytes: usize,
     },
     /// The value is not text.
@@ -29,7 +29,7 @@ pub enum Problem {
     /// The query parameters are not valid.
     #[error("{detail}")]
     BadParameter {
-        /// The parameter, and the allowed values.
+        /// A message that names the invalid parameter and the allowed values.
         detail: String,
     },
     /// The body is not the expected JSON.
@@ -42,14 +42,14 @@ pub enum Problem {
     #[deprecated(since = "0.1.1", note = "`raft_actor::web` answers these requests")]
     #[error("{detail}; expected {{\"to\":2}}, or {{}} for any other voter")]
     BadTransfer {
-        /// What is wrong.
+        /// Why the body is not a valid request for a leadership transfer.
         detail: String,
     },
     /// The body is not a valid membership.
     #[deprecated(since = "0.1.1", note = "`raft_actor::web` answers these requests")]
     #[error("{detail}; expected {{\"voters\":[1,2,4],\"learners\":[5],\"peers\":{{\"4\":\"127.0.0.1:7104\"}}}}")]
     BadMembership {
-        /// What is wrong.
+        /// Why the body is not a valid membership.
         detail: String,
     },
     /// This node does not allow people to stop, pause or cut it off.
@@ -61,18 +61,18 @@ pub enum Problem {
     /// The request comes from a page that this node does not serve.
     #[error("only pages that this node serves may do that; open the page of the node itself, by its address")]
     ForeignPage,
-    /// The body does not name a valid action.
+    /// The body does not name a valid action on a node, such as `stop` or `pause`.
     #[error(
         "{detail}; expected {{\"act\":\"stop\",\"node\":2}}, with stop, resume, restart, pause, unpause, isolate or heal"
     )]
     BadAct {
-        /// What is wrong.
+        /// Why the body is not a valid action on a node.
         detail: String,
     },
     /// The body is not a log level.
     #[error("{detail}")]
     BadLogLevel {
-        /// What is wrong, and what is expected.
+        /// Why the body is not a log level, and which form is expected.
         detail: String,
     },
     /// The request has no token, and the node asks for one.
@@ -87,12 +87,12 @@ pub enum Problem {
         /// The names in the certificate.
         names: String,
     },
-    /// The holder of the token may not do that.
+    /// The client's token or certificate has a lower role than the request needs.
     #[error("{name} may only {has}; this needs a token that may {needed}")]
     RoleTooLow {
-        /// The holder.
+        /// The client's name in the access list.
         name: String,
-        /// The holder's role.
+        /// The role that the client has.
         has: Role,
         /// The role that the request needs.
         needed: Role,
@@ -100,7 +100,7 @@ pub enum Problem {
     /// The connection ended before the whole body had arrived.
     #[error("the body could not be read: {detail}")]
     BadBody {
-        /// The error of the server.
+        /// The error that the HTTP server reported while reading the body.
         detail: String,
     },
     /// The body did not arrive within the request's timeout.
@@ -109,13 +109,13 @@ pub enum Problem {
         /// The request's timeout in milliseconds.
         timeout_ms: u64,
     },
-    /// The headers of a write that is to be applied once are not valid.
+    /// The headers that name the client and number its write, so that it is applied only once, are not valid.
     #[error(
         "{detail}; for a write that is applied once send both Raft-Client-Id, 1 to 128 characters of your own, and \
          Raft-Sequence, which counts from 1"
     )]
     BadSession {
-        /// What is wrong.
+        /// Why the headers with the client's name and sequence number are not valid.
         detail: &'static str,
     },
     /// The key has no value.
@@ -140,7 +140,7 @@ pub enum Problem {
 
 #[allow(deprecated)]
 impl Problem {
-    /// Returns a short code for programs. The text is for people.
+    /// Returns a short error code for programs. The `Display` text is for people.
     pub fn code(&self) -> &'static str {
         match self {
             Self::BadKey => "bad_key",

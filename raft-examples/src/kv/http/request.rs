@@ -36,7 +36,7 @@ const TIMEOUT_MS_MAX: u64 = 600_000;
 pub(super) enum Consistency {
     /// The answer contains every write that was acknowledged before the read began.
     Linearizable,
-    /// The same, but a leader with a lease answers without asking a majority.
+    /// Linearizable as well, but a leader with a lease answers without asking a majority.
     Lease,
     /// The present state of this node, which may be old.
     Stale,
@@ -63,7 +63,7 @@ struct Parameters {
 }
 
 impl KeyRequest {
-    /// Reads everything except the body.
+    /// Parses the key and the other parts of an HTTP request, except for its body.
     pub(super) fn of(request: &HttpRequest) -> Result<Self, Problem> {
         let key = key_of(request.uri().path())?;
         let parameters = web::Query::<Parameters>::from_query(request.query_string())
@@ -82,7 +82,7 @@ impl KeyRequest {
         Ok(Self { once, ..Self::of(request)? })
     }
 
-    /// Takes the key, for a command.
+    /// Moves the key out of the request, so that a command can own it.
     pub(super) fn take_key(&mut self) -> String {
         std::mem::take(&mut self.key)
     }

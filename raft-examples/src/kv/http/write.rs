@@ -75,7 +75,7 @@ fn changed(outcome: &Outcome) -> HttpResponse {
 }
 
 fn json(status: StatusCode, body: &impl Serialize) -> HttpResponse {
-    // Without this header, actix-web would format the same one again for each response.
+    // Set the content type here, because actix-web would otherwise format the same header again for each response.
     let kind = (CONTENT_TYPE, HeaderValue::from_static("application/json"));
     HttpResponse::build(status).insert_header(kind).json(body)
 }

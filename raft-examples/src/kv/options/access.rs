@@ -1,4 +1,4 @@
-//! Who may use the HTTP interface of a node.
+//! The option that restricts access to the HTTP interface of a node.
 
 use std::path::PathBuf;
 

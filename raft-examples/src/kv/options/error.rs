@@ -21,25 +21,25 @@ pub enum OptionsError {
         for_others(listen)
     )]
     NotAmongPeers {
-        /// This node.
+        /// The id of this node, which is missing from `--peer`.
         id: u64,
-        /// The address on which it listens.
+        /// The address on which this node listens for other nodes.
         listen: SocketAddr,
     },
     /// The `--peer` options name the same node twice.
     #[error("node {id} is given twice in --peer; each node has one number and one address")]
     PeerTwice {
-        /// The id of the node.
+        /// The node id that is given twice.
         id: u64,
     },
     /// Two nodes have the same address.
     #[error("nodes {first} and {second} have the same address {address} in --peer; each node listens on its own")]
     AddressTwice {
-        /// One node.
+        /// The id of the first node with the shared address.
         first: u64,
-        /// The other node.
+        /// The id of the second node with the shared address.
         second: u64,
-        /// The address.
+        /// The address that `--peer` gives for both nodes.
         address: String,
     },
     /// With port 0, the operating system chooses a port that the other nodes do not know.
@@ -48,15 +48,15 @@ pub enum OptionsError {
     /// The same port cannot serve both the other nodes and HTTP.
     #[error("--listen and --http are both {address}: give HTTP a port of its own")]
     SamePort {
-        /// The address.
+        /// The address that both `--listen` and `--http` give.
         address: SocketAddr,
     },
-    /// TLS needs three files.
+    /// Only some of `--tls-ca`, `--tls-cert` and `--tls-key` are given, but TLS needs all three.
     #[error(
         "--tls-ca, --tls-cert and --tls-key belong together, and {missing} is missing; raftctl cert creates the files"
     )]
     TlsFiles {
-        /// An option that is missing.
+        /// The name of a TLS option that is missing.
         missing: &'static str,
     },
     /// The name of the cluster is empty or too long.
@@ -78,17 +78,17 @@ pub enum OptionsError {
          --https-cert and --https-key"
     )]
     HttpsFiles,
-    /// There are not enough port numbers.
+    /// The nodes' consecutive ports would go beyond 65535.
     #[error("{option} {base} leaves no room for {nodes} ports below 65536")]
     PortRange {
-        /// The option.
+        /// The name of the option that gives the first port.
         option: &'static str,
-        /// Its value.
+        /// The first port of the range.
         base: u16,
         /// The number of ports that are needed.
         nodes: u16,
     },
-    /// The two ranges of ports overlap.
+    /// The range of the HTTP ports overlaps that of the Raft ports.
     #[error("the {nodes} ports from --http-base {http} and those from --raft-base {raft} overlap")]
     PortsOverlap {
         /// First HTTP port.

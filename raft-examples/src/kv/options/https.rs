@@ -25,9 +25,9 @@ pub struct Https {
 /// The files for HTTPS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HttpsFiles<'a> {
-    /// Those for the other nodes.
+    /// HTTPS uses the certificate and key with which the node connects to other nodes.
     OfNode,
-    /// A certificate and its key.
+    /// HTTPS uses a separate certificate and key, at these paths.
     Own([&'a PathBuf; 2]),
 }
 

@@ -5,9 +5,9 @@ use std::str::FromStr;
 /// A label in the form `NAME=VALUE`. The node checks the lengths when it starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Label {
-    /// Its name.
+    /// The name of the label, before the `=`.
     pub name: String,
-    /// Its value.
+    /// The value of the label, after the `=`.
     pub value: String,
 }
 

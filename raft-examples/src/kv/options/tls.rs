@@ -38,7 +38,7 @@ impl Tls {
     /// Returns the files: those of the CA, of the certificate and of the key. Returns `None` without TLS.
     ///
     /// # Errors
-    /// If only some of them are given.
+    /// If only some of the three TLS files are given.
     pub fn files(&self) -> Result<Option<[&PathBuf; 3]>, OptionsError> {
         match (&self.tls_ca, &self.tls_cert, &self.tls_key) {
             (Some(ca), Some(certificate), Some(key)) => Ok(Some([ca, certificate, key])),

@@ -114,7 +114,7 @@ struct Segment {
     path: PathBuf,
     bytes: Vec<u8>,
     records: Vec<Record>,
-    /// The end of the last record.
+    /// The offset in the segment at which the last record ends.
     end: usize,
 }
 

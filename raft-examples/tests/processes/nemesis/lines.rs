@@ -49,7 +49,7 @@ impl Nemesis {
                 // Followers do not send messages to each other, so put the leader into one of the pairs.
                 nodes.sort_by_key(|node| *node != leader);
                 let side = |node: usize| nodes.iter().position(|at| *at == node).expect("one of them") / 2;
-                // The sides 0 and 1 are the pairs, and side 2 is the bridge.
+                // Sides 0 and 1 are the two pairs of nodes. Side 2 is the fifth node, which can reach both pairs.
                 self.cut(flow, |from, to| matches!((side(from), side(to)), (0, 1) | (1, 0)));
             }
             Fault::LostLeader => self.cut(flow, |from, to| from == leader || to == leader),
@@ -72,7 +72,7 @@ impl Nemesis {
         }
     }
 
-    /// Ends the fault.
+    /// Ends a fault of the connections between the nodes.
     pub(super) fn finish(&mut self, fault: Fault) {
         if fault == Fault::Resets {
             self.mesh().links().for_each(|(_, _, link)| link.reset());

@@ -70,7 +70,7 @@ impl Load {
         eventually("writes are acknowledged", || (acknowledged() >= before + 20).then_some(()));
     }
 
-    /// Describes how much has been done so far.
+    /// Returns a line with the numbers of operations, acknowledged writes and unknown outcomes so far.
     pub(super) fn summary(&self) -> String {
         let history = self.shared.history.lock().expect("no client panicked");
         let unknown = history.operations().iter().filter(|operation| operation.outcome == Outcome::Unknown).count();
@@ -115,7 +115,7 @@ impl Shared {
     }
 }
 
-/// One client.
+/// One of the clients that send requests while the test causes faults.
 struct Worker {
     number: u64,
     nodes: Vec<Client>,

@@ -52,7 +52,7 @@ fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|value| value.parse().unwrap_or_else(|_| panic!("{name}={value:?} is not a number")))
 }
 
-/// Causes the faults.
+/// Causes faults in a cluster of processes while clients use it.
 struct Nemesis {
     cluster: Cluster,
     load: Load,
@@ -92,7 +92,7 @@ impl Nemesis {
         }
     }
 
-    /// Causes one fault. A majority is left and must continue.
+    /// Causes one fault. A majority of the nodes is left, and must continue to commit writes.
     fn strike(&mut self, fault: Fault) {
         if Fault::OF_LINES.contains(&fault) {
             self.begin(fault);

@@ -14,7 +14,7 @@ use crate::client::Client;
 const PATIENCE: Duration = Duration::from_millis(200);
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// A running observer.
+/// A thread that polls the status of all nodes during the test.
 pub(super) struct Watch {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<BTreeMap<u64, u64>>,

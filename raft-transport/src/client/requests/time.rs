@@ -105,7 +105,7 @@ impl Requests {
         }
     }
 
-    /// Sets the alarm for the next deadline or delay.
+    /// Schedules the background task to wake at the next deadline, or at the end of the next delay.
     fn wake_for_what_is_left(&mut self) {
         let held = self.sessions.values_mut().filter_map(|session| session.held_mut().iter().map(|r| r.deadline).min());
         let mut earliest: Vec<Instant> = held.collect();
