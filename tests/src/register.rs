@@ -25,25 +25,25 @@ pub type Value = u64;
 pub enum Command {
     /// Sets the key to this value.
     Put {
-        /// The key.
+        /// The key to set.
         key: Key,
-        /// The new value.
+        /// The value to store under the key.
         value: Value,
         /// Padding, which makes the command and the log longer.
         filler: String,
     },
     /// Removes the key.
     Delete {
-        /// The key.
+        /// The key to remove.
         key: Key,
     },
     /// Sets the key to a value if it has the expected one.
     Cas {
-        /// The key.
+        /// The key whose value is compared and swapped.
         key: Key,
         /// The expected value. `None` means that the key must be absent.
         expect: Option<Value>,
-        /// The new value.
+        /// The value to store if the key has the expected one.
         value: Value,
     },
 }
@@ -75,11 +75,11 @@ pub enum Response {
 /// A query for the value of one key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Get(
-    /// The key.
+    /// The key to read.
     pub Key,
 );
 
-/// All keys with their values.
+/// The key-value state machine of the simulations, in memory.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Register {
     values: BTreeMap<Key, Value>,

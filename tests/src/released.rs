@@ -33,7 +33,7 @@ pub use told::{AnyRegister, Told};
 /// The disk of each host, by its node id.
 pub type Disks = BTreeMap<u64, SimDisk>;
 
-/// A set of data directories.
+/// A cluster setup whose data directories are kept to test later builds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scenario {
     /// Four hosts with one group.
@@ -43,7 +43,7 @@ pub enum Scenario {
 }
 
 impl Scenario {
-    /// All scenarios.
+    /// All scenarios for which data directories are written.
     pub const ALL: [Self; 2] = [Self::Members, Self::Groups];
 
     /// Returns the name of the scenario's files, without `.pack` and `.json`.

@@ -24,7 +24,7 @@ const MEMORY_MIB_MAX: u64 = 64;
 /// Maximum number of times that a condition is checked, every few milliseconds.
 const LOOKS_MAX: u32 = 60_000;
 
-/// A state of the requested size. The position of each byte determines its value.
+/// A state machine whose state has the requested size. The position of each byte determines its value.
 #[derive(Debug, Default)]
 struct Large {
     mib: u64,

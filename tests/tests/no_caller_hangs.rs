@@ -16,7 +16,7 @@ use raft_actor::transport::{Hello, Inbound, LocalNetwork, Outbound, Transport};
 use raft_actor::{ApplyContext, GroupId, NodeId, RaftHandle, RaftHost, Settings, StateMachine};
 use serde::{Deserialize, Serialize};
 
-/// The fault in the chosen part of the node.
+/// The kind of fault that the test causes in a part of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kill {
     Panic,
@@ -30,14 +30,14 @@ enum Kill {
     Hang,
 }
 
-/// Counts the calls of one part of the node, and causes the fault in the last one.
+/// Counts the calls of one part of the node, and causes the fault at a chosen call.
 #[derive(Debug, Clone)]
 struct Trigger {
     kill: Kill,
     calls_left: Arc<AtomicU64>,
     /// Set when the hosts run. Earlier calls do not count, because founding a cluster also writes.
     armed: Arc<AtomicBool>,
-    /// Tells a part that hangs when the test is over.
+    /// Releases a call that the test has made hang, once the test is over.
     over: Arc<(std::sync::Mutex<bool>, std::sync::Condvar)>,
 }
 
@@ -46,7 +46,7 @@ impl Trigger {
         Self { kill, calls_left: Arc::new(AtomicU64::new(calls_before)), armed: Arc::default(), over: Arc::default() }
     }
 
-    /// Counts a call. The last one causes the fault. Returns whether the call should return an error.
+    /// Counts a call, and causes the fault if it is the chosen one. Returns whether the call should return an error.
     fn pull(&self) -> bool {
         if !self.armed.load(Ordering::SeqCst) {
             return false;
@@ -94,7 +94,7 @@ struct Machine {
     query: Option<Trigger>,
 }
 
-// The trigger is not part of the replicated state, so a snapshot contains nothing of it.
+// The fault trigger is not part of the replicated state, so a snapshot contains nothing of it.
 impl Serialize for Trigger {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_unit()

@@ -108,7 +108,8 @@ fn answer(
 ) {
     let envelope = |reply| Envelope { from, to: NOBODY, group, body: Body::ForwardReply(reply) };
     let (id, first, count) = (reply.id, reply.first, reply.outcomes.len());
-    // One batch of entries often answers many messages of a client. Gather the answers, unless that would wake a thread.
+    // One batch of entries often answers many messages of a client. Collect the answers for one write to the socket,
+    // unless that would wake another thread.
     let write = if thread::current().id() == home { Pipe::gather } else { Pipe::push };
     match write(pipe, &envelope(reply)) {
         Ok(()) => counters.one(Count::MessagesOut),
@@ -116,7 +117,7 @@ fn answer(
             tracing::warn!(%error, "an answer to a client cannot be sent");
             counters.one(Count::DroppedUnsendable);
             let outcomes = vec![Err(ForwardError::Unknown); count];
-            // If the pipe does not accept this short answer either, the pipe is closed, and the client notices that.
+            // If the connection does not accept this short answer either, it is closed, and the client notices that.
             let _ = pipe.push(&envelope(ForwardReply { id, first, outcomes }));
         }
         // The client repeats the request over another connection.

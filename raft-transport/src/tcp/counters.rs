@@ -89,7 +89,7 @@ pub enum Count {
     BulkDisconnected,
     /// Outgoing connections for snapshots closed because there was nothing left to send.
     BulkClosedIdle,
-    /// Parts of snapshots dropped for any reason. The counters of the reasons include them.
+    /// Parts of snapshots dropped for any reason. Each is also counted by the counter for its reason.
     BulkDropped,
     /// Clients accepted that run no node.
     ClientsAdmitted,
@@ -115,8 +115,8 @@ pub enum Count {
 }
 
 impl Count {
-    /// The first counters, in the order of declaration. Those that a later version added are missing here, because the
-    /// length of an array belongs to its type. [`TcpCounters::iter`] has all.
+    /// The first 44 counters, in the order of declaration. Counters that a later version added are missing here,
+    /// because a longer array would have another type. [`TcpCounters::iter`] has all.
     pub const ALL: [Self; 44] = match Self::EVERY.first_chunk() {
         Some(first) => *first,
         None => unreachable!(),

@@ -39,7 +39,7 @@ impl Shared {
     pub(super) async fn answer_tls(&self, stream: TcpStream, address: SocketAddr) -> Option<Stream> {
         let Some(tls) = &self.tls else { return Some(Stream::Plain(stream)) };
         let mut first = [0];
-        // If this fails, the next read fails as well.
+        // Ignore an error of `peek`, because the next read fails as well.
         let _ = stream.peek(&mut first).await;
         if !handshake::is_tls(first[0]) {
             return Some(Stream::Plain(stream));

@@ -14,13 +14,13 @@ pub(crate) struct Frames {
     bytes_max: usize,
 }
 
-/// What a buffer of received bytes contains.
+/// The result of looking for the next frame in a buffer of received bytes.
 #[derive(Debug)]
 pub(super) enum Cut {
     /// A complete frame, removed from the buffer.
     Whole(BytesMut),
-    /// A part of a frame. The buffer needs space for this many more bytes. That is at most the size of a small buffer
-    /// or twice the data that has arrived, because the length field could be wrong.
+    /// An incomplete frame, and the number of further bytes to reserve in the buffer. The length field could be wrong,
+    /// so this is at most the size of a small buffer or twice the data that has arrived.
     Part(usize),
 }
 

@@ -51,11 +51,11 @@ pub(super) struct Greeting {
     magic: String,
     version_min: u8,
     version_max: u8,
-    /// What the connection will carry.
+    /// Whether the connection will carry Raft messages or snapshots.
     pub(super) lane: Lane,
     /// The node that the sender wants to connect to.
     pub(super) to: NodeId,
-    /// The sender.
+    /// The identity of the host that opened the connection.
     pub(super) hello: Hello,
     /// The port on which the sender listens, on all interfaces of its machine. Set only if the sender does not know its
     /// own address.
@@ -76,11 +76,11 @@ pub(crate) struct ClientGreeting {
     pub(crate) cluster: String,
 }
 
-/// What has opened a new connection, as its first message shows.
+/// Whether a host or a client has opened a new connection, as its first message shows.
 pub(super) enum Newcomer {
-    /// A host.
+    /// Another host has opened the connection, and has sent this greeting.
     Peer(Box<Greeting>),
-    /// A client.
+    /// A client has opened the connection, and has sent this greeting.
     Client(ClientGreeting),
 }
 
@@ -105,7 +105,7 @@ struct Welcome {
 pub(crate) struct ClientWelcome {
     /// The version of all following frames.
     version: u8,
-    /// The sender.
+    /// The identity of the host that accepts the client.
     pub(crate) hello: Hello,
     /// The addresses of the other members, as far as the sender knows them and they fit.
     #[serde(default)]

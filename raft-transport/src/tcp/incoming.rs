@@ -45,8 +45,8 @@ struct Admitted {
     /// The number and the task of the peer's connection. `None` if the connection is closed, but the host still
     /// processes messages from it.
     connection: Option<(u64, Task)>,
-    /// The number of bytes that the host can still accept from the peer before it has processed earlier ones. This
-    /// value outlives the connection, so that a peer cannot get more by reconnecting.
+    /// How many more bytes the peer may send before this host has to process earlier ones. This allowance outlives the
+    /// connection, so that a peer cannot get more by reconnecting.
     credit: Arc<Semaphore>,
 }
 

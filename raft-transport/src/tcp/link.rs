@@ -83,7 +83,8 @@ pub(super) enum ConnectError {
 
 impl From<HandshakeError> for ConnectError {
     fn from(error: HandshakeError) -> Self {
-        // The peer checks the certificate of this host only after TLS is established here.
+        // The peer checks this host's certificate only after this host has finished its TLS handshake. So a rejected
+        // certificate appears as an I/O error of the protocol's handshake.
         let problem = if let HandshakeError::Io(error) = &error { TlsProblem::in_error(error) } else { None };
         problem.map_or(Self::Handshake(error), Self::Tls)
     }
@@ -97,9 +98,9 @@ impl ConnectError {
 }
 
 impl Failures {
-    /// Returns whether every address shows that the peer has left it: either no connection opens, or another node
-    /// answers. A connection that opens but brings no answer shows nothing, because it may end at a proxy whose way to
-    /// the peer is broken.
+    /// Returns whether the peer has left all addresses that were tried: at each, either no connection opens or another
+    /// node answers. A connection that opens but brings no answer proves nothing, because it may end at a proxy that
+    /// cannot reach the peer.
     pub(super) fn show_that_it_has_moved(&self) -> bool {
         self.0.iter().all(|(_, error)| match error {
             ConnectError::Dial(_) => true,
@@ -141,7 +142,8 @@ pub(super) async fn run(link: Rc<Link>, shared: Rc<Shared>) {
                 (last_refusal, was_there) = (None, true);
                 let since = Instant::now();
                 serve(&link, &shared, stream, &hello, &place).await;
-                // A connection that closes soon after it was opened is not a success, so the delay stays.
+                // A connection that closes soon after it was opened is not a success, so it does not reset the
+                // reconnect delay.
                 if since.elapsed() >= shared.options.reconnect_delay_max {
                     wait.reset();
                 }
@@ -186,8 +188,8 @@ fn tell_refusal(link: &Link, shared: &Shared, refusal: Refusal, last: &mut Optio
     }
 }
 
-/// Connects to the first address at which the peer answers and accepts this host. `was_there` is true if the peer was
-/// connected before, and the host has not been told since that the peer's process has ended.
+/// Connects to the first address at which the peer answers and accepts this host. `was_there` is true from a successful
+/// connection until the transport reports that the peer's process has ended.
 pub(super) async fn connect(link: &Link, shared: &Shared, was_there: &mut bool) -> Result<Connection, Failures> {
     let mut failures = Failures::default();
     let promising = link.whereabouts.borrow().promising();
@@ -306,7 +308,7 @@ pub(super) async fn write_all(link: &Link, shared: &Shared, writer: &mut Half<'_
         let write = async {
             let written = writer.write(left).await?;
             if written == left.len() {
-                // TLS may have kept a part of it. Without TLS, this does nothing.
+                // TLS may still buffer a part of the data. Without TLS, flushing does nothing.
                 writer.flush().await?;
             }
             io::Result::Ok(written)

@@ -174,8 +174,8 @@ impl Tcp {
         self.local
     }
 
-    /// Returns the address of this host for others: the one that the operator has set, or else the one listened on.
-    /// Returns an empty text if others cannot use either.
+    /// Returns the address that this host announces to peers: the one that the operator has set, or else the listening
+    /// address. Returns an empty string if peers can use neither.
     fn announced(&self, hello: &Hello) -> String {
         let operator = self.advertised.iter().chain([&hello.address]);
         let address = operator.cloned().chain([self.local.to_string()]).find(|address| whereabouts::is_of_use(address));
@@ -283,7 +283,8 @@ struct Shared {
     clients_credit: Arc<Semaphore>,
     clients_frames: Rc<Budget>,
     dialer: Dialer,
-    /// See [`Greeting`](handshake::Greeting).
+    /// The listening port that this host sends to peers if it does not know its own address; see
+    /// [`Greeting`](handshake::Greeting).
     port: Option<u16>,
     tls: Option<Tls>,
     tls_warnings: RefCell<Warnings>,

@@ -11,10 +11,10 @@ use super::seeds;
 use super::whereabouts::Whereabouts;
 use crate::backoff::Backoff;
 
-/// How long a connection has to last before the first look, in units of
+/// How long a connection has to last before the first check whether the peer has moved, in units of
 /// [`reconnect_delay_max`](super::TcpOptions::reconnect_delay_max).
 const SETTLED_AFTER: u32 = 5;
-/// Maximum time between two looks.
+/// Maximum time between two checks whether a peer has moved.
 const LOOK_AGAIN_AFTER_MAX: Duration = Duration::from_secs(600);
 
 /// Tells the host where a connected peer is now, as soon as older addresses no longer lead to the peer. Runs as long as the
@@ -37,8 +37,8 @@ pub(super) async fn report(peer: NodeId, whereabouts: &RefCell<Whereabouts>, sha
     }
 }
 
-/// Returns whether an address certainly does not lead to the peer any more. If a name server or a proxy does not answer, it
-/// may lead there again.
+/// Returns whether an address certainly does not lead to the peer any more. A silent name server or proxy is no proof,
+/// because the address may work again later.
 async fn has_left(peer: NodeId, address: &str, shared: &Shared) -> bool {
     match seeds::ask(shared, &[address.to_owned()]).await {
         Ok((_, welcome)) => welcome.hello.node != peer,

@@ -36,7 +36,7 @@ impl Outgoing {
         self.peers.remove(&peer)
     }
 
-    /// Returns the addresses of the peers that the host has named.
+    /// Returns the best address of each peer for which the `RaftHost` has given this transport an address.
     pub(super) fn known(&self) -> Vec<(NodeId, String)> {
         self.peers.iter().filter_map(|(node, peer)| Some((*node, peer.whereabouts.borrow().best()?))).collect()
     }
@@ -152,9 +152,9 @@ impl Shared {
 
     /// Returns the connection to `peer`, and opens it on first use. Returns `None` if the address is unknown.
     ///
-    /// `for_message`: whether there is a message to send. If it causes the connection to open, it waits for that, and so
-    /// do the messages after it. They are lost if the first attempt to connect fails. Without this rule, a host could not
-    /// answer a peer that it does not connect to by itself, such as a removed member.
+    /// `for_message` says whether there is a message to send. If that message causes the connection to open, it and
+    /// later messages are queued until then. They are lost if the first attempt to connect fails. Without this
+    /// queueing, a host could not answer a peer that it does not connect to by itself, such as a removed member.
     fn link(self: &Rc<Self>, peer: NodeId, lane: Lane, for_message: bool) -> Option<Rc<Link>> {
         let mut outgoing = self.outgoing.borrow_mut();
         let Peer { whereabouts, links } = outgoing.peers.get_mut(&peer)?;

@@ -10,7 +10,8 @@ use super::{Count, KEPT_BUFFER_BYTES_MAX, TcpOptions};
 /// everything that arrives during a write goes into the next one, and each message is copied only once.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// Whether messages are accepted: while there is a connection, or while the first message waits for one.
+    /// Whether the queue accepts messages. It does while the peer is connected, and during a first attempt to connect
+    /// that a message has caused.
     open: bool,
     waiting: Vec<u8>,
     waiting_messages: usize,

@@ -116,7 +116,7 @@ pub(super) async fn run(
     Reason::ByPeer(None)
 }
 
-/// Returns how much a message counts towards the limit of its sender for unprocessed bytes.
+/// Returns how many bytes a message counts towards the limit for unprocessed bytes from its sender.
 pub(super) fn cost(shared: &Shared, frame_bytes: usize, envelope: &Envelope) -> u32 {
     let cost = frame_bytes.saturating_add(MESSAGE_OVERHEAD_BYTES).saturating_add(envelope.items_bytes());
     u32::try_from(cost).unwrap_or(u32::MAX).min(shared.options.credit_bytes)

@@ -44,7 +44,7 @@ pub(super) async fn find_members(shared: Rc<Shared>, seeds: Vec<String>) {
     }
 }
 
-/// Returns what the first member that answers says, and its address.
+/// Asks the members at these addresses. Returns the address and the reply of the first one that answers.
 pub(super) async fn ask<'a>(shared: &Shared, seeds: &'a [String]) -> Result<(&'a str, ClientWelcome), Failures> {
     let mut failures = Failures::default();
     let mut dial = shared.dialer.dial(seeds.iter().cloned(), shared.options.connect_timeout);

@@ -69,7 +69,7 @@ mod tests {
     fn a_port_is_free_again_although_a_program_being_started_has_a_copy_of_its_listener() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        // This copy stands for the one that a child process has between fork and exec.
+        // This copy of the listener simulates the descriptor that a child process holds between fork and exec.
         let _copy = listener.try_clone().unwrap();
         drop(BoundListener::new(listener));
         TcpListener::bind(address).unwrap();

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::link::ConnectError;
 use crate::dial::Place;
 
-/// Maximum number of addresses from the host to remember for one peer.
+/// Maximum number of addresses to remember for one peer, of those that the `RaftHost` has given.
 const TOLD_MAX: usize = 4;
 /// Maximum length of an address. The name of a host has at most 253 bytes.
 const ADDRESS_BYTES_MAX: usize = 260;
@@ -32,18 +32,18 @@ const WARN_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 /// When to use the address that a peer has sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Worth {
-    /// Never use it, because the peer answers at an address from the host.
+    /// Never use the address that the peer has sent, because the peer answers at one that the `RaftHost` has given.
     Nothing,
-    /// Use it only if the peer is not found at the addresses from the host.
+    /// Use the address that the peer has sent only if the peer is not found at those that the `RaftHost` has given.
     LastResort,
-    /// Use it at once, because the peer had sent another address before, so it has moved.
+    /// Use the address that the peer has sent at once. The peer had sent another one before, so it has moved.
     News,
 }
 
 /// The known addresses of one peer.
 #[derive(Debug, Default)]
 pub(super) struct Whereabouts {
-    /// The addresses from the host, latest first.
+    /// The addresses that the `RaftHost` has given for this peer, latest first.
     told: Vec<String>,
     /// The address that the peer sent when it last connected, and when to use it.
     announced: Option<(String, Worth)>,
@@ -58,7 +58,8 @@ pub(super) struct Whereabouts {
 }
 
 impl Whereabouts {
-    /// Adds an address from the host. Returns whether the peer has not been found there yet.
+    /// Adds an address that the `RaftHost` has given. Returns whether it is new, and the peer has not been reached
+    /// there yet.
     pub(super) fn tell(&mut self, address: &str) -> bool {
         let known = self.told.iter().position(|told| told == address);
         if let Some(place) = known {
@@ -66,7 +67,7 @@ impl Whereabouts {
         }
         self.told.insert(0, address.to_owned());
         self.told.truncate(TOLD_MAX);
-        // A peer that has moved was probably found there before the host knew.
+        // The transport has probably reached a moved peer at its new address before the `RaftHost` learns that address.
         let is_new = known.is_none() && !self.is_reached(address);
         if is_new {
             // The peer has moved or will move, so its previous address is tried last.
@@ -124,8 +125,8 @@ impl Whereabouts {
         reached.into_iter().chain(self.announced(Worth::News)).chain(self.told.iter().cloned()).collect()
     }
 
-    /// Returns the address that the peer itself has sent, to try if the peer is not found at the addresses from the
-    /// host.
+    /// Returns the address that the peer itself has sent, to try if the peer is not found at those that the `RaftHost`
+    /// has given.
     pub(super) fn last_resort(&self) -> Option<String> {
         self.announced(Worth::LastResort).filter(|address| !self.told.contains(address))
     }
@@ -140,15 +141,15 @@ impl Whereabouts {
         self.reached.as_ref().is_some_and(is_same)
     }
 
-    /// Returns the address at which the peer was reached and that it has sent itself, and the other addresses from the
-    /// host. `None` if there are no others, or if the peer was reached at one of these.
+    /// If the peer was reached at the address that it has sent itself, returns that address and the other ones that the
+    /// `RaftHost` has given. Returns `None` if it was not, or if there are no other addresses.
     pub(super) fn moved(&self) -> Option<(String, Vec<String>)> {
         let (address, _) = self.announced.as_ref().filter(|(address, _)| self.is_reached(address))?;
         let others = self.told.iter().filter(|told| !self.is_reached(told)).cloned().collect::<Vec<_>>();
         (!others.is_empty()).then(|| (address.clone(), others))
     }
 
-    /// Returns the address to pass on to clients, if the host has named any.
+    /// Returns the peer's address to pass on to clients, or `None` if the `RaftHost` has given no address for the peer.
     pub(super) fn best(&self) -> Option<String> {
         let latest = self.told.first()?;
         let is_reached = |address: &&String| self.is_reached(address);

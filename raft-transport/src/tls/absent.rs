@@ -1,4 +1,4 @@
-//! Takes the place of `tls` in builds without that feature. None of these types has a value, so the compiler removes the
+//! Replaces the module `tls` in builds without that feature. These types are uninhabited, so the compiler removes the
 //! code for them.
 
 use std::convert::Infallible;

@@ -1,4 +1,4 @@
-//! Loads the certificates and the key of one side from their files, and checks them.
+//! Loads the certificates and the key of a node or client from their files, and checks them.
 
 use std::fs;
 use std::io;
@@ -21,7 +21,7 @@ use super::verifier::NodeVerifier;
 /// A time after every date in a certificate: the end of the year 9999.
 const END_OF_TIME: Duration = Duration::from_secs(253_402_300_800);
 
-/// The three files of one side.
+/// The paths of the three TLS files of a node or client.
 #[derive(Debug, Clone)]
 pub(super) struct Files {
     /// The certificates of the CAs that this side trusts.
@@ -39,7 +39,7 @@ pub enum TlsError {
     /// A file cannot be read.
     #[error("cannot read {path}: {source}")]
     Unreadable {
-        /// The file.
+        /// Path of the file that cannot be read.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
@@ -47,9 +47,9 @@ pub enum TlsError {
     /// A file does not contain what it should.
     #[error("{path} has no {wanted} in PEM format, or a damaged one")]
     Malformed {
-        /// The file.
+        /// Path of the file whose content is missing or damaged.
         path: PathBuf,
-        /// The missing part.
+        /// What the file should contain: "certificate" or "private key".
         wanted: &'static str,
     },
     /// The private key belongs to another certificate.
@@ -73,7 +73,7 @@ pub enum TlsError {
     OtherName {
         /// The file with the certificate.
         certificate: PathBuf,
-        /// The missing name.
+        /// The name that the certificate in use has, and the new one lacks.
         name: CertificateName,
     },
     /// The TLS library refuses the certificate or its key.
@@ -86,7 +86,7 @@ pub enum TlsError {
     },
 }
 
-/// The contents of the files, and what was made of them.
+/// The contents of the certificate and key files, and the TLS settings that were built from them.
 #[derive(Debug)]
 pub(super) struct Loaded {
     /// The bytes of the files, to notice when they change.
@@ -154,8 +154,8 @@ impl Files {
         Ok(Loaded { contents, server, client, certified, clients, names, expires_at })
     }
 
-    /// Checks the own certificate like the other side will, except for its dates: an expired certificate can be replaced
-    /// while the node runs.
+    /// Verifies this side's certificate as the other side will. Ignores its dates, because an expired certificate can
+    /// be replaced while the node runs.
     fn check(&self, clients: &dyn ClientCertVerifier, chain: &[CertificateDer<'_>]) -> Result<(), TlsError> {
         match clients.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()) {
             Ok(_) => Ok(()),
@@ -200,7 +200,8 @@ pub(super) fn names_in(certificate: &CertificateDer<'_>) -> Result<Vec<Certifica
 /// Returns when others begin to refuse a certificate, or one of those between it and the CA.
 fn expiry(clients: &dyn ClientCertVerifier, chain: &[CertificateDer<'_>]) -> Duration {
     let mut at = END_OF_TIME;
-    // The error names the date of one certificate. At that time, the others are checked.
+    // Each error names the expiry of one certificate in the chain. Verify again at that time, to find one that expires
+    // earlier.
     while let Err(Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) =
         clients.verify_client_cert(&chain[0], &chain[1..], UnixTime::since_unix_epoch(at))
         && not_after.as_secs() < at.as_secs()

@@ -47,12 +47,12 @@ pub use tokio_rustls::rustls;
 
 use files::{Files, Loaded};
 
-/// How long a refused side has to read the reason.
+/// How long the connection stays open after a failed TLS handshake, so that the other side can read the reason.
 const FAREWELL_MAX: Duration = Duration::from_secs(1);
-/// Maximum number of bytes that are read from a refused side.
+/// Maximum number of bytes that are read and discarded after a failed TLS handshake.
 const FAREWELL_BYTES_MAX: u64 = 64 << 10;
 
-/// Which connections a side with a certificate uses.
+/// Whether a node or client with a certificate also uses unencrypted connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum TlsMode {
@@ -99,7 +99,7 @@ impl Tls {
     /// An expired certificate is loaded with a warning, because it can be replaced while it is in use.
     ///
     /// # Errors
-    /// If a file cannot be read, or they do not belong together.
+    /// If a file cannot be read, or the certificate, the key and the CAs do not belong together.
     pub fn from_files(
         ca: impl Into<PathBuf>,
         certificate: impl Into<PathBuf>,
@@ -120,7 +120,7 @@ impl Tls {
     /// Loads the files again if they have changed, without waiting for the next check. Returns whether they have.
     ///
     /// # Errors
-    /// If they cannot be used. The old certificate stays in use.
+    /// If the changed files cannot be used. The old certificate stays in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
         let before = self.loaded();
         let Some(loaded) = self.shared.files.load_changes(&before)? else { return Ok(false) };

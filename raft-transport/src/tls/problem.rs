@@ -28,10 +28,11 @@ pub enum TlsProblem {
     WrongName {
         /// The names in the certificate.
         names: String,
-        /// The name that it should contain.
+        /// The name that the certificate should contain.
         claimed: String,
     },
-    /// The other side has no certificate, or one that may not be used for this.
+    /// The other side has no certificate, or one that is invalid here, for example because it was issued for another
+    /// purpose.
     #[error("the other side has no certificate that may be used for this; give it one that names its node or client")]
     NoCertificate,
     /// The other side says that the certificate of this side has expired.
@@ -62,7 +63,7 @@ pub enum TlsProblem {
 pub(crate) struct OtherHolder {
     /// The names in the certificate.
     pub(super) names: String,
-    /// The name that it should contain.
+    /// The name that the certificate should contain.
     pub(super) claimed: String,
 }
 
@@ -109,7 +110,8 @@ impl TlsProblem {
             Error::NoCertificatesPresented => Self::NoCertificate,
             Error::AlertReceived(alert) => match alert {
                 AlertDescription::CertificateExpired => Self::OwnExpired,
-                // Our CA has the same name as a known one, but another key.
+                // `DecryptError` means that our CA has the same name as one that the other side trusts, but another
+                // key.
                 AlertDescription::UnknownCA | AlertDescription::DecryptError => Self::OwnForeignCa,
                 AlertDescription::BadCertificate
                 | AlertDescription::UnsupportedCertificate

@@ -12,10 +12,10 @@ use super::{Tls, TlsError};
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 /// Number of checks after which a warning is repeated: once a day.
 const REPEAT_AFTER: u32 = 24 * 120;
-/// How long before its end a certificate is worth a warning.
+/// How long before a certificate expires the warnings begin.
 const WARN_BEFORE: Duration = Duration::from_secs(14 * 24 * 3600);
 
-/// Decides when to warn.
+/// Decides when to warn about unusable certificate files and about a certificate that expires.
 #[derive(Debug, Default)]
 struct Watch {
     /// The problem with the new files, and the number of checks in a row that have found it.
@@ -25,8 +25,8 @@ struct Watch {
 }
 
 impl Watch {
-    /// Returns whether to warn that the new files cannot be used. The first check may have seen a part of the new files
-    /// only, so the second one decides.
+    /// Returns whether to warn that the new files cannot be used. Only the second failed check warns, because the first
+    /// one may have run while the files were being replaced.
     fn is_troubled(&mut self, checked: &Result<bool, TlsError>) -> bool {
         let Err(error) = checked else {
             self.trouble = None;

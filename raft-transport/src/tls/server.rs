@@ -1,4 +1,4 @@
-//! Other servers in the process of a node that use its certificate.
+//! Lets other servers in the process of a node, such as an HTTPS server, use the node's certificate.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ impl Tls {
     /// Clients may present a certificate of a trusted CA, or none. [`names_of`] returns their names.
     ///
     /// # Panics
-    /// Never: the only possible error is a TLS library without TLS 1.3.
+    /// Never in practice: this would panic only if the TLS library lacked TLS 1.3.
     pub fn server_config(&self) -> ServerConfig {
         let current = Arc::new(Current(self.clone()));
         let mut config = ServerConfig::builder_with_provider(Arc::new(provider()))
@@ -60,7 +60,8 @@ impl ClientCertVerifier for Current {
         false
     }
 
-    /// Names no CA, because the names may change. Clients then choose their certificate themselves.
+    /// Gives clients no hint which CAs are trusted, because these may change. Clients then choose their certificate
+    /// themselves.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

@@ -25,7 +25,7 @@ const READ_BUFFER_BYTES: usize = 16 << 10;
 /// Maximum number of names in a message, so that a certificate with many fits into a refusal.
 const NAMES_TOLD_MAX: usize = 3;
 
-/// Returns a socket as the library should read it.
+/// Wraps a socket in a read buffer for the TLS library.
 pub(super) fn buffered(stream: TcpStream) -> BufReader<TcpStream> {
     BufReader::with_capacity(READ_BUFFER_BYTES, stream)
 }
@@ -138,7 +138,8 @@ impl Session {
     pub(crate) fn seal(&self, mut data: &[u8], wire: &mut Vec<u8>) -> io::Result<()> {
         let mut session = self.lock();
         while !data.is_empty() {
-            // The session takes a part, and continues when that has been removed.
+            // The TLS session accepts only a part of the data at a time. It accepts more after its encrypted output was
+            // taken.
             let taken = io::Write::write(&mut session.writer(), data)?;
             data = &data[taken..];
             while session.wants_write() {
@@ -157,7 +158,7 @@ impl Session {
     }
 }
 
-/// Reads and decrypts.
+/// The reading half of a TLS connection. It decrypts the data from the socket.
 #[derive(Debug)]
 pub(crate) struct Opener {
     reader: BufReader<OwnedReadHalf>,
@@ -198,7 +199,8 @@ fn read_tls(
     }
 }
 
-/// A socket in the form in which the library reads it. If there is no data, the task is woken when there is.
+/// Adapts an async socket to the synchronous reads of the TLS library. If there is no data, the task is woken when some
+/// arrives.
 struct Socket<'a, 'b> {
     reader: &'a mut BufReader<OwnedReadHalf>,
     cx: &'a mut Context<'b>,

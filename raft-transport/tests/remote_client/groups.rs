@@ -11,7 +11,7 @@ use raft_transport::{RemoteClient, Tcp};
 
 use super::machine::Sum;
 
-/// Hosts 1, 2 and 3 with these groups.
+/// Three running hosts with the ids 1 to 3, and handles of their Raft groups.
 struct Hosts {
     addresses: BTreeMap<u64, String>,
     hosts: Vec<RaftHost>,

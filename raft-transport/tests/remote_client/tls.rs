@@ -10,7 +10,7 @@ use super::certificates::{Ca, Wanted};
 use super::hosts::Hosts;
 use super::machine::Sum;
 
-/// This is the state of a cluster that changes to TLS while clients use it.
+/// A client with a certificate meets nodes without TLS while a cluster in use changes to TLS.
 #[tokio::test]
 async fn a_client_uses_nodes_without_tls_only_if_it_is_told_to() {
     let hosts = Hosts::start("prefers").await;

@@ -42,7 +42,8 @@ fn a_member_that_comes_back_at_another_address_is_followed_there_although_the_ho
     assert_eq!(mark(&moved.delivered()), 9);
 }
 
-/// Otherwise a false claim could replace an address that works.
+/// A member counts as moved only if it has left its old address. Otherwise a false claim could replace an address that
+/// works.
 #[test]
 fn a_member_has_moved_only_if_it_is_not_at_its_old_address_any_more() {
     let (a, b) = (Node::start(1), Node::start(2));

@@ -136,7 +136,8 @@ fn a_stalled_connection_is_given_up_and_the_next_piece_opens_another() {
     let (_never_read, _) = accept(&listener);
     (1..150).for_each(|at| a.send(chunk(&a, node(7), at)));
     a.eventually("the stalled connection is given up", |a| a.count(Count::BulkDisconnected) == 1);
-    // Parts that are sent before the next attempt to connect are dropped. The first one after that opens a connection.
+    // Parts of the snapshot that are sent during the reconnect delay are dropped. The first part after it opens a
+    // connection.
     listener.set_nonblocking(true).unwrap();
     a.eventually("another one is opened", |a| {
         a.send(chunk(a, node(7), 1_000));

@@ -1,4 +1,4 @@
-//! Hosts that work correctly.
+//! Tests in which correctly working hosts exchange messages.
 
 use std::net::TcpListener;
 
@@ -31,8 +31,8 @@ fn a_host_answers_one_that_it_was_not_told_about() {
     leader.connect(&joining);
     leader.send(message(leader.id, joining.id, 1));
     joining.delivered();
-    // The joining host knows the leader's address only from the leader's own connection. Its first answer causes it to
-    // connect to the leader, and waits for that.
+    // The joining host knows the leader's address only from the leader's own connection. Its first answer opens a
+    // connection to the leader, and is queued until then.
     joining.send(message(joining.id, leader.id, 2));
     assert_eq!(mark(&leader.delivered()), 2);
 }
@@ -109,7 +109,7 @@ fn a_peer_that_connects_is_connected_to_without_waiting_for_the_next_attempt() {
     first.read_frame();
     let refusal = Refusal::Incarnation;
     first.write(&handshake_frame(REFUSED, &Refused { text: refusal.to_string(), refusal: refusal.clone() }));
-    // After a refusal, the delay is at its maximum. Only the peer itself can end it earlier.
+    // After a refusal, the reconnect delay is at its maximum. Only a connection from the peer ends it earlier.
     assert_eq!(a.refused_by(node(7)), refusal);
     Raw::admitted(7, &a);
     let mut second = Raw::over(listener.accept().unwrap().0);
@@ -127,7 +127,7 @@ fn a_peer_that_moves_and_says_so_itself_is_followed() {
         greeting.hello.address = listener.local_addr().unwrap().to_string();
         raw.write(&handshake_frame(GREETING, &greeting));
         raw.read_frame();
-        // The first message to the peer causes the host to connect, and waits for that.
+        // The first message to the peer opens a connection, and is queued until then.
         let sent = message(a.id, node(7), 1);
         a.send(sent.clone());
         let mut accepted = Raw::over(listener.accept().unwrap().0);

@@ -104,8 +104,8 @@ fn a_frame_with_any_byte_changed_closes_the_connection() {
         changed[at] ^= 0x40;
         let mut raw = Raw::admitted(9, &pair.target);
         raw.try_write(&changed);
-        // This bit may be in the length of the frame. If the length became shorter, the rest of the frame is invalid.
-        // If it became longer, the frame stays incomplete until the test ends the connection.
+        // The flipped bit may be in the length of the frame. If the length became shorter, the rest of the frame is
+        // invalid. If it became longer, the frame stays incomplete until the test ends the connection.
         raw.finish();
     }
     pair.still_serves_only_friends();

@@ -53,13 +53,13 @@ pub(crate) enum Event {
 struct Host {
     hello: Hello,
     events: Mutex<Sender<Event>>,
-    /// The messages that count as unprocessed, so that their senders are slowed down. `None` if every message counts as
-    /// processed at once.
+    /// The messages that this test host pretends not to have processed, so that their senders are slowed down. `None`
+    /// if every message counts as processed at once.
     held: Arc<Mutex<Option<Held>>>,
 }
 
-/// Credits that are not returned to the transport, so that their messages count as unprocessed. `is_held` selects these
-/// messages.
+/// Flow-control credits that the test withholds from the transport, so that their messages count as unprocessed.
+/// `is_held` selects these messages.
 struct Held {
     credits: Vec<Credit>,
     is_held: fn(&Envelope) -> bool,
@@ -67,7 +67,7 @@ struct Held {
 
 impl Host {
     fn record(&self, event: Event) {
-        // This fails if the test has already ended.
+        // Sending the event fails if the test has already ended.
         let _ = self.events.lock().unwrap().send(event);
     }
 }
@@ -307,17 +307,18 @@ impl Node {
         panic!("not in time: {what}; {:?}", self.counters);
     }
 
-    /// Lets all messages count as unprocessed from now on.
+    /// Makes the transport treat all further received messages as unprocessed, by withholding their flow-control
+    /// credits.
     pub(crate) fn hold_credit(&self) {
         self.hold_credit_of(|_| true);
     }
 
-    /// Lets these messages count as unprocessed from now on.
+    /// Makes the transport treat further received messages as unprocessed if `is_held` selects them.
     pub(crate) fn hold_credit_of(&self, is_held: fn(&Envelope) -> bool) {
         *self.held.lock().unwrap() = Some(Held { credits: Vec::new(), is_held });
     }
 
-    /// Returns how many messages count as unprocessed.
+    /// Returns how many received messages the transport still treats as unprocessed.
     pub(crate) fn held(&self) -> usize {
         self.held.lock().unwrap().as_ref().map_or(0, |held| held.credits.len())
     }

@@ -14,7 +14,7 @@ pub enum Graph {
 }
 
 impl Graph {
-    /// Both graphs.
+    /// Both graphs of Figure 16 of the paper.
     pub const ALL: [Self; 2] = [Self::Randomness, Self::Timeouts];
 
     /// Returns the ranges of election timeouts in milliseconds, as in the figure.
@@ -40,10 +40,10 @@ pub enum Variant {
 }
 
 impl Variant {
-    /// All variants.
+    /// All variants of the election rules.
     pub const ALL: [Self; 4] = [Self::Paper, Self::PreVote, Self::Priority, Self::HungUp];
 
-    /// Returns the name.
+    /// Returns the name of this variant of the election rules.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Paper => "paper",
@@ -78,7 +78,7 @@ impl Variant {
     }
 }
 
-/// One line of a graph in Figure 16.
+/// One curve of a graph in Figure 16 of the paper: a range of election timeouts, and the election rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Line {
     /// The range of election timeouts in milliseconds.

@@ -25,7 +25,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<()> {
     for variant in Variant::ALL {
         for timeouts_ms in Graph::ALL.into_iter().flat_map(Graph::timeouts_ms) {
             let line = Line { timeouts_ms: *timeouts_ms, variant };
-            // One line appears in both graphs. Measure it only once.
+            // One range of timeouts appears in both graphs. Measure it only once.
             if measured.iter().any(|(known, _)| *known == line) {
                 continue;
             }

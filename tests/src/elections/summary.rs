@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The times without a leader in all trials of a line, shortest first.
+/// The times without a leader in all trials for one curve of Figure 16, shortest first.
 #[derive(Debug, Clone)]
 pub struct Summary {
     trials: usize,

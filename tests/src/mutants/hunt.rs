@@ -23,7 +23,7 @@ pub struct Hunt {
     pub patience: Duration,
 }
 
-/// The result for a mutation.
+/// Whether the simulation has detected a mutation (a deliberate bug).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// A check has failed.
@@ -32,7 +32,7 @@ pub enum Outcome {
         by: String,
         /// The description of the violation, with the values.
         what: String,
-        /// Number of seeds that it took.
+        /// Number of seeds that were needed until a check failed.
         seeds: u64,
     },
     /// No check has failed.
@@ -42,7 +42,7 @@ pub enum Outcome {
     },
     /// The seeds could not be run, so there is no result.
     Failed {
-        /// The reason.
+        /// Why the seeds could not be run.
         reason: String,
     },
 }

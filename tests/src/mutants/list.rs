@@ -18,15 +18,15 @@ use std::{fs, io};
 
 /// The directory of the lists in the workspace.
 const LISTS: &str = "tests/mutations";
-/// This list contains no mutations, but changes that are combined with each of them.
+/// Name of the file that contains no mutations, but code changes that are combined with each mutation.
 const SECOND_OPINION: &str = "second_opinion.txt";
 
-/// A change that breaks one rule.
+/// A deliberate bug: a change to the code that breaks one rule.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Mutation {
-    /// Its name.
+    /// The name of the mutation.
     pub name: String,
-    /// The rule that it breaks, in a sentence.
+    /// The rule that the mutation breaks, in a sentence.
     pub breaks: String,
     /// Additional arguments for `raft-sim`.
     pub flags: Vec<String>,
@@ -39,28 +39,28 @@ pub struct Mutation {
 pub struct Replacement {
     /// The path of the file, relative to the workspace.
     pub file: String,
-    /// The current lines.
+    /// The lines of source code to replace.
     pub original: Vec<String>,
-    /// The new lines.
+    /// The lines of source code that replace the original ones.
     pub mutated: Vec<String>,
 }
 
-/// Why a list cannot be read.
+/// Why a list of mutations cannot be read.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ListError {
-    /// A file of the list cannot be read.
+    /// A file with mutations, or their directory, cannot be read.
     #[error("cannot read {path}: {source}")]
     Unreadable {
-        /// The path.
+        /// Path of the file or directory that cannot be read.
         path: String,
-        /// The cause.
+        /// The error that the operating system reported.
         source: io::Error,
     },
-    /// A line is not allowed at its place.
+    /// A list of mutations has a line that is not allowed at that position.
     #[error("{path}, line {line}: {what}")]
     Malformed {
-        /// The path of the list.
+        /// Path of the malformed list of mutations.
         path: String,
         /// The line number, from 1.
         line: usize,
@@ -73,20 +73,20 @@ pub enum ListError {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Misfit {
-    /// The file cannot be read.
+    /// The source file that the mutation changes cannot be read.
     #[error("cannot read {file}: {source}")]
     Unreadable {
-        /// The path.
+        /// Path of the source file that cannot be read.
         file: String,
-        /// The cause.
+        /// The error from reading the source file.
         source: io::Error,
     },
-    /// The lines are missing, or occur more than once.
+    /// The lines that the mutation replaces are missing in the source file, or occur more than once.
     #[error("{file} has these lines {found} times, and must have them once:\n{original}")]
     NotOnce {
-        /// The path.
+        /// Path of the source file that the mutation changes.
         file: String,
-        /// The lines.
+        /// The lines that the mutation should replace.
         original: String,
         /// How often the lines occur in the file.
         found: usize,
@@ -96,7 +96,7 @@ pub enum Misfit {
 /// Returns all mutations in the order of the lists.
 ///
 /// # Errors
-/// If a list cannot be read.
+/// If a list of mutations cannot be read.
 pub fn mutations(workspace: &Path) -> Result<Vec<Mutation>, ListError> {
     let directory = workspace.join(LISTS);
     let unreadable = |source| ListError::Unreadable { path: LISTS.to_owned(), source };
@@ -117,7 +117,7 @@ pub fn mutations(workspace: &Path) -> Result<Vec<Mutation>, ListError> {
 /// so that the simulation has to find the failure.
 ///
 /// # Errors
-/// If the list cannot be read.
+/// If the file with these changes cannot be read.
 pub fn without_second_opinion(workspace: &Path) -> Result<Vec<Mutation>, ListError> {
     read(&workspace.join(LISTS), SECOND_OPINION)
 }
@@ -133,7 +133,7 @@ fn read(directory: &Path, name: &str) -> Result<Vec<Mutation>, ListError> {
 /// Parses the mutations of one list. `path` is used in errors.
 ///
 /// # Errors
-/// If a line is not allowed at its place.
+/// If the list has a line that is not allowed at that position.
 pub fn parse(path: &str, text: &str) -> Result<Vec<Mutation>, ListError> {
     let mut all: Vec<Mutation> = Vec::new();
     for (number, line) in text.lines().enumerate() {
@@ -174,7 +174,7 @@ impl Replacement {
     /// Returns the text with these lines replaced.
     ///
     /// # Errors
-    /// If the lines do not occur exactly once.
+    /// If the lines to replace do not occur exactly once in `text`.
     pub fn apply(&self, text: &str) -> Result<String, Misfit> {
         let lines: Vec<&str> = text.lines().collect();
         let count = self.original.len();

@@ -19,28 +19,28 @@ const BASELINE_SEEDS: u64 = 32;
 /// Time limit for a run of `raft-sim`. Even thousands of seeds take less time, so only an endless loop exceeds it.
 const PATIENCE: Duration = Duration::from_secs(3_600);
 
-/// Why there are no results.
+/// Why `raft-mutants` ends without results.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A list cannot be read.
+    /// A list of mutations cannot be read.
     #[error(transparent)]
     List(#[from] ListError),
-    /// The copy cannot be created or built.
+    /// The copy of the workspace cannot be created or built.
     #[error(transparent)]
     Workshop(#[from] WorkshopError),
     /// The results cannot be written.
     #[error("cannot write what was found: {0}")]
     Write(#[from] io::Error),
-    /// There is no mutation with this name.
+    /// No mutation has this text in its name.
     #[error("no mutation has {0} in its name; --list names them all")]
     Unknown(String),
-    /// The unchanged code fails.
+    /// A check of the simulation fails even without a mutation.
     #[error("the check {by} fails without any mutation (seed {seed}): {what}")]
     Baseline {
-        /// The invariant.
+        /// The name of the invariant that was violated.
         by: String,
-        /// The seed.
+        /// The seed of the run that failed.
         seed: u64,
         /// The description of the violation.
         what: String,
@@ -53,7 +53,7 @@ pub enum Error {
 /// Carries out the command line. The results go to `out`, the progress to standard error.
 ///
 /// # Errors
-/// If there can be no results.
+/// If the mutations cannot be tested, or the results cannot be written.
 pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     let wanted = wanted(options)?;
     if options.list {

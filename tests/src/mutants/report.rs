@@ -14,15 +14,15 @@ const SHOWN_CHARS: usize = 160;
 /// The result of one mutation.
 #[derive(Debug)]
 pub struct Row {
-    /// The mutation.
+    /// The mutation that was tested.
     pub mutation: Mutation,
-    /// The result.
+    /// Whether the simulation has detected the mutation.
     pub outcome: Outcome,
     /// How long the test of the mutation took, including the build.
     pub took: Duration,
 }
 
-/// The header of the table.
+/// The header of the Markdown table of results.
 pub(super) const HEAD: &str = "| mutation | caught by | seeds | seconds |\n|---|---|---|---|";
 
 impl fmt::Display for Row {

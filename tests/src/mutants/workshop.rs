@@ -22,7 +22,7 @@ pub struct Workshop {
     _temporary: Option<TempDir>,
 }
 
-/// Why a copy cannot be created or built.
+/// Why a copy of the workspace cannot be created or built.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WorkshopError {
@@ -31,17 +31,17 @@ pub enum WorkshopError {
     File {
         /// The operation that failed.
         action: &'static str,
-        /// The path.
+        /// Path on which the file operation failed.
         path: PathBuf,
-        /// The cause.
+        /// The error that the operating system reported.
         source: io::Error,
     },
     /// Git cannot list the files of the workspace.
     #[error("cannot list the files of {workspace} with `git ls-files`: {reason}")]
     Git {
-        /// The workspace.
+        /// The directory of the workspace in which Git ran.
         workspace: PathBuf,
-        /// The cause.
+        /// Why `git ls-files` failed.
         reason: String,
     },
     /// Cargo cannot be run.
@@ -117,7 +117,7 @@ impl Workshop {
     /// Builds `raft-sim` in the current state. Returns its path.
     ///
     /// # Errors
-    /// If it does not compile.
+    /// If the copy of the workspace does not compile.
     pub fn build(&self) -> Result<PathBuf, WorkshopError> {
         let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let output = Command::new(cargo)

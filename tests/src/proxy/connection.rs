@@ -36,7 +36,7 @@ enum End {
     Broken,
 }
 
-/// The direction.
+/// The direction of data on a connection: from the node that opened it, or back to that node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
     There,
@@ -95,7 +95,7 @@ enum Piece {
 pub(super) struct Connection {
     shared: Arc<Shared>,
     orders: watch::Receiver<Orders>,
-    /// What the test had already requested when this connection was opened. These requests do not concern it.
+    /// The faults that the test had requested before this connection was opened. Those earlier resets do not affect it.
     opened_at: Orders,
 }
 
@@ -268,7 +268,7 @@ impl Connection {
             let due = Instant::now() + delay;
             let is_last = last.is_some();
             for piece in (bytes > 0).then(|| Piece::Bytes(buffer[..bytes].to_vec())).into_iter().chain(last) {
-                // This fails only if the task that writes has failed, and that ends the connection anyway.
+                // Sending fails only if the writing task has failed, and that ends the connection anyway.
                 let _ = pieces.send((due, piece)).await;
             }
             if is_last {
@@ -336,7 +336,7 @@ impl End {
 /// Finds the position in a stream at which the test wants the connection to be reset.
 struct Cutter {
     frames: Option<Frames>,
-    /// The cut that the test has requested, and how many frames were complete at that time.
+    /// The position at which the test wants the connection reset, and how many frames were complete when it asked.
     asked: Option<(Cut, u64)>,
 }
 
@@ -357,6 +357,6 @@ impl Cutter {
 
 /// Makes closing the stream send an RST.
 fn reset_on_close(stream: &TcpStream) {
-    // If this fails, the connection is closed normally, but still counts as reset.
+    // If setting the option fails, the connection is closed normally, but still counts as reset.
     let _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
 }

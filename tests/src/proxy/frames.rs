@@ -15,8 +15,8 @@ pub(super) struct Frames {
 }
 
 impl Frames {
-    /// Follows the stream through `chunk`, its next bytes, up to `cut`. The cut counts its frames from the time when
-    /// `since` frames were complete. Returns how many bytes come before the cut, if the chunk contains it.
+    /// Advances through `chunk`, the next bytes of the stream, and stops at `cut`, the position of a requested reset.
+    /// That position is counted after the first `since` frames. Returns its offset in `chunk`, if it lies there.
     pub(super) fn follow(&mut self, chunk: &[u8], cut: Option<Cut>, since: u64) -> Option<usize> {
         for (at, byte) in chunk.iter().enumerate() {
             if cut.is_some_and(|cut| self.is_at(cut, since)) {
@@ -29,8 +29,8 @@ impl Frames {
 
     fn is_at(&self, cut: Cut, since: u64) -> bool {
         let in_a_frame_to_cut = self.complete >= since + cut.frames && self.seen > 0;
-        // The length is unknown until its field is complete. No frame ends before that, so this byte cannot be the last
-        // one.
+        // A frame's length is unknown until its length field is complete. No frame ends before that, so the next byte
+        // cannot be its last one then.
         let last_byte_is_next = self.length().is_some_and(|length| self.seen + 1 == length);
         in_a_frame_to_cut && (self.seen >= cut.bytes || last_byte_is_next)
     }

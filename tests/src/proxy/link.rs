@@ -34,7 +34,7 @@ pub(super) struct Shared {
     pub(super) counts: Recorded,
 }
 
-/// What the test has requested from a link.
+/// The faults that the test has requested from a proxy link.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Orders {
     pub(super) weather: Weather,
@@ -80,7 +80,7 @@ impl Link {
         self.shared.orders.send_modify(|orders| orders.abandons += 1);
     }
 
-    /// Returns the counters.
+    /// Returns the counters of this link's traffic and faults.
     pub fn counts(&self) -> Counts {
         self.shared.counts.counts()
     }
@@ -90,7 +90,8 @@ impl Link {
 #[derive(Debug)]
 struct Port {
     address: SocketAddr,
-    /// Bound, but never listening. If no other socket listens on the port, the kernel refuses connections.
+    /// A socket that reserves the port, but never listens. If no other socket listens there, the kernel refuses
+    /// connections.
     _guard: Socket,
 }
 

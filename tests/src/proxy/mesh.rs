@@ -32,7 +32,7 @@ impl Mesh {
     /// Returns the link over which `from` connects to `to`.
     ///
     /// # Panics
-    /// If both are the same node, or one does not exist.
+    /// If `from` and `to` are the same node, or one of them does not exist.
     #[track_caller]
     pub fn link(&self, from: usize, to: usize) -> &Link {
         self.links.get(&(from, to)).expect("two different nodes of the mesh")
@@ -55,7 +55,7 @@ impl Mesh {
         self.set(|_, _| Weather::default());
     }
 
-    /// Returns the sums of all counters.
+    /// Returns the counters summed over all links.
     pub fn counts(&self) -> Counts {
         let mut sum = Counts::default();
         for link in self.links.values() {

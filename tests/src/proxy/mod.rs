@@ -50,9 +50,9 @@ pub enum Flow {
     Hold,
     /// The bytes are forwarded slowly, a few at a time.
     Trickle {
-        /// Number of bytes at a time.
+        /// Number of bytes that are forwarded at a time.
         bytes: usize,
-        /// The pause after them.
+        /// The pause after each portion of bytes.
         pause: Duration,
     },
     /// The bytes are forwarded in order after this delay.
@@ -83,7 +83,7 @@ pub struct Weather {
 }
 
 impl Weather {
-    /// Returns a behaviour with the same flow in both directions.
+    /// Returns a link behaviour that treats the data of both directions in the same way.
     pub fn both(flow: Flow) -> Self {
         Self { there: flow, back: flow, ..Self::default() }
     }
@@ -99,8 +99,8 @@ impl Weather {
     }
 }
 
-/// The position at which a connection is reset. It counts the data in the direction `there` since the test requested
-/// the reset, or since the connection was opened if that was later.
+/// The position in a stream at which the proxy resets the connection. It counts the data from the connecting node since
+/// the test requested the reset, or since the connection was opened if that was later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cut {
     /// Number of complete frames before the reset. Each frame begins with its length as a big-endian `u32`.
@@ -146,7 +146,7 @@ impl Drop for Proxies {
     fn drop(&mut self) {
         self.stop.take();
         if let Some(thread) = self.thread.take() {
-            // The panic of that thread has already been printed.
+            // If the proxy thread has panicked, its message has already been printed.
             let _ = thread.join();
         }
     }

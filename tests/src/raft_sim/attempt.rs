@@ -15,11 +15,11 @@ use crate::register::{Counts, RegisterClients};
 /// The result of a simulated run.
 #[derive(Debug)]
 pub struct Attempt {
-    /// The run.
+    /// The seed and the parameters of the simulated run.
     pub run: Run,
     /// The statistics of the run, up to a failure. `None` if the simulator itself has panicked.
     pub report: Option<Report>,
-    /// The violation, if there was one.
+    /// The violated invariant, if a check of the run has failed.
     pub failed: Option<Box<Failed>>,
     /// Counts the client histories that were checked for linearizability.
     pub judged: Arc<Counts>,
@@ -35,9 +35,9 @@ pub struct Failed {
     pub invariant: String,
     /// A description with the values that were found.
     pub what: String,
-    /// When it happened, in virtual time.
+    /// When the violation happened, in virtual time.
     pub at: Duration,
-    /// The last events before it.
+    /// The last events before the violation.
     pub trace: Vec<String>,
 }
 
@@ -48,12 +48,12 @@ impl fmt::Display for Failed {
 }
 
 impl Failed {
-    /// Returns whether both violate the same invariant.
+    /// Returns whether both failures violate the same invariant.
     pub fn is_like(&self, other: &Self) -> bool {
         self.invariant == other.invariant
     }
 
-    /// Returns the events to show.
+    /// Returns the last events before the violation, to print with it.
     pub fn last_events(&self) -> &[String] {
         &self.trace[self.trace.len().saturating_sub(LAST_EVENTS)..]
     }

@@ -14,7 +14,7 @@ pub struct Effort {
     pub jobs: usize,
 }
 
-/// The beginning of a measurement.
+/// The real time and the processor time at the beginning of a measurement.
 pub(super) struct Since {
     begun: Instant,
     cpu: Option<Duration>,

@@ -103,7 +103,7 @@ Examples:
 /// A range of seeds, which does not include its end.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seeds(
-    /// The range.
+    /// The seeds to run, without the end of the range.
     pub Range<u64>,
 );
 
@@ -118,10 +118,10 @@ impl FromStr for Seeds {
     }
 }
 
-/// Numbers of faults.
+/// The planned faults that `--only-faults` selects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Numbers(
-    /// The numbers.
+    /// The numbers that identify the selected faults in the run's plan.
     pub Vec<usize>,
 );
 

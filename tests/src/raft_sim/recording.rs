@@ -10,7 +10,7 @@ use std::time::Duration;
 use raft_simulator::Heard;
 use serde_json::{Value, json};
 
-/// The file of a recording.
+/// The file to which the events of a simulated run are written.
 #[derive(Debug)]
 pub struct Recording {
     state: Mutex<State>,
@@ -59,7 +59,7 @@ impl Recording {
     /// Ends the recording.
     ///
     /// # Errors
-    /// If not everything could be written.
+    /// If an event could not be written to the file.
     pub fn finish(&self) -> io::Result<()> {
         let State { file, written } = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::replace(written, Ok(())).and_then(|()| file.flush())

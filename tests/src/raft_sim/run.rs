@@ -8,7 +8,7 @@ use raft_simulator::{Chance, Fault, FaultKind, Faults, SimCluster};
 
 use crate::register::{Command, DiskRegister, Get, Register, Response, Value};
 
-/// A simulated run. Equal values always give the same run.
+/// The seed and the parameters of a simulated run. Equal values always give the same run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Run {
     /// Determines all random choices.
@@ -33,7 +33,8 @@ pub struct Run {
     pub only_faults: Option<Vec<usize>>,
 }
 
-/// A state machine with the interface of the register: the register itself, or a broken one.
+/// A state machine with the commands and queries of the key-value register: the register itself, or a version with a
+/// bug.
 pub trait Machine: StateMachine<Command = Command, Response = Response, Query = Get, Answer = Option<Value>> {
     /// Configures clusters of this state machine.
     fn cluster(nodes: u64) -> SimCluster<Self>;
@@ -54,9 +55,9 @@ impl Machine for DiskRegister {
     }
 }
 
-/// Number of servers that wait for the place of another one, if leaders replace voters.
+/// Number of spare servers in runs in which leaders replace voters that are gone.
 const WAITING: u64 = 2;
-/// How long a voter has to be gone then.
+/// How long a voter has to be gone before the leader replaces it.
 const REPLACED_AFTER: Duration = Duration::from_secs(6);
 /// Probability that a run has all kinds of faults, in parts per million.
 const ALL_KINDS_PARTS: u32 = 500_000;
@@ -98,7 +99,8 @@ impl Run {
         let cluster = match self.replaces {
             false => cluster.faults(self.faults.clone()),
             true => {
-                // Only an operator would change the members otherwise, or bring back a server with an empty disk.
+                // Leave out membership changes and wiped disks, because these faults need an operator, and this run has
+                // none.
                 let is_left_out = |kind| matches!(kind, FaultKind::MembershipChange | FaultKind::WipedDisk);
                 let faults = Faults::of(self.faults.kinds().filter(|kind| !is_left_out(*kind)));
                 cluster.faults(faults).joiners(WAITING).replace_after(REPLACED_AFTER)

@@ -16,18 +16,18 @@ mod tests;
 /// The smallest run that was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shrunk {
-    /// The run.
+    /// The seed and the parameters of the smallest failing run.
     pub run: Run,
     /// The violation in the smallest run.
     pub failed: Box<Failed>,
-    /// Number of runs that it took to find it.
+    /// Number of runs that the search for the smallest one has executed.
     pub attempts: u64,
 }
 
 /// The limits of a search for a smaller run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Budget {
-    /// Maximum cost of the search: the number of runs with the duration of the first. Shorter runs cost less.
+    /// Maximum cost of the search, as a number of runs as long as the original failing run. Shorter runs cost less.
     pub runs: u32,
     /// Number of simulations that run at the same time.
     pub jobs: usize,
@@ -53,7 +53,7 @@ pub fn shrink(
     search.best
 }
 
-/// If the best run has at most this many faults, do not look for a shorter run with another seed.
+/// If the smallest failing run so far has at most this many faults, do not look for a shorter run with another seed.
 const FEW_FAULTS: usize = 4;
 /// Durations of runs with other seeds, in seconds of virtual time.
 const SHORT_RUNS: [u64; 4] = [2, 5, 10, 20];
@@ -77,8 +77,8 @@ impl<A: Fn(&Run) -> Option<Box<Failed>> + Sync> Search<A> {
         self.spent >= self.may_spend
     }
 
-    /// Returns whether one of these runs fails in the same way. The first such run becomes the best one, and ends at
-    /// its failure.
+    /// Returns whether one of these runs violates the same invariant. The first such run becomes the smallest known
+    /// one, and is shortened to end at its failure.
     fn any_fails(&mut self, runs: impl IntoIterator<Item = Run>) -> bool {
         if !self.finds(runs) {
             return false;
@@ -109,7 +109,7 @@ impl<A: Fn(&Run) -> Option<Box<Failed>> + Sync> Search<A> {
         }
     }
 
-    /// Applies all reductions until none helps any more.
+    /// Makes the failing run smaller in every available way, until none helps any more.
     fn smaller(&mut self) {
         self.end_at_the_failure();
         loop {
@@ -190,8 +190,8 @@ impl<A: Fn(&Run) -> Option<Box<Failed>> + Sync> Search<A> {
         self.any_fails((1..run.groups).map(|groups| Run { groups, ..run.clone() }));
     }
 
-    /// Looks for a short run of another seed that fails in the same way. The search tries several durations, and may
-    /// cost `spend` for each.
+    /// Looks for a short run of another seed that fails in the same way. Tries several durations, and may use `spend`
+    /// of virtual time for each.
     fn another_seed(&mut self, spend: Duration) {
         let run = Run { only_faults: None, ..self.best.run.clone() };
         for lasting in SHORT_RUNS.map(Duration::from_secs) {

@@ -76,7 +76,7 @@ impl Totals {
         }
     }
 
-    /// Returns everything as one JSON object.
+    /// Returns the statistics of all runs as one JSON object.
     pub fn to_json(&self, effort: &Effort) -> Value {
         let violations: Vec<Value> = self.failures.values().map(|(run, failed)| failure_to_json(run, failed)).collect();
         let situations: BTreeMap<&str, u64> = self.situations.rows().collect();
@@ -120,7 +120,7 @@ impl Totals {
         (self.events as f64 / effort.core_seconds()) as u64
     }
 
-    /// Prints everything for readers.
+    /// Prints the statistics of all runs as readable text.
     ///
     /// # Errors
     /// If writing to `out` fails.

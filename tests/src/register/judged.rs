@@ -30,7 +30,7 @@ fn end_us(key: Key) -> u64 {
     if key == FOR_EVER { u64::MAX } else { ((key - 1) / KEYS_AT_A_TIME + 1) * EPOCH_US }
 }
 
-/// Counts what was checked.
+/// Counts the histories and operations that were checked for linearizability.
 #[derive(Debug, Default)]
 pub struct Counts {
     operations: AtomicU64,

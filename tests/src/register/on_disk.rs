@@ -24,11 +24,11 @@ const NEW_JOURNAL: &str = "/machine/new";
 const JOURNAL_BYTES_MAX: u64 = 16 << 10;
 const FRAME_HEAD_BYTES: usize = 8;
 
-/// All keys with their values, on a disk.
+/// The key-value state machine of the simulations, stored on a disk.
 #[derive(Debug)]
 pub struct DiskRegister {
     register: Register,
-    /// The last command that was applied.
+    /// The log index of the last command that was applied.
     last: u64,
     records: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The changes since the last commit.
@@ -43,11 +43,11 @@ struct Journal {
     end: u64,
     /// The CRC of the last frame.
     crc: u32,
-    /// Whether a power loss may still remove the file name of the journal.
+    /// Whether the journal's directory still needs a sync. Until then, a power loss may remove the file's name.
     name_is_open: bool,
 }
 
-/// One transaction.
+/// One transaction in the journal of the state machine.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Frame {
     /// Whether this frame replaces all earlier ones.
@@ -150,7 +150,8 @@ fn crc_after(before: u32, content: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// Returns the frame after the one with the CRC `before`, the frame's CRC, and the remaining bytes.
+/// Decodes the next frame of the journal. `before` is the CRC of the previous frame. Returns the frame, its CRC, and
+/// the remaining bytes.
 fn next_frame(bytes: &[u8], before: u32) -> Option<(Frame, u32, &[u8])> {
     let (head, rest) = bytes.split_at_checked(FRAME_HEAD_BYTES)?;
     let number = |at: usize| Some(u32::from_le_bytes(head[at..at + 4].try_into().ok()?));
@@ -183,7 +184,8 @@ impl StateMachine for DiskRegister {
         response
     }
 
-    /// So the simulation covers versions, although all versions have the same commands.
+    /// Returns 1, so that the simulation covers upgrades between versions, although all versions have the same
+    /// commands.
     fn version(&self) -> u32 {
         1
     }

@@ -32,7 +32,7 @@ pub fn messages() -> Vec<(String, Envelope)> {
 /// Returns the frame of a message as hexadecimal digits, without its length field.
 ///
 /// # Panics
-/// If it cannot be encoded.
+/// If the message cannot be encoded.
 pub fn frame_digits(message: &Envelope) -> String {
     let mut frame = Vec::new();
     encode(message, FRAME_BYTES_MAX, &mut frame).expect("a small message");

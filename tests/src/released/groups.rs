@@ -30,7 +30,7 @@ impl Groups {
     /// Starts the host, and opens its groups.
     ///
     /// # Panics
-    /// If something does not start, or the groups are not the expected ones.
+    /// If the host or a group does not start, or the groups are not the expected ones.
     pub async fn start(disks: &Disks) -> Self {
         let disk = disks[&1].clone();
         let process = disk.process();

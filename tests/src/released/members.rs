@@ -18,7 +18,7 @@ const LEARNER: u64 = 4;
 
 /// The hosts while they are running.
 pub struct Members {
-    /// By their node ids.
+    /// The handle of each running node, by its node id.
     pub nodes: BTreeMap<u64, RaftHandle<Register>>,
 }
 
@@ -26,7 +26,7 @@ impl Members {
     /// Starts a host on each disk.
     ///
     /// # Panics
-    /// If one does not start.
+    /// If a host does not start.
     pub async fn start(disks: &Disks) -> Self {
         let (network, mut nodes) = (LocalNetwork::default(), BTreeMap::new());
         for (node, disk) in disks {

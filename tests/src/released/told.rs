@@ -71,7 +71,7 @@ impl Told {
     /// Checks the members and the values on this node.
     ///
     /// # Panics
-    /// If anything differs.
+    /// If the members or the values differ from the expected ones.
     pub async fn check<S: AnyRegister>(&self, raft: &RaftHandle<S>) {
         let raft = &raft.with_timeout(PATIENCE);
         // This read is linearizable. Once it is answered, the node has applied all commands that were answered before.
@@ -86,7 +86,7 @@ impl Told {
     /// Sends all commands again. Each must get its first response.
     ///
     /// # Panics
-    /// If one gets a different response.
+    /// If a repeated command gets another response than the first time.
     pub async fn ask_again<S: AnyRegister>(&self, raft: &RaftHandle<S>) {
         let raft = &raft.with_timeout(PATIENCE);
         for (number, first) in self.answers.iter().enumerate() {

@@ -3,7 +3,7 @@
 use raft_actor::{ApplyContext, StateMachine};
 use serde::{Deserialize, Serialize};
 
-/// A sum.
+/// A state machine that adds up the numbers in its commands.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Counter(u64);
 

@@ -2,24 +2,24 @@
 
 use super::round_trips::RoundTrips;
 
-/// What a client asks for.
+/// The kind of a client's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
-    /// A command.
+    /// A write: a command that goes through the log.
     Write,
     /// A linearizable read.
     Read,
     /// A read by the leader's lease.
     LeaseRead,
-    /// A read of what the nearest member has.
+    /// A read of the nearest member's state, which may be stale.
     StaleRead,
 }
 
 impl Operation {
-    /// All operations.
+    /// All kinds of requests.
     pub const ALL: [Self; 4] = [Self::Write, Self::Read, Self::LeaseRead, Self::StaleRead];
 
-    /// Returns the name for people and programs.
+    /// Returns the name of the operation in the output.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Write => "write",
@@ -49,7 +49,8 @@ impl<'a> Deployment<'a> {
         all.min_by(|one, other| one.mean_write_ms(clients).total_cmp(&other.mean_write_ms(clients)))
     }
 
-    /// Returns the time in which the leader hears from a majority: the round trip to the member that completes it.
+    /// Returns how long the leader needs to hear from a majority: the round trip to the farthest member of the nearest
+    /// majority.
     pub fn majority_ms(&self) -> f64 {
         let others = self.members.iter().filter(|member| **member != self.leader);
         let mut others: Vec<f64> = others.map(|member| self.trips.between(self.leader, *member)).collect();

@@ -9,7 +9,8 @@ use raft_simulator::{Failure, Sim, SimCluster, Transit, Violation};
 
 use super::counter::Counter;
 
-/// Heartbeats and pulses each second, with the default `heartbeat_ms`.
+/// Heartbeats per second, with the default `heartbeat_ms`. Hosts send pulses (signs of life for all groups together) at
+/// the same rate.
 const BEATS_PER_S: f64 = 10.0;
 /// Memory of an idle member of a group, without its state machine, in bytes, as `raft-bench --groups` measures it.
 const MEMBER_BYTES: f64 = 26_000.0;
@@ -18,7 +19,7 @@ const MEMBER_BYTES: f64 = 26_000.0;
 const CALM: Duration = Duration::from_secs(10);
 const OBSERVED: Duration = Duration::from_secs(10);
 
-/// Hosts that share groups.
+/// A number of hosts, the Raft groups that they run, and the write load.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Fleet {
     /// Number of hosts. Each shares a group with each other one.
@@ -44,8 +45,9 @@ impl Fleet {
         self.members_on_host() * MEMBER_BYTES
     }
 
-    /// Returns how many messages all hosts together send each second: a pulse from each host to each other one, and in
-    /// busy groups a heartbeat to each follower, and an AppendEntries for each write, with their answers.
+    /// Returns how many messages all hosts together send each second. Each host sends pulses (signs of life) to each
+    /// other one. In busy groups, each follower also gets heartbeats and an AppendEntries for each write, and answers
+    /// them.
     pub fn messages_per_s(&self) -> f64 {
         let pulses = (self.hosts * (self.hosts - 1)) as f64 * BEATS_PER_S;
         let followers = (self.busy * (self.members - 1)) as f64;
@@ -58,19 +60,19 @@ impl Fleet {
     }
 }
 
-/// What simulated hosts did each second, all together.
+/// The rates of messages and syncs in a simulation, summed over all hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Measured {
-    /// Messages while all groups were idle.
+    /// Messages per second while all groups were idle.
     pub idle_messages_per_s: f64,
-    /// Messages while the busy groups got their writes.
+    /// Messages per second while the busy groups got their writes.
     pub messages_per_s: f64,
-    /// Syncs meanwhile.
+    /// Disk syncs per second while the busy groups got their writes.
     pub syncs_per_s: f64,
 }
 
-/// Runs this fleet in simulated time, with production code and the default settings. Each host must have a member of
-/// each group, and there must be at least two groups.
+/// Runs these hosts and groups in simulated time, with production code. The settings are the defaults, except that idle
+/// groups become quiescent. Each host must have a member of each group, and there must be at least two groups.
 ///
 /// # Errors
 /// If a check of the simulation fails.
@@ -89,7 +91,7 @@ pub fn measure(fleet: &Fleet, seed: u64) -> Result<Measured, Box<Failure>> {
         let before = sent.get();
         sim.run_for(OBSERVED)?;
         measured.idle_messages_per_s = per_second(sent.get() - before);
-        // Do not count how the groups wake up.
+        // Write for a while before measuring, so that the messages that wake quiescent groups are not counted.
         write(sim, fleet, Duration::from_secs(2))?;
         let before = (sent.get(), syncs(sim));
         write(sim, fleet, OBSERVED)?;

@@ -8,8 +8,9 @@ use raft_simulator::{Failure, Request, Sim, SimCluster, Violation};
 use super::counter::Counter;
 use super::deployment::{Deployment, Operation};
 
-/// How long the cluster is left alone after an election and between two requests, so that all members know what is
-/// committed. The second time is no multiple of the heartbeat interval, so that requests meet all its phases.
+/// How long the cluster is left alone after an election (`CALM`) and between two requests (`PAUSE`), so that all
+/// members know what is committed. `PAUSE` is no multiple of the heartbeat interval, so that requests arrive at varying
+/// times between heartbeats.
 const CALM: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(637);
 /// Number of times that each request is measured. The median counts.
@@ -43,7 +44,8 @@ pub fn simulate(deployment: &Deployment<'_>, seed: u64) -> Result<Vec<[f64; 4]>,
     Ok(measured)
 }
 
-/// Moves the members to their places, and the leadership to the wanted one.
+/// Sets the network delays between the members according to their locations, and transfers the leadership to the wanted
+/// member.
 fn lead(sim: &mut Sim<Counter>, deployment: &Deployment<'_>) -> Result<(), Violation> {
     let Deployment { trips, members, leader } = deployment;
     let nodes = sim.ids();

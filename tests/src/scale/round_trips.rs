@@ -1,4 +1,4 @@
-//! Reads how long a message takes to another place and back.
+//! Reads tables of round-trip times between locations, such as the regions of a cloud.
 
 /// The measured times between regions of a cloud. The file says where they are from.
 const CLOUD: &str = include_str!("round_trips.csv");
@@ -22,7 +22,7 @@ impl RoundTrips {
     /// that begin with `#` are skipped.
     ///
     /// # Errors
-    /// A sentence that names the line and says what is wrong there.
+    /// If the table is malformed. The message names the line and says what is wrong there.
     pub fn parse(text: &str) -> Result<Self, String> {
         let lines = text.lines().zip(1..).map(|(line, number)| (number, line.trim()));
         let mut lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
@@ -60,16 +60,16 @@ impl RoundTrips {
         Ok(Self { ms: ms.collect(), places })
     }
 
-    /// Returns the index of a place.
+    /// Returns the index of the location with this name.
     ///
     /// # Errors
-    /// A sentence that lists the places that are known.
+    /// If the name is unknown. The message lists the known locations.
     pub fn place(&self, name: &str) -> Result<usize, String> {
         let known = || format!("no times are known for {name:?}; known places are {}", self.places.join(", "));
         self.places.iter().position(|place| place == name).ok_or_else(known)
     }
 
-    /// Returns all places.
+    /// Returns the names of all locations in the table.
     pub fn places(&self) -> &[String] {
         &self.places
     }

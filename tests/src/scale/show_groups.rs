@@ -8,13 +8,13 @@ use super::curve::{Curve, Figure};
 use super::groups::{Fleet, Measured, measure};
 use super::options::{GroupsOptions, Options};
 
-/// Fleets that are simulated to confirm the formula: the numbers of hosts and of groups. Each host has a member of each
-/// group.
+/// The clusters that are simulated to confirm the formula, as numbers of hosts and of groups. Each host has a member of
+/// each group.
 const SIMULATED: [(u64, u64); 4] = [(3, 25), (3, 50), (3, 100), (5, 25)];
 /// Bytes of a megabyte.
 const MB: f64 = 1e6;
 
-/// Prints the costs, and returns them as a figure.
+/// Prints what many groups cost in messages, memory and syncs, and returns a chart.
 pub(super) fn show(groups: &GroupsOptions, options: &Options, out: &mut dyn Write) -> io::Result<Figure> {
     let GroupsOptions { hosts, groups, members, writes_per_s } = *groups;
     if members > hosts {

@@ -14,7 +14,7 @@ use super::round_trips::RoundTrips;
 const EXAMPLES: [&str; 3] =
     ["virginia,iowa,washington", "virginia,dublin,singapore", "virginia,washington,dublin,singapore,tokyo"];
 
-/// Prints all deployments, and returns them as a figure.
+/// Prints how long requests take for each placement of the members, and returns a chart.
 pub(super) fn show(regions: &RegionsOptions, options: &Options, out: &mut dyn Write) -> io::Result<Figure> {
     let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidInput, what);
     let trips = match &regions.round_trips {
@@ -67,7 +67,7 @@ pub(super) fn show(regions: &RegionsOptions, options: &Options, out: &mut dyn Wr
     })
 }
 
-/// The times of one deployment.
+/// How long requests take with one placement of the members and the leader.
 struct Table<'a> {
     deployment: &'a Deployment<'a>,
     clients: &'a [usize],
@@ -149,7 +149,7 @@ impl Table<'_> {
         Ok(())
     }
 
-    /// Returns the time of writes against the client's round trip to the leader.
+    /// Returns the curve of how long a write takes, as a function of the client's round trip to the leader.
     fn curve(&self) -> Curve {
         let deployment = self.deployment;
         let to_leader = |client: &usize| deployment.trips.between(*client, deployment.leader);
@@ -161,7 +161,8 @@ impl Table<'_> {
         }
     }
 
-    /// Returns the simulated times of an operation against the member's round trip to the leader.
+    /// Returns a point for each member: its round trip to the leader, and the simulated time of the operation at that
+    /// member.
     fn dots(&self, operation: Operation) -> Vec<(f64, f64)> {
         let at = Operation::ALL.iter().position(|known| *known == operation).unwrap_or_default();
         let members = self.deployment.members.iter().zip(self.simulated);

@@ -1,10 +1,10 @@
-//! The formulas, and that the production code confirms them.
+//! Tests the formulas of `raft-scale`, and compares them with simulations of the production code.
 
 use clap::{CommandFactory as _, Parser as _};
 
 use super::{Deployment, Fleet, Operation, Options, RoundTrips, measure, simulate};
 
-/// Three places on a line, and one far away.
+/// A table of round-trip times: three locations on a line, and one far away.
 const TABLE: &str = "
 # Milliseconds.
 from,a,b,c,d

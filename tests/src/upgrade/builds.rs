@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::{fs, io};
 
-/// Settings for a build that is needed once. It takes longer than the test, so nothing is optimised.
+/// Cargo settings for a build that is used only once. Building takes longer than the test, so nothing is optimised.
 const QUICK: [(&str, &str); 2] = [("CARGO_PROFILE_DEV_OPT_LEVEL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "false")];
 
 /// A built `raft-kv`.
@@ -23,27 +23,27 @@ pub enum BuildError {
     /// Git or Cargo cannot be started.
     #[error("cannot run {program}: {source}")]
     Run {
-        /// The program.
+        /// The name of the program that cannot be started.
         program: String,
-        /// The cause.
+        /// The error that the operating system reported.
         source: io::Error,
     },
     /// Git or Cargo has failed.
     #[error("`{command}` failed in {directory}:\n{said}")]
     Failed {
-        /// The command line.
+        /// The command line that failed.
         command: String,
-        /// Where it ran.
+        /// The directory in which the command ran.
         directory: PathBuf,
-        /// What it printed to standard error.
+        /// What the command printed to standard error.
         said: String,
     },
     /// A directory cannot be created.
     #[error("cannot create {path}: {source}")]
     Directory {
-        /// The directory.
+        /// Path of the directory that cannot be created.
         path: PathBuf,
-        /// The cause.
+        /// The error that the operating system reported.
         source: io::Error,
     },
 }
@@ -69,12 +69,12 @@ impl Build {
             return Ok(Self { program: program_in(&target), name });
         }
         fs::create_dir_all(&source).map_err(|error| BuildError::Directory { path: source.clone(), source: error })?;
-        // An index of its own, so that the one of the workspace stays as it is.
+        // Use a separate Git index, so that the index of the workspace stays as it is.
         let git = |args: &[&OsStr]| {
             run(Command::new("git").args(args).env("GIT_INDEX_FILE", place.join("index")).current_dir(workspace))
         };
         let mut prefix = OsStr::new("--prefix=").to_owned();
-        // Git wants the last separator.
+        // Git needs a path separator at the end of the prefix.
         prefix.push(source.join(""));
         git(&["read-tree".as_ref(), name.as_ref()])?;
         git(&["checkout-index".as_ref(), "--all".as_ref(), "--force".as_ref(), &prefix])?;

@@ -24,7 +24,7 @@ impl Answer {
     }
 }
 
-/// Why there is no response.
+/// Why an HTTP request to a node got no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NoAnswer {
     /// No process listened, so the request was not sent.

@@ -32,25 +32,25 @@ pub enum ClusterError {
     /// A process cannot be started, or a file cannot be written.
     #[error("cannot {action}: {source}")]
     Io {
-        /// The operation.
+        /// The operation that failed.
         action: String,
-        /// The cause.
+        /// The error that the operating system reported.
         source: io::Error,
     },
     /// A node has ended by itself.
     #[error("node {node} ({build}) has ended by itself; the end of its output:\n{output}")]
     Ended {
-        /// The node.
+        /// The id of the node whose process has ended.
         node: usize,
-        /// Its build.
+        /// The name of the build that the node ran.
         build: String,
-        /// The last lines that it printed.
+        /// The last lines that the node printed.
         output: String,
     },
-    /// Something that a working cluster does has not happened.
+    /// An event that is expected of a working cluster has not happened in time.
     #[error("not within {} s: {what}", PATIENCE.as_secs())]
     Late {
-        /// What was expected.
+        /// A description of the event that did not happen.
         what: String,
     },
 }
@@ -196,7 +196,7 @@ impl Cluster {
         leader == at || matched > 0 && Some(matched + LAG_MAX) >= status["last_log_index"].as_u64()
     }
 
-    /// Returns whether all nodes have applied the same entries, and there are no others.
+    /// Returns whether all nodes have logs of the same length, and have applied them completely.
     pub(super) fn is_level(&self) -> bool {
         let mut indexes: Vec<Option<u64>> = self
             .statuses()

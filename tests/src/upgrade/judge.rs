@@ -1,4 +1,4 @@
-//! What must hold at the end: the answers to all clients have one explanation, and all nodes have the same data.
+//! The final checks of an upgrade test: the answers to all clients are linearizable, and all nodes have the same data.
 
 use std::collections::BTreeSet;
 

@@ -128,7 +128,7 @@ impl Shared {
     }
 }
 
-/// One client.
+/// One of the clients that write and read during the upgrade.
 struct Worker {
     number: u64,
     nodes: Vec<Client>,
@@ -136,7 +136,7 @@ struct Worker {
     chance: StdRng,
     /// The last value that this client saw for each key.
     seen: BTreeMap<Key, Option<Value>>,
-    /// The number of its last write.
+    /// The sequence number of this client's last write.
     sequence: u64,
 }
 

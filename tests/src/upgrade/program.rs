@@ -19,7 +19,7 @@ const WRITES_BETWEEN: u64 = 100;
 /// Maximum number of errors to print.
 const ERRORS_MAX: usize = 10;
 
-/// Why there is no result.
+/// Why `raft-upgrade` ends without a result.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -34,7 +34,7 @@ pub enum Error {
     Write(#[from] io::Error),
 }
 
-/// A node that was replaced by another build.
+/// The record of one step of the upgrade, in which a node was restarted with another build.
 struct Step {
     node: usize,
     from: String,
@@ -50,7 +50,7 @@ struct Step {
 /// Carries out the command line. The results go to `out`, the progress to standard error.
 ///
 /// # Errors
-/// If there can be no results.
+/// If a build fails, the cluster stops working, or the results cannot be written.
 pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     let workspace = &workspace();
     let workshop = options.workshop.clone().unwrap_or_else(|| workspace.join("target/upgrade"));
@@ -74,7 +74,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     cluster.wait_for("writes are acknowledged", is_busy)?;
     let mut steps = Vec::new();
     for _ in 0..options.rounds {
-        // Up, the leader is replaced last. Back, it is replaced first, as long as it runs the newer build.
+        // The upgrade replaces the leader last. The downgrade replaces it first, as long as it runs the newer build.
         for (before, after, leader_first) in [(&from, &to, false), (&to, &from, true)] {
             let mut left: Vec<usize> = (0..NODES).collect();
             while !left.is_empty() {

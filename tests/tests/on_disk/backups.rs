@@ -28,7 +28,7 @@ const ACCOUNTS: usize = 8;
 struct Bank {
     balances: Vec<i64>,
     transfers: u64,
-    /// Depends on all transfers and their order.
+    /// A checksum that depends on all transfers and their order.
     history: u64,
 }
 
@@ -87,7 +87,7 @@ async fn start_new<S: StateMachine>(disk: &Arc<dyn Disk>, machine: S) -> Result<
 #[actix_rt::test]
 async fn a_backup_made_under_load_is_the_state_at_one_moment_after_the_request() {
     let cluster = LocalCluster::<Bank>::start(3).await.expect("starts");
-    // The history after each transfer, as the clients were told.
+    // The checksum of the bank's history after each transfer, as the clients were told.
     let told = Rc::new(RefCell::new(BTreeMap::from([(0, 0)])));
     let (end, ended) = tokio::sync::watch::channel(false);
     let clients: Vec<_> = (0..12)
@@ -188,7 +188,7 @@ async fn a_crash_in_any_step_of_a_restore_leaves_nothing_that_a_node_would_start
             if !is_complete {
                 restore(&process, "/data").unwrap_or_else(|error| panic!("step {steps}: {error}"));
             }
-            // Starting a node takes longer than all the rest, so do it for a part of the steps.
+            // Starting a node takes longer than the rest of this loop, so do it only for some of the crash points.
             if is_complete || steps % 8 == 0 {
                 let raft = start_new(&process, Bank::default()).await.expect("it is complete");
                 assert_eq!(raft.read(()).await.expect("it leads alone").balances[1], 1_700);

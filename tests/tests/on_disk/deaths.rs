@@ -5,7 +5,7 @@ use raft_actor::log_storage::sim_disk::{Keep, SimDisk};
 use crate::bank::{Till, kill, start};
 
 const WRITES: usize = 16;
-/// The unsynced data that a power loss keeps. With `None`, only the process dies.
+/// Which unsynced data survives each simulated power loss. With `None`, only the process dies.
 const KEEPS: [Option<Keep>; 4] =
     [None, Some(Keep::Nothing), Some(Keep::Bits(0b1010_1010_0110_1001)), Some(Keep::Bits(0x5555_3333_0f0f_00ff))];
 

@@ -5,7 +5,7 @@ use raft_tests::raft_sim::{self, Options};
 use raft_tests::register::{Command, Get, Register, Response, Value};
 use serde::{Deserialize, Serialize};
 
-/// Forgets all keys after each change of the leader, once there are a few keys.
+/// A state machine with a bug: once it has a few keys, it forgets them all after each change of the leader.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Forgetful {
     register: Register,

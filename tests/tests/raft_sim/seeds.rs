@@ -38,7 +38,8 @@ fn seeds_of_machines_on_disk_hold() {
         assert!(summary["faults"][kind].as_u64() >= Some(1), "{kind}: {summary}");
     }
     assert!(summary["situations"]["snapshot_installed"].as_u64() >= Some(20), "{summary}");
-    // The first members are upgraded when they restart.
+    // The simulator starts the founding members with the previous version of commands, and upgrades them when they
+    // restart.
     assert!(summary["situations"]["version_raised"].as_u64() >= Some(10), "{summary}");
 }
 

@@ -98,7 +98,7 @@ fn a_disk_that_is_full_in_the_middle_of_a_record_loses_that_record_only() {
     });
 }
 
-/// Every disk is full. The cluster takes no commands, and does all that needs no space for them. It notices by itself
+/// Every disk is full. The cluster refuses commands, but still elects leaders and answers reads. It notices by itself
 /// when there is space again.
 #[test]
 fn a_cluster_on_full_disks_answers_reads_elects_and_writes_again_when_there_is_space() {
@@ -127,7 +127,7 @@ fn a_cluster_on_full_disks_answers_reads_elects_and_writes_again_when_there_is_s
     });
 }
 
-/// Only the leader's disk is full. Another server leads, and the full one gets what it has missed when there is space.
+/// Only the leader's disk is full. Another server takes over, and the former leader catches up when it has space again.
 #[test]
 fn a_leader_on_a_full_disk_hands_over_and_no_write_fails() {
     play(3, |sim| {

@@ -83,7 +83,7 @@ fn the_sync_of_what_was_overwritten_confirms_nothing_of_what_took_its_place() {
         sim.run_for(ms(1))?;
         let line = sim.seen(1).expect("it runs").last;
 
-        // Server 1 votes for server 2. The vote waits for the second sync, while the first one is in progress. During
+        // Server 1 votes for server 2 while its first sync is in progress, so the vote waits for a second sync. During
         // the second sync, the entries arrive that replace the first leader's entry.
         sim.mend_network();
         sim.intercept(|sent| match append(sent) {
@@ -148,7 +148,7 @@ fn a_sync_that_fails_once_stops_the_server_and_acknowledges_nothing() {
         sim.require(sim.happened_to_disk(1).failed_syncs == 1, "the sync failed")?;
         sim.expect("the server stops", |sim| sim.last_words(1).is_some())?;
 
-        // The server is started again. Everything that it shows from now on must be durable.
+        // The server is started again. Everything that reads return from now on must be durable.
         sim.expect("it runs again", |sim| sim.leader().is_some())?;
         let shown = read(sim, 1)?;
         sim.require(shown.first().is_some_and(|line| line == "before"), "all acknowledged lines are there")?;

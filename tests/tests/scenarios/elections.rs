@@ -172,7 +172,7 @@ fn of_two_who_ask_at_once_one_leads_and_the_other_follows() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.crash(1);
-        // Neither receives the other's request before both have sent theirs, so each votes for itself.
+        // Neither candidate receives the other's request before both have sent theirs, so each votes for itself.
         sim.intercept(|sent| {
             let is_between = is_on(sent, 2, 3) || is_on(sent, 3, 2);
             if is_between { Transit::Held } else { Transit::Arrives }

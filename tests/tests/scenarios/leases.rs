@@ -83,12 +83,13 @@ fn a_leader_that_stood_still_answers_nothing_by_a_lease_that_is_over() {
     });
 }
 
-/// A client's thread reads from the leader's view while the thread of the leader stands still. It notices the end of the
-/// lease itself.
+/// While the leader's thread is paused, a client's thread reads the view of the state that the leader has published.
+/// The client's thread notices by itself that the lease has ended.
 #[test]
 fn a_view_answers_lease_reads_while_the_lease_lasts_and_no_longer() {
     play_on(&with_leases(), |sim| {
-        // In its first run, server 1 has views.
+        // The simulator lets a server publish read views only after every other start. Server 1 does so after its
+        // first.
         let leader = begin(sim)?;
         if leader != 1 {
             assert!(sim.transfer_leadership(leader, Some(1.into())), "it runs");

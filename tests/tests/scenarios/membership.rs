@@ -286,8 +286,8 @@ fn a_server_that_dies_while_it_records_a_peer_is_dead_and_comes_back() {
     });
 }
 
-/// A new server whose disk is emptied before it is a member has made no promise that counted. With its second disk it
-/// is a normal member, and the check after the faults must accept it as leader.
+/// A new server whose disk is emptied before it is a member has lost no vote or acknowledgement that counted. With its
+/// second disk it is a normal member, and the check after the faults must accept it as leader.
 #[test]
 fn a_newcomer_whose_disk_was_emptied_before_it_was_added_may_lead() {
     play_on(&cluster(3, 1), |sim| {
@@ -304,8 +304,8 @@ fn a_newcomer_whose_disk_was_emptied_before_it_was_added_may_lead() {
     });
 }
 
-/// The network delivers a forwarded change once more, after the leader has served it and restarted. Meanwhile the change
-/// was undone.
+/// The network delivers a forwarded membership change once more, after the leader has carried it out and restarted.
+/// Meanwhile the change was undone.
 #[test]
 fn a_forwarded_change_that_comes_again_after_its_leader_restarted_is_not_made_again() {
     play_on(&cluster(3, 1), |sim| {

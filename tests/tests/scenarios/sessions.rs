@@ -125,7 +125,7 @@ fn a_command_that_is_tried_again_at_one_who_loaded_a_snapshot_happens_once() {
     });
 }
 
-/// The lifetime is measured in log time, which stops while there is no leader.
+/// A session's lifetime is measured by the time recorded in the log, which stops while there is no leader.
 #[test]
 fn a_session_outlives_an_outage_that_is_longer_than_its_lifetime() {
     let lifetime = ms(2_000);

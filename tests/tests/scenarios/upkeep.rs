@@ -38,7 +38,8 @@ fn a_server_that_was_removed_is_not_added_again_although_it_runs() {
     });
 }
 
-/// A server that loses its disk has forgotten its votes, so its id goes to the new disk only after it was removed.
+/// A server that loses its disk has forgotten its votes. So it must be removed before it can join again with the same
+/// id and its new disk.
 #[test]
 fn a_member_whose_disk_was_replaced_comes_back_without_an_operator() {
     let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());

@@ -32,7 +32,7 @@ fn replace(sim: &mut Script, id: u64, version: u32) -> Played {
     sim.expect(&format!("n{id} runs again"), |sim| sim.seen(id).is_some())
 }
 
-/// The oracle also checks that all members see the same version at each command.
+/// The simulator's checker also verifies that all members see the same version at each command.
 #[test]
 fn a_version_is_used_as_soon_as_the_last_member_understands_it() {
     play(3, |sim| {
@@ -49,7 +49,8 @@ fn a_version_is_used_as_soon_as_the_last_member_understands_it() {
     });
 }
 
-/// It could come back with an older build, which would apply nothing any more.
+/// A member that is away prevents a newer version of commands, because it could come back with an older build, which
+/// would stop applying entries.
 #[test]
 fn a_member_that_is_away_keeps_the_version_as_it_is() {
     play(3, |sim| {
@@ -67,7 +68,8 @@ fn a_member_that_is_away_keeps_the_version_as_it_is() {
     });
 }
 
-/// It would apply later commands in another way than the others. As a follower it is still useful.
+/// A member whose build is too old for the group's version stops applying, because it would apply later commands
+/// differently from the others. As a follower it is still useful.
 #[test]
 fn a_member_that_goes_back_applies_nothing_from_the_version_on_until_it_is_upgraded_again() {
     play(3, |sim| {
@@ -80,7 +82,7 @@ fn a_member_that_goes_back_applies_nothing_from_the_version_on_until_it_is_upgra
             reason.contains("uses version 1 of its commands, and this build knows them up to version 0"),
             &reason,
         )?;
-        // Its log still counts.
+        // The log of the downgraded server still counts towards a majority.
         sim.crash(2);
         sim.expect("1 leads", |sim| sim.seen(1).is_some_and(|seen| seen.role == Role::Leader))?;
         let ticket = begin_write(sim, 1, "with the log of 3");

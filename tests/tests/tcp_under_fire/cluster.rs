@@ -43,7 +43,7 @@ const fn settings(election_timeout_ms_min: u64, heartbeat_ms: u64) -> Settings {
 /// Maximum size of unacknowledged entries that a leader sends to one follower.
 pub(crate) const WINDOW_BYTES: u64 = 512 << 10;
 
-/// Limits with short timeouts.
+/// Returns options for the TCP transport with short timeouts.
 pub(crate) fn options() -> TcpOptions {
     TcpOptions {
         handshake_timeout: Duration::from_millis(500),
@@ -163,8 +163,8 @@ impl Cluster {
     /// Sets the behaviour of all links from and to `node`. The other links work.
     pub(crate) fn around(&self, node: usize, from_it: Flow, to_it: Flow) {
         self.mesh.set(|from, to| match (from == node, to == node) {
-            // Nodes reply over connections of their own. So in the direction `back`, a connection only carries the
-            // notice of its end.
+            // Nodes reply over connections of their own. So the direction `back`, towards the node that connected, only
+            // carries the notice that the connection has ended.
             (true, _) => Weather { there: from_it, back: to_it, ..Weather::default() },
             (_, true) => Weather { there: to_it, back: from_it, ..Weather::default() },
             (false, false) => Weather::default(),
@@ -220,7 +220,7 @@ impl Cluster {
         .await;
     }
 
-    /// Waits until `count` of node `at` exceeds `before` by `more`.
+    /// Waits until the counter `count` of node `at` has grown from `before` by at least `more`.
     pub(crate) async fn counted(&self, at: usize, count: Count, before: u64, more: u64) {
         let node = &self.nodes[at];
         let claim = format!("{count:?} of node {at} grows from {before} by {more}");
@@ -264,7 +264,7 @@ fn place_of(id: u64) -> usize {
     usize::try_from(id - 1).expect("few nodes")
 }
 
-/// Repeats `what` until it returns a value.
+/// Calls the closure `what` repeatedly until it returns a value.
 pub(crate) async fn eventually<T>(claim: &str, mut what: impl AsyncFnMut() -> Option<T>) -> T {
     let give_up = Instant::now() + PATIENCE;
     loop {

@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_actor::{ApplyContext, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};
 
-/// Counts how often each line was applied.
+/// A state machine that counts how often each command, a numbered line of text, was applied.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Ledger(BTreeMap<u64, u32>);
 
 /// A command of the ledger: one line of text.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Line {
-    /// Identifies the line.
+    /// The number that identifies this command.
     pub(crate) number: u64,
-    /// Makes the line as long as a test needs.
+    /// Padding that makes the command as long as a test needs.
     pub(crate) padding: String,
 }
 

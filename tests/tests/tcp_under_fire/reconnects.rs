@@ -57,9 +57,9 @@ async fn thousands_of_reconnects_under_load_leave_nothing_behind() {
     cluster.check().await;
 }
 
-/// All nodes lose all connections at the same moment, repeatedly, and all of them reconnect at the same moment. A port
-/// that refuses connections indicates that the leader's process has ended, so the followers would campaign at once.
-/// Their lease promises prevent that.
+/// All nodes repeatedly lose all connections and reconnect, at the same moment. A refused connection suggests that the
+/// leader's process has ended, so the followers would campaign at once. They do not, because the leader's lease relies
+/// on their waiting.
 #[tokio::test]
 async fn a_storm_of_refused_attempts_ends_when_the_ports_are_back() {
     let cluster = Cluster::found(CALM, options(), Some(10)).await;

@@ -11,7 +11,8 @@ use crate::cluster::{CALM, Cluster, WINDOW_BYTES, eventually, options};
 const LINE_BYTES: usize = 16 << 10;
 /// Number of lines to write. With 16 MiB in total, they are much more than a window and the kernel's buffers can hold.
 const LINES: usize = 1024;
-/// Maximum size of message heads, heartbeats and replies in addition to a window of entries.
+/// Maximum number of bytes for message headers, heartbeats and replies, in addition to the unacknowledged entries that
+/// a leader may send.
 const OVERHEAD_BYTES: u64 = 128 << 10;
 
 #[tokio::test]

@@ -15,7 +15,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 
 pub(crate) const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// A CA with a directory for what it issues.
+/// A test CA, with a temporary directory for the certificates that it issues.
 pub(crate) struct Ca {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
@@ -91,7 +91,7 @@ impl Ca {
         fs::read_to_string(self.directory.path().join(name)).unwrap()
     }
 
-    /// Returns the CAs that a client of this one trusts.
+    /// Returns a root store that trusts only this CA.
     pub(crate) fn roots(&self) -> RootCertStore {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(self.pem.as_bytes()).unwrap()).unwrap();

@@ -91,7 +91,7 @@ fn a_node_without_a_certificate_is_told_that_it_needs_one() {
     assert_eq!(strict.count(Count::Admitted) + plain.count(Count::Admitted), 0);
 }
 
-/// This is the state of a cluster while its nodes change to TLS one after the other.
+/// Nodes with and without TLS communicate, as in a cluster whose nodes change to TLS one after the other.
 #[test]
 fn nodes_that_prefer_tls_use_it_if_possible_and_lose_no_connection() {
     let ca = Ca::new();
@@ -102,7 +102,7 @@ fn nodes_that_prefer_tls_use_it_if_possible_and_lose_no_connection() {
     assert_eq!(a.counters.unencrypted() + b.counters.unencrypted(), 0);
     exchange(&a, &plain);
     assert_eq!(a.counters.unencrypted(), 1);
-    // A certificate that cannot be used costs no connection yet, but is reported.
+    // With a certificate of an unknown CA, the nodes fall back to an unencrypted connection, and count the problem.
     let wrong = prefers(5, &Ca::new());
     exchange(&a, &wrong);
     assert_eq!(a.counters.unencrypted(), 2);
@@ -120,7 +120,7 @@ fn a_node_does_not_start_with_the_certificate_of_another_one() {
     }
 }
 
-/// A host of a transport that does not start.
+/// A stub host that does nothing, for a transport that fails to start.
 struct Nothing;
 
 impl Inbound for Nothing {

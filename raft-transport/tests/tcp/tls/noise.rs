@@ -1,4 +1,4 @@
-//! Anything that can arrive at a port with TLS.
+//! Tests that send invalid data of all kinds to a port with TLS.
 
 use std::io::Write;
 use std::net::Shutdown;
@@ -67,7 +67,7 @@ fn a_port_with_tls_keeps_serving_whatever_arrives_at_it() {
         }
         silent.push(raw);
     }
-    // All these connections are open on this side, and only a few of them on the other.
+    // The test keeps all these connections open, but the host must close all except a few.
     let closed = |node: &Node| {
         let counts = [
             Count::HandshakeCrowdedOut,
