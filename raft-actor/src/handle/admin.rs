@@ -282,7 +282,7 @@ impl RaftAdmin {
     /// Like [`change_membership`](Self::change_membership), but only if the voters and learners are still those of
     /// `former`, or are already being changed to those. Suppose that two operators look at the membership at the same
     /// time, and each adds a node. With this method, the second one gets an error instead of removing the first one's
-    /// node.
+    /// node. Repeating a request that has succeeded is no error.
     ///
     /// # Errors
     /// [`MembershipError::Outdated`] if the present membership is not `former`, and the errors of `change_membership`.

@@ -55,7 +55,7 @@ struct SnapshotReceiver {
     context: StreamContext,
     node: Recipient<SnapshotReceived>,
     current: Option<Reception>,
-    /// Distinguishes the disk work of one reception from that of the previous one.
+    /// Numbers the snapshots that are received, so that late disk work for an earlier one is recognised.
     serial: u64,
     /// The last snapshot that could not be received, so that the warning is logged only once.
     complained_of: Option<SnapshotId>,

@@ -140,8 +140,8 @@ pub(super) async fn run<T: Target>(
         begin,
         notes: Rc::clone(&notes),
     };
-    // Neighbouring clients get the same target. So the clients of a target are close together in memory, as they are
-    // with a single target.
+    // Neighbouring clients write to the same Raft group. So the clients of a group are close together in memory, as
+    // they are with a single group.
     let target_of = |number: usize| &targets[number * targets.len() / clients];
     let pace = match options.rate {
         Some(Rate::PerSecond(rate)) => {

@@ -179,8 +179,8 @@ pub(super) async fn run(link: Rc<Link>, shared: Rc<Shared>) {
     }
 }
 
-/// Reports a refusal to the host, and again when the reason changes. The transport keeps trying, because the host must
-/// also consider its log.
+/// Tells the host that a peer has refused its connection, and again when the reason changes. The transport keeps trying
+/// to connect, because the peer may admit this host later.
 fn tell_refusal(link: &Link, shared: &Shared, refusal: Refusal, last: &mut Option<Refusal>) {
     if last.as_ref() != Some(&refusal) {
         *last = Some(refusal.clone());

@@ -39,7 +39,7 @@ pub enum Kind {
         /// Name or IP address under which programs reach these nodes over HTTPS, besides localhost; can be repeated
         #[arg(long, value_name = "NAME")]
         host: Vec<String>,
-        /// For which cluster, and how long.
+        /// The cluster that the certificate is for, and how long it is valid.
         #[command(flatten)]
         terms: Terms,
     },
@@ -48,7 +48,7 @@ pub enum Kind {
         /// Name of the service: letters, digits, - and _
         #[arg(value_parser = client_name)]
         name: String,
-        /// For which cluster, and how long.
+        /// The cluster that the certificate is for, and how long it is valid.
         #[command(flatten)]
         terms: Terms,
     },

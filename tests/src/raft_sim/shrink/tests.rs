@@ -79,8 +79,8 @@ fn what_it_costs_is_bounded() {
         *spent.lock().unwrap() += cost(run);
         (has(run, 3) && has(run, 17)).then(|| failed(time_of(run, 17)))
     });
-    // The limit is the cost of 10 runs. One more run had to show that the original fails, and the last runs may exceed
-    // the limit.
+    // Shrinking may simulate as much as 10 full runs. One more run first shows that the unshrunk plan fails, and the
+    // last two may begin before the limit is reached.
     assert!(*spent.lock().unwrap() <= cost(&big()) * (10 + 1 + 2), "{spent:?}");
     assert!(has(&found.run, 3) && has(&found.run, 17), "it is one that fails");
 }
