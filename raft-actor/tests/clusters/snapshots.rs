@@ -148,9 +148,11 @@ async fn the_disk_holds_what_counts_and_a_few_segments() {
     // Write 40 MiB to a log whose segments have 4 MiB each.
     for part in 0..20 {
         write(node, part * 500..(part + 1) * 500, 4 << 10).await;
-        // Snapshots have a low priority, so on a busy computer they fall behind the writes.
-        let mut status = node.watch();
-        status.wait_for(|now| now.snapshot_index.get() + 500 > now.last_applied.get()).await.expect("it runs");
+        // Snapshots have a low priority, so on a busy computer they fall behind. The next one begins with the next
+        // entry, so write small ones until they have caught up.
+        while node.status().snapshot_index.get() + 1_000 < node.status().last_applied.get() {
+            write(node, 0..1, 0).await;
+        }
         let (bytes, files) = size(&place.path().join("1/wal"));
         assert!(bytes <= 24 << 20, "{bytes} bytes in {files} files after {part} parts");
         let (bytes, files) = size(&place.path().join("1/snapshots/1"));
