@@ -190,10 +190,10 @@ fn measured<T>(work: impl FnOnce() -> T) -> T {
 type Path = (&'static str, u64, fn());
 
 const PATHS: [Path; 4] = [
-    ("core_propose_commit_apply", 42_500, core_propose_commit_apply),
-    ("append_encode", 21_500, append_encode),
-    ("append_decode", 26_300, append_decode),
-    ("wal_write_and_sync", 68_100, wal_write_and_sync),
+    ("core_propose_commit_apply", 41_500, core_propose_commit_apply),
+    ("append_encode", 20_500, append_encode),
+    ("append_decode", 25_800, append_decode),
+    ("wal_write_and_sync", 65_600, wal_write_and_sync),
 ];
 
 /// Argument that tells this program to run a single benchmark without counting. The name of the benchmark follows it.
