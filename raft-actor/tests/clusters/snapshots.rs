@@ -94,7 +94,11 @@ async fn a_cluster_starts_from_its_snapshots_without_applying_everything_again()
     for id in cluster.ids() {
         let node = cluster.node(id);
         catches_up(node, LogIndex::new(WRITES)).await;
-        // A new snapshot begins at the latest when 50 entries have been applied since the last one.
+        // Snapshots have a low priority. If they have fallen behind, the next one would wait for another entry.
+        node.watch().wait_for(|status| status.snapshot_index > LogIndex::ZERO).await.expect("it runs");
+        if node.status().snapshot_index.get() <= WRITES - 500 {
+            node.with_timeout(PATIENCE).snapshot().await.expect("it is taken");
+        }
         let status = node.watch().wait_for(|status| status.snapshot_index.get() > WRITES - 500).await.expect("it runs");
         assert!(status.first_log_index > LogIndex::new(1), "the log was purged: {status:?}");
         assert!(status.first_log_index <= status.snapshot_index, "with a tail: {status:?}");
@@ -150,9 +154,12 @@ async fn the_disk_holds_what_counts_and_a_few_segments() {
         write(node, part * 500..(part + 1) * 500, 4 << 10).await;
         // Snapshots have a low priority, so on a busy computer they fall behind. The next one begins with the next
         // entry, so write small ones until they have caught up.
-        while node.status().snapshot_index.get() + 1_000 < node.status().last_applied.get() {
-            write(node, 0..1, 0).await;
-        }
+        let catch_up = async {
+            while node.status().snapshot_index.get() + 1_000 < node.status().last_applied.get() {
+                write(node, 0..1, 0).await;
+            }
+        };
+        tokio::time::timeout(PATIENCE, catch_up).await.expect("the snapshots catch up");
         let (bytes, files) = size(&place.path().join("1/wal"));
         assert!(bytes <= 24 << 20, "{bytes} bytes in {files} files after {part} parts");
         let (bytes, files) = size(&place.path().join("1/snapshots/1"));
