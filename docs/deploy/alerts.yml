@@ -57,7 +57,7 @@ groups:
         for: 0s
         labels: {severity: page}
         annotations:
-          summary: "Clients of cluster {{ $labels.cluster }} cannot write: too many disks are nearly full."
+          summary: "Writes to cluster {{ $labels.cluster }} fail, or soon will: too many disks are nearly full."
           what_to_do: docs/METRICS.md#disks-full
       - alert: Disk full
         expr: raft_disk_full == 1
