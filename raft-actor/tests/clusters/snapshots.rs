@@ -144,6 +144,7 @@ async fn a_snapshot_waits_until_the_log_is_a_multiple_of_the_last_one_also_after
 }
 
 #[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "the test's own deadline")]
 async fn the_disk_holds_what_counts_and_a_few_segments() {
     let place = tempfile::tempdir().expect("a directory");
     let builder = LocalCluster::<Ledger>::builder(1).data_dir(place.path()).snapshot_every(500).log_tail(100);
