@@ -1,6 +1,7 @@
 //! Passes what nodes and clients do to the checks, and keeps the first violation.
 
 mod anew;
+mod eye;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,12 +10,10 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::notation::Moment;
-use raft_actor::consensus::{Effect, GroupId, Input, LogIndex, LogPosition, NodeId, Raft, Role, Term, Time};
+use raft_actor::consensus::{GroupId, LogIndex, LogPosition, NodeId, Role, Term, Time};
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::observer::Observer;
 use serde::Serialize;
 
 use super::checker::{Checker, Situations, Verdict, Violation};
@@ -23,7 +22,6 @@ use super::durable::{Damage, RecordPlace};
 use super::hash::number_of;
 use super::oracle::{Fate, Kind, Oracle};
 use super::replacing::Replacing;
-use super::time::NodeClock;
 use super::trace::{Trace, Travel};
 use super::words::{ADVICE, Words};
 
@@ -181,10 +179,6 @@ impl Judge {
 
     pub(super) fn found(&self, invariant: &'static str, node: Option<NodeId>, what: String) {
         self.state_of_things().rule(Err(Violation { invariant, node, what }));
-    }
-
-    pub(super) fn observer(&self, node: NodeId, clock: Arc<NodeClock>) -> Arc<dyn Observer> {
-        Arc::new(Eye { judge: self.clone(), node, clock })
     }
 
     pub(super) fn running(&self, group: GroupId) -> Vec<Seen> {
@@ -535,49 +529,5 @@ impl Judge {
         }
         state.all(|case| case.checker.recheck(&case.disks));
         state.violation.clone().map_or(Ok(()), Err)
-    }
-}
-
-/// Passes the steps of one server's Raft cores to the checks.
-struct Eye {
-    judge: Judge,
-    node: NodeId,
-    clock: Arc<NodeClock>,
-}
-
-impl Observer for Eye {
-    fn before(&self, group: GroupId, raft: &Raft, input: &Input) {
-        let state = &mut *self.judge.state_of_things();
-        let case = state.of(group);
-        let looked = case.disks.look_again(self.node);
-        state.rule(looked.map_err(|damage| unreadable(self.node, &damage)));
-        state.follow(group, self.node);
-        let case = state.of(group);
-        if !case.checker.is_running(self.node)
-            && let Some(disk) = case.disks.reader(self.node)
-        {
-            let verdict = case.checker.started(self.node, raft, disk);
-            state.rule(verdict);
-        }
-        state.of(group).checker.before(self.node, input, self.clock.now());
-        state.before = Some(Moment::from(raft));
-    }
-
-    fn after(&self, group: GroupId, raft: &Raft, effects: &[Effect]) {
-        let state = &mut *self.judge.state_of_things();
-        let case = state.of(group);
-        let verdict = case.checker.after(self.node, raft, effects, &case.disks);
-        state.rule(verdict);
-        let verdict = state.replacing.after(self.node, raft, effects, state.now);
-        state.rule(verdict);
-        let after = Moment::from(raft);
-        if let Some(before) = state.before.take() {
-            state.trace.step(state.now, before, after, effects);
-        }
-        let Moment { role, term, commit, .. } = after;
-        let (applied, last) = (raft.applied(), raft.log().last().index);
-        let seen = Seen { node: self.node, role, term, commit, applied, last };
-        state.of(group).seen.insert(self.node, seen);
-        state.steps += 1;
     }
 }

@@ -9,7 +9,7 @@
 //! | how events are processed | `world`, with the queue in `schedule` |
 //! | what a script can do | `script`, `messages`, `breakage`, `servers`, `groups`, `members` |
 //! | what scripts can measure | `measuring` |
-//! | what a server consists of | `process`, `machine`, `disks`, `time`, `network` |
+//! | what a server consists of | `process`, `machine`, `disks`, `time`, `network`, `connections` |
 //! | what clients do | `clients`, `asking`, `sessions`, `workload` |
 //! | which faults there are, and how they are carried out | `faults`, `storm`, `rot`, `held`, `clocks` |
 //! | how a server is recovered after the majority was lost | `lost_majority` |
@@ -32,6 +32,7 @@ mod chance;
 mod clients;
 mod clocks;
 mod cluster;
+mod connections;
 mod disks;
 mod faults;
 mod groups;

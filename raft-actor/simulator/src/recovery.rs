@@ -162,7 +162,7 @@ impl<S: StateMachine> Sim<S> {
             answered_reads: self.answered_reads,
             tally,
             steps: self.judge.steps(),
-            situations: self.judge.situations(),
+            situations: self.situations(),
             hash: self.judge.hash(),
         }
     }

@@ -165,7 +165,9 @@ impl<S: StateMachine> Sim<S> {
 
     /// Returns how often each rare situation has occurred so far.
     pub fn situations(&self) -> Situations {
-        self.judge.situations()
+        let mut all = self.judge.situations();
+        all.add(&self.situations);
+        all
     }
 
     /// Returns what is durable on a server's disk now, so that it would survive any crash.

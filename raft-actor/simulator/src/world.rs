@@ -13,7 +13,7 @@ use raft_actor::{Settings, StateMachine};
 
 use super::asking::Repeats;
 use super::chance::Chance;
-use super::checker::Violation;
+use super::checker::{Situations, Violation};
 use super::clients::Clients;
 use super::clocks::ClockBound;
 use super::faults::{Fault, FaultKind, Noise, Tally};
@@ -37,10 +37,6 @@ use super::storm::Repair;
 use super::time::{NodeClock, Pace, WorldTime};
 use super::workload::Workload;
 
-/// Time before a node retries to connect to a peer, in microseconds.
-const CONNECT_AGAIN_US: std::ops::RangeInclusive<u64> = 50_000..=250_000;
-/// Time before a node that waits to be added retries to connect to a peer that has refused it, in microseconds.
-const REFUSED_AGAIN_US: u64 = 1_000_000;
 /// Duration of a sync on a healthy disk, in microseconds.
 pub(super) const SYNC: Pace = Pace { min_us: 80, max_us: 400 };
 
@@ -72,6 +68,8 @@ pub struct Sim<S: StateMachine> {
     pub(super) distances: BTreeMap<Link, u64>,
     pub(super) held: Held,
     pub(super) tally: Tally,
+    /// The rare situations that the simulation counts itself. The checkers count the others.
+    pub(super) situations: Situations,
     /// Number of events processed.
     pub(super) events: u64,
     /// How to repair each fault that is in force, by the number of the fault.
@@ -234,6 +232,7 @@ impl<S: StateMachine> Sim<S> {
             distances: BTreeMap::new(),
             held: Held::default(),
             tally: Tally::default(),
+            situations: Situations::default(),
             events: 0,
             repairs: BTreeMap::new(),
             hurries: 0,
@@ -517,57 +516,6 @@ impl<S: StateMachine> Sim<S> {
             self.tally.count(FaultKind::Reordering);
         }
         station.inbound.deliver(envelope, Credit::none());
-    }
-
-    /// Begins to connect a node to a peer.
-    fn connect(&mut self, link: Link) {
-        let Some(station) = self.network.station(link.0) else { return };
-        if self.network.begin_connecting(link) {
-            let (delay, _) = self.travel(link, false);
-            self.plan(delay, Event::Hello { link, run: station.run });
-        }
-    }
-
-    fn introduce(&mut self, link: Link, run: u64) {
-        let Some(sender) = self.network.station(link.0).filter(|station| station.run == run) else { return };
-        let receiver = self.network.station(link.1).filter(|_| self.node(link.1).pauses == 0);
-        let verdict = match receiver {
-            Some(receiver) if !self.network.is_cut(link) => {
-                let credentials = sender.inbound.credentials();
-                receiver.inbound.admit_with(&sender.hello, &credentials).map(|()| Box::new(receiver.hello))
-            }
-            Some(_) | None => Err(Refusal::Busy),
-        };
-        let (delay, _) = self.travel((link.1, link.0), false);
-        self.plan(delay, Event::Admitted { link, run, verdict });
-    }
-
-    fn admitted(&mut self, link: Link, run: u64, verdict: Result<Box<Hello>, Refusal>) {
-        let Some(sender) = self.network.station(link.0).filter(|station| station.run == run) else { return };
-        let back = (link.1, link.0);
-        let is_answered = !self.network.is_cut(back) && self.network.station(link.1).is_some();
-        if !(is_answered && verdict.is_ok()) && self.network.drop_waiting(link) {
-            sender.inbound.unreachable(link.1);
-        }
-        match verdict {
-            Ok(hello) if is_answered => {
-                self.network.connecting_ended(link, true);
-                sender.inbound.confirmed(&hello);
-            }
-            Err(refusal) if is_answered && refusal != Refusal::Busy => {
-                self.network.refuse(link, refusal.clone());
-                sender.inbound.refused(link.1, refusal);
-                if !sender.inbound.credentials().joining.is_empty() {
-                    // The refused node wants to join. It keeps trying until an operator or the leader has changed the
-                    // membership so that it is accepted.
-                    self.plan(REFUSED_AGAIN_US, Event::Hello { link, run });
-                }
-            }
-            Ok(_) | Err(_) => {
-                let again = self.chance.between(CONNECT_AGAIN_US);
-                self.plan(again, Event::Hello { link, run });
-            }
-        }
     }
 }
 

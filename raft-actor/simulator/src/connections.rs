@@ -1,0 +1,65 @@
+//! Opens connections between servers: a host introduces itself, and the other one admits or refuses it.
+
+use raft_actor::StateMachine;
+use raft_actor::transport::{Hello, Refusal};
+
+use super::network::Link;
+use super::world::{Event, Sim};
+
+/// Time before a node retries to connect to a peer, in microseconds.
+const CONNECT_AGAIN_US: std::ops::RangeInclusive<u64> = 50_000..=250_000;
+/// Time before a node that waits to be added retries to connect to a peer that has refused it, in microseconds.
+const REFUSED_AGAIN_US: u64 = 1_000_000;
+
+impl<S: StateMachine> Sim<S> {
+    /// Begins to connect a node to a peer.
+    pub(super) fn connect(&mut self, link: Link) {
+        let Some(station) = self.network.station(link.0) else { return };
+        if self.network.begin_connecting(link) {
+            let (delay, _) = self.travel(link, false);
+            self.plan(delay, Event::Hello { link, run: station.run });
+        }
+    }
+
+    pub(super) fn introduce(&mut self, link: Link, run: u64) {
+        let Some(sender) = self.network.station(link.0).filter(|station| station.run == run) else { return };
+        let receiver = self.network.station(link.1).filter(|_| self.node(link.1).pauses == 0);
+        let verdict = match receiver {
+            Some(receiver) if !self.network.is_cut(link) => {
+                let credentials = sender.inbound.credentials();
+                receiver.inbound.admit_with(&sender.hello, &credentials).map(|()| Box::new(receiver.hello))
+            }
+            Some(_) | None => Err(Refusal::Busy),
+        };
+        let (delay, _) = self.travel((link.1, link.0), false);
+        self.plan(delay, Event::Admitted { link, run, verdict });
+    }
+
+    pub(super) fn admitted(&mut self, link: Link, run: u64, verdict: Result<Box<Hello>, Refusal>) {
+        let Some(sender) = self.network.station(link.0).filter(|station| station.run == run) else { return };
+        let back = (link.1, link.0);
+        let is_answered = !self.network.is_cut(back) && self.network.station(link.1).is_some();
+        if !(is_answered && verdict.is_ok()) && self.network.drop_waiting(link) {
+            sender.inbound.unreachable(link.1);
+        }
+        match verdict {
+            Ok(hello) if is_answered => {
+                self.network.connecting_ended(link, true);
+                sender.inbound.confirmed(&hello);
+            }
+            Err(refusal) if is_answered && refusal != Refusal::Busy => {
+                self.network.refuse(link, refusal.clone());
+                sender.inbound.refused(link.1, refusal);
+                if !sender.inbound.credentials().joining.is_empty() {
+                    // The refused node wants to join. It keeps trying until an operator or the leader has changed the
+                    // membership so that it is accepted.
+                    self.plan(REFUSED_AGAIN_US, Event::Hello { link, run });
+                }
+            }
+            Ok(_) | Err(_) => {
+                let again = self.chance.between(CONNECT_AGAIN_US);
+                self.plan(again, Event::Hello { link, run });
+            }
+        }
+    }
+}
