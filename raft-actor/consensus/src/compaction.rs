@@ -18,12 +18,14 @@ pub(crate) struct Compaction {
     /// Minimum total size in bytes of the entries that count towards the next snapshot. Below it, their number alone
     /// makes no snapshot due.
     pub(crate) counted_bytes_min: u64,
+    /// Set while the disk is short of space: the maximum size of the entries that stay although a snapshot covers them.
+    pub(crate) tail_bytes_max: Option<u64>,
 }
 
 impl Compaction {
     pub(crate) fn new(snapshot: Option<SnapshotMeta>) -> Self {
         let counted_from = snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
-        Self { snapshot, is_taking: false, counted_from, counted_bytes_min: 0 }
+        Self { snapshot, is_taking: false, counted_from, counted_bytes_min: 0, tail_bytes_max: None }
     }
 
     /// Returns the newest durable snapshot.

@@ -36,7 +36,8 @@ pub struct PreVote {
 }
 
 /// Answers a [`PreVote`]. A voter also sends a denial in reply to [`TimeoutNow`] if it must not lead: its state machine
-/// cannot apply the log, or its storage is short of space.
+/// cannot apply the log, or its storage is short of space. A follower whose disk is full sends one after each
+/// [`AppendEntries`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreVoteReply {
     /// If granted, the term of the request. If denied, the replier's own term.

@@ -29,6 +29,10 @@ impl Raft {
 
     /// Orders a snapshot, if it would cover more than the newest one.
     pub(super) fn take_snapshot(&mut self, effects: &mut Effects) {
+        if self.shared.compaction.tail_bytes_max.is_some() {
+            // The tail needs no new snapshot to be purged, and the snapshot may need its space.
+            self.compact(effects);
+        }
         let shared = &mut self.shared;
         // A snapshot that is being installed is newer than any that this member could take now.
         if shared.installation.is_none() && shared.compaction.may_take(shared.applied) {
@@ -115,7 +119,8 @@ impl Raft {
         };
         let covered = shared.compaction.covered().index;
         let through = compaction::purge_through(shared.log(), &shared.settings, covered, needed_after);
-        shared.purge(through, effects);
+        let for_space = shared.compaction.tail_bytes_max.map(|bytes| shared.log().start_of_last(bytes, covered));
+        shared.purge(through.max(for_space.unwrap_or(through)), effects);
     }
 
     /// Returns the newest durable snapshot of this member.

@@ -127,11 +127,15 @@ impl Handle<AppendEntries> for Follower {
             shared.ignore(Ignored::SecondLeader);
             return Next::Stay;
         }
+        shared.tell_if_full(from, effects);
         if shared.lacks_room_for(&entries) {
             self.hear(from, shared);
             return Next::Stay;
         }
         let is_heartbeat = entries.is_empty();
+        if is_heartbeat {
+            shared.hear_question(prev.index, leader_commit);
+        }
         let fit = append::fit(shared.log(), shared.commit(), prev, entries);
         if fit.first_replaced().is_some_and(|first| first <= shared.verified()) {
             // The message would replace an entry that this leader's log is known to hold, but a leader only appends
@@ -141,7 +145,7 @@ impl Handle<AppendEntries> for Follower {
         }
         match fit {
             Fit::ConflictsWithCommitted => shared.ignore(Ignored::ConflictsWithCommitted),
-            Fit::Refused { .. } if shared.lacks_room_for_more() => self.hear(from, shared),
+            Fit::Refused { .. } if shared.lacks_room_for_more(prev.index) => self.hear(from, shared),
             Fit::Refused { hint } => {
                 self.hear(from, shared);
                 repair.into_iter().for_each(|target| shared.aim_at(target));
@@ -150,6 +154,9 @@ impl Handle<AppendEntries> for Follower {
             Fit::Accepted { change, verified } => {
                 self.hear(from, shared);
                 repair.into_iter().for_each(|target| shared.aim_at(target));
+                if let Change::Append(entries) | Change::Replace(entries) = &change {
+                    shared.space.store(entries);
+                }
                 match change {
                     Change::Nothing => {}
                     Change::Append(entries) => shared.append(entries, effects),

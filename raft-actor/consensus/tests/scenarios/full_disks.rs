@@ -3,7 +3,7 @@
 
 use raft_consensus::{Role, Room, TransferOutcome, TransferRefusal};
 
-use crate::support::{Cluster, node};
+use crate::support::{Cluster, Setup, node};
 
 fn led_by_the_first(count: u64) -> Cluster {
     let mut cluster = Cluster::of(count);
@@ -73,4 +73,84 @@ fn members_without_space_elect_a_leader_and_change_the_membership() {
     let at = cluster.changes[&change].expect("it begins");
     assert!(cluster.status(leader).commit >= at.index);
     assert_eq!(cluster.status(leader).configuration.voters.len(), 2);
+}
+
+fn has_committed_all(cluster: &Cluster, n: u64) -> bool {
+    cluster.status(n).commit == cluster.status(n).last.index
+}
+
+/// More commands are on their way than fit into the leader's window, so the followers never see the configuration.
+#[test]
+fn commands_that_full_followers_have_ignored_block_no_change_of_the_membership() {
+    let mut cluster = led_by_the_first(3);
+    (2..=3).for_each(|n| cluster.set_room(n, Room::Full));
+    for _ in 0..30 {
+        cluster.propose(1, "on its way");
+    }
+    cluster.set_room(1, Room::Full);
+    cluster.change_membership(1, &[1, 2], &[3]);
+    cluster.run(2_000);
+    assert!(has_committed_all(&cluster, 1));
+    assert_eq!(cluster.status(1).configuration.voters.len(), 2);
+}
+
+#[test]
+fn a_command_that_full_followers_have_ignored_blocks_no_reads_after_an_election() {
+    let mut cluster = led_by_the_first(3);
+    (2..=3).for_each(|n| cluster.set_room(n, Room::Full));
+    cluster.propose(1, "on its way");
+    cluster.settle();
+    cluster.crash(1);
+    cluster.restart(1);
+    cluster.set_room(1, Room::Full);
+    cluster.elect(1);
+    cluster.run(2_000);
+    assert!(has_committed_all(&cluster, 1), "the no-op is committed");
+}
+
+/// The commands that the full follower lacks are committed, so only the leader knows that it is needed now.
+#[test]
+fn a_full_follower_catches_up_when_the_others_are_no_majority_any_more() {
+    for dead in [1, 2] {
+        let mut cluster = led_by_the_first(3);
+        cluster.set_room(3, Room::Full);
+        for _ in 0..30 {
+            cluster.propose(1, "without n3");
+            cluster.run(10);
+        }
+        assert!(!cluster.member(1).core().needs_full_followers() && cluster.member(1).core().is_full(node(3)));
+        cluster.crash(dead);
+        cluster.run(10_000);
+        let leader = 3 - dead;
+        assert!(cluster.member(leader).core().needs_full_followers());
+        cluster.change_membership(leader, &[leader, 3], &[]);
+        cluster.run(2_000);
+        assert!(has_committed_all(&cluster, leader));
+        assert_eq!(cluster.status(leader).configuration.voters.len(), 2);
+
+        cluster.set_room(3, Room::Enough);
+        cluster.run(1_000);
+        assert!(!cluster.member(leader).core().needs_full_followers());
+    }
+}
+
+#[test]
+fn a_full_follower_stores_no_more_commands_than_its_allowance() {
+    let mut cluster = Setup::of(3).settings(|settings| settings.uncommitted_bytes_max = 1_000).start();
+    cluster.elect(1);
+    cluster.run(300);
+    let stored = cluster.log(3).len();
+    (2..=3).for_each(|n| cluster.set_room(n, Room::Full));
+    for _ in 0..10 {
+        cluster.propose(1, &"x".repeat(100));
+        cluster.run(1_000);
+    }
+    assert_eq!(cluster.log(3).len(), stored + 4, "each takes 124 of the 500 bytes");
+    let sent = sent_entries(&cluster, 3);
+    cluster.run(20_000);
+    assert_eq!(sent_entries(&cluster, 3), sent, "the rest is not sent again and again");
+
+    cluster.set_room(3, Room::Enough);
+    cluster.run(500);
+    assert!(has_committed_all(&cluster, 1));
 }

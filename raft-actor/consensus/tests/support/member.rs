@@ -124,7 +124,7 @@ impl Member {
         self.core.is_some()
     }
 
-    fn core(&self) -> &Raft {
+    pub fn core(&self) -> &Raft {
         self.core.as_ref().unwrap_or_else(|| panic!("n{} is not running", self.id))
     }
 

@@ -130,7 +130,7 @@ impl Leader {
 
     /// Returns whether a peer is probably running. It is if it answered lately, if this leadership has just begun, or
     /// if the group was quiescent a moment ago, when no peer had to answer.
-    fn answers(&self, shared: &Shared, progress: &Progress) -> bool {
+    pub(super) fn answers(&self, shared: &Shared, progress: &Progress) -> bool {
         let since = progress.contact().max(self.woken_at.unwrap_or(Time::ZERO));
         shared.now.since(since) < shared.settings.election_timeout_min()
     }
