@@ -1,4 +1,4 @@
-//! Builds `raft-kv` from the files of the workspace, or from a commit.
+//! Builds `raft-kv` from the files of the workspace, or from a commit, or takes one that is built already.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ const QUICK: [(&str, &str); 2] = [("CARGO_PROFILE_DEV_OPT_LEVEL", "0"), ("CARGO_
 /// A built `raft-kv`.
 #[derive(Debug, Clone)]
 pub(super) struct Build {
-    /// The short hash of its commit, or `workspace`.
+    /// The short hash of its commit, `workspace`, or the path of the program.
     pub(super) name: String,
     pub(super) program: PathBuf,
 }
@@ -51,13 +51,24 @@ pub enum BuildError {
 impl Build {
     /// Builds the files of the workspace as they are.
     pub(super) fn of_workspace(workspace: &Path) -> Result<Self, BuildError> {
+        eprintln!("building raft-kv of the workspace");
         let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| workspace.join("target"), PathBuf::from);
         let program = build(workspace, &target, &[])?;
         Ok(Self { name: "workspace".to_owned(), program })
     }
 
+    /// Takes `source` as it is if it is the path of a file. Otherwise builds the commit that it names.
+    pub(super) fn of(workspace: &Path, workshop: &Path, source: &str) -> Result<Self, BuildError> {
+        if Path::new(source).is_file() {
+            // A bare name would be looked for in PATH.
+            return Ok(Self { name: source.to_owned(), program: Path::new(".").join(source) });
+        }
+        eprintln!("building raft-kv of {source} (some minutes, the first time)");
+        Self::of_commit(workspace, workshop, source)
+    }
+
     /// Builds a commit in a directory of its own below `workshop`, unless that was done before.
-    pub(super) fn of_commit(workspace: &Path, workshop: &Path, commit: &str) -> Result<Self, BuildError> {
+    fn of_commit(workspace: &Path, workshop: &Path, commit: &str) -> Result<Self, BuildError> {
         let commit = format!("{commit}^{{commit}}");
         let name = run(Command::new("git").args(["rev-parse", "--short=7", &commit]).current_dir(workspace))?;
         let name = String::from_utf8_lossy(&name.stdout).trim().to_owned();

@@ -17,11 +17,11 @@ use clap::Parser;
 #[derive(Debug, Clone, Parser)]
 #[command(name = "raft-upgrade", version, after_help = EXAMPLE)]
 pub struct Options {
-    /// The commit of the old build
-    #[arg(long, value_name = "COMMIT", default_value = "440ca29")]
+    /// The old build: a commit, or a `raft-kv` that is built already
+    #[arg(long, value_name = "COMMIT|FILE", default_value = "f00ddb2")]
     pub from: String,
-    /// The commit of the new build [default: the files of the workspace as they are]
-    #[arg(long, value_name = "COMMIT")]
+    /// The new build, likewise [default: the files of the workspace as they are]
+    #[arg(long, value_name = "COMMIT|FILE")]
     pub to: Option<String>,
     /// How often to upgrade all nodes and to go back
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
@@ -50,7 +50,8 @@ pub struct Options {
 const EXAMPLE: &str = "\
 Examples, within the repository:
   cargo run -p raft-tests --bin raft-upgrade
-  cargo run -p raft-tests --bin raft-upgrade -- --from 440ca29 --rounds 3 --kill --json";
+  cargo run -p raft-tests --bin raft-upgrade -- --from 440ca29 --rounds 3 --kill --json
+  cargo run -p raft-tests --bin raft-upgrade -- --from /usr/local/bin/raft-kv --to target/release/raft-kv";
 
 impl Options {
     /// Returns how long a write may wait: two election timeouts.

@@ -54,11 +54,9 @@ struct Step {
 pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     let workspace = &workspace();
     let workshop = options.workshop.clone().unwrap_or_else(|| workspace.join("target/upgrade"));
-    eprintln!("building raft-kv of {} (some minutes, the first time)", options.from);
-    let from = Build::of_commit(workspace, &workshop, &options.from)?;
-    eprintln!("building raft-kv of {}", options.to.as_deref().unwrap_or("the workspace"));
+    let from = Build::of(workspace, &workshop, &options.from)?;
     let to = match &options.to {
-        Some(commit) => Build::of_commit(workspace, &workshop, commit)?,
+        Some(source) => Build::of(workspace, &workshop, source)?,
         None => Build::of_workspace(workspace)?,
     };
     let temporary = tempfile::Builder::new().prefix("raft-upgrade-").tempdir()?;
