@@ -2,14 +2,17 @@
 //!
 //! `raft-released` writes them to `tests/released/BUILD/` with the build that it belongs to. For each [`Scenario`], it
 //! writes the packed disks of the hosts, and a JSON file with their content and the answers to clients. It also writes
-//! one frame for each kind of [`messages`]. The test `released` opens copies of all of them with the current build.
-//! After a change of a format, add another directory that is written with the new build. Existing directories never
-//! change.
+//! one frame for each kind of [`messages`], and the [`greeting`] of a host with labels. The test `released` opens
+//! copies of all of them with the current build. After a change of a format, add another directory that is written with
+//! the new build. Existing directories never change, so older ones lack the later scenarios.
 //!
 //! | scenario | hosts | special features |
 //! |---|---|---|
 //! | `members` | voters 1 to 3, learner 4 | addresses, lease reads, a snapshot and the log after it; shut down in order |
 //! | `groups` | 1 | a group in memory, one with a state machine on disk, one that was destroyed; the process was killed |
+//! | `grown` | voters 1, 5 and 6 | node 1 was the only founder; the disk of node 6 was replaced |
+//! | `restored` | voters 1 and 5; node 3 of the old cluster | node 1 was restored from the backup that is on the disk of node 3 |
+//! | `recovered` | voters 1 and 5; node 3 of the old cluster | node 1 was recovered |
 use std::collections::BTreeMap;
 
 use raft_actor::log_storage::sim_disk::SimDisk;
@@ -18,14 +21,18 @@ use serde_json::Value as Json;
 
 mod contents;
 mod frames;
+mod greeting;
 mod groups;
+mod grown;
 mod members;
 mod pack;
 mod told;
 
 pub use contents::{contents, is_within};
 pub use frames::{frame_bytes, frame_digits, messages};
+pub use greeting::{LABELS, greeted_host, greeting};
 pub use groups::Groups;
+pub use grown::{IN_BACKUP, restore_backup};
 pub use members::Members;
 pub use pack::{pack, unpack};
 pub use told::{AnyRegister, Told};
@@ -40,17 +47,26 @@ pub enum Scenario {
     Members,
     /// One host with several groups.
     Groups,
+    /// A cluster that has grown from one founder.
+    Grown,
+    /// A cluster that has grown from a backup.
+    Restored,
+    /// A cluster that has grown from a recovered node.
+    Recovered,
 }
 
 impl Scenario {
     /// All scenarios for which data directories are written.
-    pub const ALL: [Self; 2] = [Self::Members, Self::Groups];
+    pub const ALL: [Self; 5] = [Self::Members, Self::Groups, Self::Grown, Self::Restored, Self::Recovered];
 
     /// Returns the name of the scenario's files, without `.pack` and `.json`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Members => "members",
             Self::Groups => "groups",
+            Self::Grown => "grown",
+            Self::Restored => "restored",
+            Self::Recovered => "recovered",
         }
     }
 
@@ -59,6 +75,9 @@ impl Scenario {
         let (disks, told) = match self {
             Self::Members => members::write().await,
             Self::Groups => groups::write().await,
+            Self::Grown => grown::write_founded().await,
+            Self::Restored => grown::write_restored().await,
+            Self::Recovered => grown::write_recovered().await,
         };
         let contents = disks.iter().map(|(node, disk)| (*node, contents(disk))).collect();
         (disks, Expected { contents, told })
@@ -70,6 +89,6 @@ impl Scenario {
 pub struct Expected {
     /// For each host, its identity, and the hard state and the log of each group.
     pub contents: BTreeMap<u64, Json>,
-    /// For each group, its members, its state and the answers to clients.
+    /// For each group, its members, its state and the answers to clients. [`IN_BACKUP`] stands for the backup.
     pub told: BTreeMap<u64, Told>,
 }

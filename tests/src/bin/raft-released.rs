@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use std::{fs, io};
 
 use clap::Parser;
-use raft_tests::released::{Scenario, frame_digits, messages, pack};
+use raft_tests::released::{Scenario, frame_digits, greeting, messages, pack};
 
-/// Writes data directories with this build (logs, snapshots, sessions, a state machine on disk), and the bytes of its
-/// messages.
+/// Writes data directories with this build (logs, snapshots, sessions, a state machine on disk, a backup), and the
+/// bytes of its messages.
 ///
 /// The tests of every later build read them. So write them with the build that is released, and commit them.
 #[derive(Debug, Parser)]
@@ -36,7 +36,7 @@ fn main() -> ExitCode {
 }
 
 fn write(directory: &Path) -> io::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
     fs::create_dir_all(directory)?;
     for scenario in Scenario::ALL {
         let (disks, expected) = runtime.block_on(scenario.write());
@@ -46,6 +46,7 @@ fn write(directory: &Path) -> io::Result<()> {
         let expected = serde_json::to_string(&expected).map_err(io::Error::other)?;
         fs::write(directory.join(scenario.name()).with_extension("json"), expected + "\n")?;
     }
+    fs::write(directory.join("greeting.bin"), runtime.block_on(greeting()))?;
     let frames =
         messages().iter().map(|(name, message)| format!("{name} {}\n", frame_digits(message))).collect::<String>();
     fs::write(directory.join("frames.txt"), frames)

@@ -1,4 +1,4 @@
-//! Four hosts with one group: three voters and one learner.
+//! Hosts with one group, and the scenario with three voters and one learner.
 
 use std::collections::BTreeMap;
 
@@ -12,27 +12,75 @@ use super::{Disks, Told};
 use crate::register::Register;
 
 /// The id of the group on a host with a single group.
-const GROUP: u64 = 1;
-const FOUNDERS: [u64; 3] = [1, 2, 3];
+pub(super) const GROUP: u64 = 1;
+pub(super) const FOUNDERS: [u64; 3] = [1, 2, 3];
 const LEARNER: u64 = 4;
 
 /// The hosts while they are running.
 pub struct Members {
     /// The handle of each running node, by its node id.
     pub nodes: BTreeMap<u64, RaftHandle<Register>>,
+    network: LocalNetwork,
+    /// The peers that each host is started with. A host that is not among them joins.
+    founders: &'static [u64],
 }
 
 impl Members {
-    /// Starts a host on each disk.
+    /// Starts a host on each disk, for a cluster with three founders.
     ///
     /// # Panics
     /// If a host does not start.
     pub async fn start(disks: &Disks) -> Self {
-        let (network, mut nodes) = (LocalNetwork::default(), BTreeMap::new());
+        Self::start_with(disks, &FOUNDERS).await
+    }
+
+    /// Starts a host on each disk, for a cluster that began with node 1 alone.
+    ///
+    /// # Panics
+    /// If a host does not start.
+    pub async fn start_grown(disks: &Disks) -> Self {
+        Self::start_with(disks, &[1]).await
+    }
+
+    async fn start_with(disks: &Disks, founders: &'static [u64]) -> Self {
+        let mut members = Self { nodes: BTreeMap::new(), network: LocalNetwork::default(), founders };
         for (node, disk) in disks {
-            nodes.insert(*node, start_one(*node, disk, &network).await);
+            members.nodes.insert(*node, start_one(*node, disk, &members.network, founders).await);
         }
-        Self { nodes }
+        members
+    }
+
+    /// Starts a host of the old cluster with three founders, in the network of this cluster.
+    ///
+    /// # Panics
+    /// If the host does not start.
+    pub async fn start_old_member(&self, node: u64, disk: &SimDisk) -> RaftHandle<Register> {
+        start_one(node, disk, &self.network, &FOUNDERS).await
+    }
+
+    /// Starts a host on an empty disk, and makes it a voter. Returns the disk.
+    ///
+    /// # Panics
+    /// If the host does not start, or is not added.
+    pub async fn add_voter(&mut self, node: u64) -> SimDisk {
+        let disk = SimDisk::new(node + self.nodes[&1].status().last_log_index.get() * 100);
+        self.nodes.insert(node, start_one(node, &disk, &self.network, self.founders).await);
+        let wanted = self.membership(|_| true, Some(node)).address(node, format!("local:{node}"));
+        self.nodes[&1].with_timeout(PATIENCE).change_membership(wanted).await.expect("the voter is added");
+        disk
+    }
+
+    /// Removes a voter, and shuts its host down.
+    pub(super) async fn remove_voter(&mut self, node: u64) {
+        let wanted = self.membership(|voter| voter != node, None);
+        self.nodes[&1].with_timeout(PATIENCE).change_membership(wanted).await.expect("the voter is removed");
+        self.nodes.remove(&node).expect("it runs").shutdown().await;
+    }
+
+    fn membership(&self, stays: impl Fn(u64) -> bool, new_voter: Option<u64>) -> Membership {
+        let status = self.nodes[&1].status();
+        let voters = status.voters.iter().map(|voter| voter.get()).filter(|voter| stays(*voter));
+        Membership::of_voters(voters.chain(new_voter)).learners(status.learners.iter().copied())
     }
 
     /// Shuts down all hosts in order.
@@ -44,7 +92,7 @@ impl Members {
     }
 
     /// Waits until all hosts have the same log.
-    async fn agree(&self) {
+    pub(super) async fn agree(&self) {
         let last = self.nodes.values().map(|raft| raft.status().last_log_index).max();
         for raft in self.nodes.values() {
             let agrees = raft.watch().wait_for(|status| Some(status.last_applied) >= last).await;
@@ -53,7 +101,7 @@ impl Members {
     }
 }
 
-async fn start_one(node: u64, disk: &SimDisk, network: &LocalNetwork) -> RaftHandle<Register> {
+async fn start_one(node: u64, disk: &SimDisk, network: &LocalNetwork, founders: &[u64]) -> RaftHandle<Register> {
     let builder = RaftHost::builder()
         .node(node)
         .cluster("released")
@@ -61,11 +109,11 @@ async fn start_one(node: u64, disk: &SimDisk, network: &LocalNetwork) -> RaftHan
         .data_dir(DATA)
         .log_segment_bytes(16 << 10)
         .transport(network.transport(node))
-        .peers(FOUNDERS.map(|peer| (peer, format!("local:{peer}"))))
+        .peers(founders.iter().map(|peer| (*peer, format!("local:{peer}"))))
         .settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() })
         .lease_reads(10)
         .log_tail(8);
-    let builder = if node == LEARNER { builder.join() } else { builder };
+    let builder = if founders.contains(&node) { builder } else { builder.join() };
     builder.start(Register::default()).await.expect("the host starts")
 }
 

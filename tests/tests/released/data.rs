@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 
 use raft_actor::OnDisk;
 use raft_tests::register::DiskRegister;
-use raft_tests::released::{Disks, Expected, Groups, Members, Scenario, contents, is_within, pack, unpack};
+use raft_tests::released::{
+    Disks, Expected, Groups, IN_BACKUP, Members, Scenario, Told, contents, is_within, pack, restore_backup, unpack,
+};
 
 /// Returns the directories of all builds whose data is kept.
-pub(crate) fn builds() -> Vec<PathBuf> {
+fn builds() -> Vec<PathBuf> {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
     let mut builds: Vec<_> = fs::read_dir(released).expect("it is there").map(|entry| entry.unwrap().path()).collect();
     builds.sort();
@@ -17,11 +19,20 @@ pub(crate) fn builds() -> Vec<PathBuf> {
     builds
 }
 
-fn read(build: &Path, scenario: Scenario) -> (Disks, Expected) {
-    let file = build.join(scenario.name());
-    let packed = fs::read(file.with_extension("pack")).expect("each build has each scenario");
-    let expected = fs::read(file.with_extension("json")).expect("each build has each scenario");
-    (unpack(&packed), serde_json::from_slice(&expected).expect("it is as raft-released writes it"))
+/// Returns the files of this name, of all builds that have written one.
+pub(crate) fn files(name: &str) -> Vec<PathBuf> {
+    let files: Vec<_> = builds().iter().map(|build| build.join(name)).filter(|file| file.exists()).collect();
+    assert!(!files.is_empty(), "no build has written {name}");
+    files
+}
+
+/// Returns the data of a scenario, of all builds that have written it.
+fn read(scenario: Scenario) -> impl Iterator<Item = (Disks, Expected)> {
+    files(&format!("{}.pack", scenario.name())).into_iter().map(|file| {
+        let expected = fs::read(file.with_extension("json")).expect("each pack has one");
+        let expected = serde_json::from_slice(&expected).expect("it is as raft-released writes it");
+        (unpack(&fs::read(file).expect("it is there")), expected)
+    })
 }
 
 fn check_contents(disks: &Disks, expected: &Expected) {
@@ -32,20 +43,47 @@ fn check_contents(disks: &Disks, expected: &Expected) {
     }
 }
 
-async fn members_go_on(disks: &Disks, expected: &mut Expected) {
+async fn go_on(scenario: Scenario, mut disks: Disks, mut expected: Expected) {
+    check_contents(&disks, &expected);
+    if scenario == Scenario::Groups {
+        return groups_go_on(&disks, &mut expected).await;
+    }
     let told = expected.told.get_mut(&1).expect("the only group");
-    // Start the hosts twice. The second time, the disks also contain data that this build has written.
-    for _ in 0..2 {
-        let members = Members::start(disks).await;
-        for raft in members.nodes.values() {
-            told.check(raft).await;
+    let old_disk = if scenario == Scenario::Members { None } else { disks.remove(&3) };
+    // Start the hosts twice. The second time, there is also data of this build, and a voter that it has added.
+    for new_voter in [7, 8] {
+        let mut members = match scenario {
+            Scenario::Members => Members::start(&disks).await,
+            _ => Members::start_grown(&disks).await,
+        };
+        let old_member = match &old_disk {
+            Some(disk) => Some(members.start_old_member(3, disk).await),
+            None => None,
+        };
+        check_and_ask_again(&members, told).await;
+        disks.insert(new_voter, members.add_voter(new_voter).await);
+        told.write(&members.nodes[&new_voter], 20).await;
+        if let Some(old_member) = old_member {
+            assert_eq!(old_member.status().leader_id, None, "it follows no leader of the new cluster");
+            old_member.shutdown().await;
         }
-        told.ask_again(&members.nodes[&2]).await;
-        for raft in members.nodes.values() {
-            told.check(raft).await;
-        }
-        told.write(&members.nodes[&3], 20).await;
         members.stop().await;
+    }
+}
+
+async fn check_and_ask_again(members: &Members, told: &Told) {
+    for raft in members.nodes.values() {
+        told.check(raft).await;
+    }
+    told.ask_again(members.nodes.values().last().expect("there are members")).await;
+    for raft in members.nodes.values() {
+        told.check(raft).await;
+    }
+}
+
+async fn released_data_goes_on(scenario: Scenario) {
+    for (disks, expected) in read(scenario) {
+        go_on(scenario, disks, expected).await;
     }
 }
 
@@ -68,19 +106,38 @@ async fn groups_go_on(disks: &Disks, expected: &mut Expected) {
 
 #[actix_rt::test]
 async fn a_cluster_of_a_released_build_goes_on_with_its_log_members_and_sessions() {
-    for build in builds() {
-        let (disks, mut expected) = read(&build, Scenario::Members);
-        check_contents(&disks, &expected);
-        members_go_on(&disks, &mut expected).await;
-    }
+    released_data_goes_on(Scenario::Members).await;
 }
 
 #[actix_rt::test]
 async fn groups_of_a_released_build_go_on_after_a_kill_in_memory_and_on_disk() {
-    for build in builds() {
-        let (disks, mut expected) = read(&build, Scenario::Groups);
-        check_contents(&disks, &expected);
-        groups_go_on(&disks, &mut expected).await;
+    released_data_goes_on(Scenario::Groups).await;
+}
+
+#[actix_rt::test]
+async fn a_cluster_that_a_released_build_has_grown_from_one_node_goes_on_with_a_replaced_disk() {
+    released_data_goes_on(Scenario::Grown).await;
+}
+
+#[actix_rt::test]
+async fn a_cluster_that_a_released_build_has_restored_goes_on_beside_an_old_member() {
+    released_data_goes_on(Scenario::Restored).await;
+}
+
+#[actix_rt::test]
+async fn a_cluster_that_a_released_build_has_recovered_goes_on_beside_an_old_member() {
+    released_data_goes_on(Scenario::Recovered).await;
+}
+
+#[actix_rt::test]
+async fn a_backup_of_a_released_build_is_restored_with_its_values_and_sessions() {
+    for (disks, mut expected) in read(Scenario::Restored) {
+        let members = Members::start_grown(&Disks::from([(1, restore_backup(&disks[&3]))])).await;
+        let told = expected.told.get_mut(&IN_BACKUP).expect("the content of the backup");
+        told.members = serde_json::json!({ "voters": [1], "learners": [] });
+        check_and_ask_again(&members, told).await;
+        told.write(&members.nodes[&1], 20).await;
+        members.stop().await;
     }
 }
 
@@ -89,7 +146,7 @@ async fn groups_of_a_released_build_go_on_after_a_kill_in_memory_and_on_disk() {
 #[test]
 fn released_builds_have_written_each_version_of_snapshots_and_records() {
     let (mut snapshots, mut records) = (BTreeSet::new(), BTreeSet::new());
-    for disk in builds().iter().flat_map(|build| read(build, Scenario::Groups).0.into_values()) {
+    for disk in read(Scenario::Groups).flat_map(|(disks, _)| disks.into_values()) {
         let version = |bytes: &[u8]| bytes.strip_prefix(b"raft-sn\n").map(|rest| rest[0]);
         snapshots.extend(disk.files().iter().filter_map(|path| disk.with_durable(path, version).flatten()));
         let stored = DiskRegister::open(disk.process()).records().expect("they can be read");
@@ -103,12 +160,7 @@ fn released_builds_have_written_each_version_of_snapshots_and_records() {
 #[actix_rt::test]
 async fn what_this_build_writes_can_be_packed_for_later_ones() {
     for scenario in Scenario::ALL {
-        let (disks, mut expected) = scenario.write().await;
-        let disks = unpack(&pack(&disks));
-        check_contents(&disks, &expected);
-        match scenario {
-            Scenario::Members => members_go_on(&disks, &mut expected).await,
-            Scenario::Groups => groups_go_on(&disks, &mut expected).await,
-        }
+        let (disks, expected) = scenario.write().await;
+        go_on(scenario, unpack(&pack(&disks)), expected).await;
     }
 }

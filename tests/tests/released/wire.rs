@@ -1,16 +1,20 @@
 //! Nodes of released builds and of this one can communicate.
 
+use std::collections::BTreeMap;
 use std::fs;
+use std::time::Duration;
 
 use raft_actor::envelope::codec::decode;
-use raft_tests::released::{frame_bytes, frame_digits, messages};
+use raft_actor::{Membership, NodeId};
+use raft_tests::released::{LABELS, frame_bytes, frame_digits, greeted_host, messages};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 
-use crate::data::builds;
+use crate::data::files;
 
 /// Returns the name and the frame of each message that earlier builds have recorded.
 fn recorded() -> Vec<(String, String)> {
-    let files =
-        builds().into_iter().map(|build| fs::read_to_string(build.join("frames.txt")).expect("each build has it"));
+    let files = files("frames.txt").into_iter().map(|file| fs::read_to_string(file).expect("it is there"));
     let mut recorded = Vec::new();
     for file in files {
         recorded
@@ -36,5 +40,26 @@ fn messages_that_a_released_build_knows_travel_as_the_same_bytes() {
     for (name, digits) in recorded() {
         let (_, message) = messages.iter().find(|(known, _)| *known == name).expect("names never change");
         assert_eq!(frame_digits(message), digits, "{name}");
+    }
+}
+
+#[actix_rt::test]
+async fn a_joining_host_of_a_released_build_is_welcomed_and_its_labels_are_known() {
+    for file in files("greeting.bin") {
+        let (raft, address) = greeted_host().await;
+        let mut connection = TcpStream::connect(address).await.expect("it listens");
+        connection.write_all(&fs::read(file).expect("it is there")).await.expect("it is connected");
+        // The length of the frame, its version and its kind.
+        let mut answer = [0; 6];
+        connection.read_exact(&mut answer).await.expect("it answers");
+        assert_eq!(answer[4..], [0, 2], "a Welcome");
+        let joining: Vec<_> = raft.admin().joining().iter().map(|node| node.node_id.get()).collect();
+        assert_eq!(joining, [2]);
+        let learner = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+        let wanted = Membership::of_voters([1]).learners([2]).address(2, learner.local_addr().unwrap().to_string());
+        raft.with_timeout(Duration::from_secs(60)).change_membership(wanted).await.expect("the learner is added");
+        let labels = BTreeMap::from(LABELS.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        assert_eq!(raft.admin().labels(), BTreeMap::from([(NodeId::from(2), labels)]));
+        raft.shutdown().await;
     }
 }
