@@ -21,7 +21,7 @@ use super::{
 };
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::events::{EventFeed, Events, ListenFromStatus};
-use crate::host::{DiskCheck, DiskCheckError};
+use crate::host::{Conflicts, DiskCheck, DiskCheckError};
 use crate::latency::{GroupLatencies, Latencies};
 use crate::log_storage::{LogCounters, LogCounts};
 use crate::transport::AddressRule;
@@ -55,6 +55,8 @@ pub(crate) struct NodeFace {
     pub(crate) joining: Box<dyn Fn() -> Vec<JoiningNode> + Send + Sync>,
     /// The labels of all hosts that this one has met, and its own.
     pub(crate) labels: Box<dyn Fn() -> BTreeMap<NodeId, BTreeMap<String, String>> + Send + Sync>,
+    /// The host's conflicts with hosts of other clusters.
+    pub(crate) conflicts: Arc<Conflicts>,
     /// The node's actor, for requests that do not go through the queue.
     pub(crate) change_membership: WeakRecipient<ChangeMembership>,
     pub(crate) take_snapshot: WeakRecipient<AskForSnapshot>,

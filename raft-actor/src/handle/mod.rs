@@ -13,6 +13,7 @@ mod asker;
 mod backup;
 mod barrier;
 mod client_queue;
+mod conflict;
 mod events;
 mod gateway;
 mod membership;
@@ -32,6 +33,7 @@ pub use crate::callers::{
     MembershipError, QueueLimits, ReadError, StopReason, TakeSnapshotError, TransferError, WriteError,
 };
 pub use admin::{RaftAdmin, StatusWatch};
+pub use conflict::{Conflict, ConflictReason};
 pub use events::{BecameCandidate, BecameFollower, BecameLeader, NodeStopped, RaftEvent};
 pub use gateway::{Gateway, Read, Write};
 pub use raft_handle::{PendingRead, PendingWrite, PendingWrites, RaftHandle};

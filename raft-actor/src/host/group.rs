@@ -106,6 +106,7 @@ impl HostActor {
             waiting_for: Box::new(move || inbound.upgrade()?.gate.waiting_for_now()),
             joining: Box::new(joining),
             labels: Box::new(labels),
+            conflicts: Arc::clone(&self.inbound.conflicts),
             status: started.status,
             stopped: has_stopped,
             log: Arc::clone(&self.resources.log.counters),

@@ -1,7 +1,7 @@
 //! Receives messages for a host, and passes them to its groups.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::{Addr, Handler};
@@ -9,6 +9,7 @@ use litemap::LiteMap;
 use raft_consensus::{GroupId, Message, MovedServer, NodeId, Time};
 
 use super::actor::{Disconnect, HostActor};
+use super::conflicts::Conflicts;
 use super::gate::{Gate, Sender};
 use super::labels::{KnownLabels, Labels};
 use super::newcomers::{ForgetNewcomer, Newcomers};
@@ -82,6 +83,7 @@ pub(crate) struct HostInbound {
     pub(super) gate: Gate,
     pub(super) groups: Registry<GroupId, Addr<RaftNode>>,
     pub(super) newcomers: Newcomers,
+    pub(super) conflicts: Arc<Conflicts>,
     labels: KnownLabels,
     /// Limits log messages about other hosts that this one refuses.
     refusing: LogLimits,
@@ -148,7 +150,8 @@ impl HostInbound {
         let (refusing, refused) = (LogLimits::new(), LogLimits::new());
         let (groups, newcomers, labels) = (Registry::default(), Newcomers::default(), KnownLabels::new(labels));
         let (losses, host) = (Mutex::default(), Mutex::default());
-        Self { gate, groups, newcomers, labels, refusing, refused, losses, host, clock }
+        let conflicts = Arc::new(Conflicts::new(clock.clone()));
+        Self { gate, groups, newcomers, conflicts, labels, refusing, refused, losses, host, clock }
     }
 
     /// Sets the host's actor.
@@ -242,6 +245,7 @@ impl Inbound for HostInbound {
 
     fn admit_with(&self, hello: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
         let verdict = self.gate.admit(hello, credentials);
+        self.conflicts.judged(hello.node, credentials, &verdict, || self.gate.credentials());
         if verdict.is_ok() {
             self.labels.learn(hello.node, &credentials.labels, || self.gate.others());
             let met = PeerMet { peer: hello.node, directory: hello.directory };
@@ -262,12 +266,18 @@ impl Inbound for HostInbound {
 
     fn confirmed(&self, by: &Hello) {
         self.newcomers.reached(by);
+        self.conflicts.admitted_by(by.node);
         if self.gate.confirmed(by) {
             self.grant_suffrage();
         }
     }
 
+    fn still_refused(&self, by: NodeId, refusal: &Refusal) {
+        self.conflicts.refused_by(by, refusal);
+    }
+
     fn refused(&self, by: NodeId, refusal: Refusal) {
+        self.conflicts.refused_by(by, &refusal);
         log_limited!(error, self, self.refused.of(&refusal), node = %self.gate.hello().node, %by, "another node refuses this one: {refusal}");
     }
 

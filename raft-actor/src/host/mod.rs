@@ -13,6 +13,7 @@
 //! | `actor`, `threads` | owns the parts of a host, and takes them down |
 //! | `gate` | which other hosts may connect, and whether this one may vote |
 //! | `inbound`, `outlet` | pass messages between the transport and the groups |
+//! | `conflicts` | the hosts that belong to another cluster than this one |
 //! | `labels` | the labels of this host and of the others |
 //! | `newcomers` | the hosts that wait to be added to a group |
 //! | `life_signs`, `pulse` | tell quiescent groups whether the hosts of their leaders are alive |
@@ -21,6 +22,7 @@
 mod actor;
 mod assemble;
 mod builder;
+mod conflicts;
 mod connect;
 mod disk_check;
 mod gate;
@@ -46,6 +48,7 @@ mod start_group;
 mod threads;
 
 pub use builder::HostBuilder;
+pub(crate) use conflicts::Conflicts;
 pub(crate) use disk_check::DiskCheck;
 pub use disk_check::DiskCheckError;
 pub use group_error::GroupError;

@@ -41,7 +41,8 @@ impl RaftNode {
             if is_out {
                 self.fail_unreadable();
             }
-            self.set_removed(is_out);
+            let was_removed = self.has_started_removed() || is_out;
+            self.set_removed(was_removed);
             // Publish the status before callers are answered, so that they find the new members in it.
             self.status_is_stale = true;
             self.status_published_at = Time::ZERO;

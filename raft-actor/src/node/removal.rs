@@ -3,7 +3,7 @@
 //! A leader tells a removed member of its removal only for a short time. Later, the other members ignore its requests
 //! for votes (dissertation 4.2.3). So the removed member would look for a leader for ever, and its operator for a
 //! broken network. Therefore a member that has had no leader for a while asks the others whether it is still a member.
-//! The answer changes only what this node reports.
+//! The answer changes only what this node reports. A node that has received its removal finds it in its log at each start.
 
 use std::time::Duration;
 
@@ -29,6 +29,8 @@ pub(super) struct Removal {
     asked: Option<u64>,
     /// When to ask next whether this node was removed. `None` as long as there is a leader.
     next: Option<Time>,
+    /// The last index of the log at the node's start. `None` before the node has looked.
+    started_with: Option<LogIndex>,
 }
 
 impl Removal {
@@ -36,7 +38,7 @@ impl Removal {
     /// leader, or another reason not to ask.
     fn must_ask(&mut self, is_served: bool, now: Time) -> bool {
         if is_served {
-            *self = Self::default();
+            (self.asked, self.next) = (None, None);
             return false;
         }
         let next = *self.next.get_or_insert(now.after(ASK_EVERY));
@@ -55,12 +57,27 @@ fn removed_by(answer: &[u8]) -> Option<LogIndex> {
 }
 
 impl RaftNode {
+    /// Returns whether this node has started with a log whose members do not include it, and has received no entry since.
+    /// A node that restarts while it is being added has such a log, too, but its leader soon sends more.
+    pub(super) fn has_started_removed(&mut self) -> bool {
+        let log = self.raft.log();
+        let (last, latest) = (log.last().index, log.configuration());
+        *self.removal.started_with.get_or_insert(last) == last
+            && !latest.voters.is_empty()
+            && !latest.is_member(self.context.node)
+            // A damaged log may have lost the entry that added this node.
+            && self.raft.damage().is_none()
+    }
+
     /// Asks the other members whether this node is still one of them, if it has had no leader for a while. A node that has
     /// no leader wakes often enough for this, because it tries to be elected.
     pub(super) fn ask_whether_removed(&mut self, now: Time) {
         let own = self.context.node;
         let has_leader = self.raft.role() == Role::Leader || self.raft.rests() || self.raft.hears_leader(now);
         let is_named = self.raft.log().configuration().is_member(own);
+        if self.front.was_removed && !self.was_removed && !is_named && !self.has_started_removed() {
+            self.set_removed(false);
+        }
         if !self.removal.must_ask(has_leader || !is_named || self.front.was_removed, now) {
             return;
         }

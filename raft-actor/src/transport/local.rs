@@ -53,7 +53,7 @@ struct Links {
     admitted: BTreeSet<(Seat, Seat)>,
     /// Pairs of hosts, each with its data directory at that time. The second host has refused the first, which
     /// presented these credentials.
-    refused: LiteMap<(Seat, Seat), Credentials>,
+    refused: LiteMap<(Seat, Seat), (Credentials, Refusal)>,
 }
 
 /// A node and its data directory.
@@ -149,7 +149,9 @@ impl LocalNetwork {
             }
         }
         let credentials = sender.inbound.credentials();
-        if self.links().refused.get(&seats) == Some(&credentials) {
+        let refused = self.links().refused.get(&seats).filter(|(then, _)| *then == credentials).cloned();
+        if let Some((_, refusal)) = refused {
+            sender.inbound.still_refused(receiver.hello.node, &refusal);
             return false;
         }
         let verdict = receiver.inbound.admit_with(&sender.hello, &credentials);
@@ -171,7 +173,7 @@ impl LocalNetwork {
                 // A busy receiver is asked again with the next message, so its refusal is not recorded. Neither is the
                 // refusal of a sender that waits to be added, because that sender may be admitted at any time.
                 if refusal != Refusal::Busy && credentials.joining.is_empty() {
-                    links.refused.insert(seats, credentials);
+                    links.refused.insert(seats, (credentials, refusal.clone()));
                 }
                 drop(links);
                 sender.inbound.refused(receiver.hello.node, refusal);

@@ -120,6 +120,13 @@ pub trait Inbound: Send + Sync {
     /// A peer has refused this host. A transport that keeps trying reports this again only when the reason changes.
     fn refused(&self, by: NodeId, refusal: Refusal);
 
+    /// A peer has refused another attempt for the reason that is known. `by` is zero if the transport knows only the
+    /// peer's address. The host [reports](crate::RaftAdmin::conflicts) a refusal for ten seconds after the last attempt. The
+    /// default ignores this.
+    fn still_refused(&self, by: NodeId, refusal: &Refusal) {
+        let _ = (by, refusal);
+    }
+
     /// A message arrived from an admitted host. The receiver drops `credit` once it has processed the message, and the
     /// transport continues to read as credit is returned.
     fn deliver(&self, envelope: Envelope, credit: Credit);

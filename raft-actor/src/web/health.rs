@@ -7,6 +7,7 @@ use futures_util::future::join;
 use raft_consensus::Room;
 use serde_json::json;
 
+use super::not_begun::wrong_cluster;
 use super::{Node, explained, timeout_of};
 use crate::Status;
 
@@ -34,6 +35,9 @@ pub(super) async fn ready(http: HttpRequest, Node(node): Node) -> actix_web::Res
     let timeout = timeout_of(&http, TIMEOUT_MS_DEFAULT)?;
     if let Some((error, detail)) = trouble(&node.status()) {
         return Ok(unwell(error, detail));
+    }
+    if let Some(detail) = wrong_cluster(&node) {
+        return Ok(unwell("wrong_cluster", &detail));
     }
     let disk = tokio::time::timeout(timeout, node.check_disk());
     let (read, disk) = join(node.with_timeout(timeout).read_barrier(), disk).await;

@@ -47,6 +47,11 @@ impl Metrics {
         let labels = format!("cluster=\"{cluster}\",node=\"{}\"", status.node_id);
         let mut metrics = Self { out: String::new(), labels };
         metrics.write(&status, log);
+        metrics.gauge("raft_removed", "1 if the node was removed from its cluster.", status.was_removed.into());
+        let help = "1 if refusals show that the node is not in the cluster that it is meant for.";
+        metrics.gauge("raft_wrong_cluster", help, node.is_in_wrong_cluster().into());
+        let help = "Nodes that refuse this one or are refused by it, because they belong to another cluster.";
+        metrics.gauge("raft_nodes_of_other_clusters", help, node.conflicts().len() as u64);
         let latencies = node.latencies();
         for (name, help, latency) in [
             (

@@ -30,7 +30,7 @@ where
 {
     move |error| {
         let status = error.status_code();
-        let Some(reason) = not_begun(node).filter(|_| status == StatusCode::SERVICE_UNAVAILABLE) else {
+        let Some(reason) = (status == StatusCode::SERVICE_UNAVAILABLE).then(|| not_begun(node)).flatten() else {
             return error.into();
         };
         let body = error.error_response().into_body().try_into_bytes().unwrap_or_default();
@@ -38,6 +38,11 @@ where
         body.insert("detail".to_owned(), reason.into());
         InternalError::from_response(error, HttpResponse::build(status).json(body)).into()
     }
+}
+
+/// Returns which node refuses this one and what to do, if this one is in the wrong cluster.
+pub(super) fn wrong_cluster(node: &RaftAdmin) -> Option<String> {
+    node.is_in_wrong_cluster().then(|| node.conflicts().first().map(ToString::to_string)).flatten()
 }
 
 /// Returns why a new cluster or a new node does not serve requests yet. `None` if the cluster has begun and the node
@@ -52,6 +57,9 @@ fn not_begun(node: &RaftAdmin) -> Option<String> {
         ));
     }
     let status = node.status();
+    if let Some(reason) = wrong_cluster(node).filter(|_| status.leader_id.is_none()) {
+        return Some(format!("there is no leader, and {reason}"));
+    }
     (status.voters.is_empty() && status.learners.is_empty()).then(|| {
         let id = status.node_id;
         format!("this node belongs to no cluster yet. Add it through a member: raftctl --node URL add {id}=HOST:PORT")

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::refusal::Refusal;
 use super::{Node, PageOptions, TIMEOUT_MS_DEFAULT, explained, timeout};
 use crate::Status;
-use crate::handle::JoiningNode;
+use crate::handle::{Conflict, JoiningNode};
 
 /// The query parameters of `GET /raft/status`.
 #[derive(Debug, Deserialize)]
@@ -41,10 +41,22 @@ struct Answer<'a> {
     waiting_for: Vec<NodeId>,
     /// The nodes that wait to be added.
     joining: Vec<JoiningNode>,
+    /// Whether this node is not in the cluster that it is meant for.
+    wrong_cluster: bool,
+    /// The nodes of other clusters that this node has met lately.
+    conflicts: Vec<Explained>,
     /// The labels of the members.
     labels: BTreeMap<NodeId, BTreeMap<String, String>>,
     /// The HTTP addresses of the nodes, as far as the application has configured them.
     http: Option<&'a BTreeMap<NodeId, String>>,
+}
+
+/// A conflict, and its sentence for people.
+#[derive(Serialize)]
+struct Explained {
+    detail: String,
+    #[serde(flatten)]
+    conflict: Conflict,
 }
 
 /// `GET /raft/status`: the status of this node. It only waits, and can only fail, with `consistency=linearizable`.
@@ -62,5 +74,7 @@ pub(super) async fn status(http: HttpRequest, Node(node): Node) -> actix_web::Re
     let http = http.app_data::<PageOptions>().map(PageOptions::nodes);
     let (status, labels) = (&node.status(), node.labels());
     let (waiting_for, joining) = (node.waiting_for(), node.joining());
-    Ok(HttpResponse::Ok().json(Answer { status, waiting_for, joining, labels, http }))
+    let explain = |conflict: Conflict| Explained { detail: conflict.to_string(), conflict };
+    let (wrong_cluster, conflicts) = (node.is_in_wrong_cluster(), node.conflicts().into_iter().map(explain).collect());
+    Ok(HttpResponse::Ok().json(Answer { status, waiting_for, joining, wrong_cluster, conflicts, labels, http }))
 }

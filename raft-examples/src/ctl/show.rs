@@ -45,6 +45,12 @@ pub(super) fn status(status: &Value) -> String {
             "yes; to let it join again, start it with --join HOST:PORT and an empty --data-dir, and add it".into(),
         );
     }
+    if status["wrong_cluster"] == Value::Bool(true) {
+        row("wrong cluster", "yes: nodes that it should work with refuse it, so it is not ready".into());
+    }
+    for conflict in status["conflicts"].as_array().into_iter().flatten() {
+        row("conflict", cell(&conflict["detail"]));
+    }
     row("voters", ids(&status["voters"]).unwrap_or_else(|| "-".into()));
     row("learners", ids(&status["learners"]).unwrap_or_else(|| "-".into()));
     if let Some(voters) = ids(&status["changing_to"]["voters"]) {

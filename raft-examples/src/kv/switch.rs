@@ -167,6 +167,14 @@ impl Inbound for SwitchedInbound {
         self.inbound.refused(by, refusal);
     }
 
+    fn still_refused(&self, by: NodeId, refusal: &Refusal) {
+        self.inbound.still_refused(by, refusal);
+    }
+
+    fn has_moved(&self, peer: NodeId, address: &str, left: &[String]) {
+        self.inbound.has_moved(peer, address, left);
+    }
+
     fn deliver(&self, envelope: Envelope, credit: Credit) {
         if !self.switch.is_off() {
             self.inbound.deliver(envelope, credit);

@@ -234,6 +234,9 @@ async fn introduce(shared: &Shared, stream: TcpStream, address: SocketAddr) -> O
                     }
                     _ => tracing::debug!(%address, %refusal, "refused"),
                 }
+                if refusal == Refusal::Incarnation {
+                    shared.search.notify_one();
+                }
                 refusal
             }
         },

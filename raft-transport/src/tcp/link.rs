@@ -120,7 +120,7 @@ impl Failures {
 
     /// Returns why the peer refuses this host, if it does. A refusal with the reason "wrong node" comes from another
     /// node at one of the addresses, so it is returned only if there is no other refusal.
-    fn refusal(self) -> Option<Refusal> {
+    pub(super) fn refusal(self) -> Option<Refusal> {
         let refusals = self.0.into_iter().filter_map(|(_, error)| match error {
             ConnectError::Handshake(HandshakeError::Refused(refusal)) => Some(refusal),
             ConnectError::Dial(_) | ConnectError::Unanswered(_) | ConnectError::Tls(_) | ConnectError::Handshake(_) => {
@@ -157,6 +157,9 @@ pub(super) async fn run(link: Rc<Link>, shared: Rc<Shared>) {
                 if link.whereabouts.borrow_mut().is_unreachable(Instant::now()) {
                     whereabouts::warn(link.peer, &failures);
                 }
+                if failures.show_that_it_has_moved() {
+                    shared.search.notify_one();
+                }
                 match failures.refusal() {
                     Some(refusal) => {
                         wait.exhaust();
@@ -185,6 +188,8 @@ fn tell_refusal(link: &Link, shared: &Shared, refusal: Refusal, last: &mut Optio
     if last.as_ref() != Some(&refusal) {
         *last = Some(refusal.clone());
         shared.inbound.refused(link.peer, refusal);
+    } else {
+        shared.inbound.still_refused(link.peer, &refusal);
     }
 }
 
@@ -196,8 +201,8 @@ pub(super) async fn connect(link: &Link, shared: &Shared, was_there: &mut bool) 
     if let Some(connection) = try_all(link, shared, promising, was_there, &mut failures).await {
         return Ok(connection);
     }
-    let last_resort = link.whereabouts.borrow().last_resort().filter(|_| failures.show_that_it_has_moved());
-    try_all(link, shared, last_resort, was_there, &mut failures).await.ok_or(failures)
+    let elsewhere = if failures.show_that_it_has_moved() { link.whereabouts.borrow().elsewhere() } else { Vec::new() };
+    try_all(link, shared, elsewhere, was_there, &mut failures).await.ok_or(failures)
 }
 
 /// A connection that is ready for messages, the peer, and its address.

@@ -41,7 +41,7 @@ use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::transport::{AddressRule, Hello, Inbound, Outbound, Transport};
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
@@ -150,7 +150,7 @@ impl Tcp {
 
     /// Sets the addresses of one or more members of a cluster that runs, whatever their ids. A host that
     /// [joins](raft_actor::HostBuilder::join) that cluster asks them for the addresses of all members, and connects to
-    /// these.
+    /// these. It asks again whenever it misses a member. The host's own address may be among them.
     #[must_use]
     pub fn seeds<A: Into<String>>(mut self, addresses: impl IntoIterator<Item = A>) -> Self {
         self.seeds = addresses.into_iter().map(Into::into).collect();
@@ -241,6 +241,7 @@ impl Transport for Tcp {
             port,
             tls: self.tls,
             tls_warnings: RefCell::default(),
+            search: Notify::new(),
         });
         let accept = Task::spawn(incoming::accept(Rc::clone(&shared)));
         let find = Task::spawn(seeds::find_members(Rc::clone(&shared), self.seeds));
@@ -288,6 +289,9 @@ struct Shared {
     port: Option<u16>,
     tls: Option<Tls>,
     tls_warnings: RefCell<Warnings>,
+    /// Notified when there is a reason to ask for the members again: a peer is at none of its addresses, or a host of
+    /// another cluster has connected, which may be at the address of a seed.
+    search: Notify,
 }
 
 impl Shared {

@@ -31,6 +31,13 @@ struct OpenLink {
     task: Task,
 }
 
+impl Peer {
+    /// Returns whether the connection for Raft messages works. `None` if this host does not try to connect.
+    fn is_connected(&self) -> Option<bool> {
+        self.links.get(&Lane::Raft).map(|open| open.link.is_connected())
+    }
+}
+
 impl Outgoing {
     pub(super) fn forget(&mut self, peer: NodeId) -> Option<Peer> {
         self.peers.remove(&peer)
@@ -39,6 +46,26 @@ impl Outgoing {
     /// Returns the best address of each peer for which the `RaftHost` has given this transport an address.
     pub(super) fn known(&self) -> Vec<(NodeId, String)> {
         self.peers.iter().filter_map(|(node, peer)| Some((*node, peer.whereabouts.borrow().best()?))).collect()
+    }
+
+    pub(super) fn is_connected(&self, peer: NodeId) -> bool {
+        self.peers.get(&peer).and_then(Peer::is_connected) == Some(true)
+    }
+
+    /// Returns the addresses of the connected peers, to ask them for the others. Empty if no peer is missing.
+    pub(super) fn sources(&self) -> Vec<String> {
+        if self.peers.values().all(|peer| peer.is_connected() != Some(false)) {
+            return Vec::new();
+        }
+        let connected = self.peers.values().filter(|peer| peer.is_connected() == Some(true));
+        connected.filter_map(|peer| peer.whereabouts.borrow().reached_at()).map(|at| at.to_string()).collect()
+    }
+
+    /// Records where another host believes `peer` to be. Returns `false` if this host has no address for that peer.
+    pub(super) fn hear(&self, peer: NodeId, address: &str) -> bool {
+        let Some(peer) = self.peers.get(&peer).filter(|peer| peer.whereabouts.borrow().is_told()) else { return false };
+        peer.whereabouts.borrow_mut().hear(address);
+        true
     }
 
     pub(super) fn clear(&mut self) {

@@ -2,17 +2,19 @@
 //!
 //! A host that joins a cluster may know where some members listen, but not their ids, and a host only accepts connections
 //! that name its id. A member tells each client its id and the addresses of the other members, so this host first asks
-//! like a client.
+//! like a client. A host that misses a peer asks in the same way, also the peers that it is connected to. So members that
+//! have all moved find each other through any member that they reach.
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use tokio::time::timeout;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use tokio::time::{Instant, timeout};
 
-use super::Shared;
 use super::handshake::{self, ClientWelcome, HandshakeError};
 use super::link::ConnectError;
 use super::whereabouts::Failures;
+use super::{NOBODY, Shared};
 use crate::backoff::Backoff;
 use crate::stream::Stream;
 use crate::tls::TlsProblem;
@@ -20,27 +22,63 @@ use crate::tls::TlsProblem;
 /// Delay after the first attempt to find members. It doubles with each further attempt.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// Maximum delay between two attempts to find members.
-const ASK_AGAIN_AFTER_MAX: Duration = Duration::from_secs(30);
+const ASK_AGAIN_AFTER_MAX: Duration = Duration::from_secs(5);
+/// Minimum time between two warnings that no member answers.
+const WARN_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Finds the members, and connects to them. Repeats this as long as this host waits to be added to a group, because the
-/// members may change or move meanwhile.
+/// Finds the members, and connects to them. Repeats this as long as this host waits to be added to a group, and whenever
+/// it [misses a peer](Shared::search), because members may change or move.
 pub(super) async fn find_members(shared: Rc<Shared>, seeds: Vec<String>) {
     let mut wait = Backoff::new(ASK_AGAIN_AFTER, ASK_AGAIN_AFTER_MAX);
-    while !seeds.is_empty() {
-        match ask(&shared, &seeds).await {
-            Ok((address, ClientWelcome { hello, members, .. })) => {
-                shared.set_address(hello.node, address);
-                members.iter().for_each(|(node, address)| shared.set_address(*node, address));
+    let (mut warned_at, mut has_found) = (None::<Instant>, false);
+    loop {
+        let is_waiting = !shared.inbound.credentials().joining.is_empty();
+        let mut places = shared.outgoing.borrow().sources();
+        places.extend(seeds.iter().cloned());
+        // Ask all of them, because the first one to answer may know nothing, or belong to another cluster.
+        let asked = places.iter().map(|place| ask(&shared, std::slice::from_ref(place)));
+        let mut asked: FuturesUnordered<_> = asked.collect();
+        let (mut failures, takes_all) = (Failures::default(), is_waiting || !has_found);
+        while let Some(answer) = asked.next().await {
+            match answer {
+                Ok((address, welcome)) => {
+                    let is_seed = seeds.iter().any(|seed| seed == address);
+                    has_found |= is_seed;
+                    learn(&shared, is_seed.then_some(address), &welcome, is_seed && takes_all);
+                }
+                Err(Failures(more)) => failures.0.extend(more),
             }
-            Err(failures) => tracing::warn!(
+        }
+        let is_time = warned_at.is_none_or(|at| at.elapsed() >= WARN_INTERVAL);
+        if is_waiting && !has_found && !seeds.is_empty() && is_time {
+            warned_at = Some(Instant::now());
+            tracing::warn!(
                 "no member of the cluster answers: {failures}. Check that one of these addresses is where a member listens \
                  for other nodes"
-            ),
+            );
         }
-        if shared.inbound.credentials().joining.is_empty() {
-            return;
+        if let Some(refusal) = failures.refusal().filter(|_| is_waiting && !has_found) {
+            shared.inbound.still_refused(NOBODY, &refusal);
         }
         tokio::time::sleep(wait.next()).await;
+        if !is_waiting && timeout(ASK_AGAIN_AFTER_MAX, shared.search.notified()).await.is_err() {
+            shared.search.notified().await;
+            wait.reset();
+        }
+    }
+}
+
+/// Takes the addresses from a member's answer. `seed` is the member's address, if the operator has given it. With
+/// `takes_all`, this host also connects to members that it did not know.
+fn learn(shared: &Rc<Shared>, seed: Option<&str>, welcome: &ClientWelcome, takes_all: bool) {
+    if let Some(seed) = seed.filter(|_| !shared.outgoing.borrow().is_connected(welcome.hello.node)) {
+        shared.set_address(welcome.hello.node, seed);
+    }
+    for (node, address) in &welcome.members {
+        let is_known = shared.outgoing.borrow().hear(*node, address);
+        if takes_all && !is_known {
+            shared.set_address(*node, address);
+        }
     }
 }
 

@@ -5,7 +5,7 @@
 //!
 //! The operator may route connections through a tunnel or a proxy, which the peer's own address would bypass. So that
 //! address is used only if the peer has moved: if it has sent another address before, or if it is not found at the
-//! addresses from the host.
+//! addresses from the host. Addresses that other members name are used only in the second case.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -47,6 +47,8 @@ pub(super) struct Whereabouts {
     told: Vec<String>,
     /// The address that the peer sent when it last connected, and when to use it.
     announced: Option<(String, Worth)>,
+    /// The addresses that other members have named for this peer, latest first.
+    heard: Vec<String>,
     /// The address at which the peer last answered, in the form in which it was first given.
     reached: Option<Place>,
     /// The time of the first failed attempt since the last success.
@@ -115,7 +117,7 @@ impl Whereabouts {
         self.reached_at().is_some() && self.reached_at() == place.address
     }
 
-    fn reached_at(&self) -> Option<SocketAddr> {
+    pub(super) fn reached_at(&self) -> Option<SocketAddr> {
         self.reached.as_ref().and_then(|place| place.address)
     }
 
@@ -127,8 +129,24 @@ impl Whereabouts {
 
     /// Returns the address that the peer itself has sent, to try if the peer is not found at those that the `RaftHost`
     /// has given.
-    pub(super) fn last_resort(&self) -> Option<String> {
+    fn last_resort(&self) -> Option<String> {
         self.announced(Worth::LastResort).filter(|address| !self.told.contains(address))
+    }
+
+    /// Records an address that another member has named for this peer.
+    pub(super) fn hear(&mut self, address: &str) {
+        if is_of_use(address) {
+            self.heard.retain(|heard| heard != address);
+            self.heard.insert(0, address.to_owned());
+            self.heard.truncate(TOLD_MAX);
+        }
+    }
+
+    /// Returns the addresses to try if the peer is not found at the [promising](Self::promising) ones.
+    pub(super) fn elsewhere(&self) -> Vec<String> {
+        let own = self.last_resort();
+        let heard = self.heard.iter().filter(|heard| !self.told.contains(heard) && own.as_ref() != Some(*heard));
+        own.iter().chain(heard).cloned().collect()
     }
 
     fn announced(&self, of_worth: Worth) -> Option<String> {
@@ -249,6 +267,16 @@ mod tests {
         assert_eq!((peer.promising(), peer.last_resort()), (vec!["elsewhere:1".to_owned(), proxy.to_owned()], None));
         assert_eq!(peer.announce("a-guess:1".to_owned(), false), Announced::First);
         assert_eq!(peer.last_resort().as_deref(), Some("a-guess:1"));
+    }
+
+    #[test]
+    fn addresses_from_other_members_are_tried_last_and_displace_no_other() {
+        let mut peer = Whereabouts::default();
+        peer.tell("old:1");
+        ["old:1", "0.0.0.0:1", "new:1", "new:1"].into_iter().for_each(|address| peer.hear(address));
+        assert_eq!(peer.elsewhere(), ["new:1"]);
+        (1..100).for_each(|port| peer.hear(&format!("other:{port}")));
+        assert_eq!((peer.promising(), peer.elsewhere().len()), (vec!["old:1".to_owned()], TOLD_MAX));
     }
 
     #[test]

@@ -141,6 +141,7 @@ fn parts() -> Parts {
     let (stopped, stopped_receiver) = watch::channel(None);
     let deaf = Deaf.start();
     let face = NodeFace {
+        conflicts: Arc::new(crate::host::Conflicts::new(crate::clock::Clock::start())),
         latencies: GroupLatencies::default(),
         waiting_for: Box::new(|| None),
         joining: Box::new(Vec::new),

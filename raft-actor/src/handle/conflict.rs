@@ -1,0 +1,86 @@
+//! What a node reports about nodes of other clusters.
+
+use std::fmt;
+
+use raft_consensus::NodeId;
+use serde::Serialize;
+
+use super::RaftAdmin;
+
+/// Another node that this one refuses, or that refuses this one, because the two do not belong to the same cluster.
+///
+/// It prints as a sentence that says what to do.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Conflict {
+    /// The id of the other node. `None` if this node knows only its address.
+    pub node_id: Option<NodeId>,
+    /// What keeps the two nodes apart.
+    pub reason: ConflictReason,
+    /// Whether this node connects to the other one, and is refused. Otherwise only the other one tries to connect.
+    pub refuses_this_node: bool,
+}
+
+/// What keeps two nodes apart. In JSON `other_name`, `other_history` or `other_disk`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ConflictReason {
+    /// Their clusters have different names.
+    OtherName,
+    /// Their clusters have the same name, but were founded, restored or recovered separately.
+    OtherHistory,
+    /// The other node knows this node's id with another data directory.
+    OtherDisk,
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.node_id {
+            Some(id) => write!(f, "node {id}")?,
+            None => f.write_str("a node at an address to join")?,
+        }
+        f.write_str(if self.refuses_this_node { " refuses this node: " } else { " is refused: " })?;
+        f.write_str(match self.reason {
+            ConflictReason::OtherName => {
+                "it belongs to a different cluster with another name. Correct the name (--cluster) or the addresses"
+            }
+            ConflictReason::OtherHistory => {
+                "it belongs to a different cluster of the same name, which was founded, restored or recovered \
+                 separately. Keep one cluster. Start the nodes of the other with empty directories (--join), and add them"
+            }
+            ConflictReason::OtherDisk => {
+                "it knows this id with another data directory. Mount that one, or let this node join with an empty one \
+                 (--join), and add it again through a member (raftctl add)"
+            }
+        })
+    }
+}
+
+impl RaftAdmin {
+    /// Returns the nodes of other clusters that this node has met in the last ten seconds. Empty in a healthy
+    /// installation. Never waits.
+    pub fn conflicts(&self) -> Vec<Conflict> {
+        self.node.conflicts.list()
+    }
+
+    /// Returns whether the [conflicts](Self::conflicts) show that this node is not in the cluster that it is meant for.
+    /// Never waits.
+    ///
+    /// Only nodes count that this one connects to, because they are members or were given at its start. The result is
+    /// true if such a node refuses this one, and this one has no leader. With a leader, it is true if at least as many
+    /// nodes refuse it as its own cluster has, as when each node has restored the same backup. Members from before a
+    /// restore or a recovery do not count then. Such a node still serves requests, but `/health/ready` fails.
+    pub fn is_in_wrong_cluster(&self) -> bool {
+        let status = self.status();
+        let members = [&status.voters[..], &status.learners[..]].concat();
+        self.node.conflicts.is_in_wrong_cluster(&members, status.leader_id.is_some())
+    }
+
+    /// Returns the nodes that have connected to this one since its start, and did not wait to be added when they last did.
+    /// If a node that [joins](crate::HostBuilder::join) has met one, its cluster exists, and must not be founded again.
+    /// Never waits.
+    pub fn members_met(&self) -> Vec<NodeId> {
+        self.node.conflicts.members_met()
+    }
+}

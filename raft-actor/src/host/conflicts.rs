@@ -1,0 +1,250 @@
+//! Remembers which hosts belong to another cluster than this one, so that the operator learns of it.
+//!
+//! Refusals keep clusters apart, but each side may go on serving. So a host reports whom it refuses and who refuses it.
+//! Nothing is stored: refused hosts try again as long as they run, so a conflict returns after a restart, and ends soon
+//! after its cause. Nothing here affects safety. It only changes what this host reports.
+//!
+//! Any program may connect and be refused, and that must not make a healthy node unready. So only hosts that this one
+//! connects to, because its log or its operator names them, can show that it is in the wrong cluster:
+//! [`is_in_wrong_cluster`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use raft_consensus::{NodeId, Time};
+
+use crate::clock::Clock;
+use crate::handle::{Conflict, ConflictReason};
+use crate::transport::{Credentials, Refusal};
+
+/// Maximum number of hosts in each list.
+const HOSTS_MAX: usize = 64;
+/// How long a refusal counts. A refused host tries again much more often, as long as it runs.
+const COUNTS_FOR: Duration = Duration::from_secs(10);
+/// How long a host that refuses this one has to introduce itself, and to show that its cluster is the older one.
+const INTRODUCES_WITHIN: Duration = Duration::from_secs(3);
+
+/// The conflicts of a host with others. Any thread may use this.
+#[derive(Debug)]
+pub(crate) struct Conflicts {
+    state: Mutex<State>,
+    clock: Clock,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The hosts that refuse this one. Zero stands for a host whose id is unknown.
+    refusing: BTreeMap<NodeId, Record>,
+    /// The hosts that this one refuses. The list is separate, so that unknown hosts cannot fill the other one.
+    refused: BTreeMap<NodeId, Record>,
+    /// The admitted hosts that waited for no group when they last connected.
+    members: BTreeSet<NodeId>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Record {
+    reason: ConflictReason,
+    first: Time,
+    last: Time,
+    /// Whether the other host's latest configuration has a lower index than ours. A restore or a recovery appends a
+    /// configuration, so this is true of the members from before it.
+    is_older: bool,
+}
+
+impl Record {
+    fn counts(&self, now: Time) -> bool {
+        now.since(self.last) < COUNTS_FOR
+    }
+}
+
+fn note(list: &mut BTreeMap<NodeId, Record>, node: NodeId, reason: ConflictReason, is_older: bool, now: Time) {
+    list.retain(|_, record| record.counts(now));
+    let first = list.remove(&node).filter(|before| before.reason == reason).map_or(now, |before| before.first);
+    if list.len() < HOSTS_MAX {
+        list.insert(node, Record { reason, first, last: now, is_older });
+    }
+}
+
+fn reason_of(refusal: &Refusal) -> Option<ConflictReason> {
+    match refusal {
+        Refusal::Cluster { .. } => Some(ConflictReason::OtherName),
+        Refusal::Incarnation => Some(ConflictReason::OtherHistory),
+        Refusal::Wiped { .. } => Some(ConflictReason::OtherDisk),
+        // These say nothing about the cluster that a host belongs to.
+        Refusal::Target { .. }
+        | Refusal::Identity { .. }
+        | Refusal::Busy
+        | Refusal::Crowded
+        | Refusal::Unencrypted
+        | Refusal::Certificate { .. }
+        | Refusal::Version { .. } => None,
+    }
+}
+
+impl Conflicts {
+    pub(crate) fn new(clock: Clock) -> Self {
+        Self { state: Mutex::default(), clock }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // Each record stands alone, so continue with a poisoned mutex.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records this host's verdict on another one that has connected. `ours` returns the credentials of this host.
+    pub(super) fn judged(
+        &self,
+        node: NodeId,
+        theirs: &Credentials,
+        verdict: &Result<(), Refusal>,
+        ours: impl FnOnce() -> Credentials,
+    ) {
+        match verdict.as_ref().map_err(reason_of) {
+            Ok(()) => {
+                let members = &mut self.state().members;
+                members.remove(&node);
+                if theirs.joining.is_empty() && members.len() < HOSTS_MAX {
+                    members.insert(node);
+                }
+            }
+            // A member with a new disk is reported as a newcomer.
+            Err(None | Some(ConflictReason::OtherDisk)) => {}
+            Err(Some(reason)) => {
+                let is_older = theirs.configured.values().max() < ours().configured.values().max();
+                note(&mut self.state().refused, node, reason, is_older, self.clock.now());
+            }
+        }
+    }
+
+    /// Records that another host refuses this one.
+    pub(super) fn refused_by(&self, node: NodeId, refusal: &Refusal) {
+        if let Some(reason) = reason_of(refusal) {
+            note(&mut self.state().refusing, node, reason, false, self.clock.now());
+        }
+    }
+
+    /// Records that another host has admitted this one.
+    pub(super) fn admitted_by(&self, node: NodeId) {
+        self.state().refusing.remove(&node);
+    }
+
+    /// Returns the present conflicts, first those in which this host is refused.
+    pub(crate) fn list(&self) -> Vec<Conflict> {
+        self.state().list(self.clock.now())
+    }
+
+    /// Returns the hosts that have connected to this one as members of a cluster.
+    pub(crate) fn members_met(&self) -> Vec<NodeId> {
+        self.state().members.iter().copied().collect()
+    }
+
+    /// See [`is_in_wrong_cluster`].
+    pub(crate) fn is_in_wrong_cluster(&self, members: &[NodeId], has_leader: bool) -> bool {
+        is_in_wrong_cluster(&self.state(), members, has_leader, self.clock.now())
+    }
+}
+
+impl State {
+    fn refuses(&self, node: NodeId, now: Time) -> Option<&Record> {
+        self.refusing.get(&node).filter(|record| record.counts(now))
+    }
+
+    fn list(&self, now: Time) -> Vec<Conflict> {
+        let is_listed = |node, record: &Record| self.refuses(node, now).is_some_and(|by| by.reason == record.reason);
+        let refusing = self.refusing.iter().map(|(node, record)| (*node, record, true));
+        let refused = self.refused.iter().map(|(node, record)| (*node, record, false));
+        let all = refusing.chain(refused.filter(|(node, record, _)| !is_listed(*node, record)));
+        let conflict = |(node, record, refuses_this_node): (NodeId, &Record, bool)| Conflict {
+            node_id: (node.get() != 0).then_some(node),
+            reason: record.reason,
+            refuses_this_node,
+        };
+        all.filter(|(_, record, _)| record.counts(now)).map(conflict).collect()
+    }
+}
+
+/// Returns whether a host is probably in another cluster than its operator means. `members`: those of its group.
+///
+/// A host without a leader serves nothing anyway, so any refusal is the likely reason. A host with a leader is in the
+/// wrong cluster if its rivals are at least as many as the members on its side. A rival refuses this host under the same
+/// name of the cluster, and is not known to be older. So of nodes that were each restored, or have each founded a cluster,
+/// at most one stays ready, and old members do not make a restored node unready.
+fn is_in_wrong_cluster(state: &State, members: &[NodeId], has_leader: bool, now: Time) -> bool {
+    let mut refusing = state.refusing.iter().filter(|(_, record)| record.counts(now));
+    if !has_leader {
+        return refusing.next().is_some();
+    }
+    let is_rival = |(node, record): &(&NodeId, &Record)| {
+        let met = state.refused.get(node).filter(|met| met.counts(now) && met.reason == record.reason);
+        record.reason != ConflictReason::OtherName
+            && met.map_or(now.since(record.first) >= INTRODUCES_WITHIN, |met| !met.is_older)
+    };
+    let own_side = members.iter().filter(|member| state.refuses(**member, now).is_none()).count();
+    refusing.filter(is_rival).count() >= own_side.max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::handle::ConflictReason::{OtherHistory, OtherName};
+
+    fn at(seconds: u64) -> Time {
+        Time::from_millis(seconds * 1_000)
+    }
+
+    /// Returns the state of a host that refuses these hosts, and is refused by them.
+    fn apart_from(others: &[u64], are_older: bool) -> State {
+        let mut state = State::default();
+        for other in others {
+            note(&mut state.refusing, NodeId::new(*other), OtherHistory, false, at(0));
+            note(&mut state.refused, NodeId::new(*other), OtherHistory, are_older, at(0));
+        }
+        state
+    }
+
+    fn is_wrong(state: &State, members: &[u64], seconds: u64) -> bool {
+        let members: Vec<NodeId> = members.iter().copied().map(NodeId::new).collect();
+        is_in_wrong_cluster(state, &members, true, at(seconds))
+    }
+
+    #[test]
+    fn nodes_that_each_serve_alone_are_in_the_wrong_cluster_until_the_others_stop() {
+        for others in [&[2][..], &[2, 3]] {
+            let state = apart_from(others, false);
+            assert!(is_wrong(&state, &[1], 1));
+            assert_eq!(state.list(at(1)).len(), others.len());
+            assert!(!is_wrong(&state, &[1], 10) && state.list(at(10)).is_empty());
+        }
+    }
+
+    #[test]
+    fn old_members_are_reported_and_leave_a_restored_node_ready() {
+        let state = apart_from(&[2, 3], true);
+        assert_eq!((is_wrong(&state, &[1], 5), state.list(at(5)).len()), (false, 2));
+    }
+
+    #[test]
+    fn one_foreign_member_leaves_the_majority_ready_and_explains_a_missing_leader() {
+        let state = apart_from(&[3], false);
+        assert!(!is_wrong(&state, &[1, 2, 3], 5));
+        assert!(is_in_wrong_cluster(&state, &[], false, at(5)));
+    }
+
+    #[test]
+    fn a_host_that_does_not_introduce_itself_becomes_a_rival_unless_its_cluster_has_another_name() {
+        for (reason, is_rival) in [(OtherHistory, true), (OtherName, false)] {
+            let mut state = State::default();
+            (0..=3).for_each(|second| note(&mut state.refusing, NodeId::new(2), reason, false, at(second)));
+            assert_eq!((is_wrong(&state, &[1], 2), is_wrong(&state, &[1], 3)), (false, is_rival));
+        }
+    }
+
+    #[test]
+    fn hosts_that_only_connect_make_no_node_unready_and_take_bounded_memory() {
+        let mut state = State::default();
+        (2..1_000).for_each(|node| note(&mut state.refused, NodeId::new(node), OtherHistory, false, at(0)));
+        assert_eq!(state.list(at(5)).len(), HOSTS_MAX);
+        assert!(!is_wrong(&state, &[1], 5) && !is_in_wrong_cluster(&state, &[], false, at(5)));
+    }
+}
