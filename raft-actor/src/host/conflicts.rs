@@ -16,7 +16,8 @@ use raft_consensus::{NodeId, Time};
 
 use crate::clock::Clock;
 use crate::handle::{Conflict, ConflictReason};
-use crate::transport::{Credentials, Refusal};
+use crate::recovery::identity::is_founding;
+use crate::transport::{Credentials, Hello, Incarnation, Refusal};
 
 /// Maximum number of hosts in each list.
 const HOSTS_MAX: usize = 64;
@@ -47,8 +48,7 @@ struct Record {
     reason: ConflictReason,
     first: Time,
     last: Time,
-    /// Whether the other host's latest configuration has a lower index than ours. A restore or a recovery appends a
-    /// configuration, so this is true of the members from before it.
+    /// Whether the other host [is from before](is_from_before) a restore or a recovery of this one.
     is_older: bool,
 }
 
@@ -64,6 +64,18 @@ fn note(list: &mut BTreeMap<NodeId, Record>, node: NodeId, reason: ConflictReaso
     if list.len() < HOSTS_MAX {
         list.insert(node, Record { reason, first, last: now, is_older });
     }
+}
+
+/// Returns whether the first host is probably a member from before a restore or a recovery of the second one. Either begins
+/// an incarnation that is no founding, and appends a configuration.
+fn is_from_before(theirs: (&Hello, &Credentials), ours: (&Hello, &Credentials)) -> bool {
+    let age = |(hello, credentials): (&Hello, &Credentials)| {
+        let is_begun_anew =
+            |incarnation| incarnation != Incarnation::default() && !is_founding(incarnation, &hello.cluster);
+        let is_begun_anew = is_begun_anew(hello.incarnation) || is_begun_anew(credentials.incarnation);
+        (is_begun_anew, credentials.configured.values().max().copied())
+    };
+    age(theirs) < age(ours)
 }
 
 fn reason_of(refusal: &Refusal) -> Option<ConflictReason> {
@@ -92,14 +104,15 @@ impl Conflicts {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records this host's verdict on another one that has connected. `ours` returns the credentials of this host.
-    pub(super) fn judged(
+    /// Records this host's verdict on another one that has connected. `ours` returns how this host introduces itself.
+    pub(super) fn judged<'a>(
         &self,
-        node: NodeId,
+        hello: &Hello,
         theirs: &Credentials,
         verdict: &Result<(), Refusal>,
-        ours: impl FnOnce() -> Credentials,
+        ours: impl FnOnce() -> (&'a Hello, Credentials),
     ) {
+        let node = hello.node;
         match verdict.as_ref().map_err(reason_of) {
             Ok(()) => {
                 let members = &mut self.state().members;
@@ -111,7 +124,8 @@ impl Conflicts {
             // A member with a new disk is reported as a newcomer.
             Err(None | Some(ConflictReason::OtherDisk)) => {}
             Err(Some(reason)) => {
-                let is_older = theirs.configured.values().max() < ours().configured.values().max();
+                let (own, ours) = ours();
+                let is_older = is_from_before((hello, theirs), (own, &ours));
                 note(&mut self.state().refused, node, reason, is_older, self.clock.now());
             }
         }

@@ -245,7 +245,7 @@ impl Inbound for HostInbound {
 
     fn admit_with(&self, hello: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
         let verdict = self.gate.admit(hello, credentials);
-        self.conflicts.judged(hello.node, credentials, &verdict, || self.gate.credentials());
+        self.conflicts.judged(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
         if verdict.is_ok() {
             self.labels.learn(hello.node, &credentials.labels, || self.gate.others());
             let met = PeerMet { peer: hello.node, directory: hello.directory };
