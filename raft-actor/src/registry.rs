@@ -47,8 +47,13 @@ impl<K: Eq + Hash + Ord + Clone, V: Clone> Registry<K, V> {
 
     /// Returns the values in the order of their keys, so that each iteration has the same order.
     pub(crate) fn values(&self) -> Vec<V> {
+        self.entries().into_iter().map(|(_, value)| value).collect()
+    }
+
+    /// Like [`values`](Self::values), with the keys.
+    pub(crate) fn entries(&self) -> Vec<(K, V)> {
         let mut all: Vec<(K, V)> = self.map.iter().map(|entry| (entry.key().clone(), entry.value().clone())).collect();
         all.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-        all.into_iter().map(|(_, value)| value).collect()
+        all
     }
 }

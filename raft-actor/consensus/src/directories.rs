@@ -12,21 +12,27 @@
 //!   be outdated: the server may have been removed and added again since.
 //!
 //! A server that has lost its disk can vote again only after membership changes: it is removed, and then added again
-//! with its new disk.
+//! with its new disk. Learners are tied to no disk, because they promise nothing that counts.
+//!
+//! The first members of a group are not recorded in its first configuration, because that is written before they have
+//! connected to each other. Until a later configuration records them, both sides apply a rule of their own:
+//!
+//! - The other members count such a voter only with the disk to which their hosts have [bound](crate::Raft::bind) it in
+//!   this group. A host stores that disk when it first meets the voter.
+//! - A disk that has [joined](crate::Raft::set_joined) the group is not the disk of a first member. So while its log
+//!   names it as a voter without a record, it neither votes nor campaigns, and acknowledges only committed entries. This
+//!   protects members that have never met the old disk.
 //!
 //! # Why this is safe
 //!
 //! All members count a server as a voter because of the same log entry, and that entry also names the server's disk.
 //! Before that entry, no member counts the server, whichever disk it has. After that entry, every member counts the
-//! server only with the recorded disk. If the entry is rolled back, so is its record of the disk. The old voters of a
-//! joint configuration may have no record, but every decision then also needs a majority of the new voters, and all of
-//! their disks are recorded.
+//! server only with the recorded disk. If the entry is rolled back, so is its record of the disk.
 //!
-//! The founders of a cluster are not recorded in the first configuration, because it is written before they have
-//! connected to each other. They learn each other's disks by other means, before any of them votes
-//! ([`Start::suffrage`](crate::Start)). A server that joins later knows them from the configuration that gave it its
-//! vote. A voter without a record, as a founder or because an earlier version wrote the configuration, counts with any
-//! disk. Then the only protection is that this process's `RaftHost` decides which servers may connect.
+//! A voter gets another disk only after a configuration was committed in which it has no vote. A member that lacks this
+//! configuration still counts the voter. If it knows the old disk, it ignores the new one. If not, the voter is a first
+//! member, and the new disk refuses its vote in any case: either its log still ends before that configuration, and it has
+//! joined, or its log is newer than the candidate's (§5.4.1).
 
 use std::collections::BTreeMap;
 
@@ -37,13 +43,17 @@ use crate::{Configuration, DirectoryId, NodeId};
 pub(crate) struct Directories {
     own: Option<DirectoryId>,
     met: BTreeMap<NodeId, DirectoryId>,
+    /// The disks with which servers count as long as they are voters without a record.
+    bound: BTreeMap<NodeId, DirectoryId>,
+    /// Whether this member's disk has joined the group, so that it is not the disk of a first member.
+    pub(crate) has_joined: bool,
 }
 
 impl Directories {
     pub(crate) fn new(id: NodeId, own: Option<DirectoryId>) -> Self {
         let mut met = BTreeMap::new();
         met.extend(own.map(|own| (id, own)));
-        Self { own, met }
+        Self { own, met, ..Self::default() }
     }
 
     /// Records that a server has connected with this disk. Returns whether it had connected with another disk before.
@@ -51,23 +61,37 @@ impl Directories {
         self.met.insert(id, directory).is_some_and(|before| before != directory)
     }
 
-    /// Returns whether the votes and acknowledgements of server `id` must not count: the configuration records a disk
-    /// for it, but the server has not connected with that disk, or has connected with another one since.
-    pub(crate) fn is_other(&self, id: NodeId, configuration: &Configuration) -> bool {
-        configuration.directories.get(&id).is_some_and(|recorded| self.met.get(&id) != Some(recorded))
+    /// Sets the disk with which a server counts as long as it is a voter without a record.
+    pub(crate) fn bind(&mut self, id: NodeId, directory: DirectoryId) {
+        self.bound.insert(id, directory);
     }
 
-    /// Records in `configuration` the disks of all voters whose disk is known. Returns whether every voter now has a
-    /// record. A member that was started without an id for its own disk records nothing and returns true, so that no
-    /// membership change waits for records.
+    /// Returns whether the votes and acknowledgements of server `id` must not count: it is a voter that is tied to a
+    /// disk, but it has not connected with that disk, or has connected with another one since.
+    pub(crate) fn is_other(&self, id: NodeId, configuration: &Configuration) -> bool {
+        let tied = configuration.directories.get(&id).or_else(|| self.bound.get(&id));
+        tied.is_some_and(|tied| self.met.get(&id) != Some(tied)) && configuration.is_voter(id)
+    }
+
+    /// Returns whether `configuration` gives this member, `own`, the vote of a first member whose disk it is not.
+    pub(crate) fn has_vote_of_founder(&self, own: NodeId, configuration: &Configuration) -> bool {
+        self.has_joined && configuration.is_voter(own) && !configuration.directories.contains_key(&own)
+    }
+
+    /// Records in `configuration` the disks of all voters whose disk is known. A server that gets its vote with this
+    /// configuration is recorded with the disk that has caught up, whichever disk it had as a voter before.
+    ///
+    /// Returns whether every voter now has a record. A member that was started without an id for its own disk records
+    /// nothing and returns true, so that no membership change waits for records.
     pub(crate) fn record(&self, configuration: &mut Configuration) -> bool {
         if self.own.is_none() {
             return true;
         }
         for voter in &configuration.voters {
-            if let Some(directory) = self.met.get(voter) {
-                configuration.directories.entry(*voter).or_insert(*directory);
-            }
+            let is_promoted = configuration.is_joint() && !configuration.voters_outgoing.contains(voter);
+            let tied = configuration.directories.remove(voter).or_else(|| self.bound.get(voter).copied());
+            let directory = tied.filter(|_| !is_promoted).or_else(|| self.met.get(voter).copied());
+            configuration.directories.extend(directory.map(|directory| (*voter, directory)));
         }
         configuration.voters.iter().all(|voter| configuration.directories.contains_key(voter))
     }
@@ -106,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_without_a_recorded_disk_counts_with_any() {
+    fn a_voter_that_is_tied_to_no_disk_counts_with_any() {
         assert!(!directories(&[(2, 22)]).is_other(id(2), &configuration([1, 2])));
         let mut unknown = configuration([1, 2]);
         assert!(
@@ -114,6 +138,41 @@ mod tests {
             "a member without a disk id records nothing and waits for nothing"
         );
         assert_eq!(unknown, configuration([1, 2]));
+    }
+
+    #[test]
+    fn a_first_member_counts_and_is_recorded_with_the_disk_to_which_it_is_bound() {
+        let (mut directories, mut first) = (directories(&[(2, 23)]), configuration([1, 2]));
+        directories.bind(id(2), DirectoryId(22));
+        assert!(directories.is_other(id(2), &first));
+        directories.record(&mut first);
+        assert_eq!(first.directories[&id(2)], DirectoryId(22));
+        directories.meet(id(2), DirectoryId(22));
+        assert!(!directories.is_other(id(2), &configuration([1, 2])));
+    }
+
+    #[test]
+    fn a_learner_may_have_any_disk_and_is_promoted_with_the_one_that_caught_up() {
+        let mut directories = directories(&[(2, 23)]);
+        directories.bind(id(2), DirectoryId(22));
+        let old = [(id(2), DirectoryId(22))].into();
+        let demoted = Configuration { learners: [id(2)].into(), directories: old, ..configuration([1]) };
+        assert!(!directories.is_other(id(2), &demoted));
+        let (voters_outgoing, old) = (demoted.voters, demoted.directories);
+        let mut joint = Configuration { voters_outgoing, directories: old, ..configuration([1, 2]) };
+        assert!(directories.record(&mut joint));
+        assert_eq!(joint.directories[&id(2)], DirectoryId(23));
+    }
+
+    #[test]
+    fn a_disk_that_has_joined_never_has_the_vote_of_a_first_member() {
+        let (mut directories, mut first) = (directories(&[(2, 22)]), configuration([1, 2]));
+        assert!(!directories.has_vote_of_founder(id(1), &first), "it has founded the group");
+        directories.has_joined = true;
+        assert!(directories.has_vote_of_founder(id(1), &first));
+        assert!(!directories.has_vote_of_founder(id(1), &configuration([2])), "it was removed");
+        directories.record(&mut first);
+        assert!(!directories.has_vote_of_founder(id(1), &first), "it was added again");
     }
 
     #[test]

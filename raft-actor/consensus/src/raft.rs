@@ -10,6 +10,7 @@ use crate::{
     RequestVoteReply, Role, Settings, SnapshotMeta, Term, Time, TransferOutcome, TransferRefusal, election, membership,
 };
 
+mod disks;
 mod room;
 mod snapshots;
 mod view;

@@ -137,10 +137,15 @@ impl Shared {
     /// Returns whether this member's votes may count: it has the right to vote, and still the disk with which it got
     /// its vote.
     pub(crate) fn has_suffrage(&self) -> bool {
-        self.suffrage && !self.has_other_directory(self.id)
+        self.suffrage && !self.has_other_directory(self.id) && !self.has_vote_of_founder()
     }
 
-    /// Returns whether the latest configuration records another disk for this server than its current one.
+    /// Returns whether the latest configuration gives this member the vote of a first member whose disk it has replaced.
+    pub(crate) fn has_vote_of_founder(&self) -> bool {
+        self.directories.has_joined && self.directories.has_vote_of_founder(self.id, self.log.configuration())
+    }
+
+    /// Returns whether this server is a voter that is tied to another disk than its current one.
     pub(crate) fn has_other_directory(&self, id: NodeId) -> bool {
         self.directories.is_other(id, self.log.configuration())
     }

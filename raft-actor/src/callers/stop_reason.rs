@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_consensus::LogIndex;
+use raft_consensus::{LogIndex, NodeId};
 
 use crate::log_storage::LogError;
 use crate::state_machine::{MachineError, SnapshotError};
@@ -46,10 +46,28 @@ pub enum StopReason {
         /// A description of what was found, with the values.
         violation: Arc<str>,
     },
+    /// The node has founded a cluster alone on an empty directory, although it is a member of an existing one. It does
+    /// not start on this directory again.
+    #[error("{}", second_founding(*member))]
+    SecondFounding {
+        /// A member of the existing cluster.
+        member: NodeId,
+    },
     /// A part of the node ended without a reason: it panicked, or its thread was ended.
     #[error("its {part} ended unexpectedly; the log of the process says why. Restart the node")]
     Lost {
         /// The name of the part of the node that ended, such as `state machine`.
         part: &'static str,
     },
+}
+
+/// Returns the explanation for a node that has founded a second cluster. `member` belongs to the existing one.
+pub(crate) fn second_founding(member: NodeId) -> String {
+    format!(
+        "it has founded a new cluster on an empty directory, but it is a member of an existing one, as node {member} is. \
+         The existing cluster has nothing that was written here. If the volume with the old directory is only missing, \
+         bring it back. Otherwise empty the directory, start this node with --join and the address of node {member}, and \
+         add it again (raftctl add). If the new cluster is the right one, stop the members of the old one, and run raftctl \
+         recover on this directory"
+    )
 }

@@ -1,6 +1,6 @@
 //! The actor that owns the parts of a host, and takes them down in order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -38,10 +38,10 @@ pub(crate) struct Shutdown {
     pub(crate) reason: StopReason,
 }
 
-/// Closes the connections with these hosts.
+/// Closes the connections with these hosts. Connects again to those that have an address here.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct Disconnect(pub(super) BTreeSet<NodeId>);
+pub(super) struct Disconnect(pub(super) BTreeMap<NodeId, Option<String>>);
 
 /// Runs a function on the host's actor. Once the host is stopping, the function is dropped instead.
 #[derive(Message)]
@@ -135,8 +135,12 @@ impl Handler<Disconnect> for HostActor {
     type Result = ();
 
     fn handle(&mut self, Disconnect(hosts): Disconnect, _: &mut Context<Self>) {
-        if let Some(outbound) = &self.outbound {
-            hosts.into_iter().for_each(|host| outbound.forget(host));
+        let Some(outbound) = &self.outbound else { return };
+        for (host, address) in hosts {
+            outbound.forget(host);
+            let addresses =
+                address.iter().flat_map(|address| [address].into_iter().chain(self.resources.peers.get(&host)));
+            addresses.filter(|address| !address.is_empty()).for_each(|address| outbound.set_address(host, address));
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::prelude::*;
 use litemap::LiteMap;
@@ -27,6 +28,9 @@ use crate::node::{MembersChanged, Timer, Turns};
 use crate::tasks::spawn;
 use crate::transport::Hello;
 
+/// Maximum delay between two attempts of other hosts to connect for which a single founder waits.
+const LISTEN_MAX: Duration = Duration::from_secs(10);
+
 /// Starts a host on this thread, without running any group, and without [connecting](HostActor::connect) it to others.
 /// `own_thread` is this thread if it has to end together with the host.
 pub(super) fn assemble(
@@ -36,13 +40,18 @@ pub(super) fn assemble(
     own_thread: Option<NodeThread>,
 ) -> Result<RaftHost, StartError> {
     let node = builder.node.expect("validated before");
+    let founders = builder.founders();
     let transport = builder.transport.take().expect("validated before");
     let clock = builder.clock.take().unwrap_or_else(Clock::start);
-    let (seed, founders, placement) = (builder.draw_seed(), builder.founders(), builder.placement.clone());
+    let (seed, placement) = (builder.draw_seed(), builder.placement.clone());
     if !placement.busy_poll_limit().is_zero() {
         spawn(busy_poll(placement.busy_poll_limit()));
     }
-    let gate = new_gate(&builder, transport.address(), &mut opened);
+    let gate = new_gate(&builder, &founders, transport.address(), &mut opened);
+    // Half as much again leaves time for the connection itself.
+    let listens_for =
+        if opened.must_listen { transport.reconnect_delay_max().min(LISTEN_MAX) * 3 / 2 } else { Duration::ZERO };
+    gate.set_listening(!listens_for.is_zero());
     let FoundGroups { states, addresses } = find_groups(&mut opened, only_group, &gate)?;
     let inbound = Arc::new(HostInbound::new(gate, clock.clone(), std::mem::take(&mut builder.labels)));
     let machine_thread = match placement.is_apply_inline() {
@@ -80,7 +89,7 @@ pub(super) fn assemble(
             alarm: resources.timer.alarm(address.clone().recipient()),
             resources,
             inbound,
-            transport: Some(ReadyTransport { transport, addresses }),
+            transport: Some(ReadyTransport { transport, addresses, listens_for }),
             outbound: None,
             storage,
             groups: BTreeMap::new(),
@@ -99,7 +108,7 @@ pub(super) fn assemble(
 }
 
 /// Returns the gate, which admits other hosts. `address` is where the transport listens.
-fn new_gate(builder: &HostBuilder, address: String, opened: &mut Opened) -> Gate {
+fn new_gate(builder: &HostBuilder, founders: &BTreeMap<NodeId, String>, address: String, opened: &mut Opened) -> Gate {
     let node = opened.home.node;
     let hello = Hello {
         node,
@@ -110,8 +119,12 @@ fn new_gate(builder: &HostBuilder, address: String, opened: &mut Opened) -> Gate
         // hosts cannot use, such as `0.0.0.0`.
         address: builder.peers.get(&node).cloned().unwrap_or(address),
     };
-    let founders = collect(builder.founders().into_keys());
-    Gate::new(hello, founders, opened.identity.clone(), opened.directory.take())
+    Gate::new(
+        hello,
+        collect(founders.keys().copied()),
+        (opened.identity.clone(), opened.origin.clone()),
+        opened.directory.take(),
+    )
 }
 
 /// The groups in a host's log.
@@ -143,6 +156,7 @@ fn find_groups(opened: &mut Opened, only_group: Option<GroupId>, gate: &Gate) ->
             // It is not known yet which configurations are committed. So include the members of all of them.
             members: log.members_from(LogIndex::ZERO),
             latest: log.configured_at().index,
+            voters: &latest.voters | &latest.voters_outgoing,
             directories: latest.directories.clone(),
             // The transport gets the addresses later, when it starts.
             addresses: BTreeMap::new(),

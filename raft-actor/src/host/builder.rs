@@ -40,6 +40,8 @@ pub struct HostBuilder {
     /// A peer that was listed with two addresses.
     listed_twice: Option<NodeId>,
     join: bool,
+    /// Whether the host founds a cluster alone, also on a directory that has waited to join one.
+    pub(super) founds_alone: bool,
     pub(super) labels: Labels,
     pub(super) member: MemberOptions,
     pub(super) placement: Placement,
@@ -61,6 +63,7 @@ impl Default for HostBuilder {
             peers: BTreeMap::new(),
             listed_twice: None,
             join: false,
+            founds_alone: false,
             labels: Labels::new(),
             member: MemberOptions::default(),
             placement: Placement::default(),
@@ -153,6 +156,17 @@ impl HostBuilder {
         self
     }
 
+    /// Founds a cluster with this host as its only member, whatever [`join`](HostBuilder::join) and
+    /// [`peers`](HostBuilder::peers) say. The directory must be empty, or have waited with `join` without getting an entry.
+    /// On any other directory, the host starts as usual.
+    ///
+    /// Start every host with `join` all its life, and one of them once with this as well. Then no host founds a second
+    /// cluster because its disk is lost or not mounted.
+    pub fn found(mut self) -> Self {
+        self.founds_alone = true;
+        self
+    }
+
     /// Gives this host a label, such as `zone` with the value `b`. The other hosts can read it with
     /// [`RaftAdmin::labels`](crate::RaftAdmin::labels). The framework does nothing else with it.
     ///
@@ -207,7 +221,13 @@ impl HostBuilder {
 
     /// Returns the first members of the cluster. Empty if this host joins a cluster instead of founding it.
     pub(super) fn founders(&self) -> BTreeMap<NodeId, String> {
-        if self.join { BTreeMap::new() } else { self.peers.clone() }
+        match (self.node, &self.transport) {
+            (Some(node), Some(transport)) if self.founds_alone => {
+                [(node, self.peers.get(&node).cloned().unwrap_or_else(|| transport.address()))].into()
+            }
+            _ if self.join => BTreeMap::new(),
+            _ => self.peers.clone(),
+        }
     }
 
     /// Returns the settings for lease reads with which the cluster is founded. `None` if it has no lease reads.
@@ -248,7 +268,7 @@ impl HostBuilder {
         let member = self.member.for_only_group();
         member.check(transport.message_bytes_max())?;
         member.check_lease_reads()?;
-        if !self.join && !self.peers.contains_key(&node) {
+        if !self.join && !self.founds_alone && !self.peers.contains_key(&node) {
             return Err(StartError::NotAPeer { node, peers: self.peers.keys().map(|peer| peer.get()).collect() });
         }
         Ok(())

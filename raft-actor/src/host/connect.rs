@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use raft_consensus::NodeId;
 
 use super::StartError;
 use super::actor::HostActor;
+use crate::tasks::spawn;
 use crate::transport::{Inbound, Transport};
 
 /// A transport that has not started yet.
@@ -14,12 +16,14 @@ pub(super) struct ReadyTransport {
     pub(super) transport: Box<dyn Transport>,
     /// The addresses of other hosts in the log of this one.
     pub(super) addresses: BTreeMap<NodeId, String>,
+    /// How long this host, a single founder, listens for members of an existing cluster before it serves.
+    pub(super) listens_for: Duration,
 }
 
 impl HostActor {
     /// Starts the transport, so that other hosts can reach this one. Does nothing if it was started before.
     pub(super) fn connect(&mut self) -> Result<(), StartError> {
-        let Some(ReadyTransport { transport, addresses }) = self.transport.take() else { return Ok(()) };
+        let Some(ReadyTransport { transport, addresses, listens_for }) = self.transport.take() else { return Ok(()) };
         let (node, address) = (self.resources.node, transport.address());
         let gate = &self.inbound.gate;
         let outbound = transport
@@ -32,8 +36,19 @@ impl HostActor {
                 outbound.set_address(*peer, address);
             }
         }
-        if !gate.has_suffrage() {
-            let waiting_for = gate.waiting_for();
+        if !listens_for.is_zero() {
+            tracing::info!(%node, "founds a new cluster alone, unless a member of an existing one connects within {listens_for:?}");
+            let (inbound, clock) = (Arc::downgrade(&self.inbound), self.resources.clock.clone());
+            spawn(async move {
+                clock.sleep(listens_for).await;
+                if let Some(inbound) = inbound.upgrade() {
+                    inbound.gate.set_listening(false);
+                    inbound.tell_groups();
+                }
+            });
+        }
+        let waiting_for = gate.waiting_for();
+        if !waiting_for.is_empty() {
             tracing::info!(%node, ?waiting_for, "a new cluster begins when all its first members have met; waiting for these");
         }
         self.outbound = Some(outbound);

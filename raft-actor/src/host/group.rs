@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use actix::WeakRecipient;
 use actix::prelude::*;
-use raft_consensus::{GroupId, Raft, Start, Upkeep};
+use raft_consensus::{GroupId, LogPosition, Raft, Start, Upkeep};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostHold, RunningGroup};
@@ -23,7 +23,7 @@ use crate::handle::{
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogClient};
-use crate::node::{Front, Machine, NodeParts, Peers, RaftNode, StopNode, SuffrageGranted};
+use crate::node::{Front, Machine, NodeParts, Peers, RaftNode, StopNode};
 use crate::replication::{SnapshotPace, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{Feedback, MachineParts, SharedSessions, StateMachine, StateMachineActor};
@@ -82,12 +82,8 @@ impl HostActor {
         let started = self.start_node(host, new);
         let node = started.node;
         self.inbound.groups.insert(group, node.clone());
-        self.inbound.tell_met(&node);
-        // This host may have become allowed to vote while the node was being created. The node could not be told at
-        // that time, so tell it now.
-        if self.inbound.gate.has_suffrage() {
-            node.do_send(SuffrageGranted);
-        }
+        // This host may have become allowed to vote while the node was being created, so tell it that as well.
+        self.inbound.tell_group(group, &node);
         self.resources.groups.has_started(group);
         let (control, has_stopped, stopped): (Arc<dyn HostControl>, _, _) = match lifetime {
             Lifetime::WithHost => (Arc::clone(&hold) as _, hold.stopped.clone(), None),
@@ -136,18 +132,23 @@ impl HostActor {
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let (resources, gate) = (&self.resources, &self.inbound.gate);
         let clock = resources.clock.clone();
-        let raft = Raft::new(Start {
+        if recovered.log.last() == LogPosition::ZERO && recovered.hard_state.damage.is_none() {
+            gate.joins(group);
+        }
+        let suffrage = gate.suffrage(group);
+        let mut raft = Raft::new(Start {
             id: resources.node,
             settings: config.settings,
             hard_state: recovered.hard_state,
             log: recovered.log,
             snapshot: snapshots.newest().map(|file| file.meta().clone()),
             applied: loaded.covered.position.index,
-            suffrage: gate.has_suffrage(),
+            suffrage: suffrage.is_granted,
             directory: Some(gate.hello().directory),
             seed,
             now: clock.now(),
         });
+        raft.set_joined(suffrage.has_joined);
         let versions = (loaded.sessions.version(), machine.version);
         let (front, status) = self.new_front(group, &raft, versions, machine.queue);
         let (subscriptions, events) = (front.subscriptions.clone(), front.events.clone());

@@ -8,18 +8,16 @@ use actix::{Addr, Handler};
 use litemap::LiteMap;
 use raft_consensus::{GroupId, Message, MovedServer, NodeId, Time};
 
-use super::actor::{Disconnect, HostActor};
+use super::actor::{Disconnect, HostActor, Shutdown};
 use super::conflicts::Conflicts;
-use super::gate::{Gate, Sender};
+use super::gate::{Gate, Orders, Sender};
 use super::labels::{KnownLabels, Labels};
 use super::newcomers::{ForgetNewcomer, Newcomers};
 use super::pulse::{LostAgain, PulseReceived};
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope, ForwardError};
-use crate::handle::JoiningNode;
-use crate::node::{
-    PeerHungUp, PeerMet, PeerMoved, PeerUnreachable, RaftNode, Received, RemoteClientRequest, SuffrageGranted,
-};
+use crate::handle::{JoiningNode, StopReason};
+use crate::node::{PeerHungUp, PeerMoved, PeerUnreachable, RaftNode, Received, RemoteClientRequest};
 use crate::registry::Registry;
 use crate::transport::{ClientRequest, Credentials, Credit, Hello, Inbound, Refusal};
 
@@ -188,16 +186,16 @@ impl HostInbound {
             Body::Raft(Message::PreVote(_) | Message::RequestVote(_)) => Sender::Candidate,
             _ => Sender::Any,
         };
-        let (takes, strangers) = self.gate.takes_from(envelope.from, sender);
-        if !strangers.is_empty() {
-            self.tell_host(Disconnect(strangers));
-        }
+        let (takes, orders) = self.gate.takes_from(envelope.from, sender);
+        self.carry_out(orders);
         takes
     }
 
     /// Returns the hosts that wait to be added to this group.
     pub(super) fn joining(&self, group: GroupId) -> Vec<JoiningNode> {
-        self.newcomers.of(group, self.clock.now())
+        let mut joining = self.newcomers.of(group, self.clock.now());
+        joining.extend(self.gate.replaced_in(group));
+        joining
     }
 
     /// Returns the labels of all hosts that this one has met, and its own.
@@ -216,40 +214,43 @@ impl HostInbound {
         }
     }
 
-    fn grant_suffrage(&self) {
-        tracing::info!(node = %self.gate.hello().node, "all first members have met; this node votes from now on");
-        for group in self.groups.values() {
-            // The founders that have recorded this host's directory now count as met, too. So tell the group again
-            // which hosts were met.
-            self.tell_met(&group);
-            group.do_send(SuffrageGranted);
+    /// Carries out the orders of the gate.
+    fn carry_out(&self, Orders { tell_groups, disconnect, stop_for }: Orders) {
+        if let Some(member) = stop_for {
+            self.tell_host(Shutdown { reason: StopReason::SecondFounding { member } });
+        }
+        if tell_groups {
+            self.tell_groups();
+        }
+        if !disconnect.is_empty() {
+            self.tell_host(Disconnect(disconnect));
         }
     }
 
-    /// Tells a group which hosts this one has met, and with which data directories.
-    pub(super) fn tell_met(&self, group: &Addr<RaftNode>) {
+    /// Calls [`tell_group`](Self::tell_group) for all groups that run.
+    pub(super) fn tell_groups(&self) {
+        self.groups.entries().iter().for_each(|(group, node)| self.tell_group(*group, node));
+    }
+
+    /// Tells a group which hosts this one has met, with which data directories, and whether it may vote.
+    pub(super) fn tell_group(&self, group: GroupId, node: &Addr<RaftNode>) {
         for (peer, directory) in self.gate.met() {
-            group.do_send(PeerMet { peer, directory });
+            node.do_send(self.gate.meeting(group, peer, directory));
         }
-    }
-}
-
-impl Inbound for HostInbound {
-    fn admit(&self, hello: &Hello) -> Result<(), Refusal> {
-        self.admit_with(hello, &Credentials::default())
+        node.do_send(self.gate.suffrage(group));
     }
 
-    fn credentials(&self) -> Credentials {
-        Credentials { labels: self.labels.own().clone(), ..self.gate.credentials() }
-    }
-
-    fn admit_with(&self, hello: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
-        let verdict = self.gate.admit(hello, credentials);
+    /// Decides whether another host may connect. `presented` is `None` if the transport carries no credentials.
+    fn judge(&self, hello: &Hello, presented: Option<&Credentials>) -> Result<(), Refusal> {
+        let (verdict, orders) = self.gate.admit(hello, presented, self.newcomers.answers(hello.node));
+        let none = Credentials::default();
+        let credentials = presented.unwrap_or(&none);
         self.conflicts.judged(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
         if verdict.is_ok() {
             self.labels.learn(hello.node, &credentials.labels, || self.gate.others());
-            let met = PeerMet { peer: hello.node, directory: hello.directory };
-            self.groups.values().iter().for_each(|group| group.do_send(met));
+            for (group, node) in self.groups.entries() {
+                node.do_send(self.gate.meeting(group, hello.node, hello.directory));
+            }
             let joining = self.gate.groups_without(hello.node, &credentials.joining);
             if let Some(meet) = self.newcomers.admitted(hello, joining) {
                 self.tell_host(meet);
@@ -261,15 +262,28 @@ impl Inbound for HostInbound {
         if let Err(refusal) = &verdict {
             log_limited!(warn, self, self.refusing.of(refusal), node = %self.gate.hello().node, from = %hello.node, "this node refuses another one: {refusal}");
         }
+        self.carry_out(orders);
         verdict
+    }
+}
+
+impl Inbound for HostInbound {
+    fn admit(&self, hello: &Hello) -> Result<(), Refusal> {
+        self.judge(hello, None)
+    }
+
+    fn credentials(&self) -> Credentials {
+        Credentials { labels: self.labels.own().clone(), ..self.gate.credentials() }
+    }
+
+    fn admit_with(&self, hello: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
+        self.judge(hello, Some(credentials))
     }
 
     fn confirmed(&self, by: &Hello) {
         self.newcomers.reached(by);
         self.conflicts.admitted_by(by.node);
-        if self.gate.confirmed(by) {
-            self.grant_suffrage();
-        }
+        self.carry_out(self.gate.confirmed(by));
     }
 
     fn still_refused(&self, by: NodeId, refusal: &Refusal) {
@@ -277,6 +291,9 @@ impl Inbound for HostInbound {
     }
 
     fn refused(&self, by: NodeId, refusal: Refusal) {
+        if matches!(refusal, Refusal::Wiped { .. }) {
+            self.carry_out(self.gate.refused_as_wiped(by));
+        }
         self.conflicts.refused_by(by, &refusal);
         log_limited!(error, self, self.refused.of(&refusal), node = %self.gate.hello().node, %by, "another node refuses this one: {refusal}");
     }

@@ -82,6 +82,11 @@ impl Newcomers {
         self.state().reached.insert(by.node, by.directory);
     }
 
+    /// Returns the directory with which another host answers this one at present.
+    pub(super) fn answers(&self, peer: NodeId) -> Option<DirectoryId> {
+        self.state().reached.get(&peer).copied()
+    }
+
     /// Records that the connection of this host to another one has ended.
     pub(super) fn lost(&self, peer: NodeId) {
         self.state().reached.remove(&peer);

@@ -16,11 +16,12 @@ use super::builder::{HostBuilder, LogPlace};
 use super::disk_check::DiskCheck;
 use super::gate::incarnation;
 use crate::collect::collect;
+use crate::log_storage::directory::Origin;
 use crate::log_storage::disk::Disk;
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, MemoryLog, RecoveredGroup, Wal, WalOptions};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{Owner, SnapshotError};
-use crate::transport::{DirectoryId, Incarnation};
+use crate::transport::{DirectoryId, Founding, Incarnation};
 
 /// The only group of a host that is started with a state machine.
 pub(crate) const GROUP: GroupId = GroupId::new(1);
@@ -28,6 +29,9 @@ pub(crate) const GROUP: GroupId = GroupId::new(1);
 /// What a host has on its disk. All of it is durable.
 pub(super) struct Opened {
     pub(super) identity: Identity,
+    pub(super) origin: Origin,
+    /// Whether the host has founded its cluster alone, and has not served yet.
+    pub(super) must_listen: bool,
     /// The open data directory. `None` if the log is not in a directory.
     pub(super) directory: Option<DataDirectory>,
     pub(super) storage: Box<dyn LogStorage>,
@@ -52,7 +56,17 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
     let node = builder.node.expect("validated before");
     let founders = builder.founders();
     let founder_ids: BTreeSet<NodeId> = collect(founders.keys().copied());
-    let OpenedLog { mut directory, mut identity, mut storage } = open_log(builder, node, &founder_ids)?;
+    let OpenedLog { mut directory, mut identity, mut origin, mut storage } = open_log(builder, node, &founder_ids)?;
+    let path = directory.as_ref().map(|directory| directory.path().to_owned());
+    if let Some(member) = origin.stopped_by {
+        return Err(StartError::SecondFounding { path: path.unwrap_or_default(), member });
+    }
+    let stored = (identity.clone(), origin.clone());
+    // An earlier build has created this directory. If it still waits, it belongs to no founding.
+    let may_wait = !identity.confirmed || identity.incarnation == Incarnation::default();
+    if origin.founding == Founding::Unrecorded && may_wait && has_heard_no_leader(storage.as_mut())? {
+        origin.founding = Founding::Pending;
+    }
     // Until all founders have met, all of them must be started with the same cluster name, first members and lease
     // reads. Otherwise they would create different clusters.
     let is_founding = !founders.is_empty() && identity.incarnation != Incarnation::default() && !identity.confirmed;
@@ -60,23 +74,39 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
         return Err(StartError::OtherFounders { node, peers: founders.keys().map(|peer| peer.get()).collect() });
     }
     let founded = only_group.filter(|_| !founders.is_empty());
-    if !identity.has_log {
-        if let Some(group) = founded {
-            found_group(storage.as_mut(), group, &founders, builder.founding_lease())?;
-        }
-        identity.has_log = true;
-        if let Some(directory) = &mut directory {
-            directory.store(&identity)?;
-        }
+    let has_waited = builder.founds_alone && identity.confirmed && origin.founding == Founding::Pending;
+    if has_waited {
+        // Keep the id of the directory, because other hosts that wait may have recorded it.
+        let incarnation = incarnation(&builder.cluster, &founder_ids, builder.founding_lease());
+        identity = Identity { incarnation, peers: BTreeMap::new(), ..identity };
+        origin = founded_alone(identity.directory);
     }
-    let path = directory.as_ref().map(|directory| directory.path().to_owned());
+    if let Some(group) = founded.filter(|_| has_waited || !identity.has_log) {
+        found_group(storage.as_mut(), group, &founders, builder.founding_lease())?;
+    }
+    identity.has_log = true;
+    if let Some(directory) = directory.as_mut().filter(|_| (&identity, &origin) != (&stored.0, &stored.1)) {
+        directory.store_with(&identity, &origin)?;
+    }
     if let Some(group) = founded
         && is_lost(&storage.recover(group)?)
     {
         return Err(StartError::LogMissing { path: path.unwrap_or_default(), node });
     }
     let home = Home { node, cluster: builder.cluster.as_str().into(), disk: Arc::clone(&builder.disk), path };
-    Ok(Opened { identity, directory, storage, home })
+    let must_listen = origin.founded_alone && has_heard_no_leader(storage.as_mut())?;
+    Ok(Opened { identity, origin, must_listen, directory, storage, home })
+}
+
+/// Returns whether the log has nothing but the first configurations of groups, which belong to term 1.
+fn has_heard_no_leader(storage: &mut dyn LogStorage) -> Result<bool, StartError> {
+    for group in storage.groups() {
+        let RecoveredGroup { log, hard_state, .. } = storage.recover(group)?;
+        if log.last().term > Term::new(1) || hard_state.damage.is_some() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Returns whether the log of a group that was founded here has disappeared. A log that is empty because of damage is
@@ -127,6 +157,7 @@ impl Home {
 struct OpenedLog {
     directory: Option<DataDirectory>,
     identity: Identity,
+    origin: Origin,
     storage: Box<dyn LogStorage>,
 }
 
@@ -134,12 +165,12 @@ fn open_log(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>
     match builder.log.take().expect("validated before") {
         LogPlace::Directory(path) => open_directory(path, builder, node, founders),
         LogPlace::Memory => {
-            let identity = new_identity(builder, node, founders);
-            Ok(OpenedLog { directory: None, identity, storage: Box::new(MemoryLog::new()) })
+            let (identity, origin) = new_identity(builder, node, founders);
+            Ok(OpenedLog { directory: None, identity, origin, storage: Box::new(MemoryLog::new()) })
         }
         LogPlace::Custom(storage) => {
-            let identity = new_identity(builder, node, founders);
-            Ok(OpenedLog { directory: None, identity, storage })
+            let (identity, origin) = new_identity(builder, node, founders);
+            Ok(OpenedLog { directory: None, identity, origin, storage })
         }
     }
 }
@@ -157,8 +188,8 @@ fn open_directory(
             identity
         }
         None => {
-            let identity = new_identity(builder, node, founders);
-            directory.store(&identity)?;
+            let (identity, origin) = new_identity(builder, node, founders);
+            directory.store_with(&identity, &origin)?;
             identity
         }
     };
@@ -166,22 +197,31 @@ fn open_directory(
     let (segment_bytes, repair) = (builder.log_segment_bytes, builder.repair_log);
     let options = WalOptions { segment_bytes, create: !identity.has_log, repair };
     let wal = Wal::open_on(Arc::clone(&builder.disk), directory.wal_path(), options)?;
-    Ok(OpenedLog { directory: Some(directory), identity, storage: Box::new(wal) })
+    let origin = directory.origin().clone();
+    Ok(OpenedLog { directory: Some(directory), identity, origin, storage: Box::new(wal) })
 }
 
-fn new_identity(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> Identity {
+fn new_identity(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> (Identity, Origin) {
     // Rotate the seed, so that the directory's id does not depend on the same random numbers as election timeouts.
     let directory = DirectoryId(ChaCha8Rng::seed_from_u64(builder.draw_seed().rotate_left(32)).random());
     let (cluster, lease_reads) = (&builder.cluster, builder.founding_lease());
     let is_alone = founders.len() == 1;
     let joins = founders.is_empty();
     let incarnation = if joins { Incarnation::default() } else { incarnation(cluster, founders, lease_reads) };
-    Identity {
+    let origin =
+        if is_alone { founded_alone(directory) } else { Origin { founding: Founding::Pending, ..Origin::default() } };
+    let identity = Identity {
         // A single founder may vote at once, because no other founder has to record its directory. A joining host
         // cannot vote anyway before it has received a configuration.
         confirmed: is_alone || joins,
         ..Identity::new(node, cluster, incarnation, directory)
-    }
+    };
+    (identity, origin)
+}
+
+/// Returns the origin of a directory on which its node founds a cluster alone.
+fn founded_alone(directory: DirectoryId) -> Origin {
+    Origin { founding: Founding::Directories([directory].into()), founded_alone: true, ..Origin::default() }
 }
 
 /// Founds a group: writes its first configuration as the first entry of the log. The entry is the same on all founders.

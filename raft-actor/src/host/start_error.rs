@@ -88,6 +88,14 @@ pub enum StartError {
         /// The ids of the first members in the present list.
         peers: Vec<u64>,
     },
+    /// The node has stopped for good on this directory; see [`StopReason::SecondFounding`](crate::StopReason).
+    #[error("{path} is not served any more: {}", crate::callers::second_founding(*member))]
+    SecondFounding {
+        /// Path of the data directory.
+        path: std::path::PathBuf,
+        /// A member of the existing cluster.
+        member: NodeId,
+    },
     /// A state machine on disk has applied entries that the log does not contain, or lacks entries that were purged.
     #[error(
         "the state machine has durably applied everything through {applied}, but the log begins after {log_base} and \

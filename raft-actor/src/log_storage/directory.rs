@@ -18,6 +18,8 @@ use super::disk::{self, Disk, HostDisk, Lock};
 use super::error::io_error;
 use super::identity::{self, Identity};
 
+pub(crate) use super::identity::Origin;
+
 pub(crate) const LOCK_FILE: &str = "lock";
 pub(crate) const IDENTITY_FILE: &str = "identity";
 pub(crate) const WAL_DIRECTORY: &str = "wal";
@@ -31,6 +33,7 @@ pub struct DataDirectory {
     path: PathBuf,
     disk: Arc<dyn Disk>,
     identity: Option<Identity>,
+    origin: Origin,
     _lock: Box<dyn Lock>,
 }
 
@@ -58,7 +61,7 @@ impl DataDirectory {
         // durable. Sync the directory before this host tells others about that identity. Otherwise a crash of the
         // machine could bring back the previous one.
         disk.sync_directory(&path).map_err(io_error("sync", &path))?;
-        let identity = read_identity(disk.as_ref(), &path)?;
+        let (identity, origin) = read_identity_file(disk.as_ref(), &path)?.unzip();
         if restoring::is_marked(disk.as_ref(), &path)? {
             if identity.is_none() {
                 return Err(LogError::HalfRestored { path });
@@ -68,7 +71,7 @@ impl DataDirectory {
         if identity.is_none() {
             refuse_orphaned_log(disk.as_ref(), &path)?;
         }
-        Ok(Self { path, disk, identity, _lock: lock })
+        Ok(Self { path, disk, identity, origin: origin.unwrap_or_default(), _lock: lock })
     }
 
     fn lock(disk: &dyn Disk, path: &Path) -> Result<Box<dyn Lock>, LogError> {
@@ -88,22 +91,35 @@ impl DataDirectory {
         self.identity.as_ref()
     }
 
+    /// Returns how the directory came into its cluster.
+    pub(crate) fn origin(&self) -> &Origin {
+        &self.origin
+    }
+
     /// Stores the owner's identity durably. After an error, [`identity`](Self::identity) still returns the old
     /// identity, but a restart may find the old or the new one.
     ///
     /// # Errors
     /// [`LogError::Foreign`] if the directory already has another owner. [`LogError::Io`] if it cannot be written to.
     pub fn store(&mut self, identity: &Identity) -> Result<(), LogError> {
+        // A directory that gets another id begins a new cluster, so its origin no longer applies.
+        let is_same = self.identity.as_ref().is_some_and(|owner| owner.directory == identity.directory);
+        let origin = if is_same { self.origin.clone() } else { Origin::default() };
+        self.store_with(identity, &origin)
+    }
+
+    /// Like [`store`](Self::store), together with a new origin.
+    pub(crate) fn store_with(&mut self, identity: &Identity, origin: &Origin) -> Result<(), LogError> {
         let mut identity = identity.clone();
         if let Some(owner) = &self.identity {
             owner.check_owner(&self.path, identity.node, &identity.cluster)?;
             // The caller's copy of the identity may be from before the log was created, so it must not reset `has_log`.
             identity.has_log |= owner.has_log;
         }
-        let content = identity::encode(&identity);
+        let content = identity::encode(&identity, origin);
         disk::replace(self.disk.as_ref(), &self.path, IDENTITY_FILE, &content)
             .map_err(io_error("write the identity into", &self.path))?;
-        self.identity = Some(identity);
+        (self.identity, self.origin) = (Some(identity), origin.clone());
         Ok(())
     }
 
@@ -137,6 +153,11 @@ fn remove_leftover(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
 
 /// Reads the identity in the data directory `path`. Returns `None` if there is none.
 pub(crate) fn read_identity(disk: &dyn Disk, path: &Path) -> Result<Option<Identity>, LogError> {
+    Ok(read_identity_file(disk, path)?.map(|(identity, _)| identity))
+}
+
+/// Like [`read_identity`], together with the origin.
+pub(crate) fn read_identity_file(disk: &dyn Disk, path: &Path) -> Result<Option<(Identity, Origin)>, LogError> {
     let file_path = path.join(IDENTITY_FILE);
     let file = disk::read_small(disk, &file_path, IDENTITY_BYTES_MAX).map_err(io_error("read", &file_path))?;
     file.map(|file| identity::decode(&file_path, &file)).transpose()

@@ -1,6 +1,6 @@
 //! The owner of a data directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use raft_consensus::{GroupId, LogIndex, NodeId};
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::LogError;
 use crate::encoding::decode_record;
-use crate::transport::{DirectoryId, Incarnation};
+use crate::transport::{DirectoryId, Founding, Incarnation};
 
 /// Identifies a host and the peers that it has met. Stored in the host's data directory, or only in memory if the log
 /// is.
@@ -73,6 +73,34 @@ impl Identity {
     }
 }
 
+/// How a data directory came into its cluster and its groups. These are further fields of the identity file. Earlier
+/// builds skip them, and drop them when they write the file.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Origin {
+    /// The founding that the directory belongs to. Once it is no longer pending, it never becomes another founding.
+    pub(crate) founding: Founding,
+    /// Whether the node has founded its cluster alone on this directory.
+    pub(crate) founded_alone: bool,
+    /// The node that has shown that this founding was a mistake, because a cluster with this node existed already. Once
+    /// this is set, the directory is never served again.
+    pub(crate) stopped_by: Option<NodeId>,
+    /// The groups that this directory has joined instead of founding them.
+    pub(crate) joined: BTreeSet<GroupId>,
+    /// For each group, the directories to which it has bound members whose directory in [`Identity::peers`] has been
+    /// replaced since.
+    pub(crate) bound: BTreeMap<GroupId, BTreeMap<NodeId, DirectoryId>>,
+}
+
+/// The content of the identity file.
+#[derive(Serialize)]
+struct Content<'a> {
+    #[serde(flatten)]
+    identity: &'a Identity,
+    #[serde(flatten)]
+    origin: &'a Origin,
+}
+
 const MAGIC: &[u8; 8] = b"raft-id\n";
 const FORMAT_VERSION: u32 = 1;
 const HEADER_BYTES: usize = 16;
@@ -81,8 +109,9 @@ pub(super) const ADVICE: &str = "Remove this node from the cluster, let it join 
 
 /// Encodes the identity file: magic bytes, format version, length, MessagePack with named fields, and a CRC of
 /// everything before it.
-pub(super) fn encode(identity: &Identity) -> Vec<u8> {
-    let body = rmp_serde::to_vec_named(identity).expect("an identity has only fields that MessagePack can hold");
+pub(super) fn encode(identity: &Identity, origin: &Origin) -> Vec<u8> {
+    let body = rmp_serde::to_vec_named(&Content { identity, origin })
+        .expect("an identity has only fields that MessagePack can hold");
     let mut file = Vec::with_capacity(HEADER_BYTES + body.len() + 4);
     file.extend_from_slice(MAGIC);
     file.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
@@ -92,7 +121,7 @@ pub(super) fn encode(identity: &Identity) -> Vec<u8> {
     file
 }
 
-pub(super) fn decode(path: &Path, file: &[u8]) -> Result<Identity, LogError> {
+pub(super) fn decode(path: &Path, file: &[u8]) -> Result<(Identity, Origin), LogError> {
     let damaged =
         |offset: usize, what| LogError::Damaged { path: path.to_owned(), offset: offset as u64, what, advice: ADVICE };
     if file.get(..MAGIC.len()) != Some(MAGIC.as_slice()) {
@@ -111,7 +140,8 @@ pub(super) fn decode(path: &Path, file: &[u8]) -> Result<Identity, LogError> {
     if version != FORMAT_VERSION {
         return Err(LogError::Version { path: path.to_owned(), found: version, supported: FORMAT_VERSION });
     }
-    decode_record(body).map_err(|_| damaged(HEADER_BYTES, "the identity cannot be decoded"))
+    let content = decode_record(body).ok().zip(decode_record(body).ok());
+    content.ok_or_else(|| damaged(HEADER_BYTES, "the identity cannot be decoded"))
 }
 
 fn number_at(file: &[u8], offset: usize) -> Option<u32> {

@@ -48,7 +48,8 @@ impl Handler<HostSilent> for RaftNode {
 impl Handler<PeerMet> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, PeerMet { peer, directory }: PeerMet, ctx: &mut Context<Self>) {
+    fn handle(&mut self, PeerMet { peer, directory, bound }: PeerMet, ctx: &mut Context<Self>) {
+        self.raft.bind(peer, bound);
         self.versions.forget(peer);
         self.step(Input::Met { peer, directory }, ctx);
         self.settle(ctx);

@@ -56,10 +56,15 @@ pub(crate) struct PeerHungUp(pub(crate) NodeId);
 #[rtype(result = "()")]
 pub(crate) struct HostSilent(pub(crate) NodeId);
 
-/// All first members have confirmed this host's data directory, so it may vote and campaign.
+/// Whether this host may vote and campaign in the group.
 #[derive(Debug, Clone, Copy, Message)]
 #[rtype(result = "()")]
-pub(crate) struct SuffrageGranted;
+pub(crate) struct Suffrage {
+    /// Whether this host's part in the founding of its cluster is complete.
+    pub(crate) is_granted: bool,
+    /// Whether this host's data directory has joined the group, and may have replaced that of a first member.
+    pub(crate) has_joined: bool,
+}
 
 /// Another host has connected. `directory` is the id of its data directory. This message comes before any that the
 /// other host sends.
@@ -68,6 +73,8 @@ pub(crate) struct SuffrageGranted;
 pub(crate) struct PeerMet {
     pub(crate) peer: NodeId,
     pub(crate) directory: DirectoryId,
+    /// The directory with which the peer counts in this group as long as no configuration records one.
+    pub(crate) bound: DirectoryId,
 }
 
 /// This host is connected to another one that has moved to a new address.
@@ -121,6 +128,8 @@ pub(crate) struct MembersChanged {
     pub(crate) members: BTreeSet<NodeId>,
     /// The index of the latest configuration in the log, committed or not.
     pub(crate) latest: LogIndex,
+    /// The voters of the latest configuration, old and new ones.
+    pub(crate) voters: BTreeSet<NodeId>,
     /// The ids of the members' data directories, as recorded in the latest configuration.
     pub(crate) directories: BTreeMap<NodeId, DirectoryId>,
     /// The addresses of the members in the latest configuration.

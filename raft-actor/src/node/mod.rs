@@ -65,7 +65,7 @@ use messages::SendOut;
 pub(crate) use messages::SnapshotReceived;
 pub(crate) use messages::{
     GroupStopped, HostSilent, MembersChanged, PeerHungUp, PeerMet, PeerMoved, PeerUnreachable, Received,
-    RemoteClientRequest, StopNode, SuffrageGranted, Unreadable,
+    RemoteClientRequest, StopNode, Suffrage, Unreadable,
 };
 use new_sessions::NewSessions;
 pub(crate) use parts::{Machine, NodeParts};
@@ -392,6 +392,7 @@ impl RaftNode {
             | StopReason::Snapshot(_)
             | StopReason::Machine(_)
             | StopReason::Broken { .. }
+            | StopReason::SecondFounding { .. }
             | StopReason::Lost { .. } => {
                 tracing::error!(node = %self.context.node, group = %self.group, %reason, "node stops")
             }
@@ -498,11 +499,14 @@ impl Handler<Wake> for RaftNode {
     }
 }
 
-impl Handler<SuffrageGranted> for RaftNode {
+impl Handler<Suffrage> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, _: SuffrageGranted, ctx: &mut Context<Self>) {
-        self.step(Input::SuffrageGranted, ctx);
+    fn handle(&mut self, Suffrage { is_granted, has_joined }: Suffrage, ctx: &mut Context<Self>) {
+        self.raft.set_joined(has_joined);
+        if is_granted {
+            self.step(Input::SuffrageGranted, ctx);
+        }
         self.settle(ctx);
     }
 }
@@ -560,6 +564,7 @@ impl Handler<StopNode> for RaftNode {
             | StopReason::Snapshot(_)
             | StopReason::Machine(_)
             | StopReason::Broken { .. }
+            | StopReason::SecondFounding { .. }
             | StopReason::Lost { .. } => self.stop(reason, ctx),
         }
     }

@@ -88,7 +88,8 @@ impl Peers {
         let configuration = log.configuration();
         let (directories, addresses) = (configuration.directories.clone(), configuration.addresses.clone());
         let (committed, latest) = (self.committed, configured_at.index);
-        Some(MembersChanged { group, committed, left, members, latest, directories, addresses })
+        let voters = &configuration.voters | &configuration.voters_outgoing;
+        Some(MembersChanged { group, committed, left, members, latest, voters, directories, addresses })
     }
 
     /// Returns the members that were removed by configurations committed since the last call. They may have been added

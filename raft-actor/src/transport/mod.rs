@@ -5,6 +5,7 @@
 //! repeat and reorder messages, because Raft tolerates all of these. It must never block, never queue without bound,
 //! and never look into a message's body.
 
+mod founding;
 mod local;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,7 @@ use std::fmt;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use raft_consensus::{GroupId, LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
@@ -19,6 +21,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::envelope::{Envelope, Forward, ForwardError, ForwardReply};
 
+pub(crate) use founding::{Ancestry, Founding};
 pub use local::{LocalNetwork, LocalTransport};
 pub use raft_consensus::DirectoryId;
 
@@ -59,6 +62,12 @@ pub trait Transport: Send + 'static {
     /// other messages. The default is [`message_bytes_max`](Self::message_bytes_max).
     fn snapshot_message_bytes_max(&self) -> u64 {
         self.message_bytes_max()
+    }
+
+    /// Returns how long other hosts may wait between two attempts to connect to this one. A host that founds a cluster
+    /// alone listens for longer than this before it serves, so that it notices an existing cluster. The default is zero.
+    fn reconnect_delay_max(&self) -> Duration {
+        Duration::ZERO
     }
 }
 
@@ -241,6 +250,9 @@ pub struct Credentials {
     /// The [labels](crate::HostBuilder::label) of the host. They do not prove that it is a member.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
+    /// The founding of the host's cluster. Builds of version 0.1.1 and earlier send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ancestry: Option<Ancestry>,
 }
 
 impl Credentials {
@@ -249,7 +261,7 @@ impl Credentials {
 
     /// Returns whether there are no credentials.
     pub fn is_empty(&self) -> bool {
-        self.configured.is_empty() && self.incarnation.is_unknown() && self.joining.is_empty() && self.labels.is_empty()
+        *self == Self::default()
     }
 }
 
@@ -278,10 +290,10 @@ pub enum Refusal {
         /// The name of the refusing host's cluster.
         ours: String,
     },
-    /// The cluster has the same name, but was founded with other members, or was restored or recovered since.
+    /// The cluster has the same name, but was founded at another time, or was restored or recovered since.
     #[error(
-        "the two nodes belong to different clusters of the same name. If the cluster was restored from a backup or recovered, \
-         one of the two has the data from before that: start that one with an empty directory (--join), and add it. Leave the \
+        "the two nodes belong to different clusters of the same name. If the cluster was founded again, restored from a backup \
+         or recovered, one of the two has the data from before that: start that one with an empty directory (--join), and add it. Leave the \
          directory of the other one as it is. If the cluster is new, start all its first members with the same list of \
          members, the same lease reads and empty directories"
     )]

@@ -111,6 +111,10 @@ impl Transport for Switched {
     fn snapshot_message_bytes_max(&self) -> u64 {
         self.tcp.snapshot_message_bytes_max()
     }
+
+    fn reconnect_delay_max(&self) -> std::time::Duration {
+        self.tcp.reconnect_delay_max()
+    }
 }
 
 struct SwitchedOutbound {

@@ -267,6 +267,10 @@ impl Transport for Tcp {
     fn message_bytes_max(&self) -> u64 {
         self.options.frame_bytes_max.into()
     }
+
+    fn reconnect_delay_max(&self) -> Duration {
+        self.options.reconnect_delay_max
+    }
 }
 
 /// The state that the tasks of a transport share. Its cells must not be borrowed during an await or a call of the host,

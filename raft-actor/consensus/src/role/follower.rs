@@ -164,6 +164,11 @@ impl Handle<AppendEntries> for Follower {
                 }
                 shared.verify_through(verified);
                 shared.commit_through(commit::by_leader(shared.commit(), leader_commit, verified));
+                if verified >= leader_commit && shared.has_vote_of_founder() {
+                    // This log has all committed entries, and none of them removes the first member whose disk was lost.
+                    // So the leader takes this disk for that member's, and must not count it (see `directories`).
+                    return Next::Stay;
+                }
                 if is_heartbeat {
                     // Answer a heartbeat without waiting for the disk, and acknowledge only what is already durable.
                     // Committed entries are in this leader's log (Leader Completeness, §5.4), even if they came with

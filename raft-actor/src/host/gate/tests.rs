@@ -1,7 +1,9 @@
 //! Tests of which hosts may connect, and which get a vote.
 
 use super::*;
-use crate::transport::DirectoryId;
+
+mod groups;
+mod lives;
 
 const CLUSTER: &str = "c";
 const GROUP: GroupId = GroupId::new(1);
@@ -11,7 +13,38 @@ const NOTHING: Credentials = Credentials {
     incarnation: Incarnation(0),
     joining: BTreeSet::new(),
     labels: BTreeMap::new(),
+    ancestry: None,
 };
+
+impl Gate {
+    fn judge(&self, other: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
+        self.admit(other, Some(credentials), None).0
+    }
+
+    /// Meets another host in both directions. Returns whether this has completed the founding.
+    fn is_confirmed_by(&self, by: &Hello) -> bool {
+        let admitted = self.admit(by, Some(&NOTHING), None).1;
+        self.confirmed(by).tell_groups || admitted.tell_groups
+    }
+
+    fn has_suffrage(&self) -> bool {
+        self.suffrage(GROUP).is_granted
+    }
+
+    fn takes(&self, peer: NodeId, sender: Sender) -> (bool, BTreeSet<NodeId>) {
+        let (takes, orders) = self.takes_from(peer, sender);
+        (takes, orders.disconnect.into_keys().collect())
+    }
+
+    /// Returns what the credentials say about the groups.
+    fn presents(&self) -> Credentials {
+        Credentials { ancestry: None, ..self.credentials() }
+    }
+}
+
+fn pending() -> Origin {
+    Origin { founding: Founding::Pending, ..Origin::default() }
+}
 
 fn founders(count: u64) -> BTreeSet<NodeId> {
     (1..=count).map(NodeId::from).collect()
@@ -35,7 +68,7 @@ fn identity() -> Identity {
 
 /// Returns the `Gate`, which admits other hosts, of node 1 of three. Its identity is in memory.
 fn gate() -> Gate {
-    Gate::new(hello(1, 11), founders(3), identity(), None)
+    Gate::new(hello(1, 11), founders(3), (identity(), Origin::default()), None)
 }
 
 /// Returns the `Gate`, which admits other hosts, of node 1 of three. Its identity is in this directory.
@@ -46,34 +79,34 @@ fn gate_in(path: &std::path::Path) -> Gate {
         directory.store(&identity).expect("stores");
         identity
     });
-    Gate::new(hello(1, 11), founders(3), identity, Some(directory))
+    Gate::new(hello(1, 11), founders(3), (identity, directory.origin().clone()), Some(directory))
 }
 
 #[test]
 fn a_directory_gets_a_vote_when_all_other_founders_have_confirmed_it() {
     let gate = gate();
-    assert!(!gate.confirmed(&hello(2, 22)));
+    assert!(!gate.is_confirmed_by(&hello(2, 22)));
     assert_eq!(gate.waiting_for(), [3]);
-    assert!(!gate.confirmed(&hello(2, 22)), "twice the same is not two");
-    assert!(!gate.confirmed(&hello(9, 99)), "no founder");
+    assert!(!gate.is_confirmed_by(&hello(2, 22)), "twice the same is not two");
+    assert!(!gate.is_confirmed_by(&hello(9, 99)), "no founder");
     assert!(!gate.has_suffrage());
-    assert!(gate.confirmed(&hello(3, 33)));
+    assert!(gate.is_confirmed_by(&hello(3, 33)));
     assert!(gate.has_suffrage() && gate.waiting_for().is_empty());
-    assert!(!gate.confirmed(&hello(3, 33)), "that was news once");
+    assert!(!gate.is_confirmed_by(&hello(3, 33)), "that was news once");
 }
 
 /// A known node connects again with the same id and an empty disk.
 #[test]
 fn a_wiped_disk_is_refused_and_its_confirmation_does_not_count() {
     let gate = gate();
-    gate.admit(&hello(2, 22), &NOTHING).expect("the first time");
-    gate.admit(&hello(2, 22), &NOTHING).expect("again");
-    let refusal = gate.admit(&hello(2, 23), &NOTHING).expect_err("another directory");
+    gate.judge(&hello(2, 22), &NOTHING).expect("the first time");
+    gate.judge(&hello(2, 22), &NOTHING).expect("again");
+    let refusal = gate.judge(&hello(2, 23), &NOTHING).expect_err("another directory");
     assert_eq!(refusal, Refusal::Wiped { node: NodeId::from(2), known: DirectoryId(22) });
-    assert!(!gate.confirmed(&hello(3, 33)));
-    assert!(!gate.confirmed(&hello(2, 23)));
+    assert!(!gate.is_confirmed_by(&hello(3, 33)));
+    assert!(!gate.is_confirmed_by(&hello(2, 23)));
     assert!(!gate.has_suffrage());
-    assert!(gate.confirmed(&hello(2, 22)), "the disk we know still counts");
+    assert!(gate.is_confirmed_by(&hello(2, 22)), "the disk we know still counts");
 }
 
 #[test]
@@ -82,7 +115,7 @@ fn strangers_are_refused_with_the_reason() {
     let other = |change: fn(&mut Hello)| {
         let mut hello = hello(2, 22);
         change(&mut hello);
-        gate.admit(&hello, &NOTHING)
+        gate.judge(&hello, &NOTHING)
     };
     assert!(matches!(other(|hello| hello.cluster = "d".to_owned()), Err(Refusal::Cluster { ours }) if ours == CLUSTER));
     assert_eq!(other(|hello| hello.incarnation = Incarnation(7)), Err(Refusal::Incarnation));
@@ -93,16 +126,16 @@ fn strangers_are_refused_with_the_reason() {
 #[test]
 fn one_who_joins_and_does_not_know_the_founding_yet_is_let_in() {
     let joining = Hello { incarnation: Incarnation::default(), ..hello(4, 44) };
-    assert_eq!(gate().admit(&joining, &NOTHING), Ok(()));
+    assert_eq!(gate().judge(&joining, &NOTHING), Ok(()));
 }
 
 #[test]
 fn a_host_says_what_it_waits_for_until_it_has_a_log() {
     let gate = gate();
     gate.follow(&recorded(0, &[], &[]));
-    assert_eq!(gate.credentials(), Credentials { joining: [GROUP].into(), ..NOTHING });
+    assert_eq!(gate.presents(), Credentials { joining: [GROUP].into(), ..NOTHING });
     gate.follow(&recorded(5, &[2, 3], &[]));
-    assert_eq!(gate.credentials(), NOTHING, "it may have been removed again, which must last");
+    assert_eq!(gate.presents(), NOTHING, "it may have been removed again, which must last");
     assert_eq!(gate.groups_without(4.into(), &[GROUP].into()), [GROUP].into());
     assert_eq!(gate.groups_without(3.into(), &[GROUP].into()), [].into());
 }
@@ -121,24 +154,24 @@ fn other_members_make_another_founding() {
 fn memory_of_peers_is_bounded_and_known_ones_still_get_in() {
     let gate = gate();
     for node in 2..2 + PEERS_MAX as u64 {
-        gate.admit(&hello(node, node), &NOTHING).expect("there is room");
+        gate.judge(&hello(node, node), &NOTHING).expect("there is room");
     }
-    assert_eq!(gate.admit(&hello(9999, 1), &NOTHING), Err(Refusal::Busy));
-    assert_eq!(gate.admit(&hello(2, 2), &NOTHING), Ok(()));
+    assert_eq!(gate.judge(&hello(9999, 1), &NOTHING), Err(Refusal::Busy));
+    assert_eq!(gate.judge(&hello(2, 2), &NOTHING), Ok(()));
 }
 
 #[test]
 fn what_was_admitted_and_confirmed_is_remembered_over_a_restart() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
-    gate.admit(&hello(2, 22), &NOTHING).expect("the first time");
-    gate.confirmed(&hello(2, 22));
+    gate.judge(&hello(2, 22), &NOTHING).expect("the first time");
+    gate.is_confirmed_by(&hello(2, 22));
     drop(gate);
     let gate = gate_in(place.path());
-    assert!(matches!(gate.admit(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
+    assert!(matches!(gate.judge(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
     assert_eq!(gate.waiting_for(), [2, 3], "earlier confirmations must be repeated until all have confirmed");
-    gate.confirmed(&hello(3, 33));
-    assert!(gate.confirmed(&hello(2, 22)));
+    gate.is_confirmed_by(&hello(3, 33));
+    assert!(gate.is_confirmed_by(&hello(2, 22)));
     drop(gate);
     assert!(gate_in(place.path()).has_suffrage());
 }
@@ -148,15 +181,15 @@ fn a_confirmation_that_could_not_be_recorded_is_tried_again() {
     let place = tempfile::tempdir().expect("a directory");
     let path = place.path().join("data");
     let gate = gate_in(&path);
-    gate.confirmed(&hello(2, 22));
+    gate.is_confirmed_by(&hello(2, 22));
     let away = place.path().join("away");
     std::fs::rename(&path, &away).expect("moves");
-    assert!(!gate.confirmed(&hello(3, 33)), "nothing can be recorded");
+    assert!(!gate.is_confirmed_by(&hello(3, 33)), "nothing can be recorded");
     assert!(!gate.has_suffrage());
-    assert_eq!(gate.admit(&hello(3, 33), &NOTHING), Err(Refusal::Busy));
-    assert!(gate.met().is_empty(), "what could not be recorded was not recorded");
+    assert_eq!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Busy));
+    assert!(!gate.met().contains_key(&3.into()), "what could not be recorded was not recorded");
     std::fs::rename(&away, &path).expect("moves back");
-    assert!(gate.confirmed(&hello(3, 33)));
+    assert!(gate.is_confirmed_by(&hello(3, 33)));
 }
 
 #[test]
@@ -166,7 +199,7 @@ fn a_closed_gate_gives_its_directory_back() {
     assert!(matches!(DataDirectory::open(place.path()), Err(LogError::Locked { .. })));
     gate.close();
     DataDirectory::open(place.path()).expect("it is free");
-    assert_eq!(gate.admit(&hello(2, 22), &NOTHING), Err(Refusal::Busy), "it could not be remembered any more");
+    assert_eq!(gate.judge(&hello(2, 22), &NOTHING), Err(Refusal::Busy), "it could not be remembered any more");
 }
 
 fn members(committed: u64, left: &[u64], members: &[u64]) -> MembersChanged {
@@ -177,6 +210,7 @@ fn members(committed: u64, left: &[u64], members: &[u64]) -> MembersChanged {
         left: ids(left),
         members: ids(members),
         latest: LogIndex::new(committed),
+        voters: ids(members),
         directories: BTreeMap::new(),
         addresses: BTreeMap::new(),
     }
@@ -188,20 +222,20 @@ fn a_wiped_node_that_was_removed_and_added_again_is_let_in_and_then_pinned_to_it
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     gate.follow(&members(1, &[], &[1, 2, 3]));
-    gate.admit(&hello(3, 33), &NOTHING).expect("a member");
-    assert!(matches!(gate.admit(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })));
+    gate.judge(&hello(3, 33), &NOTHING).expect("a member");
+    assert!(matches!(gate.judge(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })));
     gate.follow(&members(5, &[3], &[1, 2]));
-    gate.admit(&hello(3, 33), &NOTHING).expect("the old one may still run");
-    gate.admit(&hello(3, 34), &NOTHING).expect("its votes do not count as long as it is no member");
+    gate.judge(&hello(3, 33), &NOTHING).expect("the old one may still run");
+    gate.judge(&hello(3, 34), &NOTHING).expect("its votes do not count as long as it is no member");
     gate.follow(&members(7, &[], &[1, 2, 3]));
-    gate.admit(&hello(3, 34), &NOTHING).expect("the disk that it had when it was added");
-    assert!(matches!(gate.admit(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
+    gate.judge(&hello(3, 34), &NOTHING).expect("the disk that it had when it was added");
+    assert!(matches!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
     drop(gate);
     let gate = gate_in(place.path());
     assert_eq!(gate.configured(GROUP), LogIndex::new(7));
     gate.follow(&members(7, &[], &[1, 2, 3]));
     assert!(
-        matches!(gate.admit(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })),
+        matches!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })),
         "it is remembered over a restart"
     );
 }
@@ -210,10 +244,10 @@ fn a_wiped_node_that_was_removed_and_added_again_is_let_in_and_then_pinned_to_it
 fn a_member_that_left_and_came_back_at_once_is_recorded_anew_when_it_introduces_itself() {
     let gate = gate();
     gate.follow(&members(1, &[], &[1, 2, 3]));
-    gate.admit(&hello(3, 33), &NOTHING).expect("a member");
+    gate.judge(&hello(3, 33), &NOTHING).expect("a member");
     gate.follow(&members(7, &[3], &[1, 2, 3]));
-    gate.admit(&hello(3, 34), &NOTHING).expect("with the disk that it was added with");
-    assert!(matches!(gate.admit(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
+    gate.judge(&hello(3, 34), &NOTHING).expect("with the disk that it was added with");
+    assert!(matches!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
 }
 
 /// This host forgets the directory of a host that leaves its group. If that host is then added to another group, it has
@@ -224,12 +258,12 @@ fn who_has_left_its_groups_and_is_a_member_of_another_introduces_itself_again() 
     let gate = gate();
     let other = MembersChanged { group: GroupId::new(2), ..members(3, &[], &[1, 2, 3]) };
     gate.follow(&members(1, &[], &[1, 2, 3]));
-    gate.admit(&hello(3, 33), &NOTHING).expect("a member");
+    gate.judge(&hello(3, 33), &NOTHING).expect("a member");
     assert_eq!(gate.follow(&members(5, &[3], &[1, 2])), [].into());
     assert!(!gate.met().contains_key(&3.into()));
     assert_eq!(gate.follow(&other), [3.into()].into(), "its connection is that of before");
     assert_eq!(gate.follow(&other), [].into(), "once");
-    gate.admit(&hello(3, 33), &NOTHING).expect("a member");
+    gate.judge(&hello(3, 33), &NOTHING).expect("a member");
     assert!(gate.met().contains_key(&3.into()));
 }
 
@@ -239,14 +273,14 @@ fn who_leaves_one_group_and_stays_in_another_is_still_known() {
     let other = |left: &[u64], of: &[u64]| MembersChanged { group: GroupId::new(2), ..members(3, left, of) };
     gate.follow(&members(1, &[], &[1, 2, 3]));
     gate.follow(&other(&[], &[1, 2, 3]));
-    gate.admit(&hello(3, 33), &NOTHING).expect("a member");
+    gate.judge(&hello(3, 33), &NOTHING).expect("a member");
     gate.follow(&members(5, &[3], &[1, 2]));
     assert!(
-        matches!(gate.admit(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })),
+        matches!(gate.judge(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })),
         "its votes count in the other group"
     );
     gate.follow(&other(&[3], &[1, 2]));
-    gate.admit(&hello(3, 34), &NOTHING).expect("its votes do not count any more");
+    gate.judge(&hello(3, 34), &NOTHING).expect("its votes do not count any more");
 }
 
 /// Like [`members`], with the directories that the latest configuration records.
@@ -262,44 +296,44 @@ fn what_a_configuration_records_wins_over_what_was_met() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     gate.follow(&members(1, &[], &[1, 2, 3, 4]));
-    gate.admit(&hello(2, 22), &NOTHING).expect("a member");
-    gate.admit(&hello(3, 34), &NOTHING).expect("whichever comes first");
+    gate.judge(&hello(2, 22), &NOTHING).expect("a member");
+    gate.judge(&hello(3, 34), &NOTHING).expect("whichever comes first");
     let recorded = recorded(5, &[1, 2, 3, 4], &[(1, 11), (2, 22), (3, 33), (4, 44)]);
     assert_eq!(gate.follow(&recorded), [3.into()].into(), "the one that is connected is another one");
-    assert_eq!(gate.follow(&recorded), [].into(), "and is let go once");
     let lets_in_those_only = |gate: Gate| {
         let wiped = |node: u64, known| Err(Refusal::Wiped { node: NodeId::from(node), known: DirectoryId(known) });
-        assert_eq!(gate.admit(&hello(3, 34), &NOTHING), wiped(3, 33));
-        assert_eq!(gate.admit(&hello(4, 45), &NOTHING), wiped(4, 44), "this host has not met it");
-        gate.admit(&hello(3, 33), &NOTHING).expect("the one that counts");
-        gate.admit(&hello(4, 44), &NOTHING).expect("the one that counts");
+        assert_eq!(gate.judge(&hello(3, 34), &NOTHING), wiped(3, 33));
+        assert_eq!(gate.judge(&hello(4, 45), &NOTHING), wiped(4, 44), "this host has not met it");
+        gate.judge(&hello(3, 33), &NOTHING).expect("the one that counts");
+        gate.judge(&hello(4, 44), &NOTHING).expect("the one that counts");
     };
     lets_in_those_only(gate);
-    lets_in_those_only(gate_in(place.path()));
+    let restarted = gate_in(place.path());
+    restarted.follow(&recorded);
+    lets_in_those_only(restarted);
 }
 
 #[test]
 fn a_group_is_told_who_is_there_and_not_who_should_be() {
     let gate = gate();
     gate.follow(&members(1, &[], &[1, 2, 3]));
-    gate.admit(&hello(3, 34), &NOTHING).expect("whichever comes first");
-    gate.admit(&hello(9, 99), &NOTHING).expect("a stranger");
+    gate.judge(&hello(3, 34), &NOTHING).expect("whichever comes first");
+    gate.judge(&hello(9, 99), &NOTHING).expect("a stranger");
     gate.follow(&recorded(5, &[1, 2, 3], &[(2, 22), (3, 33)]));
     let met = |gate: &Gate| gate.met().into_iter().map(|(id, met)| (id.get(), met.0)).collect::<Vec<_>>();
     assert_eq!(met(&gate), [(2, 22), (3, 34), (9, 99)]);
-    gate.admit(&hello(3, 33), &NOTHING).expect("the one that counts");
+    gate.judge(&hello(3, 33), &NOTHING).expect("the one that counts");
     assert_eq!(met(&gate), [(2, 22), (3, 33), (9, 99)]);
 }
 
-/// A founder may vote once all others have confirmed its directory. It then knows the directories of all founders, even
-/// of those that never connected to it.
+/// A founder may vote once all others have confirmed its directory. It then knows the directories of all founders.
 #[test]
 fn who_has_confirmed_us_is_met() {
     let gate = gate();
-    gate.confirmed(&hello(2, 22));
-    assert!(gate.confirmed(&hello(3, 33)));
+    gate.is_confirmed_by(&hello(2, 22));
+    assert!(gate.is_confirmed_by(&hello(3, 33)));
     assert_eq!(gate.met().len(), 2);
-    assert!(matches!(gate.admit(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
+    assert!(matches!(gate.judge(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
 }
 
 /// Returns the credentials of a host whose log names its directory in the configuration at `index`.
@@ -316,27 +350,31 @@ fn a_log_that_is_behind_keeps_no_member_out_that_has_got_another_disk_since() {
     let old = |index| recorded(index, &[1, 2, 3], &[(2, 22), (3, 33)]);
     gate.follow(&old(5));
     let wiped = Err(Refusal::Wiped { node: NodeId::from(2), known: DirectoryId(22) });
-    assert_eq!(gate.admit(&hello(2, 23), &NOTHING), wiped, "it may just be wiped");
-    assert_eq!(gate.admit(&hello(2, 23), &shows(5)), wiped, "no later than what we know");
-    assert_eq!(gate.admit(&hello(2, 23), &shows(9)), Ok(()));
+    assert_eq!(gate.judge(&hello(2, 23), &NOTHING), wiped, "it may just be wiped");
+    assert_eq!(gate.judge(&hello(2, 23), &shows(5)), wiped, "no later than what we know");
+    assert_eq!(gate.judge(&hello(2, 23), &shows(9)), Ok(()));
     assert_eq!(gate.follow(&old(7)), [].into(), "history closes no connection");
-    assert_eq!(gate.admit(&hello(2, 23), &shows(9)), Ok(()), "nor does it keep anybody out");
+    assert_eq!(gate.judge(&hello(2, 23), &shows(9)), Ok(()), "nor does it keep anybody out");
     gate.follow(&recorded(9, &[1, 2, 3], &[(2, 23), (3, 33)]));
-    assert!(matches!(gate.admit(&hello(2, 22), &shows(7)), Err(Refusal::Wiped { .. })), "the old disk comes back");
-    gate.admit(&hello(2, 23), &NOTHING).expect("the one that counts");
+    assert!(matches!(gate.judge(&hello(2, 22), &shows(7)), Err(Refusal::Wiped { .. })), "the old disk comes back");
+    gate.judge(&hello(2, 23), &NOTHING).expect("the one that counts");
 }
 
 #[test]
 fn a_host_that_joins_replays_old_configurations_and_keeps_its_leader() {
     let gate = gate();
-    gate.admit(&hello(2, 23), &shows(9)).expect("nothing is known yet");
+    gate.judge(&hello(2, 23), &shows(9)).expect("nothing is known yet");
     for index in 1..9 {
         let history = recorded(index, &[1, 2, 3], &[(1, 10), (2, 22)]);
         assert_eq!(gate.follow(&history), [].into(), "at {index}");
     }
-    assert_eq!(gate.credentials(), NOTHING, "it has another directory than the last one names");
+    assert_eq!(
+        gate.presents(),
+        Credentials { joining: [GROUP].into(), ..NOTHING },
+        "it has another directory than the last one names"
+    );
     gate.follow(&recorded(10, &[1, 2, 3], &[(1, 11), (2, 23)]));
-    assert_eq!(gate.credentials(), shows(10));
+    assert_eq!(gate.presents(), shows(10));
 }
 
 /// Identifies a cluster that was recovered from the original cluster, which the hosts of [`hello`] belong to.
@@ -348,8 +386,14 @@ fn joined(path: &std::path::Path) -> Gate {
     let hello = Hello { incarnation: Incarnation::default(), ..hello(4, 44) };
     let new = Identity { confirmed: true, ..Identity::new(hello.node, CLUSTER, hello.incarnation, hello.directory) };
     let identity = directory.identity().cloned().unwrap_or(new);
-    directory.store(&identity).expect("stores");
-    Gate::new(Hello { incarnation: identity.incarnation, ..hello }, BTreeSet::new(), identity, Some(directory))
+    let origin = if directory.identity().is_some() { directory.origin().clone() } else { pending() };
+    directory.store_with(&identity, &origin).expect("stores");
+    Gate::new(
+        Hello { incarnation: identity.incarnation, ..hello },
+        BTreeSet::new(),
+        (identity, origin),
+        Some(directory),
+    )
 }
 
 /// Both the recovered cluster and a member of the old one connect to a new host.
@@ -358,18 +402,18 @@ fn a_host_that_joins_takes_entries_of_one_history_only() {
     let directory = tempfile::tempdir().expect("a directory");
     let gate = joined(directory.path());
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
-    gate.admit(&recovered, &NOTHING).expect("it knows no history yet");
-    gate.admit(&hello(3, 33), &NOTHING).expect("it knows no history yet");
-    assert_eq!(gate.takes_from(3.into(), Sender::Candidate), (false, BTreeSet::new()), "its vote would not count");
-    assert_eq!(gate.takes_from(1.into(), Sender::Leader), (true, [3.into()].into()), "it follows the first leader");
-    assert!(!gate.takes_from(3.into(), Sender::Leader).0, "messages of others may still be on their way");
-    assert_eq!(gate.admit(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation));
-    gate.admit(&recovered, &NOTHING).expect("a member");
-    assert_eq!(gate.credentials().incarnation, RECOVERED, "its hello does not say so before the next start");
+    gate.judge(&recovered, &NOTHING).expect("it knows no history yet");
+    gate.judge(&hello(3, 33), &NOTHING).expect("it knows no history yet");
+    assert_eq!(gate.takes(3.into(), Sender::Candidate), (false, BTreeSet::new()), "its vote would not count");
+    assert_eq!(gate.takes(1.into(), Sender::Leader), (true, [3.into()].into()), "it follows the first leader");
+    assert!(!gate.takes(3.into(), Sender::Leader).0, "messages of others may still be on their way");
+    assert_eq!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation));
+    gate.judge(&recovered, &NOTHING).expect("a member");
+    assert_eq!(gate.presents().incarnation, RECOVERED, "its hello does not say so before the next start");
     gate.close();
     let gate = joined(directory.path());
     assert_eq!((gate.hello().incarnation, gate.is_undecided()), (RECOVERED, false));
-    assert_eq!(gate.admit(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation), "a restart does not forget it");
+    assert_eq!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation), "a restart does not forget it");
 }
 
 /// Builds of version 0.1.1 and earlier never tell a host that joins to which incarnation it belongs.
@@ -377,15 +421,15 @@ fn a_host_that_joins_takes_entries_of_one_history_only() {
 fn a_recovered_cluster_refuses_hosts_with_entries_of_an_unknown_history() {
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
     let identity = Identity::new(recovered.node, CLUSTER, RECOVERED, recovered.directory);
-    let gate = Gate::new(recovered, BTreeSet::new(), identity, None);
+    let gate = Gate::new(recovered, BTreeSet::new(), (identity, Origin::default()), None);
     gate.follow(&recorded(5, &[1, 5], &[(5, 55)]));
     let joined = |node, directory| Hello { incarnation: Incarnation::default(), ..hello(node, directory) };
-    gate.admit(&joined(4, 44), &NOTHING).expect("it has no entries, so it may join");
-    assert_eq!(gate.admit(&joined(4, 44), &shows(9)), Err(Refusal::Incarnation));
-    gate.admit(&joined(5, 55), &shows(9)).expect("the log of this cluster names its disk");
+    gate.judge(&joined(4, 44), &NOTHING).expect("it has no entries, so it may join");
+    assert_eq!(gate.judge(&joined(4, 44), &shows(9)), Err(Refusal::Incarnation));
+    gate.judge(&joined(5, 55), &shows(9)).expect("the log of this cluster names its disk");
     let learned = Credentials { incarnation: RECOVERED, ..shows(9) };
-    gate.admit(&joined(4, 44), &learned).expect("it belongs to this cluster");
+    gate.judge(&joined(4, 44), &learned).expect("it belongs to this cluster");
     // In a cluster that was never recovered, there is no other history.
-    let founded = Gate::new(hello(1, 11), founders(3), self::identity(), None);
-    founded.admit(&joined(4, 44), &shows(9)).expect("a member that joined");
+    let founded = Gate::new(hello(1, 11), founders(3), (self::identity(), Origin::default()), None);
+    founded.judge(&joined(4, 44), &shows(9)).expect("a member that joined");
 }

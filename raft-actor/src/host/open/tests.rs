@@ -20,7 +20,7 @@ pub(in crate::host) struct OpenedHost {
 }
 
 fn open_with(mut builder: HostBuilder) -> Result<OpenedHost, StartError> {
-    let Opened { identity, directory, mut storage, home } = open(&mut builder, Some(GROUP))?;
+    let Opened { identity, directory, mut storage, home, .. } = open(&mut builder, Some(GROUP))?;
     let snapshots = home.snapshots(GROUP)?;
     let recovered = recover(storage.as_mut(), GROUP, &home, &snapshots)?;
     Ok(OpenedHost { identity, storage, recovered, snapshots, _directory: directory })
@@ -34,7 +34,7 @@ pub(in crate::host) fn open_in(path: &Path) -> Result<OpenedHost, StartError> {
 /// Creates a directory that has an identity and no log.
 fn identity_only(path: &Path) -> Identity {
     let founders = (1..=3).map(NodeId::from).collect();
-    let identity = new_identity(&mut builder(path), NodeId::from(1), &founders);
+    let (identity, _) = new_identity(&mut builder(path), NodeId::from(1), &founders);
     DataDirectory::open(path).and_then(|mut directory| directory.store(&identity)).expect("stores");
     identity
 }

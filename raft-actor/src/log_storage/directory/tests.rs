@@ -14,6 +14,16 @@ fn temporary() -> tempfile::TempDir {
     tempfile::tempdir().expect("the machine has room for a temporary directory")
 }
 
+fn origin() -> Origin {
+    Origin {
+        founding: crate::transport::Founding::Directories([DirectoryId(5), DirectoryId(u64::MAX)].into()),
+        founded_alone: true,
+        stopped_by: Some(2.into()),
+        joined: [7.into()].into(),
+        bound: [(7.into(), [(3.into(), DirectoryId(33))].into())].into(),
+    }
+}
+
 #[test]
 fn an_identity_is_found_again() {
     let directory = temporary();
@@ -59,8 +69,8 @@ fn a_directory_of_another_node_or_cluster_is_refused() {
 #[test]
 fn every_flipped_bit_and_every_cut_of_an_identity_is_refused() {
     let path = Path::new("identity");
-    let whole = identity::encode(&identity(1));
-    assert_eq!(identity::decode(path, &whole).unwrap(), identity(1));
+    let whole = identity::encode(&identity(1), &origin());
+    assert_eq!(identity::decode(path, &whole).unwrap(), (identity(1), origin()));
     for length in 0..whole.len() {
         let error = identity::decode(path, &whole[..length]).unwrap_err();
         assert!(matches!(error, LogError::Damaged { .. }), "cut at {length}: {error}");
@@ -79,7 +89,7 @@ fn an_identity_of_a_newer_build_is_refused() {
     let mut data = DataDirectory::open(directory.path()).unwrap();
     data.store(&identity(1)).unwrap();
     drop(data);
-    let mut file = identity::encode(&identity(1));
+    let mut file = identity::encode(&identity(1), &origin());
     let end = file.len() - 4;
     file[8] = 9;
     let crc = crc32fast::hash(&file[..end]);

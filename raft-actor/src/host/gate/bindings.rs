@@ -1,0 +1,90 @@
+//! Decides to which disk each group of a host has bound each of its voters. These are pure functions.
+//!
+//! A voter that returns with an empty disk has forgotten its votes and the entries that it has acknowledged. So a group
+//! counts a voter with one disk only, until it has removed that voter (`directories` in the consensus crate has the
+//! argument). That disk is, in this order:
+//!
+//! 1. the one that the group's latest configuration records,
+//! 2. the one that this host knew before another group gave the node a new disk ([`Origin::bound`]),
+//! 3. the one with which this host has met the node ([`Identity::peers`]).
+//!
+//! The third is shared by all groups, so that a thousand groups cost no more writes than one. Before it is replaced,
+//! [`Bindings::to_keep`] names the groups that store it as their second. So the disk to which a group has bound a voter
+//! changes only with that group's own log.
+//!
+//! Each group's core ignores the replies of other disks by itself. To refuse their connections as well tells the
+//! operator what is wrong, and keeps a second process with the same id from displacing the first.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use litemap::LiteMap;
+use raft_consensus::{DirectoryId, GroupId, LogIndex, NodeId};
+
+use crate::collect::collect;
+use crate::log_storage::Identity;
+use crate::log_storage::directory::Origin;
+
+/// The members of a group, as this host's log has them.
+#[derive(Debug)]
+pub(super) struct Members {
+    /// The members of the committed configuration and of later ones, which may still be committed.
+    pub(super) all: BTreeSet<NodeId>,
+    /// The index of the latest configuration, and whether it is known to be committed.
+    pub(super) latest: LogIndex,
+    pub(super) is_committed: bool,
+    /// The voters of the latest configuration, and the directories that it records.
+    pub(super) voters: BTreeSet<NodeId>,
+    pub(super) directories: BTreeMap<NodeId, DirectoryId>,
+}
+
+/// Everything that a host knows about the disks of others.
+pub(super) struct Bindings<'a> {
+    pub(super) groups: &'a LiteMap<GroupId, Members>,
+    pub(super) identity: &'a Identity,
+    pub(super) origin: &'a Origin,
+}
+
+impl Bindings<'_> {
+    /// Returns the disk with which `node` counts in `group` as long as no configuration records one.
+    pub(super) fn first(&self, group: GroupId, node: NodeId) -> Option<DirectoryId> {
+        let kept = self.origin.bound.get(&group).and_then(|bound| bound.get(&node));
+        kept.or_else(|| self.identity.peers.get(&node)).copied()
+    }
+
+    /// Returns the disk to which `group` has bound `node`. `None` if the node is no voter, or was never met.
+    pub(super) fn of_voter(&self, group: GroupId, node: NodeId) -> Option<DirectoryId> {
+        let members = self.groups.get(&group).filter(|members| members.voters.contains(&node))?;
+        members.directories.get(&node).copied().or_else(|| self.first(group, node))
+    }
+
+    /// Returns the disk because of which `node` may not connect with `directory`. `None` if it may.
+    ///
+    /// `configured` has the configurations that name this directory in the node's own log. If one of them is later than
+    /// ours, our log is outdated: we were away for long, or have joined and still replay old entries. The node may then
+    /// be the leader that we need. `answers` is the disk with which the node answers this host at present.
+    pub(super) fn objection(
+        &self,
+        (node, directory): (NodeId, DirectoryId),
+        configured: &BTreeMap<GroupId, LogIndex>,
+        answers: Option<DirectoryId>,
+    ) -> Option<DirectoryId> {
+        let is_later = |(group, theirs)| self.groups.get(group).is_some_and(|ours: &Members| ours.latest.lt(theirs));
+        if configured.iter().any(is_later) {
+            return None;
+        }
+        let mut objection = None;
+        for (group, _) in self.groups.iter().filter(|(_, members)| members.all.contains(&node)) {
+            // A learner may have any disk, but it does not take the place of one that still answers.
+            objection = Some(self.of_voter(*group, node).or(answers).filter(|bound| *bound != directory)?);
+        }
+        objection.or_else(|| self.identity.peers.get(&node).copied().filter(|known| *known != directory))
+    }
+
+    /// Returns the groups that have to keep the disk with which this host knows `node`, before that is replaced. These
+    /// are the groups in which the node is a voter without a record, or may be one again if entries are overwritten.
+    pub(super) fn to_keep(&self, node: NodeId) -> Vec<GroupId> {
+        let is_recorded = |members: &Members| members.is_committed && members.directories.contains_key(&node);
+        let unrecorded = self.groups.iter().filter(|(_, members)| members.all.contains(&node) && !is_recorded(members));
+        collect(unrecorded.map(|(group, _)| *group))
+    }
+}

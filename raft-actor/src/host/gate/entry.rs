@@ -1,0 +1,279 @@
+//! How this host enters a founding, by the rules of [`founding`](super::founding), and when it may vote.
+//!
+//! - A founder neither votes nor campaigns before every other founder has recorded its directory. So all of them notice
+//!   if it returns with an empty disk.
+//! - A single founder listens for a moment first, because the members of an existing cluster would connect to it.
+//! - A host that joins takes over the founding of its first leader.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
+
+use raft_consensus::{DirectoryId, GroupId, LogIndex, NodeId};
+
+use super::founding::{self, Evidence, History, UNKNOWN};
+use super::{Gate, Orders, PEERS_MAX, State};
+use crate::collect::collect;
+use crate::node::Suffrage;
+use crate::transport::{Founding, Hello};
+
+/// What this host has learned about its own founding in this run.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// The founders that have recorded this host's directory, each with the id of its own directory at that time.
+    confirmed_by: BTreeMap<NodeId, DirectoryId>,
+    /// Hosts that were admitted before this host knew that they belong to another founding.
+    strangers: BTreeSet<NodeId>,
+    /// The leaders that were asked to introduce themselves again, and whether each has done so.
+    asked_again: BTreeMap<NodeId, bool>,
+    /// The hosts of other foundings that have this node as a member; see [`founding::claim_on`].
+    claims: BTreeMap<NodeId, usize>,
+    /// Whether this host, a single founder, still listens for members of an existing cluster.
+    is_listening: bool,
+}
+
+impl Progress {
+    /// Records that a host was admitted.
+    pub(super) fn introduced(&mut self, node: NodeId) {
+        self.strangers.remove(&node);
+        self.asked_again.entry(node).and_modify(|has_answered| *has_answered = true);
+    }
+}
+
+/// The role of a message's sender. It matters to a host that does not know its founding yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sender {
+    /// The message is of a kind that only a leader sends.
+    Leader,
+    /// The message is of a kind that only a candidate sends.
+    Candidate,
+    Any,
+}
+
+impl State {
+    fn is_pending(&self) -> bool {
+        self.origin.founding == Founding::Pending
+    }
+
+    /// Returns whether each incoming message must be checked, because its sender may belong to another founding.
+    pub(super) fn is_undecided(&self) -> bool {
+        self.is_pending() || self.identity.incarnation == UNKNOWN || !self.entry.strangers.is_empty()
+    }
+
+    /// Returns whether this directory is one of those on which the cluster was founded. It then has replaced no other.
+    fn is_first_directory(&self) -> bool {
+        matches!(&self.origin.founding, Founding::Directories(first) if first.contains(&self.identity.directory))
+    }
+
+    /// Returns whether this directory has joined a group, and may have replaced the directory of a first member.
+    pub(super) fn has_joined(&self, group: GroupId) -> bool {
+        self.origin.joined.contains(&group) && !self.is_first_directory()
+    }
+
+    /// Takes over the founding of another host, in memory.
+    fn take_over(&mut self, theirs: &History) {
+        if self.identity.incarnation == UNKNOWN {
+            self.identity.incarnation = theirs.incarnation;
+        }
+        if self.is_pending() {
+            self.origin.founding = theirs.founding().clone();
+        }
+        if !self.identity.confirmed && theirs.has_begun_without(self.identity.directory) {
+            // This host was started as a founder, but it replaces one. So it has to be added like a host that joins.
+            self.identity.confirmed = true;
+            self.origin.joined.extend(self.groups.keys());
+        }
+    }
+
+    /// Returns the orders after this host has entered a founding: it parts from the hosts of all others.
+    fn entered(&mut self) -> Orders {
+        let strangers = self.admitted.iter().filter(|(node, peer)| !self.may_share_founding(**node, &peer.history));
+        let strangers: BTreeSet<NodeId> = collect(strangers.map(|(node, _)| *node));
+        self.admitted.retain(|node, _| !strangers.contains(node));
+        let disconnect = collect(strangers.iter().map(|node| (*node, None)));
+        self.entry.strangers.extend(strangers);
+        Orders { tell_groups: true, disconnect, stop_for: None }
+    }
+
+    /// Handles a host of another founding that may `claim` this node as a member. Stops this host, durably, if it has
+    /// founded a second cluster.
+    pub(super) fn hear_claim(&mut self, by: NodeId, claim: Option<usize>) -> Orders {
+        let may_stop = self.origin.founded_alone && self.origin.stopped_by.is_none() && !self.closed;
+        let Some(members) = claim.filter(|_| may_stop && self.entry.claims.len() < PEERS_MAX) else {
+            return Orders::default();
+        };
+        self.entry.claims.insert(by, members);
+        // A log that was cut because of damage may name no other member, but the identity still does.
+        let is_alone = self.others().is_empty() && self.identity.peers.is_empty();
+        if !founding::is_second_founding(is_alone, &self.entry.claims) {
+            return Orders::default();
+        }
+        self.origin.stopped_by = Some(by);
+        // Stop despite an error. After a restart, the other host connects again.
+        self.store_or_log("record on its disk that it must not serve again");
+        Orders { stop_for: Some(by), ..Orders::default() }
+    }
+}
+
+impl Gate {
+    /// Returns whether the directory of an admitted host may be recorded. A recorded directory is evidence of a common
+    /// founding, so a host without a founding records only those that may still found the cluster with it.
+    pub(super) fn may_record(&self, state: &State, node: NodeId, theirs: &History) -> bool {
+        !state.is_pending()
+            || match theirs.evidence {
+                Evidence::Full(_) => !theirs.has_begun_without(self.hello.directory),
+                Evidence::EarlierBuild { .. } | Evidence::Missing => self.founders.contains(&node),
+            }
+    }
+
+    /// Processes the message that another host has recorded our directory.
+    pub(crate) fn confirmed(&self, by: &Hello) -> Orders {
+        let mut state = self.state();
+        if state.identity.confirmed || !self.founders.contains(&by.node) {
+            return Orders::default();
+        }
+        if state.identity.peers.get(&by.node).is_some_and(|known| *known != by.directory) {
+            // That host's disk was wiped since we met it. If that happens again, it forgets the id of our data
+            // directory. So do not count its confirmation that it has recorded this id.
+            tracing::warn!(node = %self.hello.node, by = %by.node, "this peer has another data directory than when this node met it, so it does not count as met");
+            return Orders::default();
+        }
+        let is_news = state.entry.confirmed_by.insert(by.node, by.directory).is_none();
+        let orders = self.begin_if_all_have_met(&mut state);
+        if is_news && !state.identity.confirmed {
+            tracing::info!(node = %self.hello.node, waiting_for = ?self.missing(&state), "a new cluster begins when all its first members have met; waiting for these");
+        }
+        self.is_undecided.store(state.is_undecided(), Ordering::Release);
+        orders
+    }
+
+    /// Gives this founder its vote if it has admitted all other founders, and all of them have recorded its directory.
+    pub(super) fn begin_if_all_have_met(&self, state: &mut State) -> Orders {
+        if state.identity.confirmed || self.founders.is_empty() || !self.missing(state).is_empty() {
+            return Orders::default();
+        }
+        let (own, others) = (self.hello.directory, state.entry.confirmed_by.clone());
+        let histories: Vec<History> = collect(others.keys().map(|founder| state.admitted[founder].history.clone()));
+        let begin = |state: &mut State| {
+            match founding::begun_among(own, &histories) {
+                Some(begun) => state.take_over(begun),
+                None if state.is_pending() => {
+                    state.origin.founding = Founding::Directories(collect(others.values().copied().chain([own])));
+                }
+                None => {}
+            }
+            state.identity.confirmed = true;
+            // Remember the directories of all founders. Every host with a vote then knows them, and can record them in
+            // the configuration when the membership changes.
+            others.iter().for_each(|(founder, directory)| state.set_peer(*founder, *directory));
+        };
+        // After an error, the next contact with any founder tries again.
+        if !state.store_change("record on its disk that all first members have met, so it has no vote yet", begin) {
+            return Orders::default();
+        }
+        tracing::info!(node = %self.hello.node, "all first members have met");
+        state.entered()
+    }
+
+    /// Returns the founders that have not met this host in both directions.
+    fn missing(&self, state: &State) -> Vec<u64> {
+        let has_met = |founder: &NodeId| {
+            let admitted = state.admitted.get(founder).map(|peer| peer.history.directory);
+            admitted.is_some() && admitted == state.entry.confirmed_by.get(founder).copied()
+        };
+        let others = self.founders.iter().filter(|founder| **founder != self.hello.node && !state.identity.confirmed);
+        collect(others.filter(|founder| !has_met(founder)).map(|founder| founder.get()))
+    }
+
+    /// Returns the founders that this host still waits for.
+    pub(crate) fn waiting_for(&self) -> Vec<u64> {
+        self.missing(&self.state())
+    }
+
+    /// Like [`waiting_for`](Self::waiting_for), but never blocks. Returns `None` while the disk is being written.
+    pub(crate) fn waiting_for_now(&self) -> Option<Vec<u64>> {
+        self.state.try_lock().ok().map(|state| self.missing(&state))
+    }
+
+    /// Sets whether this host, a single founder, listens for members of an existing cluster. Meanwhile it has no vote.
+    pub(crate) fn set_listening(&self, is_listening: bool) {
+        self.state().entry.is_listening = is_listening;
+    }
+
+    /// Handles the refusal of a host that knows this node with another disk. Earlier builds show in this way that they
+    /// have this node as a member.
+    pub(crate) fn refused_as_wiped(&self, by: NodeId) -> Orders {
+        self.state().hear_claim(by, Some(usize::MAX))
+    }
+
+    /// Records that a group starts with an empty log, so that this directory is not among its founders.
+    pub(crate) fn joins(&self, group: GroupId) {
+        let mut state = self.state();
+        if !state.is_first_directory() && state.origin.joined.insert(group) {
+            // Continue despite an error: a disk that cannot take this takes no entries either, so the next start tries again.
+            state.store_or_log("record on its disk that it joins a group");
+        }
+    }
+
+    /// Returns whether this host may vote in a group.
+    pub(crate) fn suffrage(&self, group: GroupId) -> Suffrage {
+        let state = self.state();
+        let is_granted = state.identity.confirmed && !state.entry.is_listening && state.origin.stopped_by.is_none();
+        Suffrage { is_granted, has_joined: state.has_joined(group) }
+    }
+
+    /// Returns whether each incoming message must be checked with [`takes_from`](Self::takes_from). Nearly always
+    /// `false`.
+    pub(crate) fn is_undecided(&self) -> bool {
+        self.is_undecided.load(Ordering::Acquire)
+    }
+
+    /// Returns whether a message may be processed, although its sender may have been admitted before this host knew its
+    /// own founding.
+    pub(crate) fn takes_from(&self, peer: NodeId, sender: Sender) -> (bool, Orders) {
+        let mut state = self.state();
+        let verdict = match state.admitted.get(&peer) {
+            Some(_) if state.is_pending() || state.identity.incarnation == UNKNOWN => {
+                Self::learn(&mut state, peer, sender)
+            }
+            // The host has left all groups, and this one cannot tell any more where its entries come from.
+            None if state.is_pending() => (false, Orders::default()),
+            Some(_) | None => (!state.entry.strangers.contains(&peer), Orders::default()),
+        };
+        self.is_undecided.store(state.is_undecided(), Ordering::Release);
+        verdict
+    }
+
+    /// Takes over the founding of a message's sender, if the message would make this host a part of it.
+    fn learn(state: &mut State, peer: NodeId, sender: Sender) -> (bool, Orders) {
+        let (address, theirs) = (state.admitted[&peer].address.clone(), state.admitted[&peer].history.clone());
+        // A host that has joined the cluster may found groups, and then votes in them before it has heard any leader.
+        let may_vote = state.identity.confirmed && state.groups.values().any(|members| members.latest > LogIndex::ZERO);
+        let nothing = Orders::default();
+        if *theirs.founding() == Founding::Pending && sender == Sender::Leader {
+            // The leader has entered its founding since it connected, so it has to introduce itself again. If it still
+            // has none after that, it leads a group of hosts that have all joined, and have met no other.
+            return match state.entry.asked_again.get(&peer) {
+                Some(has_answered) => (*has_answered, nothing),
+                None => {
+                    state.entry.asked_again.insert(peer, false);
+                    (false, Orders { disconnect: [(peer, Some(address))].into(), ..nothing })
+                }
+            };
+        }
+        let is_news =
+            if state.is_pending() { *theirs.founding() != Founding::Pending } else { theirs.incarnation != UNKNOWN };
+        if !is_news || !(sender == Sender::Leader || (may_vote && state.is_pending())) {
+            // A candidate of an old cluster could raise this host's term, which disturbs the leader that adds it. No
+            // election needs its vote yet.
+            return (may_vote || sender != Sender::Candidate, nothing);
+        }
+        let enter = |state: &mut State| {
+            state.take_over(&theirs);
+            state.set_peer(peer, theirs.directory);
+        };
+        if !state.store_change("record on its disk to which cluster it belongs, so it takes no entries", enter) {
+            return (false, nothing);
+        }
+        (true, state.entered())
+    }
+}

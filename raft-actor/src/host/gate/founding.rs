@@ -1,0 +1,180 @@
+//! Keeps the hosts of different foundings apart. These are pure functions.
+//!
+//! Raft takes two entries with the same index and term for the same entry (§5.3). That holds within one founding only.
+//! Clusters that were founded with the same name and members begin with the same terms, and a cluster that was restored
+//! or [recovered](crate::recovery) goes on from a point in the past of the old one. So no host may take entries or votes
+//! of two foundings.
+//!
+//! - A founding is identified by the random ids of its founders' directories. Each founder stores them when all founders
+//!   have met, and before it votes. Every other host stores those of its first leader before it takes an entry.
+//! - A restore or recovery is identified by a random [`Incarnation`], which joining hosts store in the same way. The
+//!   incarnation of a founded cluster is only a hash of its options.
+//! - A cluster that an earlier build has founded has neither. Its hosts recognize each other by the directories that
+//!   both know.
+//!
+//! # Why this is safe
+//!
+//! A directory takes part in one founding only, because it stores that founding before it votes or takes an entry, and
+//! never changes it. So the directories of two foundings are disjoint, and a single common one proves that two hosts
+//! belong to the same. The sets need not be equal, because a founder may have been wiped while the others met.
+//!
+//! # A second founding by mistake
+//!
+//! A single founder cannot tell a new cluster from a lost disk. It learns the truth when a member of the existing
+//! cluster connects to it, and then has to stop: see [`is_second_founding`]. Several founders wait for each other, so one
+//! that has lost its disk sees that the cluster has [begun without it](History::has_begun_without).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft_consensus::{DirectoryId, NodeId};
+
+use crate::collect::collect;
+use crate::recovery::identity::is_founding;
+use crate::transport::{Ancestry, Credentials, Founding, Hello, Incarnation};
+
+/// The incarnation of a host that has joined, until it hears a leader that knows its own.
+pub(super) const UNKNOWN: Incarnation = Incarnation(0);
+
+/// What a host says about the history of its log.
+#[derive(Debug, Clone)]
+pub(super) struct History {
+    pub(super) directory: DirectoryId,
+    pub(super) incarnation: Incarnation,
+    pub(super) evidence: Evidence,
+}
+
+/// What a host can say about its founding.
+#[derive(Debug, Clone)]
+pub(super) enum Evidence {
+    Full(Ancestry),
+    /// The host runs a build that knows no foundings. `is_named`: a configuration in its log names its directory.
+    EarlierBuild {
+        is_named: bool,
+    },
+    /// The transport carries no credentials.
+    Missing,
+}
+
+impl History {
+    /// Returns the history of a host that introduces itself.
+    pub(super) fn of(hello: &Hello, credentials: Option<&Credentials>) -> Self {
+        // An incarnation that the host has learned since its start is in the credentials.
+        let learned = credentials.map_or(UNKNOWN, |credentials| credentials.incarnation);
+        let incarnation = if hello.incarnation == UNKNOWN { learned } else { hello.incarnation };
+        let evidence = match credentials {
+            Some(Credentials { ancestry: Some(ancestry), .. }) => Evidence::Full(ancestry.clone()),
+            Some(credentials) => Evidence::EarlierBuild { is_named: !credentials.configured.is_empty() },
+            None => Evidence::Missing,
+        };
+        Self { directory: hello.directory, incarnation, evidence }
+    }
+
+    fn ancestry(&self) -> Option<&Ancestry> {
+        match &self.evidence {
+            Evidence::Full(ancestry) => Some(ancestry),
+            Evidence::EarlierBuild { .. } | Evidence::Missing => None,
+        }
+    }
+
+    /// Returns the founding that the host names. A host that can name none counts as [`Founding::Unrecorded`].
+    pub(super) fn founding(&self) -> &Founding {
+        self.ancestry().map_or(&Founding::Unrecorded, |ancestry| &ancestry.founding)
+    }
+
+    /// Returns whether the host has no entries of any founding, so that it may enter any.
+    fn is_blank(&self) -> bool {
+        match &self.evidence {
+            Evidence::Full(ancestry) => ancestry.founding == Founding::Pending,
+            Evidence::EarlierBuild { is_named } => self.incarnation == UNKNOWN && !is_named,
+            Evidence::Missing => self.incarnation == UNKNOWN,
+        }
+    }
+
+    fn peers(&self) -> impl Iterator<Item = (&NodeId, &DirectoryId)> {
+        self.ancestry().into_iter().flat_map(|ancestry| &ancestry.peers)
+    }
+
+    /// Returns the directory with which the host knows a node.
+    fn directory_of(&self, node: NodeId) -> Option<DirectoryId> {
+        self.ancestry()?.peers.get(&node).copied()
+    }
+
+    /// Returns all directories that the host knows to belong to its cluster.
+    fn directories(&self) -> BTreeSet<DirectoryId> {
+        let mut known: BTreeSet<_> = collect(self.peers().map(|(_, directory)| *directory).chain([self.directory]));
+        if let Founding::Directories(founders) = self.founding() {
+            known.extend(founders);
+        }
+        known
+    }
+
+    /// Returns whether the host's cluster has certainly begun without this directory among its founders.
+    pub(super) fn has_begun_without(&self, directory: DirectoryId) -> bool {
+        // A full list may have been cut.
+        let is_whole = |length| length < Ancestry::DIRECTORIES_MAX;
+        self.ancestry().is_some_and(|Ancestry { founding, peers }| match founding {
+            Founding::Pending => false,
+            Founding::Directories(founders) => is_whole(founders.len()) && !founders.contains(&directory),
+            Founding::Unrecorded => is_whole(peers.len()) && !peers.values().any(|known| *known == directory),
+        })
+    }
+}
+
+/// Returns whether host `node` may belong to the same founding as this host.
+pub(super) fn may_be_same(cluster: &str, ours: &History, node: NodeId, theirs: &History) -> bool {
+    let are_both_known = ours.incarnation != UNKNOWN && theirs.incarnation != UNKNOWN;
+    if are_both_known && ours.incarnation != theirs.incarnation {
+        return false;
+    }
+    if ours.is_blank() || theirs.is_blank() {
+        return true;
+    }
+    let know_a_common_directory = || !ours.directories().is_disjoint(&theirs.directories());
+    let is_random = |incarnation| incarnation != UNKNOWN && !is_founding(incarnation, cluster);
+    if is_random(ours.incarnation) || is_random(theirs.incarnation) {
+        return are_both_known || know_a_common_directory();
+    }
+    match (ours.founding(), theirs.founding()) {
+        (Founding::Directories(ours), Founding::Directories(theirs)) => !ours.is_disjoint(theirs),
+        _ if matches!(theirs.evidence, Evidence::Missing) => true,
+        (Founding::Unrecorded, Founding::Unrecorded) => {
+            // Hosts that have no group in common may know nothing of each other. But hosts of two foundings with the
+            // same members know the same nodes with different directories.
+            let differs = |(node, directory): (&NodeId, &DirectoryId)| {
+                ours.directory_of(*node).is_some_and(|known| known != *directory)
+            };
+            let contradict = theirs.peers().chain([(&node, &theirs.directory)]).any(differs);
+            theirs.ancestry().is_none() || !contradict || know_a_common_directory()
+        }
+        _ => know_a_common_directory(),
+    }
+}
+
+/// Returns the history that a founder takes over when all other `founders` have met it. `None` if all of them are new,
+/// so that they found the cluster now, on their directories.
+pub(super) fn begun_among(own: DirectoryId, founders: &[History]) -> Option<&History> {
+    let begun = founders.iter().filter(|founder| *founder.founding() != Founding::Pending);
+    begun.max_by_key(|founder| (founder.has_begun_without(own), *founder.founding() != Founding::Unrecorded))
+}
+
+/// Returns the number of members in the cluster of a host of another founding, if `own` is one of them. Returns
+/// [`usize::MAX`] if the host does not say how many there are.
+pub(super) fn claim_on(own: NodeId, theirs: &History) -> Option<usize> {
+    match &theirs.evidence {
+        Evidence::Full(Ancestry { founding, peers }) => {
+            (*founding != Founding::Pending && peers.contains_key(&own)).then_some(peers.len() + 1)
+        }
+        // An earlier build does not name its members, but a member connects only to nodes that it knows.
+        Evidence::EarlierBuild { is_named } => is_named.then_some(usize::MAX),
+        Evidence::Missing => None,
+    }
+}
+
+/// Returns whether a node that has founded its cluster alone has to stop, because an existing cluster has it as a member.
+/// `claims` has the result of [`claim_on`] for each host of another founding that has connected.
+///
+/// While the node is alone, a single claim is enough. Once it has other members, a single old volume that returns must
+/// not stop it. It then stops only for a majority, which can serve its own clients.
+pub(super) fn is_second_founding(is_alone: bool, claims: &BTreeMap<NodeId, usize>) -> bool {
+    claims.values().any(|members| is_alone || claims.len() > members / 2)
+}

@@ -1,0 +1,128 @@
+//! Tests of hosts of several foundings with the same name and members.
+
+use super::*;
+
+fn host(node: u64, directory: u64, founders: BTreeSet<NodeId>, origin: Origin) -> Gate {
+    let joins = founders.is_empty();
+    let incarnation = if joins { UNKNOWN } else { incarnation(CLUSTER, &founders, None) };
+    let hello = Hello { incarnation, ..hello(node, directory) };
+    let new = Identity::new(hello.node, CLUSTER, incarnation, hello.directory);
+    let identity = Identity { confirmed: founders.len() <= 1 || origin.founding == Founding::Unrecorded, ..new };
+    Gate::new(hello, founders, (identity, origin), None)
+}
+
+fn connect(from: &Gate, to: &Gate) -> (Result<(), Refusal>, Orders) {
+    let (verdict, orders) = to.admit(from.hello(), Some(&from.credentials()), None);
+    if verdict.is_ok() {
+        from.confirmed(to.hello());
+    }
+    (verdict, orders)
+}
+
+fn connect_all(hosts: &[&Gate]) {
+    for (from, to) in hosts.iter().flat_map(|from| hosts.iter().map(move |to| (from, to))) {
+        if from.hello() != to.hello() {
+            connect(from, to).0.expect("they belong together");
+        }
+    }
+}
+
+/// Returns three founders that have met, with directories above `base`.
+fn cluster(base: u64, origin: &Origin) -> [Gate; 3] {
+    let all = [1, 2, 3].map(|node| host(node, base + node, founders(3), origin.clone()));
+    all.iter().for_each(|gate| assert!(gate.follow(&members(1, &[], &[1, 2, 3])).is_empty()));
+    connect_all(&all.each_ref());
+    assert!(all.iter().all(Gate::has_suffrage));
+    all
+}
+
+/// Returns a host that has joined, and has taken entries from `leader`.
+fn follower_of(leader: &Gate, node: u64, directory: u64) -> Gate {
+    let gate = host(node, directory, BTreeSet::new(), pending());
+    connect(leader, &gate).0.expect("it has no founding yet");
+    assert!(gate.takes(leader.hello().node, Sender::Leader).0);
+    gate
+}
+
+#[test]
+fn a_directory_of_another_founding_is_refused_whichever_build_founded_either() {
+    for (earlier, later) in
+        [(pending(), pending()), (Origin::default(), pending()), (Origin::default(), Origin::default())]
+    {
+        let (old, new) = (cluster(100, &earlier), cluster(200, &later));
+        let old_volume = follower_of(&old[0], 4, 104);
+        old_volume.follow(&recorded(90, &[1, 2, 3, 4], &[(4, 104)]));
+        assert_eq!(connect(&old_volume, &new[1]).0, Err(Refusal::Incarnation));
+        assert_eq!(connect(&new[1], &old_volume).0, Err(Refusal::Incarnation));
+        connect_all(&[&old_volume, &old[1]]);
+        connect_all(&[&follower_of(&new[0], 4, 204), &new[1]]);
+    }
+}
+
+#[test]
+fn an_old_volume_that_connects_during_a_founding_is_disconnected_by_it() {
+    let old_volume = follower_of(&cluster(100, &Origin::default())[0], 4, 104);
+    let new = [1, 2, 3].map(|node| host(node, 200 + node, founders(3), pending()));
+    connect(&old_volume, &new[0]).0.expect("the founder has no founding yet");
+    assert!(!new[0].takes(4.into(), Sender::Candidate).0);
+    connect_all(&new.each_ref());
+    assert!(new[0].has_suffrage() && !new[0].takes(4.into(), Sender::Leader).0);
+    assert_eq!(connect(&old_volume, &new[0]).0, Err(Refusal::Incarnation));
+}
+
+#[test]
+fn a_leader_that_had_no_founding_when_it_connected_introduces_itself_again() {
+    let new = [1, 2, 3].map(|node| host(node, node, founders(3), pending()));
+    let joiner = host(4, 4, BTreeSet::new(), pending());
+    connect(&new[0], &joiner).0.expect("neither has a founding");
+    connect_all(&new.each_ref());
+    assert_eq!(joiner.takes(1.into(), Sender::Leader), (false, [1.into()].into()));
+    connect(&new[0], &joiner).0.expect("the joiner has no founding");
+    assert!(joiner.takes(1.into(), Sender::Leader).0);
+    assert_eq!(joiner.state().origin.founding, new[0].state().origin.founding);
+}
+
+/// Both would have a majority of the first configuration, and the founder that is left has forgotten their old disks.
+#[test]
+fn removed_founders_that_return_empty_get_no_votes_as_founders() {
+    let [left, ..] = cluster(100, &pending());
+    left.follow(&members(9, &[2, 3], &[1, 4, 5]));
+    let [two, three] = [2, 3].map(|node| host(node, 200 + node, founders(3), pending()));
+    [&two, &three].iter().for_each(|gate| assert!(gate.follow(&members(1, &[], &[1, 2, 3])).is_empty()));
+    connect_all(&[&left, &two, &three]);
+    assert!(two.suffrage(GROUP).has_joined && three.suffrage(GROUP).has_joined && !left.suffrage(GROUP).has_joined);
+}
+
+fn alone(directory: u64) -> Gate {
+    let founding = Founding::Directories([DirectoryId(directory)].into());
+    let gate = host(1, directory, founders(1), Origin { founding, founded_alone: true, ..Origin::default() });
+    gate.follow(&members(1, &[], &[1]));
+    gate
+}
+
+#[test]
+fn a_single_founder_stops_for_one_member_of_an_existing_cluster_and_a_grown_one_for_a_majority() {
+    let first = alone(101);
+    let [two, three] = [2, 3].map(|node| follower_of(&first, node, 100 + node));
+    connect_all(&[&two, &three]);
+    let wiped = alone(201);
+    assert_eq!(connect(&two, &wiped).1.stop_for, Some(2.into()));
+    assert!(!wiped.has_suffrage());
+    let grown = alone(301);
+    grown.follow(&members(5, &[], &[1, 4]));
+    assert_eq!(connect(&two, &grown), (Err(Refusal::Incarnation), Orders::default()));
+    assert_eq!(connect(&three, &grown).1.stop_for, Some(3.into()));
+}
+
+#[test]
+fn old_members_do_not_stop_a_restored_node() {
+    let old = cluster(100, &pending());
+    let identity = crate::recovery::identity::new_beginning(1.into(), CLUSTER, 7);
+    let hello = Hello { incarnation: identity.incarnation, ..hello(1, identity.directory.0) };
+    let restored = Gate::new(hello, founders(1), (identity, Origin::default()), None);
+    restored.follow(&members(9, &[], &[1]));
+    for member in &old[1..] {
+        assert_eq!(connect(member, &restored), (Err(Refusal::Incarnation), Orders::default()));
+    }
+    assert_eq!(restored.refused_as_wiped(2.into()), Orders::default());
+}
