@@ -157,6 +157,7 @@ fn find_groups(opened: &mut Opened, only_group: Option<GroupId>, gate: &Gate) ->
             members: log.members_from(LogIndex::ZERO),
             latest: log.configured_at().index,
             voters: &latest.voters | &latest.voters_outgoing,
+            learners: latest.learners.clone(),
             directories: latest.directories.clone(),
             // The transport gets the addresses later, when it starts.
             addresses: BTreeMap::new(),

@@ -258,13 +258,15 @@ impl Gate {
     /// Returns the hosts that must introduce themselves again: those whose disk would now be judged differently, and
     /// those that have left and returned, because they may still use their old connection.
     pub(crate) fn follow(&self, changed: &MembersChanged) -> BTreeSet<NodeId> {
-        let MembersChanged { group, committed, left, members, latest, voters, directories, addresses: _ } = changed;
+        let MembersChanged { group, committed, left, members, latest, voters, learners, directories, addresses: _ } =
+            changed;
         let (own, mut state) = (self.hello.node, self.state());
-        let (voters, is_committed) = (voters.clone(), committed >= latest);
+        let (voters, learners, is_committed) = (voters.clone(), learners.clone(), committed >= latest);
         let all = members.clone();
-        state
-            .groups
-            .insert(*group, Members { all, latest: *latest, is_committed, voters, directories: directories.clone() });
+        state.groups.insert(
+            *group,
+            Members { all, latest: *latest, is_committed, voters, learners, directories: directories.clone() },
+        );
         let before = state.identity.peers.clone();
         let gone: BTreeSet<NodeId> =
             collect(left.iter().copied().filter(|node| !state.is_member_besides(*group, *node)));

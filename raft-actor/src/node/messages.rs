@@ -130,6 +130,8 @@ pub(crate) struct MembersChanged {
     pub(crate) latest: LogIndex,
     /// The voters of the latest configuration, old and new ones.
     pub(crate) voters: BTreeSet<NodeId>,
+    /// The learners of the latest configuration.
+    pub(crate) learners: BTreeSet<NodeId>,
     /// The ids of the members' data directories, as recorded in the latest configuration.
     pub(crate) directories: BTreeMap<NodeId, DirectoryId>,
     /// The addresses of the members in the latest configuration.

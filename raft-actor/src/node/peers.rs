@@ -89,7 +89,8 @@ impl Peers {
         let (directories, addresses) = (configuration.directories.clone(), configuration.addresses.clone());
         let (committed, latest) = (self.committed, configured_at.index);
         let voters = &configuration.voters | &configuration.voters_outgoing;
-        Some(MembersChanged { group, committed, left, members, latest, voters, directories, addresses })
+        let learners = configuration.learners.clone();
+        Some(MembersChanged { group, committed, left, members, latest, voters, learners, directories, addresses })
     }
 
     /// Returns the members that were removed by configurations committed since the last call. They may have been added

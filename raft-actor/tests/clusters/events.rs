@@ -24,6 +24,8 @@ async fn a_write_is_heard_on_its_way_through_the_leader_and_a_follower() {
     leader.write(1).await.expect("a majority runs");
     let follower =
         cluster.running().find(|node| node.status().node_id != leader.status().node_id).expect("there are two");
+    // A follower that lags would get the next write together with earlier entries.
+    follower.read(()).await.expect("a majority runs");
     let (at_leader, at_follower) = (&mut leader.events(), &mut follower.events());
     let (leader_id, follower_id) = (leader.status().node_id, follower.status().node_id);
     leader.write(1).await.expect("a majority runs");

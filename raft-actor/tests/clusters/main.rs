@@ -12,6 +12,7 @@ mod founding;
 mod full_disk;
 mod groups;
 mod local_cluster;
+mod lost_disks;
 mod membership;
 mod poison;
 mod repair;

@@ -150,6 +150,8 @@ fn a_server_that_takes_itself_for_a_learner_votes_when_it_is_asked() {
             sim.seen(4).is_some_and(|seen| seen.role == Role::Learner && seen.last.get() >= 3)
         })?;
         all_agree(sim)?;
+        // Let the learner's acknowledgement reach the leader, so that the promotion takes no further entry.
+        sim.run_for(ms(100))?;
         let learned = sim.seen(4).expect("it runs").last;
         sim.intercept(move |sent| match append(sent) {
             Some(message) if sent.to == 4.into() => {

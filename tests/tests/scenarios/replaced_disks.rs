@@ -97,24 +97,14 @@ fn a_joiner_that_is_wiped_before_it_counts_gets_its_vote_with_the_disk_that_caug
         sim.wipe(4);
         sim.mend_disk(4);
         sim.start(4);
-        sim.expect("the leader names the reason of its refusal", |sim| is_wiped(sim, 4, 1))?;
-        sim.run_for(ms(2000))?;
-        sim.require((1..=3).all(|id| voters_at(sim, id) == [1, 2, 3]), "the entries on the old disk do not count")?;
-
         sim.mend_network();
-        sim.expect("2 leads", |sim| {
-            if let Some(leader) = sim.leader().filter(|leader| *leader != 2.into()) {
-                sim.transfer_leadership(leader, Some(2.into()));
-            }
-            sim.leader() == Some(2.into())
-        })?;
         sim.expect("4 gets its vote", |sim| (1..=4).all(|id| voters_at(sim, id) == [1, 2, 3, 4]))?;
         all_agree(sim)?;
         sim.crash_in_silence(1);
         write(sim, 3, "with 4, or there is no majority")?;
         sim.start(1);
         all_agree(sim)?;
-        // Servers 1 and 3 remember the first disk of server 4, but that no longer matters.
+        // Servers 1 and 3 have met the first disk of server 4, but that no longer matters.
         sim.crash_in_silence(2);
         elect(sim, 4)?;
         write(sim, 1, "under 4")?;

@@ -32,8 +32,9 @@ pub(super) struct Members {
     /// The index of the latest configuration, and whether it is known to be committed.
     pub(super) latest: LogIndex,
     pub(super) is_committed: bool,
-    /// The voters of the latest configuration, and the directories that it records.
+    /// The voters and learners of the latest configuration, and the directories that it records.
     pub(super) voters: BTreeSet<NodeId>,
+    pub(super) learners: BTreeSet<NodeId>,
     pub(super) directories: BTreeMap<NodeId, DirectoryId>,
 }
 
@@ -72,12 +73,15 @@ impl Bindings<'_> {
         if configured.iter().any(is_later) {
             return None;
         }
-        let mut objection = None;
-        for (group, _) in self.groups.iter().filter(|(_, members)| members.all.contains(&node)) {
-            // A learner may have any disk, but it does not take the place of one that still answers.
-            objection = Some(self.of_voter(*group, node).or(answers).filter(|bound| *bound != directory)?);
+        let (known, mut objection) = (self.identity.peers.get(&node).copied(), None);
+        for (group, members) in self.groups.iter().filter(|(_, members)| members.all.contains(&node)) {
+            // A learner may have any disk, but it does not take the place of one that still answers. A member that is
+            // being removed keeps its disk until the removal is committed.
+            let is_learner = members.learners.contains(&node);
+            let wanted = if is_learner { answers } else { self.of_voter(*group, node).or(known) };
+            objection = Some(wanted.filter(|wanted| *wanted != directory)?);
         }
-        objection.or_else(|| self.identity.peers.get(&node).copied().filter(|known| *known != directory))
+        objection.or(known.filter(|known| *known != directory))
     }
 
     /// Returns the groups that have to keep the disk with which this host knows `node`, before that is replaced. These

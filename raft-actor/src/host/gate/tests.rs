@@ -211,6 +211,7 @@ fn members(committed: u64, left: &[u64], members: &[u64]) -> MembersChanged {
         members: ids(members),
         latest: LogIndex::new(committed),
         voters: ids(members),
+        learners: BTreeSet::new(),
         directories: BTreeMap::new(),
         addresses: BTreeMap::new(),
     }

@@ -14,7 +14,7 @@ fn in_two_groups(path: &std::path::Path) -> Gate {
 
 fn with_learner(index: u64, learner: u64) -> MembersChanged {
     let all = members(index, &[], &[1, 2, learner]);
-    MembersChanged { voters: [1.into(), 2.into()].into(), ..all }
+    MembersChanged { voters: [1.into(), 2.into()].into(), learners: [learner.into()].into(), ..all }
 }
 
 #[test]

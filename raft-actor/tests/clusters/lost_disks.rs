@@ -1,0 +1,94 @@
+//! Hosts that come back with an empty directory, or with one of another founding.
+
+use std::path::Path;
+use std::time::Duration;
+
+use raft_actor::transport::LocalNetwork;
+use raft_actor::{GroupOptions, HostBuilder, Membership, RaftHandle, RaftHost, Role, StartError, StopReason};
+
+use crate::counter::Counter;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+fn at(ids: impl IntoIterator<Item = u64>) -> Vec<(u64, String)> {
+    ids.into_iter().map(|id| (id, format!("local:{id}"))).collect()
+}
+
+fn host(network: &LocalNetwork, place: &Path, id: u64) -> HostBuilder {
+    RaftHost::builder().node(id).data_dir(place.join(id.to_string())).transport(network.transport(id))
+}
+
+async fn start(host: HostBuilder) -> RaftHandle<Counter> {
+    host.start(Counter::default()).await.expect("starts").with_timeout(PATIENCE)
+}
+
+async fn create(host: &RaftHost, group: u64, options: GroupOptions) -> RaftHandle<Counter> {
+    host.create_group(group, Counter::default(), options).await.expect("is created").with_timeout(PATIENCE)
+}
+
+#[tokio::test]
+async fn a_single_founder_that_has_lost_its_disk_stops_for_good() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let founder = || host(&network, place.path(), 1).peers(at([1]));
+    let first = start(founder()).await;
+    let _second = start(host(&network, place.path(), 2).join()).await;
+    first.change_membership(Membership::of_voters([1, 2]).address(2, "local:2")).await.expect("grows");
+    first.shutdown().await;
+    std::fs::remove_dir_all(place.path().join("1")).expect("removes");
+
+    let reason = start(founder()).await.stopped().await;
+    let refused = founder().start(Counter::default()).await.err();
+    assert!(matches!(reason, StopReason::SecondFounding { member } if member.get() == 2), "{reason}");
+    assert!(matches!(refused, Some(StartError::SecondFounding { .. })), "{refused:?}");
+}
+
+#[tokio::test]
+async fn a_host_that_has_waited_founds_once_and_then_keeps_its_data() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let joining = || host(&network, place.path(), 1).join();
+    start(joining()).await.shutdown().await;
+    for (host, sum) in [(joining().found(), 1), (joining(), 2), (joining().found(), 3)] {
+        let raft = start(host).await;
+        assert_eq!(raft.write(1).await.expect("it leads"), sum);
+        raft.shutdown().await;
+    }
+}
+
+/// Group 1 has hosts 1 to 5, and group 2 has hosts 3 to 5. Only host 3 and the lost disk have the write.
+#[tokio::test]
+async fn a_new_disk_that_one_group_has_added_gets_no_vote_in_another() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let builder = |id| host(&network, place.path(), id).peers(at(1..=5));
+    let (mut hosts, mut one, mut two) = (Vec::new(), Vec::new(), Vec::new());
+    for id in 1..=5 {
+        let host = builder(id).start_host().await.expect("starts");
+        one.push(create(&host, 1, GroupOptions::default()).await);
+        if id >= 3 {
+            two.push(create(&host, 2, GroupOptions::default().members(at(3..=5))).await);
+        }
+        hosts.push(host);
+    }
+    one[0].transfer_leadership(raft_actor::NodeId::new(1)).await.expect("all run");
+    two[0].transfer_leadership(raft_actor::NodeId::new(3)).await.expect("all run");
+    network.isolate(4);
+    two[0].write(61).await.expect("hosts 3 and 5 run");
+
+    hosts[4].shutdown().await;
+    std::fs::remove_dir_all(place.path().join("5")).expect("removes");
+    network.rejoin(4);
+    network.isolate(3);
+    let new = builder(5).join().start_host().await.expect("starts");
+    let join = || GroupOptions::default().join();
+    let _groups = (create(&new, 1, join()).await, create(&new, 2, join()).await);
+    one[0].change_membership(Membership::of_voters([1, 2, 3, 4])).await.expect("removes");
+    one[0].change_membership(Membership::of_voters(1..=5).address(5, "local:5")).await.expect("adds");
+
+    let without_3 = two[1].with_timeout(Duration::from_secs(3)).read(()).await;
+    assert!(without_3.is_err() && two[1].status().role != Role::Leader, "{without_3:?}");
+    network.rejoin(3);
+    assert_eq!(two[1].read(()).await.expect("hosts 3 and 4 run"), 61);
+    assert!(two[0].with_timeout(PATIENCE).write(1).await.is_ok());
+    network.isolate(4);
+    let with_new_disk = two[0].with_timeout(Duration::from_secs(3)).write(1).await;
+    assert!(with_new_disk.is_err(), "host 3 and the new disk are no majority");
+}
