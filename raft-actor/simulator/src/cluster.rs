@@ -1,5 +1,6 @@
 //! Configures and runs simulated clusters.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use super::checker::{Situations, Violation};
 use super::clients::Request;
 use super::clocks::ClockBound;
 use super::faults::{self, Fault, FaultKind, Faults, Tally};
+use super::life::{self, LifeEvent};
 use super::listener::{Heard, Listener};
 use super::machine::Maker;
 use super::workload::Workload;
@@ -335,6 +337,7 @@ impl<S: StateMachine> SimCluster<S> {
             members_change,
             work_takes_no_time: self.work_takes_no_time,
             majority_may_be_lost: self.faults.majority_may_be_lost(),
+            life: BTreeSet::new(),
             settings,
             lease_drift_percent_max,
             clock_bound,
@@ -356,9 +359,23 @@ impl<S: StateMachine> SimCluster<S> {
         }
     }
 
+    /// Returns the events of the cluster's life, if it can have an operator.
+    fn life(&self) -> BTreeSet<LifeEvent> {
+        let is_automatic = self.upkeep.adds_nodes || self.upkeep.replaces_after.is_some();
+        let has_operator = self.nodes >= 3 && !is_automatic && !self.faults.majority_may_be_lost();
+        let concerns_it = |event: &LifeEvent| match event {
+            LifeEvent::DifferentHosts => self.groups > 1,
+            LifeEvent::Restore | LifeEvent::Recovery => self.groups == 1,
+            LifeEvent::Growth | LifeEvent::NewDisks | LifeEvent::SecondFounding => true,
+        };
+        self.faults.life().filter(|event| has_operator && concerns_it(event)).collect()
+    }
+
     /// Returns the faults planned for this seed.
     pub fn planned(&self, seed: u64) -> Vec<Fault> {
         let mut planned = faults::plan(seed, &self.faults, micros(self.lasting));
+        planned.extend(life::plan_lost_disks(seed, &self.life(), micros(self.lasting)));
+        planned.sort_by_key(|fault| fault.at_us);
         if let Some(wanted) = &self.left_out {
             planned.retain(|fault| wanted.contains(&fault.number));
         }
@@ -378,8 +395,10 @@ impl<S: StateMachine> SimCluster<S> {
         let planned = faults.clone();
         let clocks_are_off = self.faults.contains(FaultKind::ClockDrift);
         let loses_its_majority = self.faults.ends_with_a_recovery() && self.groups == 1;
-        let setup = Setup { upgrades: true, ..self.setup(seed) };
+        let [setup, earlier] = [(); 2].map(|()| Setup { upgrades: true, ..self.setup(seed) }.living(self.life()));
+        let servers = self.nodes;
         self.on_a_thread(setup, seed, workload, move |sim| {
+            sim.found_earlier_cluster(earlier, RECOVERY_MAX)?;
             sim.plan_faults(&planned);
             if clocks_are_off {
                 sim.put_clocks_off();
@@ -387,14 +406,15 @@ impl<S: StateMachine> SimCluster<S> {
             for group in 0..sim.groups.len() {
                 sim.within(group, |sim| sim.add_clients(clients));
             }
-            if planned.is_empty() && !clocks_are_off {
+            if planned.is_empty() && !clocks_are_off && !sim.has_operator() {
                 sim.begins_in_peace(RECOVERY_MAX)?;
             }
-            sim.run_for(lasting)?;
+            sim.live(servers, lasting)?;
             (0..sim.groups.len()).try_for_each(|group| sim.within(group, Sim::calm_ends))?;
             if loses_its_majority {
                 sim.loses_its_majority()?;
             }
+            sim.finish_operating(RECOVERY_MAX)?;
             sim.recover(RECOVERY_MAX)?;
             sim.old_member_stays_out(RECOVERY_MAX)
         })

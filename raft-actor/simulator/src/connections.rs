@@ -14,7 +14,7 @@ const REFUSED_AGAIN_US: u64 = 1_000_000;
 impl<S: StateMachine> Sim<S> {
     /// Begins to connect a node to a peer.
     pub(super) fn connect(&mut self, link: Link) {
-        let Some(station) = self.network.station(link.0) else { return };
+        let Some(station) = self.network.station(link.0).filter(|_| !self.is_second_founder(link.0)) else { return };
         if self.network.begin_connecting(link) {
             let (delay, _) = self.travel(link, false);
             self.plan(delay, Event::Hello { link, run: station.run });
@@ -26,6 +26,7 @@ impl<S: StateMachine> Sim<S> {
         let receiver = self.network.station(link.1).filter(|_| self.node(link.1).pauses == 0);
         let verdict = match receiver {
             Some(receiver) if !self.network.is_cut(link) => {
+                self.has_reached(link);
                 let credentials = sender.inbound.credentials();
                 receiver.inbound.admit_with(&sender.hello, &credentials).map(|()| Box::new(receiver.hello))
             }
@@ -50,8 +51,9 @@ impl<S: StateMachine> Sim<S> {
             Err(refusal) if is_answered && refusal != Refusal::Busy => {
                 self.network.refuse(link, refusal.clone());
                 sender.inbound.refused(link.1, refusal);
-                if !sender.inbound.credentials().joining.is_empty() {
-                    // The refused node wants to join. It keeps trying until an operator or the leader has changed the
+                let may_change = self.has_operator() && !self.is_outsider(link.1);
+                if may_change || !sender.inbound.credentials().joining.is_empty() {
+                    // The refused node may want to join. It keeps trying until an operator or the leader has changed the
                     // membership so that it is accepted.
                     self.plan(REFUSED_AGAIN_US, Event::Hello { link, run });
                 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use raft_actor::consensus::{GroupId, HardState, LogIndex, LogPosition, NodeId};
+use raft_actor::consensus::{Configuration, GroupId, HardState, LogIndex, LogPosition, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
 
 use super::checker::{Disks, Durable, Stored};
@@ -45,6 +45,11 @@ impl DiskReader {
         // Read the snapshot first, because the log is purged up to it.
         let has_another = self.snapshots.follow()?;
         Ok(self.log.follow()? || has_another)
+    }
+
+    /// Returns the configuration in the newest snapshot.
+    pub(super) fn snapshot_configuration(&self) -> Option<&Configuration> {
+        self.snapshots.newest().map(|snapshot| &snapshot.configuration)
     }
 
     fn group(&self) -> &DurableState {

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use super::chance::Chance;
+use super::life::LifeEvent;
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal in $family:ident,)+) => {
@@ -126,12 +127,13 @@ pub struct Faults {
     kinds: BTreeSet<FaultKind>,
     majority_may_be_lost: bool,
     ends_with_a_recovery: bool,
+    life: BTreeSet<LifeEvent>,
 }
 
 impl Faults {
     /// No faults.
     pub const fn none() -> Self {
-        Self { kinds: BTreeSet::new(), majority_may_be_lost: false, ends_with_a_recovery: false }
+        Self { kinds: BTreeSet::new(), majority_may_be_lost: false, ends_with_a_recovery: false, life: BTreeSet::new() }
     }
 
     /// All kinds of faults.
@@ -186,6 +188,20 @@ impl Faults {
         self.ends_with_a_recovery
     }
 
+    /// Adds an event of a cluster's life, which an operator carries out amid the faults. The cluster then loses one disk
+    /// at a time. This has no effect on clusters of fewer than three servers, on those whose leaders change the members by
+    /// themselves, and if the [majority may be lost](Self::lost).
+    #[must_use]
+    pub fn with(mut self, event: LifeEvent) -> Self {
+        self.life.insert(event);
+        self
+    }
+
+    /// Returns the events of the cluster's [life](Self::with).
+    pub fn life(&self) -> impl Iterator<Item = LifeEvent> + '_ {
+        self.life.iter().copied()
+    }
+
     /// Returns the kinds of faults in the set.
     pub fn kinds(&self) -> impl Iterator<Item = FaultKind> + '_ {
         self.kinds.iter().copied()
@@ -216,6 +232,7 @@ impl fmt::Display for Faults {
         if self.ends_with_a_recovery {
             words.push("recovery");
         }
+        words.extend(self.life().map(LifeEvent::name));
         if words.is_empty() {
             words.push("none");
         }
@@ -245,7 +262,12 @@ pub struct UnknownFault {
 }
 
 fn names() -> String {
-    FaultKind::ALL.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", ")
+    FaultKind::ALL
+        .iter()
+        .map(|kind| kind.name())
+        .chain(LifeEvent::ALL.iter().map(|event| event.name()))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 impl FromStr for Faults {
@@ -254,6 +276,10 @@ impl FromStr for Faults {
     fn from_str(text: &str) -> Result<Self, UnknownFault> {
         let mut faults = Self::none();
         for word in text.split(',').map(str::trim) {
+            if let Some(event) = LifeEvent::ALL.iter().find(|event| event.name() == word) {
+                faults.life.insert(*event);
+                continue;
+            }
             let added = match word {
                 "none" => Self::none(),
                 "all" => Self::all(),
@@ -474,6 +500,7 @@ mod tests {
             "disk,lost",
             "all,recovery",
             "recovery",
+            "net,growth,restore",
         ] {
             let faults: Faults = text.parse().unwrap();
             assert_eq!(faults.to_string().parse(), Ok(faults.clone()), "{text}");

@@ -19,7 +19,7 @@ use super::replay::Replay;
 use super::world::Sim;
 
 /// Maximum number of groups that are ever created.
-const GROUPS_MAX: usize = 6;
+pub(super) const GROUPS_MAX: usize = 6;
 /// Minimum number of founders of a group, so that one of them can lose its disk.
 const FOUNDERS_MIN: usize = 3;
 /// Probability that all clients of a group pause after an answer, in parts per million. The first group never pauses.
@@ -31,6 +31,8 @@ const SLEEP_US: std::ops::RangeInclusive<u64> = 300_000..=6_000_000;
 pub(super) struct Group<S: StateMachine> {
     pub(super) id: GroupId,
     pub(super) founders: BTreeSet<NodeId>,
+    /// The servers that do not host the group until the faults end.
+    pub(super) elsewhere: BTreeSet<NodeId>,
     /// A separate state machine that applies the same log. The servers' answers must equal its answers.
     pub(super) replay: Replay<S>,
     /// The servers that have acknowledged a write.
@@ -65,6 +67,11 @@ pub(super) enum End {
 }
 
 impl<S: StateMachine> Group<S> {
+    /// Returns whether this server hosts the group.
+    pub(super) fn runs_on(&self, node: NodeId) -> bool {
+        !self.elsewhere.contains(&node) && !self.ends.contains_key(&node)
+    }
+
     /// Returns the words that name this Raft group in error messages. They are empty for the first group.
     pub(super) fn named(&self) -> String {
         if self.id.get() == 1 { String::new() } else { format!(" in group {}", self.id) }
@@ -106,6 +113,7 @@ impl<S: StateMachine> Sim<S> {
         self.groups.push(Group {
             id,
             founders,
+            elsewhere: BTreeSet::new(),
             replay: Replay::made_by(self.setup.machine),
             acked_at: BTreeSet::new(),
             is_quiet: false,
@@ -183,24 +191,38 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
+    /// Lets all servers host the groups that ran on only some of them.
+    pub(super) fn host_groups_everywhere(&mut self) {
+        for group in 0..self.groups.len() {
+            self.within(group, |sim| {
+                let hosts = std::mem::take(&mut sim.group_mut().elsewhere);
+                hosts.into_iter().filter(|id| sim.group().runs_on(*id)).for_each(|id| sim.tell_to_serve(id));
+            });
+        }
+    }
+
     fn tell_to_serve(&self, node: NodeId) {
+        if self.group().elsewhere.contains(&node) {
+            return;
+        }
         self.tell(node, |sim, id, process| Order::Serve(id, sim.machine_of(node, process), sim.group_options(node)));
     }
 
     fn machine_of(&self, node: NodeId, process: &Process<S>) -> Box<Watched<S>> {
         let (machine, run) = (self.setup.machine.open(process.disk()), self.node(node).run);
-        Box::new(Watched::new(machine, (self.group().id, node), run, self.judge.clone(), self.setup.saves_alike))
+        Box::new(Watched::new(machine, (self.group().id, node), run, self.judge_of(node), self.setup.saves_alike))
     }
 
     /// Returns the options with which a server creates the group. A server that has lost its disk does not found the
-    /// group again.
+    /// group again, except by a mistake of the operator.
     fn group_options(&self, node: NodeId) -> GroupOptions {
         let Group { founders, .. } = self.group();
         let options = GroupOptions::default()
             .members(founders.iter().map(|id| (*id, format!("sim:{id}"))))
             .session_lifetime(self.setup.session_lifetime)
             .rest_after(self.setup.settings.rest_after().unwrap_or(Duration::ZERO));
-        if founders.contains(&node) && !self.node(node).is_wiped { options } else { options.join() }
+        let may_found = !self.node(node).is_wiped || self.creates_groups_again(node);
+        if founders.contains(&node) && may_found { options } else { options.join() }
     }
 
     /// Tells a host of several Raft groups, after its start, which of them to run and which to destroy.

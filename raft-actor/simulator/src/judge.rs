@@ -2,6 +2,7 @@
 
 mod anew;
 mod eye;
+mod members;
 
 use std::collections::BTreeMap;
 use std::fmt;

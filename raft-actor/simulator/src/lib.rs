@@ -12,6 +12,7 @@
 //! | what a server consists of | `process`, `machine`, `disks`, `time`, `network`, `connections` |
 //! | what clients do | `clients`, `asking`, `sessions`, `workload` |
 //! | which faults there are, and how they are carried out | `faults`, `storm`, `rot`, `held`, `clocks` |
+//! | how an operator grows a cluster, replaces disks and restores backups | `life` |
 //! | how a server is recovered after the majority was lost | `lost_majority` |
 //! | what must hold after the faults | `recovery`, `silence`, `leadership`, `promptness` |
 //! | what must hold at every event | `judge`, which calls [`checker`], [`oracle`] and [`replay`] |
@@ -41,6 +42,7 @@ mod held;
 mod in_force;
 mod judge;
 mod leadership;
+mod life;
 mod listener;
 mod lost_majority;
 mod machine;
@@ -70,6 +72,7 @@ pub use clients::{Outcome, Request};
 pub use cluster::{Failure, Report, SimCluster};
 pub use faults::{Fault, FaultFamily, FaultKind, Faults, Tally, UnknownFault};
 pub use judge::Seen;
+pub use life::LifeEvent;
 pub use listener::Heard;
 pub use messages::Transit;
 pub use raft_actor::log_storage::sim_disk::{Happened, Keep};

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use raft_actor::StateMachine;
-use raft_actor::consensus::{NodeId, Role};
+use raft_actor::consensus::{LogPosition, NodeId, Role};
 use raft_actor::recovery::{RecoveryError, recover_on};
 use raft_actor::transport::Refusal;
 
@@ -16,7 +16,7 @@ use super::chance::Chance;
 use super::checker::Violation;
 use super::disks::GROUP;
 use super::durable::applied_on_disk;
-use super::judge::Judge;
+use super::life::Origin;
 use super::rot::Rot;
 use super::servers::DATA_DIRECTORY;
 use super::world::{Event, Sim};
@@ -32,57 +32,62 @@ const CHANGES_MAX: u64 = 60;
 /// Probability that a machine loses its power when the majority is lost, in parts per million.
 const POWER_LOSS_PARTS: u32 = 300_000;
 
-/// The cluster after a recovery.
+/// The cluster after a recovery or a restore.
 pub(super) struct Anew {
-    /// The server that was recovered.
-    survivor: NodeId,
-    /// A server that has kept its disk of the old cluster, and a separate checker that ignores its violations.
-    old_member: Option<(NodeId, Judge)>,
+    /// A server that keeps its disk of the old cluster until the end of the run.
+    old_member: Option<NodeId>,
+}
+
+/// The data with which a new history begins.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Source {
+    /// The server's own disk, which was recovered.
+    OwnDisk,
+    /// A backup that ends with this entry.
+    Backup(LogPosition),
 }
 
 impl<S: StateMachine> Sim<S> {
-    /// Returns whether this server still belongs to the cluster as it was before a recovery.
-    pub(super) fn is_old_member(&self, id: NodeId) -> bool {
-        self.anew.as_ref().is_some_and(|anew| matches!(&anew.old_member, Some((old, _)) if *old == id))
-    }
-
-    /// Returns whether this server joins a cluster that was recovered.
-    pub(super) fn joins_anew(&self, id: NodeId) -> bool {
-        self.anew.as_ref().is_some_and(|anew| anew.survivor != id) && !self.is_old_member(id)
-    }
-
-    /// Returns the checker that observes this server. A server of the old cluster has its own, which ignores
-    /// violations.
-    pub(super) fn judge_of(&self, id: NodeId) -> Judge {
-        let anew = self.anew.as_ref().and_then(|anew| anew.old_member.as_ref());
-        anew.filter(|(old, _)| *old == id).map_or_else(|| self.judge.clone(), |(_, judge)| judge.clone())
-    }
-
     /// Crashes all servers, recovers one of them, and wipes most other disks. Recovers none if no server has enough
     /// data.
     pub(super) fn loses_its_majority(&mut self) -> Result<(), Violation> {
-        let mut chance = Chance::of(self.setup.seed, PURPOSE);
-        for id in self.ids() {
-            if chance.happens(POWER_LOSS_PARTS) { self.crash_machine(id) } else { self.crash(id) }
+        // The checks follow only one change of history, and the only member of a cluster needs no recovery.
+        if self.anew.is_some() || (self.has_operator() && self.judge.voters_min(GROUP) < 2) {
+            return Ok(());
         }
-        self.forget_requests();
-        self.settle()?;
-        let finished = self.workload.finished();
-        finished.map_err(|what| Violation { invariant: "workload", node: None, what })?;
-        // From now on the workload only generates requests, because it does not know that some outcomes were lost.
-        self.workload_is_over = true;
+        let mut chance = Chance::of(self.setup.seed, PURPOSE);
+        self.end_history(&mut chance)?;
         let Some(survivor) = self.recover_any(&mut chance)? else { return Ok(()) };
         self.tally.recoveries += 1;
         let others: Vec<NodeId> = self.ids().into_iter().filter(|id| *id != survivor).collect();
         let keeps_its_disk = |id: &&NodeId| self.node(**id).is_sound() && self.judge.is_voter(**id);
         let old: Vec<NodeId> = others.iter().filter(keeps_its_disk).copied().collect();
         let old_member = if old.is_empty() { None } else { Some(*chance.pick(&old)) };
-        self.begins_anew(survivor, old_member);
+        self.begins_anew(survivor, Source::OwnDisk, old_member.as_slice());
+        self.anew = Some(Anew { old_member });
+        while self.sound().len() < MEMBERS_MIN {
+            self.add_node();
+        }
+        Ok(())
+    }
+
+    /// Crashes all servers, and ends all requests.
+    pub(super) fn end_history(&mut self, chance: &mut Chance) -> Result<(), Violation> {
+        self.dismiss_operator();
+        for id in self.ids() {
+            if chance.happens(POWER_LOSS_PARTS) { self.crash_machine(id) } else { self.crash(id) }
+        }
+        self.forget_requests();
+        self.settle()?;
+        let finished = if self.workload_is_over { Ok(()) } else { self.workload.finished() };
+        finished.map_err(|what| Violation { invariant: "workload", node: None, what })?;
+        // From now on the workload only generates requests, because it does not know that some outcomes were lost.
+        self.workload_is_over = true;
         Ok(())
     }
 
     /// Tries to recover the servers in random order until one recovery succeeds. Returns that server.
-    fn recover_any(&mut self, chance: &mut Chance) -> Result<Option<NodeId>, Violation> {
+    pub(super) fn recover_any(&mut self, chance: &mut Chance) -> Result<Option<NodeId>, Violation> {
         let mut left = self.ids();
         while !left.is_empty() {
             let at = usize::try_from(chance.between(0..=left.len() as u64 - 1)).expect("there are few servers");
@@ -123,14 +128,17 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    /// Wipes all disks except those of `survivor` and `old_member`, and restarts the checks with a new history.
-    fn begins_anew(&mut self, survivor: NodeId, old_member: Option<NodeId>) {
+    /// Wipes all disks except that of `survivor`, and restarts the checks with a new history. The `old_members` keep
+    /// copies of their disks.
+    pub(super) fn begins_anew(&mut self, survivor: NodeId, source: Source, old_members: &[NodeId]) {
+        let old_disks: Vec<_> = old_members.iter().map(|id| (*id, self.node(*id).disk.fork())).collect();
         let is_damaged = !self.node(survivor).is_sound();
         let applied = applied_on_disk(&mut self.setup.machine.open(&self.node(survivor).disk.fork().process()));
         for id in self.ids() {
             self.drop_messages_of(id);
-            if id != survivor && Some(id) != old_member {
+            if id != survivor {
                 self.wipe(id);
+                self.let_join(id);
             }
             let node = self.node_mut(id);
             (node.is_lost, node.is_wiped, node.has_lost_its_vote, node.disk_is_damaged) = (false, false, false, false);
@@ -138,23 +146,24 @@ impl<S: StateMachine> Sim<S> {
         }
         self.schedule
             .retain(|event| !matches!(event, Event::Deliver { .. } | Event::Hello { .. } | Event::Admitted { .. }));
+        self.drop_held();
         let disks = self.nodes.iter().map(|node| (node.id, &node.disk));
-        let end = self.judge.begins_anew(survivor, disks, is_damaged, applied);
+        let end = self.judge.begins_anew((survivor, source), disks, is_damaged, applied);
         let group = &mut self.groups[0];
         group.replay.begins_anew(end);
         group.founders = [survivor].into();
         group.acked_at.clear();
         self.sessions.begin_all_anew();
         self.setup.majority_may_be_lost = false;
-        self.anew = Some(Anew { survivor, old_member: old_member.map(|old| (old, Judge::deaf())) });
-        while self.sound().len() < MEMBERS_MIN {
-            self.add_node();
+        self.anew = Some(Anew { old_member: None });
+        for (id, disk) in old_disks {
+            self.put_outsider_in(id, Origin::BeforeRebirth, disk);
         }
     }
 
     /// Checks that all members refuse a server of the old cluster, tell it why, and go on without it.
     pub(super) fn old_member_stays_out(&mut self, limit: Duration) -> Result<(), Violation> {
-        let Some((old, _)) = self.anew.as_ref().and_then(|anew| anew.old_member.clone()) else { return Ok(()) };
+        let Some(old) = self.anew.as_ref().and_then(|anew| anew.old_member) else { return Ok(()) };
         // Restart the server of the old cluster, because it introduces itself to all members when it starts.
         self.crash(old);
         self.start(old);

@@ -135,7 +135,7 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    fn membership(
+    pub(super) fn membership(
         &self,
         voters: impl IntoIterator<Item = NodeId>,
         learners: impl IntoIterator<Item = NodeId>,
@@ -148,7 +148,7 @@ impl<S: StateMachine> Sim<S> {
     /// Makes all healthy servers voters at the end of the simulation.
     pub(super) fn unite(&mut self, limit: Duration) -> Result<(), Violation> {
         let is_fixed = self.nodes.len() as u64 == self.setup.founders && self.group().ends.is_empty();
-        if is_fixed && !self.setup.members_change && self.anew.is_none() {
+        if is_fixed && !self.setup.members_change && self.anew.is_none() && !self.has_operator() {
             return Ok(());
         }
         let sound: BTreeSet<NodeId> = self.sound().into_iter().collect();

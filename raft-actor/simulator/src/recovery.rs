@@ -128,7 +128,7 @@ impl<S: StateMachine> Sim<S> {
     fn is_sound(&self, node: &Node<S>) -> bool {
         // Damage to other Raft groups on this server does not matter here.
         let is_whole = || node.may_be_repaired() && self.judge.is_whole_in(self.group().id, node.id);
-        let is_member = !self.group().ends.contains_key(&node.id) && !self.is_old_member(node.id);
+        let is_member = self.group().runs_on(node.id) && !self.is_outsider(node.id);
         is_member && (node.is_sound() || is_whole())
     }
 

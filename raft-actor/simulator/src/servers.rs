@@ -79,10 +79,9 @@ impl<S: StateMachine> Sim<S> {
             return;
         }
         let seed = self.chance.number();
-        let founders = 1..=self.setup.founders;
-        let peers: Vec<_> = founders.clone().map(|peer| (peer, format!("sim:{peer}"))).collect();
-        let joins = !founders.contains(&id.get()) || self.joins_anew(id);
-        let judge = self.judge_of(id);
+        let (founders, joins) = self.start_options(id);
+        let peers: Vec<_> = founders.into_iter().map(|peer| (peer, format!("sim:{peer}"))).collect();
+        let (judge, observer) = (self.judge_of(id), self.observer_of(id));
         let node = &mut self.nodes[place(id)];
         node.run += 1;
         node.failures_before = node.disk_failures();
@@ -108,7 +107,7 @@ impl<S: StateMachine> Sim<S> {
             .log_segment_bytes(SEGMENT_BYTES)
             .log_cache_bytes(self.setup.log_cache_bytes)
             .clock(Clock::of(Arc::clone(&node.clock) as _))
-            .observer(judge.observer(id, Arc::clone(&node.clock)))
+            .observer(observer)
             .settings(self.setup.settings.clone())
             .lease_reads(self.setup.lease_drift_percent_max)
             .session_lifetime(self.setup.session_lifetime)
@@ -192,9 +191,9 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns the handle to the group's member on this server. Returns `None` if no member runs there, or if the
-    /// server still belongs to the cluster from before a recovery.
+    /// server has the disk of another history.
     pub(super) fn handle(&self, id: NodeId) -> Option<Handle<S>> {
-        if self.is_old_member(id) {
+        if self.is_outsider(id) {
             return None;
         }
         self.node(id).process.as_ref()?.handles.get(&self.group().id).cloned()
@@ -268,7 +267,7 @@ impl<S: StateMachine> Sim<S> {
         node.disk_is_damaged = node.disk_is_damaged && (node.rot.is_in_log() || !self.judge.is_whole(id));
         self.look_at_snapshot(id);
         while let Some(news) = self.nodes[at].process.as_mut().and_then(Process::take_news) {
-            self.hear(id, news);
+            if self.is_outsider(id) { self.hear_outsider(id, news) } else { self.hear(id, news) }
         }
     }
 

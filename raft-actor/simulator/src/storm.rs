@@ -368,6 +368,10 @@ impl<S: StateMachine> Sim<S> {
                 }
                 None
             }
+            FaultKind::WipedDisk if self.has_operator() => {
+                self.replace_disk(victim);
+                None
+            }
             FaultKind::WipedDisk if self.may_lose_a_server(victim) => {
                 self.tally.unbearable_losses += u64::from(!self.can_bear_to_lose(victim));
                 self.wipe(victim);
@@ -492,7 +496,8 @@ impl<S: StateMachine> Sim<S> {
         // If the membership changes during the run, a group may have only three voters. If leaders replace voters, their
         // number stays as it is.
         let voters = match self.setup.upkeep.replaces_after {
-            _ if self.setup.members_change => 3,
+            _ if self.has_operator() && !self.has_voters_to_spare() => return false,
+            _ if self.setup.members_change || self.has_operator() => 3,
             Some(_) => self.setup.founders as usize,
             None => self.nodes.len(),
         };

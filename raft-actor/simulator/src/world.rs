@@ -1,7 +1,7 @@
 //! The simulated world: servers, network and clients, and the queue of events that drives them in an order that the
 //! seed decides.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use super::groups::Group;
 use super::held::Held;
 use super::in_force::{Broken, InForce};
 use super::judge::Judge;
+use super::life::{Life, LifeEvent};
 use super::listener::Listener;
 use super::lost_majority::Anew;
 use super::machine::Maker;
@@ -94,6 +95,7 @@ pub struct Sim<S: StateMachine> {
     pub(super) outage: Option<Outage>,
     /// The state of the recovery, once the cluster has lost its majority and was recovered from one server.
     pub(super) anew: Option<Anew>,
+    pub(super) life: Life,
     /// Whether the workload has made its last checks. Its clients may still send requests.
     pub(super) workload_is_over: bool,
 }
@@ -113,6 +115,8 @@ pub(super) struct Setup<S> {
     /// Whether syncing and applying take no time.
     pub(super) work_takes_no_time: bool,
     pub(super) majority_may_be_lost: bool,
+    /// What an operator does with the cluster while faults occur.
+    pub(super) life: BTreeSet<LifeEvent>,
     pub(super) settings: Settings,
     /// The maximum clock drift for lease reads, if the cluster is founded with them.
     pub(super) lease_drift_percent_max: Option<u8>,
@@ -248,6 +252,7 @@ impl<S: StateMachine> Sim<S> {
             snapshots_sent: 0,
             outage: None,
             anew: None,
+            life: Life::new(setup.seed),
             workload_is_over: false,
             setup,
         };
@@ -258,6 +263,7 @@ impl<S: StateMachine> Sim<S> {
         for _ in 0..sim.setup.founders + sim.setup.joiners {
             sim.add_node();
         }
+        sim.place_groups();
         sim
     }
 
@@ -510,6 +516,7 @@ impl<S: StateMachine> Sim<S> {
         let link = (envelope.from, envelope.to);
         let Some(station) = self.network.station(link.1) else { return };
         self.judge.arrives(&envelope);
+        self.may_cross(&envelope);
         self.tally.add(FaultKind::Delay, u64::from(why.is_late));
         self.tally.add(FaultKind::Repetition, u64::from(why.is_again));
         if self.network.arrives_out_of_order(number, link) {

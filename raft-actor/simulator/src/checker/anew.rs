@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Payload};
+use raft_actor::consensus::{Configuration, LogIndex, LogPosition, NodeId, Payload};
 
 use super::commits::Commit;
 use super::disks::{Durable, Stored};
@@ -94,6 +94,42 @@ impl Checker {
         Ok(())
     }
 
+    /// Begins a new history with a backup that ends at `end`. It was restored as a snapshot at `snapshot`, with this
+    /// configuration. No server may run, and all others begin with empty disks.
+    pub(crate) fn begins_from_backup(
+        &mut self,
+        node: NodeId,
+        end: LogPosition,
+        snapshot: LogPosition,
+        configuration: Option<&Configuration>,
+    ) -> Verdict {
+        let known = &mut self.known;
+        ensure!("state_machine_safety", node, known.commits.contains(end), "a backup ends at the uncommitted {end}");
+        let configuration = configuration.cloned().unwrap_or_default();
+        let is_alone = configuration.members() == BTreeSet::from([node]) && configuration.is_settled();
+        let is_later = snapshot.term > end.term && snapshot.index >= end.index;
+        ensure!("restore", node, is_alone && is_later, "{end} was restored as {snapshot} with {configuration:?}");
+        known.commits.truncate_after(end.index);
+        let entries: BTreeSet<LogPosition> = known.commits.list().iter().map(|commit| commit.position).collect();
+        known.sessions.go_back_to(end.index, &entries, &mut known.situations.seen);
+        known.applied.truncate(entries.len() + 1);
+        // The snapshot stands for a configuration entry, and for no-ops at the indexes that it skips.
+        known.commits.truncate_after(snapshot.index.prev());
+        known.written.keep_only_before(known.commits.last());
+        let last = Payload::Configuration(Box::new(configuration));
+        while known.commits.last() != snapshot {
+            let prev = known.commits.last();
+            let position = LogPosition::new(snapshot.term, prev.index.next());
+            let payload = if position == snapshot { &last } else { &Payload::Noop };
+            known.written.remember_stored(node, &Stored::of(position, payload), 0, prev)?;
+            known.commits.push(Commit { position, in_term: snapshot.term });
+        }
+        known.sessions.follow(&known.commits);
+        known.kept_state = Some(KeptState { node, entries, snapshot });
+        self.forget_members();
+        Ok(())
+    }
+
     /// Returns whether this entry is committed. After a recovery, this includes entries that the recovered node's state
     /// machine has applied but its log has lost.
     pub fn is_committed(&self, position: LogPosition) -> bool {
@@ -113,6 +149,7 @@ impl Checker {
         *promises = Default::default();
         forgetful.clear();
         rests.clear();
+        self.known.lost_grants.clear();
     }
 }
 

@@ -139,6 +139,7 @@ impl Knowledge {
                 "n{id} commits {newest}, which only {holders} of the voters {set:?} hold durably"
             );
         }
-        Ok(())
+        let held = |voter| self.wiped.get(&voter).is_some_and(|image| image.holds(newest));
+        self.check_grants((id, run), counted, "commits", |voter| (self.counts(voter, newest, disks), held(voter)))
     }
 }

@@ -15,6 +15,8 @@ pub(super) struct Elections {
     leaders: BTreeMap<Term, NodeId>,
     /// All votes that were sent or found on a disk.
     votes: BTreeMap<(Term, NodeId), NodeId>,
+    /// The votes of disks that were wiped since. A candidate may have received them before.
+    lost_votes: BTreeSet<((Term, NodeId), NodeId)>,
     /// Term and index of the last log entry that each candidate has stated in its vote requests.
     claims: BTreeMap<(Term, NodeId), LogPosition>,
 }
@@ -52,7 +54,7 @@ impl Elections {
 
     /// Forgets the votes of a server whose disk was wiped.
     pub(super) fn forget(&mut self, voter: NodeId) {
-        self.votes.retain(|(_, of), _| *of != voter);
+        self.lost_votes.extend(self.votes.extract_if(.., |(_, of), _| *of == voter));
     }
 }
 
@@ -197,11 +199,12 @@ impl Knowledge {
         });
         ensure!("vote_is_durable", id, own, "n{id} leads term {term}, but its vote for itself is not durable");
         let voted = |voter: NodeId| voter == id || self.elections.votes.get(&(term, voter)) == Some(&id);
+        let had_voted = |voter: NodeId| self.elections.lost_votes.contains(&((term, voter), id));
         // The leader may have appended a configuration with its first entry. The election was decided by the
         // configuration before that.
         let in_force = run.log.configurations().iter().rev().find(|at| at.term < term).copied();
         for set in self.written.configuration(in_force).voter_sets() {
-            let granted = set.iter().filter(|voter| voted(**voter)).count();
+            let granted = set.iter().filter(|voter| voted(**voter) || had_voted(**voter)).count();
             let is_majority = granted * 2 > set.len();
             ensure!(
                 "elected_by_a_majority",
@@ -212,6 +215,6 @@ impl Knowledge {
         }
         let may_lead = self.in_force(run, after.commit).any(|configuration| configuration.is_voter(id));
         ensure!("elected_by_a_majority", id, may_lead, "n{id} leads term {term}, but is a voter in no configuration");
-        Ok(())
+        self.check_grants((id, run), in_force, "is elected", |voter| (voted(voter), had_voted(voter)))
     }
 }

@@ -119,7 +119,7 @@ impl Knowledge {
     /// Returns whether this server's disk still holds all votes and acknowledgements on which the cluster relies. After
     /// a wipe it does not, until a later committed configuration removes the server's vote. To become a voter again,
     /// the server must first receive the whole log.
-    fn remembers(&self, id: NodeId) -> bool {
+    pub(super) fn remembers(&self, id: NodeId) -> bool {
         let Some(counted_at) = self.forgetful.get(&id) else { return true };
         let later = self.written.configurations().rev().take_while(|at| at > counted_at);
         later.filter(|at| self.commits.contains(*at)).any(|at| !self.written.configuration(Some(at)).is_voter(id))

@@ -20,6 +20,7 @@
 //! | snapshots: which are valid, what may be purged, what is loaded and sent | `snapshots` |
 //! | what a damaged disk may lose, and when its log counts as repaired | `repair` |
 //! | the membership | `membership` |
+//! | which disk of a voter counts | `grants` |
 //! | limits of memory | `flow` |
 //! | destroyed groups stay destroyed | `tombstones` |
 //! | which rare situations have occurred | `situations` |
@@ -30,6 +31,7 @@ mod commits;
 mod disks;
 mod elections;
 mod flow;
+mod grants;
 mod leadership;
 mod leases;
 mod machines;
@@ -103,6 +105,7 @@ struct Knowledge {
     /// Servers whose disks were wiped after they had been voters. For each of them, the position of the last
     /// configuration in which it was a voter.
     forgetful: BTreeMap<NodeId, LogPosition>,
+    lost_grants: grants::LostGrants,
     rests: leadership::Rests,
     sessions: Sessions,
     /// The state with which the state machine of a recovered server must start, if its log has lost applied entries.
@@ -149,7 +152,8 @@ impl Checker {
         if let Some(member) = self.members.get_mut(&node) {
             let gone = std::mem::take(&mut member.durable);
             let gone = self.known.lost.remove(&node).unwrap_or(gone);
-            if !member.tombstone.is_closed() {
+            // A disk that has replaced a lost one and was given no vote has acknowledged nothing that counts.
+            if !member.tombstone.is_closed() && self.known.remembers(node) {
                 self.known.wiped.insert(node, gone);
             }
             member.writes.clear();
@@ -160,6 +164,9 @@ impl Checker {
             }
             self.known.elections.forget(node);
             self.known.forgets(node, member.had_suffrage);
+            if member.had_suffrage {
+                self.known.loses_grants(node);
+            }
         }
     }
 

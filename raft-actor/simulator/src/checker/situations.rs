@@ -102,6 +102,34 @@ situations! {
     leadership_handed_over,
     /// A transfer of the leadership timed out.
     transfer_timed_out,
+    /// A group that one server had begun alone reached its full size.
+    grown_from_one_node,
+    /// A group ran on only some of the servers.
+    group_on_some_hosts,
+    /// An operator replaced a lost disk.
+    disk_replaced,
+    /// A new disk got its vote in one group while another group still had the lost disk as a voter.
+    new_disk_in_only_some_groups,
+    /// A new disk got its vote in all its groups.
+    new_disk_got_its_votes,
+    /// A server with a new disk created its groups again, instead of joining them.
+    groups_created_again,
+    /// The server that had begun a cluster alone was started with an empty disk and its founding options.
+    first_node_founded_again,
+    /// Such a server stopped after a member had reached it.
+    second_founder_stopped,
+    /// A cluster was founded with the name and the options of an earlier one.
+    second_founding,
+    /// An operator asked to add a server with the disk of an earlier cluster.
+    old_volume_added,
+    /// A backup was restored, and the faults went on.
+    restored_amid_faults,
+    /// A server was recovered, and the faults went on.
+    recovered_amid_faults,
+    /// A member from before a restore or recovery introduced itself to a server of the new cluster.
+    old_member_reached_new_cluster,
+    /// A cluster that was restored or recovered lost a disk.
+    disk_lost_after_restore_or_recovery,
 }
 
 /// The counts of rare situations, and the state that the checker needs to detect them.

@@ -5,23 +5,24 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 
 use super::{DiskReaders, Judge, unreadable};
 use crate::checker::Durable as _;
+use crate::groups::GROUPS_MAX;
+use crate::lost_majority::Source;
 
 impl Judge {
-    /// Creates a checker that ignores all violations. It observes a server that still belongs to the cluster as it was
-    /// before a recovery, which had one Raft group.
+    /// Creates a checker that ignores all violations. It observes a server that belongs to another history.
     pub(crate) fn deaf() -> Self {
         let judge = Self::default();
         judge.state_of_things().is_deaf = true;
-        judge.begins(GroupId::new(1));
+        (1..=GROUPS_MAX as u64).for_each(|group| judge.begins(GroupId::new(group)));
         judge
     }
 
-    /// Begins a new history of the first group after `node` was recovered, with the disks of all servers. Returns the
+    /// Begins a new history of the first group after `node` was recovered or restored, with the disks of all servers. Returns the
     /// last command that has survived. `is_damaged` says whether the node's disk had lost data before. `applied` is the
     /// last entry in the state that the node's state machine keeps on disk.
     pub(crate) fn begins_anew<'a>(
         &self,
-        node: NodeId,
+        (node, source): (NodeId, Source),
         disks: impl Iterator<Item = (NodeId, &'a SimDisk)>,
         is_damaged: bool,
         applied: LogIndex,
@@ -32,9 +33,12 @@ impl Judge {
         case.disks = DiskReaders::default();
         disks.for_each(|(id, disk)| case.disks.add(id, disk));
         let read = case.disks.follow(node).map(|_| ()).map_err(|damage| unreadable(node, &damage));
-        let verdict = read.and_then(|()| match case.disks.reader(node) {
-            Some(disk) => case.checker.begins_anew_with_state(node, disk, is_damaged, applied),
-            None => Ok(()),
+        let verdict = read.and_then(|()| match (case.disks.reader(node), source) {
+            (Some(disk), Source::OwnDisk) => case.checker.begins_anew_with_state(node, disk, is_damaged, applied),
+            (Some(disk), Source::Backup(end)) => {
+                case.checker.begins_from_backup(node, end, disk.snapshot(), disk.snapshot_configuration())
+            }
+            (None, _) => Ok(()),
         });
         case.oracle.begins_anew(|position| case.checker.is_committed(position));
         let end = case.oracle.end();

@@ -1,0 +1,177 @@
+//! Restores a backup or recovers a server amid the faults. The old members run on for a while, although the manual
+//! forbids that. Then they are emptied and join, and the new cluster grows like any other.
+
+use std::io::Read as _;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::task::Poll;
+
+use raft_actor::StateMachine;
+use raft_actor::backup::{Backup, BackupFile, BackupWriter, NewCluster, restore_on};
+use raft_actor::consensus::{LogIndex, NodeId};
+use raft_actor::log_storage::sim_disk::SimDisk;
+
+use super::{LifeEvent, Pending, VOTERS_MIN};
+use crate::chance::Chance;
+use crate::checker::Violation;
+use crate::disks::GROUP;
+use crate::lost_majority::Source;
+use crate::servers::DATA_DIRECTORY;
+use crate::world::Sim;
+
+/// The earliest time for the backup or the recovery, in microseconds. It does not depend on the length of the run.
+const BEGINS_US: RangeInclusive<u64> = 3_000_000..=12_000_000;
+/// Time between a backup and its restore, and how long old members keep running, in microseconds.
+const WAITS_US: RangeInclusive<u64> = 500_000..=5_000_000;
+/// The path of the backup, on a disk of its own.
+const BACKUP: &str = "/backup";
+
+/// A restore or recovery that is planned or in progress.
+pub(super) struct Rebirth {
+    next: Step,
+    from_us: u64,
+    /// Number of voters to which the new cluster grows.
+    servers: u64,
+}
+
+enum Step {
+    /// Make a backup. A request for it may be in progress, with the last index that was committed before it.
+    BackUp(Option<(LogIndex, Pending<Backup>)>),
+    Restore(Box<BackupFile>),
+    Recover,
+    /// Empty the disks of the old members. This one is forgotten at first, and added with its old disk.
+    EndOldCluster(Option<NodeId>),
+}
+
+impl Rebirth {
+    pub(super) fn has_happened(&self) -> bool {
+        matches!(self.next, Step::EndOldCluster(_))
+    }
+}
+
+impl<S: StateMachine> Sim<S> {
+    pub(super) fn plan_rebirth(&mut self, servers: u64) {
+        let next = match () {
+            () if self.setup.groups > 1 => return,
+            () if self.setup.life.contains(&LifeEvent::Restore) => Step::BackUp(None),
+            () if self.setup.life.contains(&LifeEvent::Recovery) => Step::Recover,
+            () => return,
+        };
+        self.life.rebirth = Some(Rebirth { next, from_us: self.life.chance.between(BEGINS_US), servers });
+    }
+
+    /// Takes the next step of the restore or recovery, if it is due.
+    pub(super) fn attend_rebirth(&mut self) -> Result<(), Violation> {
+        let now_us = self.now_us();
+        if self.life.rebirth.as_ref().is_some_and(|rebirth| rebirth.has_happened() && rebirth.from_us <= now_us) {
+            self.end_old_cluster();
+        }
+        let Some(rebirth) = self.life.rebirth.take_if(|rebirth| rebirth.from_us <= now_us) else { return Ok(()) };
+        let (next, waits) = match rebirth.next {
+            Step::BackUp(pending) => {
+                let next = self.back_up(pending)?;
+                let is_done = matches!(next, Step::Restore(_));
+                (next, is_done)
+            }
+            Step::Restore(backup) => (self.be_reborn(Some(&backup))?, true),
+            Step::Recover if self.judge.voters_min(GROUP) >= VOTERS_MIN => (self.be_reborn(None)?, true),
+            next @ (Step::Recover | Step::EndOldCluster(_)) => (next, false),
+        };
+        let from_us = if waits { now_us + self.life.chance.between(WAITS_US) } else { now_us };
+        self.life.rebirth = Some(Rebirth { next, from_us, servers: rebirth.servers });
+        Ok(())
+    }
+
+    /// Asks any server for a backup, or looks at its answer.
+    fn back_up(&mut self, pending: Option<(LogIndex, Pending<Backup>)>) -> Result<Step, Violation> {
+        let now_us = self.now_us();
+        let Some((committed, mut pending)) = pending else {
+            let ids = self.ids();
+            let id = *self.life.chance.pick(&ids);
+            let Some(backup) = self.handle(id).map(|handle| handle.admin().backup()) else {
+                return Ok(Step::BackUp(None));
+            };
+            let committed = self.running().iter().map(|seen| seen.applied).max().unwrap_or_default();
+            return Ok(Step::BackUp(Some((committed, Pending::new(now_us, async move { backup.await.ok() })))));
+        };
+        let Poll::Ready(answer) = pending.poll(now_us) else { return Ok(Step::BackUp(Some((committed, pending)))) };
+        let Some(file) = answer.and_then(store) else { return Ok(Step::BackUp(None)) };
+        let end = file.info().position;
+        if end.index < committed {
+            let what = format!("a backup ends at {end}, but {committed} was applied before it was requested");
+            return Err(Violation { invariant: "backup_is_complete", node: None, what });
+        }
+        Ok(Step::Restore(Box::new(file)))
+    }
+
+    /// Stops all servers, and begins a new cluster from a backup or from the disk of a server.
+    fn be_reborn(&mut self, backup: Option<&BackupFile>) -> Result<Step, Violation> {
+        let mut chance = Chance::new(self.life.chance.number());
+        // An old member that needs others to be elected cannot send its log to the empty disks that join.
+        let needs_others = self.judge.voters_min(GROUP) >= VOTERS_MIN;
+        self.end_history(&mut chance)?;
+        let ids = self.ids();
+        let (first, source) = match backup {
+            Some(backup) => (Some(*chance.pick(&ids)), Source::Backup(backup.info().position)),
+            None => (self.recover_any(&mut chance)?, Source::OwnDisk),
+        };
+        let Some(first) = first else {
+            ids.into_iter().for_each(|id| self.plan_start(id));
+            return Ok(Step::Recover);
+        };
+        let old: Vec<NodeId> = ids.iter().copied().filter(|id| *id != first).collect();
+        let stays = *chance.pick(&old);
+        let stays = (needs_others && self.node(stays).is_sound() && self.judge.is_voter(stays)).then_some(stays);
+        match backup {
+            Some(backup) => self.restore(first, backup)?,
+            None => self.situations.recovered_amid_faults += 1,
+        }
+        self.begins_anew(first, source, &old);
+        self.life.reborn = Some(first);
+        self.life.joiners.remove(&first);
+        ids.into_iter().for_each(|id| self.plan_start(id));
+        Ok(Step::EndOldCluster(stays))
+    }
+
+    /// Restores a backup on an empty disk. The machine loses its power right afterwards.
+    fn restore(&mut self, id: NodeId, backup: &BackupFile) -> Result<(), Violation> {
+        self.wipe(id);
+        let disk = self.node(id).disk.clone();
+        disk.clear_orders();
+        disk.set_room(None);
+        let cluster = NewCluster::of(id).address(format!("sim:{id}")).seed(self.life.chance.number());
+        let restored = restore_on(&disk.process(), std::slice::from_ref(backup), Path::new(DATA_DIRECTORY), &cluster);
+        restored.map_err(|error| {
+            let what = format!("a backup cannot be restored on n{id}: {error}");
+            Violation { invariant: "restore", node: Some(id), what }
+        })?;
+        disk.crash_machine();
+        self.situations.restored_amid_faults += 1;
+        Ok(())
+    }
+
+    /// Empties the disks of the old members, so that they join the new cluster.
+    pub(super) fn end_old_cluster(&mut self) {
+        let Some(Rebirth { next: Step::EndOldCluster(stays), servers, .. }) = self.life.rebirth.take() else { return };
+        for id in self.ids().into_iter().filter(|id| Some(*id) != stays) {
+            self.take_outsider_out(id);
+            self.plan_start(id);
+        }
+        self.grow_to(servers);
+        if let Some(id) = stays {
+            let added_us = self.now_us() + self.life.chance.between(WAITS_US);
+            let emptied_us = added_us + self.life.chance.between(WAITS_US);
+            self.begin_replacement(id, added_us, Some(emptied_us), false);
+        }
+    }
+}
+
+/// Stores a backup in a file. Returns `None` if it cannot be read, or is damaged.
+fn store(mut backup: Backup) -> Option<BackupFile> {
+    let (disk, mut bytes) = (SimDisk::new(0).process(), Vec::new());
+    backup.read_to_end(&mut bytes).ok()?;
+    let mut writer = BackupWriter::create_on(disk.clone(), Path::new(BACKUP), false).expect("the disk is empty");
+    writer.append(&bytes).ok()?;
+    writer.finish().ok()?;
+    BackupFile::open_on(disk.as_ref(), Path::new(BACKUP), drop).ok()
+}

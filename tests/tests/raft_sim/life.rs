@@ -1,0 +1,34 @@
+//! Seeds in which an operator works amid the faults.
+
+use crate::seeds::held;
+
+/// Runs a few seeds with these faults and groups. Each of the situations must come up.
+fn hold_and_meet(faults: &str, groups: &str, situations: &[&str]) {
+    let summary = held(&["--seeds", "0..10", "--virtual-seconds", "40", "--faults", faults, "--groups", groups]);
+    for situation in situations {
+        assert!(summary["situations"][situation].as_u64() >= Some(1), "{situation}: {summary}");
+    }
+}
+
+#[test]
+fn the_first_node_of_a_grown_cluster_stops_when_it_founds_a_second_one() {
+    hold_and_meet("all,growth,new_disks", "1", &["grown_from_one_node", "second_founder_stopped"]);
+}
+
+#[test]
+fn a_new_disk_counts_only_in_the_groups_that_have_added_it() {
+    let situations = ["group_on_some_hosts", "new_disk_in_only_some_groups", "groups_created_again"];
+    hold_and_meet("net,crash,different_hosts,new_disks", "3", &situations);
+}
+
+#[test]
+fn volumes_of_an_earlier_cluster_of_the_same_name_stay_out() {
+    hold_and_meet("all,second_founding", "1", &["old_volume_added", "new_disk_got_its_votes"]);
+}
+
+#[test]
+fn restored_and_recovered_clusters_outlive_their_old_members_and_lost_disks() {
+    let after = ["old_member_reached_new_cluster", "disk_lost_after_restore_or_recovery"];
+    hold_and_meet("all,restore,new_disks", "1", &["restored_amid_faults", after[0], after[1]]);
+    hold_and_meet("all,early_recovery,new_disks", "1", &["recovered_amid_faults", after[0], after[1]]);
+}
