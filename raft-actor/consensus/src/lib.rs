@@ -37,6 +37,7 @@
 //! | when an entry is committed | `commit`, with the majorities from `quorum` |
 //! | reads without a log entry | `read_index` |
 //! | reads without a round trip to a quorum | `lease`, `role/leader/lease` |
+//! | the time by which sessions and locks expire | `log_clock` |
 //! | whether a leader is still in contact with its quorum | `check_quorum` |
 //! | which members do not lead | `leadership` |
 //! | how a leader hands its leadership to another voter | `transfer`, `role/leader/transfer` |
@@ -106,6 +107,7 @@ mod invariants;
 mod leadership;
 mod lease;
 mod log;
+mod log_clock;
 mod membership;
 mod message;
 mod moves;
@@ -141,6 +143,7 @@ pub use ignored::{Ignored, IgnoredCounts};
 pub use input::Input;
 pub use lease::{LEASE_DRIFT_PERCENT_MAX, LEASE_TIMEOUT_MS_MAX, LeaseChange, LeaseReads};
 pub use log::Log;
+pub use log_clock::{ClockReading, LogClock};
 pub use membership::{ChangeState, InvalidMembership, Membership, MembershipRefusal};
 pub use message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, Message, PreVote, PreVoteReply, RepairTarget,

@@ -210,6 +210,7 @@ impl RaftNode {
         // that other actors on the thread get their turns between two batches.
         let is_last_word = entries.last_position().is_some_and(|last| self.feed.is_last_word(last.index));
         self.feed.handed_over(&entries);
+        self.log_time.applies(&entries);
         let apply = Apply { answers: self.requests.apply(&entries), entries };
         match &self.machine.here {
             Some(machine) if is_last_word => self.done.applied = machine.apply_now(apply).or(self.done.applied),

@@ -9,7 +9,6 @@ use actix::prelude::*;
 use raft_consensus::{Input, LogPosition, NodeId, ProposalId, ProposalOutcome, ReadId, Role, Time};
 
 use super::leader_request::LeaderRequest;
-use super::new_sessions::NewSessions;
 use super::{RaftNode, SendOut};
 use crate::callers::{Failure, Outlet, Waiting};
 use crate::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
@@ -90,7 +89,7 @@ impl RaftNode {
     fn propose(&mut self, batch: WriteBatch, ctx: &mut Context<Self>) {
         // While leadership is transferred, commands wait until the next leader is known (dissertation 3.10). That takes
         // a minimum election timeout at most.
-        if self.raft.hands_over_to().is_some() || self.must_wait_for_sessions(&batch) {
+        if self.raft.hands_over_to().is_some() || self.must_wait_for_noop() {
             return self.to_leader.park(LeaderRequest::Write(batch));
         }
         if let Some(failure) = self.refusal_for_room() {
@@ -113,13 +112,9 @@ impl RaftNode {
     }
 
     /// Returns whether commands have to wait until this leader has applied the entries of its predecessors. Before
-    /// that, it does not know all sessions, so it cannot check commands that begin a session. Later commands wait
-    /// behind these.
-    fn must_wait_for_sessions(&mut self, batch: &WriteBatch) -> bool {
-        let knows_all = self.unapplied_noop.is_none() || self.feed.is_halted();
-        self.new_sessions.holds_writes =
-            !knows_all && (self.new_sessions.holds_writes || NewSessions::are_in(&batch.commands));
-        self.new_sessions.holds_writes
+    /// that, it knows neither the log time nor all sessions. Commands that it would refuse anyway do not wait.
+    fn must_wait_for_noop(&self) -> bool {
+        self.unapplied_noop.is_some() && !self.feed.is_halted() && self.refusal_for_room().is_none()
     }
 
     /// Handles the consensus core's decision to append or refuse the commands that were just proposed.

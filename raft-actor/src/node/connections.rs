@@ -36,9 +36,6 @@ impl Handler<HostSilent> for RaftNode {
         // Only quiescent members have to act on a silent host. Others can ignore this message, because it comes again
         // as long as that host is silent.
         if self.raft.rests() {
-            // The leader of a quiescent group sends no heartbeats, but its host's signs of life have shown until now
-            // that the leader was alive.
-            self.log_time.heard_leader(self.clock.now());
             self.step(Input::HostSilent(host), ctx);
             self.settle(ctx);
         }
@@ -51,6 +48,7 @@ impl Handler<PeerMet> for RaftNode {
     fn handle(&mut self, PeerMet { peer, directory, bound }: PeerMet, ctx: &mut Context<Self>) {
         self.raft.bind(peer, bound);
         self.versions.forget(peer);
+        self.log_time.met(peer);
         self.step(Input::Met { peer, directory }, ctx);
         self.settle(ctx);
     }

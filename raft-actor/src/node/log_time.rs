@@ -1,80 +1,92 @@
-//! Log time: the time in milliseconds that the leader stamps on commands. Sessions expire by it, and state machines see
-//! it.
-//!
-//! Log time continues from the last stamp that was applied, at the speed of this server's monotonic clock. It only
-//! passes while the group has a leader, so a follower counts it until the last message from the leader. The clocks of
-//! two servers need not agree, because members only use the stamps in the log.
+//! Puts the log time into commands, and carries readings of it between members. [`LogClock`] decides what time it is.
 
 use std::time::Duration;
 
 use actix::Context;
-use raft_consensus::{Commands, Input, NodeId, Time};
+use bytes::{Buf, Bytes};
+use litemap::LiteMap;
+use raft_consensus::{ClockReading, Commands, Entries, Input, LogClock, LogIndex, NodeId, ProposalId, Run, Time};
 
 use super::RaftNode;
+use crate::envelope::{Body, ForwardReply};
 use crate::state_machine::command::{self, Stamp};
 
 /// Maximum age of the last time stamp in the log, in milliseconds, when the leader appends commands that have no stamp
 /// of their own. If the stamp is older, the leader first appends an entry with a new one.
 const RESOLUTION_MS: u64 = 10;
 
-/// This server's view of the log time: the clock whose values the leader stamps on commands.
+/// A reading travels as a reply with this id, which no request has. So builds that know no readings ignore it. Its one
+/// outcome is the time in milliseconds and the index up to which it is valid, both as `u64` in little-endian.
+const READING_ID: u64 = u64::MAX;
+
+/// This member's count of the log time, and what it has told the log and other members about it.
 #[derive(Debug)]
 pub(super) struct LogTime {
-    /// The log time in milliseconds when the local clock showed `base_at`. Later log times are counted from here.
-    base_ms: u64,
-    base_at: Time,
-    /// The last time stamp that the state machine has applied.
-    applied_ms: u64,
-    /// The time until which the group is known to have had a leader. `None` if this server leads.
-    led_until: Option<Time>,
+    pub(super) clock: LogClock,
+    /// No command that the state machine was given has a higher index.
+    last_command: LogIndex,
     /// The last time stamp that this leader has put into the log.
     told_ms: Option<u64>,
+    /// When each member was last sent a reading, on its present connection.
+    readings_sent: LiteMap<NodeId, Time>,
     lifetime_ms: u32,
 }
 
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
 impl LogTime {
-    /// `lifetime`: how long an unused session is remembered. `applied_ms`: the last time stamp that was applied before
-    /// the start.
-    pub(super) fn new(lifetime: Duration, applied_ms: u64, now: Time) -> Self {
-        let lifetime_ms = u32::try_from(lifetime.as_millis()).unwrap_or(u32::MAX);
-        let (base_ms, base_at, led_until) = (applied_ms, now, Some(now));
-        Self { base_ms, base_at, applied_ms, led_until, told_ms: None, lifetime_ms }
+    /// `lifetime`: how long an unused session is remembered. `applied` and `time_ms`: the last entry that was applied
+    /// before the start, and the log time there.
+    pub(super) fn new(lifetime: Duration, applied: LogIndex, time_ms: u64, now: Time) -> Self {
+        Self {
+            clock: LogClock::new(applied, Duration::from_millis(time_ms), now),
+            last_command: applied,
+            told_ms: None,
+            readings_sent: LiteMap::new(),
+            lifetime_ms: u32::try_from(lifetime.as_millis()).unwrap_or(u32::MAX),
+        }
     }
 
-    /// The group has another leader, or has lost its leader. `leads`: this server is the new leader.
-    pub(super) fn leader_changed(&mut self, leads: bool, now: Time) {
-        self.base_ms = self.at(now);
-        self.base_at = now;
-        self.led_until = if leads { None } else { Some(now) };
+    /// The group has another leader, or none. `noop`: the index of this member's no-op, if it is the new leader.
+    pub(super) fn leader_changed(&mut self, noop: Option<LogIndex>, now: Time) {
+        self.clock.leader_changed(noop, now);
         self.told_ms = None;
+        self.readings_sent.clear();
     }
 
-    /// This follower has received a message from the leader, so log time has passed until now.
-    pub(super) fn heard_leader(&mut self, now: Time) {
-        if let Some(until) = &mut self.led_until {
-            *until = now;
+    /// A member has connected. It may have restarted, and so needs a reading.
+    pub(super) fn met(&mut self, member: NodeId) {
+        self.readings_sent.remove(&member);
+    }
+
+    /// The state machine is given these entries.
+    pub(super) fn applies(&mut self, entries: &Entries) {
+        for run in entries.runs() {
+            let first = run.first().index;
+            if let Run::Commands(_, commands) = run
+                && commands.iter().any(|framed| command::version_in(framed).is_none())
+            {
+                self.last_command = self.last_command.max(first.plus(commands.len() as u64).prev());
+            }
         }
     }
 
-    /// The state machine has applied entries. `time_ms`: the last time stamp that it has applied.
-    pub(super) fn applied(&mut self, time_ms: u64, now: Time) {
-        // `time_ms` may not have advanced, because the entries of elections and membership changes have no time stamp.
-        let is_new = time_ms > self.applied_ms;
-        self.applied_ms = self.applied_ms.max(time_ms);
-        // A follower continues from the leader's last stamp, even if its own count is ahead: its clock may be too fast.
-        if is_new && (self.led_until.is_some() || time_ms > self.at(now)) {
-            self.base_ms = time_ms;
-            self.base_at = now;
-        }
+    /// The state machine has applied the log through `through`, and its log time is `time_ms`.
+    pub(super) fn applied(&mut self, through: LogIndex, time_ms: u64, now: Time) {
+        self.clock.applied(through, self.last_command.min(through), Duration::from_millis(time_ms), now);
     }
 
-    fn at(&self, now: Time) -> u64 {
-        let elapsed_ms = self.led_until.unwrap_or(now).since(self.base_at).as_millis();
-        self.base_ms.saturating_add(u64::try_from(elapsed_ms).unwrap_or(u64::MAX))
+    /// The state machine has loaded a snapshot, whose log time is `time_ms`. Any of its entries may be a command.
+    pub(super) fn installed(&mut self, through: LogIndex, time_ms: u64, now: Time) {
+        self.last_command = self.last_command.max(through);
+        self.applied(through, time_ms, now);
     }
 
+    /// A leader that cannot apply its no-op does not know the time. It stamps 0, which leaves the log time as it is.
     fn stamp_at(&self, now: Time) -> Stamp {
-        Stamp { time_ms: self.at(now), lifetime_ms: self.lifetime_ms }
+        Stamp { time_ms: self.clock.stamp(now).map_or(0, millis), lifetime_ms: self.lifetime_ms }
     }
 
     /// Stamps the commands of sessions, and passes each of them to `then` with its time in milliseconds.
@@ -95,6 +107,7 @@ impl LogTime {
             return false;
         }
         self.told_ms = Some(stamp.time_ms);
+        self.clock.proposed(Duration::from_millis(stamp.time_ms));
         if commands.iter().next().is_none_or(command::wants_stamp) {
             return false;
         }
@@ -113,11 +126,68 @@ impl LogTime {
 impl RaftNode {
     /// Passes a message from another member to the core.
     pub(super) fn received(&mut self, from: NodeId, message: raft_consensus::Message, ctx: &mut Context<Self>) {
+        let now = self.clock.now();
+        self.count_quiescence(now);
+        // Send the reading first, so that a candidate has it before the vote.
+        let told_at = self.log_time.readings_sent.get(&from).copied();
+        if let Some(reading) = self.log_time.clock.reading_for(&message, told_at, now) {
+            self.send_reading(from, reading, now);
+        }
         self.step(Input::Received { from, message }, ctx);
-        if self.raft.leader() == Some(from) {
-            self.log_time.heard_leader(self.clock.now());
+        if self.raft.leader() == Some(from) && self.raft.hears_leader(now) {
+            self.log_time.clock.leader_is_alive(now);
         }
         self.ask_for_version(from);
+    }
+
+    /// Counts the time until now if this member is quiescent. Its leader sends no heartbeats, but the signs of life of
+    /// the leader's host have shown that it is alive.
+    pub(super) fn count_quiescence(&mut self, now: Time) {
+        if self.raft.rests() {
+            self.log_time.clock.leader_is_alive(now);
+        }
+    }
+
+    fn send_reading(&mut self, to: NodeId, reading: ClockReading, now: Time) {
+        let bytes = [millis(reading.time), reading.valid_through.get()].map(u64::to_le_bytes).concat();
+        let reply = ForwardReply { id: READING_ID, first: 0, outcomes: vec![Ok(Bytes::from(bytes))] };
+        if self.send(to, Body::ForwardReply(reply)) {
+            self.log_time.readings_sent.insert(to, now);
+        }
+    }
+
+    /// Handles another member's reading of the log time. Returns `false` for any other reply.
+    pub(super) fn time_told(&mut self, from: NodeId, reply: &ForwardReply) -> bool {
+        if reply.id != READING_ID {
+            return false;
+        }
+        let is_member = self.raft.leader() == Some(from) || self.raft.log().configuration().is_member(from);
+        if let Some(Ok(bytes)) = reply.outcomes.first()
+            && let Some(mut bytes) = bytes.get(..16).filter(|_| is_member)
+        {
+            let time = Duration::from_millis(bytes.get_u64_le());
+            let reading = ClockReading { time, valid_through: LogIndex::new(bytes.get_u64_le()) };
+            self.log_time.clock.told(reading, self.clock.now());
+        }
+        true
+    }
+
+    /// Appends an entry that only holds the time, if this leader has been idle for long.
+    pub(super) fn record_time(&mut self, now: Time, ctx: &mut Context<Self>) {
+        if !self.log_time.clock.must_record(self.shutdown.is_some(), now)
+            || self.raft.hands_over_to().is_some()
+            || self.refusal_for_room().is_some()
+        {
+            return;
+        }
+        self.wake_group(ctx);
+        let (stamp, last) = (self.log_time.stamp_at(now), self.raft.log().last());
+        // No caller waits for the outcome.
+        let commands = Commands::from(vec![command::tick(stamp).into()]);
+        self.step(Input::Propose { id: ProposalId(0), commands }, ctx);
+        if self.raft.log().last() != last {
+            self.log_time.clock.recorded(Duration::from_millis(stamp.time_ms));
+        }
     }
 }
 
@@ -166,75 +236,39 @@ mod tests {
         has_tick.then(|| time_of(commands[0]))
     }
 
+    /// Returns a member that has been elected at 0 ms, and has applied its no-op.
+    fn leader() -> LogTime {
+        let mut time = LogTime::new(Duration::from_millis(500), LogIndex::ZERO, 0, at_ms(0));
+        time.leader_changed(Some(LogIndex::new(1)), at_ms(0));
+        time.applied(LogIndex::new(1), 0, at_ms(0));
+        time
+    }
+
     #[test]
     fn log_time_goes_on_from_what_was_applied_as_the_leaders_clock_does() {
-        let mut time = LogTime::new(Duration::from_millis(500), 0, at_ms(1_000));
-        time.applied(70_000, at_ms(2_000));
-        time.leader_changed(true, at_ms(9_000));
-        assert_eq!(stamped(&time, at_ms(9_000)), 70_000, "no member led meanwhile");
+        let mut time = LogTime::new(Duration::from_millis(500), LogIndex::ZERO, 0, at_ms(1_000));
+        time.installed(LogIndex::new(5), 70_000, at_ms(2_000));
+        time.leader_changed(Some(LogIndex::new(6)), at_ms(9_000));
+        assert_eq!(stamped(&time, at_ms(9_000)), 0, "the no-op is not applied");
+        time.applied(LogIndex::new(6), 70_000, at_ms(9_100));
         assert_eq!(stamped(&time, at_ms(9_300)), 70_300);
-        // The leader applies its own stamps a while after it has made them. They do not set its log time back.
-        time.applied(70_200, at_ms(9_400));
-        assert_eq!(stamped(&time, at_ms(9_400)), 70_400);
-    }
-
-    /// A lock of ten minutes must not last longer because the leader changed while nothing was written.
-    #[test]
-    fn log_time_goes_on_under_every_leader_and_stands_still_without_one() {
-        let mut time = LogTime::new(Duration::from_millis(500), 0, at_ms(0));
-        time.leader_changed(false, at_ms(0));
-        time.applied(1_000, at_ms(0));
-        time.heard_leader(at_ms(10_000));
-        time.leader_changed(true, at_ms(13_000));
-        assert_eq!(stamped(&time, at_ms(13_005)), 11_005);
-    }
-
-    #[test]
-    fn a_new_leader_goes_on_from_what_the_last_one_said_however_its_own_clock_ran() {
-        let mut time = LogTime::new(Duration::from_millis(500), 0, at_ms(0));
-        time.applied(1_000, at_ms(0));
-        time.heard_leader(at_ms(10_000));
-        time.applied(1_200, at_ms(10_000));
-        time.leader_changed(true, at_ms(10_000));
-        assert_eq!(stamped(&time, at_ms(10_000)), 1_200);
-    }
-
-    /// The entries of elections and membership changes have no time stamp, so applying them must not set the log time
-    /// back.
-    #[test]
-    fn an_entry_without_a_stamp_takes_no_time_back() {
-        let mut time = LogTime::new(Duration::from_millis(500), 1_000, at_ms(0));
-        time.heard_leader(at_ms(480_000));
-        time.applied(1_000, at_ms(480_000));
-        time.leader_changed(true, at_ms(480_000));
-        assert_eq!(stamped(&time, at_ms(480_000)), 481_000);
-    }
-
-    #[test]
-    fn what_a_former_leader_stamped_and_is_applied_late_raises_it() {
-        let mut time = LogTime::new(Duration::from_millis(500), 0, at_ms(0));
-        time.leader_changed(true, at_ms(0));
-        time.applied(5_000, at_ms(10));
-        assert_eq!(stamped(&time, at_ms(11)), 5_001);
     }
 
     #[test]
     fn a_plain_command_sees_a_time_that_is_at_most_ten_milliseconds_old() {
-        let mut time = LogTime::new(Duration::from_millis(500), 0, at_ms(0));
-        time.leader_changed(true, at_ms(0));
+        let mut time = leader();
         assert_eq!(tick(&mut time, at_ms(3)), Some(3));
         assert_eq!(tick(&mut time, at_ms(12)), None);
         assert_eq!(tick(&mut time, at_ms(13)), Some(13));
         time.not_told();
         assert_eq!(tick(&mut time, at_ms(14)), Some(14), "the last tick is not in the log");
-        time.leader_changed(true, at_ms(15));
+        time.leader_changed(Some(LogIndex::new(1)), at_ms(15));
         assert_eq!(tick(&mut time, at_ms(15)), Some(15), "nor may the ticks of an earlier term be");
     }
 
     #[test]
     fn a_command_of_a_session_tells_the_time_itself() {
-        let mut time = LogTime::new(Duration::from_millis(500), 0, at_ms(0));
-        time.leader_changed(true, at_ms(0));
+        let mut time = leader();
         let mut commands = Commands::from(vec![of_session().into(), plain().into()]);
         assert!(!time.tick(&mut commands, at_ms(30)));
         assert_eq!(tick(&mut time, at_ms(31)), None);

@@ -153,7 +153,7 @@ struct Done {
 impl RaftNode {
     pub(crate) fn new(parts: NodeParts) -> Self {
         let (time_ms, version_in_use) = parts.sessions.time_and_version();
-        let log_time = LogTime::new(parts.session_lifetime, time_ms, parts.clock.now());
+        let log_time = LogTime::new(parts.session_lifetime, parts.raft.applied(), time_ms, parts.clock.now());
         let suspension = Suspension::new(parts.clock.suspended());
         let to_leader = ToLeader::new(parts.raft.settings().election_timeout_min() / 2);
         let NodeParts { raft, clock, observer, context, storage, machine, front, timer, turns, .. } = parts;
@@ -220,6 +220,7 @@ impl RaftNode {
         let heard = self.front.events.before(&self.raft, &input);
         let now = self.clock.now();
         self.stepped_at = now;
+        self.count_quiescence(now);
         self.raft.step(now, input, &mut effects);
         self.publish_lease();
         if let Some(observer) = &self.observer {
@@ -263,7 +264,7 @@ impl RaftNode {
 
     fn applied(&mut self, applied: Applied, ctx: &mut Context<Self>) {
         self.feed.applied(applied.through);
-        self.log_time.applied(applied.time_ms, self.clock.now());
+        self.log_time.applied(applied.through, applied.time_ms, self.clock.now());
         self.version_applied(applied.version);
         self.new_sessions.applied(applied.through);
         self.requests.applied(applied.through);
@@ -278,7 +279,6 @@ impl RaftNode {
     /// the leader again.
     pub(super) fn wake_group(&mut self, ctx: &mut Context<Self>) {
         if self.raft.rests() {
-            self.log_time.heard_leader(self.clock.now());
             self.step(Input::Stirred, ctx);
         }
     }
@@ -306,6 +306,7 @@ impl RaftNode {
         self.retry_parked(now, ctx);
         self.keep_up(now, ctx);
         self.raise_version(ctx);
+        self.record_time(now, ctx);
         self.ask_whether_removed(now);
         let shut_down_at = self.continue_shutdown(now, ctx);
         self.publish_status(now);
@@ -447,6 +448,7 @@ impl Handler<Received> for RaftNode {
             Body::Forward(forward) => self.forwarded_to_us(from, forward, ctx),
             Body::ForwardReply(reply) if self.version_told(from, &reply) || self.told_whether_removed(from, &reply) => {
             }
+            Body::ForwardReply(reply) if self.time_told(from, &reply) => {}
             Body::ForwardReply(reply) => self.forward_answered(from, reply, ctx),
             Body::SnapshotReply(reply) => self.snapshot_answered(from, reply),
             // The host handles pulses, the signs of life between hosts, itself.

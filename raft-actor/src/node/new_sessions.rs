@@ -6,13 +6,13 @@
 //! may have been known before. Members then refuse the command if they do not remember the client. They decide that
 //! from the log alone, as members of earlier builds do.
 //!
-//! The leader only knows the sessions that it has applied. So it proposes no such command until it has applied all
+//! The leader only knows the sessions that it has applied. So it proposes no command until it has applied all
 //! entries that were in its log when it was elected. From then on it remembers which clients begin a session in entries
 //! that are not applied yet.
 
 use std::collections::{BTreeSet, VecDeque};
 
-use raft_consensus::{Commands, LogIndex};
+use raft_consensus::LogIndex;
 
 use crate::state_machine::{SharedSessions, command};
 
@@ -35,8 +35,6 @@ pub(super) struct NewSessions {
     last: LogIndex,
     /// The index of the last entry that is applied here.
     applied: LogIndex,
-    /// Whether writes wait until this leader has applied the entries of its predecessors.
-    pub(super) holds_writes: bool,
 }
 
 impl NewSessions {
@@ -49,7 +47,6 @@ impl NewSessions {
             names: BTreeSet::new(),
             last: LogIndex::ZERO,
             applied: LogIndex::ZERO,
-            holds_writes: false,
         }
     }
 
@@ -59,18 +56,12 @@ impl NewSessions {
         self.under_way.clear();
         self.names.clear();
         self.last = LogIndex::ZERO;
-        self.holds_writes = false;
     }
 
     /// Returns the last time stamp that the state machine has applied, in milliseconds of log time, and the version of
     /// commands that the group uses since then.
     pub(super) fn time_and_version(&self) -> (u64, u32) {
         self.sessions.time_and_version()
-    }
-
-    /// Returns whether any of these commands may begin a session.
-    pub(super) fn are_in(commands: &Commands) -> bool {
-        commands.iter().any(|framed| command::begins(framed).is_some())
     }
 
     /// Removes the permission to begin a session from a command whose client may have been known before. `knows_all`:

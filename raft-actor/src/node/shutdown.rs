@@ -38,6 +38,7 @@ impl RaftNode {
         let id = ProposalId(self.requests.next_id());
         self.shutdown = Some(Shutdown { until, handing_over: has_led.then_some(id), has_led, done_at: None });
         if has_led {
+            self.record_time(self.clock.now(), ctx);
             self.step(Input::TransferLeadership { id, to: None }, ctx);
         }
         self.settle(ctx);

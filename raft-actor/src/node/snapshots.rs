@@ -118,7 +118,7 @@ impl RaftNode {
     fn snapshot_restored(&mut self, position: LogPosition, ctx: &mut Context<Self>) {
         self.feed.installed(position.index);
         let (time_ms, version) = self.new_sessions.time_and_version();
-        self.log_time.applied(time_ms, self.clock.now());
+        self.log_time.installed(position.index, time_ms, self.clock.now());
         self.version_applied(version);
         self.front.cannot_apply = None;
         // It is unknown whether the snapshot contains the commands of the callers that still wait.

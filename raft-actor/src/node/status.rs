@@ -21,7 +21,7 @@ impl RaftNode {
             let (node, group) = (self.context.node, self.group);
             tracing::warn!(%node, %group, "the disk has not confirmed a write for too long: until it does, this node neither leads nor votes");
         }
-        self.log_time.leader_changed(role == Role::Leader, self.clock.now());
+        self.log_time.leader_changed(noop, self.clock.now());
         self.commit_times.clear();
         self.versions.leader_changed();
         self.unapplied_noop = noop.map(|index| (term, index));
@@ -44,7 +44,8 @@ impl RaftNode {
     pub(super) fn announce_leadership(&mut self, applied: LogIndex) {
         if let Some((term, _)) = self.unapplied_noop.take_if(|(_, noop)| *noop <= applied) {
             self.front.leads(&BecameLeader { term });
-            if std::mem::take(&mut self.new_sessions.holds_writes) {
+            // Commands have waited for the no-op.
+            if !self.to_leader.is_empty() {
                 self.retry_after_this_step();
             }
         }

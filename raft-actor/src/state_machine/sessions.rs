@@ -5,7 +5,7 @@
 //! so every member makes the same changes in the same order and forgets the same clients.
 //!
 //! The time here is the *log time*. The leader stamps it on commands of sessions, and it never goes back. It stands
-//! still while nothing is written, so that no client is forgotten because the cluster was down.
+//! still while there is no leader, so that no client is forgotten because the cluster was down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
