@@ -16,6 +16,7 @@ use raft_actor::consensus::{LogIndex, LogPosition, NodeId};
 
 use super::checker::{Verdict, Violation};
 
+mod log_time;
 #[cfg(test)]
 mod tests;
 
@@ -82,6 +83,7 @@ pub struct Oracle {
     log: BTreeMap<LogIndex, Applied>,
     /// The [time](raft_actor::ApplyContext::time) that state machines were given with each command.
     times: BTreeMap<LogIndex, Duration>,
+    pub(crate) stamps: log_time::Stamps,
     /// The [versions](raft_actor::ApplyContext::version) that state machines were given, each with its first command.
     versions: BTreeMap<LogIndex, u32>,
     /// The index of the last command for which a state machine has reported the version that it was given.
@@ -192,7 +194,8 @@ impl Oracle {
     /// Records the [time](raft_actor::ApplyContext::time) that a node's state machine got with the command at `index`.
     ///
     /// # Errors
-    /// If another member got a different time, or the time is less than that of an earlier command.
+    /// If another member got a different time, or the time is less than that of an earlier command, or has advanced
+    /// more than real time.
     pub fn told_time(&mut self, node: NodeId, index: LogIndex, time: Duration) -> Verdict {
         let known = *self.times.entry(index).or_insert(time);
         ensure!(
@@ -208,7 +211,7 @@ impl Oracle {
             before <= time,
             "n{node} gets the time {time:?} at {index}, after {before:?}"
         );
-        Ok(())
+        self.log.get(&index).map_or(Ok(()), |applied| self.stamps.check(node, applied.position, time))
     }
 
     /// Returns the time that state machines got with the command at `index`, or zero if it is not known.

@@ -74,6 +74,7 @@ impl<S: StateMachine> Sim<S> {
             let mut clients = sim.clients.of(sim.focus);
             clients.all(|client| sim.clients.is_idle(client) && !sim.sessions.has_to_try(client))
         })?;
+        self.may_stay_idle(limit)?;
         self.replaces_a_leader_that_rests(limit)?;
         self.check(limit, "all servers agree after the faults", |sim| {
             let seen: Vec<_> = sim.running().into_iter().filter(|seen| sound.contains(&seen.node)).collect();

@@ -3,6 +3,8 @@
 //! A write hides many problems: it shows the leader which entries its followers lack, and tells followers what is
 //! committed. If only the next write repaired the cluster, it would look healthy in every run with active clients.
 
+mod idle;
+
 use std::time::Duration;
 
 use raft_actor::StateMachine;

@@ -13,7 +13,17 @@ use rand::{RngExt, SeedableRng};
 
 /// The virtual time: microseconds since the simulation began.
 #[derive(Debug, Clone, Default)]
-pub(super) struct WorldTime(Arc<AtomicU64>);
+pub(super) struct WorldTime(Arc<AtomicU64>, Arc<Mutex<Gain>>);
+
+/// How far a clock would be ahead of the virtual time if it always ran as fast as the fastest one, and made all jumps.
+#[derive(Debug, Default)]
+struct Gain {
+    /// The gain in microseconds at the virtual time `at`.
+    us: u64,
+    at: u64,
+    /// The rates of all clocks that are fast.
+    rates: Vec<u64>,
+}
 
 impl WorldTime {
     pub(super) fn now(&self) -> u64 {
@@ -22,6 +32,15 @@ impl WorldTime {
 
     pub(super) fn set(&self, micros: u64) {
         self.0.store(micros, Ordering::Relaxed);
+    }
+
+    /// Returns the gain of the clocks until now.
+    fn gain(&self) -> MutexGuard<'_, Gain> {
+        let (mut gain, now) = (self.1.lock().unwrap_or_else(PoisonError::into_inner), self.now());
+        let excess = gain.rates.iter().max().map_or(0, |rate| rate - RATE_RIGHT);
+        gain.us += (now.saturating_sub(gain.at) * excess).div_ceil(RATE_RIGHT);
+        gain.at = now;
+        gain
     }
 }
 
@@ -120,7 +139,17 @@ impl NodeClock {
         let mut state = self.state();
         state.local_base = state.at(world);
         state.world_base = world;
+        let mut gain = self.world.gain();
+        if let Some(place) = gain.rates.iter().position(|rate| *rate == state.rate) {
+            gain.rates.swap_remove(place);
+        }
+        gain.rates.extend((parts > RATE_RIGHT).then_some(parts));
         state.rate = parts.max(1);
+    }
+
+    /// Returns the time of a clock that always runs as fast as the fastest one in the simulation, and makes all jumps.
+    pub(super) fn fastest(&self) -> Time {
+        Time::from_micros(self.world.now() + self.world.gain().us)
     }
 
     /// Makes the clock advance at the correct rate again. It does not go back to the correct time.
@@ -130,7 +159,9 @@ impl NodeClock {
 
     /// Moves the clock forward, as after a suspension of the machine. A monotonic clock never goes back.
     pub(super) fn jump(&self, by: Duration) {
-        self.state().local_base += u64::try_from(by.as_micros()).unwrap_or(u64::MAX / 4);
+        let by_us = u64::try_from(by.as_micros()).unwrap_or(u64::MAX / 4);
+        self.state().local_base += by_us;
+        self.world.gain().us += by_us;
     }
 
     /// Sets the duration of syncs from now on.

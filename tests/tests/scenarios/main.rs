@@ -8,6 +8,7 @@ mod elections;
 mod groups;
 mod leadership;
 mod leases;
+mod log_time;
 mod membership;
 mod network;
 mod reads;

@@ -94,6 +94,8 @@ situations! {
     answered_from_memory,
     /// A command of a session arrived after its session or its sequence number was forgotten.
     came_when_forgotten,
+    /// A group was idle for long while servers restarted, and then its leader died with the first command of a session.
+    idle_with_restarts,
     /// The group began to use a later version of its commands.
     version_raised,
     /// A voter was told to campaign.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::notation::Moment;
-use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft};
+use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft, Role};
 use raft_actor::observer::Observer;
 
 use super::{Judge, Seen, unreadable};
@@ -55,7 +55,12 @@ impl Observer for Eye {
         let Moment { role, term, commit, .. } = after;
         let (applied, last) = (raft.applied(), raft.log().last().index);
         let seen = Seen { node: self.node, role, term, commit, applied, last };
-        state.of(group).seen.insert(self.node, seen);
+        let case = state.of(group);
+        if let Some(before) =
+            case.seen.insert(self.node, seen).filter(|before| role == Role::Leader && before.last < last)
+        {
+            case.oracle.stamps.appended(before.last, raft.log().last(), self.clock.fastest());
+        }
         state.steps += 1;
     }
 }

@@ -1,0 +1,124 @@
+//! Ends some runs with a long idle time, in which servers restart and the leader changes.
+//!
+//! The log does not show an idle time, so members may disagree about it. This module checks that little of it is lost.
+//! Then it lets a leader die with the first command of a session, which the client repeats. If log time jumped now, the
+//! session would expire and the command would be applied twice. The checks of every run notice both.
+
+use std::time::Duration;
+
+use raft_actor::StateMachine;
+use raft_actor::consensus::NodeId;
+use raft_actor::remote::Sequence;
+
+use crate::chance::Chance;
+use crate::checker::Violation;
+use crate::clients::Request;
+use crate::faults::FaultKind;
+use crate::sessions::Number;
+use crate::world::Sim;
+
+/// Fraction of the runs with crashes that end with an idle time, in parts per million.
+const IDLE_PARTS: u32 = 200_000;
+/// Identifies this module's stream of random numbers: see [`Chance::of`].
+const PURPOSE: u64 = 30;
+/// Durations of the idle time before the first restart, in seconds. Short sessions expire in 17 s.
+const IDLE_SECONDS: [u64; 4] = [17, 17, 25, 65];
+/// How much a change of leader may lose according to the manual, besides two heartbeat intervals.
+const LOSS_MAX: Duration = Duration::from_secs(1);
+
+impl<S: StateMachine> Sim<S> {
+    /// In some runs, lets the group be idle while its servers restart. Its clients must be quiet.
+    pub(crate) fn may_stay_idle(&mut self, limit: Duration) -> Result<(), Violation> {
+        let mut chance = Chance::of(self.setup.seed, PURPOSE);
+        let is_chosen = chance.happens(IDLE_PARTS) && self.tally.of(FaultKind::Crash) > 0 && self.scripted.is_none();
+        if !is_chosen || self.group().is_over || !self.group().is_quiet || self.sound().len() < self.nodes.len() {
+            return Ok(());
+        }
+        let voters: Vec<NodeId> = self.voters().into_iter().collect();
+        let Some(client) = self.clients.of(self.focus).next().filter(|_| voters.len() >= 3) else { return Ok(()) };
+        self.await_calm(limit)?;
+        let began = self.now();
+        let Some(first) = self.write_first_command(client, "before-idle", false, limit)? else { return Ok(()) };
+        let mut uncounted = self.now() - began;
+        self.run_for(Duration::from_secs(*chance.pick(&IDLE_SECONDS)))?;
+        let mut node = *chance.pick(&voters);
+        for _ in 0..chance.between(1..=5) {
+            node = *chance.pick(&voters);
+            uncounted += self.disturb(node, chance.between(0..=3), limit)?;
+        }
+        // The server that was restarted last leads, and dies with the next command.
+        uncounted += self.disturb(node, 3, limit)?;
+        let passed = self.now() - began;
+        let Some(second) = self.write_first_command(client, "after-idle", true, limit)? else { return Ok(()) };
+        self.situations.idle_with_restarts += 1;
+        let counted = second.saturating_sub(first);
+        if counted + uncounted < passed {
+            let what = format!("log time counts {passed:?} as {counted:?}, but may lose only {uncounted:?}");
+            return Err(Violation { invariant: "log_time_loses_little", node: None, what });
+        }
+        self.await_calm(limit).map(drop)
+    }
+
+    /// Restarts a server, or makes it the leader. Returns how much time the group need not count because of that.
+    fn disturb(&mut self, node: NodeId, how: u64, limit: Duration) -> Result<Duration, Violation> {
+        let (began, leader) = (self.now(), self.leader());
+        match how {
+            0 => self.crash(node),
+            1 => self.crash_machine(node),
+            2 => {
+                self.shut_down(node);
+                self.run_until(limit, |sim| !sim.is_up(node))?;
+            }
+            _ => {
+                self.transfer_leadership(leader.unwrap_or(node), Some(node));
+                self.run_until(self.setup.settings.election_timeout_min(), |sim| sim.leader() == Some(node))?;
+            }
+        }
+        self.start(node);
+        let calm_at = self.await_calm(limit)?;
+        let keeps_its_leader = leader != Some(node) && leader == self.leader();
+        let lost = calm_at - began + LOSS_MAX + self.setup.settings.heartbeat() * 2;
+        Ok(if keeps_its_leader { Duration::ZERO } else { lost })
+    }
+
+    /// Waits until all members have applied the leader's log, and then for two heartbeats. Returns when they had.
+    fn await_calm(&mut self, limit: Duration) -> Result<Duration, Violation> {
+        self.check(limit, "all members of an idle group have the same log and state", Self::members_agree)?;
+        let calm_at = self.now();
+        self.run_for(self.setup.settings.heartbeat() * 2)?;
+        Ok(calm_at)
+    }
+
+    /// Sends the workload's next write to the leader, as the first command of a session, and waits until it has ended.
+    /// Returns its log time, or `None` if it was not applied.
+    fn write_first_command(
+        &mut self,
+        client: usize,
+        session: &str,
+        leader_dies: bool,
+        limit: Duration,
+    ) -> Result<Option<Duration>, Violation> {
+        let is_over = |sim: &mut Self| sim.clients.is_idle(client) && !sim.sessions.has_to_try(client);
+        let acked_writes = self.acked_writes;
+        let mut requests = (0..20).map(|_| self.workload.next(client, &mut self.chance));
+        let Some(write) = requests.find(|what| matches!(what, Request::Write(_))) else { return Ok(None) };
+        let Some(leader) = self.leader().and_then(|leader| self.seen(leader)) else { return Ok(None) };
+        let sequence = Sequence { client: session, sequence: 1, acknowledged: 0, may_open: true };
+        self.request_once(client, leader.node, write, Some(Number::of(sequence, self.now_us())));
+        if leader_dies {
+            let is_replicated =
+                |sim: &mut Self| sim.running().iter().filter(|seen| seen.last > leader.last).count() > 1;
+            self.run_until(self.setup.request_timeout, is_replicated)?;
+            self.crash(leader.node);
+            self.plan_start(leader.node);
+        }
+        self.check(limit, "a write to an idle group ends", is_over)?;
+        self.start(leader.node);
+        let mut time = Duration::ZERO;
+        self.judge.with_log(self.group().id, |log, _| {
+            time = log.time_at(log.end());
+            Ok(())
+        });
+        Ok((self.acked_writes > acked_writes).then_some(time))
+    }
+}

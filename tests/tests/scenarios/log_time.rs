@@ -1,0 +1,101 @@
+//! The time that state machines see, across restarts and changes of the leader in an idle group.
+
+use std::time::Duration;
+
+use raft_actor::consensus::Settings;
+use raft_actor::{ApplyContext, StateMachine};
+use raft_simulator::{Outcome, Sim, SimCluster, Violation};
+use serde::{Deserialize, Serialize};
+
+use crate::support::{Played, ms, settings};
+
+/// Responds with the log time.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Watch {}
+
+impl StateMachine for Watch {
+    type Command = ();
+    type Response = Duration;
+    type Query = ();
+    type Answer = ();
+
+    fn apply(&mut self, ctx: &mut ApplyContext<'_>, (): ()) -> Duration {
+        ctx.time()
+    }
+
+    fn query(&self, (): ()) {}
+}
+
+fn log_time(sim: &mut Sim<Watch>) -> Result<Duration, Violation> {
+    let leader = sim.await_leader()?;
+    sim.run_for(ms(1))?;
+    let ticket = sim.write(leader, ()).expect("the leader runs");
+    sim.expect("the write ends", |sim| sim.is_back(ticket))?;
+    let Some(Outcome::Applied(time)) = sim.outcome(ticket) else { panic!("the write is not applied") };
+    Ok(*time)
+}
+
+/// Requires that log time loses at most `loss_max` of 170 idle seconds and of `script`, with and without quiescence.
+/// The simulator itself checks that it gains nothing.
+fn loses_at_most(nodes: u64, loss_max: Duration, script: fn(&mut Sim<Watch>) -> Played) {
+    for rest_after_ms in [0, 100] {
+        let cluster = SimCluster::<Watch>::of(nodes).settings(Settings { rest_after_ms, ..settings() });
+        let played = cluster.direct(7, |sim| {
+            let (first, began) = (log_time(sim)?, sim.now());
+            sim.run_for(ms(170_000))?;
+            script(sim)?;
+            let (counted, passed) = (log_time(sim)? - first, sim.now() - began);
+            sim.require(counted + loss_max >= passed, &format!("{counted:?} is most of {passed:?}"))
+        });
+        played.unwrap_or_else(|failure| panic!("{failure}"));
+    }
+}
+
+fn restart_all(sim: &mut Sim<Watch>) {
+    sim.ids().into_iter().for_each(|id| sim.crash(id));
+    sim.ids().into_iter().for_each(|id| sim.start(id));
+}
+
+#[test]
+fn a_rolling_restart_keeps_the_idle_time() {
+    loses_at_most(3, ms(3_000), |sim| {
+        sim.ids().into_iter().try_for_each(|id| {
+            sim.crash(id);
+            sim.start(id);
+            sim.run_for(ms(3_000))
+        })
+    });
+}
+
+#[test]
+fn a_restart_of_all_members_keeps_the_recorded_idle_time() {
+    loses_at_most(3, ms(60_000), |sim| {
+        restart_all(sim);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_single_member_records_the_idle_time_when_it_shuts_down() {
+    loses_at_most(1, ms(2_000), |sim| {
+        sim.shut_down(1);
+        sim.expect("it has stopped", |sim| !sim.is_up(1))
+    });
+}
+
+/// The follower has counted the whole idle time, and the last leader only the recorded part.
+#[test]
+fn log_time_does_not_jump_when_a_leader_that_has_lost_time_dies() {
+    loses_at_most(3, ms(60_000), |sim| {
+        let leader = sim.await_leader()?;
+        let (follower, restarted) = (leader.get() % 3 + 1, [leader.get(), (leader.get() + 1) % 3 + 1]);
+        sim.isolate(follower);
+        restarted.into_iter().for_each(|id| sim.crash(id));
+        restarted.into_iter().for_each(|id| sim.start(id));
+        log_time(sim)?;
+        let leader = sim.await_leader()?;
+        sim.crash(leader);
+        sim.mend_network();
+        Ok(())
+    });
+}
