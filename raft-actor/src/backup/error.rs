@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use raft_consensus::NodeId;
+use raft_consensus::{LogIndex, NodeId};
 
 use crate::callers::{ReadError, TakeSnapshotError};
 use crate::log_storage::LogError;
@@ -18,11 +18,22 @@ pub enum TakeBackupError {
     #[non_exhaustive]
     InProgress {},
     /// The node cannot learn which entries were committed before the backup was requested.
-    #[error(transparent)]
+    #[error("{}", without_confirmation(.0))]
     Read(#[from] ReadError),
     /// The node cannot take a snapshot of its state machine.
     #[error(transparent)]
     Snapshot(#[from] TakeSnapshotError),
+}
+
+/// Returns the message for a backup that no leader has confirmed. That of a read would advise a stale answer.
+fn without_confirmation(error: &ReadError) -> String {
+    if !matches!(error, ReadError::NoLeader { is_member: true, .. } | ReadError::TimedOut { .. }) {
+        return error.to_string();
+    }
+    "no backup was made: a leader has to confirm that this node has every acknowledged write, and that did not happen \
+     in time. Check that a majority of the voters runs, and try again or ask another node. If the majority is lost, stop \
+     this node and copy its data directory; raftctl recover can continue from the copy"
+        .to_owned()
 }
 
 /// Why a backup cannot be written, read or restored. The message says what to do.
@@ -90,6 +101,16 @@ pub enum BackupError {
     NoAddress {
         /// The node whose address is unknown.
         node: NodeId,
+    },
+    /// The new indexes cannot be derived from the [time](super::NewCluster::at), because they would not be above those
+    /// of the backup.
+    #[error(
+        "the clock of this machine is behind the backup, so the new indexes would not be above the old ones. Set the \
+         clock, or name an index that the old cluster has not reached (--above INDEX); the backup ends at {index}"
+    )]
+    ClockBehind {
+        /// The last entry of the backup.
+        index: LogIndex,
     },
     /// The backups cannot be restored together.
     #[error("{what}")]

@@ -3,16 +3,21 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
-use raft_consensus::{Configuration, HardState, LogPosition, LogWrite, NodeId, SnapshotMeta, Term};
+use raft_consensus::{Configuration, HardState, LogIndex, LogPosition, LogWrite, NodeId, SnapshotMeta};
 
 use super::error::{BackupError, io_error};
 use super::file::BackupFile;
 use crate::log_storage::disk::{Disk, HostDisk};
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, Wal, WalOptions};
-use crate::recovery::identity::{TERMS_APART, new_beginning};
+use crate::recovery::identity::new_beginning;
+use crate::recovery::numbering::{index_at, term_above};
 use crate::state_machine::SnapshotError;
 use crate::state_machine::snapshots::SnapshotStore;
+
+/// Maximum index above which a cluster can continue. It leaves room for more entries than any cluster writes.
+const ABOVE_MAX: u64 = 1 << 59;
 
 /// The settings of the new cluster that is restored from a backup: its name, and the only node that it has at first.
 #[derive(Debug, Clone)]
@@ -22,12 +27,14 @@ pub struct NewCluster {
     name: Option<String>,
     address: Option<String>,
     seed: Option<u64>,
+    now: Option<SystemTime>,
+    above: Option<LogIndex>,
 }
 
 impl NewCluster {
     /// Creates the settings for a new cluster whose only member is this node.
     pub fn of(node: impl Into<NodeId>) -> Self {
-        Self { node: node.into(), name: None, address: None, seed: None }
+        Self { node: node.into(), name: None, address: None, seed: None, now: None, above: None }
     }
 
     /// Sets the name of the cluster. Default: the one in the backup.
@@ -40,6 +47,24 @@ impl NewCluster {
     /// made.
     pub fn address(mut self, address: impl Into<String>) -> Self {
         self.address = Some(address.into());
+        self
+    }
+
+    /// Lets indexes and terms continue above all that the cluster has ever used, so that fencing tokens never fall. Pass
+    /// `SystemTime::now()`. `raftctl restore` does this. Default: the indexes continue after the backup's last entry, so
+    /// those of the writes that came after it are used again.
+    ///
+    /// The numbers are derived from the time, so this also holds if a backup is restored twice, or an older one after a
+    /// newer one. It needs a clock that is right, and groups that have written fewer than four million entries a
+    /// second, on average since their last restore.
+    pub fn at(mut self, now: SystemTime) -> Self {
+        self.now = Some(now);
+        self
+    }
+
+    /// Lets the indexes continue above this one, whatever the backup and the [time](Self::at) say.
+    pub fn above(mut self, index: LogIndex) -> Self {
+        self.above = Some(index);
         self
     }
 
@@ -69,6 +94,8 @@ pub struct Restored {
     pub node: NodeId,
     /// Where this node listens for others.
     pub address: String,
+    /// The new entries of every group have higher indexes than this one, and than the last entry of its backup.
+    pub continues_above: LogIndex,
 }
 
 /// Creates a data directory with the state of a backup. The directory must be empty or absent. Its node begins a new
@@ -81,7 +108,7 @@ pub struct Restored {
 ///
 /// # Errors
 /// [`BackupError::Directory`] if the directory is not empty or cannot be written, [`BackupError::NoAddress`],
-/// [`BackupError::Together`], and the errors of [`BackupFile::open`] if a file was damaged since it was opened.
+/// [`BackupError::Together`], [`BackupError::ClockBehind`], and the errors of [`BackupFile::open`] if a file was damaged since it was opened.
 pub fn restore(
     backups: &[BackupFile],
     data_dir: impl AsRef<Path>,
@@ -102,7 +129,7 @@ pub fn restore_on(
 ) -> Result<Restored, BackupError> {
     let plan = plan(backups, cluster)?;
     let mut directory = DataDirectory::begin_restore(Arc::clone(disk), data_dir)?;
-    let filled = fill(disk, backups, &directory, &plan).and_then(|()| {
+    let filled = fill(disk, backups, &directory, &plan, cluster.now).and_then(|()| {
         // Writing the node's identity makes the directory valid, in one step.
         Ok(directory.finish_restore(&cluster.identity(&plan.cluster))?)
     });
@@ -135,7 +162,16 @@ fn plan(backups: &[BackupFile], cluster: &NewCluster) -> Result<Restored, Backup
     let known = || backups.iter().find_map(|backup| backup.info().configuration.addresses.get(&cluster.node));
     let address = cluster.address.as_ref().or_else(known).cloned();
     let address = address.ok_or(BackupError::NoAddress { node: cluster.node })?;
-    Ok(Restored { cluster: name, node: cluster.node, address })
+    let indexes = || backups.iter().map(|backup| backup.info().position.index);
+    let (by_clock, index) = (cluster.now.map(index_at), indexes().max().unwrap_or_default());
+    if cluster.above.is_none() && by_clock.is_some_and(|by_clock| by_clock <= index) {
+        return Err(BackupError::ClockBehind { index });
+    }
+    let continues_above = by_clock.max(cluster.above).max(indexes().min()).unwrap_or_default();
+    if continues_above.get() > ABOVE_MAX {
+        return Err(together("the index to continue above must not be higher than 2^59"));
+    }
+    Ok(Restored { cluster: name, node: cluster.node, address, continues_above })
 }
 
 /// Writes the logs and the snapshots.
@@ -144,8 +180,9 @@ fn fill(
     backups: &[BackupFile],
     directory: &DataDirectory,
     plan: &Restored,
+    now: Option<SystemTime>,
 ) -> Result<(), BackupError> {
-    let covered: Vec<SnapshotMeta> = backups.iter().map(|backup| covered(backup, plan)).collect();
+    let covered: Vec<SnapshotMeta> = backups.iter().map(|backup| covered(backup, plan, now)).collect();
     // Write the log first. An older build knows nothing of interrupted restores, but refuses a directory that has a log
     // and no identity.
     let mut log = Wal::open_on(Arc::clone(disk), directory.wal_path(), WalOptions::default())?;
@@ -175,15 +212,15 @@ fn fill(
     Ok(())
 }
 
-/// Returns what the restored snapshot covers: the last entry of the backup, in a term of the new cluster and with the
-/// new node as the only member.
-fn covered(backup: &BackupFile, plan: &Restored) -> SnapshotMeta {
+/// Returns what the restored snapshot covers: the last entry of the backup and the indexes that are left out after it,
+/// in a term of the new cluster and with the new node as the only member.
+fn covered(backup: &BackupFile, plan: &Restored, now: Option<SystemTime>) -> SnapshotMeta {
     let info = backup.info();
-    let term = Term::new(info.position.term.get().saturating_add(TERMS_APART));
-    let position = LogPosition::new(term, info.position.index);
+    let term = term_above(info.position.term, now);
+    let position = LogPosition::new(term, info.position.index.max(plan.continues_above));
     let configuration = Configuration::of_voters([(plan.node, plan.address.clone())]);
     let configuration = configuration.with_lease_reads(info.configuration.lease_reads);
-    SnapshotMeta { position, configuration, configured_at: position }
+    SnapshotMeta { position, configuration, configured_at: LogPosition::new(term, info.position.index) }
 }
 
 /// Returns the first write to the log of a group: it begins after the snapshot.

@@ -31,8 +31,9 @@ impl<S: StateMachine> OpenedGroup<S> {
         let newest = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
         let (log, configured_at) = (&recovered.log, recovered.log.configured_at());
         // The recovery has appended the latest configuration. Entries that were applied at its index or later are not
-        // in the log.
-        if applied <= newest || applied < configured_at.index {
+        // in the log. Nor is an entry whose place holds one of another term: the log was kept from before a truncation.
+        let is_replaced = held.as_ref().is_some_and(|held| !log.contains(held.covered.position));
+        if applied <= newest || (applied < configured_at.index && !is_replaced) {
             return Ok(false);
         }
         // Choose a position for the snapshot that the log does not contain. Otherwise the log would stay as it is, and

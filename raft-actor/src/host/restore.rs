@@ -11,7 +11,7 @@ use raft_consensus::{DamageId, GroupId, Log, LogAtStart, LogIndex, LogPosition, 
 
 use super::StartError;
 use super::open::Home;
-use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup};
+use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
 use crate::state_machine::on_disk::{self, Held, Stored};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
 use crate::state_machine::{MachineError, Owner, Sessions, StateMachine, check_version, freeze, load, save};
@@ -39,21 +39,29 @@ pub(super) fn recover(
     }
 }
 
-/// Refuses a damaged log if this host is the only voter, because no other member could restore the lost entries.
+/// Refuses a damaged log if this host is known to be the only voter, because no other member could restore the lost
+/// entries. The log is cut, so it does not say who the voters are now; see `log_storage/wal/repairers.rs`.
 fn check_repairable(
     recovered: &RecoveredGroup,
     snapshot: Option<&SnapshotMeta>,
     home: &Home,
 ) -> Result<(), StartError> {
-    let in_log = recovered.log.configuration();
-    let last =
-        if in_log.voters.is_empty() { snapshot.map_or(in_log, |snapshot| &snapshot.configuration) } else { in_log };
+    let Some(damage) = recovered.hard_state.damage.filter(|damage| *damage != DamageId::GIVEN_UP) else {
+        return Ok(());
+    };
+    let in_log = Some(recovered.log.configuration()).filter(|in_log| !in_log.voters.is_empty());
     let is_only_voter = |set: &BTreeSet<NodeId>| set.len() == 1 && set.contains(&home.node);
-    if recovered.hard_state.damage.is_some_and(|damage| damage != DamageId::GIVEN_UP)
-        && last.voter_sets().any(is_only_voter)
-    {
+    let last = in_log.or(snapshot.map(|snapshot| &snapshot.configuration));
+    if !last.is_some_and(|last| last.voter_sets().any(is_only_voter)) {
+        return Ok(());
+    }
+    if in_log.is_none() && is_configured_in_snapshot(damage) {
         return Err(StartError::NobodyToRepair { path: home.path.clone().unwrap_or_default(), node: home.node });
     }
+    tracing::warn!(
+        "what is left of the log is from a time when this node was the only voter; it waits for the voters that were \
+         added since. Only if there are none: restore a backup (raftctl restore), or keep what is left (raftctl recover)"
+    );
     Ok(())
 }
 
@@ -129,6 +137,9 @@ impl<S: StateMachine> OpenedGroup<S> {
             sessions.note_changes();
         }
         if let Some(file) = newest.as_ref().filter(|_| applied < snapshot_index) {
+            if !has_given_up {
+                check_not_from_before_restore(file.meta(), &recovered.log, held.as_ref(), applied)?;
+            }
             let known = machine.version();
             sessions.replace(load(machine, known, &mut file.body())?);
             let mut loaded = Loaded { covered: file.meta().clone(), sessions, stored };
@@ -189,6 +200,31 @@ fn check_held(held: SnapshotMeta, recovered: &RecoveredGroup) -> Result<Snapshot
         Some(term) if term == applied.term => Ok(held),
         Some(term) => Err(StartError::MachineDiverges { applied, in_log: LogPosition::new(term, applied.index) }),
         None => Err(mismatch(log, applied.index)),
+    }
+}
+
+/// Refuses the database of the old cluster at the first start after a restore. The snapshot would overwrite it, although
+/// it may be the only copy of what was written after the backup.
+///
+/// A state machine is behind the beginning of the log only if the snapshot came from a leader or from a backup, and an
+/// only voter has no leader. The position of the snapshot's configuration is then that of the backup's last entry.
+fn check_not_from_before_restore(
+    snapshot: &SnapshotMeta,
+    log: &Log,
+    held: Option<&SnapshotMeta>,
+    applied: LogIndex,
+) -> Result<(), StartError> {
+    let SnapshotMeta { position, configuration, configured_at } = snapshot;
+    let is_restored = configuration.members().len() == 1
+        && (log.base(), log.last()) == (*position, *position)
+        && configured_at.term == position.term;
+    match held {
+        Some(held) if is_restored && applied >= configured_at.index && held.position.term != position.term => {
+            let in_log = LogPosition::new(position.term, applied);
+            Err(StartError::MachineDiverges { applied: held.position, in_log })
+        }
+        None if is_restored && applied > configured_at.index => Err(mismatch(log, applied)),
+        Some(_) | None => Ok(()),
     }
 }
 

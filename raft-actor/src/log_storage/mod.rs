@@ -39,7 +39,7 @@ pub use error::LogError;
 pub(crate) use error::lacks_room;
 pub use identity::Identity;
 pub use memory::MemoryLog;
-pub(crate) use wal::{Kept, Remains, Salvage, rewrite};
+pub(crate) use wal::{Kept, Remains, Salvage, is_configured_in_snapshot, rewrite};
 pub use wal::{Wal, WalOptions};
 
 /// The durable logs and hard states of all groups of a host.

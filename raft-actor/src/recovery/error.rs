@@ -32,6 +32,15 @@ pub enum RecoveryError {
         /// The id of the node that has no data.
         node: NodeId,
     },
+    /// The damage has taken the first entry of every group, and there is no snapshot.
+    #[error(
+        "the log of node {node} is damaged at its very beginning, and there is no snapshot, so nothing can be kept; \
+         recover another node that is left, or restore a backup"
+    )]
+    NothingLeft {
+        /// The id of the node whose data is lost.
+        node: NodeId,
+    },
     /// The snapshot on which the log relies is lost.
     #[error(
         "the log of group {group} begins after entry {log_base}, and there is no readable snapshot of what came before; \

@@ -25,6 +25,9 @@ pub struct Inspection {
     pub segments: Vec<SegmentFound>,
     /// Everything that cannot be read although it was durable. At most a thousand damaged places of the log are listed.
     pub damage: Vec<DamageFound>,
+    /// Whether the log ends in the middle of its work. A crash under load leaves it so, and nothing that was
+    /// acknowledged is missing then. But the loss of its last sectors looks the same.
+    pub ends_abruptly: bool,
 }
 
 /// The node and cluster that a data directory belongs to.
@@ -63,14 +66,19 @@ pub struct GroupFound {
     pub learners: BTreeSet<NodeId>,
     /// The index of the first entry in the log.
     pub first_log_index: LogIndex,
-    /// The index of the last entry that the node has without a gap, from the newest snapshot on.
+    /// The index of the last entry that the node has without a gap, from the newest snapshot on. A recovery
+    /// keeps the log up to this entry.
     pub last_log_index: LogIndex,
     /// The term of the entry at `last_log_index`.
     pub last_log_term: Term,
     /// The snapshots, newest first. Only the newest is needed.
     pub snapshots: Vec<SnapshotFound>,
-    /// The entries that the node had and that cannot be read, in ranges from the first to the last index.
+    /// The entries that the node had and that cannot be read, or are not known to follow those before them, in ranges
+    /// from the first to the last index.
     pub lost: Vec<(LogIndex, LogIndex)>,
+    /// Whether records are lost of which nothing is known. They may have held further entries, or entries that had
+    /// replaced the last readable ones, and other members than those that are listed here.
+    pub may_have_lost_more: bool,
     /// Whether the node waits for its peers to repair the log after an earlier damage.
     pub awaits_repair: bool,
 }

@@ -7,17 +7,19 @@
 //! |---|---|
 //! | `survey` | reading a data directory without changing anything |
 //! | `inspection` | the result for people and programs |
-//! | `choice` | which entries of a group can be kept |
+//! | `choice` | which entries of a group can be kept, and which are lost |
 //! | `plan` | how all groups of a host go on |
 //! | `recover` | carrying that out, step by step |
 //! | `copy` | the copy of the data directory |
 //! | `identity` | the identity of a cluster that begins anew |
+//! | `numbering` | its first index and term |
 
 mod choice;
 mod copy;
 mod error;
 pub(crate) mod identity;
 mod inspection;
+pub(crate) mod numbering;
 mod plan;
 mod recover;
 mod survey;

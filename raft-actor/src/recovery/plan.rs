@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use litemap::LiteMap;
 use raft_consensus::{Configuration, DamageId, GroupId, HardState, LogIndex, LogPosition, NodeId, Term};
 use serde::Serialize;
 
-use super::RecoveryError;
-use super::choice::Choice;
-use super::identity::TERMS_APART;
+use super::choice::{Choice, Outcome};
+use super::numbering::term_above;
 use super::survey::Survey;
+use super::{DamageFound, RecoveryError};
 use crate::collect::collect;
-use crate::log_storage::{Identity, Kept, Remains};
+use crate::log_storage::{Identity, Kept, Remains, TOMBSTONE};
 use crate::transport::DirectoryId;
 
 /// The report of a recovery, after which a node serves without the other members of its groups; see
@@ -30,6 +31,11 @@ pub struct Recovery {
     pub groups: Vec<GroupRecovery>,
     /// The copy of the data directory as it was before. `None` if none was made.
     pub copy: Option<PathBuf>,
+    /// Everything that cannot be read although it was durable.
+    pub damage: Vec<DamageFound>,
+    /// Whether the log ends in the middle of its work. A crash under load leaves it so, and nothing that was
+    /// acknowledged is missing then. But the loss of its last sectors looks the same.
+    pub ends_abruptly: bool,
 }
 
 /// The entries that a recovery keeps of one group, and the group's former members.
@@ -48,9 +54,12 @@ pub struct GroupRecovery {
     pub learners: BTreeSet<NodeId>,
     /// The addresses of the former members.
     pub addresses: BTreeMap<NodeId, String>,
-    /// Entries that the node once had and that cannot be kept, because one of them cannot be read: the first and the
-    /// last index.
+    /// Entries that the node once had and that cannot be kept, because the first of them cannot be read or is not known
+    /// to follow the entry before it: the first and the last index.
     pub lost: Option<(LogIndex, LogIndex)>,
+    /// Whether records are lost of which nothing is known. They may have held further entries, or entries that had
+    /// replaced the last readable ones, and other members than those that are listed here.
+    pub may_have_lost_more: bool,
 }
 
 /// Returns whether a group waits for its other members to repair the log.
@@ -75,6 +84,7 @@ pub(super) struct GroupPlan<'a> {
     /// The group's term after the recovery. It is so high that the old cluster never reaches it.
     pub(super) term: Term,
     lost: Option<(LogIndex, LogIndex)>,
+    may_have_lost_more: bool,
     /// Whether an earlier recovery has given up entries, and the node was not started since.
     has_given_up: bool,
     /// Whether this node is the only member already.
@@ -82,17 +92,23 @@ pub(super) struct GroupPlan<'a> {
 }
 
 impl<'a> Plan<'a> {
-    pub(super) fn of(survey: &'a Survey, identity: &'a Identity) -> Result<Self, RecoveryError> {
+    /// Plans the recovery. `now` raises the new term, see [`term_above`].
+    pub(super) fn of(
+        survey: &'a Survey,
+        identity: &'a Identity,
+        now: Option<SystemTime>,
+    ) -> Result<Self, RecoveryError> {
         let mut groups = LiteMap::new_vec();
         for (id, remains) in &survey.log.groups {
             if !remains.is_destroyed()
-                && let Some(group) = GroupPlan::of(survey, *id, remains, identity.node)?
+                && let Some(group) = GroupPlan::of(survey, *id, remains, identity.node, now)?
             {
                 groups.insert(*id, group);
             }
         }
-        if groups.is_empty() {
-            return Err(RecoveryError::Empty { node: identity.node });
+        if groups.values().all(|group| group.choice.last() == LogPosition::ZERO) {
+            let (node, is_intact) = (identity.node, groups.is_empty() && survey.log.damage.is_empty());
+            return Err(if is_intact { RecoveryError::Empty { node } } else { RecoveryError::NothingLeft { node } });
         }
         let alone = groups.values().filter(|group| group.is_alone);
         let mut recorded = alone.filter_map(|group| group.before.directories.get(&identity.node).copied());
@@ -128,7 +144,8 @@ impl<'a> Plan<'a> {
         let all = log.groups.iter().map(|(id, remains)| {
             let Some(group) = self.groups.get(id) else {
                 // The group was destroyed, or has no entries yet.
-                let (base, through) = (remains.base, remains.base.index);
+                let base = if remains.is_destroyed() { TOMBSTONE } else { remains.base };
+                let through = base.index;
                 let hard_state = HardState { damage: None, ..remains.hard_state };
                 return (*id, Kept { hard_state, base, source: (log, remains), through, configuration: None });
             };
@@ -152,6 +169,7 @@ impl<'a> Plan<'a> {
                 learners: group.before.learners.clone(),
                 addresses: group.before.addresses.clone(),
                 lost: group.lost,
+                may_have_lost_more: group.may_have_lost_more,
             }
         });
         Recovery {
@@ -160,36 +178,33 @@ impl<'a> Plan<'a> {
             is_needed: self.is_needed(),
             groups: groups.collect(),
             copy: None,
+            damage: self.survey.damage(),
+            ends_abruptly: self.survey.log.is_unsettled,
         }
     }
 }
 
 impl<'a> GroupPlan<'a> {
-    /// Plans the recovery of one group. Returns `None` if the node has neither entries nor a snapshot of it.
-    fn of(survey: &'a Survey, id: GroupId, remains: &'a Remains, node: NodeId) -> Result<Option<Self>, RecoveryError> {
-        let covered = survey.covered(id);
-        let earlier = survey.before_repair.groups.get(&id).map(|earlier| (&survey.before_repair, earlier));
-        let sources = [Some((&survey.log, remains)), earlier];
-        // After an earlier repair there are two logs. The present one may hold less than the one from before the
-        // repair, or more if the leader has sent entries since. The more up-to-date log contains everything that was
-        // committed in the other (§5.4.1).
-        let choices = sources.into_iter().flatten().filter_map(|source| Choice::of(source, covered));
-        let Some(choice) = choices.reduce(|best, next| if next.last() > best.last() { next } else { best }) else {
-            return Err(RecoveryError::StateLost { group: id, log_base: remains.base.index });
-        };
-        let in_log = choice.source.1.configuration(choice.source.1.last_index());
-        let before = if in_log.voters.is_empty() { survey.configuration(id, remains) } else { in_log.clone() };
-        if choice.last() == LogPosition::ZERO {
+    /// Plans the recovery of one group. Returns `None` if the node never had entries or a snapshot of it.
+    fn of(
+        survey: &'a Survey,
+        id: GroupId,
+        remains: &'a Remains,
+        node: NodeId,
+        now: Option<SystemTime>,
+    ) -> Result<Option<Self>, RecoveryError> {
+        let Outcome { choice, lost, may_have_lost_more, configuration: before, term } =
+            Outcome::of(survey, id, remains);
+        let choice = choice.ok_or(RecoveryError::StateLost { group: id, log_base: remains.base.index })?;
+        if choice.last() == LogPosition::ZERO && lost.is_none() && !may_have_lost_more {
             return Ok(None);
         }
-        let known = sources.into_iter().flatten().map(|(_, remains)| remains);
-        let last_index = known.clone().map(Remains::last_index).max().unwrap_or_default();
-        let term = known.map(|remains| remains.term_max.max(remains.hard_state.term)).max().unwrap_or_default();
         let is_alone = before.voters.iter().eq([&node]) && before.is_settled() && before.learners.is_empty();
         Ok(Some(Self {
             choice,
-            term: Term::new(term.max(covered.term).get().saturating_add(TERMS_APART)),
-            lost: (last_index > choice.through).then_some((choice.through.next(), last_index)),
+            term: term_above(term, now),
+            lost,
+            may_have_lost_more,
             has_given_up: remains.hard_state.damage == Some(DamageId::GIVEN_UP),
             before,
             is_alone,
@@ -199,7 +214,7 @@ impl<'a> GroupPlan<'a> {
     /// Returns the hard state after the recovery. It records whether entries were given up, because a state machine on
     /// disk may have applied them, and the next start has to know that.
     pub(super) fn hard_state(&self) -> HardState {
-        let gives_up = self.lost.is_some() || self.has_given_up;
+        let gives_up = self.lost.is_some() || self.may_have_lost_more || self.has_given_up;
         HardState { term: self.term, vote: None, damage: gives_up.then_some(DamageId::GIVEN_UP) }
     }
 

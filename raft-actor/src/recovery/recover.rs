@@ -14,6 +14,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use raft_consensus::{Entries, Entry, LogPosition, LogWrite, Payload};
 
@@ -40,7 +41,7 @@ pub fn plan(path: impl AsRef<Path>) -> Result<Recovery, RecoveryError> {
     let _lock = super::survey::lock(&disk, path)?.ok_or_else(|| LogError::Locked { path: path.to_owned() })?;
     let identity = read_identity(&disk, path)?.ok_or_else(|| RecoveryError::NoData { path: path.to_owned() })?;
     let survey = Survey::read(&disk, path)?;
-    Ok(Plan::of(&survey, &identity)?.report())
+    Ok(Plan::of(&survey, &identity, None)?.report())
 }
 
 /// Lets a stopped node serve alone, after a majority of its cluster was lost for good. In every group of the host, the
@@ -50,23 +51,36 @@ pub fn plan(path: impl AsRef<Path>) -> Result<Recovery, RecoveryError> {
 /// happened. If several nodes are left, recover only one: the one whose last entry has the highest term, and among
 /// those the highest index. All others, and those that return later, must join with empty directories.
 ///
+/// The new terms are above all old ones; this relies on the machine's clock if the cluster was restored or recovered
+/// before. The indexes continue after the last entry that is kept, so those of lost entries are used again. To continue
+/// above them, make a backup of the recovered node and [restore](crate::backup::NewCluster::at) it.
+///
 /// If the process or the machine crashes, call this again. On a node that is the only member of its groups already, it
 /// does nothing.
 ///
 /// # Errors
 /// If the directory is in use, if it has lost too much, or if it cannot be written to.
-#[expect(clippy::disallowed_methods, reason = "the new incarnation must differ from all others")]
+#[expect(clippy::disallowed_methods, reason = "the new incarnation and terms must differ from all others")]
 pub fn recover(path: impl AsRef<Path>) -> Result<Recovery, RecoveryError> {
-    recover_on(&(Arc::new(HostDisk::default()) as Arc<dyn Disk>), path, rand::random())
+    let disk: Arc<dyn Disk> = Arc::new(HostDisk::default());
+    recover_at(&disk, path.as_ref(), rand::random(), Some(SystemTime::now()))
 }
 
-/// Like [`recover`], on a given disk instead of the machine's file system. `seed` must be a new random number each
-/// time.
+/// Like [`recover`], on a given disk instead of the machine's file system, and without its clock. `seed` must be a new
+/// random number each time.
 ///
 /// # Errors
 /// As for [`recover`].
 pub fn recover_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>, seed: u64) -> Result<Recovery, RecoveryError> {
-    let path = path.as_ref();
+    recover_at(disk, path.as_ref(), seed, None)
+}
+
+fn recover_at(
+    disk: &Arc<dyn Disk>,
+    path: &Path,
+    seed: u64,
+    now: Option<SystemTime>,
+) -> Result<Recovery, RecoveryError> {
     let no_data = || RecoveryError::NoData { path: path.to_owned() };
     if !Survey::is_there(disk.as_ref(), path)? {
         return Err(no_data());
@@ -74,7 +88,7 @@ pub fn recover_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>, seed: u64) -> Re
     let mut directory = DataDirectory::open_on(Arc::clone(disk), path)?;
     let identity = directory.identity().cloned().ok_or_else(no_data)?;
     let survey = Survey::read(disk.as_ref(), path)?;
-    let plan = Plan::of(&survey, &identity)?;
+    let plan = Plan::of(&survey, &identity, now)?;
     let mut recovery = plan.report();
     if !plan.is_needed() {
         return Ok(recovery);

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use litemap::{Entry, LiteMap};
-use raft_consensus::{GroupId, LogPosition};
+use raft_consensus::{GroupId, SnapshotMeta};
 
 use super::RecoveryError;
-use super::choice::Choice;
+use super::choice::Outcome;
 use super::inspection::{DamageFound, GroupFound, IdentityFound, Inspection, SegmentFound, SnapshotFound};
 use super::plan::awaits_repair;
 use crate::log_storage::directory::{LOCK_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY, read_identity};
@@ -87,7 +87,7 @@ impl Survey {
             identity => identity,
         };
         let wal = path.join(WAL_DIRECTORY);
-        let log = Salvage::read(disk, &wal)?;
+        let mut log = Salvage::read(disk, &wal)?;
         let is_marked = log.groups.values().any(|remains| awaits_repair(remains.hard_state));
         let before_repair = if is_marked { Salvage::read_aside(disk, &wal)? } else { Salvage::default() };
         let mut snapshots = LiteMap::new_vec();
@@ -96,14 +96,17 @@ impl Survey {
                 place.insert(survey(disk, &DataDirectory::snapshots_of(path, group), group)?);
             }
         }
+        // If all records of a group are lost, only its snapshot shows that it exists.
+        for (group, _) in snapshots.iter().filter(|(_, all)| !all.is_empty() && !log.damage.is_empty()) {
+            let holes = log.holes.max(1);
+            log.groups.entry(*group).or_insert_with(|| Remains::after_holes(holes));
+        }
         Ok(Self { path: path.to_owned(), identity, log, before_repair, snapshots })
     }
 
-    /// Returns the last entry that the newest readable snapshot of a group covers.
-    pub(super) fn covered(&self, group: GroupId) -> LogPosition {
-        let snapshots = self.snapshots.get(&group).into_iter().flatten();
-        let mut intact = snapshots.filter_map(|snapshot| snapshot.meta.as_ref().ok());
-        intact.next().map_or(LogPosition::ZERO, |meta| meta.position)
+    /// Returns what the newest readable snapshot of a group covers.
+    pub(super) fn newest_intact(&self, group: GroupId) -> Option<&SnapshotMeta> {
+        self.snapshots.get(&group)?.iter().find_map(|snapshot| snapshot.meta.as_ref().ok())
     }
 
     fn inspection(&self) -> Inspection {
@@ -114,6 +117,17 @@ impl Survey {
             used_bytes: left.end,
             entries: left.entries.clone(),
         });
+        Inspection {
+            groups: self.log.groups.iter().map(|(group, remains)| self.group(*group, remains)).collect(),
+            segments: segments.collect(),
+            damage: self.damage(),
+            ends_abruptly: self.log.is_unsettled,
+            ..Inspection::of(&self.path, identity)
+        }
+    }
+
+    /// Returns everything that cannot be read although it was durable.
+    pub(super) fn damage(&self) -> Vec<DamageFound> {
         let in_log = self.log.damage.iter().map(|place| DamageFound {
             file: place.path.clone(),
             byte: place.offset,
@@ -129,18 +143,20 @@ impl Survey {
             }
             _ => None,
         });
-        Inspection {
-            groups: self.log.groups.iter().map(|(group, remains)| self.group(*group, remains)).collect(),
-            segments: segments.collect(),
-            damage: in_identity.into_iter().chain(in_log).chain(in_snapshots).collect(),
-            ..Inspection::of(&self.path, identity)
-        }
+        in_identity.into_iter().chain(in_log).chain(in_snapshots).collect()
     }
 
     fn group(&self, group: GroupId, remains: &Remains) -> GroupFound {
-        let configuration = self.configuration(group, remains);
-        let choice = Choice::of((&self.log, remains), self.covered(group));
+        let Outcome { choice, lost: not_kept, may_have_lost_more, configuration, .. } =
+            Outcome::of(self, group, remains);
         let last = choice.map_or(remains.base, |choice| choice.last());
+        let mut lost = choice.map_or(remains, |choice| choice.source.1).lost();
+        if let Some((first, last)) = not_kept
+            && !lost.iter().any(|(from, to)| (*from..=*to).contains(&first))
+        {
+            lost.retain(|(from, _)| *from < first);
+            lost.push((first, last));
+        }
         let snapshots = self.snapshots.get(&group).into_iter().flatten().map(|snapshot| SnapshotFound {
             file: snapshot.path.clone(),
             bytes: snapshot.id.size_bytes,
@@ -160,20 +176,10 @@ impl Survey {
             last_log_index: last.index,
             last_log_term: last.term,
             snapshots: snapshots.collect(),
-            lost: remains.lost(),
+            lost,
+            may_have_lost_more: may_have_lost_more && !remains.is_destroyed(),
             awaits_repair: awaits_repair(remains.hard_state),
         }
-    }
-
-    /// Returns the latest configuration of a group that can be read.
-    pub(super) fn configuration(&self, group: GroupId, remains: &Remains) -> raft_consensus::Configuration {
-        let in_log = remains.configuration(remains.last_index());
-        if !in_log.voters.is_empty() {
-            return in_log.clone();
-        }
-        let snapshots = self.snapshots.get(&group).into_iter().flatten();
-        let mut metas = snapshots.filter_map(|snapshot| snapshot.meta.as_ref().ok());
-        metas.next().map(|meta| meta.configuration.clone()).unwrap_or_default()
     }
 }
 
@@ -191,6 +197,7 @@ impl Inspection {
             groups: Vec::new(),
             segments: Vec::new(),
             damage: Vec::new(),
+            ends_abruptly: false,
         }
     }
 }

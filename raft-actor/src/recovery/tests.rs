@@ -16,6 +16,9 @@ use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, Recove
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::transport::{DirectoryId, Incarnation};
 
+mod cut;
+mod losses;
+
 const DATA: &str = "/data";
 const CLUSTER: &str = "demo";
 const NODE: NodeId = NodeId::new(1);
@@ -254,7 +257,8 @@ fn what_an_earlier_repair_has_set_aside_is_used() {
     damage(&disk, 150);
     drop(Wal::open_on(disk.process(), Path::new(DATA).join("wal"), options()).expect("the log is repaired"));
     let found = inspect_on(&disk.fork().process(), DATA).expect("it can be read");
-    assert!(found.groups.iter().all(|group| group.awaits_repair && group.last_log_index < index(301)));
+    let shown: Vec<_> = found.groups.iter().map(|group| (group.awaits_repair, group.last_log_index)).collect();
+    assert_eq!(shown, [(true, index(301)), (true, index(149))], "what a recovery keeps");
     recover_now(&disk).expect("it can be recovered");
     assert_serves(&disk, &[(1, 301), (2, 149)]);
 }

@@ -180,7 +180,11 @@ impl ApplyContext<'_> {
         self
     }
 
-    /// Returns the index of the command in the log. It is unique, and higher for every later command.
+    /// Returns the index of the command in the log. It is higher for every later command, with gaps.
+    ///
+    /// The indexes of lost commands are used again after a [recovery](crate::recovery::recover), and after a restore
+    /// unless it [continues above them](crate::backup::NewCluster::at), which `raftctl restore` does. The pair of
+    /// [`term`](Self::term) and index grows across a recovery, too.
     pub const fn index(&self) -> LogIndex {
         self.position.index
     }

@@ -14,12 +14,14 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::{Node, timeout_of};
-use crate::TakeSnapshotError;
 use crate::backup::{Backup, TakeBackupError};
 use crate::tasks::{blocking, spawn};
+use crate::{NodeId, ReadError, TakeSnapshotError};
 
 /// Default timeout until the first byte. A large state takes long to save.
 const TIMEOUT_MS_DEFAULT: u64 = 60_000;
+/// How long to wait beyond the timeout, so that the step that has failed can name the reason, such as a missing leader.
+const LATE_MARGIN: Duration = Duration::from_secs(1);
 /// Number of bytes that are read from the disk at once. Three such pieces are in memory at most.
 const PIECE_BYTES: usize = 256 << 10;
 /// How long a client may take for one piece. After that it is cut off, so that it neither keeps others from making a
@@ -30,7 +32,7 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) async fn backup(http: HttpRequest, Node(node): Node) -> actix_web::Result<HttpResponse> {
     let patience = timeout_of(&http, TIMEOUT_MS_DEFAULT)?;
     let late = |_elapsed| TakeBackupError::Snapshot(TakeSnapshotError::TimedOut {});
-    let backup = timeout(patience, node.with_timeout(patience).backup()).await.map_err(late)??;
+    let backup = timeout(patience + LATE_MARGIN, node.with_timeout(patience).backup()).await.map_err(late)??;
     let size_bytes = backup.info().size_bytes;
     let mut response = HttpResponse::Ok();
     response.insert_header(ContentType::octet_stream());
@@ -86,13 +88,15 @@ impl ResponseError for TakeBackupError {
     }
 
     fn error_response(&self) -> HttpResponse<BoxBody> {
+        let unavailable = |error: &str, leader: Option<NodeId>| {
+            let body =
+                json!({ "error": error, "maybe_applied": false, "leader_id": leader, "detail": self.to_string() });
+            HttpResponse::build(self.status_code()).json(body)
+        };
         match self {
-            Self::InProgress {} => {
-                let detail = self.to_string();
-                let body =
-                    json!({ "error": "overloaded", "maybe_applied": false, "leader_id": null, "detail": detail });
-                HttpResponse::build(self.status_code()).json(body)
-            }
+            Self::InProgress {} => unavailable("overloaded", None),
+            Self::Read(ReadError::NoLeader { leader, .. }) => unavailable("no_leader", *leader),
+            Self::Read(ReadError::TimedOut {}) => unavailable("timeout", None),
             Self::Read(error) => error.error_response(),
             Self::Snapshot(error) => error.error_response(),
         }

@@ -6,7 +6,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use raft_actor::backup::{BackupError, BackupFile, NewCluster, Restored, TakeBackupError, restore_on};
 use raft_actor::log_storage::disk::Disk;
@@ -14,10 +14,11 @@ use raft_actor::log_storage::sim_disk::{Keep, SimDisk};
 use raft_actor::log_storage::{DataDirectory, LogError};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, LocalCluster, RaftAdmin, RaftHandle, RaftHost, StartError, StateMachine};
-use raft_tests::register::DiskRegister;
+use raft_tests::register::{DiskRegister, Get};
 use serde::{Deserialize, Serialize};
 
 use crate::bank::{Till, host, kill, start};
+use crate::recovered::damage;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const FILE: &str = "/backups/one";
@@ -75,7 +76,12 @@ async fn back_up(node: &RaftAdmin, disk: &dyn Disk) {
 /// Restores the backup for node 1.
 fn restore(disk: &Arc<dyn Disk>, data_dir: &str) -> Result<Restored, BackupError> {
     let file = BackupFile::open_on(disk.as_ref(), Path::new(FILE), |_| ())?;
-    restore_on(disk, &[file], Path::new(data_dir), &NewCluster::of(1).address("local:1").seed(5))
+    restore_on(disk, &[file], Path::new(data_dir), &NewCluster::of(1).address("local:1").seed(5).at(in_2030(0)))
+}
+
+/// Returns a time that is this many seconds into the year 2030.
+fn in_2030(seconds: u64) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_secs(1_893_456_000 + seconds)
 }
 
 async fn start_new<S: StateMachine>(disk: &Arc<dyn Disk>, machine: S) -> Result<RaftHandle<S>, StartError> {
@@ -240,6 +246,62 @@ async fn a_machine_on_disk_is_restored_with_its_sessions_and_an_old_database_bes
     till.check(&raft).await;
     till.write(&raft).await.expect("it goes on");
     kill(&new, raft).await;
+}
+
+/// The same backup twice, a newer one, and the older one again, each a second after the last restore.
+#[actix_rt::test]
+async fn indexes_and_terms_never_fall_whichever_backup_is_restored() {
+    let (older, newer) = (SimDisk::new(1).process(), SimDisk::new(2).process());
+    let (first, mut till) = (SimDisk::new(3), Till::default());
+    let raft = start(&first).await.expect("starts");
+    till.write(&raft).await.expect("it works");
+    back_up(&raft.admin(), older.as_ref()).await;
+    till.write(&raft).await.expect("it works");
+    let mut highest = raft.status();
+    kill(&first, raft).await;
+    let restore = |from: &Arc<dyn Disk>, to: &SimDisk, cluster: NewCluster| {
+        let file = BackupFile::open_on(from.as_ref(), Path::new(FILE), |_| ())?;
+        restore_on(&to.process(), &[file], Path::new("/data"), &cluster.address("local:1"))
+    };
+    for (second, backup) in (0..).zip([&older, &older, &newer, &older]) {
+        let disk = SimDisk::new(second);
+        let restored = restore(backup, &disk, NewCluster::of(1).at(in_2030(second))).expect("the directory is new");
+        assert!(restored.continues_above > highest.last_log_index && restored.continues_above.get() < 1 << 53);
+        // The second start finds the state machine on disk at the new indexes.
+        for _ in 0..2 {
+            let raft = start(&disk).await.expect("it was restored");
+            raft.read(Get(0)).await.expect("it leads alone");
+            back_up(&raft.admin(), newer.as_ref()).await;
+            let status = raft.status();
+            assert!(status.term > highest.term && status.last_log_index > restored.continues_above, "{status:?}");
+            highest = status;
+            kill(&disk, raft).await;
+        }
+    }
+    let (disk, late) = (SimDisk::new(9), NewCluster::of(1).at(in_2030(0)));
+    let error = restore(&newer, &disk, late.clone()).expect_err("the clock is behind");
+    assert!(matches!(error, BackupError::ClockBehind { .. }), "{error}");
+    let above = highest.last_log_index.plus(1_000);
+    assert_eq!(restore(&newer, &disk, late.above(above)).expect("an index is named").continues_above, above);
+}
+
+/// The log of a restored node has no configuration. Only the snapshot says that there is no other voter.
+#[actix_rt::test]
+async fn a_restored_node_that_is_still_alone_refuses_its_damaged_log() {
+    let cluster = LocalCluster::<Bank>::start(1).await.expect("starts");
+    let disk = SimDisk::new(1);
+    back_up(&cluster.node(1).admin(), disk.process().as_ref()).await;
+    cluster.shutdown().await;
+    restore(&disk.process(), "/data").expect("the directory is new");
+    let raft = start_new(&disk.process(), Bank::default()).await.expect("it was restored");
+    raft.write((0, 1, 0x0102_0304_0506_0708)).await.expect("it leads alone");
+    raft.shutdown().await;
+    damage(&disk, &[1, 2, 3, 4, 5, 6, 7, 8]);
+    for _ in 0..2 {
+        let error =
+            start_new(&disk.process(), Bank::default()).await.map(|raft| raft.status()).expect_err("it is alone");
+        assert!(error.to_string().contains("raftctl recover"), "{error}");
+    }
 }
 
 /// Copies the backup to another disk.

@@ -18,7 +18,7 @@ async fn start(disk: &SimDisk) -> Result<RaftHandle<DiskRegister>, raft_actor::S
 }
 
 /// Flips a bit in the first entry that contains this text.
-fn damage(disk: &SimDisk, text: &[u8]) -> PathBuf {
+pub(crate) fn damage(disk: &SimDisk, text: &[u8]) -> PathBuf {
     damage_entry(disk, text, 0)
 }
 

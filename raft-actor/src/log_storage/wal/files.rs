@@ -71,6 +71,10 @@ impl Files {
         Ok(survey)
     }
 
+    pub(super) fn disk(&self) -> &dyn Disk {
+        self.disk.as_ref()
+    }
+
     pub(super) fn directory(&self) -> &Path {
         &self.directory
     }

@@ -17,7 +17,7 @@
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use raft_consensus::{Configuration, DamageId, GroupId, HardState};
+use raft_consensus::{DamageId, GroupId, HardState};
 
 use super::active::{Active, Carried, Link, encode_beginning};
 use super::batch::Label;
@@ -25,6 +25,7 @@ use super::files::{Files, Survey};
 use super::index::{self, Index};
 use super::open::{Found, read, read_beginning};
 use super::record::{Header, Kind, LAST, MOVED};
+use super::repairers::{self, Repairers};
 use super::scan::Scanner;
 use super::segment::{Beginning, Segment};
 use super::shape::Shape;
@@ -47,20 +48,19 @@ const AT_THE_NEXT_START: &str = "Start the node again: it gets back from its pee
 /// Returns the advice for damage that is found while the log is in use. `index` shows whether every group has other
 /// voters that can repair it.
 pub(super) fn advice_while_running(index: &Index, repair: bool) -> &'static str {
-    let is_destroyed = |shape: &Shape| shape.hard_state.term == TOMBSTONE.term;
+    // A log that is being repaired may still lack the configurations that added the other members.
+    let is_alone = |shape: &Shape| {
+        let HardState { term, damage, .. } = shape.hard_state;
+        term != TOMBSTONE.term && damage.is_none() && shape.last_configuration().members().len() == 1
+    };
     let mut shapes = index.groups.values().map(|group| &group.shape);
     if !repair {
         MANUAL
-    } else if shapes.any(|shape| !is_destroyed(shape) && is_alone(shape.last_configuration())) {
+    } else if shapes.any(is_alone) {
         ALONE
     } else {
         AT_THE_NEXT_START
     }
-}
-
-/// Returns whether no other voter of the group could restore what this member has lost.
-fn is_alone(last: &Configuration) -> bool {
-    last.voter_sets().any(|set| set.len() == 1)
 }
 
 /// If a crash has interrupted a repair, sets aside the segments of the damaged log. They come before the segment with
@@ -85,7 +85,8 @@ pub(super) fn mend(files: &Files, options: &WalOptions, damage: LogError) -> Res
     let Some(last) = survey.segments.last() else { return Err(damage) };
     let words = LastWords::read(files, *last)?;
     let mut index = whole_front(files, &survey.segments)?;
-    if words.is_any_alone(&index) {
+    let repairers = repairers::of_groups(files)?;
+    if repairers.values().any(|repairers| *repairers == Repairers::None) {
         return Err(advised(damage, ALONE));
     }
     let Some(hard_states) = words.hard_states else { return Err(advised(damage, NO_HARD_STATE)) };
@@ -93,7 +94,7 @@ pub(super) fn mend(files: &Files, options: &WalOptions, damage: LogError) -> Res
     let number = numbers.max().copied().unwrap_or_default();
     let number = number.checked_add(1).expect("four thousand million segments outlast any disk");
     // Use a new segment number as the id of this damage, so that it differs from the ids of all earlier damage.
-    mark(&mut index, hard_states, DamageId(u64::from(number)));
+    mark(&mut index, hard_states, |group| repairers::damage_id(number, repairers.get(&group).copied()));
     let carried = carry(&mut index, options.segment_limit_bytes())?;
     let damage = advised(damage, "The log is cut in front of that, and the peers repair it by themselves");
     tracing::warn!(segments = ?survey.segments, "{damage}");
@@ -112,15 +113,13 @@ fn advised(damage: LogError, advice: &'static str) -> LogError {
     }
 }
 
-/// The latest hard states and configurations in the last segment.
+/// The latest hard states in the last segment.
 #[derive(Debug, Default)]
 struct LastWords {
     /// The hard states of all groups. `None` if they may have changed in a record that cannot be read.
     hard_states: Option<LiteMap<GroupId, HardState>>,
     /// A list of all hard states that is being read: the number of groups still to come, and the hard states so far.
     restated: Option<(u64, LiteMap<GroupId, HardState>)>,
-    /// The latest configuration that was read for each group.
-    configurations: LiteMap<GroupId, Configuration>,
 }
 
 impl LastWords {
@@ -153,18 +152,6 @@ impl LastWords {
         }
     }
 
-    /// Returns whether any group lacks another voter that could repair it. Destroyed groups do not count. `front` is
-    /// the undamaged beginning of the log.
-    fn is_any_alone(&self, front: &Index) -> bool {
-        let in_front = front.groups.iter().map(|(id, group)| (id, group.shape.last_configuration()));
-        let mut last = in_front.filter(|(id, _)| !self.configurations.contains_key(id)).chain(&self.configurations);
-        let is_destroyed = |group| {
-            let hard_state = self.hard_states.as_ref().and_then(|all| all.get(group));
-            hard_state.is_some_and(|hard_state| hard_state.term == TOMBSTONE.term)
-        };
-        last.any(|(id, last)| !is_destroyed(id) && is_alone(last))
-    }
-
     /// Forgets the hard states, because the unreadable record may have changed them.
     fn forget(&mut self) {
         (self.hard_states, self.restated) = (None, None);
@@ -179,23 +166,23 @@ impl LastWords {
             }
             Kind::Barrier if header.index > 0 => self.restated = Some((header.index, LiteMap::new())),
             Kind::GroupState => match decode_record::<Shape>(payload) {
-                Ok(shape) => {
-                    self.configurations.insert(group, shape.last_configuration().clone());
-                    self.state(group, shape.hard_state);
-                }
+                Ok(shape) => self.state(group, shape.hard_state),
                 Err(_) => self.forget(),
             },
             Kind::HardState => match index::hard_state(header, payload) {
                 Ok(hard_state) => self.state(group, hard_state),
                 Err(_) => self.forget(),
             },
-            Kind::Configuration => {
-                self.configurations.extend(decode_record(payload).ok().map(|found| (group, found)));
-            }
             // A seal means that another segment followed. That segment is missing, and may have changed the hard
             // states.
             Kind::Seal => self.forget(),
-            Kind::Noop | Kind::Command | Kind::Truncate | Kind::Reset | Kind::Purge | Kind::Barrier => {}
+            Kind::Noop
+            | Kind::Command
+            | Kind::Configuration
+            | Kind::Truncate
+            | Kind::Reset
+            | Kind::Purge
+            | Kind::Barrier => {}
         }
         self.restated = match self.restated.take() {
             Some((0, all)) => {
@@ -256,10 +243,10 @@ fn beginning_of(files: &Files, number: u32) -> Result<Option<(Arc<Segment>, Begi
 }
 
 /// Sets the latest hard state of each group, and records in it that the group's log has this damage.
-fn mark(index: &mut Index, hard_states: LiteMap<GroupId, HardState>, damage: DamageId) {
+fn mark(index: &mut Index, hard_states: LiteMap<GroupId, HardState>, damage_of: impl Fn(GroupId) -> DamageId) {
     index.groups.retain(|group, _| hard_states.contains_key(group));
     for (id, hard_state) in hard_states {
-        let group = index.groups.entry(id).or_default();
+        let (group, damage) = (index.groups.entry(id).or_default(), damage_of(id));
         if hard_state.term == TOMBSTONE.term {
             group.reset(TOMBSTONE);
             group.shape.hard_state = hard_state;

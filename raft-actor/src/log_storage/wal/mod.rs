@@ -24,7 +24,7 @@
 //! | `active` | the segment that is written to, and how a new one starts |
 //! | `shape`, `index` | the terms and configurations of a log; the locations of its entries |
 //! | `scan`, `open` | reading through a segment; opening the log |
-//! | `mend` | repairing a damaged log |
+//! | `mend`, `repairers` | repairing a damaged log; whether other voters can do that |
 //! | `salvage`, `remains` | reading what is left of a log, whatever is damaged |
 //! | `rewrite` | a new log from what is left |
 //! | `recycle` | moving entries and recycling segments |
@@ -49,6 +49,7 @@ mod reader;
 mod record;
 mod recycle;
 mod remains;
+mod repairers;
 mod rewrite;
 mod room;
 mod salvage;
@@ -60,6 +61,7 @@ mod tests;
 
 pub use options::WalOptions;
 pub(crate) use remains::Remains;
+pub(crate) use repairers::is_configured_in_snapshot;
 pub(crate) use rewrite::{Kept, rewrite};
 pub(crate) use salvage::Salvage;
 

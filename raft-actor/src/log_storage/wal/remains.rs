@@ -2,6 +2,18 @@
 //!
 //! The index of an open log has no gaps. This module instead records for each entry whether it can still be read.
 //! Records after the damage still count, so that only the damaged entries are missing.
+//!
+//! # Entries on both sides of a hole
+//!
+//! A *hole* is a part of the log in which not even the headers of the records can be read. It may have held anything,
+//! also a truncation or a reset. So the entries before it may have been replaced, and those after it may continue the
+//! replacements. Together they would be a log that never existed. The holes divide the records into *stretches*.
+//!
+//! **The rule:** an entry [follows](Slot::leads_to) the one before it only if both were in the log within one stretch,
+//! or if both have the same term. In the first case they were seen next to each other. In the second, one leader has
+//! written both, and a leader never changes its own log (§5.3). An entry determines all entries before it (log matching,
+//! §5.3). So entries that follow one another are the beginning of a log that existed. That log may be an earlier one
+//! than the last, unless they lead on to an end that was written after the last hole.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,7 +34,7 @@ const GAP_MAX: u64 = 1 << 20;
 pub(crate) struct Remains {
     /// The latest hard state that could be read.
     pub(crate) hard_state: HardState,
-    /// The last purged entry. Its term is zero if it is not known.
+    /// The last purged entry. Its term is zero if it is not known, and may be outdated if `base_stretch` is set.
     pub(crate) base: LogPosition,
     /// The highest term that any record of the group contains.
     pub(crate) term_max: Term,
@@ -30,6 +42,12 @@ pub(crate) struct Remains {
     /// The entries after the last purged one, readable or not.
     slots: VecDeque<Slot>,
     configurations: BTreeMap<LogIndex, Configuration>,
+    /// The stretch that is being read: the number of holes so far.
+    stretch: u32,
+    /// The stretch in which the end of the log was seen last.
+    end_stretch: u32,
+    /// The stretch of the last purged entry, if it may have been replaced before it was purged.
+    base_stretch: Option<u32>,
 }
 
 /// What is known about one entry of a log that may be damaged.
@@ -39,6 +57,22 @@ struct Slot {
     term: Term,
     /// Where the entry can be read. `None` if it cannot.
     place: Option<Place>,
+    /// A stretch in which the entry was in the log.
+    stretch: u32,
+    /// Whether the entry is known to be a command or a no-op.
+    is_plain: bool,
+}
+
+impl Slot {
+    /// Creates the slot of an entry whose record was not found.
+    const fn lost(term: Term, stretch: u32) -> Self {
+        Self { term, place: None, stretch, is_plain: false }
+    }
+
+    /// Returns whether `next`, at the next index, is known to follow this entry.
+    fn leads_to(&self, next: &Self) -> bool {
+        self.term != Term::ZERO && next.term != Term::ZERO && (self.stretch == next.stretch || self.term == next.term)
+    }
 }
 
 /// The location of a record.
@@ -50,9 +84,53 @@ pub(super) struct Place {
 }
 
 impl Remains {
+    /// Creates a group that is first mentioned after this many holes.
+    pub(crate) fn after_holes(holes: u32) -> Self {
+        Self { stretch: holes, ..Self::default() }
+    }
+
+    /// Notes a hole at the place that is being read.
+    pub(super) fn pass_hole(&mut self) {
+        self.stretch = self.stretch.saturating_add(1);
+    }
+
     /// Returns whether the group was destroyed on this host.
     pub(crate) fn is_destroyed(&self) -> bool {
-        self.base == TOMBSTONE
+        self.base == TOMBSTONE || self.hard_state.term == TOMBSTONE.term
+    }
+
+    /// Returns whether `base` is known to be a committed entry.
+    pub(crate) fn is_base_certain(&self) -> bool {
+        self.base_stretch.is_none()
+    }
+
+    /// Returns whether the entry at `index` is known to follow the one before it.
+    pub(crate) fn follows(&self, index: LogIndex) -> bool {
+        let Some(slot) = self.slot(index) else { return false };
+        match (self.slot(index.prev()), self.base_stretch) {
+            (Some(before), _) => before.leads_to(slot),
+            (None, Some(stretch)) => Slot::lost(self.base.term, stretch).leads_to(slot),
+            (None, None) => true,
+        }
+    }
+
+    /// Returns whether the end of the log is known: no hole comes after the last record that shows it.
+    pub(crate) fn is_end_certain(&self) -> bool {
+        self.end_stretch == self.stretch
+    }
+
+    /// Returns whether the entry at `index` is known to be part of the log as it was last.
+    pub(crate) fn is_current(&self, index: LogIndex) -> bool {
+        let later = 1..=self.last_index().since(index);
+        self.is_end_certain() && later.into_iter().all(|count| self.follows(index.plus(count)))
+    }
+
+    /// Returns the latest configuration that can be read, and whether the log is known to have no later one.
+    pub(super) fn last_configuration(&self) -> (&Configuration, bool) {
+        let at = self.configurations.last_key_value().map_or(self.base.index, |(index, _)| *index);
+        let mut later = (1..=self.last_index().since(at)).filter_map(|count| self.slot(at.plus(count)));
+        let is_last = self.is_base_certain() && self.is_current(at) && later.all(|slot| slot.is_plain);
+        (self.configuration(self.last_index()), is_last)
     }
 
     /// Returns the index of the last entry, readable or not.
@@ -78,10 +156,11 @@ impl Remains {
         self.configurations.get(&index)
     }
 
-    /// Returns the last entry up to which all entries after `from` can be read.
+    /// Returns the last entry up to which all entries after `from` can be read and follow one another. The caller
+    /// checks whether the first of them follows `from`.
     pub(crate) fn readable_through(&self, from: LogIndex) -> LogIndex {
         let mut last = from;
-        while self.place(last.next()).is_some() {
+        while self.place(last.next()).is_some() && (last == from || self.follows(last.next())) {
             last = last.next();
         }
         last
@@ -127,7 +206,8 @@ impl Remains {
             Kind::Noop | Kind::Command | Kind::Configuration => {
                 let found = (header.kind == Kind::Configuration).then(|| decode_record(payload?).ok()).flatten();
                 let is_lost = payload.is_none() || (header.kind == Kind::Configuration && found.is_none());
-                let slot = Slot { term: position.term, place: (!is_lost).then_some(place) };
+                let (place, is_plain) = ((!is_lost).then_some(place), header.kind != Kind::Configuration);
+                let slot = Slot { term: position.term, place, stretch: self.stretch, is_plain };
                 self.entry(position.index, slot, found, header.flags & MOVED != 0);
             }
             Kind::Truncate => self.truncate_after(position.index),
@@ -139,20 +219,32 @@ impl Remains {
 
     fn entry(&mut self, index: LogIndex, slot: Slot, configuration: Option<Configuration>, is_moved: bool) {
         let Some(at) = index.since(self.base.index).checked_sub(1) else { return };
+        let end_stretch = self.end_stretch;
         if at > self.slots.len() as u64 + GAP_MAX {
             self.restart(LogPosition::new(Term::ZERO, index.prev()), Configuration::default());
+            self.base_stretch = Some(self.stretch);
         }
         let at = usize::try_from(index.since(self.base.index)).unwrap_or(usize::MAX).saturating_sub(1);
         match self.slots.get_mut(at) {
-            // The record is a copy of a known entry, made to empty an old segment. So the entries after it stay.
-            Some(known) if is_moved && known.term == slot.term => known.place = slot.place.or(known.place),
-            _ => {
+            // The record is a copy of an entry, made to empty an old segment. So the entries after it stay.
+            Some(known) if is_moved && known.term == slot.term => {
+                (known.place, known.is_plain) = (slot.place.or(known.place), slot.is_plain);
+            }
+            Some(known) if is_moved => {
+                *known = slot;
+                self.configurations.remove(&index);
+            }
+            Some(_) | None => {
                 self.truncate_after(index.prev());
-                self.slots.resize(at, Slot { term: Term::ZERO, place: None });
+                // Entries between two of one term have that term, too.
+                let term = self.slots.back().map(|last| last.term).filter(|term| *term == slot.term);
+                self.slots.resize(at, Slot::lost(term.unwrap_or(Term::ZERO), self.stretch));
                 self.slots.push_back(slot);
-                self.configurations.extend(configuration.map(|configuration| (index, configuration)));
             }
         }
+        self.configurations.extend(configuration.map(|configuration| (index, configuration)));
+        // A copy does not show where the log ends.
+        self.end_stretch = if is_moved { end_stretch } else { self.stretch };
     }
 
     fn truncate_after(&mut self, through: LogIndex) {
@@ -166,6 +258,9 @@ impl Remains {
             return;
         }
         let base = self.position_at(through).unwrap_or(LogPosition::new(Term::ZERO, through));
+        let is_outdated = |slot: &Slot| slot.term == Term::ZERO || slot.stretch != self.stretch;
+        let base_slot = self.slot(through).copied().unwrap_or(Slot::lost(Term::ZERO, self.stretch));
+        self.base_stretch = is_outdated(&base_slot).then_some(base_slot.stretch);
         let purged = usize::try_from(through.since(self.base.index)).unwrap_or(usize::MAX).min(self.slots.len());
         self.slots.drain(..purged);
         self.base = base;
@@ -179,6 +274,7 @@ impl Remains {
         self.slots.clear();
         self.configurations.clear();
         (self.base, self.base_configuration) = (base, configuration);
+        (self.end_stretch, self.base_stretch) = (self.stretch, None);
     }
 
     /// Adopts the state of the group that is stored at the beginning of a segment. Entries that were found before
@@ -193,7 +289,8 @@ impl Remains {
             index = index.next();
             let term = shape.term_at(index).unwrap_or_default();
             let place = known.slot(index).filter(|slot| slot.term == term).and_then(|slot| slot.place);
-            self.slots.push_back(Slot { term, place });
+            let is_plain = shape.configuration_at(index).is_none();
+            self.slots.push_back(Slot { term, place, stretch: self.stretch, is_plain });
             self.term_max = self.term_max.max(term);
         }
         if !self.is_destroyed() {

@@ -34,6 +34,11 @@ pub(crate) struct Salvage {
     pub(crate) damage: Vec<DamagedPlace>,
     /// For each group, its hard state and entries as far as they can be read.
     pub(crate) groups: LiteMap<GroupId, Remains>,
+    /// Number of holes: places at which records of an unknown kind are lost.
+    pub(crate) holes: u32,
+    /// Whether the log ends without the barrier that follows the last write. A crash leaves it so, but so does the loss
+    /// of its last sectors.
+    pub(crate) is_unsettled: bool,
 }
 
 /// A segment of a log that may be damaged, and which entries were found in it.
@@ -134,8 +139,23 @@ impl Salvage {
                 self.is_damaged(&directory.join(segment_name(number.saturating_add(1))), 0, "the segment is missing");
                 is_doubtful = true;
             }
+            let is_end_lost = next.is_some() && end.is_none() && !is_sealed;
+            if is_end_lost || (!is_next_there && (next.is_some() || is_sealed)) {
+                self.pass_hole();
+                is_doubtful = true;
+            }
         }
         Ok(())
+    }
+
+    fn pass_hole(&mut self) {
+        self.holes = self.holes.saturating_add(1);
+        self.groups.iter_mut().for_each(|(_, remains)| remains.pass_hole());
+    }
+
+    fn group(&mut self, id: GroupId) -> &mut Remains {
+        let holes = self.holes;
+        self.groups.entry(id).or_insert_with(|| Remains::after_holes(holes))
     }
 
     fn is_damaged(&mut self, path: &Path, offset: u64, what: &'static str) {
@@ -167,27 +187,41 @@ impl Salvage {
                     return Ok(true);
                 }
                 self.take(segment.number, place, &header, Some(payload), restates && header.batch == 0);
+                self.is_unsettled = !header.is_last() || (header.batch > 0 && header.kind != Kind::Barrier);
                 offset += header.record_bytes();
                 (batch, is_after_damage) = (next_batch(&header), false);
                 self.ends_at(offset);
                 continue;
             }
-            // The last segment may end with the rest of an interrupted write, which was never acknowledged.
-            if end.is_none() && scanner.find_batch(offset, batch.saturating_add(1))?.is_none() {
+            // The last segment may end with the rest of an interrupted write, which was never acknowledged. The first
+            // batch was durable before the segment got its name.
+            if end.is_none() && batch > 0 && scanner.find_batch(offset, batch.saturating_add(1))?.is_none() {
+                self.is_unsettled |= scanner.find_batch(offset, batch)?.is_some();
                 break;
             }
-            self.is_damaged(&segment.path, offset, "a record of an earlier batch cannot be read");
+            if offset > 0 {
+                self.is_damaged(&segment.path, offset, "a record of an earlier batch cannot be read");
+            }
             *is_doubtful = true;
             let header = Header::decode(scanner.bytes(offset, HEADER_BYTES)?, place);
             let header = header.filter(|header| header.epoch == segment.number && fits(header));
             if let Some(header) = header.filter(|header| offset + header.record_bytes() <= length) {
                 // Only the record's payload is damaged, so its header shows which entry is lost.
                 self.take(segment.number, place, &header, None, false);
+                if header.kind == Kind::GroupState && restates {
+                    self.group(header.group.into()).pass_hole();
+                }
                 offset += header.record_bytes();
                 (batch, is_after_damage) = (next_batch(&header), false);
                 continue;
             }
-            let Some(found) = scanner.find_batch(offset + 8, batch)? else { break };
+            let found = scanner.find_batch(offset + 8, batch)?;
+            // The first batch only repeats what the segments before say. If the rest of it follows, no change is lost.
+            let is_repetition = batch == 0 && found.is_some() && found != scanner.find_batch(offset + 8, 1)?;
+            if !is_repetition || restates {
+                self.pass_hole();
+            }
+            let Some(found) = found else { break };
             (offset, is_after_damage) = (found, true);
         }
         Ok(false)
@@ -207,7 +241,7 @@ impl Salvage {
             Kind::GroupState if !restates => {}
             Kind::GroupState => {
                 if let Some(shape) = payload.and_then(|payload| decode_record::<Shape>(payload).ok()) {
-                    self.groups.entry(id).or_default().restate(&shape);
+                    self.group(id).restate(&shape);
                 }
             }
             Kind::Noop | Kind::Command | Kind::Configuration => {
@@ -226,7 +260,7 @@ impl Salvage {
 
     fn give(&mut self, id: GroupId, segment: u32, offset: u32, header: &Header, payload: Option<&[u8]>) {
         let place = Place { segment, location: Location { offset, length: header.length } };
-        self.groups.entry(id).or_default().take(place, header, payload);
+        self.group(id).take(place, header, payload);
     }
 
     /// Returns the segment with this number.
