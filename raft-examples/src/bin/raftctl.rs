@@ -3,16 +3,15 @@
 use std::io::{Write, stderr};
 use std::process::ExitCode;
 
-use clap::Parser;
-use raft_examples::ctl::{self, RaftCtl};
+use raft_examples::ctl::CommandLine;
 
 fn main() -> ExitCode {
-    let options = RaftCtl::parse();
+    let command_line = CommandLine::parse();
     #[cfg(not(feature = "tls"))]
-    if options.needs_tls() {
+    if command_line.options.needs_tls() {
         return raft_examples::rebuild::Rebuild::with_tls("raftctl");
     }
-    match ctl::run(&options) {
+    match command_line.run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             // Ignore a failure to write, because the exit code still reports the error. `eprintln!` would panic.

@@ -1,7 +1,7 @@
 //! `raftctl backup`: saves the state of a cluster to a file.
 
-use std::io::{self, ErrorKind, Read};
-use std::path::PathBuf;
+use std::io::{self, ErrorKind, IsTerminal, Read, Write};
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::Duration;
@@ -10,13 +10,16 @@ use clap::Args;
 use raft_actor::backup::BackupWriter;
 use serde_json::json;
 
+use super::backup_file::{failed, is_dash};
 use super::node::Node;
 use super::progress::{Progress, size};
+use super::unfinished::Unfinished;
 use super::{Failure, Out};
 
 const EXAMPLE: &str = "\
 Example, from a follower, so that the leader has no work with it:
   raftctl --node http://127.0.0.1:8102 backup shop-monday.backup
+  raftctl --node http://127.0.0.1:8102 backup - | gzip > shop-monday.backup.gz
 The cluster serves meanwhile. raftctl restore begins a new cluster with the file. --timeout says how long the node may take
 to save its state before the first byte arrives.";
 
@@ -24,7 +27,7 @@ to save its state before the first byte arrives.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE)]
 pub struct Backup {
-    /// The new file. It gets this name when it is complete and checked
+    /// The new file. It gets this name when it is complete and checked. With -, the backup goes to standard output
     pub file: PathBuf,
     /// Replace the file if it exists
     #[arg(long)]
@@ -37,20 +40,17 @@ const PIECE_BYTES: usize = 256 << 10;
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn backup(node: &Node, out: Out, options: &Backup) -> Result<(), Failure> {
-    // Create the file first, so that a wrong name is noticed before the node saves its state.
-    let mut writer =
-        if options.force { BackupWriter::replace(&options.file) } else { BackupWriter::create(&options.file) }?;
-    let (size_bytes, body) = node.backup()?;
-    let progress = Progress::new("saved", size_bytes, !out.json);
-    let mut saved = 0;
-    for piece in pieces(body) {
-        let piece = piece.map_err(|source| Failure::BackupBroke { url: node.url().to_owned(), source })?;
-        writer.append(&piece)?;
-        saved += piece.len() as u64;
-        progress.reached(saved);
+    if is_dash(&options.file) {
+        return to_standard_output(node);
     }
+    let mut partial = options.file.clone().into_os_string();
+    partial.push(".partial");
+    // Create the file first, so that a wrong name is noticed before the node saves its state.
+    let (mut writer, _unfinished) = Unfinished::create(partial.into(), || {
+        if options.force { BackupWriter::replace(&options.file) } else { BackupWriter::create(&options.file) }
+    })?;
+    receive(node, !out.json, |piece| Ok(writer.append(piece)?))?;
     let info = writer.finish()?;
-    drop(progress);
     let (file, cluster, index) = (options.file.display(), &info.cluster, info.position.index.get());
     let sentence = || {
         let size = size(info.size_bytes);
@@ -59,6 +59,37 @@ pub(super) fn backup(node: &Node, out: Out, options: &Backup) -> Result<(), Fail
     let object = json!({ "file": options.file, "cluster": cluster, "index": index,
         "term": info.position.term.get(), "bytes": info.size_bytes });
     out.say(sentence, [object])
+}
+
+/// Writes the backup to a pipe as it arrives, and nothing else. The node has checked it, and its length is checked here.
+fn to_standard_output(node: &Node) -> Result<(), Failure> {
+    // This is not `Failure::Output`, because a reader that has exited early is a failure here.
+    let failed = || failed("write the backup to", Path::new("standard output"));
+    let mut stdout = io::stdout().lock();
+    if stdout.is_terminal() {
+        return Err(failed()(io::Error::other("it is a terminal; name a file, or add a pipe")));
+    }
+    receive(node, true, |piece| stdout.write_all(piece).map_err(failed()))?;
+    stdout.flush().map_err(failed())
+}
+
+/// Asks a node for a backup, and passes each piece of it to `take`.
+fn receive(
+    node: &Node,
+    shows_progress: bool,
+    mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let broke = |source| Failure::BackupBroke { url: node.url().to_owned(), source };
+    let (size_bytes, body) = node.backup()?;
+    let progress = Progress::new("saved", size_bytes, shows_progress);
+    let mut saved = 0;
+    for piece in pieces(body) {
+        let piece = piece.map_err(broke)?;
+        take(&piece)?;
+        saved += piece.len() as u64;
+        progress.reached(saved);
+    }
+    if saved == size_bytes { Ok(()) } else { Err(broke(ErrorKind::UnexpectedEof.into())) }
 }
 
 /// Reads on a thread of its own, so that a node that falls silent is noticed.

@@ -1,19 +1,23 @@
-//! `raftctl inspect`: shows what the data directory of a stopped node holds.
+//! `raftctl inspect`: shows what the data directory of a stopped node holds, or a backup.
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use raft_actor::backup::BackupInfo;
 use raft_actor::recovery::{GroupFound, IdentityFound, Inspection, SegmentFound, inspect};
 use serde_json::json;
 
-use super::{Failure, Out, show};
+use super::progress::size;
+use super::{Failure, Out, backup_file, show};
 
 /// Options of `raftctl inspect`.
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  raftctl inspect --data-dir d1\nIt changes nothing, and needs no running cluster.")]
+#[command(
+    after_help = "Example:\n  raftctl inspect --data-dir d1\n  raftctl inspect monday.backup\nIt changes nothing, and needs no running cluster."
+)]
 pub struct Inspecting {
-    /// The data directory
-    #[arg(value_name = "DIR", required_unless_present = "data_dir", conflicts_with = "data_dir")]
+    /// The data directory, or a backup to check; - reads a backup from standard input
+    #[arg(value_name = "PATH", required_unless_present = "data_dir", conflicts_with = "data_dir")]
     dir: Option<PathBuf>,
     /// The data directory, as for raft-kv node
     #[arg(long, value_name = "DIR")]
@@ -22,9 +26,37 @@ pub struct Inspecting {
 
 pub(super) fn run(options: &Inspecting, out: Out) -> Result<(), Failure> {
     let path = options.data_dir.as_deref().or(options.dir.as_deref()).unwrap_or(Path::new("."));
+    let is_file = backup_file::is_dash(path) || path.metadata().is_ok_and(|found| !found.is_dir());
+    if is_file {
+        return backup(path, backup_file::open(path, &std::env::temp_dir(), out)?.info(), out);
+    }
     let found = inspect(path)?;
     out.say(|| text(&found), [json!(found)])
 }
+
+/// Describes a backup that was checked.
+fn backup(path: &Path, info: &BackupInfo, out: Out) -> Result<(), Failure> {
+    let BackupInfo { cluster, group, position, configuration, written_by, size_bytes, .. } = info;
+    let text = || {
+        format!(
+            "{} has the state of group {group} of cluster {cluster:?} after entry {} of term {} ({}).\n\
+             The voters were {}. It was written by {written_by}.\n\nNothing is damaged.",
+            path.display(),
+            position.index,
+            position.term,
+            size(*size_bytes),
+            show::list(&configuration.voters),
+        )
+    };
+    let object = json!({ "file": path, "cluster": cluster, "group": group, "index": position.index,
+        "term": position.term, "bytes": size_bytes, "voters": configuration.voters, "learners": configuration.learners,
+        "addresses": configuration.addresses, "written_by": written_by });
+    out.say(text, [object])
+}
+
+/// The explanation for a log that ends in the middle of its work.
+pub(super) const ENDS_ABRUPTLY: &str = "The log ends abruptly, as after a crash under load. If the node was idle or was \
+    stopped in order, the last entries of its log may be lost.";
 
 /// Formats the contents of an inspected data directory as text for people.
 fn text(found: &Inspection) -> String {
@@ -40,7 +72,10 @@ fn text(found: &Inspection) -> String {
         return format!("{owner}\nA process uses it. Ask that node with `raftctl status`, or stop it first.");
     }
     let mut parts = vec![owner, groups(&found.groups), segments(found)];
-    parts.push(if found.damage.is_empty() { "Nothing is damaged.".to_owned() } else { damage(found) });
+    let has_lost = |group: &GroupFound| group.awaits_repair || group.may_have_lost_more || !group.lost.is_empty();
+    let is_intact = found.damage.is_empty() && !found.groups.iter().any(has_lost);
+    parts.push(if is_intact { "Nothing is damaged.".to_owned() } else { damage(found) });
+    parts.extend(found.ends_abruptly.then(|| ENDS_ABRUPTLY.to_owned()));
     parts.retain(|part| !part.is_empty());
     parts.join("\n\n")
 }
@@ -100,11 +135,18 @@ fn damage(found: &Inspection) -> String {
         found.damage.iter().map(|place| format!("{}, byte {}: {}", place.file.display(), place.byte, place.what));
     let lost = found.groups.iter().flat_map(|group| group.lost.iter().map(move |range| (group.group, *range)));
     let lost = lost.map(|(group, (first, last))| match (found.groups.len(), first == last) {
-        (1, true) => format!("entry {first} cannot be read"),
-        (1, false) => format!("entries {first} to {last} cannot be read"),
-        _ => format!("entries {first} to {last} of group {group} cannot be read"),
+        (1, true) => format!("entry {first} is lost"),
+        (1, false) => format!("entries {first} to {last} are lost"),
+        _ => format!("entries {first} to {last} of group {group} are lost"),
     });
-    let lines: Vec<String> = places.chain(lost).collect();
+    let unknown = found.groups.iter().filter(|group| group.may_have_lost_more).map(|group| {
+        let of_group = if found.groups.len() == 1 { String::new() } else { format!(" of group {}", group.group) };
+        let last = group.last_log_index;
+        format!("entries{of_group} that followed entry {last}, or had replaced the last ones up to it, may be lost")
+    });
+    let is_cut = found.groups.iter().any(|group| group.awaits_repair);
+    let cut = is_cut.then(|| "the log has lost something earlier, and its repair is not complete".to_owned());
+    let lines: Vec<String> = places.chain(cut).chain(lost).chain(unknown).collect();
     format!(
         "DAMAGED\n{}\nIf a majority of the other members runs, start this node: it says whether they can repair it.",
         lines.join("\n")

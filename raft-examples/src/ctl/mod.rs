@@ -19,7 +19,9 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 mod backup;
+mod backup_file;
 pub mod cert;
+mod command_line;
 mod failure;
 pub mod inspect;
 pub mod log_level;
@@ -27,6 +29,7 @@ mod members;
 mod next_steps;
 mod node;
 pub mod options;
+mod owner;
 mod progress;
 mod reach;
 mod record;
@@ -34,8 +37,10 @@ pub mod recover;
 mod restore;
 mod show;
 pub mod token;
+mod unfinished;
 mod watch;
 
+pub use command_line::CommandLine;
 pub use failure::Failure;
 use members::Newcomer;
 use node::Node;
@@ -55,14 +60,18 @@ const CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 /// # Errors
 /// The reason why the command failed, and what to do about it.
 pub fn run(options: &RaftCtl) -> Result<(), Failure> {
-    match perform(options) {
+    run_with(options, &restore::Indexes::default())
+}
+
+fn run_with(options: &RaftCtl, indexes: &restore::Indexes) -> Result<(), Failure> {
+    match perform(options, indexes) {
         // The reader has exited, as in `raftctl status | head -1`. The command itself has succeeded.
         Err(Failure::Output(error)) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
         result => result,
     }
 }
 
-fn perform(options: &RaftCtl) -> Result<(), Failure> {
+fn perform(options: &RaftCtl, indexes: &restore::Indexes) -> Result<(), Failure> {
     let out = Out { json: options.json };
     if let Command::Token(options) = &options.command {
         return token::create(out, options);
@@ -99,7 +108,7 @@ fn perform(options: &RaftCtl) -> Result<(), Failure> {
         Command::Record(recording) => record::record(node, out, recording),
         Command::Cert(cert) => cert::create(cert, out),
         Command::Backup(options) => backup::backup(&node, out, options),
-        Command::Restore(options) => restore::restore(out, options),
+        Command::Restore(options) => restore::restore(out, options, indexes),
         Command::Inspect(inspecting) => inspect::run(inspecting, out),
         Command::Recover(recovering) => recover::run(recovering, out),
     }

@@ -6,7 +6,9 @@ use clap::Args;
 use raft_actor::recovery::{self, GroupRecovery, Recovery};
 use serde_json::json;
 
+use super::inspect::ENDS_ABRUPTLY;
 use super::next_steps::{Beginning, word};
+use super::owner::keeping_owner;
 use super::{Failure, Out, show};
 
 /// Options of `raftctl recover`.
@@ -27,7 +29,11 @@ pub struct Recovering {
 
 pub(super) fn run(options: &Recovering, out: Out) -> Result<(), Failure> {
     let path = &options.data_dir;
-    let recovery = if options.yes { recovery::recover(path)? } else { recovery::plan(path)? };
+    let (recovery, note) = if options.yes {
+        keeping_owner(path, || Ok(recovery::recover(path)?))?
+    } else {
+        (recovery::plan(path)?, String::new())
+    };
     let mut object = json!(recovery);
     object["done"] = options.yes.into();
     let text = || match (recovery.is_needed, options.yes) {
@@ -36,7 +42,7 @@ pub(super) fn run(options: &Recovering, out: Out) -> Result<(), Failure> {
             recovery.node_id, recovery.cluster
         ),
         (true, false) => intended(&recovery, path),
-        (true, true) => done(&recovery, path),
+        (true, true) => done(&recovery, path, &note),
     };
     out.say(text, [object])
 }
@@ -48,6 +54,7 @@ fn intended(recovery: &Recovery, path: &Path) -> String {
     let mut text =
         format!("Node {node_id} can become the only member of cluster {cluster:?}. Nothing was changed yet.\n\n");
     groups.iter().for_each(|group| text.push_str(&kept(recovery, group)));
+    text.push_str(&damage(recovery));
     text.push_str(&format!(
         "
 Writes that were acknowledged are lost if this node did not have them. Writes that were in progress may have happened.
@@ -74,22 +81,51 @@ fn kept(recovery: &Recovery, group: &GroupRecovery) -> String {
     } else if !group.voters.contains(&recovery.node_id) {
         text.push_str("It was no member any more, so it may lack much. Prefer a member if one is left.\n");
     }
+    text + &losses(group)
+}
+
+/// Returns the lines that name the entries of a group which the node had and which are not kept.
+fn losses(group: &GroupRecovery) -> String {
+    let mut text = String::new();
     if let Some((first, last)) = group.lost {
         text.push_str(&format!(
-            "Entries {first} to {last} are lost as well, because its disk is damaged and entry {first} cannot be read.\n"
+            "Entries {first} to {last} are lost, because entry {first} cannot be read or may not follow the one before.\n"
         ));
+    }
+    if group.may_have_lost_more {
+        text.push_str(
+            "Further entries may be lost: it is unknown what a part of the log held. The last entries that are kept may be \
+             writes that had failed, in place of acknowledged ones.\n",
+        );
     }
     text
 }
 
+/// Returns the lines that name the damaged places.
+fn damage(recovery: &Recovery) -> String {
+    let places = recovery.damage.iter().take(PLACES_MAX);
+    let places =
+        places.map(|place| format!("Damaged: {}, byte {}: {}\n", place.file.display(), place.byte, place.what));
+    let more = recovery.damage.len().checked_sub(PLACES_MAX).filter(|more| *more > 0);
+    let more = more.map(|more| format!("{more} more places are damaged; --json lists them.\n"));
+    places.chain(more).chain(recovery.ends_abruptly.then(|| format!("{ENDS_ABRUPTLY}\n"))).collect()
+}
+
+/// Maximum number of damaged places that are listed as text.
+const PLACES_MAX: usize = 10;
+
 /// Returns a description of the completed recovery, and the operator's next steps.
-fn done(recovery: &Recovery, path: &Path) -> String {
+fn done(recovery: &Recovery, path: &Path, note: &str) -> String {
     let Recovery { node_id, cluster, groups, copy, .. } = recovery;
     let mut text = format!("Node {node_id} is the only member of cluster {cluster:?} now.\n");
     for group in groups {
         let of_group = if groups.len() == 1 { String::new() } else { format!(" of group {}", group.group) };
-        text.push_str(&format!("It has everything{of_group} through entry {}.\n", group.last_log_index));
+        text.push_str(&format!("It has the log{of_group} through entry {}.\n", group.last_log_index));
+        text.push_str(&losses(group));
     }
+    text.push_str(&damage(recovery));
+    text.push_str("The indexes of entries that it lacks will be used again. Recover no other node of this cluster.\n");
+    text.push_str(note);
     if let Some(copy) = copy {
         text.push_str(&format!("The data directory as it was before: {}\n", copy.display()));
     }

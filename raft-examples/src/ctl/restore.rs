@@ -1,26 +1,29 @@
 //! `raftctl restore`: begins a new cluster with a backup.
 
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use clap::Args;
-use raft_actor::backup::{self, BackupFile, BackupInfo, NewCluster, Restored};
+use raft_actor::LogIndex;
+use raft_actor::backup::{self, BackupInfo, NewCluster, Restored};
 use raft_transport::tcp::{AddressError, NodeAddress};
 use serde_json::json;
 
 use super::next_steps::{Beginning, word};
-use super::progress::Progress;
-use super::{Failure, Out};
+use super::owner::keeping_owner;
+use super::{Failure, Out, backup_file};
 
 const EXAMPLE: &str = "\
 Example, on the machine of node 1, after all nodes of the old cluster were stopped:
   raftctl restore shop-monday.backup --data-dir /var/lib/raft-kv-new
-It prints how to start the node, and how the others join it. No other node is needed for this command.";
+Restore on one node only: each restore begins a cluster of its own. The command prints how to start the node, and how the
+others join it with empty directories. Indexes and terms continue above all that the old cluster has used.";
 
 /// Options of `raftctl restore`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE)]
 pub struct Restore {
-    /// The file that raftctl backup has made
+    /// The file that raftctl backup has made; - reads it from standard input
     pub file: PathBuf,
     /// Directory for the data of the new cluster's first node; empty or absent
     #[arg(long, value_name = "DIR")]
@@ -37,29 +40,44 @@ pub struct Restore {
     pub address: Option<String>,
 }
 
+/// The options of `raftctl restore` that choose the indexes of the new cluster.
+#[derive(Debug, Default, Args)]
+pub(super) struct Indexes {
+    /// Continue with the index after the backup's last entry. Those of later writes are then used again. By default, the
+    /// clock chooses an index above all earlier ones
+    #[arg(long, conflicts_with = "above")]
+    keep_indexes: bool,
+    /// Continue above this index at least, also if the clock is wrong
+    #[arg(long, value_name = "INDEX")]
+    above: Option<u64>,
+}
+
 fn address(text: &str) -> Result<String, String> {
     let _: NodeAddress = text.trim().parse().map_err(|error: AddressError| error.to_string())?;
     Ok(text.trim().to_owned())
 }
 
-pub(super) fn restore(out: Out, options: &Restore) -> Result<(), Failure> {
-    let size_bytes = options.file.metadata().map_or(0, |metadata| metadata.len());
-    let progress = Progress::new("read", size_bytes, !out.json);
-    let backup = BackupFile::open_with(&options.file, move |position| progress.reached(position))?;
-    let info = backup.info().clone();
+pub(super) fn restore(out: Out, options: &Restore, indexes: &Indexes) -> Result<(), Failure> {
     let mut cluster = NewCluster::of(options.id);
+    if let Some(above) = indexes.above {
+        cluster = cluster.above(LogIndex::new(above));
+    }
     if let Some(name) = &options.cluster {
         cluster = cluster.name(name);
     }
     if let Some(address) = &options.address {
         cluster = cluster.address(address);
     }
-    let restored = backup::restore(&[backup], &options.data_dir, &cluster)?;
+    let ((info, restored), note) = keeping_owner(&options.data_dir, || {
+        let backup = backup_file::open(&options.file, &options.data_dir, out)?;
+        let cluster = if indexes.keep_indexes { cluster } else { cluster.at(SystemTime::now()) };
+        Ok((backup.info().clone(), backup::restore(&[backup], &options.data_dir, &cluster)?))
+    })?;
     let others: Vec<(u64, &str)> = others(&info, &restored);
     let object = json!({ "data_dir": options.data_dir, "cluster": restored.cluster, "node_id": restored.node,
-        "address": restored.address, "index": info.position.index,
+        "address": restored.address, "index": info.position.index, "continues_above": restored.continues_above,
         "others": others.iter().map(|(id, address)| json!({ "id": id, "address": address })).collect::<Vec<_>>() });
-    out.say(|| next_steps(options, &info, &restored, &others), [object])
+    out.say(|| next_steps(options, &info, &restored, &others, &note), [object])
 }
 
 /// Returns the members of the old cluster that the new one does not have yet.
@@ -69,12 +87,14 @@ fn others<'a>(info: &'a BackupInfo, restored: &Restored) -> Vec<(u64, &'a str)> 
 }
 
 /// Returns what was done, and the commands that come next.
-fn next_steps(options: &Restore, info: &BackupInfo, restored: &Restored, others: &[(u64, &str)]) -> String {
-    let Restored { cluster, node, address, .. } = restored;
+fn next_steps(options: &Restore, info: &BackupInfo, restored: &Restored, others: &[(u64, &str)], note: &str) -> String {
+    let Restored { cluster, node, address, continues_above, .. } = restored;
     let (index, data_dir) = (info.position.index, &options.data_dir.to_string_lossy());
     let beginning = Beginning { cluster, node: node.get(), address, data_dir, others };
     format!(
-        "{} has the state of cluster {:?} after entry {index}, as a new cluster with node {node} alone.\n{}",
+        "{} has the state of cluster {:?} after entry {index}, as a new cluster with node {node} alone.\n\
+         Its indexes continue above {continues_above}.\n\
+         Restore on one node only: a second restore would begin a second cluster.\n{note}{}",
         word(data_dir),
         info.cluster,
         beginning.commands()

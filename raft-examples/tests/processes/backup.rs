@@ -113,6 +113,54 @@ fn a_cluster_begins_again_with_a_backup_made_under_writes_and_refuses_its_old_me
     assert!(others.iter().all(|node| node.get("k0", 30_000).is_ok_and(|answer| answer.text == "0")));
 }
 
+/// Runs a line of the shell in `place` that must succeed, and returns its output. `$0` is `raftctl`.
+#[track_caller]
+fn in_shell(place: &Path, line: &str) -> String {
+    let mut command = Command::new("sh");
+    command.args(["-c", line, env!("CARGO_BIN_EXE_raftctl")]).current_dir(place).stdout(Stdio::piped());
+    let output = spawn(&mut command).wait_with_output().expect("a child of ours");
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+#[test]
+fn a_backup_goes_through_pipes_is_checked_and_continues_above_the_old_indexes() {
+    let cluster = Cluster::start(1);
+    cluster.write_until_accepted("x", "1");
+    let (place, node) = (cluster.dir.path(), cluster.clients[0].base());
+    let described = in_shell(place, &format!("$0 --node {node} backup - | tee one | $0 inspect -"));
+    assert!(described.contains("of cluster \"test\"") && described.contains("Nothing is damaged"), "{described}");
+    let object = |line: &str| serde_json::from_str::<Value>(&in_shell(place, line)).expect("an object");
+    let index = object("$0 inspect one --json")["index"].as_u64();
+    let above = |line: &str| object(line)["continues_above"].as_u64();
+    assert_eq!(above("$0 restore one --data-dir kept --keep-indexes --json"), index);
+    assert!(above("cat one | $0 restore - --data-dir piped --json") > Some(1 << 40));
+    assert_eq!(
+        above("cat one | $0 restore /dev/stdin --data-dir high --above 9000000000000000 --json"),
+        Some(9 * 10_u64.pow(15))
+    );
+    let cut = in_shell(place, "head -c 300 one > cut; ! $0 inspect cut 2>&1");
+    assert!(cut.contains("is damaged at byte"), "{cut}");
+}
+
+#[test]
+fn a_backup_without_a_leader_says_so_and_an_interrupted_one_leaves_no_file() {
+    let mut cluster = Cluster::start(3);
+    cluster.settled();
+    cluster.nodes[1..].iter_mut().for_each(Process::kill);
+    let (file, partial) = (cluster.dir.path().join("one"), cluster.dir.path().join("one.partial"));
+    let args = ["--node", cluster.clients[0].base(), "backup", file.to_str().expect("text")];
+    let said = refused(&[&args[..], &["--timeout", "500ms"]].concat());
+    assert!(said.contains("a leader has to confirm") && !said.contains("stale"), "{said}");
+
+    eventually("it has no leader", || cluster.clients[0].status().ok()?["leader_id"].is_null().then_some(()));
+    let mut waiting = spawn(Command::new(env!("CARGO_BIN_EXE_raftctl")).args(args));
+    eventually("it has begun", || partial.exists().then_some(()));
+    in_shell(cluster.dir.path(), &format!("kill -INT {}", waiting.id()));
+    assert_eq!(waiting.wait().expect("a child of ours").code(), Some(130));
+    assert!(!partial.exists() && !file.exists());
+}
+
 /// Every build restores the backups of all earlier ones. A client of that time may still repeat its last write.
 #[test]
 fn a_backup_of_a_released_build_is_restored_with_its_sessions() {

@@ -1,0 +1,50 @@
+//! Opens and checks a backup, which may also come from a pipe.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::Path;
+
+use raft_actor::backup::{BackupError, BackupFile};
+
+use super::progress::Progress;
+use super::unfinished::Unfinished;
+use super::{Failure, Out};
+
+/// Returns whether this name stands for standard input or output.
+pub(super) fn is_dash(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+/// Opens a backup, and checks all of it. A pipe can be read only once, so its content is first copied to the directory
+/// `scratch`. The copy has no name any more when this returns.
+pub(super) fn open(path: &Path, scratch: &Path, out: Out) -> Result<BackupFile, Failure> {
+    let mut pipe: Box<dyn Read> = if is_dash(path) {
+        Box::new(io::stdin())
+    } else if path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir()) {
+        Box::new(File::open(path).map_err(failed("open", path))?)
+    } else {
+        return open_file(path, out);
+    };
+    fs::create_dir_all(scratch).map_err(failed("create the directory", scratch))?;
+    let copy = scratch.join(format!("backup-from-pipe-{}", std::process::id()));
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let create = || options.write(true).create_new(true).open(&copy).map_err(failed("create", &copy));
+    let (mut file, _unfinished) = Unfinished::create(copy.clone(), create)?;
+    let copied = io::copy(&mut pipe, &mut file).map_err(failed("copy the backup to", &copy));
+    let opened = copied.and_then(|_| open_file(&copy, out));
+    fs::remove_file(&copy).map_err(failed("remove", &copy))?;
+    opened
+}
+
+fn open_file(path: &Path, out: Out) -> Result<BackupFile, Failure> {
+    let progress = Progress::new("read", path.metadata().map_or(0, |found| found.len()), !out.json);
+    Ok(BackupFile::open_with(path, move |position| progress.reached(position))?)
+}
+
+/// Returns a function that adds the attempted operation and the path to an error of the operating system.
+pub(super) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
+    let path = path.to_owned();
+    move |source| BackupError::Io { action, path, source }.into()
+}
