@@ -144,6 +144,10 @@ impl<S: StateMachine> StateMachine for Watched<S> {
         At { index: self.applied, value: self.machine.query(query) }
     }
 
+    fn frees_space(tagged: &Self::Command) -> bool {
+        S::frees_space(&tagged.command)
+    }
+
     fn version(&self) -> u32 {
         self.version.unwrap_or_else(|| self.machine.version())
     }

@@ -51,7 +51,8 @@ pub enum WriteError {
     #[error("too many requests are under way; send fewer at the same time, and try again")]
     #[non_exhaustive]
     Overloaded {},
-    /// The disk of the leader is nearly full, and no other voter has more space. Reads work. Nothing was applied.
+    /// The disk of the leader is nearly full and no other voter has more space, or too many followers have full disks.
+    /// Reads work. Nothing was applied.
     #[error("{}", disk_full(*free_bytes))]
     #[non_exhaustive]
     DiskFull {
@@ -272,8 +273,9 @@ fn refused(reason: Option<&str>) -> String {
 fn disk_full(free_bytes: Option<u64>) -> String {
     let free = free_bytes.map_or_else(String::new, |bytes| format!(" ({} MiB are free here)", bytes >> 20));
     format!(
-        "the disks of the leader and of all voters that could replace it are nearly full{free}: no command is taken until \
-         there is space, and reads work. Free some, or enlarge the disks, and try again"
+        "the disks of too many voters are nearly full{free}: no command is taken until there is space, and reads work. \
+         The nodes free their logs by themselves. If this lasts, free some space or enlarge the disks, or delete data and \
+         take a snapshot"
     )
 }
 

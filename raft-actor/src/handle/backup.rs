@@ -15,6 +15,7 @@ impl RaftAdmin {
     ///
     /// It holds the state after one entry of the log. Everything that was acknowledged before the call is part of it,
     /// whichever node acknowledged it. The node takes a snapshot for this, and then purges the log that it covers.
+    /// If the snapshot does not fit on the disk, the node keeps it in memory, unless the state machine is on disk.
     ///
     /// Any node will do. Ask a follower if the leader is busy. The timeout applies to the confirmation of the leader, and
     /// again to the snapshot, which takes longer for a larger state. If it was too short, the snapshot is completed
@@ -29,25 +30,37 @@ impl RaftAdmin {
             let turn = Arc::clone(&admin.node.backups).try_acquire_owned();
             let turn = turn.map_err(|_| TakeBackupError::InProgress {})?;
             admin.read_barrier().await?;
-            admin.snapshot().await?;
-            let snapshot = match admin.snapshot_file().await? {
-                Ok(snapshot) => snapshot,
-                Err(_damaged) => {
-                    // If nothing was applied for a while, the snapshot may be old, and its file may have been damaged
-                    // since. The node takes another one in its place.
-                    admin.snapshot().await?;
-                    admin.snapshot_file().await?.map_err(TakeSnapshotError::Failed)?
+            let snapshot = match admin.new_snapshot_file().await {
+                // If that fails as well, the lack of space is the error that the caller can do something about.
+                Err(TakeSnapshotError::Failed(full)) if full.is_lack_of_room() => {
+                    admin.snapshot_file(true).await?.map_err(|_| TakeSnapshotError::Failed(full))?
                 }
+                taken => taken?,
             };
             Ok(Backup::new(&admin.status().cluster, snapshot, turn))
         }
     }
 
-    /// Returns the newest snapshot of this node, after all of it was verified.
-    async fn snapshot_file(&self) -> Result<Result<SnapshotFile, Arc<SnapshotError>>, TakeSnapshotError> {
+    /// Takes a snapshot on the disk, and returns it.
+    async fn new_snapshot_file(&self) -> Result<SnapshotFile, TakeSnapshotError> {
+        self.snapshot().await?;
+        if let Ok(snapshot) = self.snapshot_file(false).await? {
+            return Ok(snapshot);
+        }
+        // If nothing was applied for a while, the snapshot may be old, and its file may have been damaged since. The node
+        // takes another one in its place.
+        self.snapshot().await?;
+        self.snapshot_file(false).await?.map_err(TakeSnapshotError::Failed)
+    }
+
+    /// Returns the newest snapshot of this node, after all of it was verified, or a new one `in_memory`.
+    async fn snapshot_file(
+        &self,
+        in_memory: bool,
+    ) -> Result<Result<SnapshotFile, Arc<SnapshotError>>, TakeSnapshotError> {
         let (answer, answered) = oneshot::channel();
         if let Some(node) = self.node.read_snapshot.upgrade() {
-            node.do_send(AskForSnapshotFile { answer });
+            node.do_send(AskForSnapshotFile { in_memory, answer });
         }
         let mut stopped = self.node.stopped.clone();
         answer_or_stop(answered, &mut stopped).await.map_err(|reason| TakeSnapshotError::NodeStopped { reason })

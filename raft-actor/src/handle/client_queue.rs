@@ -233,6 +233,11 @@ impl ClientQueue {
         accepted.writes
     }
 
+    /// Returns whether these bytes are a command that makes the state smaller.
+    pub(crate) fn frees_space(&self, command: &[u8]) -> bool {
+        self.queue.frees_space(command)
+    }
+
     /// Moves all requests from the shared client queue to the end of `staged`. Returns whether the queue is closed.
     fn stage(&self, staged: &mut ClientBatch, cx: Option<&mut Context<'_>>) -> bool {
         let Drained { commands, writes, reads, lease_reads, local_reads, closed } = self.queue.drain(cx);

@@ -419,6 +419,8 @@ pub(crate) trait AnyQueue: Send + Sync {
     /// Returns whether these bytes are a command of this state machine that is not too large. A command of a session
     /// must also acknowledge only sequence numbers below its own.
     fn is_command(&self, bytes: &[u8]) -> bool;
+    /// Returns whether these bytes are a command that [frees space](StateMachine::frees_space).
+    fn frees_space(&self, bytes: &[u8]) -> bool;
 }
 
 impl<S: StateMachine> AnyQueue for Queue<S> {
@@ -485,6 +487,11 @@ impl<S: StateMachine> AnyQueue for Queue<S> {
         let mut inner = self.lock();
         inner.admit(amount)?;
         Ok(inner.admission.permit(amount))
+    }
+
+    fn frees_space(&self, bytes: &[u8]) -> bool {
+        let command = command::parse(bytes).and_then(|framed| framed.command);
+        command.is_some_and(|command| decode::<S::Command>(command).is_ok_and(|command| S::frees_space(&command)))
     }
 
     fn is_command(&self, bytes: &[u8]) -> bool {

@@ -24,5 +24,7 @@ pub(crate) struct AskForSnapshot {
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct AskForSnapshotFile {
+    /// Whether to write a new snapshot into memory instead, because the disk has no space for one.
+    pub(crate) in_memory: bool,
     pub(crate) answer: oneshot::Sender<Result<SnapshotFile, Arc<SnapshotError>>>,
 }

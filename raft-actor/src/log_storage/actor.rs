@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_consensus::{GroupId, HardState, LogWrite, Room, Time, WriteSeq};
+use raft_consensus::{GroupId, HardState, LogWrite, Time, WriteSeq};
 
 use super::{GroupWrite, LogCounters, LogCounts, LogError, LogStorage};
 use crate::busy_poll::Yielder;
@@ -16,7 +16,8 @@ use crate::node::Turns;
 
 mod room;
 
-pub(crate) use room::RoomChanged;
+use room::RoomWatch;
+pub(crate) use room::{RoomNews, Usage};
 
 /// How long the log must receive no writes before it does work that can wait, such as preparing a file for later
 /// entries.
@@ -59,7 +60,7 @@ pub(crate) struct LogClient {
     pub(crate) group: GroupId,
     pub(crate) persisted: Arc<Recipient<Persisted>>,
     pub(crate) failed: Recipient<StorageFailed>,
-    pub(crate) room: Recipient<RoomChanged>,
+    pub(crate) room: Recipient<RoomNews>,
 }
 
 /// Tells the log's actor that a group's node has stopped. The actor drops the group's writes that are not in the log
@@ -217,8 +218,7 @@ pub(crate) struct LogStorageActor {
     idle_timer: Option<SpawnHandle>,
     /// Whether there were writes since the idle timer started.
     wrote_lately: bool,
-    /// How much space there is for more entries, as the nodes were last told.
-    room: Room,
+    watch: RoomWatch,
 }
 
 /// Data that was written and not synced yet.
@@ -245,7 +245,7 @@ impl LogStorageActor {
             share,
             idle_timer: None,
             wrote_lately: false,
-            room: Room::Enough,
+            watch: RoomWatch::default(),
         }
     }
 
@@ -325,6 +325,7 @@ impl LogStorageActor {
         let began = self.clock.now();
         self.storage.borrow_mut().write(&self.queue)?;
         self.tell_room();
+        self.watch.unmeasured_bytes += self.queue.iter().map(GroupWrite::entry_bytes).sum::<u64>();
         let counts = LogCounts::of_sync(&self.queue);
         self.entries_before = counts.entries;
         self.queue.clear();
@@ -364,7 +365,10 @@ impl LogStorageActor {
 
     fn go_on(&mut self, outcome: Result<(), LogError>, ctx: &mut Context<Self>) {
         match outcome {
-            Ok(()) => self.schedule_idle(ctx),
+            Ok(()) => {
+                self.schedule_idle(ctx);
+                self.watch_room_if_due(ctx);
+            }
             Err(error) => self.fail(error, ctx),
         }
     }
@@ -426,9 +430,7 @@ impl Handler<LogClient> for LogStorageActor {
     type Result = ();
 
     fn handle(&mut self, client: LogClient, ctx: &mut Context<Self>) {
-        if self.room != Room::Enough {
-            client.room.do_send(RoomChanged(self.room));
-        }
+        self.watch_group(&client);
         self.clients.insert(client.group, client);
         if !self.early.is_empty() {
             ctx.notify(Flush);

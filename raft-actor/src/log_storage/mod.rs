@@ -23,13 +23,14 @@ pub mod disk;
 mod error;
 mod identity;
 mod memory;
+mod relief;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim_disk;
 mod wal;
 
 pub(crate) use actor::{
     CloseLog, Flush, ForgetLogClient, LogClient, LogOrders, LogShare, LogStorageActor, MakeRoom, Persist, Persisted,
-    RoomChanged, StorageFailed, WithLog,
+    RoomNews, StorageFailed, Usage, WithLog,
 };
 pub(crate) use cache::LogCache;
 pub(crate) use counts::LogCounters;
@@ -102,7 +103,7 @@ pub trait LogStorage: Send + 'static {
 
     /// Measures how much space there is for more entries. Reserves some for votes and terms, if there is none in reserve.
     /// Returns the free space of the disk in bytes. `None` if that is unknown or has no limit, which is the default: the
-    /// log is then not asked again. Otherwise called once a second.
+    /// log is then not asked again. Otherwise called at least once a second.
     fn measure_room(&mut self) -> Option<u64> {
         None
     }
@@ -114,6 +115,36 @@ pub trait LogStorage: Send + 'static {
     /// An error stops the log, like an error of [`write`](LogStorage::write).
     fn make_room(&mut self) -> Result<(), LogError> {
         Ok(())
+    }
+
+    /// Returns the size of the space that the log reserves for a full disk. It is also the unit by which the host decides
+    /// that space is short: it takes snapshots before less than twice this is free, if they free a quarter of it. The
+    /// default is 1 MiB.
+    fn reserve_bytes(&self) -> u64 {
+        1 << 20
+    }
+
+    /// Returns how many bytes the log can still write if its disk has no free space.
+    fn reserve_left_bytes(&self) -> u64 {
+        0
+    }
+
+    /// Gives most of the reserve to a snapshot that fits nowhere else, or with `false` allows the log to take it back.
+    ///
+    /// # Errors
+    /// An error stops the log, like an error of [`write`](LogStorage::write).
+    fn lend_reserve(&mut self, is_lent: bool) -> Result<(), LogError> {
+        let _ = is_lent;
+        Ok(())
+    }
+
+    /// Does one piece of work that gives the space of purged entries back to the disk. Called after each measurement
+    /// while space is short. Returns whether there was any such work.
+    ///
+    /// # Errors
+    /// An error stops the log, like an error of [`write`](LogStorage::write).
+    fn shrink(&mut self) -> Result<bool, LogError> {
+        Ok(false)
     }
 
     /// Closes the log when the host shuts down normally. Nothing is written after this. The log should mark its end
@@ -159,6 +190,14 @@ pub struct GroupWrite {
 pub(crate) const TOMBSTONE: LogPosition = LogPosition::new(Term::new(u64::MAX), LogIndex::new(u64::MAX));
 
 impl GroupWrite {
+    /// Returns the approximate size of the entries in bytes.
+    fn entry_bytes(&self) -> u64 {
+        match &self.log {
+            Some(LogWrite::Append(entries) | LogWrite::Replace(entries)) => entries.size_bytes(),
+            Some(LogWrite::Reset { .. } | LogWrite::Purge { .. }) | None => 0,
+        }
+    }
+
     /// Creates a write that destroys a group for good: its log is emptied, and its destruction is stored like any other
     /// change of the log.
     pub fn tombstone(group: GroupId) -> Self {

@@ -92,10 +92,7 @@ impl RaftNode {
         if self.raft.hands_over_to().is_some() || self.must_wait_for_noop() {
             return self.to_leader.park(LeaderRequest::Write(batch));
         }
-        if let Some(failure) = self.refusal_for_room() {
-            return batch.waiting.fail(failure);
-        }
-        let WriteBatch { mut commands, waiting } = batch;
+        let Some(WriteBatch { mut commands, waiting }) = self.with_room_for(batch) else { return };
         let (new_sessions, knows_all) = (&mut self.new_sessions, !self.feed.is_halted());
         let now = self.clock.now();
         self.log_time.stamp(&mut commands, now, |framed, time_ms| {

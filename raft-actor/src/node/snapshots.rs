@@ -7,12 +7,15 @@ use litemap::LiteMap;
 use raft_consensus::{Input, InstallSnapshot, LogIndex, LogPosition, Message as RaftMessage, Time};
 use tokio::sync::oneshot;
 
+use super::room::Space;
 use super::{RaftNode, SnapshotReceived};
 use crate::handle::{AskForSnapshot, AskForSnapshotFile, StopReason, TakeSnapshotError};
 use crate::replication::beside;
-use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotId};
+use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotFile, SnapshotId, SnapshotStore};
 use crate::state_machine::{Restore, SnapshotNews, TakeSnapshot};
 use crate::tasks::blocking;
+
+type FileAnswer = oneshot::Sender<Result<SnapshotFile, Arc<SnapshotError>>>;
 
 /// A caller that has requested a snapshot.
 struct SnapshotCaller {
@@ -36,9 +39,12 @@ pub(super) struct Snapshots {
     expansion: u32,
     /// Whether the state machine is taking a snapshot.
     is_taking: bool,
+    /// Whether the state machine is writing a snapshot into memory, for a backup.
+    is_copying: bool,
     callers: Vec<SnapshotCaller>,
     /// Snapshots that have arrived and that the core has not decided on yet.
     received: LiteMap<LogPosition, ReceivedSnapshot>,
+    pub(super) space: Space,
 }
 
 impl Snapshots {
@@ -70,13 +76,32 @@ impl RaftNode {
     /// Tells the core how large the log may grow after the newest snapshot. The core does not know the sizes of files.
     pub(super) fn tell_snapshot_size(&mut self) {
         let bytes = self.context.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
+        self.snapshots.space.set_snapshot_bytes(bytes);
         self.raft.postpone_snapshots(bytes.saturating_mul(self.snapshots.expansion.into()));
     }
 
     /// Asks the state machine for a snapshot. The state machine first applies the entries that it has been given.
     pub(super) fn take_snapshot(&mut self) {
         self.snapshots.is_taking = true;
-        self.machine.take_snapshot.do_send(TakeSnapshot);
+        self.machine.take_snapshot.do_send(TakeSnapshot::ForLog);
+    }
+
+    /// Asks the state machine for a snapshot in memory, which purges no log. There is one at a time, even if its caller
+    /// has given up.
+    fn copy_into_memory(&mut self, answer: FileAnswer, ctx: &mut Context<Self>) {
+        if std::mem::replace(&mut self.snapshots.is_copying, true) {
+            let busy = SnapshotError::Over { reason: "an earlier copy is still being written" };
+            return drop(answer.send(Err(Arc::new(busy))));
+        }
+        let (store, (saved, outcome)) = (SnapshotStore::in_memory(self.group), oneshot::channel());
+        self.machine.take_snapshot.do_send(TakeSnapshot::InMemory(store.clone(), saved));
+        ctx.spawn(outcome.into_actor(self).map(move |outcome, node, _| {
+            node.snapshots.is_copying = false;
+            let outcome = outcome.unwrap_or(Err(SnapshotError::Over { reason: "the state machine has stopped" }));
+            let file = outcome.map(|_| store.newest().expect("it was just written"));
+            // The receiver may have been dropped. Ignore the error.
+            drop(answer.send(file.map_err(Arc::new)));
+        }));
     }
 
     /// Handles a damaged snapshot on this member's disk. The state machine is intact, so it takes another snapshot,
@@ -132,6 +157,7 @@ impl RaftNode {
     /// Answers the callers when a snapshot was taken or has failed. Requests another snapshot for callers whose entries
     /// this one does not cover.
     fn snapshot_ended(&mut self, outcome: Result<LogIndex, TakeSnapshotError>, ctx: &mut Context<Self>) {
+        self.end_freeing_log(outcome.is_err());
         let callers = std::mem::take(&mut self.snapshots.callers);
         if !callers.is_empty() {
             // Publish the status before answering, so that the caller finds the snapshot in it.
@@ -149,6 +175,7 @@ impl RaftNode {
     /// Requests a snapshot for the waiting callers, as soon as the entries that it must cover are applied. Call this
     /// whenever entries were applied.
     pub(super) fn order_snapshot(&mut self, ctx: &mut Context<Self>) {
+        self.report_log_size();
         let applied = self.raft.applied();
         let is_ready = |caller: &SnapshotCaller| caller.through <= applied;
         // If a snapshot from the leader is being installed, wait for it: it covers more than the state machine has
@@ -227,7 +254,10 @@ impl Handler<AskForSnapshot> for RaftNode {
 impl Handler<AskForSnapshotFile> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, AskForSnapshotFile { answer }: AskForSnapshotFile, ctx: &mut Context<Self>) {
+    fn handle(&mut self, AskForSnapshotFile { in_memory, answer }: AskForSnapshotFile, ctx: &mut Context<Self>) {
+        if in_memory {
+            return self.copy_into_memory(answer, ctx);
+        }
         let Some(file) = self.context.snapshots.newest() else {
             let missing = SnapshotError::Over { reason: "this node has no snapshot" };
             return drop(answer.send(Err(Arc::new(missing))));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use actix::prelude::{Actor, AsyncContext, Context, Handler, Message, Recipient, WrapFuture};
 use raft_consensus::{Entries, LogIndex, LogPosition, SnapshotMeta};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::StateMachine;
 use super::on_disk::{Owner, Stored};
@@ -70,7 +70,13 @@ pub(crate) enum StateMachineStopped {
 /// snapshot is written.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct TakeSnapshot;
+pub(crate) enum TakeSnapshot {
+    /// The snapshot replaces the group's newest one. The node gets [`SnapshotNews`].
+    ForLog,
+    /// The snapshot goes into this store in memory, for a backup that has no space on the disk. A state that is not in
+    /// memory itself is refused, because it may be far too large.
+    InMemory(SnapshotStore, oneshot::Sender<Result<SnapshotMeta, SnapshotError>>),
+}
 
 /// Adopts a received snapshot and loads it into the state machine, after every `Apply` that was sent before.
 #[derive(Message)]
@@ -157,7 +163,8 @@ pub(super) trait AnyMachine: Send {
     fn publish_missing_view(&mut self);
 
     /// Takes a read-only copy of the current state for a snapshot. Entries that are applied later are not part of it.
-    fn begin_snapshot(&mut self) -> Result<Saving, SnapshotError>;
+    /// The snapshot goes into the group's store, unless one `in_memory` is given.
+    fn begin_snapshot(&mut self, in_memory: Option<SnapshotStore>) -> Result<Saving, SnapshotError>;
 
     /// Makes a received snapshot the newest one of this member, and loads it into the state machine. This takes longer
     /// for a larger state, but ends early if the group stops.

@@ -108,6 +108,14 @@ pub trait StateMachine: Snapshot + Send + 'static {
         0
     }
 
+    /// Returns whether this command can only make the state smaller, as a deletion does. A leader whose disk is nearly
+    /// full still takes such commands, if they have at most 4 KiB. So a cluster whose state has outgrown its disks can
+    /// get out of that. By default no command is taken then.
+    fn frees_space(command: &Self::Command) -> bool {
+        let _ = command;
+        false
+    }
+
     /// Returns the present state in a form that other threads can read while later commands are applied. Queries then run
     /// on the caller's thread. Stale reads, and lease reads at the leader, need no message to the node. Return `None`,
     /// the default, if that would copy much: the state machine's own thread then answers all queries.

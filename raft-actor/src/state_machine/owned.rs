@@ -276,8 +276,8 @@ impl<S: StateMachine> AnyMachine for Owned<S> {
         }
     }
 
-    fn begin_snapshot(&mut self) -> Result<Saving, SnapshotError> {
-        self.start_saving()
+    fn begin_snapshot(&mut self, in_memory: Option<SnapshotStore>) -> Result<Saving, SnapshotError> {
+        self.start_saving(in_memory)
     }
 
     fn restore(&mut self, received: ReceivedSnapshot) -> Result<LogPosition, StopReason> {

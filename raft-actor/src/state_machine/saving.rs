@@ -25,7 +25,10 @@ pub(super) type Saving = Pin<Box<dyn Future<Output = Result<SnapshotMeta, Snapsh
 
 impl<S: StateMachine> Owned<S> {
     /// Takes a read-only copy of the current state for a snapshot. Entries that are applied later are not part of it.
-    pub(super) fn start_saving(&mut self) -> Result<Saving, SnapshotError> {
+    pub(super) fn start_saving(&mut self, in_memory: Option<SnapshotStore>) -> Result<Saving, SnapshotError> {
+        if in_memory.is_some() && (self.machine.on_disk().is_some() || self.machine.durable_through().is_some()) {
+            return Err(SnapshotError::Over { reason: "a state on disk is not copied into memory" });
+        }
         // Once the snapshot is written, the log is purged up to it. But after a restart, a state machine on disk
         // continues from its own state and needs all later entries. So its state has to be durable first.
         if self.halted.is_none()
@@ -37,7 +40,8 @@ impl<S: StateMachine> Owned<S> {
             return Err(SnapshotError::Over { reason: "the state machine applies nothing any more" });
         }
         let frozen = freeze(&self.machine)?;
-        let (snapshots, meta, sessions) = (self.snapshots.clone(), self.covered.clone(), self.sessions.frozen());
+        let snapshots = in_memory.unwrap_or_else(|| self.snapshots.clone());
+        let (meta, sessions) = (self.covered.clone(), self.sessions.frozen());
         let save = Box::new(move || save::<S>(&snapshots, meta, &sessions, frozen));
         Ok(if self.saves_here { save_here(save, self.clock.clone()) } else { save_elsewhere(save) })
     }
@@ -166,17 +170,25 @@ impl Feedback {
 impl Handler<TakeSnapshot> for StateMachineActor {
     type Result = ();
 
-    fn handle(&mut self, _: TakeSnapshot, ctx: &mut Self::Context) {
+    fn handle(&mut self, order: TakeSnapshot, ctx: &mut Self::Context) {
         if !self.has_node() {
             return;
         }
         let mut place = self.owned.borrow_mut();
         let Some(owned) = &mut *place else { return };
-        match owned.begin_snapshot() {
-            Ok(saving) => {
-                ctx.spawn(saving.into_actor(self).map(|outcome, actor, _| actor.feedback.snapshot_ended(outcome)));
+        match order {
+            TakeSnapshot::ForLog => match owned.begin_snapshot(None) {
+                Ok(saving) => {
+                    ctx.spawn(saving.into_actor(self).map(|outcome, actor, _| actor.feedback.snapshot_ended(outcome)));
+                }
+                Err(error) => self.feedback.snapshot_ended(Err(error)),
+            },
+            TakeSnapshot::InMemory(store, answer) => {
+                let saving = owned.begin_snapshot(Some(store));
+                let saved = async move { saving?.await }.into_actor(self);
+                // The node may have stopped. Ignore the error.
+                ctx.spawn(saved.map(|outcome, _, _| drop(answer.send(outcome))));
             }
-            Err(error) => self.feedback.snapshot_ended(Err(error)),
         }
     }
 }

@@ -79,6 +79,10 @@ impl StateMachine for Kv {
         self.change(ctx.index().get(), command)
     }
 
+    fn frees_space(command: &Command) -> bool {
+        matches!(command, Command::Delete { .. })
+    }
+
     fn query(&self, query: Query) -> Option<Arc<str>> {
         match query {
             Query::Get { key } => self.values.get(key.as_str()).cloned(),

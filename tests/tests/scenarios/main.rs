@@ -5,6 +5,7 @@ mod clients;
 mod disks;
 mod durability;
 mod elections;
+mod full_disks;
 mod groups;
 mod leadership;
 mod leases;

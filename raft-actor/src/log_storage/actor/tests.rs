@@ -55,9 +55,9 @@ impl Handler<StorageFailed> for Member {
     fn handle(&mut self, _: StorageFailed, _: &mut Context<Self>) {}
 }
 
-impl Handler<RoomChanged> for Member {
+impl Handler<RoomNews> for Member {
     type Result = ();
-    fn handle(&mut self, _: RoomChanged, _: &mut Context<Self>) {}
+    fn handle(&mut self, _: RoomNews, _: &mut Context<Self>) {}
 }
 
 /// Returns where the log sends its answers to the node of group 1.

@@ -29,6 +29,7 @@
 //! | `rewrite` | a new log from what is left |
 //! | `recycle` | moving entries and recycling segments |
 //! | `room` | space in reserve for a full disk |
+//! | `shrink` | giving space back to a disk that is short of it |
 //! | `reader` | reading entries while the writer continues |
 
 use std::collections::{BTreeMap, VecDeque};
@@ -56,6 +57,7 @@ mod salvage;
 mod scan;
 mod segment;
 mod shape;
+mod shrink;
 #[cfg(test)]
 mod tests;
 
@@ -118,6 +120,12 @@ pub struct Wal {
     reserve: Reserve,
     /// How much space there was for more entries when it was last measured, or when a batch last did not fit.
     room: Room,
+    /// The free space of the disk in bytes when it was last measured.
+    free_bytes: u64,
+    /// Whether the disk has so little free space that the log prepares none for later writes.
+    is_scarce: bool,
+    /// Whether a snapshot may use the space of the reserve, so that the log must not take it back.
+    is_lending: bool,
 }
 
 impl Wal {
@@ -178,6 +186,9 @@ impl Wal {
             is_moving: false,
             reserve: Reserve::Missing,
             room: Room::Enough,
+            free_bytes: 0,
+            is_scarce: false,
+            is_lending: false,
         };
         wal.retire(usize::MAX)?;
         wal.is_moving = wal.should_move();
@@ -260,10 +271,7 @@ impl Wal {
         self.sync_batch()?;
         let moves = self.next_moves(&[])?;
         if !moves.is_empty() {
-            let is_moved = self
-                .append_if_it_fits(&|batch| moves.iter().for_each(|(label, payload)| batch.moved(*label, payload)))?;
-            self.sync_batch()?;
-            return Ok(is_moved);
+            return self.append_moves(&moves);
         }
         // Do one piece of work at a time, because a write may be waiting.
         if !self.is_settled {
@@ -273,6 +281,14 @@ impl Wal {
             };
         }
         Ok(self.tidy()? || self.may_move())
+    }
+
+    /// Writes and syncs copies of old entries. Returns whether there was space for them.
+    fn append_moves(&mut self, moves: &[Moved]) -> Result<bool, LogError> {
+        let is_moved =
+            self.append_if_it_fits(&|batch| moves.iter().for_each(|(label, payload)| batch.moved(*label, payload)))?;
+        self.sync_batch()?;
+        Ok(is_moved)
     }
 
     /// Writes the hard states (term and vote) of all groups again, so that earlier damage can be repaired. Returns
@@ -396,6 +412,23 @@ impl LogStorage for Wal {
             wal.give_room_back()?;
             wal.active.shorten(IDLE_AHEAD_BYTES)
         })
+    }
+
+    fn reserve_bytes(&self) -> u64 {
+        self.full_reserve_bytes()
+    }
+
+    fn reserve_left_bytes(&self) -> u64 {
+        self.reserve.bytes() + (self.active.length - self.active.end)
+    }
+
+    fn lend_reserve(&mut self, is_lent: bool) -> Result<(), LogError> {
+        let was_lent = std::mem::replace(&mut self.is_lending, is_lent);
+        if is_lent && !was_lent { self.step(Self::lend) } else { Ok(()) }
+    }
+
+    fn shrink(&mut self) -> Result<bool, LogError> {
+        self.step(Self::give_space_back)
     }
 
     fn close(&mut self) -> Result<(), LogError> {

@@ -7,15 +7,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::active::{Active, Shortage, encode_beginning, seal, write_zeros};
 use super::batch::Label;
 use super::{Moved, Wal};
 use crate::log_storage::disk::lacks_descriptors;
 use crate::log_storage::error::io_error;
 use crate::log_storage::{GroupWrite, LogError};
-use raft_consensus::{Entries, LogWrite};
 
 /// Minimum number of bytes of old entries that are copied to the end of the log with each batch, while an old segment
 /// is being emptied.
@@ -43,6 +40,9 @@ impl Wal {
         };
         self.files.publish_next(link.number)?;
         let full = std::mem::replace(&mut self.active, next);
+        if self.is_scarce {
+            self.active.shortage = Shortage::Disk;
+        }
         self.unrestated_bytes = 0;
         let end = link.previous_end.expect("the link leads from the full segment");
         let sealed = seal(&full.segment, end, full.next_batch);
@@ -75,11 +75,15 @@ impl Wal {
         Ok(count_max)
     }
 
+    /// Returns the size of the records in all segments, in bytes.
+    pub(super) fn total_bytes(&self) -> u64 {
+        self.older.iter().map(|(_, end)| end).sum::<u64>() + self.active.end
+    }
+
     /// Returns whether old segments take up much more space than the entries that are left in them.
     pub(super) fn should_move(&self) -> bool {
         let live_bytes = self.shared.index().live_bytes();
-        let total_bytes = self.older.iter().map(|(_, end)| end).sum::<u64>() + self.active.end;
-        let is_large = total_bytes > 2 * live_bytes + SLACK_SEGMENTS * self.limit_bytes;
+        let is_large = self.total_bytes() > 2 * live_bytes + SLACK_SEGMENTS * self.limit_bytes;
         // Also limit the number of segments, because many restarts leave many small ones.
         let is_scattered = self.older.len() as u64 > 2 * live_bytes.div_ceil(self.limit_bytes) + 2 * SLACK_SEGMENTS;
         !self.older.is_empty() && (is_large || is_scattered)
@@ -96,28 +100,29 @@ impl Wal {
         if !self.may_move() {
             return Ok(Vec::new());
         }
-        let Some((oldest, _)) = self.older.front() else {
-            self.is_moving = false;
-            return Ok(Vec::new());
-        };
-        let oldest = Arc::clone(oldest);
-        let bytes_max = MOVE_BYTES_MIN.max(2 * writes.iter().map(write_bytes).sum::<u64>());
-        let locations = self.shared.index().entries_in(&oldest, bytes_max);
-        let moves = locations
-            .into_iter()
-            .map(|location| {
-                let (header, payload) = self.shared.read_record(&oldest, location)?;
-                let label =
-                    Label { kind: header.kind, flags: 0, group: header.group, term: header.term, index: header.index };
-                Ok((label, payload))
-            })
-            .collect::<Result<Vec<(Label, Bytes)>, LogError>>()?;
-        drop(oldest);
+        let moves =
+            self.read_oldest(MOVE_BYTES_MIN.max(2 * writes.iter().map(GroupWrite::entry_bytes).sum::<u64>()))?;
         if moves.is_empty() {
             self.retire(1)?;
             self.is_moving = self.should_move();
         }
         Ok(moves)
+    }
+
+    /// Returns the next entries of the oldest segment, up to `bytes_max` bytes but at least one. Returns none if that
+    /// is the active segment.
+    pub(super) fn read_oldest(&self, bytes_max: u64) -> Result<Vec<Moved>, LogError> {
+        let Some((oldest, _)) = self.older.front() else { return Ok(Vec::new()) };
+        let locations = self.shared.index().entries_in(oldest, bytes_max);
+        locations
+            .into_iter()
+            .map(|location| {
+                let (header, payload) = self.shared.read_record(oldest, location)?;
+                let label =
+                    Label { kind: header.kind, flags: 0, group: header.group, term: header.term, index: header.index };
+                Ok((label, payload))
+            })
+            .collect()
     }
 
     /// Does one piece of work that can wait. Returns whether there is more to do.
@@ -179,13 +184,5 @@ impl Wal {
         spare.length = write_zeros(spare.file.as_ref(), directory, spare.length, IDLE_ZERO_BYTES, self.limit_bytes)?;
         spare.file.sync_data().map_err(io_error("sync a spare file in", directory))?;
         Ok(true)
-    }
-}
-
-/// Returns the approximate size of a write's entries in bytes.
-fn write_bytes(write: &GroupWrite) -> u64 {
-    match &write.log {
-        Some(LogWrite::Append(entries) | LogWrite::Replace(entries)) => Entries::size_bytes(entries),
-        Some(LogWrite::Reset { .. } | LogWrite::Purge { .. }) | None => 0,
     }
 }

@@ -7,6 +7,9 @@
 //! [`Room`] tells the nodes to accept no more commands, both before the reserve is needed and while it is in use. The
 //! reserve is large enough for the writes that they have already ordered by then. When the disk has space again, the
 //! log creates another reserve.
+//!
+//! A snapshot that fits nowhere else may borrow three quarters of the reserve, because it lets the log shrink. The disk
+//! counts as full meanwhile, so that no commands compete for the rest.
 
 use std::io::ErrorKind;
 
@@ -16,7 +19,7 @@ use super::Wal;
 use super::active::Shortage;
 use super::files::Spare;
 use crate::log_storage::LogError;
-use crate::log_storage::error::lacks_room;
+use crate::log_storage::error::{io_error, lacks_room};
 
 /// Maximum size of the reserve in bytes. A leader may have this many bytes of entries that are not committed yet
 /// (`Settings::uncommitted_bytes_max`). If segments are smaller, the reserve has the size of a segment.
@@ -29,40 +32,80 @@ pub(super) enum Reserve {
     Missing,
     /// The reserve file exists, and its space is allocated.
     Ready(Spare),
+    /// The reserve file is shortened, because a snapshot has borrowed its space.
+    Lent(Spare),
     /// There is no reserve file, because the file system cannot allocate space without writing it.
     Unsupported,
 }
 
+impl Reserve {
+    /// Returns the size of the reserve file in bytes.
+    pub(super) fn bytes(&self) -> u64 {
+        match self {
+            Self::Ready(file) | Self::Lent(file) => file.length,
+            Self::Missing | Self::Unsupported => 0,
+        }
+    }
+}
+
 impl Wal {
+    /// Returns the size of a complete reserve in bytes.
+    pub(super) fn full_reserve_bytes(&self) -> u64 {
+        self.limit_bytes.min(RESERVE_BYTES_MAX)
+    }
+
     /// Measures the free space, and creates the reserve if it is missing. Returns the free space of the disk in bytes, if
     /// that is known.
     pub(super) fn measure(&mut self) -> Option<u64> {
-        let reserve_bytes = self.limit_bytes.min(RESERVE_BYTES_MAX);
-        let mut free = self.free_bytes()?;
-        if matches!(self.reserve, Reserve::Missing) {
+        let reserve_bytes = self.full_reserve_bytes();
+        let mut free = self.ask_free_bytes()?;
+        // An attempt that fails takes all free space for a moment, so make it only if it can succeed. A log that was
+        // just opened does not know yet whether the file exists.
+        let may_fit = free + self.reserve.bytes() >= reserve_bytes || self.room == Room::Enough;
+        if matches!(self.reserve, Reserve::Missing | Reserve::Lent(_)) && may_fit && !self.is_lending {
             self.reserve = self.open_reserve(reserve_bytes);
-            free = self.free_bytes()?;
+            free = self.ask_free_bytes()?;
         }
         let usable = match &self.reserve {
-            Reserve::Missing => 0,
+            Reserve::Missing | Reserve::Lent(_) => 0,
             Reserve::Ready(_) => free + reserve_bytes,
             Reserve::Unsupported => free,
         };
-        // Accept commands again only when there is clearly more space than when the log began to refuse them. Otherwise
-        // the leadership would go back and forth.
-        let enough = if self.room == Room::Enough { 2 * reserve_bytes } else { 3 * reserve_bytes };
+        // Accept commands again only when there is more space than when the log began to refuse them. Otherwise the
+        // leadership would go back and forth. The smallest gain for which a snapshot is taken has to be enough.
+        let enough = 2 * reserve_bytes + if self.room == Room::Enough { 0 } else { reserve_bytes / 8 };
         self.room = match usable {
             usable if usable < reserve_bytes => Room::Full,
             usable if usable < enough => Room::Low,
             _ => Room::Enough,
         };
-        if self.room == Room::Enough && self.active.shortage == Shortage::Disk {
-            self.active.shortage = Shortage::None;
+        self.free_bytes = free;
+        // The limits are two segments apart, because the log prepares up to that much space.
+        self.is_scarce = self.room != Room::Enough || free < if self.is_scarce { 4 } else { 2 } * reserve_bytes;
+        if matches!(self.active.shortage, Shortage::None | Shortage::Disk) {
+            self.active.shortage = if self.is_scarce { Shortage::Disk } else { Shortage::None };
         }
         Some(free)
     }
 
-    fn free_bytes(&self) -> Option<u64> {
+    /// Frees all but a quarter of the reserve, wherever it is: in its own file, or in the active segment.
+    pub(super) fn lend(&mut self) -> Result<(), LogError> {
+        let kept_bytes = self.full_reserve_bytes() / 4;
+        self.reserve = match std::mem::replace(&mut self.reserve, Reserve::Missing) {
+            Reserve::Ready(reserve) => {
+                reserve
+                    .file
+                    .truncate(kept_bytes)
+                    .map_err(io_error("shorten the reserve in", self.files.directory()))?;
+                self.room = Room::Full;
+                Reserve::Lent(Spare { length: kept_bytes, ..reserve })
+            }
+            other @ (Reserve::Missing | Reserve::Lent(_) | Reserve::Unsupported) => other,
+        };
+        self.active.shorten(kept_bytes)
+    }
+
+    fn ask_free_bytes(&self) -> Option<u64> {
         self.files.free_bytes().unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot find out how much space the disk has; the log goes on until it is full");
             None
@@ -87,7 +130,8 @@ impl Wal {
     /// Continues the log in the reserve file, because the disk has no other space. If there is no such file, returns
     /// `no_room`, the error of the batch that did not fit.
     pub(super) fn continue_in_reserve(&mut self, no_room: LogError) -> Result<(), LogError> {
-        let Reserve::Ready(reserve) = std::mem::replace(&mut self.reserve, Reserve::Missing) else {
+        let (Reserve::Ready(reserve) | Reserve::Lent(reserve)) = std::mem::replace(&mut self.reserve, Reserve::Missing)
+        else {
             return Err(no_room);
         };
         self.active.undo(self.buffer.len(), &no_room)?;

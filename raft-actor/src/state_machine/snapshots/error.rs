@@ -11,7 +11,7 @@ use crate::log_storage::lacks_room;
 #[non_exhaustive]
 pub enum SnapshotError {
     /// The operating system returned an error.
-    #[error("cannot {action} {path}: {source}")]
+    #[error("cannot {action} {path}: {source}{}", if lacks_room(source) { NO_SPACE } else { "" })]
     Io {
         /// What was attempted, as a verb: `open`, `write to`, `sync`.
         action: &'static str,
@@ -72,6 +72,10 @@ pub enum SnapshotError {
     },
 }
 
+/// Advice for a snapshot that does not fit on its disk.
+const NO_SPACE: &str = ". A snapshot needs space for the whole state, beside the last one. Free some space or enlarge the \
+     disk, or replace this node by one with a larger disk";
+
 /// Returns advice for a state machine that has failed at `action`.
 fn advice(action: &str) -> &'static str {
     match action {
@@ -82,7 +86,7 @@ fn advice(action: &str) -> &'static str {
 
 impl SnapshotError {
     /// Returns whether the disk works but has no space for the snapshot.
-    pub(super) fn is_lack_of_room(&self) -> bool {
+    pub(crate) fn is_lack_of_room(&self) -> bool {
         matches!(self, Self::Io { source, .. } if lacks_room(source))
     }
 }

@@ -24,6 +24,7 @@ mod file;
 mod format;
 mod growing;
 mod id;
+mod margin;
 mod memory_disk;
 mod partial;
 mod store;

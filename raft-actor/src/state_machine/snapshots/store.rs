@@ -15,6 +15,7 @@ use super::format::Writer;
 #[cfg(test)]
 use super::format::format_for;
 use super::id::{FileName, SnapshotId, written_name};
+use super::margin::WithMargin;
 use super::memory_disk::MemoryDisk;
 use super::partial::{PartialSnapshot, ReceivedSnapshot, Receptions, receive};
 use crate::log_storage::MakeRoom;
@@ -234,7 +235,8 @@ impl SnapshotStore {
             (Temporary { shared, path: Some(path.clone()) }, path, file)
         };
         let path = &path;
-        let writer = Writer::begin(file.as_ref(), shared.group, meta, format);
+        let with_margin = WithMargin::new(file.as_ref(), shared.disk.as_ref(), &shared.directory);
+        let writer = Writer::begin(&with_margin, shared.group, meta, format);
         let mut writer = writer.map_err(io_error("write to", path))?;
         if let Err(source) = fill(&mut UnlessClosed { shared, inner: &mut writer }) {
             shared.check_open()?;

@@ -38,7 +38,7 @@ impl Bench {
     }
 
     async fn took(&self) -> SnapshotFile {
-        self.machine.do_send(TakeSnapshot);
+        self.machine.do_send(TakeSnapshot::ForLog);
         let news = self.news().await;
         assert!(matches!(news, SnapshotNews::Taken(_)), "{news:?}");
         self.snapshots.newest().expect("it was taken")
@@ -52,7 +52,7 @@ async fn a_snapshot_covers_what_was_applied_when_it_was_ordered_and_knows_the_me
     let configuration = entry(1, Payload::Configuration(Box::new(members.clone())));
     bench.machine.do_send(Apply { entries: [configuration].into_iter().collect(), answers: Vec::new() });
     bench.apply(2, &["a", "b"]);
-    bench.machine.do_send(TakeSnapshot);
+    bench.machine.do_send(TakeSnapshot::ForLog);
     bench.apply(4, &["c"]);
     let SnapshotNews::Taken(meta) = bench.news().await else { panic!("no snapshot") };
     let at = |index| LogPosition::new(Term::new(3), LogIndex::new(index));
@@ -103,7 +103,7 @@ async fn a_machine_that_cannot_freeze_or_save_has_no_snapshot_and_goes_on() {
     for (n, word) in ["no freeze", "no save", "bad save"].into_iter().enumerate() {
         let bench = start(List::default());
         bench.apply(1, &[word]);
-        bench.machine.do_send(TakeSnapshot);
+        bench.machine.do_send(TakeSnapshot::ForLog);
         let SnapshotNews::Failed(error) = bench.news().await else { panic!("{word}") };
         assert!(error.to_string().contains("asked to"), "{n}: {error}");
         assert!(bench.snapshots.newest().is_none());
@@ -130,7 +130,7 @@ async fn a_machine_that_cannot_load_a_snapshot_stops_its_group() {
 async fn a_machine_that_panicked_gives_no_snapshot_of_what_is_half_changed() {
     let bench = start(List::default());
     bench.apply(1, &["panic"]);
-    bench.machine.do_send(TakeSnapshot);
+    bench.machine.do_send(TakeSnapshot::ForLog);
     let news = bench.news().await;
     assert!(matches!(news, SnapshotNews::Failed(_)), "{news:?}");
 }

@@ -1,0 +1,208 @@
+//! Disks that the log or the state fills. The clusters take no snapshots by their settings.
+
+use std::io::Read;
+use std::time::Duration;
+
+use raft_actor::log_storage::Room;
+use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::transport::LocalNetwork;
+use raft_actor::{ApplyContext, RaftHost, StateMachine, TakeSnapshotError};
+use raft_simulator::{Outcome, Report, Sim, SimCluster, Violation};
+use serde::{Deserialize, Serialize};
+
+use crate::support::{Played, settings};
+
+/// The size of a segment of the log in simulations, and so of its reserve.
+const SEGMENT: u64 = 64 << 10;
+
+/// A text to which commands add.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Text(String);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Edit {
+    Set(String),
+    Add(String),
+    Clear,
+}
+
+impl StateMachine for Text {
+    type Command = Edit;
+    type Response = ();
+    type Query = ();
+    type Answer = usize;
+
+    fn apply(&mut self, _: &mut ApplyContext<'_>, edit: Edit) {
+        match edit {
+            Edit::Set(text) => self.0 = text,
+            Edit::Add(text) => self.0 += &text,
+            Edit::Clear => self.0.clear(),
+        }
+    }
+
+    fn query(&self, (): ()) -> usize {
+        self.0.len()
+    }
+
+    fn frees_space(edit: &Edit) -> bool {
+        matches!(edit, Edit::Clear)
+    }
+}
+
+type Script = Sim<Text>;
+
+/// Runs a script on servers whose disks have these sizes, in segments. It begins when each group has a leader.
+fn play(segments: &[u64], groups: u64, script: impl FnOnce(&mut Script) -> Played + Send) -> Report {
+    let cluster = SimCluster::<Text>::of(segments.len() as u64).groups(groups).settings(settings());
+    let played = cluster.direct(7, |sim| {
+        (1..).zip(segments).for_each(|(node, count): (u64, _)| sim.size_disk(node, Some(count * SEGMENT)));
+        sim.run_for(Duration::from_secs(3))?;
+        script(sim)
+    });
+    played.unwrap_or_else(|failure| panic!("{failure}"))
+}
+
+fn thousand() -> String {
+    "x".repeat(1_000)
+}
+
+/// Returns whether a write at this server is acknowledged. Pauses after it, as long as a fast disk takes for as large a
+/// part of a real segment.
+fn is_written(sim: &mut Script, node: u64, edit: Edit) -> Result<bool, Violation> {
+    let ticket = sim.write(node, edit).expect("the server runs");
+    sim.expect("the request ends", |sim| sim.is_back(ticket))?;
+    sim.require(sim.outcome(ticket) != Some(Outcome::Unknown), "its outcome is known")?;
+    sim.run_for(Duration::from_millis(5))?;
+    Ok(sim.outcome(ticket) != Some(Outcome::Failed))
+}
+
+fn overwrite(sim: &mut Script, times: u32) -> Played {
+    (0..times).try_for_each(|number| {
+        let is_written = is_written(sim, 1, Edit::Set(thousand()))?;
+        sim.require(is_written, &format!("write {number} succeeds"))
+    })
+}
+
+fn has_room(sim: &Script, node: u64, room: Room) -> bool {
+    sim.status(node).is_some_and(|status| status.disk_room == room)
+}
+
+#[test]
+fn overwriting_one_value_never_fills_a_disk_and_an_idle_node_takes_no_snapshots() {
+    for segments in [&[6][..], &[6, 6, 6], &[1_000, 4, 5]] {
+        play(segments, 1, |sim| {
+            overwrite(sim, 1_000)?;
+            sim.run_for(Duration::from_secs(3))?;
+            let taken = sim.situations().snapshot_taken;
+            sim.require(taken <= segments.len() as u64 * 1_100_000 / (SEGMENT / 8), "each snapshot frees some log")?;
+            sim.run_for(Duration::from_secs(100))?;
+            sim.require(sim.situations().snapshot_taken == taken, "no more are taken")?;
+            sim.require((1..=segments.len() as u64).all(|node| has_room(sim, node, Room::Enough)), "all have space")
+        });
+    }
+}
+
+#[test]
+fn a_large_disk_causes_no_snapshot() {
+    assert_eq!(play(&[100], 1, |sim| overwrite(sim, 1_000)).situations.snapshot_taken, 0);
+}
+
+/// The few entries of the idle groups are in the oldest segment, and are not worth a snapshot.
+#[test]
+fn idle_groups_keep_no_space_from_a_busy_one() {
+    play(&[5, 5, 5], 3, |sim| overwrite(sim, 1_000));
+}
+
+#[test]
+fn groups_that_fill_a_disk_together_free_it_together() {
+    play(&[4], 20, |sim| {
+        (0..1_000).try_for_each(|number: u64| {
+            sim.speak_of(number % 20 + 1);
+            sim.run_for(Duration::from_millis(20))?;
+            let is_written = is_written(sim, 1, Edit::Set("x".repeat(300)))?;
+            sim.require(is_written, &format!("write {number} succeeds"))
+        })
+    });
+}
+
+/// Not a byte is free, so the snapshot fits only into the reserve.
+#[test]
+fn a_disk_that_another_program_has_filled_is_freed_by_a_snapshot_also_after_a_restart() {
+    for restarts in [false, true] {
+        play(&[1_000, 1_000, 1_000], 1, |sim| {
+            overwrite(sim, 300)?;
+            for node in 1..=3 {
+                let used = sim.durable(node).expect("the log is intact").disk().bytes();
+                sim.size_disk(node, Some(used));
+                if restarts {
+                    sim.crash(node);
+                    sim.start(node);
+                }
+            }
+            sim.run_for(Duration::from_secs(5))?;
+            sim.require((1..=3).all(|node| has_room(sim, node, Room::Enough)), "all have space")?;
+            overwrite(sim, 300)
+        });
+    }
+}
+
+#[test]
+fn a_state_that_has_outgrown_its_disks_can_be_deleted() {
+    play(&[8, 8, 8], 1, |sim| {
+        // A snapshot that hardly fits lets writes fail while it is written, so go on after a pause.
+        while is_written(sim, 1, Edit::Add(thousand()))? {
+            while is_written(sim, 1, Edit::Add(thousand()))? {}
+            sim.run_for(Duration::from_secs(3))?;
+        }
+        let failed_writes = |sim: &Script| (1..=3).map(|node| sim.happened_to_disk(node).full_writes).sum::<u64>();
+        sim.require(failed_writes(sim) == 0, "no snapshot has taken the last free space")?;
+        let is_added = is_written(sim, 1, Edit::Add(thousand()))?;
+        sim.require(!is_added && (1..=3).all(|node| has_room(sim, node, Room::Low)), "no snapshot helps")?;
+        let is_cleared = is_written(sim, 2, Edit::Clear)?;
+        sim.require(is_cleared, "a command that frees space is taken")?;
+        sim.run_for(Duration::from_secs(610))?;
+        sim.require((1..=3).all(|node| has_room(sim, node, Room::Enough)), "all have space")?;
+        overwrite(sim, 10)
+    });
+}
+
+/// The leader has space, so only its followers can tell it to stop taking commands.
+#[test]
+fn a_leader_with_full_followers_refuses_commands_and_its_successor_answers_reads() {
+    play(&[1_000, 1_000, 1_000], 1, |sim| {
+        let leader = sim.await_leader()?.get();
+        (1..=3).filter(|node| *node != leader).for_each(|node| sim.size_disk(node, Some(0)));
+        let mut written = 0;
+        while is_written(sim, leader, Edit::Add(thousand()))? {
+            written += 1_000;
+        }
+        sim.require((1..=3).all(|node| sim.is_up(node)), "no server has stopped")?;
+        sim.crash(leader);
+        let next = sim.await_leader()?;
+        let ticket = sim.read(next, ()).expect("the server runs");
+        sim.expect("it answers", |sim| sim.outcome(ticket) == Some(Outcome::Answered(&written)))
+    });
+}
+
+#[tokio::test]
+async fn a_backup_needs_no_space_on_the_disk() {
+    let disk = SimDisk::new(0);
+    disk.set_quota(Some(100 * SEGMENT));
+    let builder = RaftHost::builder().node(1).disk(disk.process()).data_dir("/data").log_segment_bytes(SEGMENT);
+    let builder = builder.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]);
+    let raft = builder.start(Text::default()).await.expect("it starts");
+    raft.write(Edit::Set("x".repeat(500_000))).await.expect("there is space");
+    disk.set_quota(Some(0));
+    let refused = raft.admin().snapshot().await.expect_err("the disk is full");
+    assert!(
+        matches!(refused, TakeSnapshotError::Failed(_)) && refused.to_string().contains("larger disk"),
+        "{refused}"
+    );
+
+    let mut backup = raft.admin().backup().await.expect("it is made in memory");
+    let mut bytes = Vec::new();
+    backup.read_to_end(&mut bytes).expect("it is readable");
+    assert!(bytes.len() > 500_000 && bytes.len() as u64 == backup.info().size_bytes);
+    assert_eq!(raft.status().snapshot_index.get(), 0, "the log is kept");
+    raft.shutdown().await;
+}
