@@ -17,6 +17,7 @@ use super::faults::{self, Fault, FaultKind, Faults, Tally};
 use super::life::{self, LifeEvent};
 use super::listener::{Heard, Listener};
 use super::machine::Maker;
+use super::small_disks;
 use super::workload::Workload;
 use super::world::{Setup, Sim, Upkeep};
 
@@ -317,6 +318,7 @@ impl<S: StateMachine> SimCluster<S> {
     fn setup(&self, seed: u64) -> Setup<S> {
         let is_drawn = self.settings.is_none();
         let settings = self.settings.clone().unwrap_or_else(|| draw_settings(&mut Chance::of(seed, 2)));
+        let settings = if self.faults.has_small_disks() { small_disks::scaled(settings) } else { settings };
         let mut chance = Chance::of(seed, 4);
         let drawn = self.settings.is_none().then(|| *chance.pick(&LEASE_DRIFTS_PERCENT)).flatten();
         let lease_drift_percent_max = self.lease_drift_percent_max.or(drawn);
@@ -395,10 +397,12 @@ impl<S: StateMachine> SimCluster<S> {
         let planned = faults.clone();
         let clocks_are_off = self.faults.contains(FaultKind::ClockDrift);
         let loses_its_majority = self.faults.ends_with_a_recovery() && self.groups == 1;
+        let has_small_disks = self.faults.has_small_disks() && self.life().is_empty();
         let [setup, earlier] = [(); 2].map(|()| Setup { upgrades: true, ..self.setup(seed) }.living(self.life()));
         let servers = self.nodes;
         self.on_a_thread(setup, seed, workload, move |sim| {
             sim.found_earlier_cluster(earlier, RECOVERY_MAX)?;
+            let small_disks = has_small_disks.then(|| sim.make_disks_small());
             sim.plan_faults(&planned);
             if clocks_are_off {
                 sim.put_clocks_off();
@@ -406,11 +410,12 @@ impl<S: StateMachine> SimCluster<S> {
             for group in 0..sim.groups.len() {
                 sim.within(group, |sim| sim.add_clients(clients));
             }
-            if planned.is_empty() && !clocks_are_off && !sim.has_operator() {
+            if planned.is_empty() && !clocks_are_off && !sim.has_operator() && !has_small_disks {
                 sim.begins_in_peace(RECOVERY_MAX)?;
             }
             sim.live(servers, lasting)?;
             (0..sim.groups.len()).try_for_each(|group| sim.within(group, Sim::calm_ends))?;
+            small_disks.iter().try_for_each(|small| sim.gets_out_of_full_disks(small, RECOVERY_MAX))?;
             if loses_its_majority {
                 sim.loses_its_majority()?;
             }

@@ -128,12 +128,19 @@ pub struct Faults {
     majority_may_be_lost: bool,
     ends_with_a_recovery: bool,
     life: BTreeSet<LifeEvent>,
+    has_small_disks: bool,
 }
 
 impl Faults {
     /// No faults.
     pub const fn none() -> Self {
-        Self { kinds: BTreeSet::new(), majority_may_be_lost: false, ends_with_a_recovery: false, life: BTreeSet::new() }
+        Self {
+            kinds: BTreeSet::new(),
+            majority_may_be_lost: false,
+            ends_with_a_recovery: false,
+            has_small_disks: false,
+            life: BTreeSet::new(),
+        }
     }
 
     /// All kinds of faults.
@@ -202,6 +209,19 @@ impl Faults {
         self.life.iter().copied()
     }
 
+    /// Gives one server, a majority or all servers disks that the log fills. When the other faults end, servers with a
+    /// small state must get their space back by themselves, also after their disks were filled to the last byte. This
+    /// has no effect together with the events of a cluster's [life](Self::with).
+    #[must_use]
+    pub fn on_small_disks(self) -> Self {
+        Self { has_small_disks: true, ..self }
+    }
+
+    /// Returns whether some disks are [small](Self::on_small_disks).
+    pub const fn has_small_disks(&self) -> bool {
+        self.has_small_disks
+    }
+
     /// Returns the kinds of faults in the set.
     pub fn kinds(&self) -> impl Iterator<Item = FaultKind> + '_ {
         self.kinds.iter().copied()
@@ -233,6 +253,9 @@ impl fmt::Display for Faults {
             words.push("recovery");
         }
         words.extend(self.life().map(LifeEvent::name));
+        if self.has_small_disks {
+            words.push("small_disks");
+        }
         if words.is_empty() {
             words.push("none");
         }
@@ -253,7 +276,7 @@ const FAMILIES: [(&str, FaultFamily); 6] = [
 /// The error for a word that names no faults.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{word:?} names no faults; say all, none, or some of net, disk, crash, clock, membership, leadership, lost, recovery, or of: {}",
+    "{word:?} names no faults; say all, none, or some of net, disk, crash, clock, membership, leadership, lost, recovery, small_disks, or of: {}",
     names()
 )]
 pub struct UnknownFault {
@@ -284,6 +307,7 @@ impl FromStr for Faults {
                 "none" => Self::none(),
                 "all" => Self::all(),
                 "lost" => Self::lost(),
+                "small_disks" => Self::none().on_small_disks(),
                 "recovery" => Self::none().then_recovery(),
                 _ => {
                     let family = FAMILIES.iter().find(|(name, _)| *name == word);
@@ -295,6 +319,7 @@ impl FromStr for Faults {
                 }
             };
             faults.kinds.extend(added.kinds);
+            faults.has_small_disks |= added.has_small_disks;
             faults.majority_may_be_lost |= added.majority_may_be_lost;
             faults.ends_with_a_recovery |= added.ends_with_a_recovery;
         }
@@ -499,6 +524,7 @@ mod tests {
             "net,crash,disk_full,lost",
             "disk,lost",
             "all,recovery",
+            "crash,small_disks",
             "recovery",
             "net,growth,restore",
         ] {

@@ -11,7 +11,7 @@
 //! | what scripts can measure | `measuring` |
 //! | what a server consists of | `process`, `machine`, `disks`, `time`, `network`, `connections` |
 //! | what clients do | `clients`, `asking`, `sessions`, `workload` |
-//! | which faults there are, and how they are carried out | `faults`, `storm`, `rot`, `held`, `clocks` |
+//! | which faults there are, and how they are carried out | `faults`, `storm`, `rot`, `held`, `clocks`, `small_disks` |
 //! | how an operator grows a cluster, replaces disks and restores backups | `life` |
 //! | how a server is recovered after the majority was lost | `lost_majority` |
 //! | what must hold after the faults | `recovery`, `silence`, `leadership`, `promptness` |
@@ -60,6 +60,7 @@ mod script;
 mod servers;
 mod sessions;
 mod silence;
+mod small_disks;
 mod storm;
 mod time;
 pub mod words;

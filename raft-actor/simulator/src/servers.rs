@@ -17,7 +17,7 @@ use super::world::{Event, Node, Sim, place};
 /// The server's data directory on its simulated disk.
 pub(super) const DATA_DIRECTORY: &str = "/data";
 /// Maximum size of a log segment. It is small, so that a short run uses many segments.
-const SEGMENT_BYTES: u64 = 64 << 10;
+pub(super) const SEGMENT_BYTES: u64 = 64 << 10;
 /// How long the supervisor of a process takes to start it again, in microseconds.
 const START_AGAIN_US: std::ops::RangeInclusive<u64> = 5_000..=400_000;
 /// Probability that a server stays down for a long time before it restarts, in parts per million. It applies only if

@@ -31,9 +31,9 @@ pub struct Options {
     pub virtual_seconds: Duration,
     /// The faults: all, none, or some of net, disk, crash, clock, membership, leadership, or single kinds (any other
     /// word lists them). With lost, more disks are lost than a majority can bear, and the only check is that no answer
-    /// is wrong. With recovery, the majority is lost for good at the end, and a server is recovered. With growth, different_hosts, new_disks,
-    /// second_founding, restore or early_recovery, an operator works amid the faults [default: all or
-    /// some, determined by the seed]
+    /// is wrong. With recovery, the majority is lost for good at the end, and a server is recovered. With small_disks,
+    /// the log fills some disks. With growth, different_hosts, new_disks, second_founding, restore or early_recovery, an
+    /// operator works amid the faults [default: all or some, determined by the seed]
     #[arg(long, value_name = "KIND,..")]
     pub faults: Option<Faults>,
     /// Number of servers [default: determined by the seed, mostly 3 or 5]

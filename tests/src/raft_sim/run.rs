@@ -69,6 +69,8 @@ const SEVERAL_GROUPS_PARTS: u32 = 250_000;
 const NO_TIME_PARTS: u32 = 125_000;
 /// Probability that the majority is lost for good at the end, and a server is recovered, in parts per million.
 const RECOVERY_PARTS: u32 = 100_000;
+/// Probability that some disks are so small that the log fills them, in parts per million.
+const SMALL_DISKS_PARTS: u32 = 120_000;
 
 impl Run {
     /// Returns the run of a seed. The seed determines the size of the cluster, mostly 3 or 5, and whether all or only
@@ -85,6 +87,9 @@ impl Run {
         let (on_disk, groups, lasting) = (false, groups_of(seed), Duration::from_secs(60));
         if Chance::new(seed ^ u64::from_be_bytes(*b"recovery")).happens(RECOVERY_PARTS) {
             faults = faults.then_recovery();
+        }
+        if Chance::new(seed ^ u64::from_be_bytes(*b"small   ")).happens(SMALL_DISKS_PARTS) {
+            faults = faults.on_small_disks();
         }
         let no_time = Chance::new(seed ^ u64::from_be_bytes(*b"no time ")).happens(NO_TIME_PARTS);
         // All groups together have a few more clients than a single group would have.

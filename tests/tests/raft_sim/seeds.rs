@@ -85,3 +85,9 @@ fn clusters_that_are_recovered_from_one_server_go_on_with_what_it_had() {
         held(&["--seeds", "52100..52120", "--virtual-seconds", "20", "--faults", "all,recovery", "--on-disk"]);
     assert!(summary["recoveries"].as_u64() >= Some(15), "{summary}");
 }
+
+#[test]
+fn clusters_on_small_disks_get_their_space_back() {
+    let summary = held(&["--seeds", "0..12", "--virtual-seconds", "20", "--faults", "all,small_disks"]);
+    assert!(summary["situations"]["full_disk_freed"].as_u64() >= Some(5), "{summary}");
+}

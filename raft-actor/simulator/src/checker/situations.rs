@@ -132,6 +132,10 @@ situations! {
     old_member_reached_new_cluster,
     /// A cluster that was restored or recovered lost a disk.
     disk_lost_after_restore_or_recovery,
+    /// A disk that held a long log became full while clients were writing.
+    disk_filled_under_load,
+    /// A server got the space of a full disk back without an operator.
+    full_disk_freed,
 }
 
 /// The counts of rare situations, and the state that the checker needs to detect them.
