@@ -29,6 +29,7 @@ const CLIENTS_MAX: usize = 65_536;
 /// Maximum number of answers that are remembered per client. Beyond it, the oldest answer is forgotten.
 pub(crate) const ANSWERS_MAX: usize = 1_024;
 /// Maximum size of all remembered answers together, in bytes. Beyond it, clients are evicted as for [`CLIENTS_MAX`].
+/// The last client stays, and loses its oldest answers. It may exceed the limit by one answer.
 const BYTES_MAX: u64 = 64 << 20;
 /// Approximate memory that an answer occupies in addition to its bytes.
 const ANSWER_OVERHEAD_BYTES: u64 = 64;
@@ -89,7 +90,7 @@ struct Client {
     ends_ms: u64,
     /// All commands through this sequence number were answered, and their answers forgotten.
     forgotten: u64,
-    /// The answers, by sequence number.
+    /// The answers, by sequence number. An empty one is forgotten, and only shows that its command was applied.
     answers: BTreeMap<u64, Bytes>,
 }
 
@@ -157,6 +158,7 @@ impl Sessions {
         }
         let Some(client) = self.heard_of(once.client, stamp) else { return Seen::Forgotten };
         let seen = match client.answers.get(&once.sequence) {
+            Some(answer) if answer.is_empty() => Seen::Forgotten,
             Some(answer) => Seen::Answered(answer.clone()),
             None if once.sequence <= client.forgotten => Seen::Forgotten,
             None => Seen::New,
@@ -218,6 +220,29 @@ impl Sessions {
         }
         while self.bytes > BYTES_MAX && self.clients.len() > 1 {
             self.evict_first();
+        }
+        if self.bytes > BYTES_MAX {
+            self.empty_oldest_answers();
+        }
+    }
+
+    /// Empties each answer of the only client whose later answers alone exceed [`BYTES_MAX`].
+    ///
+    /// Earlier builds keep these answers, and must still apply the same commands as this one:
+    /// - The sequence numbers stay, and `forgotten` does not rise. Otherwise this build would refuse a delayed command
+    ///   with a lower number that the others apply.
+    /// - Answers are removed from the lowest number upwards. So while an emptied answer exists, its later ones do, and
+    ///   all builds are above the limit. Without one, all count the same bytes. So they evict the same clients.
+    fn empty_oldest_answers(&mut self) {
+        let Some((name, client)) = self.clients.iter_mut().next() else { return };
+        let mut later_bytes = 0;
+        for (sequence, answer) in Arc::make_mut(client).answers.iter_mut().rev() {
+            if later_bytes <= BYTES_MAX {
+                later_bytes += size(answer);
+            } else if !answer.is_empty() {
+                self.bytes -= counted(&std::mem::take(answer));
+                note(&mut self.changed, || SessionKey::Answer(name.clone(), *sequence));
+            }
         }
     }
 

@@ -127,6 +127,43 @@ fn the_bytes_of_all_answers_are_bounded() {
     assert!(sessions.clients.contains_key("c9") && !sessions.clients.contains_key("c0"));
 }
 
+/// Lets the client "a" write these commands without confirming any. Each answer has 10 MiB.
+fn apply_unconfirmed(sessions: &mut Sessions, sequences: impl IntoIterator<Item = u64>) -> Bytes {
+    let large = Bytes::from(vec![0; 10 << 20]);
+    for sequence in sequences {
+        assert_eq!(ask(sessions, "a", sequence, 1, 0), Seen::New);
+        sessions.remember("a", sequence, large.clone());
+    }
+    large
+}
+
+#[test]
+fn one_client_loses_its_oldest_answers_to_the_limit_and_no_command_is_applied_again() {
+    let mut sessions = Sessions::default();
+    sessions.note_changes();
+    let mut stored = BTreeMap::new();
+    for sequence in 2..=20 {
+        let large = apply_unconfirmed(&mut sessions, [sequence]);
+        assert!(sessions.bytes <= BYTES_MAX + size(&large));
+        stored.extend(sessions.take_changes().into_iter().map(|(key, value)| (key, value.expect("none is removed"))));
+    }
+    assert_eq!(Sessions::of_stored(0, stored).unwrap().extent(), sessions.extent(), "the records on disk follow");
+    for sequence in 2..=20 {
+        let seen = ask(&mut sessions, "a", sequence, 1, 0);
+        assert!(if sequence < 14 { seen == Seen::Forgotten } else { matches!(seen, Seen::Answered(_)) }, "{sequence}");
+    }
+}
+
+/// Earlier builds keep all answers of one client, and apply the same log.
+#[test]
+fn emptied_answers_change_neither_what_is_applied_nor_which_client_is_evicted() {
+    let mut sessions = Sessions::default();
+    apply_unconfirmed(&mut sessions, 2..=20);
+    assert_eq!(ask(&mut sessions, "a", 1, 1, 0), Seen::New, "a delayed command");
+    apply(&mut sessions, "b", 1, 1, 1);
+    assert!(!sessions.clients.contains_key("a"), "it was above the limit");
+}
+
 #[test]
 fn a_snapshot_carries_all_of_it() {
     let mut sessions = Sessions::default();
