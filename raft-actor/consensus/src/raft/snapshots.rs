@@ -74,6 +74,8 @@ impl Raft {
         shared.applied = shared.applied.max(position.index);
         shared.compaction.learn(snapshot);
         self.compact(effects);
+        // The entries that were applied meanwhile may be enough for the next snapshot, and no other may follow them.
+        self.take_snapshot_if_due(effects);
         Ok(())
     }
 
