@@ -26,6 +26,7 @@ mod packages;
 mod page;
 mod raftctl;
 mod recovery;
+mod released_api;
 mod remote_client;
 mod rolling;
 #[allow(dead_code, reason = "other tests use the rest of it")]

@@ -1,4 +1,5 @@
-//! A program that uses every public item of commit 440ca29. Programs that compiled with that commit must still compile.
+//! A program that uses every public item of commit 440ca29, and in `f00ddb2` what that commit added. Programs that
+//! compiled with these commits must still compile.
 //!
 //! Each function uses one type, trait or function. It constructs and destructures what users could, matches without a
 //! wildcard where users could, calls each method with the parameter and return types of that commit, and names the
@@ -22,6 +23,7 @@ mod consensus_1;
 mod consensus_2;
 mod consensus_3;
 mod envelope;
+mod f00ddb2;
 mod handle;
 mod log_storage;
 mod second_names;

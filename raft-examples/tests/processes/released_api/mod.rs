@@ -1,0 +1,42 @@
+//! Uses every public item that raft-examples and `raft_transport::tls` had in commit f00ddb2. Programs that compiled
+//! with that commit must still compile.
+//!
+//! If a line no longer compiles, correct the API, not this list. `tests/tests/released/api` has the other crates.
+#![allow(dead_code, deprecated, clippy::all, reason = "it is compiled, and that is all")]
+
+/// Requires that the type implements these traits.
+macro_rules! implements {
+    ($type:ty: $($traits:tt)+) => {{
+        fn is<T: $($traits)+>() {}
+        is::<$type>();
+    }};
+}
+
+mod bench;
+mod ctl;
+mod kv;
+mod others;
+mod tls;
+
+/// Items that are exported under a second path.
+#[allow(unused_imports, reason = "that they can be imported is all there is to see")]
+mod second_names {
+    use raft_examples::ctl::options::RaftCtl;
+    use raft_transport::tls::rustls;
+}
+
+type Machine = raft_examples::kv::state_machine::Kv;
+
+/// Stands for a value of any type. It is never called.
+fn any<T>() -> T {
+    unreachable!("these functions are not called")
+}
+
+/// Takes a value of exactly this type.
+fn take<T>(_: T) {}
+
+fn future<T>(_: impl Future<Output = T> + Send) {}
+
+fn local_future<T>(_: impl Future<Output = T>) {}
+
+fn iterator<T>(_: impl Iterator<Item = T>) {}
