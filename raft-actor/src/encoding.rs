@@ -15,6 +15,7 @@ use rmp_serde::{decode, encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+mod batch;
 mod fingerprint;
 mod head;
 mod large_stack;
@@ -24,6 +25,7 @@ mod stream;
 mod tests;
 mod writer;
 
+pub(crate) use batch::BatchDecoder;
 use fingerprint::Fingerprint;
 use head::is_nested_less_than;
 use large_stack::on_large_stack;
@@ -296,17 +298,26 @@ impl Write for Length {
 
 /// Reads a value that this build or an earlier one encoded.
 pub(crate) fn decode<T: DeserializeOwned + Send>(bytes: &[u8]) -> Result<T, decode::Error> {
+    decode_shallow(bytes).unwrap_or_else(|| {
+        // If no thread with a large stack can be started, decode on this thread. Failing would be worse: a member that
+        // cannot decode a command applies nothing any more.
+        on_large_stack(|| decode_deep(bytes)).unwrap_or_else(|_| decode_deep(bytes))
+    })
+}
+
+/// Reads a value on the stack of any thread. Returns `None` if it is nested too deeply for that.
+#[inline]
+fn decode_shallow<T: DeserializeOwned>(bytes: &[u8]) -> Option<Result<T, decode::Error>> {
     if bytes.first() == Some(&NOT_PLAIN) {
         match decode_here(bytes, SHALLOW) {
-            Err(decode::Error::DepthLimitExceeded) => {}
-            outcome => return outcome,
+            Err(decode::Error::DepthLimitExceeded) => None,
+            outcome => Some(outcome),
         }
     } else if is_nested_less_than::<{ SHALLOW as usize }>(bytes) {
-        return decode_here(bytes, SHALLOW);
+        Some(decode_here(bytes, SHALLOW))
+    } else {
+        None
     }
-    // If no thread with a large stack can be started, decode on this thread. Failing would be worse: a member that
-    // cannot decode a command applies nothing any more.
-    on_large_stack(|| decode_deep(bytes)).unwrap_or_else(|_| decode_deep(bytes))
 }
 
 /// Reads a value on this thread, for types that cannot be sent to another one. The stack must be large enough for the

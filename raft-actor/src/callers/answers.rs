@@ -10,7 +10,7 @@ use super::barrier::Barrier;
 use super::handed_out::HandedOut;
 use super::request::Request;
 use super::segment::{AnyPage, Callers, Segment};
-use super::slots::Page;
+use super::slots::{Page, Returned};
 use crate::encoding::{decode, encode_answer};
 use crate::envelope::ForwardError;
 
@@ -77,10 +77,11 @@ impl Answers {
 
     /// Gives the next caller its query back, so that it runs the query on its own thread. That works only for a task of
     /// this process that is waiting right now. Returns whether the query was given back.
-    pub(crate) fn give_back<R: Request>(&mut self) -> bool {
+    pub(crate) fn give_back<R: Request>(&mut self, returned: &mut Returned) -> bool {
         let Some(Segment { callers: Callers::Local(page), start, .. }) = self.segments.front() else { return false };
         let is_given = page_of::<R>(page).is_some_and(|page| page.give_back(*start));
         if is_given {
+            returned.note(page);
             self.advance();
         }
         is_given

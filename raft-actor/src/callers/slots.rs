@@ -8,7 +8,7 @@
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
 use actix::dev::OneshotSender;
@@ -16,6 +16,7 @@ use raft_consensus::Time;
 use tokio::task::coop::poll_proceed;
 
 use super::request::Request;
+use super::segment::AnyPage;
 use crate::busy_poll::{self, Post};
 
 /// Maximum number of slots in a page. It is large enough that the allocation of the page costs little for each request,
@@ -29,19 +30,9 @@ pub(crate) const PAGE_SLOTS_MIN: usize = 8;
 /// The result that a caller gets.
 pub(crate) type Outcome<R> = Result<<R as Request>::Output, <R as Request>::Error>;
 
-/// What a caller finds in its slot when its wait ends: an outcome, or its own query to run.
-enum Reply<R: Request> {
-    Outcome(Outcome<R>),
-    /// The caller gets its query back and has to run it itself; see [`Page::give_back`].
-    Returned {
-        input: R::Input,
-        deadline: Time,
-    },
-}
-
-/// A function that continues a read on its caller's thread, after the caller got its query back. The `Time` argument is
-/// the caller's deadline.
-pub(crate) type Resume<R> = Arc<dyn Fn(<R as Request>::Input, Time) -> Pending<R> + Send + Sync>;
+/// A function that runs a query on its caller's thread, after [`Page::give_back`]. Its argument takes the query out of
+/// the slot, and must be called once. Until then the slot is locked, so [`Page::answer_returned`] waits.
+pub(crate) type Resume<R> = Arc<dyn Fn(&mut dyn FnMut() -> <R as Request>::Input) -> Outcome<R> + Send + Sync>;
 
 /// A fixed number of slots, in each of which one caller waits for its outcome. The client queue fills them in order,
 /// under its mutex.
@@ -209,9 +200,23 @@ impl<R: Request> Page<R> {
         true
     }
 
+    /// Runs the queries that were given back and that their callers have not taken yet.
+    fn answer_returned(&self, answer: &dyn Fn(R::Input) -> Outcome<R>) {
+        for index in 0..self.len() {
+            let mut slot = self.slot(index);
+            if matches!(slot.state, State::Returned(_)) {
+                // The caller has been woken. If it polls before the answer is there, it leaves its waker again.
+                let input = slot.take_returned(State::Open { input: None, waiter: Waiter::Future });
+                drop(slot);
+                let outcome = answer(input);
+                self.settle(index, || outcome);
+            }
+        }
+    }
+
     /// Returns the outcome if the caller has one. Otherwise, remembers to wake the caller's task. Must not be called
     /// again after it has returned the outcome.
-    fn poll(&self, index: usize, cx: &mut Context<'_>) -> Poll<Reply<R>> {
+    fn poll(&self, index: usize, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
         let is_posted = self.post.as_ref().is_some_and(|post| busy_poll::fetches(post, cx.waker()));
         if !is_posted {
             // The caller may block this thread until it has its answer. If this thread has postponed waking any nodes,
@@ -231,11 +236,17 @@ impl<R: Request> Page<R> {
                 }
                 Poll::Pending
             }
-            State::Settled(_) | State::Returned(_) => match std::mem::replace(&mut slot.state, State::Over) {
-                State::Settled(outcome) => Poll::Ready(Reply::Outcome(outcome)),
-                State::Returned(input) => Poll::Ready(Reply::Returned { input, deadline: slot.deadline }),
-                State::Vacant | State::Open { .. } | State::Over => unreachable!("it was settled a line above"),
+            State::Settled(_) => match std::mem::replace(&mut slot.state, State::Over) {
+                State::Settled(outcome) => Poll::Ready(outcome),
+                State::Vacant | State::Open { .. } | State::Returned(_) | State::Over => {
+                    unreachable!("it was settled a line above")
+                }
             },
+            State::Returned(_) => {
+                let resume = self.resume.as_ref().expect("only queries are given back");
+                let mut slot = Some(slot);
+                Poll::Ready(resume(&mut || slot.take().expect("it is called once").take_returned(State::Over)))
+            }
             State::Vacant | State::Over => unreachable!("a future lets go of its slot when it is ready"),
         }
     }
@@ -256,6 +267,15 @@ impl<R: Request> Page<R> {
     fn slot(&self, index: usize) -> MutexGuard<'_, Slot<R>> {
         // No user code runs while a slot is locked, so the slot is consistent even if its lock is poisoned.
         self.slots[index].lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<R: Request> Slot<R> {
+    fn take_returned(&mut self, next: State<R>) -> R::Input {
+        let State::Returned(input) = std::mem::replace(&mut self.state, next) else {
+            unreachable!("only a query that was given back is taken")
+        };
+        input
     }
 }
 
@@ -289,6 +309,32 @@ fn settle_open<R: Request>(slot: &mut Slot<R>, outcome: Outcome<R>) -> Notice<R>
     Notice { what, _input: input }
 }
 
+/// The pages that may hold queries which were given back to their callers.
+#[derive(Default)]
+pub(crate) struct Returned(Vec<Weak<dyn AnyPage>>);
+
+impl Returned {
+    pub(super) fn note(&mut self, page: &Arc<dyn AnyPage>) {
+        if self.0.last().is_some_and(|last| std::ptr::addr_eq(last.as_ptr(), Arc::as_ptr(page))) {
+            return;
+        }
+        if self.0.len() == self.0.capacity() {
+            // A page is freed when its callers are done. Leave as much room as is used, so that this happens rarely.
+            self.0.retain(|page| page.strong_count() > 0);
+            self.0.reserve(self.0.len());
+        }
+        self.0.push(Arc::downgrade(page));
+    }
+
+    /// Runs the queries that their callers have not taken yet.
+    pub(crate) fn answer<R: Request>(&mut self, answer: &dyn Fn(R::Input) -> Outcome<R>) {
+        for page in self.0.drain(..).filter_map(|page| page.upgrade()) {
+            let page: &dyn std::any::Any = &*page;
+            page.downcast_ref::<Page<R>>().into_iter().for_each(|page| page.answer_returned(answer));
+        }
+    }
+}
+
 /// The future of a caller: its slot in a page, or an outcome that was known at once.
 pub(crate) struct Pending<R: Request> {
     place: Option<(Arc<Page<R>>, usize)>,
@@ -307,23 +353,6 @@ impl<R: Request> Pending<R> {
         Self { place: None, ready: Mutex::new(Some(outcome)) }
     }
 
-    fn poll_slot(&mut self, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
-        while let Some((page, index)) = &self.place {
-            match ready!(page.poll(*index, cx)) {
-                Reply::Outcome(outcome) => {
-                    self.place = None;
-                    return Poll::Ready(outcome);
-                }
-                Reply::Returned { input, deadline } => {
-                    let resumed = page.resume.as_ref().expect("only queries are given back")(input, deadline);
-                    self.place = None;
-                    *self = resumed;
-                }
-            }
-        }
-        Poll::Ready(self.take_ready())
-    }
-
     fn take_ready(&mut self) -> Outcome<R> {
         let ready = self.ready.get_mut().unwrap_or_else(PoisonError::into_inner);
         ready.take().expect("a future is not polled again after it was ready")
@@ -338,8 +367,10 @@ impl<R: Request> Future for Pending<R> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
         let this = self.get_mut();
-        if this.place.is_some() {
-            return this.poll_slot(cx);
+        if let Some((page, index)) = &this.place {
+            let outcome = ready!(page.poll(*index, cx));
+            this.place = None;
+            return Poll::Ready(outcome);
         }
         // A caller whose outcome was known at once never waits. Without tokio's cooperative budget, a task that only
         // makes such requests would never let other tasks on its thread run.

@@ -221,8 +221,8 @@ impl ClientQueue {
                 accepted.append(ClientBatch { writes: Some(run), ..ClientBatch::default() });
             }
         };
-        for request in requests {
-            if self.queue.is_command(&request) {
+        for (is_command, request) in self.queue.are_commands(&requests).into_iter().zip(requests) {
+            if is_command {
                 commands.push(request);
                 continue;
             }

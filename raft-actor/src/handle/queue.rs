@@ -8,7 +8,7 @@
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::callers::permits::{Admission, Amount, Permit, QueueLimits};
 use crate::callers::slots::{Page, Pending, Resume, Waiter};
 use crate::callers::{Failure, Request, Waiting};
 use crate::clock::Clock;
-use crate::encoding::{decode, encode_request, with_scratch, written};
+use crate::encoding::{BatchDecoder, decode, encode_request, with_scratch, written};
 use crate::state_machine::command::{self, Framed, Once};
 use crate::state_machine::{Reads, StateMachine, Writes};
 use crate::views::{SharedLease, Views};
@@ -107,14 +107,14 @@ impl Encoded {
 impl<S: StateMachine> Queue<S> {
     /// Returns an empty queue: the callers' side and the node's side.
     pub(crate) fn new(limits: QueueLimits, clock: Clock) -> (Arc<Self>, ClientQueue) {
-        let queue = Arc::new_cyclic(|this| Self::empty(Weak::clone(this), limits, clock));
+        let queue = Arc::new(Self::empty(limits, clock));
         let face = ClientQueue::new(Arc::clone(&queue) as Arc<dyn AnyQueue>);
         (queue, face)
     }
 
-    fn empty(this: Weak<Self>, limits: QueueLimits, clock: Clock) -> Self {
+    fn empty(limits: QueueLimits, clock: Clock) -> Self {
         let views = Arc::new(Views::new());
-        let resume = Some(Self::resume_reads(this, Arc::clone(&views)));
+        let resume = Some(Self::resume_reads(Arc::clone(&views)));
         let is_watched = Arc::<AtomicBool>::default();
         let inner = Inner {
             closed: None,
@@ -133,17 +133,8 @@ impl<S: StateMachine> Queue<S> {
 
     /// Returns the function with which a caller runs a query that the state machine's actor has given back. It answers
     /// the query from the published view of the state.
-    fn resume_reads(this: Weak<Self>, views: Arc<Views<S>>) -> Resume<Reads<S>> {
-        Arc::new(move |query, deadline| {
-            let query = match views.answer_confirmed(query) {
-                Ok(outcome) => return Pending::ready(outcome),
-                Err(query) => query,
-            };
-            // The state machine has withdrawn its read-only view meanwhile. It has applied all that this read must see,
-            // so a local read is enough.
-            let Some(queue) = this.upgrade() else { return Pending::ready(Err(Failure::ShuttingDown.into())) };
-            pending(queue.push_read(query, Consistency::Local, deadline.since(queue.now()), Waiter::Future))
-        })
+    fn resume_reads(views: Arc<Views<S>>) -> Resume<Reads<S>> {
+        Arc::new(move |take| views.answer_confirmed(take))
     }
 
     /// Enqueues a command, and returns a future for its outcome.
@@ -416,11 +407,11 @@ pub(crate) trait AnyQueue: Send + Sync {
     fn lease(&self) -> &SharedLease;
     /// Reserves queue capacity for requests that another node has forwarded.
     fn admit(&self, amount: Amount) -> Result<Permit, Failure>;
-    /// Returns whether these bytes are a command of this state machine that is not too large. A command of a session
-    /// must also acknowledge only sequence numbers below its own.
-    fn is_command(&self, bytes: &[u8]) -> bool;
     /// Returns whether these bytes are a command that [frees space](StateMachine::frees_space).
     fn frees_space(&self, bytes: &[u8]) -> bool;
+    /// Returns for each request whether it is a command of this state machine that is not too large. A command of a
+    /// session must also acknowledge only sequence numbers below its own.
+    fn are_commands(&self, requests: &[Bytes]) -> Vec<bool>;
 }
 
 impl<S: StateMachine> AnyQueue for Queue<S> {
@@ -494,13 +485,19 @@ impl<S: StateMachine> AnyQueue for Queue<S> {
         command.is_some_and(|command| decode::<S::Command>(command).is_ok_and(|command| S::frees_space(&command)))
     }
 
-    fn is_command(&self, bytes: &[u8]) -> bool {
-        let is_one = |framed: Framed<'_>| match framed {
-            Framed { command: None, .. } => true,
-            Framed { once, command: Some(command) } => {
-                once.is_none_or(|(once, _)| once.is_plausible()) && decode::<S::Command>(command).is_ok()
-            }
+    fn are_commands(&self, requests: &[Bytes]) -> Vec<bool> {
+        let numbered = || (0..).zip(requests.iter().map(|request| &request[..]));
+        let mut decoder = BatchDecoder::<S::Command>::new();
+        let is_command = |(number, bytes): (u64, &[u8])| {
+            let is_one = |framed: Framed<'_>| match framed {
+                Framed { command: None, .. } => true,
+                Framed { once, command: Some(command) } => {
+                    once.is_none_or(|(once, _)| once.is_plausible())
+                        && decoder.decode(number, command, || command::unframed(&mut numbered())).is_ok()
+                }
+            };
+            bytes.len() as u64 <= self.limits.largest_command() && command::parse(bytes).is_some_and(is_one)
         };
-        bytes.len() as u64 <= self.limits.largest_command() && command::parse(bytes).is_some_and(is_one)
+        numbered().map(is_command).collect()
     }
 }

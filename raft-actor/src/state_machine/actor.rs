@@ -152,7 +152,7 @@ pub(super) trait AnyMachine: Send {
     fn apply_and_answer(&mut self, apply: Apply) -> Option<Applied>;
 
     /// Answers queries from the current state.
-    fn answer_queries(&self, callers: &mut Answers);
+    fn answer_queries(&mut self, callers: &mut Answers);
 
     /// Publishes a view of the present state that callers can read on their own threads. Does so only if the state
     /// machine supports views and callers use them.

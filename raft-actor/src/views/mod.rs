@@ -24,7 +24,9 @@
 //!
 //! A linearizable read always takes that way. It reaches the state machine's actor after all entries that it must see, so
 //! the latest view contains them. The actor then gives the query back, and the caller answers it from that view or a later
-//! one. Each of them holds only committed entries, and the caller takes it before the read ends.
+//! one. Each of them holds only committed entries, and the caller takes it before the read ends. Before the actor
+//! withdraws the last view, it answers the queries that their callers have not taken yet. So a confirmed read has its
+//! answer even after a shutdown, and a caller that does not poll keeps no view alive.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -98,12 +100,13 @@ impl<S: StateMachine> Views<S> {
         Ok(ask(|| view.query(query)).map_err(Into::into))
     }
 
-    /// Answers a query that the state machine's actor has given back to its caller. Returns the query if there is no view
-    /// any more.
-    pub(crate) fn answer_confirmed(&self, query: S::Query) -> Result<Outcome<Reads<S>>, S::Query> {
+    /// Answers a query that the state machine's actor has given back to its caller. `take` takes it out of its slot.
+    pub(crate) fn answer_confirmed(&self, take: impl FnOnce() -> S::Query) -> Outcome<Reads<S>> {
+        // Take the view first, because it is not withdrawn while the query is in its slot.
         let latest = self.latest.load();
-        let Some(Published { view, .. }) = latest.as_deref() else { return Err(query) };
-        Ok(ask(|| view.query(query)).map_err(Into::into))
+        let query = take();
+        let Published { view, .. } = latest.as_deref().expect("returned queries are answered before a withdrawal");
+        ask(|| view.query(query)).map_err(Into::into)
     }
 
     /// Answers no more reads, because the node refuses requests from now on.

@@ -2,13 +2,14 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use raft_consensus::LogIndex;
 use tokio::sync::watch;
 
 use super::{Published, Views};
-use crate::state_machine::{StateMachine, panic_message};
+use crate::callers::Answers;
+use crate::callers::slots::Returned;
+use crate::state_machine::{Reads, StateMachine, panic_message};
 
 /// Number of consecutive unread views after which the state machine's actor stops publishing views.
 const UNREAD_MAX: u32 = 256;
@@ -23,11 +24,13 @@ pub(crate) struct Publisher<S: StateMachine> {
     has_view: bool,
     /// Number of consecutive views that no caller has read.
     unread: u32,
+    /// The queries that were given back to their callers since the last withdrawal.
+    returned: Returned,
 }
 
 impl<S: StateMachine> Publisher<S> {
     pub(crate) fn new(views: Arc<Views<S>>, exists: watch::Sender<()>) -> Self {
-        Self { views, exists: Arc::new(exists), has_view: false, unread: 0 }
+        Self { views, exists: Arc::new(exists), has_view: false, unread: 0, returned: Returned::default() }
     }
 
     /// Returns whether callers can read from a view now. If so, the answers to later commands must wait until a view
@@ -36,10 +39,9 @@ impl<S: StateMachine> Publisher<S> {
         self.has_view
     }
 
-    /// Returns whether callers should answer their confirmed reads from the view. They should not while the node shuts
-    /// down, because the view may be gone before they run.
-    pub(crate) fn has_lasting_view(&self) -> bool {
-        self.has_view && self.views.is_open.load(Ordering::Acquire)
+    /// Lets the next caller answer its confirmed read from the view, if that is possible. Returns whether it is.
+    pub(crate) fn give_back(&mut self, callers: &mut Answers) -> bool {
+        self.has_view && callers.give_back::<Reads<S>>(&mut self.returned)
     }
 
     /// Publishes the present state of the machine, if it has views and callers read them. `through`: the last entry that it
@@ -66,6 +68,7 @@ impl<S: StateMachine> Publisher<S> {
     /// Removes the published view, so that the state machine's actor answers all reads.
     pub(crate) fn withdraw(&mut self) {
         if std::mem::take(&mut self.has_view) {
+            self.returned.answer::<Reads<S>>(&|query| self.views.answer_confirmed(|| query));
             self.views.latest.store(None);
         }
     }

@@ -98,25 +98,31 @@ async fn a_linearizable_read_uses_the_view_after_its_round_even_if_the_node_begi
 }
 
 #[actix_rt::test]
-async fn a_read_that_is_confirmed_during_the_shutdown_does_not_depend_on_the_view() {
+async fn confirmed_reads_have_their_answers_after_the_actor_has_ended() {
     let bench = start_with_views();
     bench.has_applied(1, &["a"]).await;
-    let mut read = bench.queue.read(0, Consistency::Linearizable, SECOND);
-    assert!(is_pending(&mut read));
-    let waiting = bench.batch().reads;
-    bench.clients.close(Failure::ShuttingDown);
-    bench.answer(waiting).await;
-    assert_eq!(read.await.expect("answered").as_deref(), Some("a 1@3"));
+    let mut reads = Vec::new();
+    for _ in 0..100 {
+        reads.push(bench.confirmed_read().await);
+    }
+    let Bench { queue, clients: _clients, machine, .. } = bench;
+    drop(machine);
+    while look(&queue, 0).is_some() {
+        tokio::task::yield_now().await;
+    }
+    for read in reads {
+        assert_eq!(read.await.expect("answered").as_deref(), Some("a in a view"));
+    }
 }
 
 #[actix_rt::test]
 async fn a_confirmed_read_whose_view_was_withdrawn_needs_no_second_round() {
     let bench = start_with_views();
-    let mut read = bench.confirmed_read().await;
-    bench.has_applied(1, &["no view"]).await;
-    assert!(is_pending(&mut read));
-    bench.answer(bench.batch().local_reads).await;
-    assert_eq!(read.await.expect("answered").as_deref(), Some("no view 1@3"));
+    bench.has_applied(1, &["a"]).await;
+    let read = bench.confirmed_read().await;
+    bench.has_applied(2, &["no view"]).await;
+    assert!(bench.look(0).is_none());
+    assert_eq!(read.await.expect("answered").as_deref(), Some("a in a view"));
 }
 
 #[actix_rt::test]
