@@ -84,8 +84,8 @@ pub mod web;
 
 pub use busy_poll::busy_poll;
 pub use handle::{
-    BecameCandidate, BecameFollower, BecameLeader, Gateway, Leadership, MembershipError, NodeStopped, QueueLimits,
-    RaftAdmin, RaftHandle, Read, ReadError, Session, SessionWrite, Status, StopReason, TakeSnapshotError,
+    BecameCandidate, BecameFollower, BecameLeader, CanStopError, Gateway, Leadership, MembershipError, NodeStopped,
+    QueueLimits, RaftAdmin, RaftHandle, Read, ReadError, Session, SessionWrite, Status, StopReason, TakeSnapshotError,
     TransferError, Write, WriteError,
 };
 pub use host::{DiskCheckError, GroupError, GroupOptions, HostBuilder, NodeThread, Placement, RaftHost, StartError};
@@ -93,8 +93,8 @@ pub use latency::{Latencies, Latency};
 pub use local_cluster::{LocalCluster, LocalClusterBuilder};
 pub use raft_consensus as consensus;
 pub use raft_consensus::{
-    ELECTION_PRIORITY_MAX, GroupId, InvalidMembership, LEASE_DRIFT_PERCENT_MAX, LeaseChange, LeaseReads, LogIndex,
-    LogPosition, Membership, NodeId, Role, Settings, Term,
+    Absence, ELECTION_PRIORITY_MAX, GroupId, InvalidMembership, LEASE_DRIFT_PERCENT_MAX, LeaseChange, LeaseReads,
+    LogIndex, LogPosition, Membership, NodeId, Role, Settings, Shortfall, Term,
 };
 pub use state_machine::{ApplyContext, MachineError, OnDisk, Records, Snapshot, SnapshotError, StateMachine, View};
 

@@ -77,6 +77,23 @@ impl Configuration {
         !self.is_joint() && self.wish.is_none()
     }
 
+    /// Returns the voters that the group has once the change in progress, if any, is complete.
+    pub fn next_voters(&self) -> &BTreeSet<NodeId> {
+        self.wish.as_ref().map_or(&self.voters, |wish| &wish.voters)
+    }
+
+    /// Returns the learners that get a vote once they have caught up.
+    pub fn future_voters(&self) -> impl Iterator<Item = NodeId> {
+        self.next_voters().difference(&self.voters).copied()
+    }
+
+    /// Returns whether this configuration waits for future voters that a leader has chosen by itself. Only then does it
+    /// record their disks before they have a vote. Such a record binds nothing. It lets the next leader tell an automatic
+    /// replacement, which ends when the voter returns, from an operator's, in a form that earlier versions keep.
+    pub(crate) fn waits_automatically(&self) -> bool {
+        self.future_voters().any(|id| self.directories.contains_key(&id))
+    }
+
     /// Returns whether the membership change in progress leads to `wanted`. If no change is in progress, returns
     /// whether `wanted` is the current membership.
     pub fn leads_to(&self, wanted: &Membership) -> bool {

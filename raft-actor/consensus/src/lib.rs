@@ -44,6 +44,7 @@
 //! | when a snapshot is taken and the log purged behind it | `compaction` |
 //! | how a received snapshot is installed | `installation`, carried out in `raft/snapshots` |
 //! | the members of the cluster, and how they change | `configuration`, `membership`, `role/leader/membership` |
+//! | whether a group can do without some of its voters | `presence`, `role/leader/presence` |
 //! | which members a leader adds and replaces without an operator | `upkeep` |
 //! | when a leader records the new address of a member | `moves` |
 //! | what a member with a damaged log may not do, and when it is repaired | `repair`, `role/leader/repair` |
@@ -113,6 +114,7 @@ mod message;
 mod moves;
 pub mod notation;
 mod outbox;
+mod presence;
 mod progress;
 mod quorum;
 mod raft;
@@ -150,6 +152,7 @@ pub use message::{
     RequestVote, RequestVoteReply, TimeoutNow,
 };
 pub use moves::MovedServer;
+pub use presence::{Absence, ChangeOrigin, Presence, PresenceCheck, Shortfall};
 pub use raft::{Raft, Start, TERM_JUMP_MAX};
 pub use refusal::VoteRefusal;
 pub use room::Room;

@@ -249,7 +249,7 @@ impl Log {
     }
 
     /// Returns the configuration in force at `commit` and all later ones.
-    fn configurations_from(&self, commit: LogIndex) -> impl Iterator<Item = &Configuration> {
+    pub fn configurations_from(&self, commit: LogIndex) -> impl Iterator<Item = &Configuration> {
         let above = self.configurations.range(commit.next()..).map(|(_, configuration)| configuration);
         self.configuration_through(commit).into_iter().chain(above)
     }

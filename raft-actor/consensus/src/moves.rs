@@ -44,10 +44,11 @@ impl Moves {
         self.moved.is_empty()
     }
 
-    /// Returns the current membership with the members' new addresses, if it is time to write any to the log.
-    /// `configuration` must be the latest one, with no change in progress.
+    /// Returns the current membership with the members' new addresses, if it is time to write any to the log. A change
+    /// that waits for future voters goes on. `configuration` must be the latest one, and not joint.
     pub(crate) fn next_record(&mut self, configuration: &Configuration, now: Time) -> Option<Membership> {
-        let Configuration { voters, learners, addresses, .. } = configuration;
+        let Configuration { learners, addresses, wish, .. } = configuration;
+        let (voters, learners) = (configuration.next_voters(), wish.as_ref().map_or(learners, |wish| &wish.learners));
         self.moved.retain(|id, server| addresses.get(id).is_some_and(|recorded| server.left.contains(recorded)));
         if self.moved.is_empty() || self.recorded_at.is_some_and(|at| now < at.after(RECORD_EVERY)) {
             return None;

@@ -11,6 +11,7 @@ use crate::{
 };
 
 mod disks;
+mod presence;
 mod room;
 mod snapshots;
 mod view;

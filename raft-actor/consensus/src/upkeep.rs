@@ -2,48 +2,65 @@
 //!
 //! From time to time the leader's node calls [`Upkeep::look`]. The answer is a membership that the node requests like
 //! one that an operator wants ([`Input::ChangeMembership`](crate::Input::ChangeMembership)). So these changes can do
-//! nothing that an operator could not do, and at most one is in progress.
+//! nothing that an operator could not do, and at most one is in progress. Safety does not depend on these rules, and
+//! `presence` keeps each change from putting the majority at risk.
 //!
-//! Safety does not depend on these rules. They protect the cluster's ability to serve: the voters that answer the
-//! leader now must be a majority of the voters before the change *and* after it. So no change makes the cluster rely on
-//! a voter that is gone, or on the new one. The one exception is a cluster with a single voter, which could otherwise
-//! never get a second one.
+//! # What comes first
+//!
+//! 1. A voter that was removed because its disk was replaced is added again.
+//! 2. A voter whose disk was replaced is removed. A learner is bound to no disk, so it just keeps its place.
+//! 3. A voter that is gone is replaced.
+//! 4. A server is added. If voters may be replaced, this waits while one is silent, because it may need that server.
+//!
+//! # Why each change ends
+//!
+//! A change waits only for future voters. Each check either finds that they have come closer to the end of the log than
+//! ever before, which cannot go on for ever, or counts the time against them (`attempts`). When that time is up, the
+//! change is called off. The server is tried again later, after the others. A replacement is also called off when the
+//! voter answers again. Each leader continues from the log and from the servers that wait, so no step depends on the
+//! memory of the leader that took the step before.
 //!
 //! A voter is gone if the leader hears nothing from it. The leader adds up this absence from one periodic check to the
 //! next. It does not subtract two readings of the clock, because then a leader that was paused for an hour would find
 //! that all others were gone for an hour. A new leader counts from zero.
 
+mod attempts;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::moves::Moves;
-use crate::{Configuration, Membership, MovedServer, NodeId, Raft, Role, Settings, Term, Time, Wish};
+use crate::{
+    ChangeOrigin, Configuration, LogIndex, Membership, MovedServer, NodeId, Presence, PresenceCheck, Raft, Role,
+    Settings, Term, Time, Wish,
+};
+use attempts::{Attempts, PATIENCE_MAX, PATIENCE_MIN};
 
 /// How often a leader checks whether the membership should change, unless its election timeout is longer than this.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How long a member must have been silent before the leader removes it because a server with its id and another disk
+/// How long a voter must have been silent before the leader removes it because a server with its id and another disk
 /// has appeared. Until then, that server may be one that was started under the member's id by mistake.
 const DISK_LOST_AFTER: Duration = Duration::from_secs(10);
-/// How long a future voter may be silent before the leader calls off the change that waits for it.
-const GIVEN_UP_AFTER: Duration = Duration::from_secs(300);
 /// Maximum number of voters that a cluster gets without an operator. More voters make every commit slower, and the
 /// cluster hardly safer.
 const VOTERS_MAX: usize = 7;
+/// Maximum number of removed voters that are remembered.
+const FORMER_VOTERS_MAX: usize = 64;
 
 /// What a leader may change without an operator. By default, only the addresses of members that have
 /// [moved](Upkeep::moved).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct UpkeepRules {
     /// Whether servers that wait to be added become voters, or learners if there are seven voters already. If so, a
-    /// member whose disk was replaced is also removed and added again.
+    /// voter whose disk was replaced is also removed and added again.
     pub adds_servers: bool,
     /// How long a voter must be silent before a server that waits to be added replaces it. With `None`, silent voters
     /// are never replaced.
     pub replaces_after: Option<Duration>,
 }
 
-/// A server that waits to be added, and that the leader can reach. If it has the id of a member, it has another disk than
-/// the member had. The leader can then reach it only after it has removed that member.
+/// A server that waits to be added, and that the leader can reach. If it has the id of a voter, it has another disk than
+/// the voter had. The leader can then reach it only after it has removed that voter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WaitingServer {
     /// The id of the server that waits to be added.
@@ -61,13 +78,32 @@ pub struct Upkeep {
     looked_at: Time,
     /// How long the leader has heard nothing from each other member.
     absences: BTreeMap<NodeId, Duration>,
+    /// The check of the members that began at the last look, and what the one before it has found.
+    check: Option<PresenceCheck>,
+    presence: Presence,
+    attempts: Attempts,
+    /// The voters that were removed without a replacement. If such a server waits again, it has a new disk.
+    former_voters: BTreeSet<NodeId>,
+    /// The index through which `former_voters` reflects the committed configurations.
+    followed: LogIndex,
     moves: Moves,
 }
 
 impl Upkeep {
     /// Creates the state for these rules. No member counts as absent yet.
     pub fn new(rules: UpkeepRules) -> Self {
-        Self { rules, term: Term::ZERO, looked_at: Time::ZERO, absences: BTreeMap::new(), moves: Moves::default() }
+        Self {
+            rules,
+            term: Term::ZERO,
+            looked_at: Time::ZERO,
+            absences: BTreeMap::new(),
+            check: None,
+            presence: Presence::default(),
+            attempts: Attempts::default(),
+            former_voters: BTreeSet::new(),
+            followed: LogIndex::ZERO,
+            moves: Moves::default(),
+        }
     }
 
     /// Records that this server is connected to a member at a new address. A leader writes that address to the log
@@ -81,11 +117,35 @@ impl Upkeep {
         self.moves.remove(server);
     }
 
+    /// Records that `server` has received this many bytes of a snapshot. That is progress which its log does not show.
+    pub fn snapshot_received(&mut self, server: NodeId, bytes: u64) {
+        self.attempts.snapshot_received(server, bytes);
+    }
+
+    /// Notes which voters the committed configurations have removed. Call this in every role, so that this member knows
+    /// them when it leads, even if those entries are purged by then.
+    pub fn follow(&mut self, raft: &Raft) {
+        if !self.rules.adds_servers || self.followed >= raft.commit() {
+            return;
+        }
+        for (_, configuration) in raft.log().configurations(self.followed.next(), raft.commit()) {
+            let Configuration { voters, voters_outgoing, learners, .. } = configuration;
+            if voters.is_subset(voters_outgoing) {
+                self.former_voters.extend(voters_outgoing.iter().filter(|id| !learners.contains(id)));
+            }
+            let learners = configuration.wish.as_ref().map_or(learners, |wish| &wish.learners);
+            self.former_voters.retain(|id| !voters.contains(id) && !learners.contains(id));
+        }
+        while self.former_voters.len() > FORMER_VOTERS_MAX {
+            self.former_voters.pop_first();
+        }
+        self.followed = raft.commit();
+    }
+
     /// Returns when to call [`look`](Self::look), or [`Time::NEVER`] as long as this member does not lead or has nothing to
     /// change.
     pub fn next_look(&self, raft: &Raft) -> Time {
-        let may_change = self.rules != UpkeepRules::default() || !self.moves.is_empty();
-        if !may_change || raft.role() != Role::Leader {
+        if raft.role() != Role::Leader || (self.moves.is_empty() && !self.watches(raft.log().configuration())) {
             Time::NEVER
         } else if self.term != raft.term() {
             Time::ZERO
@@ -94,9 +154,15 @@ impl Upkeep {
         }
     }
 
+    /// Returns whether this leader makes automatic changes, or has to end one that a leader with other rules began.
+    fn watches(&self, configuration: &Configuration) -> bool {
+        self.rules != UpkeepRules::default() || configuration.waits_automatically()
+    }
+
     /// Returns the membership that this leader should change to now, if any. `waiting` are the servers that wait to be
-    /// added.
+    /// added. Request it with the origin [`ChangeOrigin::Automatic`].
     pub fn look(&mut self, raft: &Raft, waiting: &[WaitingServer], now: Time) -> Option<Membership> {
+        self.follow(raft);
         if !self.measure(raft, now) {
             return None;
         }
@@ -104,30 +170,40 @@ impl Upkeep {
         if index > raft.commit() || configuration.is_joint() {
             return None;
         }
+        if let Some(with_addresses) = self.moves.next_record(configuration, now) {
+            return Some(with_addresses);
+        }
         match &configuration.wish {
-            Some(wish) if self.rules != UpkeepRules::default() => self.call_off(configuration, wish),
+            Some(wish) if self.watches(configuration) => self.revise(configuration, wish, waiting),
             Some(_) => None,
-            None => self.moves.next_record(configuration, now).or_else(|| self.change(configuration, waiting)),
+            None => self.change(configuration, waiting),
         }
     }
 
-    /// Updates how long each member has been silent. Returns false at a leader's first check, because it does not know
-    /// yet which members answer it.
+    /// Updates how long each member has been silent, and each future voter without progress. Returns false at a leader's
+    /// first check, because it does not know yet which members answer it.
     fn measure(&mut self, raft: &Raft, now: Time) -> bool {
         let since = std::mem::replace(&mut self.looked_at, now);
-        if std::mem::replace(&mut self.term, raft.term()) != raft.term() {
+        let check = std::mem::replace(&mut self.check, raft.begin_presence_check(now));
+        self.term = raft.term();
+        let Some(presence) = check.and_then(|check| raft.presence(&check, now)) else {
             self.absences.clear();
-            self.absences.extend(raft.peers().map(|(id, _)| (id, Duration::ZERO)));
+            self.attempts.leadership_begins();
             return false;
-        }
+        };
+        // While the group is quiescent, the hosts of its members show that they are alive.
+        self.presence = if raft.rests() { Presence::default() } else { presence };
         let passed = now.since(since).min(interval(raft.settings()) * 2);
         let before = std::mem::take(&mut self.absences);
         for (id, peer) in raft.peers() {
-            // While the group is quiescent, the hosts of its members show that they are alive.
             let is_heard = raft.rests() || peer.last_contact.is_some_and(|at| at >= since);
             let absence = before.get(&id).copied().unwrap_or_default();
             self.absences.insert(id, if is_heard { Duration::ZERO } else { absence + passed });
         }
+        let (last, configuration) = (raft.log().last().index, raft.log().configuration());
+        let future = raft.peers().filter(|(id, _)| configuration.future_voters().any(|future| future == *id));
+        self.attempts.measure(future.map(|(id, peer)| (id, last.since(peer.matched))), passed);
+        self.attempts.forget(&configuration.voters);
         true
     }
 
@@ -138,67 +214,120 @@ impl Upkeep {
 
     /// Returns the membership to change to next, if any. No other change may be in progress.
     fn change(&self, configuration: &Configuration, waiting: &[WaitingServer]) -> Option<Membership> {
-        let Configuration { voters, learners, .. } = configuration;
-        let present = voters.iter().filter(|id| self.absence(**id).is_zero()).count();
-        if present < majority(voters.len()) {
+        let mut spares: Vec<&WaitingServer> =
+            waiting.iter().filter(|server| !configuration.is_member(server.id)).collect();
+        spares.retain(|server| self.attempts.is_due(server.id));
+        spares.sort_by_key(|server| self.attempts.failures(server.id));
+        let returning = spares.iter().find(|server| self.former_voters.contains(&server.id));
+        let returned = returning.and_then(|server| self.allowed(configuration, with_voter(configuration, server)));
+        returned
+            .or_else(|| self.repair(configuration, waiting, spares.first().copied()))
+            .or_else(|| self.addition(configuration, spares.first()?))
+    }
+
+    /// Returns the change that removes a voter with a new disk, or else the one in which `spare` replaces a voter.
+    fn repair(
+        &self,
+        configuration: &Configuration,
+        waiting: &[WaitingServer],
+        spare: Option<&WaitingServer>,
+    ) -> Option<Membership> {
+        let is_lost = |id: &&NodeId| self.has_new_disk(**id, waiting) && self.absence(**id) >= DISK_LOST_AFTER;
+        let (mut next, leaving) = match configuration.voters.iter().find(is_lost) {
+            // The server with the new disk keeps waiting, and is added by the first check after the removal.
+            Some(lost) => (members_of(configuration), *lost),
+            None => (with_voter(configuration, spare?), self.gone(configuration, waiting)?),
+        };
+        next.voters.remove(&leaving);
+        self.allowed(configuration, next)
+    }
+
+    fn addition(&self, configuration: &Configuration, server: &WaitingServer) -> Option<Membership> {
+        let is_silent = |id: &NodeId| !self.absence(*id).is_zero();
+        if !self.rules.adds_servers
+            || (self.rules.replaces_after.is_some() && configuration.voters.iter().any(is_silent))
+        {
             return None;
         }
-        let is_lost =
-            |server: &&WaitingServer| configuration.is_member(server.id) && self.absence(server.id) >= DISK_LOST_AFTER;
-        if let Some(lost) = waiting.iter().find(is_lost).filter(|_| self.rules.adds_servers) {
-            // Remove the member first. The server with the new disk keeps waiting, and is added by the first check
-            // after the removal is complete.
-            let without = |ids: &BTreeSet<NodeId>| ids.iter().copied().filter(|id| *id != lost.id).collect::<Vec<_>>();
-            return Some(Membership::of_voters(without(voters)).learners(without(learners)));
+        if configuration.voters.len() < VOTERS_MAX {
+            return self.allowed(configuration, with_voter(configuration, server));
         }
-        let WaitingServer { id, address } = waiting.iter().find(|server| !configuration.is_member(server.id))?;
-        let (mut voters, mut learners) = (voters.clone(), learners.clone());
-        if let Some(gone) = self.gone(&voters) {
-            voters.remove(&gone);
-            voters.insert(*id);
-        } else if !self.rules.adds_servers {
-            return None;
-        } else if voters.len() >= VOTERS_MAX {
-            learners.insert(*id);
-        } else if present >= majority(voters.len() + 1) || voters.len() == 1 {
-            voters.insert(*id);
-        } else {
-            return None;
-        }
-        Some(Membership::of_voters(voters).learners(learners).address(*id, address))
+        let mut next = members_of(configuration).address(server.id, &server.address);
+        next.learners.insert(server.id);
+        Some(next)
+    }
+
+    fn allowed(&self, configuration: &Configuration, next: Membership) -> Option<Membership> {
+        let outcome = self.presence.allows_change(configuration, &next.voters, ChangeOrigin::Automatic);
+        (outcome == Some(Ok(()))).then_some(next)
+    }
+
+    /// Returns whether a voter waits with a new disk, and the rules allow giving it its vote back.
+    fn has_new_disk(&self, voter: NodeId, waiting: &[WaitingServer]) -> bool {
+        self.rules.adds_servers && waiting.iter().any(|server| server.id == voter)
     }
 
     /// Returns the voter that has been silent for longest, if the rules allow replacing it by now.
-    fn gone(&self, voters: &BTreeSet<NodeId>) -> Option<NodeId> {
+    fn gone(&self, configuration: &Configuration, waiting: &[WaitingServer]) -> Option<NodeId> {
         let after = self.rules.replaces_after?;
-        let longest = voters.iter().copied().max_by_key(|id| self.absence(*id))?;
+        let voters = configuration.voters.iter().copied().filter(|id| !self.has_new_disk(*id, waiting));
+        let longest = voters.max_by_key(|id| self.absence(*id))?;
         (self.absence(longest) >= after && !self.absence(longest).is_zero()).then_some(longest)
     }
 
-    /// Returns the membership without the future voters that do not answer, because the change would wait for them for
-    /// ever. Current voters that they were to replace keep their votes.
-    fn call_off(&self, configuration: &Configuration, wish: &Wish) -> Option<Membership> {
-        let Configuration { voters, learners, .. } = configuration;
-        let is_given_up = |id: &NodeId| !voters.contains(id) && self.absence(*id) >= GIVEN_UP_AFTER;
-        if !wish.voters.iter().any(is_given_up) {
-            return None;
+    /// Returns the membership that should take the place of a change which waits for future voters, if any.
+    fn revise(&mut self, configuration: &Configuration, wish: &Wish, waiting: &[WaitingServer]) -> Option<Membership> {
+        let is_automatic = configuration.waits_automatically();
+        let future: Vec<NodeId> = configuration.future_voters().collect();
+        if is_automatic && configuration.voters.difference(&wish.voters).any(|id| self.absence(*id).is_zero()) {
+            return Some(called_off(configuration, wish, &future));
         }
-        let (voters, learners) =
-            if wish.voters.is_superset(voters) { (&wish.voters, &wish.learners) } else { (voters, learners) };
-        let rest = |ids: &BTreeSet<NodeId>| ids.iter().copied().filter(|id| !is_given_up(id)).collect::<Vec<_>>();
-        Some(Membership::of_voters(rest(voters)).learners(rest(learners)))
+        // A server that has failed before is no reason to hurry, or two slow ones would displace each other for ever.
+        let is_untried = |id| !configuration.is_member(id) && self.attempts.failures(id) == 0;
+        let is_urgent =
+            self.repair(configuration, waiting, waiting.iter().find(|server| is_untried(server.id))).is_some();
+        let patience = |id| match (is_urgent, is_automatic) {
+            (true, _) => PATIENCE_MIN,
+            (false, true) => self.attempts.patience(id),
+            (false, false) => PATIENCE_MAX,
+        };
+        let stuck: Vec<NodeId> =
+            future.iter().copied().filter(|id| self.attempts.stalled(*id) >= patience(*id)).collect();
+        if !stuck.is_empty() {
+            stuck.iter().for_each(|id| self.attempts.failed(*id));
+            return Some(called_off(configuration, wish, &stuck));
+        }
+        let is_addition =
+            wish.voters.is_superset(&configuration.voters) && self.former_voters.is_disjoint(&wish.voters);
+        let gone = self.gone(configuration, waiting).filter(|_| is_automatic && is_addition)?;
+        let voters = wish.voters.iter().copied().filter(|id| *id != gone);
+        self.allowed(configuration, Membership::of_voters(voters).learners(wish.learners.iter().copied()))
     }
+}
+
+fn members_of(configuration: &Configuration) -> Membership {
+    Membership::of_voters(configuration.voters.iter().copied()).learners(configuration.learners.iter().copied())
+}
+
+fn with_voter(configuration: &Configuration, server: &WaitingServer) -> Membership {
+    let mut next = members_of(configuration).address(server.id, &server.address);
+    next.voters.insert(server.id);
+    next
+}
+
+/// Returns the membership without some future voters. Current voters that they were to replace keep their votes.
+fn called_off(configuration: &Configuration, wish: &Wish, dropped: &[NodeId]) -> Membership {
+    let Configuration { voters, learners, .. } = configuration;
+    let (voters, learners) =
+        if wish.voters.is_superset(voters) { (&wish.voters, &wish.learners) } else { (voters, learners) };
+    let rest = |ids: &BTreeSet<NodeId>| ids.iter().copied().filter(|id| !dropped.contains(id)).collect::<Vec<_>>();
+    Membership::of_voters(rest(voters)).learners(rest(learners))
 }
 
 /// Returns the time between two checks of the membership. In that time, the leader hears from every member that
 /// answers.
 fn interval(settings: &Settings) -> Duration {
     LOOK_EVERY.max(settings.election_timeout_min())
-}
-
-/// Returns the size of the smallest majority of this many voters.
-fn majority(voters: usize) -> usize {
-    voters / 2 + 1
 }
 
 #[cfg(test)]

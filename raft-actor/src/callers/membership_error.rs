@@ -1,6 +1,6 @@
 //! The errors of membership changes.
 
-use raft_consensus::{InvalidMembership, NodeId};
+use raft_consensus::{InvalidMembership, NodeId, Shortfall};
 
 use super::StopReason;
 use super::error::no_leader;
@@ -24,6 +24,17 @@ pub enum MembershipError {
         /// The address, and what is wrong with it.
         detail: String,
     },
+    /// Too few voters are present: the change would stop the group. Nothing was changed.
+    /// [`force_membership`](crate::RaftAdmin::force_membership) makes it all the same.
+    #[error(
+        "the cluster would lose its majority: {shortfall}. Nothing was changed. First bring the absent voters back, or \
+         remove them. If the change is forced, the cluster stands still until enough of them are back"
+    )]
+    #[non_exhaustive]
+    MajorityAtRisk {
+        /// The voters, and why too few of them count.
+        shortfall: Shortfall,
+    },
     /// Another change is in progress and can no longer be cancelled. Nothing was changed.
     #[error("another change of the membership is under way; wait until it has ended and ask again")]
     #[non_exhaustive]
@@ -41,7 +52,8 @@ pub enum MembershipError {
     #[error(
         "node {} did not catch up before the deadline and has no vote yet. Check that it runs, that it was started to join \
          (--join) with an empty directory, and that it can be reached at its address. Its log says so if other nodes refuse \
-         it, for example without a certificate. It gets its vote as soon as it has caught up; until then, \
+         it, for example without a certificate. It gets its vote as soon as it has caught up and a majority of the new \
+         voters answers; until then, \
          asking for the former members calls it off",
         list(waiting_for)
     )]
@@ -99,6 +111,7 @@ impl MembershipError {
             Self::NotCaughtUp { .. } | Self::Unknown {} => true,
             Self::Invalid(_)
             | Self::BadAddress { .. }
+            | Self::MajorityAtRisk { .. }
             | Self::InProgress {}
             | Self::Superseded {}
             | Self::Outdated {}
@@ -115,6 +128,7 @@ impl MembershipError {
             | Self::InProgress {}
             | Self::Superseded {}
             | Self::Outdated {}
+            | Self::MajorityAtRisk { .. }
             | Self::NotCaughtUp { .. }
             | Self::TimedOut { .. }
             | Self::Unknown {}

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use actix::WeakRecipient;
 use actix::prelude::Recipient;
-use raft_consensus::{LogIndex, LogPosition, Membership, NodeId, Role};
+use raft_consensus::{ChangeOrigin, LogIndex, LogPosition, Membership, NodeId, Role};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::asker::Asker;
 use super::events::{RaftEvent, Subscriptions};
-use super::membership::{ChangeMembership, check_addresses};
+use super::membership::{ChangeMembership, Purpose, check_addresses};
 use super::transfer::{Leadership, TransferLeadership};
 use super::{
     AskForSnapshot, AskForSnapshotFile, AwaitBarrier, JoiningNode, MembershipError, ReadError, Status, StopReason,
@@ -252,6 +252,9 @@ impl RaftAdmin {
     /// A new member is a host that was started with [`join`](crate::HostBuilder::join), before this call or after it. A
     /// member that is no longer named receives nothing more and can be shut down. The leader may remove itself.
     ///
+    /// The leader refuses a change after which the voters that are present would not be a majority; see
+    /// [`can_stop`](Self::can_stop) and [`force_membership`](Self::force_membership).
+    ///
     /// Dropping the future does not cancel the change. If new voters do not catch up before the deadline, the change
     /// continues. To cancel it, request the former membership.
     ///
@@ -278,7 +281,7 @@ impl RaftAdmin {
         &self,
         membership: Membership,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
-        self.ask_for_members(membership, None)
+        self.ask_for_members(membership, None, Purpose::Change(ChangeOrigin::Operator))
     }
 
     /// Like [`change_membership`](Self::change_membership), but only if the voters and learners are still those of
@@ -308,13 +311,14 @@ impl RaftAdmin {
         former: Membership,
         membership: Membership,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
-        self.ask_for_members(membership, Some(former))
+        self.ask_for_members(membership, Some(former), Purpose::Change(ChangeOrigin::Operator))
     }
 
-    fn ask_for_members(
+    pub(super) fn ask_for_members(
         &self,
         wanted: Membership,
         instead_of: Option<Membership>,
+        purpose: Purpose,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
         let (asker, answer) = Asker::here();
         let check = |rule| check_addresses(&wanted, &self.status().addresses, rule);
@@ -322,7 +326,7 @@ impl RaftAdmin {
         let node = self.node.change_membership.upgrade().filter(|_| checked.is_ok());
         let is_asked = node.is_some();
         if let Some(node) = node {
-            node.do_send(ChangeMembership { wanted, instead_of, timeout: self.timeout, asker });
+            node.do_send(ChangeMembership { wanted, instead_of, purpose, timeout: self.timeout, asker });
         }
         let mut stopped = self.node.stopped.clone();
         async move {

@@ -1,12 +1,12 @@
 //! The message that asks a node to change the members of the cluster, and its form on the wire if another node leads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use actix::prelude::*;
 use bytes::Bytes;
 use litemap::LiteMap;
-use raft_consensus::{InvalidMembership, LogPosition, Membership, NodeId};
+use raft_consensus::{ChangeOrigin, InvalidMembership, LeaseChange, LogPosition, Membership, NodeId, Shortfall};
 use serde::{Deserialize, Serialize};
 
 use super::asker::{Asker, Outcome};
@@ -55,8 +55,19 @@ pub(crate) struct ChangeMembership {
     /// The membership that the caller expects to replace. If set, the request fails unless the voters and learners
     /// equal it or the wanted membership, or are already being changed to one of the two.
     pub(crate) instead_of: Option<Membership>,
+    pub(crate) purpose: Purpose,
     pub(crate) timeout: Duration,
     pub(crate) asker: Asker<Result<LogPosition, MembershipError>>,
+}
+
+/// What a request wants from the leader, once that has checked which members are present.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// A change to the wanted membership.
+    Change(ChangeOrigin),
+    /// Only the answer whether this member may be stopped. The wanted membership is empty. The answer is
+    /// [`MembershipError::Outdated`] if there is no such member.
+    AskToStop(NodeId),
 }
 
 /// The leader's answer to a forwarded change.
@@ -68,6 +79,7 @@ enum Verdict {
     Outdated,
     Invalid(InvalidMembership),
     NotCaughtUp { waiting_for: Vec<NodeId> },
+    MajorityAtRisk(Shortfall),
 }
 
 impl Outcome for Result<LogPosition, MembershipError> {
@@ -82,6 +94,7 @@ impl Outcome for Result<LogPosition, MembershipError> {
             Err(MembershipError::Outdated {}) => Verdict::Outdated,
             Err(MembershipError::Invalid(invalid)) => Verdict::Invalid(invalid),
             Err(MembershipError::NotCaughtUp { waiting_for }) => Verdict::NotCaughtUp { waiting_for },
+            Err(MembershipError::MajorityAtRisk { shortfall }) => Verdict::MajorityAtRisk(shortfall),
             // Nothing was changed. The node that forwarded the change tries the next leader, until the deadline.
             Err(MembershipError::NoLeader { leader, .. }) => return Err(ForwardError::NotLeader { leader }),
             Err(MembershipError::TimedOut { maybe_applied: false })
@@ -106,6 +119,7 @@ pub(crate) fn from_wire(outcome: Result<Bytes, ForwardError>) -> Option<Result<L
             Ok(Verdict::Outdated) => Err(MembershipError::Outdated {}),
             Ok(Verdict::Invalid(invalid)) => Err(MembershipError::Invalid(invalid)),
             Ok(Verdict::NotCaughtUp { waiting_for }) => Err(MembershipError::NotCaughtUp { waiting_for }),
+            Ok(Verdict::MajorityAtRisk(shortfall)) => Err(MembershipError::MajorityAtRisk { shortfall }),
             // A newer build sent an answer that this one does not know.
             Err(_) => unknown,
         },
@@ -122,19 +136,55 @@ pub(crate) fn from_wire(outcome: Result<Bytes, ForwardError>) -> Option<Result<L
     })
 }
 
-/// Encodes a change for the leader: the new membership and, if given, the one that it replaces.
-pub(crate) fn encode(wanted: &Membership, instead_of: Option<&Membership>) -> Vec<Bytes> {
-    let encode = |membership| encode_to_bytes(membership).expect("a membership has only what MessagePack can hold");
-    std::iter::once(wanted).chain(instead_of).map(encode).collect()
+/// The first item of a forwarded question whether a member may be stopped. It is no membership, so a build that does
+/// not know the question refuses it.
+const STOP: &[u8] = b"stop";
+
+/// A forwarded [`Membership`] with a field that builds without a check of the majority ignore.
+#[derive(Serialize)]
+struct Forced<'a> {
+    voters: &'a BTreeSet<NodeId>,
+    learners: &'a BTreeSet<NodeId>,
+    addresses: &'a BTreeMap<NodeId, String>,
+    lease_reads: LeaseChange,
+    force: bool,
 }
 
-/// Decodes a forwarded change. Returns `None` if it is not valid.
-pub(crate) fn decode_wanted(requests: &[Bytes]) -> Option<(Membership, Option<Membership>)> {
-    match requests {
-        [wanted] => Some((decode_record(wanted).ok()?, None)),
-        [wanted, instead_of] => Some((decode_record(wanted).ok()?, Some(decode_record(instead_of).ok()?))),
-        [] | [_, _, _, ..] => None,
-    }
+/// The field that [`Forced`] adds.
+#[derive(Deserialize)]
+struct Force {
+    #[serde(default)]
+    force: bool,
+}
+
+/// Encodes a request for the leader: the new membership and, if given, the one that it replaces.
+pub(crate) fn encode(wanted: &Membership, instead_of: Option<&Membership>, purpose: Purpose) -> Vec<Bytes> {
+    let Membership { voters, learners, addresses, lease_reads } = wanted;
+    let first = match purpose {
+        Purpose::AskToStop(id) => return vec![Bytes::from_static(STOP), Bytes::from(id.get().to_le_bytes().to_vec())],
+        Purpose::Change(ChangeOrigin::Forced) => {
+            encode_to_bytes(&Forced { voters, learners, addresses, lease_reads: *lease_reads, force: true })
+        }
+        Purpose::Change(_) => encode_to_bytes(wanted),
+    };
+    let items = std::iter::once(first).chain(instead_of.map(encode_to_bytes));
+    items.map(|item| item.expect("a membership has only what MessagePack can hold")).collect()
+}
+
+/// Decodes a forwarded request. Returns `None` if it is not valid.
+pub(crate) fn decode_wanted(requests: &[Bytes]) -> Option<(Membership, Option<Membership>, Purpose)> {
+    let (wanted, instead_of) = match requests {
+        [question, id] if question == STOP => {
+            let id = NodeId::from(u64::from_le_bytes(id.as_ref().try_into().ok()?));
+            return Some((Membership::default(), None, Purpose::AskToStop(id)));
+        }
+        [wanted] => (wanted, None),
+        [wanted, instead_of] => (wanted, Some(decode_record(instead_of).ok()?)),
+        [] | [_, _, _, ..] => return None,
+    };
+    let is_forced = decode_record(wanted).is_ok_and(|Force { force }| force);
+    let origin = if is_forced { ChangeOrigin::Forced } else { ChangeOrigin::Operator };
+    Some((decode_record(wanted).ok()?, instead_of, Purpose::Change(origin)))
 }
 
 #[cfg(test)]
@@ -149,6 +199,21 @@ mod tests {
     fn checked(known: &[(u64, &str)], wanted: Membership) -> Result<(), String> {
         let known = known.iter().map(|(id, address)| (NodeId::from(*id), (*address).to_owned())).collect();
         check_addresses(&wanted, &known, rule).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_build_without_the_check_makes_a_forced_change_and_refuses_the_question_about_a_stop() {
+        let (wanted, former) =
+            (Membership::of_voters([1, 2]).learners([3]).address(3, "c:1"), Membership::of_voters([1]));
+        for purpose in [ChangeOrigin::Operator, ChangeOrigin::Forced].map(Purpose::Change) {
+            let items = encode(&wanted, Some(&former), purpose);
+            assert_eq!(decode_wanted(&items), Some((wanted.clone(), Some(former.clone()), purpose)));
+            assert_eq!(decode_record::<Membership>(&items[0]).ok(), Some(wanted.clone()));
+        }
+        let question = Purpose::AskToStop(NodeId::from(2));
+        let items = encode(&Membership::default(), None, question);
+        assert_eq!(decode_wanted(&items), Some((Membership::default(), None, question)));
+        assert!(decode_record::<Membership>(&items[0]).is_err());
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod client_queue;
 mod conflict;
 mod events;
 mod gateway;
+mod majority;
 mod membership;
 pub(crate) mod queue;
 mod raft_handle;
@@ -36,6 +37,7 @@ pub use admin::{RaftAdmin, StatusWatch};
 pub use conflict::{Conflict, ConflictReason};
 pub use events::{BecameCandidate, BecameFollower, BecameLeader, NodeStopped, RaftEvent};
 pub use gateway::{Gateway, Read, Write};
+pub use majority::CanStopError;
 pub use raft_handle::{PendingRead, PendingWrite, PendingWrites, RaftHandle};
 pub use session::{Session, SessionWrite};
 pub use status::{CannotApply, JoiningNode, MembershipStatus, PeerStatus, Status};
@@ -48,7 +50,9 @@ pub(crate) use asker::Asker;
 pub(crate) use barrier::AwaitBarrier;
 pub(crate) use client_queue::{ClientBatch, ClientQueue, WriteBatch};
 pub(crate) use events::Subscriptions;
-pub(crate) use membership::{ChangeMembership, decode_wanted, encode as encode_wanted, from_wire as change_from_wire};
+pub(crate) use membership::{
+    ChangeMembership, Purpose, decode_wanted, encode as encode_wanted, from_wire as change_from_wire,
+};
 pub(crate) use queue::Queue;
 pub(crate) use raft_handle::HandleParts;
 pub(crate) use session::{DEFAULT_LIFETIME, SessionNames};

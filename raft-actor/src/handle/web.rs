@@ -9,7 +9,9 @@ use actix_web::{Error, FromRequest, HttpRequest, HttpResponse, ResponseError, er
 use raft_consensus::NodeId;
 use serde::Serialize;
 
-use super::{MembershipError, RaftHandle, ReadError, StopReason, TakeSnapshotError, TransferError, WriteError};
+use super::{
+    CanStopError, MembershipError, RaftHandle, ReadError, StopReason, TakeSnapshotError, TransferError, WriteError,
+};
 use crate::state_machine::StateMachine;
 
 /// Extracts the handle from the application's data. Register it with `App::new().app_data(raft.clone())`, or inside of
@@ -101,12 +103,14 @@ impl ResponseError for WriteError {
 }
 
 /// Responds with status 503 and the same fields as for a [`WriteError`]. The status is 400 for a membership that is
-/// never possible, and 409 if another change takes precedence.
+/// never possible, and 409 if another change takes precedence or too few voters are present.
 impl ResponseError for MembershipError {
     fn status_code(&self) -> StatusCode {
         match self {
             Self::Invalid(_) | Self::BadAddress { .. } => StatusCode::BAD_REQUEST,
-            Self::InProgress {} | Self::Superseded {} | Self::Outdated {} => StatusCode::CONFLICT,
+            Self::InProgress {} | Self::Superseded {} | Self::Outdated {} | Self::MajorityAtRisk { .. } => {
+                StatusCode::CONFLICT
+            }
             Self::NotCaughtUp { .. }
             | Self::NoLeader { .. }
             | Self::TimedOut { .. }
@@ -121,6 +125,7 @@ impl ResponseError for MembershipError {
             Self::InProgress {} => "change_in_progress",
             Self::Superseded {} => "superseded",
             Self::Outdated {} => "outdated",
+            Self::MajorityAtRisk { .. } => "majority_at_risk",
             Self::NoLeader { .. } => "no_leader",
             Self::NotCaughtUp { .. } | Self::TimedOut { .. } | Self::Unknown {} => "timeout",
             Self::NodeStopped { reason: StopReason::ShutDown, .. } => "shutting_down",
@@ -129,6 +134,29 @@ impl ResponseError for MembershipError {
         let body =
             Body { error, maybe_applied: self.maybe_applied(), leader_id: self.leader(), detail: self.to_string() };
         body.answer(self.status_code())
+    }
+}
+
+/// Responds with status 409 if the node is needed, 404 if it is no member, and 503 if that is not known. The fields are
+/// the same as for a [`WriteError`].
+impl ResponseError for CanStopError {
+    fn status_code(&self) -> StatusCode {
+        match self {
+            Self::MajorityAtRisk { .. } => StatusCode::CONFLICT,
+            Self::NotMember { .. } => StatusCode::NOT_FOUND,
+            Self::NoLeader { .. } | Self::NoAnswer {} | Self::NodeStopped { .. } => StatusCode::SERVICE_UNAVAILABLE,
+        }
+    }
+
+    fn error_response(&self) -> HttpResponse<BoxBody> {
+        let (error, leader_id) = match self {
+            Self::MajorityAtRisk { .. } => ("majority_at_risk", None),
+            Self::NotMember { .. } => ("not_member", None),
+            Self::NoLeader { leader, .. } => ("no_leader", *leader),
+            Self::NoAnswer {} => ("timeout", None),
+            Self::NodeStopped { .. } => ("node_stopped", None),
+        };
+        Body { error, maybe_applied: false, leader_id, detail: self.to_string() }.answer(self.status_code())
     }
 }
 

@@ -59,7 +59,7 @@ impl LeaderRequest {
             Self::Write(batch) => batch.commands.each().collect(),
             // The leader only tells the read index. This node answers the reads (dissertation 6.4).
             Self::Read { .. } => vec![Bytes::new()],
-            Self::Change(change) => encode_wanted(&change.wanted, change.instead_of.as_ref()),
+            Self::Change(change) => encode_wanted(&change.wanted, change.instead_of.as_ref(), change.purpose),
             Self::Transfer(transfer) => vec![encode_transfer(transfer.to)],
         }
     }

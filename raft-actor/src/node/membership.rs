@@ -1,20 +1,24 @@
 //! Membership changes that were requested at this node, or forwarded to it.
 //!
-//! A change waits for a leader like other requests ([`to_leader`](super::to_leader)). Once it has begun, its first
+//! A change waits for a leader like other requests ([`to_leader`](super::to_leader)). The leader first checks that
+//! enough voters are present ([`presence`]). Once the change has begun, its first
 //! configuration is in the log, and the term and index of that entry identify the change. Every member that has the
 //! entry can see from its own log how the change proceeds. So the caller learns the outcome even if another node leads
 //! by then.
 
+mod presence;
+
 use actix::prelude::*;
 use raft_consensus::{
-    ChangeState, Configuration, Input, LogPosition, Membership, MembershipRefusal, NodeId, ProposalId, Term, Time,
+    ChangeOrigin, ChangeState, Configuration, Input, LogPosition, Membership, MembershipRefusal, NodeId, PresenceCheck,
+    ProposalId, Term, Time,
 };
 
 use super::RaftNode;
 use super::leader_request::LeaderRequest;
 use crate::callers::Failure;
 use crate::envelope::{Forward, ForwardError};
-use crate::handle::{Asker, ChangeMembership, MembershipError, StopReason, decode_wanted};
+use crate::handle::{Asker, ChangeMembership, MembershipError, Purpose, StopReason, decode_wanted};
 
 /// Maximum number of changes that a node keeps at a time. More than one can be in progress only if each replaces the
 /// one before it.
@@ -25,6 +29,7 @@ pub(super) struct Change {
     pub(super) wanted: Membership,
     /// If set, the change is refused unless the group has this membership, or a change to it is in progress.
     pub(super) instead_of: Option<Membership>,
+    pub(super) purpose: Purpose,
     pub(super) deadline: Time,
     pub(super) asker: Asker<Result<LogPosition, MembershipError>>,
 }
@@ -51,6 +56,8 @@ impl Change {
 /// The membership changes that may be in the log, and whose callers have no answer yet.
 #[derive(Default)]
 pub(super) struct Changes {
+    /// Requests for which this leader checks which members are present. Nothing of them is in the log.
+    checking: Vec<(PresenceCheck, Box<Change>)>,
     /// The change that was passed to the core, until the core accepts or refuses it within the same step.
     asking: Option<Box<Change>>,
     /// Changes that were forwarded to a leader whose answer will not come, with the term of that leader. The log of the
@@ -65,13 +72,18 @@ pub(super) struct Changes {
 
 impl Changes {
     fn len(&self) -> usize {
-        self.in_doubt.len() + self.begun.len()
+        self.checking.len() + self.in_doubt.len() + self.begun.len()
     }
 
     /// Returns the earliest deadline of the changes.
     pub(super) fn earliest_deadline(&self) -> Time {
         let in_doubt = self.in_doubt.iter().map(|(_, change)| change.deadline);
-        in_doubt.chain(self.begun.iter().map(|(_, change)| change.deadline)).min().unwrap_or(Time::NEVER)
+        let checking = self.checking.iter().map(|(check, change)| check.deadline().min(change.deadline));
+        in_doubt
+            .chain(checking)
+            .chain(self.begun.iter().map(|(_, change)| change.deadline))
+            .min()
+            .unwrap_or(Time::NEVER)
     }
 
     /// Fails the changes whose deadlines have passed. `latest`: the configuration that this node knows.
@@ -83,6 +95,9 @@ impl Changes {
 
     /// Fails all changes, because the node stops.
     pub(super) fn fail_all(&mut self, reason: &StopReason) {
+        for (_, change) in self.checking.drain(..) {
+            change.answer(Err(MembershipError::NodeStopped { reason: reason.clone(), maybe_applied: false }));
+        }
         let in_doubt = self.in_doubt.drain(..).map(|(_, change)| change);
         let begun = self.begun.drain(..).map(|(_, change)| change);
         for change in self.asking.take().into_iter().chain(in_doubt).chain(begun) {
@@ -92,16 +107,10 @@ impl Changes {
 }
 
 impl RaftNode {
-    /// Begins a membership change. Only called on the leader.
-    pub(super) fn begin_change(&mut self, change: Box<Change>, ctx: &mut Context<Self>) {
-        let latest = self.raft.log().configuration();
-        // If the requested change has already happened, the caller has repeated its request. That is a success, not an
-        // outdated request.
-        if change.instead_of.as_ref().is_some_and(|former| !latest.leads_to(former) && !latest.leads_to(&change.wanted))
-        {
-            return change.answer(Err(MembershipError::Outdated {}));
-        }
+    /// Passes a change to the core, after its check.
+    fn request_change(&mut self, change: Box<Change>, origin: ChangeOrigin, ctx: &mut Context<Self>) {
         let membership = change.wanted.clone();
+        self.raft.set_change_origin(origin);
         self.changes.asking = Some(change);
         self.step(Input::ChangeMembership { id: ProposalId(0), membership }, ctx);
         // The core accepts or refuses a change within the same step. If it has done neither, it has stopped.
@@ -115,6 +124,8 @@ impl RaftNode {
         let Some(change) = self.changes.asking.take() else { return };
         match outcome {
             Ok(first) => self.changes.begun.push((first, change)),
+            // The next look decides anew, perhaps at another leader.
+            Err(_) if change.purpose == Purpose::Change(ChangeOrigin::Automatic) => {}
             // The leader has not committed its no-op yet, or is transferring its leadership. Neither takes long, so try
             // again soon.
             Err(MembershipRefusal::NotReady | MembershipRefusal::HandingOver) => {
@@ -168,6 +179,9 @@ impl RaftNode {
     /// The leader of `term` will not answer whether it has begun this change. Keeps the change until the log of the
     /// next leader shows that.
     pub(super) fn doubt_change(&mut self, term: Term, change: Box<Change>) {
+        if matches!(change.purpose, Purpose::AskToStop(_)) {
+            return self.park_for_retry(LeaderRequest::Change(change));
+        }
         if self.is_out() {
             // This node was removed, so the next leader will not send its log here.
             return change.answer(Err(MembershipError::Unknown {}));
@@ -197,6 +211,10 @@ impl RaftNode {
     /// is in this node's log. Otherwise returns it: it is not sent again, because that could undo another change that
     /// was made since.
     pub(super) fn watch_if_begun(&mut self, change: Box<Change>) -> Option<Box<Change>> {
+        if matches!(change.purpose, Purpose::AskToStop(_)) {
+            self.park_for_retry(LeaderRequest::Change(change));
+            return None;
+        }
         if !self.raft.log().configuration().leads_to(&change.wanted) {
             return Some(change);
         }
@@ -220,22 +238,22 @@ impl RaftNode {
 
     /// Accepts a change that another node has forwarded.
     pub(super) fn change_forwarded_to_us(&mut self, origin: NodeId, forward: Forward, ctx: &mut Context<Self>) {
-        let Some((wanted, instead_of)) = decode_wanted(&forward.requests) else {
+        let Some((wanted, instead_of, purpose)) = decode_wanted(&forward.requests) else {
             return self.refuse_forward(origin, &forward, ForwardError::BadRequest);
         };
         let timeout = std::time::Duration::from_millis(u64::from(forward.timeout_ms));
         let asker = Asker::remote(forward.id, self.outlet(origin));
-        self.accept_change(ChangeMembership { wanted, instead_of, timeout, asker }, ctx);
+        self.accept_change(ChangeMembership { wanted, instead_of, purpose, timeout, asker }, ctx);
     }
 
     fn accept_change(&mut self, request: ChangeMembership, ctx: &mut Context<Self>) {
-        let ChangeMembership { wanted, instead_of, timeout, asker } = request;
+        let ChangeMembership { wanted, instead_of, purpose, timeout, asker } = request;
         let waiting = self.to_leader.count(|request| matches!(request, LeaderRequest::Change(_)));
         if waiting + self.changes.len() >= CHANGES_MAX {
             return asker.answer(Err(MembershipError::InProgress {}));
         }
         let deadline = self.clock.now().after(timeout);
-        self.dispatch(LeaderRequest::Change(Box::new(Change { wanted, instead_of, deadline, asker })), ctx);
+        self.dispatch(LeaderRequest::Change(Box::new(Change { wanted, instead_of, purpose, deadline, asker })), ctx);
     }
 }
 

@@ -78,9 +78,10 @@ impl RaftNode {
         reception.arrived(from, chunk, credit);
     }
 
-    pub(super) fn snapshot_answered(&self, from: NodeId, reply: SnapshotReply) {
+    pub(super) fn snapshot_answered(&mut self, from: NodeId, reply: SnapshotReply) {
         // Replies to a transfer that has ended are ignored.
         if let Some(sending) = self.snapshot_transfers.sendings.get(&from) {
+            self.upkeep.snapshot_received(from, reply.received);
             sending.answered(reply);
         }
     }

@@ -1,4 +1,4 @@
-//! `POST /raft/membership`.
+//! `POST /raft/membership` and `GET /raft/can-stop`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,7 +10,7 @@ use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::json;
 
 use super::refusal::Refusal;
-use super::{Node, TIMEOUT_MS_DEFAULT, body_of, explained, timeout_of};
+use super::{Node, TIMEOUT_MS_DEFAULT, body_of, explained, timeout, timeout_of};
 
 /// Maximum size of the body. This is enough for a thousand members.
 const BODY_BYTES_MAX: usize = 64 * 1024;
@@ -27,6 +27,9 @@ struct Wanted {
     peers: BTreeMap<String, String>,
     /// If set, change the membership only if the cluster has these members now, or is changing to them.
     instead_of: Option<Former>,
+    /// Whether to change the membership even if the voters that are present would not be a majority afterwards.
+    #[serde(default)]
+    force: bool,
 }
 
 /// The members that the cluster has according to the caller.
@@ -76,15 +79,32 @@ pub(super) async fn membership(
     let body = body_of(body, BODY_BYTES_MAX, timeout, bad).await?;
     let mut wanted: Wanted = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let former = wanted.instead_of.take().map(|was| Membership::of_voters(was.voters).learners(was.learners));
+    let is_forced = wanted.force;
     let wanted = check(wanted).map_err(bad)?;
     let (voters, learners) = (wanted.voters.clone(), wanted.learners.clone());
     let in_time = node.with_timeout(timeout);
     let at = match former {
+        former if is_forced => in_time.force_membership(former, wanted).await,
         Some(former) => in_time.replace_membership(former, wanted).await,
         None => in_time.change_membership(wanted).await,
     };
     let at = at.map_err(explained(&node))?;
     Ok(HttpResponse::Ok().json(json!({ "index": at.index, "term": at.term, "voters": voters, "learners": learners })))
+}
+
+/// `GET /raft/can-stop?id=2`: 200 if the cluster keeps a majority without that node. Any node accepts the request.
+pub(super) async fn can_stop(http: HttpRequest, Node(node): Node) -> actix_web::Result<HttpResponse> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Parameters {
+        id: u64,
+        timeout_ms: Option<u64>,
+    }
+    let parameters = web::Query::<Parameters>::from_query(http.query_string());
+    let parameters = parameters.map_err(|error| Refusal::of_parameter(&error, "id=NUMBER, timeout_ms=MILLISECONDS"))?;
+    let in_time = node.with_timeout(timeout(parameters.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?);
+    in_time.can_stop(parameters.id.into()).await.map_err(explained(&node))?;
+    Ok(HttpResponse::Ok().json(json!({ "id": parameters.id, "can_stop": true })))
 }
 
 /// Finds mistakes that do not depend on the present membership or leader.

@@ -10,6 +10,7 @@
 //! | `GET /raft/metrics` | the same as numbers, in the text format of Prometheus |
 //! | `GET /raft/events` | everything that happens in this node, as server-sent events with one JSON object each; with `?per_second=N`, about N of them a second at most |
 //! | `POST /raft/membership` `{"voters":[1,2,4],"learners":[5],"peers":{"4":"127.0.0.1:7104"}}` | 200 `{"index":N,"term":N,"voters":[..],"learners":[..]}` once the cluster has these members |
+//! | `GET /raft/can-stop?id=2` | 200 `{"id":2,"can_stop":true}` if the cluster keeps a majority while that node is stopped; otherwise 409 |
 //! | `POST /raft/transfer` `{"to":2}` | 200 `{"leader_id":2,"term":N}` once that node is the leader; `{}` selects any other voter |
 //! | `POST /raft/snapshot` | 200 `{"index":N}` once this node has a durable snapshot of everything that it had applied |
 //! | `GET /raft/backup` | 200 with a [backup](crate::backup): the state at one moment after the request |
@@ -90,6 +91,7 @@ fn add_routes(config: &mut web::ServiceConfig, finder: Finder) {
     };
     let events: Answer = |http, node, _| Box::pin(events::events(http, node));
     let backup: Answer = |http, node, _| Box::pin(backup::backup(http, node));
+    let can_stop: Answer = |http, node, _| Box::pin(membership::can_stop(http, node));
     let read = |path, answer: Answer| shown(path, finder, web::get().to(answer), web::head().to(answer));
     let posted = |path, answer: Answer| posted(path, finder, web::post().to(answer));
     config
@@ -97,6 +99,7 @@ fn add_routes(config: &mut web::ServiceConfig, finder: Finder) {
         .service(read("/health/ready", ready))
         .service(read("/raft/status", status))
         .service(read("/raft/metrics", metrics))
+        .service(read("/raft/can-stop", can_stop))
         .service(shown("/raft/events", finder, web::get().to(events), web::head().to(events::head)))
         .service(fetched("/raft/backup", finder, web::get().to(backup), web::head().to(backup::head)))
         .service(posted("/raft/membership", |http, node, body| Box::pin(membership::membership(http, node, body))))

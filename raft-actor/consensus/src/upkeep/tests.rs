@@ -4,6 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::testing::{Cluster, configuration, id};
+use crate::{Absence, DirectoryId};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -18,11 +19,18 @@ fn waiting(ids: impl IntoIterator<Item = u64>) -> Vec<WaitingServer> {
 /// Returns the state of a leader's membership checks, in which each of the given members has been silent for the given
 /// time.
 fn upkeep(rules: UpkeepRules, absences: &[(u64, Duration)]) -> Upkeep {
-    Upkeep { absences: absences.iter().map(|(n, absence)| (id(*n), *absence)).collect(), ..Upkeep::new(rules) }
+    let silent = absences.iter().filter(|(_, absence)| !absence.is_zero()).map(|(n, _)| (id(*n), Absence::Silent));
+    let presence = Presence { absent: silent.collect(), is_over: true, ..Presence::default() };
+    Upkeep {
+        absences: absences.iter().map(|(n, absence)| (id(*n), *absence)).collect(),
+        presence,
+        ..Upkeep::new(rules)
+    }
 }
 
 const ADDS: UpkeepRules = UpkeepRules { adds_servers: true, replaces_after: None };
 const REPLACES: UpkeepRules = UpkeepRules { adds_servers: false, replaces_after: Some(MINUTE) };
+const BOTH: UpkeepRules = UpkeepRules { adds_servers: true, ..REPLACES };
 
 fn voters_after(upkeep: &Upkeep, voters: &[u64], newcomers: &[u64]) -> Option<BTreeSet<NodeId>> {
     let change = upkeep.change(&configuration(voters.iter().copied()), &waiting(newcomers.iter().copied()));
@@ -61,22 +69,95 @@ fn a_member_with_a_new_disk_is_removed_first_and_added_after_that() {
 }
 
 #[test]
-fn a_change_that_waits_for_a_silent_server_is_called_off() {
-    let with_wish = |voters: &[u64], learners: &[u64]| Configuration {
-        learners: ids(&[4, 5]),
-        wish: Some(Wish { voters: ids(voters), learners: ids(learners) }),
-        ..configuration([1, 2, 3])
+fn full_and_damaged_voters_do_not_count_as_present() {
+    for absence in [Absence::Full, Absence::Damaged] {
+        let mut upkeep = upkeep(ADDS, &[]);
+        upkeep.presence.absent.insert(id(3), absence);
+        assert_eq!(voters_after(&upkeep, &[1, 2, 3], &[4]), None, "{absence:?}");
+    }
+}
+
+#[test]
+fn a_replaced_disk_gets_its_old_role_back() {
+    let with_learner = Configuration { learners: ids(&[4]), ..configuration([1, 2, 3]) };
+    assert_eq!(upkeep(ADDS, &[(4, MINUTE)]).change(&with_learner, &waiting([4])), None, "a learner keeps its place");
+    let after_removal = Upkeep { former_voters: ids(&[9]), ..upkeep(ADDS, &[]) };
+    assert_eq!(voters_after(&after_removal, &[1, 2, 3, 4, 5, 6], &[8, 9]), Some(ids(&[1, 2, 3, 4, 5, 6, 9])));
+    assert_eq!(voters_after(&after_removal, &[1, 2, 3, 4, 5, 6, 7], &[9]), Some(ids(&[1, 2, 3, 4, 5, 6, 7, 9])));
+    assert_eq!(voters_after(&upkeep(BOTH, &[(3, MINUTE)]), &[1, 2, 3], &[3, 4]), Some(ids(&[1, 2])), "not by a spare");
+}
+
+#[test]
+fn a_dead_voter_is_replaced_before_a_server_is_added() {
+    assert_eq!(voters_after(&upkeep(BOTH, &[(5, MINUTE / 2)]), &[1, 2, 3, 4, 5], &[6]), None, "it may be needed");
+    let mut gone = upkeep(BOTH, &[(3, MINUTE)]);
+    assert_eq!(revised(&mut gone, &chosen(&[1, 2, 3, 4]), &[]), Some((ids(&[1, 2, 4]), ids(&[]))));
+}
+
+/// Returns a configuration of the voters 1, 2 and 3 that waits for an operator's change to these voters.
+fn requested(voters: &[u64]) -> Configuration {
+    let (wish, first) = (Wish { voters: ids(voters), learners: ids(&[]) }, configuration([1, 2, 3]));
+    Configuration { learners: &wish.voters - &first.voters, wish: Some(wish), ..first }
+}
+
+/// Like `requested`, for a change that a leader has chosen.
+fn chosen(voters: &[u64]) -> Configuration {
+    let waiting = requested(voters);
+    Configuration { directories: waiting.learners.iter().map(|id| (*id, DirectoryId(7))).collect(), ..waiting }
+}
+
+fn revised(upkeep: &mut Upkeep, now: &Configuration, spares: &[u64]) -> Option<(BTreeSet<NodeId>, BTreeSet<NodeId>)> {
+    let membership = upkeep.revise(now, now.wish.as_ref().expect("a wish"), &waiting(spares.iter().copied()))?;
+    Some((membership.voters, membership.learners))
+}
+
+/// Lets server 4 lack the same entries for this time.
+fn stall(upkeep: &mut Upkeep, time: Duration) {
+    upkeep.attempts.leadership_begins();
+    (0..2).for_each(|_| upkeep.attempts.measure([(id(4), 100)].into_iter(), time));
+}
+
+#[test]
+fn a_server_that_answers_without_progress_is_dropped_and_tried_again_after_others() {
+    let (mut upkeep, addition) = (upkeep(ADDS, &[]), chosen(&[1, 2, 3, 4]));
+    stall(&mut upkeep, PATIENCE_MIN / 2);
+    assert_eq!(revised(&mut upkeep, &addition, &[]), None);
+    stall(&mut upkeep, PATIENCE_MIN);
+    assert_eq!(revised(&mut upkeep, &addition, &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
+    assert_eq!(voters_after(&upkeep, &[1, 2, 3], &[4]), None, "not at once");
+    stall(&mut upkeep, PATIENCE_MIN);
+    assert_eq!(voters_after(&upkeep, &[1, 2, 3], &[4, 5]), Some(ids(&[1, 2, 3, 5])));
+    assert_eq!(voters_after(&upkeep, &[1, 2, 3], &[4]), Some(ids(&[1, 2, 3, 4])));
+    assert_eq!(revised(&mut upkeep, &addition, &[]), None, "the second attempt gets twice the time");
+}
+
+#[test]
+fn only_a_new_record_is_progress() {
+    let mut attempts = Attempts::default();
+    let mut stalled_after = |missing, snapshot_bytes| {
+        attempts.measure([(id(4), missing)].into_iter(), LOOK_EVERY);
+        attempts.snapshot_received(id(4), snapshot_bytes);
+        attempts.stalled(id(4)).as_secs()
     };
-    let called_off = |upkeep: &Upkeep, configuration: &Configuration| {
-        let membership = upkeep.call_off(configuration, configuration.wish.as_ref().expect("a wish"))?;
-        Some((membership.voters, membership.learners))
-    };
-    let silent = upkeep(ADDS, &[(3, 10 * MINUTE), (4, 5 * MINUTE)]);
-    assert_eq!(called_off(&silent, &with_wish(&[1, 2, 3, 4], &[5])), Some((ids(&[1, 2, 3]), ids(&[5]))));
-    assert_eq!(called_off(&silent, &with_wish(&[1, 2, 3, 4, 5], &[])), Some((ids(&[1, 2, 3, 5]), ids(&[]))));
-    let exchanged = called_off(&silent, &with_wish(&[1, 2, 4], &[5]));
-    assert_eq!(exchanged, Some((ids(&[1, 2, 3]), ids(&[5]))), "nothing is left that could replace server 3");
-    assert_eq!(called_off(&silent, &with_wish(&[1, 2, 3, 5], &[4])), None, "server 3 is a voter, and 4 shall be none");
+    let seen = [(100, 0), (110, 5), (120, 9), (130, 2), (140, 9), (50, 0), (70, 0), (60, 0)];
+    assert_eq!(seen.map(|(missing, bytes)| stalled_after(missing, bytes)), [0, 0, 0, 1, 2, 0, 1, 2]);
+}
+
+#[test]
+fn an_operators_change_has_five_minutes_unless_a_voter_has_to_be_replaced() {
+    let (mut upkeep, addition) = (upkeep(REPLACES, &[(3, MINUTE)]), requested(&[1, 2, 3, 4, 5]));
+    stall(&mut upkeep, MINUTE);
+    assert_eq!(revised(&mut upkeep, &addition, &[]), None);
+    assert_eq!(revised(&mut upkeep, &addition, &[6]), Some((ids(&[1, 2, 3, 5]), ids(&[]))));
+    stall(&mut upkeep, PATIENCE_MAX);
+    assert_eq!(revised(&mut upkeep, &requested(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
+}
+
+#[test]
+fn an_automatic_replacement_ends_when_the_voter_returns_and_an_operators_goes_on() {
+    assert_eq!(revised(&mut upkeep(REPLACES, &[(3, MINUTE)]), &chosen(&[1, 2, 4]), &[]), None);
+    assert_eq!(revised(&mut upkeep(REPLACES, &[]), &chosen(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
+    assert_eq!(revised(&mut upkeep(REPLACES, &[]), &requested(&[1, 2, 4]), &[]), None);
 }
 
 /// Runs the cluster for `time`, and asks its leader once per interval whether the membership should change.

@@ -12,6 +12,7 @@ mod full_disks;
 mod leases;
 mod losses;
 mod membership;
+mod presence;
 mod reads;
 mod repair;
 mod replication;

@@ -27,6 +27,8 @@ quietly deliver
 quietly deliver
 quietly deliver
 quietly deliver
+quietly deliver
+quietly deliver
 quietly deliver n2 -> n3
 crash n2
 drop

@@ -3,24 +3,43 @@
 //! 1. The leader receives a request, and appends the first configuration of the change. That configuration takes effect
 //!    at once ([`Leader::change_membership`]).
 //! 2. Once it is committed, the current leader continues the change without another request, even if an earlier leader
-//!    began it. When the future voters have caught up, it appends the joint configuration, and after that the last one
-//!    ([`Leader::continue_change`]).
+//!    began it. When the future voters have caught up, and enough voters are present (`presence`), it appends the joint
+//!    configuration, and after that the last one ([`Leader::continue_change`]).
 //! 3. A leader that is not in the last configuration replicates and commits it without counting itself, and then steps
 //!    down (dissertation 4.2.2).
 //!
 //! A server that is not in the latest configuration of the leader's log no longer counts (dissertation 4.2.3).
 //! `removed_members` describes how it learns of its removal.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::{Leader, Next, Peer};
 use crate::catch_up::CatchUp;
 use crate::progress::Progress;
 use crate::shared::Shared;
 use crate::{
-    Configuration, Effect, Effects, Entries, Entry, LogIndex, LogPosition, Membership, MembershipRefusal, NodeId,
-    Payload, ProposalId, Round, membership,
+    ChangeOrigin, Configuration, Effect, Effects, Entries, Entry, LogIndex, LogPosition, Membership, MembershipRefusal,
+    NodeId, Payload, PresenceCheck, ProposalId, Round, membership,
 };
 
+/// What a leader remembers about a membership change besides its log.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Change {
+    /// The source of the next request.
+    origin: ChangeOrigin,
+    /// The voters of the waiting change, if it was forced.
+    forced: Option<BTreeSet<NodeId>>,
+    /// How well each future voter keeps up with the log.
+    catching_up: BTreeMap<NodeId, CatchUp>,
+    /// The check that began when all future voters had caught up.
+    check: Option<PresenceCheck>,
+}
+
 impl Leader {
+    pub(crate) fn set_change_origin(&mut self, origin: ChangeOrigin) {
+        self.change.origin = origin;
+    }
+
     /// Begins a membership change, or refuses it with the reason.
     pub(crate) fn change_membership(
         &mut self,
@@ -29,12 +48,22 @@ impl Leader {
         wanted: Membership,
         effects: &mut Effects,
     ) {
-        let outcome = self.next_configuration(shared, wanted);
+        let (origin, voters) = (std::mem::take(&mut self.change.origin), wanted.voters.clone());
+        let outcome = self.next_configuration(shared, wanted, origin);
         let outcome = outcome.map(|configuration| self.append_configuration(shared, configuration, effects));
+        // A change that is already waiting may be forced by a second request.
+        if origin == ChangeOrigin::Forced && *shared.log().configuration().next_voters() == voters {
+            self.change.forced = Some(voters);
+        }
         effects.push(Effect::MembershipChange { id, outcome });
     }
 
-    fn next_configuration(&self, shared: &Shared, wanted: Membership) -> Result<Configuration, MembershipRefusal> {
+    fn next_configuration(
+        &self,
+        shared: &Shared,
+        wanted: Membership,
+        origin: ChangeOrigin,
+    ) -> Result<Configuration, MembershipRefusal> {
         if shared.transfer.is_some() {
             // A leader that is handing over its leadership appends nothing (dissertation 3.10).
             return Err(MembershipRefusal::HandingOver);
@@ -50,19 +79,28 @@ impl Leader {
         if index > shared.commit() || current.is_joint() {
             return Err(MembershipRefusal::InProgress);
         }
-        membership::enter(current, wanted, &shared.directories, |id| self.has_caught_up(shared, id))
+        // If the change to these voters is already waiting, only `continue_change` gives them their votes, after its
+        // check.
+        let is_waiting = current.wish.is_some() && *current.next_voters() == wanted.voters;
+        let is_ready = |id| !is_waiting && self.has_caught_up(shared, id);
+        let mut next = membership::enter(current, wanted, &shared.directories, is_ready)?;
+        if next.wish.is_some() && !is_waiting {
+            mark_origin(&mut next, origin, shared);
+        }
+        Ok(next)
     }
 
     /// Returns whether a peer may become a voter (dissertation 4.2.1). It must durably hold the latest configuration.
     /// It may lack no more entries than can be in flight to it, and if it lacks any, it must keep up with the log. So
     /// it can vote, and commits do not wait long for it.
-    fn has_caught_up(&self, shared: &Shared, id: NodeId) -> bool {
+    pub(super) fn has_caught_up(&self, shared: &Shared, id: NodeId) -> bool {
         let (configured_at, _) = shared.log().configuration_entry();
         let (last, timeout) = (shared.log().last().index, shared.settings.election_timeout_min());
         self.progress(id).map(Progress::matched).is_some_and(|matched| {
             let missing_bytes = shared.log().bytes_between(matched, last);
             let is_in_log = matched >= shared.log().base().index;
-            let keeps_up = || self.catching_up.get(&id).is_some_and(|rounds| rounds.keeps_up(shared.now, timeout));
+            let keeps_up =
+                || self.change.catching_up.get(&id).is_some_and(|rounds| rounds.keeps_up(shared.now, timeout));
             is_in_log
                 && matched >= configured_at.max(self.noop)
                 && missing_bytes <= shared.settings.inflight_bytes_max
@@ -77,17 +115,47 @@ impl Leader {
         let (last, timeout) = (shared.log().last().index, shared.settings.election_timeout_min());
         for id in wish.voters.difference(&configuration.voters) {
             let matched = self.progress(*id).map_or(LogIndex::ZERO, Progress::matched);
-            let rounds = self.catching_up.entry(*id).or_insert_with(|| CatchUp::begin(last, shared.now));
+            let rounds = self.change.catching_up.entry(*id).or_insert_with(|| CatchUp::begin(last, shared.now));
             rounds.reached(matched, last, shared.now, timeout);
         }
+    }
+
+    /// Returns the joint configuration, if all future voters have caught up and enough voters are present.
+    fn promotion(&mut self, shared: &mut Shared, effects: &mut Effects) -> Option<Configuration> {
+        self.measure_rounds(shared);
+        // Take the check out, so that its answers are not used later if a future voter has fallen behind.
+        let check = self.change.check.take();
+        let current = shared.log().configuration();
+        let next = membership::granted(current, &shared.directories, |id| self.has_caught_up(shared, id))?;
+        if self.change.forced.is_some() {
+            return Some(next);
+        }
+        let Some(check) = check else {
+            self.change.check = Some(self.begin_presence_check(shared, shared.now));
+            self.send_heartbeats(shared, effects);
+            return None;
+        };
+        let presence = self.presence(shared, &check, shared.now);
+        let origin = if current.waits_automatically() { ChangeOrigin::Automatic } else { ChangeOrigin::Operator };
+        // The voter that is to be replaced may have returned since `Upkeep` last looked.
+        let are_gone = current.voters.difference(&next.voters).all(|id| presence.is_silent(*id));
+        let is_wanted = origin == ChangeOrigin::Operator || are_gone;
+        if is_wanted && presence.allows_change(current, &next.voters, origin) == Some(Ok(())) {
+            return Some(next);
+        }
+        self.change.check = Some(check).filter(|check| shared.now < check.deadline());
+        None
     }
 
     /// Restarts replication to a peer that has come back with a different disk. What it acknowledged before no longer
     /// counts.
     pub(crate) fn met_with_other_directory(&mut self, peer: NodeId) {
+        self.forget_removed(peer);
         let last_round = self.rounds.last();
         if let Some(progress) = self.addressee_mut(peer) {
             progress.replaced(last_round);
+            // Send entries only after an answer that counts. A new disk under a voter's id has to stay empty.
+            progress.unreachable(last_round);
         }
     }
 
@@ -106,8 +174,7 @@ impl Leader {
             // End the joint configuration even if an earlier leader wrote it, because that leader may be gone.
             membership::leave(configuration)
         } else if is_voter {
-            self.measure_rounds(shared);
-            membership::granted(configuration, &shared.directories, |id| self.has_caught_up(shared, id))
+            self.promotion(shared, effects)
         } else {
             None
         };
@@ -142,9 +209,23 @@ impl Leader {
         let mut known = std::mem::take(&mut self.peers);
         self.take_removed(shared, &mut known);
         self.peers = peers(shared, known, before, self.rounds.last());
-        self.has_wish = shared.log().configuration().wish.is_some();
-        self.catching_up.clear();
+        let wish = shared.log().configuration().wish.as_ref();
+        self.has_wish = wish.is_some();
+        let forced = self.change.forced.take().filter(|voters| wish.is_some_and(|wish| wish.voters == *voters));
+        self.change = Change { forced, ..Change::default() };
         position
+    }
+}
+
+/// Records in a configuration that waits for future voters whether a leader has chosen them by itself; see
+/// [`Configuration::waits_automatically`].
+fn mark_origin(waiting: &mut Configuration, origin: ChangeOrigin, shared: &Shared) {
+    let mut future = Configuration { voters_outgoing: waiting.voters.clone(), ..Configuration::default() };
+    future.voters.extend(waiting.future_voters());
+    waiting.directories.retain(|id, _| !future.voters.contains(id));
+    if origin == ChangeOrigin::Automatic {
+        shared.directories.record(&mut future);
+        waiting.directories.extend(future.directories);
     }
 }
 

@@ -10,6 +10,8 @@
 //! - With each heartbeat it sends a *removal notice*: an AppendEntries without entries, right after the configuration.
 //!   If the configuration was lost, the notice fails the log check, and the leader finds out where to continue (§5.3).
 //!
+//! Another disk under the id of a removed member gets none of this: it was never a member, and waits to become one.
+//!
 //! Safety does not depend on these messages. A removed member that is unreachable during that time, or that would need
 //! a snapshot, does not learn of its removal. It cannot disturb the cluster: pre-vote stops it, and members that hear a
 //! leader ignore it (dissertation 4.2.3). The operator who removed it may switch it off.
@@ -57,9 +59,16 @@ pub(super) fn removed_by_predecessors(shared: &Shared, last: LogIndex) -> Vec<Re
     let log = shared.log();
     let (removed_by, configuration) = (log.configured_at(), log.configuration());
     let members = log.members_from(shared.commit()).into_iter();
-    let removed = members.filter(|id| *id != shared.id && !configuration.is_member(*id));
+    let removed =
+        members.filter(|id| *id != shared.id && !configuration.is_member(*id) && !has_other_disk(shared, *id));
     let peer = |id| Peer { id, progress: Progress::new(last, Round::ZERO, shared.now) };
     removed.map(|id| RemovedMember::new(peer(id), removed_by)).collect()
+}
+
+/// Returns whether a server was last met with another disk than it had in the committed configuration.
+fn has_other_disk(shared: &Shared, id: NodeId) -> bool {
+    let committed = shared.log().configuration_through(shared.commit());
+    committed.is_some_and(|committed| shared.directories.is_other(id, committed))
 }
 
 impl Leader {
@@ -72,6 +81,11 @@ impl Leader {
         self.removed.iter_mut().find(|member| member.peer.id == id).map(|member| &mut member.peer.progress)
     }
 
+    /// Stops notifying a removed member, because another disk answers under its id.
+    pub(super) fn forget_removed(&mut self, id: NodeId) {
+        self.removed.retain(|member| member.peer.id != id);
+    }
+
     /// Moves the peers that are not in the latest configuration from `known` to the removed members.
     pub(super) fn take_removed(&mut self, shared: &Shared, known: &mut Vec<Peer>) {
         let (removed_by, configuration) = (shared.log().configured_at(), shared.log().configuration());
@@ -79,6 +93,7 @@ impl Leader {
         // to its earlier membership.
         self.removed.retain(|member| !configuration.is_member(member.peer.id));
         let removed = known.extract_if(.., |peer| !configuration.is_member(peer.id));
+        let removed = removed.filter(|peer| !has_other_disk(shared, peer.id));
         self.removed.extend(removed.map(|peer| RemovedMember::new(peer, removed_by)));
     }
 

@@ -1,0 +1,65 @@
+//! Tests of the rule that the present voters must remain a majority.
+
+use super::Absence::{Behind, Damaged, Full, Silent};
+use super::ChangeOrigin::{Automatic, Forced, Operator};
+use super::*;
+use crate::testing::{configuration, id};
+
+fn found(absent: &[(u64, Absence)]) -> Presence {
+    let absent = absent.iter().map(|(n, absence)| (id(*n), *absence)).collect();
+    Presence { absent, caught_up: BTreeSet::new(), is_over: true }
+}
+
+fn allows(presence: &Presence, from: &[u64], to: &[u64], origin: ChangeOrigin) -> Option<bool> {
+    let (from, to) = (configuration(from.iter().copied()), configuration(to.iter().copied()));
+    presence.allows_change(&from, &to.voters, origin).map(|outcome| outcome.is_ok())
+}
+
+#[test]
+fn a_healthy_voter_stays_while_another_one_is_absent_for_any_reason() {
+    for absence in [Silent, Damaged, Full, Behind] {
+        let presence = found(&[(3, absence)]);
+        assert_eq!(allows(&presence, &[1, 2, 3], &[1, 3], Operator), Some(false), "{absence:?}");
+        assert_eq!(allows(&presence, &[1, 2, 3], &[2, 3], Operator), Some(false), "{absence:?}");
+        assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2], Operator), Some(true), "{absence:?}");
+        assert_eq!(allows(&presence, &[1, 2, 3], &[1, 3], Forced), Some(true), "{absence:?}");
+        let may_stop = |n| presence.allows_stop([&configuration(1..=3)], id(n)).map(|outcome| outcome.is_ok());
+        assert_eq!([1, 2, 3].map(may_stop), [Some(false), Some(false), Some(true)], "{absence:?}");
+    }
+}
+
+#[test]
+fn a_refusal_waits_for_late_answers_and_a_permission_does_not() {
+    let presence = Presence { is_over: false, ..found(&[(3, Silent)]) };
+    assert_eq!(allows(&presence, &[1, 2, 3], &[1, 3], Operator), None);
+    assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2], Operator), Some(true));
+}
+
+#[test]
+fn a_future_voter_counts_for_an_operator_unless_it_is_silent_and_would_get_its_vote_at_once() {
+    let mut presence = found(&[(3, Silent), (4, Silent)]);
+    assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2, 3, 4], Operator), Some(true), "it is checked again");
+    assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2, 3, 4], Automatic), Some(false));
+    assert_eq!(allows(&presence, &[1], &[1, 2], Automatic), Some(true));
+    presence.caught_up.insert(id(4));
+    assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2, 3, 4], Operator), Some(false));
+}
+
+#[test]
+fn an_operator_changes_the_members_of_a_group_whose_majority_is_full() {
+    let presence = found(&[(2, Full), (3, Full)]);
+    assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2, 3, 4], Operator), Some(true));
+    assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2], Operator), Some(true));
+    assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2], Automatic), Some(false));
+    assert_eq!(allows(&found(&[(2, Full), (3, Silent)]), &[1, 2, 3], &[1, 3], Operator), Some(false));
+}
+
+#[test]
+fn a_stop_needs_a_majority_of_both_sets_of_a_joint_configuration() {
+    let joint = Configuration { voters_outgoing: configuration(1..=3).voters, ..configuration([1, 2, 4]) };
+    let outcome = found(&[(3, Silent)]).allows_stop([&joint], id(2)).expect("decided");
+    let reason = outcome.expect_err("the old voters need node 2").to_string();
+    assert_eq!(reason, "1 of the voters 1, 2, 3 would be left, and a majority is 2; node 3 does not answer");
+    assert_eq!(found(&[(3, Silent)]).allows_stop([&joint], id(4)), Some(Ok(())));
+    assert!(matches!(found(&[]).allows_stop([&configuration([1])], id(1)), Some(Err(_))), "the only voter");
+}

@@ -1,0 +1,32 @@
+//! Lets a leader's node find out whether the group can do without some voters.
+
+use super::Raft;
+use crate::role::RoleState;
+use crate::{ChangeOrigin, Presence, PresenceCheck, Time};
+
+impl Raft {
+    /// Begins to find out which members are present, if this member leads. The check needs answers to messages that are
+    /// sent from now on. [`Input::Read`](crate::Input::Read) sends such messages at once, also in a quiescent group.
+    ///
+    /// [`Input::ChangeMembership`](crate::Input::ChangeMembership) is answered in the same step, so it cannot wait for
+    /// answers. Pass it only once [`Presence::allows_change`] agrees. If the change then waits for future voters, the
+    /// core checks again by itself before they get their votes.
+    pub fn begin_presence_check(&self, now: Time) -> Option<PresenceCheck> {
+        let RoleState::Leader(leader) = &self.role else { return None };
+        Some(leader.begin_presence_check(&self.shared, now))
+    }
+
+    /// Returns what a check has found by `now`, or `None` if the leadership in which it began has ended.
+    pub fn presence(&self, check: &PresenceCheck, now: Time) -> Option<Presence> {
+        let RoleState::Leader(leader) = &self.role else { return None };
+        (check.term == self.term()).then(|| leader.presence(&self.shared, check, now))
+    }
+
+    /// Sets the source of the next [`Input::ChangeMembership`](crate::Input::ChangeMembership), which is
+    /// [`ChangeOrigin::Operator`] otherwise. Only this leader remembers that a change is forced.
+    pub fn set_change_origin(&mut self, origin: ChangeOrigin) {
+        if let RoleState::Leader(leader) = &mut self.role {
+            leader.set_change_origin(origin);
+        }
+    }
+}

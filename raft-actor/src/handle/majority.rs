@@ -1,0 +1,106 @@
+//! Asks whether the group can do without a node, and changes its members although it cannot.
+
+use raft_consensus::{ChangeOrigin, LogPosition, Membership, NodeId, Shortfall};
+
+use super::membership::Purpose;
+use super::{MembershipError, RaftAdmin, StopReason};
+
+/// The reason why a node should not be stopped now.
+#[derive(Debug, Clone, thiserror::Error)]
+#[non_exhaustive]
+pub enum CanStopError {
+    /// The other voters that are present are no majority.
+    #[error("do not stop node {node} now: {shortfall}")]
+    #[non_exhaustive]
+    MajorityAtRisk {
+        /// The node that was to be stopped.
+        node: NodeId,
+        /// The voters, and why too few of them count.
+        shortfall: Shortfall,
+    },
+    /// The group has no such member. This is an error, so that a wrong number does not pass for a permission.
+    #[error("node {node} is no member of the cluster; check the number. A node that was removed can always be stopped")]
+    #[non_exhaustive]
+    NotMember {
+        /// The node that was to be stopped.
+        node: NodeId,
+    },
+    /// No leader could be found before the deadline.
+    #[error("no leader can say whether the node is needed; stop nothing until there is one, or ask another member")]
+    #[non_exhaustive]
+    NoLeader {
+        /// The leader, as far as this node knows.
+        leader: Option<NodeId>,
+    },
+    /// The leader has not answered before the deadline, or runs a build that does not know the question.
+    #[error(
+        "the leader has not said whether the node is needed; ask again. A leader with an older build cannot say it"
+    )]
+    #[non_exhaustive]
+    NoAnswer {},
+    /// The node that received the question has stopped.
+    #[error("this node stopped: {reason}")]
+    #[non_exhaustive]
+    NodeStopped {
+        /// The reason why it stopped.
+        reason: StopReason,
+    },
+}
+
+impl RaftAdmin {
+    /// Asks whether the group keeps a majority if `node` is stopped now. Any member accepts the question.
+    ///
+    /// The leader asks all members. A voter counts if it answers, holds all committed entries, and has neither a full
+    /// nor a damaged disk. A refusal can take an election timeout. The answer reserves nothing, so stop one node at a
+    /// time. On a host with several groups, ask each of them.
+    ///
+    /// # Errors
+    /// If stopping the node is not safe, or not known to be.
+    ///
+    /// ```
+    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # #[actix_rt::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = LocalCluster::<Counter>::start(3).await?;
+    /// let admin = cluster.node(1).admin();
+    /// admin.can_stop(3.into()).await?;
+    /// cluster.node(3).admin().shutdown().await;
+    /// assert!(admin.can_stop(2.into()).await.is_err());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn can_stop(&self, node: NodeId) -> impl Future<Output = Result<(), CanStopError>> + Send + use<> {
+        let answer = self.ask_for_members(Membership::default(), None, Purpose::AskToStop(node));
+        async move {
+            answer.await.map(drop).map_err(|error| match error {
+                MembershipError::MajorityAtRisk { shortfall } => CanStopError::MajorityAtRisk { node, shortfall },
+                MembershipError::Outdated {} => CanStopError::NotMember { node },
+                MembershipError::NoLeader { leader, .. } => CanStopError::NoLeader { leader },
+                MembershipError::NodeStopped { reason, .. } => CanStopError::NodeStopped { reason },
+                MembershipError::Invalid(_)
+                | MembershipError::BadAddress { .. }
+                | MembershipError::InProgress {}
+                | MembershipError::Superseded {}
+                | MembershipError::NotCaughtUp { .. }
+                | MembershipError::TimedOut { .. }
+                | MembershipError::Unknown {} => CanStopError::NoAnswer {},
+            })
+        }
+    }
+
+    /// Like [`change_membership`](Self::change_membership), or with `former` like
+    /// [`replace_membership`](Self::replace_membership), but also if the voters that are present would not be a majority
+    /// afterwards. **The group then stands still until enough voters are back**, and the change cannot be withdrawn.
+    ///
+    /// If the leader changes while new voters catch up, the next one checks the majority again. Repeat the call then.
+    ///
+    /// # Errors
+    /// Those of `replace_membership`, except [`MembershipError::MajorityAtRisk`].
+    pub fn force_membership(
+        &self,
+        former: Option<Membership>,
+        membership: Membership,
+    ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
+        self.ask_for_members(membership, former, Purpose::Change(ChangeOrigin::Forced))
+    }
+}
