@@ -87,6 +87,13 @@ impl Configuration {
         self.next_voters().difference(&self.voters).copied()
     }
 
+    /// Returns the members that have got their places: all but the future voters, whose addition may be called off.
+    pub fn placed_members(&self) -> BTreeSet<NodeId> {
+        let mut placed = self.members();
+        placed.retain(|member| self.future_voters().all(|future| future != *member));
+        placed
+    }
+
     /// Returns whether this configuration waits for future voters that a leader has chosen by itself. Only then does it
     /// record their disks before they have a vote. Such a record binds nothing. It lets the next leader tell an automatic
     /// replacement, which ends when the voter returns, from an operator's, in a form that earlier versions keep.

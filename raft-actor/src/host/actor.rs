@@ -189,7 +189,7 @@ impl Handler<MembersChanged> for HostActor {
 
     fn handle(&mut self, changed: MembersChanged, _: &mut Context<Self>) {
         let replaced = self.inbound.gate.follow(&changed);
-        self.inbound.newcomers.follow(changed.group, &changed.members);
+        self.inbound.newcomers.follow(changed.group, &changed.members, &changed.placed);
         if let Some(outbound) = &self.outbound {
             for peer in replaced {
                 // This node id was used with two disks. The host that is connected may have the wrong disk, and the

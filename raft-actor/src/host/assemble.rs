@@ -158,6 +158,7 @@ fn find_groups(opened: &mut Opened, only_group: Option<GroupId>, gate: &Gate) ->
             latest: log.configured_at().index,
             voters: &latest.voters | &latest.voters_outgoing,
             learners: latest.learners.clone(),
+            placed: latest.placed_members(),
             directories: latest.directories.clone(),
             // The transport gets the addresses later, when it starts.
             addresses: BTreeMap::new(),

@@ -258,7 +258,7 @@ impl Gate {
     /// Returns the hosts that must introduce themselves again: those whose disk would now be judged differently, and
     /// those that have left and returned, because they may still use their old connection.
     pub(crate) fn follow(&self, changed: &MembersChanged) -> BTreeSet<NodeId> {
-        let MembersChanged { group, committed, left, members, latest, voters, learners, directories, addresses: _ } =
+        let MembersChanged { group, committed, left, members, latest, voters, learners, placed, directories, addresses: _ } =
             changed;
         let (own, mut state) = (self.hello.node, self.state());
         let (voters, learners, is_committed) = (voters.clone(), learners.clone(), committed >= latest);
@@ -304,7 +304,9 @@ impl Gate {
                  from the cluster and added again since, it gets its vote back when it has caught up; if not, do so \
                  now: until then it neither votes nor counts");
         }
-        if (state.identity.peers != before || !gone.is_empty()) && !state.closed {
+        let is_ours = !changed.voters.contains(&own) || directories.get(&own) == Some(&self.hello.directory);
+        let has_got_place = placed.contains(&own) && is_ours && state.origin.waiting.remove(group);
+        if (state.identity.peers != before || has_got_place || !gone.is_empty()) && !state.closed {
             // Continue despite an error: the membership change applies in memory, and after a restart the host reads it
             // from the log again.
             state.store_or_log("record the members on its disk");
@@ -321,8 +323,9 @@ impl Gate {
             let is_recorded = members.directories.contains_key(node);
             members.voters.contains(node) && !names_us(members) && (is_recorded || state.has_joined(*group))
         };
-        let waiting =
-            state.groups.iter().filter(|(group, members)| members.all.is_empty() || has_former_vote(group, members));
+        let waiting = state.groups.iter().filter(|(group, members)| {
+            members.all.is_empty() || state.origin.waiting.contains(group) || has_former_vote(group, members)
+        });
         let joining = collect(waiting.map(|(group, _)| *group).take(Credentials::GROUPS_MAX));
         let named = state.groups.iter().filter(|(_, members)| names_us(members));
         let configured = collect(named.map(|(group, members)| (*group, members.latest)).take(Credentials::GROUPS_MAX));
@@ -371,17 +374,8 @@ impl Gate {
         // does no harm.
         state.identity.configured.remove(&group);
         state.origin.joined.remove(&group);
+        state.origin.waiting.remove(&group);
         state.origin.bound.remove(&group);
-    }
-
-    /// Returns those of these groups of which a host is no member, as far as this host knows.
-    pub(crate) fn groups_without(&self, node: NodeId, groups: &BTreeSet<GroupId>) -> BTreeSet<GroupId> {
-        if groups.is_empty() {
-            return BTreeSet::new();
-        }
-        let state = self.state();
-        let is_member = |group: &GroupId| state.groups.get(group).is_some_and(|members| members.all.contains(&node));
-        collect(groups.iter().copied().filter(|group| !is_member(group)))
     }
 
     /// Returns the other members of all groups on this host.

@@ -251,8 +251,7 @@ impl HostInbound {
             for (group, node) in self.groups.entries() {
                 node.do_send(self.gate.meeting(group, hello.node, hello.directory));
             }
-            let joining = self.gate.groups_without(hello.node, &credentials.joining);
-            if let Some(meet) = self.newcomers.admitted(hello, joining) {
+            if let Some(meet) = self.newcomers.admitted(hello, credentials.joining.clone()) {
                 self.tell_host(meet);
             }
         }

@@ -4,7 +4,10 @@
 //! then connects to it in return. So it knows whether the newcomer can be reached at its address, as the group's leader
 //! will have to, and it notices when the newcomer's process ends.
 //!
-//! A member whose disk was replaced joins under its old id. It is refused, because the member with that id had another
+//! A host waits until it has got its place in the group. While it catches up for a vote it is not listed, but it is
+//! remembered, because its addition may be called off.
+//!
+//! A voter whose disk was replaced joins under its old id. It is refused, because the member with that id had another
 //! disk. It counts as waiting all the same, unless the old disk answers: then it is a second process with the same id,
 //! started by mistake. For the same reason this host does not connect to the address that such a process names. The
 //! connection to the member with the old disk could be lost to it.
@@ -18,6 +21,7 @@ use litemap::LiteMap;
 use raft_consensus::{GroupId, NodeId, Time};
 
 use super::actor::HostActor;
+use crate::collect::collect;
 use crate::handle::JoiningNode;
 use crate::transport::{DirectoryId, Hello};
 
@@ -35,6 +39,15 @@ struct State {
     waiting: LiteMap<NodeId, Newcomer>,
     /// The hosts that this one is connected to, each with the id of its data directory.
     reached: BTreeMap<NodeId, DirectoryId>,
+    /// The members of each group, each with whether it has got its place.
+    members: LiteMap<GroupId, BTreeMap<NodeId, bool>>,
+}
+
+impl State {
+    /// Returns whether a host has got its place in a group, or `None` if it is no member.
+    fn is_placed(&self, group: GroupId, node: NodeId) -> Option<bool> {
+        self.members.get(&group)?.get(&node).copied()
+    }
 }
 
 #[derive(Debug)]
@@ -54,10 +67,14 @@ impl Newcomers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records an admitted host that is not yet a member of the groups that it is `joining`. If it waits for any group,
-    /// returns the message that makes this host connect to it.
-    pub(super) fn admitted(&self, hello: &Hello, joining: BTreeSet<GroupId>) -> Option<MeetNewcomer> {
-        let is_known = self.introduced(hello, joining, None);
+    /// Records an admitted host, and the groups that it says it is `joining`. If it is no member of one of them, returns
+    /// the message that makes this host connect to it.
+    pub(super) fn admitted(&self, hello: &Hello, mut joining: BTreeSet<GroupId>) -> Option<MeetNewcomer> {
+        let state = self.state();
+        joining.retain(|group| state.is_placed(*group, hello.node) != Some(true));
+        let is_outside = joining.iter().any(|group| state.is_placed(*group, hello.node).is_none());
+        drop(state);
+        let is_known = self.introduced(hello, joining, None) && is_outside;
         is_known.then(|| MeetNewcomer { peer: hello.node, address: hello.address.clone() })
     }
 
@@ -101,11 +118,13 @@ impl Newcomers {
         is_newcomer && state.waiting.remove(&peer).is_some()
     }
 
-    /// The members of a group have changed. Newcomers that became members no longer wait.
-    pub(super) fn follow(&self, group: GroupId, members: &BTreeSet<NodeId>) {
-        let waiting = &mut self.state().waiting;
+    /// The members of a group have changed. Newcomers that have got their places no longer wait.
+    pub(super) fn follow(&self, group: GroupId, members: &BTreeSet<NodeId>, placed: &BTreeSet<NodeId>) {
+        let mut state = self.state();
+        state.members.insert(group, collect(members.iter().map(|member| (*member, placed.contains(member)))));
+        let waiting = &mut state.waiting;
         for (node, newcomer) in waiting.iter_mut() {
-            if newcomer.refused_at.is_none() && members.contains(node) {
+            if newcomer.refused_at.is_none() && placed.contains(node) {
                 newcomer.groups.remove(&group);
             }
         }
@@ -119,7 +138,7 @@ impl Newcomers {
             let reached = state.reached.get(node);
             let is_reached = reached == Some(&newcomer.directory);
             let counts = match newcomer.refused_at {
-                None => true,
+                None => state.is_placed(group, *node).is_none(),
                 Some(at) => now.since(at) < REFUSED_FOR_MAX && (is_reached || reached.is_none()),
             };
             let has_other_disk = newcomer.refused_at.is_some();
@@ -197,7 +216,13 @@ mod tests {
         newcomers.reached(&hello(4, 4));
         newcomers.reached(&hello(5, 55));
         assert_eq!(waiting(&newcomers), [(4, true), (5, false)], "another process answers as node 5");
-        newcomers.follow(GROUP, &[1.into(), 4.into()].into());
+        let (without, with) = ([1.into()].into(), [1.into(), 4.into()].into());
+        newcomers.follow(GROUP, &with, &without);
+        assert_eq!(waiting(&newcomers), [(5, false)], "node 4 catches up");
+        newcomers.follow(GROUP, &without, &without);
+        assert_eq!(waiting(&newcomers), [(4, true), (5, false)], "its addition was called off");
+        newcomers.follow(GROUP, &with, &with);
+        newcomers.follow(GROUP, &without, &without);
         assert_eq!(waiting(&newcomers), [(5, false)]);
         assert!(newcomers.gone(5.into()) && !newcomers.gone(5.into()));
         assert_eq!(waiting(&newcomers), []);
@@ -227,7 +252,8 @@ mod tests {
         newcomers.reached(&hello(3, 33));
         newcomers.refused(&hello(3, 34), [GROUP].into(), Time::ZERO);
         assert_eq!(waits_at(1), None, "the old disk answers");
-        newcomers.follow(GROUP, &[1.into(), 3.into()].into());
+        let members = [1.into(), 3.into()].into();
+        newcomers.follow(GROUP, &members, &members);
         newcomers.lost(3.into());
         assert_eq!(waits_at(1), Some(true));
         assert_eq!(waits_at(11), None, "its process has probably ended");

@@ -87,6 +87,9 @@ pub(crate) struct Origin {
     pub(crate) stopped_by: Option<NodeId>,
     /// The groups that this directory has joined instead of founding them.
     pub(crate) joined: BTreeSet<GroupId>,
+    /// The joined groups in which no configuration has given this directory a place yet. It waits to be added to them
+    /// even if it has a part of their logs, from an addition that was called off.
+    pub(crate) waiting: BTreeSet<GroupId>,
     /// For each group, the directories to which it has bound members whose directory in [`Identity::peers`] has been
     /// replaced since.
     pub(crate) bound: BTreeMap<GroupId, BTreeMap<NodeId, DirectoryId>>,

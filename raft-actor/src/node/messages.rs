@@ -132,6 +132,9 @@ pub(crate) struct MembersChanged {
     pub(crate) voters: BTreeSet<NodeId>,
     /// The learners of the latest configuration.
     pub(crate) learners: BTreeSet<NodeId>,
+    /// The members of the latest configuration that have got their places: all but the future voters, whose addition
+    /// may still be called off.
+    pub(crate) placed: BTreeSet<NodeId>,
     /// The ids of the members' data directories, as recorded in the latest configuration.
     pub(crate) directories: BTreeMap<NodeId, DirectoryId>,
     /// The addresses of the members in the latest configuration.

@@ -90,7 +90,8 @@ impl Peers {
         let (committed, latest) = (self.committed, configured_at.index);
         let voters = &configuration.voters | &configuration.voters_outgoing;
         let learners = configuration.learners.clone();
-        Some(MembersChanged { group, committed, left, members, latest, voters, learners, directories, addresses })
+        let placed = configuration.placed_members();
+        Some(MembersChanged { group, committed, left, members, latest, voters, learners, placed, directories, addresses })
     }
 
     /// Returns the members that were removed by configurations committed since the last call. They may have been added

@@ -208,7 +208,8 @@ impl Gate {
     /// Records that a group starts with an empty log, so that this directory is not among its founders.
     pub(crate) fn joins(&self, group: GroupId) {
         let mut state = self.state();
-        if !state.is_first_directory() && state.origin.joined.insert(group) {
+        let has_joined = !state.is_first_directory() && state.origin.joined.insert(group);
+        if state.origin.waiting.insert(group) || has_joined {
             // Continue despite an error: a disk that cannot take this takes no entries either, so the next start tries again.
             state.store_or_log("record on its disk that it joins a group");
         }

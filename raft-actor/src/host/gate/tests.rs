@@ -136,8 +136,6 @@ fn a_host_says_what_it_waits_for_until_it_has_a_log() {
     assert_eq!(gate.presents(), Credentials { joining: [GROUP].into(), ..NOTHING });
     gate.follow(&recorded(5, &[2, 3], &[]));
     assert_eq!(gate.presents(), NOTHING, "it may have been removed again, which must last");
-    assert_eq!(gate.groups_without(4.into(), &[GROUP].into()), [GROUP].into());
-    assert_eq!(gate.groups_without(3.into(), &[GROUP].into()), [].into());
 }
 
 #[test]
@@ -212,6 +210,7 @@ fn members(committed: u64, left: &[u64], members: &[u64]) -> MembersChanged {
         latest: LogIndex::new(committed),
         voters: ids(members),
         learners: BTreeSet::new(),
+        placed: ids(members),
         directories: BTreeMap::new(),
         addresses: BTreeMap::new(),
     }

@@ -154,8 +154,6 @@ impl Leader {
         let last_round = self.rounds.last();
         if let Some(progress) = self.addressee_mut(peer) {
             progress.replaced(last_round);
-            // Send entries only after an answer that counts. A new disk under a voter's id has to stay empty.
-            progress.unreachable(last_round);
         }
     }
 
