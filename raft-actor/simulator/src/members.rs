@@ -69,7 +69,17 @@ impl<S: StateMachine> Sim<S> {
     /// Asks a server to change the members of the cluster. [`voters`](Self::voters) shows the result. Returns whether
     /// that server is running.
     pub fn change_membership(&mut self, node: impl Into<NodeId>, membership: Membership) -> bool {
-        let Some(handle) = self.handle(node.into()) else { return false };
+        self.ask_for_members(node.into(), membership, false)
+    }
+
+    /// Like [`change_membership`](Self::change_membership), but the leader does not check first that enough voters are
+    /// present. So even a leader that is cut off begins the change.
+    pub fn force_membership(&mut self, node: impl Into<NodeId>, membership: Membership) -> bool {
+        self.ask_for_members(node.into(), membership, true)
+    }
+
+    fn ask_for_members(&mut self, node: NodeId, membership: Membership, is_forced: bool) -> bool {
+        let Some(handle) = self.handle(node) else { return false };
         self.judge.watch_leaders_replace(false);
         let admin = handle.admin().with_timeout(CHANGE_TIMEOUT);
         let status = handle.status();
@@ -77,7 +87,10 @@ impl<S: StateMachine> Sim<S> {
         let is_other = !membership.voters.iter().eq(&status.voters)
             || !membership.learners.iter().eq(&status.learners)
             || membership.lease_reads != LeaseChange::Keep;
-        let change = admin.change_membership(membership);
+        let change: Pin<Box<dyn Future<Output = _>>> = match is_forced {
+            true => Box::pin(admin.force_membership(None, membership)),
+            false => Box::pin(admin.change_membership(membership)),
+        };
         self.changes.add(FaultKind::MembershipChange, Box::pin(async move { change.await.is_ok() && is_other }));
         true
     }
@@ -121,7 +134,8 @@ impl<S: StateMachine> Sim<S> {
         let rest = order.split_off(count.min(order.len()));
         let learners = rest.into_iter().filter(|id| how >> (8 + id.get() % 32) & 1 == 1);
         let membership = self.membership(order, learners).lease_reads(self.lease_change(how >> 40));
-        self.change_membership(asked, membership);
+        // Half of the changes are forced, because only those begin at a leader that is cut off, and are rolled back.
+        self.ask_for_members(asked, membership, how >> 44 & 1 == 1);
     }
 
     /// Chooses at random whether lease reads are switched on or off, if this cluster uses them.

@@ -35,7 +35,7 @@ fn a_new_leader_changes_no_membership_before_an_entry_of_its_own_term_is_committ
         settle_under(sim, 1)?;
         // The first leader appends a configuration with server 5, and no other server receives it.
         [2, 3, 4].into_iter().for_each(|other| sim.cut(1, other));
-        sim.change_membership(1, of_voters(&[1, 2, 3, 4, 5]));
+        sim.force_membership(1, of_voters(&[1, 2, 3, 4, 5]));
         let first_term = sim.seen(1).expect("it runs").term;
         sim.run_for(ms(50))?;
         sim.crash(1);
