@@ -1,6 +1,7 @@
 //! The program `raft-sim`: simulates whole clusters from seeds, one at a time or many in parallel.
 
 mod attempt;
+mod automatic;
 mod effort;
 mod options;
 mod program;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use raft_simulator::{Failure, Report};
 
+use super::automatic;
 use super::recording::Recording;
 use super::run::{Machine, Run};
 use crate::register::{Counts, RegisterClients};
@@ -76,7 +77,14 @@ pub fn attempt_recorded<S: Machine>(run: &Run, traced: bool, recording: Option<A
     }
     let attempt = |report, failed| Attempt { run: run.clone(), report, failed, judged };
     // A panic counts as a violation, and does not end the other runs.
-    match catch_unwind(AssertUnwindSafe(|| cluster.run(run.seed, clients))) {
+    let simulate = || {
+        let mut report = cluster.run(run.seed, clients)?;
+        if automatic::is_chosen(run) {
+            report.situations.add(&automatic::run(run.seed, traced)?.situations);
+        }
+        Ok::<_, Box<Failure>>(report)
+    };
+    match catch_unwind(AssertUnwindSafe(simulate)) {
         Ok(Ok(report)) => attempt(Some(report), None),
         Ok(Err(failure)) => {
             let Failure { at, violation, trace, report, .. } = *failure;

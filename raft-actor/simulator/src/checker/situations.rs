@@ -38,6 +38,12 @@ macro_rules! situations {
 situations! {
     /// A leader was elected.
     leader_elected,
+    /// Leaders replaced several disks or voters in a row, without an operator.
+    automatic_replacements_in_a_row,
+    /// Another member was elected in the middle of an automatic replacement.
+    leader_changed_in_automatic_change,
+    /// An operator asked for a change after which the running voters would be no majority.
+    change_that_needs_a_dead_voter,
     /// Figure 8: a leader found an entry of an older term on a majority, and committed it only together with an entry
     /// of its own term.
     figure_8,
