@@ -20,6 +20,7 @@ fn origin() -> Origin {
         founded_alone: true,
         stopped_by: Some(2.into()),
         joined: [7.into()].into(),
+        waiting: [7.into()].into(),
         bound: [(7.into(), [(3.into(), DirectoryId(33))].into())].into(),
     }
 }
