@@ -40,6 +40,8 @@ pub(crate) struct Shared {
     pub(crate) applied: LogIndex,
     /// Whether the state machine can apply committed entries; see `leadership`.
     pub(crate) can_apply: bool,
+    /// Whether a leader checks which voters are present before future voters get their votes.
+    pub(crate) checks_presence: bool,
     /// The space that the storage has for more entries.
     pub(crate) space: Space,
     /// The last candidate whose log lacks entries that this member holds, and when it asked for a vote.
@@ -104,6 +106,7 @@ impl Shared {
             apply_ordered: commit,
             applied: commit,
             can_apply: true,
+            checks_presence: false,
             space: Space::default(),
             outdated_candidate: None,
             transfer: None,

@@ -258,8 +258,18 @@ impl Gate {
     /// Returns the hosts that must introduce themselves again: those whose disk would now be judged differently, and
     /// those that have left and returned, because they may still use their old connection.
     pub(crate) fn follow(&self, changed: &MembersChanged) -> BTreeSet<NodeId> {
-        let MembersChanged { group, committed, left, members, latest, voters, learners, placed, directories, addresses: _ } =
-            changed;
+        let MembersChanged {
+            group,
+            committed,
+            left,
+            members,
+            latest,
+            voters,
+            learners,
+            placed,
+            directories,
+            addresses: _,
+        } = changed;
         let (own, mut state) = (self.hello.node, self.state());
         let (voters, learners, is_committed) = (voters.clone(), learners.clone(), committed >= latest);
         let all = members.clone();

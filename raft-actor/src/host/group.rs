@@ -148,6 +148,7 @@ impl HostActor {
             seed,
             now: clock.now(),
         });
+        raft.check_presence_before_promotions();
         raft.set_joined(suffrage.has_joined);
         let versions = (loaded.sessions.version(), machine.version);
         let (front, status) = self.new_front(group, &raft, versions, machine.queue);

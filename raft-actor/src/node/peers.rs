@@ -91,7 +91,18 @@ impl Peers {
         let voters = &configuration.voters | &configuration.voters_outgoing;
         let learners = configuration.learners.clone();
         let placed = configuration.placed_members();
-        Some(MembersChanged { group, committed, left, members, latest, voters, learners, placed, directories, addresses })
+        Some(MembersChanged {
+            group,
+            committed,
+            left,
+            members,
+            latest,
+            voters,
+            learners,
+            placed,
+            directories,
+            addresses,
+        })
     }
 
     /// Returns the members that were removed by configurations committed since the last call. They may have been added

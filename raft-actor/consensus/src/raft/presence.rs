@@ -5,12 +5,18 @@ use crate::role::RoleState;
 use crate::{ChangeOrigin, Presence, PresenceCheck, Time};
 
 impl Raft {
+    /// Makes this member, whenever it leads, check which voters are present before a change that has waited for future
+    /// voters becomes joint. That takes one more round of heartbeats. Without this call, the change becomes joint as soon
+    /// as they have caught up.
+    pub fn check_presence_before_promotions(&mut self) {
+        self.shared.checks_presence = true;
+    }
+
     /// Begins to find out which members are present, if this member leads. The check needs answers to messages that are
     /// sent from now on. [`Input::Read`](crate::Input::Read) sends such messages at once, also in a quiescent group.
     ///
     /// [`Input::ChangeMembership`](crate::Input::ChangeMembership) is answered in the same step, so it cannot wait for
-    /// answers. Pass it only once [`Presence::allows_change`] agrees. If the change then waits for future voters, the
-    /// core checks again by itself before they get their votes.
+    /// answers. Pass it only once [`Presence::allows_change`] agrees.
     pub fn begin_presence_check(&self, now: Time) -> Option<PresenceCheck> {
         let RoleState::Leader(leader) = &self.role else { return None };
         Some(leader.begin_presence_check(&self.shared, now))

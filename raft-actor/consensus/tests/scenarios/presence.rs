@@ -9,6 +9,7 @@ use crate::support::{Cluster, Setup, node};
 #[test]
 fn a_waiting_change_does_not_become_joint_after_a_voter_that_it_needs_has_died() {
     let mut cluster: Cluster = Setup::of(3).joining(4).start();
+    cluster.member_mut(1).check_presence();
     cluster.elect(1);
     cluster.run(200);
     cluster.crash(4);

@@ -27,8 +27,6 @@ quietly deliver
 quietly deliver
 quietly deliver
 quietly deliver
-quietly deliver
-quietly deliver
 quietly deliver n2 -> n3
 crash n2
 drop

@@ -22,22 +22,22 @@ show
     n4@1 follower of n1, commit 9, applied 9, snapshot through 9@1, log behind 9@1 empty
 heal
 run 100ms
-    n1@1 -> n2 AppendEntries prev=9@1 [] commit=9 r41
-    n1@1 -> n3 AppendEntries prev=0@0 [] commit=1 r42
-    n1@1 -> n4 AppendEntries prev=9@1 [] commit=9 r43
-    n2@1 -> n1 AppendEntriesReply matched=9 r41
-    n3@1 -> n1 AppendEntriesReply matched=1 r42
-    n4@1 -> n1 AppendEntriesReply matched=9 r43
-    n1@1 -> n3 AppendEntries prev=9@1 [] commit=9 r44
-    n3@1 -> n1 AppendEntriesReply conflict at=9 hint=1@1 r44
-    n1@1 orders its snapshot through 9@1 for n3 r45
-    n1@1 -> n3 InstallSnapshot through=9@1 (n1,n2,n3,n4 of 4@1) r45
+    n1@1 -> n2 AppendEntries prev=9@1 [] commit=9 r38
+    n1@1 -> n3 AppendEntries prev=0@0 [] commit=1 r39
+    n1@1 -> n4 AppendEntries prev=9@1 [] commit=9 r40
+    n2@1 -> n1 AppendEntriesReply matched=9 r38
+    n3@1 -> n1 AppendEntriesReply matched=1 r39
+    n4@1 -> n1 AppendEntriesReply matched=9 r40
+    n1@1 -> n3 AppendEntries prev=9@1 [] commit=9 r41
+    n3@1 -> n1 AppendEntriesReply conflict at=9 hint=1@1 r41
+    n1@1 orders its snapshot through 9@1 for n3 r42
+    n1@1 -> n3 InstallSnapshot through=9@1 (n1,n2,n3,n4 of 4@1) r42
     n3@1 installs the snapshot through 9@1 (n1,n2,n3,n4 of 4@1)
     n3 has stored the snapshot through 9@1
     n3 loads the snapshot through 9@1
     n3@1 writes w3 reset to 9@1
     n3@1 commits 1 => 9
-    n3@1 -> n1 AppendEntriesReply matched=9 r45
+    n3@1 -> n1 AppendEntriesReply matched=9 r42
 configurations
     n1@1 counts the voters n1 n2 n3 n4
     n2@1 counts the voters n1 n2 n3 n4

@@ -16,11 +16,11 @@ configurations
 change n1 n4,n5,n6
     n1@1 writes w6 append [5@1]
     n1@1 change 2 appended at 5@1
-    n1@1 -> n2 AppendEntries prev=4@1 [5@1] commit=4 r30
-    n1@1 -> n3 AppendEntries prev=4@1 [5@1] commit=4 r31
-    n1@1 -> n4 AppendEntries prev=4@1 [5@1] commit=4 r32
-    n1@1 -> n5 AppendEntries prev=4@1 [5@1] commit=4 r33
-    n1@1 -> n6 AppendEntries prev=4@1 [5@1] commit=4 r34
+    n1@1 -> n2 AppendEntries prev=4@1 [5@1] commit=4 r25
+    n1@1 -> n3 AppendEntries prev=4@1 [5@1] commit=4 r26
+    n1@1 -> n4 AppendEntries prev=4@1 [5@1] commit=4 r27
+    n1@1 -> n5 AppendEntries prev=4@1 [5@1] commit=4 r28
+    n1@1 -> n6 AppendEntries prev=4@1 [5@1] commit=4 r29
 transfer n1 n4
 quietly settle
 configurations

@@ -59,94 +59,84 @@ settle
     n6@1 commits 0 => 4
     n6@1 -> n1 AppendEntriesReply matched=4 r12
     n6 applies 1@1 noop, 2@1 x, 3@1 y, 4@1 voters n1,n2,n3 +n4 +n5 +n6 => n4,n5,n6
-    n1@1 -> n2 AppendEntries prev=4@1 [] commit=4 r13
-    n1@1 -> n3 AppendEntries prev=4@1 [] commit=4 r14
-    n1@1 -> n4 AppendEntries prev=4@1 [] commit=4 r15
-    n1@1 -> n5 AppendEntries prev=4@1 [] commit=4 r16
-    n1@1 -> n6 AppendEntries prev=4@1 [] commit=4 r17
-    n2@1 -> n1 AppendEntriesReply matched=4 r13
-    n2@1 commits 3 => 4
-    n2 applies 4@1 voters n1,n2,n3 +n4 +n5 +n6 => n4,n5,n6
-    n3@1 -> n1 AppendEntriesReply matched=4 r14
-    n3@1 commits 3 => 4
-    n3 applies 4@1 voters n1,n2,n3 +n4 +n5 +n6 => n4,n5,n6
-    n4@1 -> n1 AppendEntriesReply matched=4 r15
-    n5@1 -> n1 AppendEntriesReply matched=4 r16
-    n6@1 -> n1 AppendEntriesReply matched=4 r17
     n1@1 writes w5 append [5@1]
-    n1@1 -> n2 AppendEntries prev=4@1 [5@1] commit=4 r18
-    n1@1 -> n3 AppendEntries prev=4@1 [5@1] commit=4 r19
-    n1@1 -> n4 AppendEntries prev=4@1 [5@1] commit=4 r20
-    n1@1 -> n5 AppendEntries prev=4@1 [5@1] commit=4 r21
-    n1@1 -> n6 AppendEntries prev=4@1 [5@1] commit=4 r22
+    n1@1 -> n2 AppendEntries prev=4@1 [5@1] commit=4 r13
+    n1@1 -> n3 AppendEntries prev=4@1 [5@1] commit=4 r14
+    n1@1 -> n4 AppendEntries prev=4@1 [5@1] commit=4 r15
+    n1@1 -> n5 AppendEntries prev=4@1 [5@1] commit=4 r16
+    n1@1 -> n6 AppendEntries prev=4@1 [5@1] commit=4 r17
     n2@1 writes w5 append [5@1]
-    n2@1 -> n1 AppendEntriesReply matched=5 r18
+    n2@1 commits 3 => 4
+    n2@1 -> n1 AppendEntriesReply matched=5 r13
+    n2 applies 4@1 voters n1,n2,n3 +n4 +n5 +n6 => n4,n5,n6
     n3@1 writes w5 append [5@1]
-    n3@1 -> n1 AppendEntriesReply matched=5 r19
+    n3@1 commits 3 => 4
+    n3@1 -> n1 AppendEntriesReply matched=5 r14
+    n3 applies 4@1 voters n1,n2,n3 +n4 +n5 +n6 => n4,n5,n6
     n4@1 writes w3 append [5@1]
     n4@1 learner => follower of n1
-    n4@1 -> n1 AppendEntriesReply matched=5 r20
+    n4@1 -> n1 AppendEntriesReply matched=5 r15
     n5@1 writes w3 append [5@1]
     n5@1 learner => follower of n1
-    n5@1 -> n1 AppendEntriesReply matched=5 r21
+    n5@1 -> n1 AppendEntriesReply matched=5 r16
     n6@1 writes w3 append [5@1]
     n6@1 learner => follower of n1
-    n6@1 -> n1 AppendEntriesReply matched=5 r22
+    n6@1 -> n1 AppendEntriesReply matched=5 r17
     n1@1 writes w6 append [6@1]
     n1@1 commits 4 => 5
-    n1@1 -> n4 AppendEntries prev=5@1 [6@1] commit=5 r23
-    n1@1 -> n5 AppendEntries prev=5@1 [6@1] commit=5 r24
-    n1@1 -> n6 AppendEntries prev=5@1 [6@1] commit=5 r25
-    n1@1 -> n2 AppendEntries prev=5@1 [6@1] commit=5 r26
-    n1@1 -> n3 AppendEntries prev=5@1 [6@1] commit=5 r27
+    n1@1 -> n4 AppendEntries prev=5@1 [6@1] commit=5 r18
+    n1@1 -> n5 AppendEntries prev=5@1 [6@1] commit=5 r19
+    n1@1 -> n6 AppendEntries prev=5@1 [6@1] commit=5 r20
+    n1@1 -> n2 AppendEntries prev=5@1 [6@1] commit=5 r21
+    n1@1 -> n3 AppendEntries prev=5@1 [6@1] commit=5 r22
     n1 applies 5@1 voters n4,n5,n6|n1,n2,n3
     n4@1 writes w4 append [6@1]
     n4@1 commits 4 => 5
-    n4@1 -> n1 AppendEntriesReply matched=6 r23
+    n4@1 -> n1 AppendEntriesReply matched=6 r18
     n4 applies 5@1 voters n4,n5,n6|n1,n2,n3
     n5@1 writes w4 append [6@1]
     n5@1 commits 4 => 5
-    n5@1 -> n1 AppendEntriesReply matched=6 r24
+    n5@1 -> n1 AppendEntriesReply matched=6 r19
     n5 applies 5@1 voters n4,n5,n6|n1,n2,n3
     n6@1 writes w4 append [6@1]
     n6@1 commits 4 => 5
-    n6@1 -> n1 AppendEntriesReply matched=6 r25
+    n6@1 -> n1 AppendEntriesReply matched=6 r20
     n6 applies 5@1 voters n4,n5,n6|n1,n2,n3
     n2@1 writes w6 append [6@1]
     n2@1 commits 4 => 5
     n2@1 follower => learner of n1
-    n2@1 -> n1 AppendEntriesReply matched=6 r26
+    n2@1 -> n1 AppendEntriesReply matched=6 r21
     n2 applies 5@1 voters n4,n5,n6|n1,n2,n3
     n3@1 writes w6 append [6@1]
     n3@1 commits 4 => 5
     n3@1 follower => learner of n1
-    n3@1 -> n1 AppendEntriesReply matched=6 r27
+    n3@1 -> n1 AppendEntriesReply matched=6 r22
     n3 applies 5@1 voters n4,n5,n6|n1,n2,n3
+    n1@1 -> n2 AppendEntries prev=6@1 [] commit=6 r23
+    n1@1 -> n3 AppendEntries prev=6@1 [] commit=6 r24
+    n1@1 -> n4 AppendEntries prev=6@1 [] commit=6 r25
+    n1@1 -> n5 AppendEntries prev=6@1 [] commit=6 r26
+    n1@1 -> n6 AppendEntries prev=5@1 [] commit=5 r27
     n1@1 -> n2 AppendEntries prev=6@1 [] commit=6 r28
     n1@1 -> n3 AppendEntries prev=6@1 [] commit=6 r29
-    n1@1 -> n4 AppendEntries prev=6@1 [] commit=6 r30
-    n1@1 -> n5 AppendEntries prev=6@1 [] commit=6 r31
-    n1@1 -> n6 AppendEntries prev=5@1 [] commit=5 r32
-    n1@1 -> n2 AppendEntries prev=6@1 [] commit=6 r33
-    n1@1 -> n3 AppendEntries prev=6@1 [] commit=6 r34
     n1@1 commits 5 => 6
     n1@1 leader => learner
     n1 applies 6@1 voters n4,n5,n6
-    n2@1 -> n1 AppendEntriesReply matched=6 r28
+    n2@1 -> n1 AppendEntriesReply matched=6 r23
     n2@1 commits 5 => 6
     n2 applies 6@1 voters n4,n5,n6
-    n3@1 -> n1 AppendEntriesReply matched=6 r29
+    n3@1 -> n1 AppendEntriesReply matched=6 r24
     n3@1 commits 5 => 6
     n3 applies 6@1 voters n4,n5,n6
-    n4@1 -> n1 AppendEntriesReply matched=6 r30
+    n4@1 -> n1 AppendEntriesReply matched=6 r25
     n4@1 commits 5 => 6
     n4 applies 6@1 voters n4,n5,n6
-    n5@1 -> n1 AppendEntriesReply matched=6 r31
+    n5@1 -> n1 AppendEntriesReply matched=6 r26
     n5@1 commits 5 => 6
     n5 applies 6@1 voters n4,n5,n6
-    n6@1 -> n1 AppendEntriesReply matched=6 r32
-    n2@1 -> n1 AppendEntriesReply matched=6 r33
-    n3@1 -> n1 AppendEntriesReply matched=6 r34
+    n6@1 -> n1 AppendEntriesReply matched=6 r27
+    n2@1 -> n1 AppendEntriesReply matched=6 r28
+    n3@1 -> n1 AppendEntriesReply matched=6 r29
 configurations
     n1@1 counts the voters n4 n5 n6
     n2@1 counts the voters n4 n5 n6

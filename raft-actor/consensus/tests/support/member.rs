@@ -142,6 +142,11 @@ impl Member {
         self.core.as_mut().expect("the member is running").set_room(room);
     }
 
+    /// Lets the member check which voters are present before promotions, until it restarts.
+    pub fn check_presence(&mut self) {
+        self.core.as_mut().expect("the member is running").check_presence_before_promotions();
+    }
+
     /// Returns whether the member's state machine can apply committed entries.
     pub fn can_apply(&self) -> bool {
         self.core().can_apply()

@@ -82,7 +82,7 @@ impl Leader {
         // If the change to these voters is already waiting, only `continue_change` gives them their votes, after its
         // check.
         let is_waiting = current.wish.is_some() && *current.next_voters() == wanted.voters;
-        let is_ready = |id| !is_waiting && self.has_caught_up(shared, id);
+        let is_ready = |id| !(is_waiting && shared.checks_presence) && self.has_caught_up(shared, id);
         let mut next = membership::enter(current, wanted, &shared.directories, is_ready)?;
         if next.wish.is_some() && !is_waiting {
             mark_origin(&mut next, origin, shared);
@@ -127,7 +127,7 @@ impl Leader {
         let check = self.change.check.take();
         let current = shared.log().configuration();
         let next = membership::granted(current, &shared.directories, |id| self.has_caught_up(shared, id))?;
-        if self.change.forced.is_some() {
+        if self.change.forced.is_some() || !shared.checks_presence {
             return Some(next);
         }
         let Some(check) = check else {
