@@ -13,6 +13,7 @@ use super::numbering::term_above;
 use super::survey::Survey;
 use super::{DamageFound, RecoveryError};
 use crate::collect::collect;
+use crate::log_storage::directory::Origin;
 use crate::log_storage::{Identity, Kept, Remains, TOMBSTONE};
 use crate::transport::DirectoryId;
 
@@ -74,6 +75,8 @@ pub(super) struct Plan<'a> {
     groups: LiteMap<GroupId, GroupPlan<'a>>,
     /// The directory id that an interrupted recovery has written into the log.
     pub(super) begun_with: Option<DirectoryId>,
+    /// Whether the node has stopped for good, because it has founded a second cluster. A recovery lets it serve again.
+    is_stopped: bool,
 }
 
 /// The recovery plan for one group.
@@ -95,7 +98,7 @@ impl<'a> Plan<'a> {
     /// Plans the recovery. `now` raises the new term, see [`term_above`].
     pub(super) fn of(
         survey: &'a Survey,
-        identity: &'a Identity,
+        (identity, origin): (&'a Identity, &Origin),
         now: Option<SystemTime>,
     ) -> Result<Self, RecoveryError> {
         let mut groups = LiteMap::new_vec();
@@ -113,12 +116,15 @@ impl<'a> Plan<'a> {
         let alone = groups.values().filter(|group| group.is_alone);
         let mut recorded = alone.filter_map(|group| group.before.directories.get(&identity.node).copied());
         let begun_with = recorded.find(|recorded| *recorded != identity.directory);
-        Ok(Self { survey, identity, groups, begun_with })
+        Ok(Self { survey, identity, groups, begun_with, is_stopped: origin.stopped_by.is_some() })
     }
 
     /// Returns whether the recovery has to change anything.
     pub(super) fn is_needed(&self) -> bool {
-        self.begun_with.is_some() || self.needs_new_log() || self.groups.values().any(|group| !group.is_alone)
+        self.is_stopped
+            || self.begun_with.is_some()
+            || self.needs_new_log()
+            || self.groups.values().any(|group| !group.is_alone)
     }
 
     /// Returns whether the recovery has to write a new log, because the present one is damaged or has lost entries

@@ -24,7 +24,7 @@ use super::survey::Survey;
 use super::{RecoveryError, copy};
 use crate::log_storage::disk::{Disk, HostDisk, ReadOnlyDisk};
 use crate::log_storage::{
-    DataDirectory, GroupWrite, LogError, LogStorage, Wal, WalOptions, directory::read_identity, rewrite,
+    DataDirectory, GroupWrite, LogError, LogStorage, Wal, WalOptions, directory::read_identity_file, rewrite,
 };
 use crate::state_machine::SnapshotError;
 use crate::transport::DirectoryId;
@@ -39,9 +39,10 @@ pub fn plan(path: impl AsRef<Path>) -> Result<Recovery, RecoveryError> {
         return Err(RecoveryError::NoData { path: path.to_owned() });
     }
     let _lock = super::survey::lock(&disk, path)?.ok_or_else(|| LogError::Locked { path: path.to_owned() })?;
-    let identity = read_identity(&disk, path)?.ok_or_else(|| RecoveryError::NoData { path: path.to_owned() })?;
+    let (identity, origin) =
+        read_identity_file(&disk, path)?.ok_or_else(|| RecoveryError::NoData { path: path.to_owned() })?;
     let survey = Survey::read(&disk, path)?;
-    Ok(Plan::of(&survey, &identity, None)?.report())
+    Ok(Plan::of(&survey, (&identity, &origin), None)?.report())
 }
 
 /// Lets a stopped node serve alone, after a majority of its cluster was lost for good. In every group of the host, the
@@ -88,7 +89,7 @@ fn recover_at(
     let mut directory = DataDirectory::open_on(Arc::clone(disk), path)?;
     let identity = directory.identity().cloned().ok_or_else(no_data)?;
     let survey = Survey::read(disk.as_ref(), path)?;
-    let plan = Plan::of(&survey, &identity, now)?;
+    let plan = Plan::of(&survey, (&identity, directory.origin()), now)?;
     let mut recovery = plan.report();
     if !plan.is_needed() {
         return Ok(recovery);

@@ -40,6 +40,10 @@ async fn a_single_founder_that_has_lost_its_disk_stops_for_good() {
     let refused = founder().start(Counter::default()).await.err();
     assert!(matches!(reason, StopReason::SecondFounding { member } if member.get() == 2), "{reason}");
     assert!(matches!(refused, Some(StartError::SecondFounding { .. })), "{refused:?}");
+
+    // The operator decides that the new cluster is the right one.
+    assert!(raft_actor::recovery::recover(place.path().join("1")).expect("recovers").is_needed);
+    assert_eq!(start(founder()).await.write(7).await.expect("the old member stops it no more"), 7);
 }
 
 #[tokio::test]
