@@ -24,6 +24,27 @@ groups:
         annotations:
           summary: "The leader of {{ $labels.cluster }} does not hear from one of its members."
           what_to_do: docs/METRICS.md#member-missing
+      - alert: Wrong cluster
+        expr: raft_wrong_cluster == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "Node {{ $labels.node }} of {{ $labels.cluster }} is refused by nodes that it should work with."
+          what_to_do: docs/METRICS.md#wrong-cluster
+      - alert: Another cluster
+        expr: raft_nodes_of_other_clusters > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Node {{ $labels.node }} of {{ $labels.cluster }} meets nodes of another cluster."
+          what_to_do: docs/METRICS.md#another-cluster
+      - alert: Node removed
+        expr: raft_removed == 1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Node {{ $labels.node }} was removed from {{ $labels.cluster }}, and still runs."
+          what_to_do: docs/METRICS.md#node-removed
       - alert: Follower far behind
         expr: raft_commit_index - ignoring (peer) group_right raft_peer_match_index > 100000
         for: 10m
