@@ -62,6 +62,9 @@ fn not_begun(node: &RaftAdmin) -> Option<String> {
     }
     (status.voters.is_empty() && status.learners.is_empty()).then(|| {
         let id = status.node_id;
-        format!("this node belongs to no cluster yet. Add it through a member: raftctl --node URL add {id}=HOST:PORT")
+        format!(
+            "this node belongs to no cluster yet. Add it through a member: raftctl --node URL add {id}=HOST:PORT. Only \
+             if the cluster is new, found it: raftctl init"
+        )
     })
 }

@@ -2,10 +2,10 @@
 //!
 //! Other programs construct [`RaftCtl`] and match on its commands, so it cannot grow. Later options are added here.
 
-use clap::{Args, CommandFactory, FromArgMatches};
+use clap::{Args, CommandFactory, FromArgMatches, Parser};
 
 use super::restore::Indexes;
-use super::{Failure, RaftCtl};
+use super::{Failure, RaftCtl, init};
 
 /// The command line of `raftctl`, with the options that [`RaftCtl`] has no fields for.
 #[derive(Debug)]
@@ -13,6 +13,7 @@ pub struct CommandLine {
     /// The command, and the options of all commands.
     pub options: RaftCtl,
     indexes: Indexes,
+    is_init: bool,
 }
 
 impl CommandLine {
@@ -22,10 +23,19 @@ impl CommandLine {
             let about = restore.get_about().cloned().unwrap_or_default();
             Indexes::augment_args(restore).about(about)
         });
-        let matches = command.get_matches();
-        let options = RaftCtl::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        let mut matches = command.subcommand(init::command()).get_matches();
+        let is_init = matches.subcommand_name() == Some("init");
+        let options = if is_init {
+            // `RaftCtl` has no such command, so it carries only the options of all commands.
+            matches.remove_subcommand();
+            let mut options = RaftCtl::parse_from(["raftctl", "status"]);
+            options.update_from_arg_matches(&matches).map(|()| options)
+        } else {
+            RaftCtl::from_arg_matches(&matches)
+        };
+        let options = options.unwrap_or_else(|error| error.exit());
         let indexes = matches.subcommand_matches("restore").map(Indexes::from_arg_matches).transpose();
-        Self { options, indexes: indexes.unwrap_or_else(|error| error.exit()).unwrap_or_default() }
+        Self { options, is_init, indexes: indexes.unwrap_or_else(|error| error.exit()).unwrap_or_default() }
     }
 
     /// Runs the command.
@@ -33,6 +43,9 @@ impl CommandLine {
     /// # Errors
     /// The reason why the command failed, and what to do about it.
     pub fn run(&self) -> Result<(), Failure> {
+        if self.is_init {
+            return init::run(&self.options);
+        }
         super::run_with(&self.options, &self.indexes)
     }
 }

@@ -3,6 +3,7 @@
 //! - [`options`] defines the command line.
 //! - `node` sends requests to a node and interprets the answers.
 //! - `log_level` changes what a node logs.
+//! - `init` founds a cluster.
 //! - `token` makes tokens, and `reach` sends them.
 //! - `members` computes the next membership from the present one.
 //! - [`cert`] creates certificates for TLS.
@@ -23,6 +24,7 @@ mod backup_file;
 pub mod cert;
 mod command_line;
 mod failure;
+mod init;
 pub mod inspect;
 pub mod log_level;
 mod members;

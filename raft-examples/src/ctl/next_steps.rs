@@ -16,16 +16,19 @@ impl Beginning<'_> {
     pub(super) fn commands(&self) -> String {
         let Self { cluster, node, address, data_dir, others } = *self;
         let (cluster, data_dir, http) = (word(cluster), word(data_dir), http_of(address));
+        let peers: Vec<String> = [(node, address)].iter().chain(others).map(|(id, at)| format!("{id}={at}")).collect();
+        let peers = word(&peers.join(","));
+        // With `--join`, no node founds a cluster if its directory is empty one day.
         let mut text = format!(
-            "Start this node with its usual options:\n  \
-             raft-kv node --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --peer {node}={address}\n\
+            "Start this node:\n  \
+             raft-kv node --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join --peer {peers}\n\
              Start each other node with --join and an empty directory, and add it:"
         );
         let example = [(node + 1, "HOST:PORT")];
         for (id, address) in if others.is_empty() { &example } else { others } {
             let its_http = http_of(address);
             text.push_str(&format!(
-                "\n  raft-kv node --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http}\n  \
+                "\n  raft-kv node --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http} --peer {peers}\n  \
                  raftctl --node http://{http} add {id}={address}"
             ));
         }
@@ -57,6 +60,14 @@ pub(super) fn word(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_printed_command_founds_a_cluster() {
+        let text = Beginning { cluster: "c", node: 1, address: "a:1", data_dir: "d", others: &[(2, "b:2")] }.commands();
+        let starts = text.lines().filter(|line| line.contains("raft-kv node"));
+        let is_safe = |line: &str| line.contains(" --join ") && line.ends_with(" --peer 1=a:1,2=b:2");
+        assert_eq!(starts.map(is_safe).collect::<Vec<_>>(), [true; 2], "{text}");
+    }
 
     #[test]
     fn names_with_spaces_are_quoted_and_http_ports_are_guessed_from_the_manual() {

@@ -21,6 +21,9 @@ pub(super) fn status(status: &Value) -> String {
     if let Some(missing) = ids(&status["waiting_for"]) {
         row("waits for", format!("node {missing}: a new cluster begins when all its first members run"));
     }
+    if status["voters"].as_array().is_some_and(Vec::is_empty) && status["last_log_index"] == 0 {
+        row("waits for", "raftctl add through a member, or raftctl init if the cluster is new".into());
+    }
     row("committed", cell(&status["commit_index"]));
     row("applied", cell(&status["last_applied"]));
     row("log", format!("{} to {}", cell(&status["first_log_index"]), cell(&status["last_log_index"])));
@@ -71,7 +74,10 @@ pub(super) fn status(status: &Value) -> String {
 /// Formats the members with one line for each. `is_latest` says that the status contains everything that was committed.
 pub(super) fn members(status: &Value, members: &[Member], is_latest: bool) -> String {
     if members.is_empty() {
-        return format!("node {} belongs to no cluster yet; ask a member to add it: raftctl add", status["node_id"]);
+        return format!(
+            "node {} belongs to no cluster yet; ask a member to add it (raftctl add), or found a new cluster (raftctl init)",
+            status["node_id"]
+        );
     }
     let has_labels = members.iter().any(|member| member.labels.is_object());
     let mut table = match has_labels {

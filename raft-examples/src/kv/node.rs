@@ -54,6 +54,12 @@ pub(super) async fn run_with(options: Node, snapshots: Snapshots, log: Option<Li
         &format!("node {id} of cluster {cluster:?} serves {scheme}://{http} (raft on {raft}{tls})"),
         &json!({ "event": "serving", "node_id": id, "http": http.to_string(), "raft": raft.to_string() }),
     );
+    if seat.node().is_some_and(|node| node.status().voters.is_empty()) && options.joining.join.is_some() {
+        tracing::info!(
+            "this node belongs to no cluster yet, and waits. If its cluster exists, add it through a member: raftctl \
+             --node URL add {id}=HOST:PORT. If the cluster is new, found it once: raftctl --node {scheme}://{http} init"
+        );
+    }
     if guard.is_none() && !http.ip().is_loopback() {
         tracing::warn!(
             "whoever reaches {http} can read and change all data, and remove nodes; --tokens FILE asks for a token"

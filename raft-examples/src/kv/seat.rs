@@ -1,8 +1,10 @@
 //! Starts and stops a single node, while the other nodes of the same process continue.
 
-use std::sync::Arc;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
 
-use raft_actor::{HostBuilder, RaftHandle, StopReason};
+use raft_actor::transport::Transport;
+use raft_actor::{HostBuilder, RaftAdmin, RaftHandle, StopReason};
 use raft_transport::Tcp;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, watch};
@@ -53,8 +55,10 @@ pub(super) struct Seat {
     /// The switch that pauses or cuts off the node. `None` if users may not stop, pause or cut off the node.
     switch: Option<Arc<Switch>>,
     node: watch::Sender<Option<RaftHandle<Kv>>>,
-    /// Held while the node is being started or stopped.
-    turn: Mutex<()>,
+    /// The address that the node tells the others.
+    address: OnceLock<String>,
+    /// Held while the node is being started or stopped. Has the reason if it could not start again, and has to.
+    turn: Mutex<Option<Failure>>,
 }
 
 impl Seat {
@@ -66,7 +70,15 @@ impl Seat {
     ) -> Self {
         let (bind, build) = (Box::new(bind), Box::new(build));
         let switch = allows_chaos.then(Arc::default);
-        Self { id, bind, build, switch, node: watch::Sender::new(None), turn: Mutex::default() }
+        Self {
+            id,
+            bind,
+            build,
+            switch,
+            node: watch::Sender::new(None),
+            address: OnceLock::new(),
+            turn: Mutex::default(),
+        }
     }
 
     pub(super) fn id(&self) -> u64 {
@@ -83,7 +95,31 @@ impl Seat {
     }
 
     pub(super) async fn start(&self, tcp: Tcp) -> Result<(), Failure> {
-        let host = (self.build)();
+        self.start_as((self.build)(), tcp).await
+    }
+
+    /// Returns the node's port if it listens on all interfaces and has no address for the others.
+    pub(super) fn port_without_host(&self) -> Option<u16> {
+        let address: SocketAddr = self.address.get()?.parse().ok()?;
+        address.ip().is_unspecified().then_some(address.port())
+    }
+
+    /// Starts the node again, so that it founds a cluster alone, unless `check` objects. If it cannot start, it has
+    /// [stopped](Self::stopped).
+    pub(super) async fn found_if(&self, check: fn(&RaftAdmin) -> Result<(), String>) -> Result<(), String> {
+        let mut turn = self.turn.lock().await;
+        let waiting = self.node().ok_or("this node was stopped")?;
+        check(&waiting.admin())?;
+        waiting.shutdown().await;
+        let started = async { self.start_as((self.build)().found(), self.bind()?).await };
+        started.await.map_err(|failure| {
+            self.node.send_replace(None);
+            turn.insert(failure).to_string()
+        })
+    }
+
+    async fn start_as(&self, host: HostBuilder, tcp: Tcp) -> Result<(), Failure> {
+        self.address.get_or_init(|| tcp.address());
         let host = match &self.switch {
             Some(switch) => host.transport(switch.on(tcp)),
             None => host.transport(tcp),
@@ -105,16 +141,19 @@ impl Seat {
     }
 
     /// Waits until the node stops by itself.
-    pub(super) async fn stopped(&self) -> (u64, StopReason) {
+    pub(super) async fn stopped(&self) -> Failure {
         let mut node = self.runs();
         loop {
             let stopped = node.borrow_and_update().as_ref().map(|raft| raft.stopped());
             if let Some(stopped) = stopped {
                 match stopped.await {
-                    // People have stopped the node on purpose, so wait until they start it again.
-                    StopReason::ShutDown if self.allows_chaos() => {}
-                    reason => return (self.id, reason),
+                    // The node was stopped on purpose, so wait until it starts again.
+                    StopReason::ShutDown => {}
+                    reason => return Failure::Stopped { id: self.id, reason },
                 }
+            }
+            if let Some(failure) = self.turn.lock().await.take() {
+                return failure;
             }
             if node.changed().await.is_err() {
                 std::future::pending::<()>().await;

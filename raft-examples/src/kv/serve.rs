@@ -12,6 +12,7 @@ use raft_transport::descriptors;
 use super::access::Guard;
 use super::crowd::Doorkeeper;
 use super::failure::Failure;
+use super::http::present::PresentNode;
 use super::http::{self, chaos};
 use super::https;
 use super::network::Network;
@@ -61,17 +62,11 @@ pub(super) async fn serve(nodes: Vec<Served>, log: Option<Lines>, guard: Option<
     let seats: Vec<Arc<Seat>> = nodes.iter().map(|node| Arc::clone(&node.seat)).collect();
     let mut servers = Vec::new();
     for Served { seat, listener, page, network, https } in nodes {
-        // If people can stop the node, it has a new handle after each start. So each request looks up the present one.
-        let node = seat.node().filter(|_| !seat.allows_chaos());
         let (seats, log) = (chaos::Seats { own: seat, all: seats.clone() }, log.clone());
         let (doorkeeper, guard) = (Doorkeeper::default(), guard.clone());
         let app = move || {
             let app = App::new().app_data(seats.clone()).app_data(page.clone()).app_data(log.clone());
-            let app = app.app_data(network.clone()).app_data(guard.clone());
-            let app = match &node {
-                Some(node) => app.app_data(node.clone()),
-                None => app,
-            };
+            let app = app.app_data(network.clone()).app_data(guard.clone()).app_data(PresentNode::of(&seats.own));
             app.wrap(from_fn(http::gate::pass)).configure(http::routes)
         };
         let server = HttpServer::new(app)
@@ -97,7 +92,7 @@ pub(super) async fn serve(nodes: Vec<Served>, log: Option<Lines>, guard: Option<
     let stopped = seats.iter().map(|seat| Box::pin(seat.stopped()));
     let result = tokio::select! {
         signal = asked_to_end() => signal.map_err(Failure::from),
-        ((id, reason), _, _) = select_all(stopped) => Err(Failure::Stopped { id, reason }),
+        (failure, _, _) = select_all(stopped) => Err(failure),
     };
 
     // Stop the nodes first. They answer all waiting requests, so that the servers do not have to wait for any.

@@ -15,6 +15,7 @@ mod crashes;
 mod dev;
 mod directories;
 mod examples;
+mod founding;
 mod http_surface;
 mod live;
 mod majority;

@@ -1,16 +1,16 @@
 //! `/raft/chaos`: people stop nodes, let them hang or cut them off on the page at `/`, to see what the others do.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
-use std::rc::Rc;
 use std::sync::Arc;
 
-use actix_web::dev::{Extensions, ServiceRequest};
+use actix_web::dev::ServiceRequest;
 use actix_web::http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_TYPE, HOST, HeaderName, ORIGIN};
 use actix_web::{HttpRequest, HttpResponse, web};
 use raft_actor::web::PageOptions;
 use serde::Deserialize;
 use serde_json::json;
 
+use super::present::PresentNode;
 use super::{Problem, body};
 use crate::kv::seat::{Act, Seat};
 
@@ -91,12 +91,8 @@ fn is_ours(host: &str, page: Option<&PageOptions>) -> bool {
 
 /// Adds the handle of the running node to a request. If the node is stopped, returns an answer that says so.
 pub(super) fn add_present_node(request: &mut ServiceRequest) -> Option<HttpResponse> {
-    // If people cannot stop the node, its handle is already part of the application's data.
-    let seat = request.app_data::<Seats>().map(|seats| &seats.own).filter(|seat| seat.allows_chaos())?;
-    if let Some(node) = seat.node() {
-        let mut data = Extensions::new();
-        data.insert(node);
-        request.add_data_container(Rc::new(data));
+    if let Some(data) = request.app_data::<PresentNode>()?.data() {
+        request.add_data_container(data);
         return None;
     }
     if SERVED_WITHOUT_NODE.contains(&request.path()) {

@@ -9,6 +9,7 @@
 //! | headers `Raft-Client-Id`, `Raft-Sequence` on a write | a write with the same pair is applied once, and each repetition gets the first answer; 409 `{"error":"session_expired","maybe_applied":true}` if the cluster has forgotten the client |
 //! | every path below `/raft/` and `/health/` | the routes of [`raft_actor::web`], which any application can have |
 //! | `GET /` | the page "Raft made visible", which shows the cluster |
+//! | `POST /raft/init` | 200 when this node, which waited with `--join`, has founded a cluster; 409 if it knows of one |
 //! | `POST /raft/chaos` `{"act":"stop","node":2}` | 200 when this was done to the node, 403 where it is not allowed |
 //! | `POST /raft/log-level?for=10m` body like `info,raft_actor=debug` | 200 when this process logs that; `GET` shows the present level |
 //! | any request that cannot be served now | 503 `{"error":..,"maybe_applied":bool,"leader_id":..}` |
@@ -31,9 +32,11 @@ pub(super) mod access;
 mod body;
 pub(super) mod chaos;
 pub(super) mod gate;
+mod init;
 mod keys;
 mod log_level;
 mod metrics;
+pub(super) mod present;
 mod problem;
 mod read;
 mod request;
@@ -67,6 +70,11 @@ pub fn routes(config: &mut web::ServiceConfig) {
                 .route(web::head().to(log_level::show))
                 .route(web::post().to(log_level::change))
                 .default_service(web::to(|| wrong_method("GET, HEAD, POST"))),
+        )
+        .service(
+            web::resource(["/raft/init", "/raft/init/"])
+                .route(web::post().to(init::init))
+                .default_service(web::to(|| wrong_method("POST"))),
         )
         .configure(admin_routes::<Kv>)
         .default_service(web::to(no_such_route));

@@ -136,6 +136,12 @@ pub enum Problem {
         /// The allowed methods.
         allowed: &'static str,
     },
+    /// The node cannot found a cluster, usually because one exists.
+    #[error("{detail}")]
+    CannotFound {
+        /// The reason, and what to do.
+        detail: String,
+    },
 }
 
 #[allow(deprecated)]
@@ -164,6 +170,7 @@ impl Problem {
             Self::NoSuchKey => "no_such_key",
             Self::NoSuchRoute { .. } => "no_such_route",
             Self::WrongMethod { .. } => "wrong_method",
+            Self::CannotFound { .. } => "cannot_found",
         }
     }
 }
@@ -186,6 +193,7 @@ impl ResponseError for Problem {
             Self::ChaosNotAllowed | Self::ForeignPage | Self::RoleTooLow { .. } => StatusCode::FORBIDDEN,
             Self::NoSuchKey | Self::NoSuchRoute { .. } => StatusCode::NOT_FOUND,
             Self::WrongMethod { .. } => StatusCode::METHOD_NOT_ALLOWED,
+            Self::CannotFound { .. } => StatusCode::CONFLICT,
             Self::BodyTooSlow { .. } => StatusCode::REQUEST_TIMEOUT,
             Self::KeyTooLong { .. } | Self::ValueTooLong => StatusCode::PAYLOAD_TOO_LARGE,
         }

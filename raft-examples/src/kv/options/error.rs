@@ -10,7 +10,8 @@ use super::address::for_others;
 pub enum OptionsError {
     /// A new cluster needs a list of its first members.
     #[error(
-        "the first members of the cluster are missing: --peer 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT, the same on all of them; or, to add this node to a cluster that runs, --join HOST:PORT with the address of a member"
+        "the other nodes are missing: give --join HOST:PORT,HOST:PORT with their addresses, or --join --peer \
+         1=HOST:PORT,2=HOST:PORT. Then raftctl init founds a new cluster, and raftctl add adds this node to one that runs"
     )]
     NoPeers,
     /// The node is not in its own list of members.

@@ -9,8 +9,8 @@ use raft_transport::tcp::{AddressError, NodeAddress};
 /// How a node joins a cluster that runs.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Joining {
-    /// Join a cluster that runs: start with an empty --data-dir, and give the address where any member listens for other
-    /// nodes. raftctl members then shows this node, and the command that adds it
+    /// Where the members listen for other nodes; this one may be among them. Keep it for the life of the node: with an
+    /// empty --data-dir, the node waits for raftctl add, or for raftctl init if the cluster is new. With data, it just starts
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', num_args = 0.., value_parser = node_address)]
     pub join: Option<Vec<String>>,
     /// Add nodes that wait with --join, without an operator: each becomes a voter when it has caught up. The leader's option

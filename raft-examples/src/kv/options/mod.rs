@@ -47,11 +47,12 @@ RUST_LOG=info (or debug) shows what the nodes do.";
 
 const NODE_EXAMPLE: &str = "\
 Example, a cluster of three on one machine; one command per terminal:
-  P=1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103
-  raft-kv node --id 1 --cluster demo --data-dir d1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101 --peer $P
-  raft-kv node --id 2 --cluster demo --data-dir d2 --listen 127.0.0.1:7102 --http 127.0.0.1:8102 --peer $P
-  raft-kv node --id 3 --cluster demo --data-dir d3 --listen 127.0.0.1:7103 --http 127.0.0.1:8103 --peer $P
-A new cluster begins when all its first members run; after that a majority of them is enough.
+  ALL=127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103
+  raft-kv node --id 1 --cluster demo --data-dir d1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101 --join $ALL
+  raft-kv node --id 2 --cluster demo --data-dir d2 --listen 127.0.0.1:7102 --http 127.0.0.1:8102 --join $ALL
+  raft-kv node --id 3 --cluster demo --data-dir d3 --listen 127.0.0.1:7103 --http 127.0.0.1:8103 --join $ALL
+  raftctl --node http://127.0.0.1:8101 init     # once: founds the cluster, and adds the nodes that wait
+Start each node with the same command all its life. If its directory is empty, it waits for raftctl add.
 If other machines can reach the nodes, encrypt their connections; this creates the files, and shows the options for them:
   raftctl cert ca && raftctl cert node 1 2 3 --cluster demo
 Options can also come from a file: raft-kv node --config node-1.toml --check";

@@ -30,8 +30,8 @@ pub struct Node {
     /// Address on which this node listens for HTTP
     #[arg(long, value_name = "HOST:PORT", value_parser = listen_address)]
     pub http: SocketAddr,
-    /// The first members of the cluster, including this node, with the address of each: the same list on all of them,
-    /// as 1=HOST:PORT,2=HOST:PORT or with one --peer for each
+    /// Where nodes are reached, this one included, as 1=HOST:PORT,2=HOST:PORT or with one --peer for each. Without --join,
+    /// these nodes found a cluster whenever their directories are empty, and need the same list
     #[arg(long = "peer", value_name = "ID=HOST:PORT", value_delimiter = ',', num_args = 1..)]
     pub peers: Vec<Peer>,
     /// How a node joins a cluster that runs.

@@ -1,0 +1,43 @@
+//! `raftctl init`: founds a cluster of nodes that wait with `--join`.
+
+use serde_json::{Value, json};
+
+use super::node::Node;
+use super::reach::Reach;
+use super::{Failure, Out, RaftCtl, members, show};
+use crate::kv::options::Peer;
+
+/// Returns the subcommand.
+pub(super) fn command() -> clap::Command {
+    clap::Command::new("init").display_order(0).about(
+        "Founds a new cluster on the node given by --node, and adds the other nodes that wait with --join. Run it once, \
+         by hand: never from a script that starts a node",
+    )
+}
+
+/// Founds the cluster, and adds each node that the founder has met.
+pub(super) fn run(options: &RaftCtl) -> Result<(), Failure> {
+    let node = Node::new(&options.node, options.timeout, Reach::of(options)?)?;
+    let founded = node.post("/raft/init", &Value::Null)?;
+    let founder = &founded["node_id"];
+    let mut left_out = Vec::new();
+    for other in founded["joining"].as_array().into_iter().flatten() {
+        let Some((id, address)) = other["node_id"].as_u64().zip(other["address"].as_str()) else { continue };
+        let peer = Peer { id, address: address.to_owned() };
+        if let Err(failure) = super::change(&node, |status| members::with(status, &peer, false)) {
+            let address = if address.is_empty() { "HOST:PORT" } else { address };
+            left_out.push(format!("Node {id} was not added: {failure}. To try again: raftctl add {id}={address}"));
+        }
+    }
+    if !left_out.is_empty() {
+        let detail = format!("node {founder} has founded the cluster.\n{}", left_out.join("\n"));
+        return Err(Failure::Refused { error: "not_added".to_owned(), detail });
+    }
+    let status = node.latest_status()?;
+    let (cluster, voters) = (&status["cluster"], &status["voters"]);
+    let text = || {
+        let voters = show::ids(voters).unwrap_or_default();
+        format!("node {founder} has founded cluster {cluster}; voters {voters}. Further nodes join with raftctl add")
+    };
+    Out { json: options.json }.say(text, [json!({ "node_id": founder, "cluster": cluster, "voters": voters })])
+}

@@ -1,0 +1,88 @@
+//! A cluster is founded once, and a node says so if it is in the wrong one, or in none any more.
+
+use std::fs;
+
+use serde_json::json;
+
+use crate::client::{Client, eventually};
+use crate::cluster::{Cluster, Ports, Process};
+use crate::raftctl::{done, objects, refused};
+
+fn is_unready_as(node: &Client, error: &str) -> Option<()> {
+    let answer = node.send("GET", "/health/ready", b"").ok()?;
+    (answer.status == 503 && answer.json()["error"] == error).then_some(())
+}
+
+#[test]
+fn init_founds_once_and_the_same_command_on_an_empty_directory_serves_nothing() {
+    let (dir, ports) = (tempfile::tempdir().expect("a temporary directory"), Ports::reserve());
+    let all = [0, 1, 2].map(|at| ports.raft(at)).join(",");
+    let data_dir = |at: usize| dir.path().join(format!("data-{at}"));
+    let mut nodes = [0, 1, 2].map(|at| {
+        let (id, raft, http) = (at + 1, ports.raft(at), ports.http(at));
+        let line = format!("node --id {id} --cluster test --listen {raft} --http {http} --join {all} --data-dir");
+        let args = line.split(' ').map(str::to_owned).chain([data_dir(at).display().to_string()]);
+        Process::start(args.collect(), &dir.path().join(format!("node-{id}.txt")))
+    });
+    let [first, second, _] = &[0, 1, 2].map(|at| Client::new(&format!("http://{}", ports.http(at))));
+    eventually("the nodes meet", || (first.status().ok()?["joining"].as_array()?.len() == 2).then_some(()));
+    let waits = done(first, &["status"]);
+    assert!(waits.contains("raftctl init") && waits.contains("raftctl add"), "{waits}");
+
+    assert_eq!(objects(first, &["init"]), [json!({ "node_id": 1, "cluster": "test", "voters": [1, 2, 3] })]);
+    assert_eq!(second.put("x", "kept", 30_000).expect("it runs").status, 200);
+    for node in [first, second] {
+        let again = refused(node, &["init"]);
+        assert!(again.contains("belongs to a cluster already"), "{again}");
+    }
+
+    // The founder loses its disk while no other member answers.
+    nodes.iter_mut().for_each(Process::kill);
+    fs::remove_dir_all(data_dir(0)).expect("its directory");
+    nodes[0].restart();
+    let write = eventually("it answers", || first.put("x", "lost", 5_000).ok());
+    assert_eq!((write.status, write.maybe_applied()), (503, false), "{}", write.text);
+    assert_eq!(first.status().expect("it runs")["voters"], json!([]));
+
+    nodes[1..].iter_mut().for_each(Process::restart);
+    eventually("the members meet it", || {
+        let status = second.status().ok()?;
+        (status["joining"][0]["is_reached"] == true && !status["leader_id"].is_null()).then_some(())
+    });
+    let exists = refused(first, &["init"]);
+    assert!(exists.contains("the cluster exists already"), "{exists}");
+    done(second, &["add", &format!("1={}", ports.raft(0))]);
+    assert_eq!(first.get("x", 30_000).expect("it runs").text, "kept");
+}
+
+#[test]
+fn a_removed_node_says_so_after_a_restart() {
+    let mut cluster = Cluster::start(3);
+    let leader = cluster.settled();
+    let at = (leader + 1) % 3;
+    done(&cluster.clients[leader], &["remove", &(at + 1).to_string()]);
+    eventually("it is told", || is_unready_as(&cluster.clients[at], "removed"));
+    assert!(cluster.nodes[at].terminate().success());
+    cluster.nodes[at].restart();
+    eventually("it says so again", || is_unready_as(&cluster.clients[at], "removed"));
+}
+
+#[test]
+fn nodes_that_each_restore_the_same_backup_are_not_ready() {
+    let mut cluster = Cluster::start(3);
+    cluster.write_until_accepted("x", "1");
+    let (file, node) = (cluster.dir.path().join("backup").display().to_string(), cluster.clients[0].clone());
+    done(&node, &["backup", &file]);
+    cluster.nodes.iter_mut().for_each(Process::kill);
+    for at in 0..3 {
+        let data_dir = cluster.data_dir(at).display().to_string();
+        fs::remove_dir_all(&data_dir).expect("its directory");
+        done(&node, &["restore", &file, "--data-dir", &data_dir, "--id", &(at + 1).to_string()]);
+        cluster.nodes[at].restart();
+    }
+    let wrong = eventually("at most one is ready", || {
+        let wrong = cluster.clients.iter().filter(|node| is_unready_as(node, "wrong_cluster").is_some());
+        Some(wrong.collect::<Vec<_>>()).filter(|wrong| wrong.len() >= 2)
+    });
+    assert_eq!(wrong[0].status().expect("it runs")["conflicts"][0]["reason"], "other_history");
+}
