@@ -43,7 +43,7 @@ metadata:
 spec:
   serviceName: raft-kv
   replicas: 3
-  # A new cluster begins when all its first members run, so they must not wait for each other.
+  # No node is ready without a majority, so the pods must not wait for each other.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: raft-kv}
@@ -52,6 +52,8 @@ spec:
       labels: {app: raft-kv}
     spec:
       terminationGracePeriodSeconds: 30
+      # Variables for services with names like raft-kv-tls would look like options.
+      enableServiceLinks: false
       securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}
       affinity:
         podAntiAffinity:
@@ -62,13 +64,15 @@ spec:
       containers:
         - name: raft-kv
           image: raft-kv:latest
-          # The pods are numbered from 0, the nodes from 1.
+          # The pods are numbered from 0, the nodes from 1. The command is the same for any number of replicas, and never
+          # founds a cluster: raftctl init does that, once.
           command: [sh, -c]
           args:
             - >-
               exec raft-kv node --id $((${HOSTNAME##*-} + 1)) --cluster raft-kv --data-dir /data/node
               --listen 0.0.0.0:7101 --http 0.0.0.0:8101
-              --peer 1=raft-kv-0.raft-kv:7101,2=raft-kv-1.raft-kv:7101,3=raft-kv-2.raft-kv:7101
+              --join raft-kv-0.raft-kv:7101,raft-kv-1.raft-kv:7101,raft-kv-2.raft-kv:7101
+              --peer $((${HOSTNAME##*-} + 1))=${HOSTNAME}.raft-kv:7101 --auto
           ports:
             - {name: raft, containerPort: 7101}
             - {name: http, containerPort: 8101}
