@@ -4,6 +4,7 @@
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser};
 
+use super::majority::Majority;
 use super::restore::Indexes;
 use super::{Failure, RaftCtl, init};
 
@@ -14,6 +15,7 @@ pub struct CommandLine {
     pub options: RaftCtl,
     indexes: Indexes,
     is_init: bool,
+    majority: Majority,
 }
 
 impl CommandLine {
@@ -23,9 +25,10 @@ impl CommandLine {
             let about = restore.get_about().cloned().unwrap_or_default();
             Indexes::augment_args(restore).about(about)
         });
-        let mut matches = command.subcommand(init::command()).get_matches();
+        let mut matches = Majority::augment(command).subcommand(init::command()).get_matches();
         let is_init = matches.subcommand_name() == Some("init");
-        let options = if is_init {
+        let majority = Majority::of(&matches);
+        let options = if is_init || majority.can_stop.is_some() {
             // `RaftCtl` has no such command, so it carries only the options of all commands.
             matches.remove_subcommand();
             let mut options = RaftCtl::parse_from(["raftctl", "status"]);
@@ -35,7 +38,7 @@ impl CommandLine {
         };
         let options = options.unwrap_or_else(|error| error.exit());
         let indexes = matches.subcommand_matches("restore").map(Indexes::from_arg_matches).transpose();
-        Self { options, is_init, indexes: indexes.unwrap_or_else(|error| error.exit()).unwrap_or_default() }
+        Self { options, is_init, majority, indexes: indexes.unwrap_or_else(|error| error.exit()).unwrap_or_default() }
     }
 
     /// Runs the command.
@@ -46,6 +49,6 @@ impl CommandLine {
         if self.is_init {
             return init::run(&self.options);
         }
-        super::run_with(&self.options, &self.indexes)
+        super::run_with(&self.options, &self.indexes, self.majority)
     }
 }

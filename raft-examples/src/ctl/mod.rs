@@ -6,6 +6,7 @@
 //! - `init` founds a cluster.
 //! - `token` makes tokens, and `reach` sends them.
 //! - `members` computes the next membership from the present one.
+//! - `majority` asks whether a node can be stopped.
 //! - [`cert`] creates certificates for TLS.
 //! - `backup` and `restore` save the state of a cluster to a file, and begin a new cluster with it.
 //! - `record` saves the events of all nodes to a file.
@@ -27,6 +28,7 @@ mod failure;
 mod init;
 pub mod inspect;
 pub mod log_level;
+mod majority;
 mod members;
 mod next_steps;
 mod node;
@@ -44,6 +46,7 @@ mod watch;
 
 pub use command_line::CommandLine;
 pub use failure::Failure;
+use majority::Majority;
 use members::Newcomer;
 use node::Node;
 use options::Command;
@@ -62,23 +65,26 @@ const CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 /// # Errors
 /// The reason why the command failed, and what to do about it.
 pub fn run(options: &RaftCtl) -> Result<(), Failure> {
-    run_with(options, &restore::Indexes::default())
+    run_with(options, &restore::Indexes::default(), Majority::default())
 }
 
-fn run_with(options: &RaftCtl, indexes: &restore::Indexes) -> Result<(), Failure> {
-    match perform(options, indexes) {
+fn run_with(options: &RaftCtl, indexes: &restore::Indexes, majority: Majority) -> Result<(), Failure> {
+    match perform(options, indexes, majority) {
         // The reader has exited, as in `raftctl status | head -1`. The command itself has succeeded.
         Err(Failure::Output(error)) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
         result => result,
     }
 }
 
-fn perform(options: &RaftCtl, indexes: &restore::Indexes) -> Result<(), Failure> {
+fn perform(options: &RaftCtl, indexes: &restore::Indexes, majority: Majority) -> Result<(), Failure> {
     let out = Out { json: options.json };
     if let Command::Token(options) = &options.command {
         return token::create(out, options);
     }
     let node = Node::new(&options.node, options.timeout, Reach::of(options)?)?;
+    if let Some(id) = majority.can_stop {
+        return majority::can_stop(&node, out, id);
+    }
     match &options.command {
         Command::Status => {
             let status = node.status()?;
@@ -91,9 +97,9 @@ fn perform(options: &RaftCtl, indexes: &restore::Indexes) -> Result<(), Failure>
             let objects = members.iter().map(|member| member.json(is_latest));
             out.say(text, objects.chain(waiting.iter().map(Newcomer::json)))
         }
-        Command::Add { peer, learner } => add(&node, out, peer, *learner),
+        Command::Add { peer, learner } => add(&node, out, peer, *learner, majority.is_forced),
         Command::Remove { id } => {
-            let (_, answer) = change(&node, |status| members::without(status, *id))?;
+            let (_, answer) = change(&node, majority.is_forced, |status| members::without(status, *id))?;
             out.say(|| changed(&answer), [answer.clone()])
         }
         Command::Transfer { id } => {
@@ -118,12 +124,12 @@ fn perform(options: &RaftCtl, indexes: &restore::Indexes) -> Result<(), Failure>
 
 /// Adds a node. If the node already is a member, reports that, because people try to add a node again if it does not
 /// work. If the disk of a member was replaced, removes the member first: its number belongs to the old disk.
-fn add(node: &Node, out: Out, peer: &Peer, learner: bool) -> Result<(), Failure> {
+fn add(node: &Node, out: Out, peer: &Peer, learner: bool, is_forced: bool) -> Result<(), Failure> {
     let contact = contact(node, peer.id)?;
     if contact == Contact::OtherDisk {
-        change(node, |status| members::without(status, peer.id))?;
+        change(node, is_forced, |status| members::without(status, peer.id))?;
     }
-    let (before, mut answer) = match change(node, |status| members::with(status, peer, learner)) {
+    let (before, mut answer) = match change(node, is_forced, |status| members::with(status, peer, learner)) {
         Err(Failure::Refused { error, detail }) if error == "timeout" => {
             return Err(Failure::NotAddedYet { id: peer.id, detail });
         }
@@ -178,14 +184,22 @@ fn contact(node: &Node, id: u64) -> Result<Contact, Failure> {
 
 /// Applies a change to the present membership. If another change is in progress or was made meanwhile, waits and tries
 /// again. Returns the status before the change, and the answer.
-fn change(node: &Node, next: impl Fn(&Value) -> Result<Value, Failure>) -> Result<(Value, Value), Failure> {
+fn change(
+    node: &Node,
+    is_forced: bool,
+    next: impl Fn(&Value) -> Result<Value, Failure>,
+) -> Result<(Value, Value), Failure> {
     let is_anothers = |failure: &Failure| match failure {
         Failure::Refused { error, .. } => error == "outdated" || error == "change_in_progress",
         _ => false,
     };
     loop {
         let before = node.latest_status()?;
-        match node.post("/raft/membership", &next(&before)?) {
+        let mut body = next(&before)?;
+        if is_forced {
+            body["force"] = true.into();
+        }
+        match node.post("/raft/membership", &body) {
             // Try again only if there is enough time to wait and to ask for the status again.
             Err(failure) if is_anothers(&failure) && node.time_left() > 2 * LOOK_AGAIN_AFTER => {
                 thread::sleep(LOOK_AGAIN_AFTER);

@@ -17,6 +17,8 @@ const ANSWER_MARGIN: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a leader, for commands that also work without one.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long to wait for the leader's answer to a question. This is enough for an election and for asking all members.
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The node that gets the requests of a command, and the time when the command has to end.
 pub(super) struct Node {
@@ -84,6 +86,12 @@ impl Node {
     pub(super) fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         self.ask(Method::POST, &format!("{path}?{}", self.timeout_ms()), &body)
+    }
+
+    /// Returns the parameter for a question that a leader answers within an election timeout. Without a leader, the
+    /// command need not use up all its time to say so.
+    pub(super) fn leader_timeout_ms(&self) -> String {
+        format!("timeout_ms={}", self.time_left().min(QUESTION_TIMEOUT).as_millis().max(1))
     }
 
     fn timeout_ms(&self) -> String {

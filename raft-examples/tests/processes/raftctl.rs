@@ -177,3 +177,29 @@ fn what_is_wrong_is_said_with_what_to_do() {
     assert!(nonsense.contains("http://HOST:PORT"), "{nonsense}");
     assert!(done(node, &["--help"]).contains("Example"));
 }
+
+/// The follower is paused, so no connection breaks, and the leader has heard from it a moment ago.
+#[test]
+fn a_voter_that_the_majority_needs_is_neither_stopped_nor_removed_without_force() {
+    let mut cluster = Cluster::start(3);
+    let leader = cluster.settled();
+    let (healthy, silent) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (asked, id) = (cluster.clients[healthy].clone(), (healthy + 1).to_string());
+    assert_eq!(objects(&asked, &["can-stop", &id]), [json!({ "id": healthy + 1, "can_stop": true })]);
+    assert!(refused(&asked, &["can-stop", "9"]).contains("node 9 is no member"));
+
+    cluster.nodes[silent].pause();
+    for command in ["remove", "can-stop"] {
+        let reason = refused(&asked, &[command, &id]);
+        assert!(reason.contains(&format!("node {} does not answer", silent + 1)), "{reason}");
+    }
+    assert!(done(&asked, &["can-stop", &(silent + 1).to_string()]).contains("can be stopped"));
+    cluster.write_until_accepted("key", "the two still serve");
+
+    let mut forced = start(&asked, &["remove", &id, "--force"]);
+    eventually("the change has begun", || (!asked.status().ok()?["changing_to"].is_null()).then_some(()));
+    cluster.nodes[silent].resume();
+    forced.wait().expect("a child of ours");
+    let voters = || cluster.clients[leader].status().ok()?["voters"].as_array().map(Vec::len);
+    eventually("the voter is removed", || (voters() == Some(2)).then_some(()));
+}

@@ -16,7 +16,8 @@ use crate::kv::access::{Guard, Role};
 
 /// Paths below `/raft/` that the role `read` may fetch. All other requests below `/raft/` need the role `administer`,
 /// including those to paths that are added later.
-const SHOWN: [&str; 5] = ["/raft/status", "/raft/metrics", "/raft/events", "/raft/chaos", "/raft/log-level"];
+const SHOWN: [&str; 6] =
+    ["/raft/status", "/raft/can-stop", "/raft/metrics", "/raft/events", "/raft/chaos", "/raft/log-level"];
 
 /// The names in the certificate of the client on this connection.
 #[derive(Debug, Clone)]
