@@ -24,7 +24,8 @@ impl RaftNode {
         };
         let waiting = (self.joining)().into_iter().filter(is_usable);
         let waiting: Vec<_> = waiting.map(|node| WaitingServer { id: node.node_id, address: node.address }).collect();
-        if let Some(membership) = self.upkeep.look(&self.raft, &waiting, now).filter(|_| !self.is_checking_presence()) {
+        if let Some(membership) = self.upkeep.look(&self.raft, &waiting, now).filter(|_| !self.is_checking_own_change())
+        {
             let configuration = self.raft.log().configuration();
             let (voters, learners) = (numbers(&membership.voters), numbers(&membership.learners));
             if membership.voters == *configuration.next_voters()

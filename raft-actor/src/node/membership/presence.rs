@@ -22,9 +22,9 @@ impl RaftNode {
         }
     }
 
-    /// Returns whether a request waits for the answers of the members.
-    pub(in crate::node) fn is_checking_presence(&self) -> bool {
-        !self.changes.checking.is_empty()
+    /// Returns whether an automatic change waits for the answers of the members.
+    pub(in crate::node) fn is_checking_own_change(&self) -> bool {
+        self.changes.checking.iter().any(|(_, change)| change.purpose == Purpose::Change(ChangeOrigin::Automatic))
     }
 
     /// Continues the requests whose checks have a result.
