@@ -114,13 +114,13 @@ impl Checker {
         known.sessions.go_back_to(end.index, &entries, &mut known.situations.seen);
         known.applied.truncate(entries.len() + 1);
         // The snapshot stands for a configuration entry, and for no-ops at the indexes that it skips.
-        known.commits.truncate_after(snapshot.index.prev());
+        known.commits.truncate_after(end.index.prev());
         known.written.keep_only_before(known.commits.last());
-        let last = Payload::Configuration(Box::new(configuration));
+        let first = Payload::Configuration(Box::new(configuration));
         while known.commits.last() != snapshot {
             let prev = known.commits.last();
             let position = LogPosition::new(snapshot.term, prev.index.next());
-            let payload = if position == snapshot { &last } else { &Payload::Noop };
+            let payload = if position.index == end.index { &first } else { &Payload::Noop };
             known.written.remember_stored(node, &Stored::of(position, payload), 0, prev)?;
             known.commits.push(Commit { position, in_term: snapshot.term });
         }

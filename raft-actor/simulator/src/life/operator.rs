@@ -207,7 +207,9 @@ impl<S: StateMachine> Sim<S> {
             Change::Remove(_) => voters.remove(&id),
         };
         let answer = leader.admin().with_timeout(CHANGE_TIMEOUT).change_membership(self.membership(voters, learners));
-        self.situations.old_volume_added += u64::from(change == Change::Add(id) && self.is_outsider(id));
+        if change == Change::Add(id) && self.is_added_for_the_first_time(id) {
+            self.situations.old_volume_added += 1;
+        }
         let pending = Pending::new(self.now_us(), async move { answer.await.ok().map(drop) });
         self.life.operator.asked.insert(self.focus, (change, pending));
     }

@@ -50,6 +50,8 @@ struct Outsider {
     reached: Option<(u64, u64)>,
     /// Whether a second founder has stopped because of the cluster, with a working disk.
     has_stopped: bool,
+    /// Whether the operator has asked to add this server.
+    was_added: bool,
 }
 
 impl Outsiders {
@@ -112,6 +114,12 @@ impl<S: StateMachine> Sim<S> {
         self.life.outsiders.origin(id) == Some(Origin::SecondFounder)
     }
 
+    /// Records that the operator asks to add a server. Returns whether it is an outsider for which that is new.
+    pub(super) fn is_added_for_the_first_time(&mut self, id: NodeId) -> bool {
+        let outsider = self.life.outsiders.servers.get_mut(&id);
+        outsider.is_some_and(|outsider| !std::mem::replace(&mut outsider.was_added, true))
+    }
+
     /// Returns the checks that observe this server.
     pub(crate) fn judge_of(&self, id: NodeId) -> Judge {
         self.life.outsiders.servers.get(&id).map_or(&self.judge, |outsider| &outsider.judge).clone()
@@ -127,7 +135,8 @@ impl<S: StateMachine> Sim<S> {
     pub(crate) fn put_outsider_in(&mut self, id: NodeId, origin: Origin, disk: SimDisk) {
         self.close_connections_of(id);
         let own_disk = std::mem::replace(&mut self.node_mut(id).disk, disk);
-        let outsider = Outsider { origin, judge: Judge::deaf(), own_disk, reached: None, has_stopped: false };
+        let outsider =
+            Outsider { origin, judge: Judge::deaf(), own_disk, reached: None, has_stopped: false, was_added: false };
         self.life.outsiders.servers.insert(id, outsider);
         self.situations.first_node_founded_again += u64::from(origin == Origin::SecondFounder);
     }

@@ -23,8 +23,11 @@ use crate::world::Sim;
 const BEGINS_US: RangeInclusive<u64> = 3_000_000..=12_000_000;
 /// Time between a backup and its restore, and how long old members keep running, in microseconds.
 const WAITS_US: RangeInclusive<u64> = 500_000..=5_000_000;
-/// The path of the backup, on a disk of its own.
-const BACKUP: &str = "/backup";
+/// Maximum number of indexes that a restore skips. The checks need memory for each.
+const SKIPS_MAX: u64 = 300;
+/// The directory and the path of the backup, on a disk of its own.
+const BACKUPS: &str = "/backups";
+const BACKUP: &str = "/backups/latest";
 
 /// A restore or recovery that is planned or in progress.
 pub(super) struct Rebirth {
@@ -119,14 +122,17 @@ impl<S: StateMachine> Sim<S> {
             ids.into_iter().for_each(|id| self.plan_start(id));
             return Ok(Step::Recover);
         };
-        let old: Vec<NodeId> = ids.iter().copied().filter(|id| *id != first).collect();
-        let stays = *chance.pick(&old);
-        let stays = (needs_others && self.node(stays).is_sound() && self.judge.is_voter(stays)).then_some(stays);
+        let others = ids.iter().copied().filter(|id| *id != first);
+        let (old, empty): (Vec<_>, Vec<_>) = others.partition(|id| self.judge.has_log(*id) && !self.node(*id).is_wiped);
+        let may_stay = |id: &NodeId| needs_others && self.node(*id).is_sound() && self.judge.is_voter(*id);
+        let stays = Some(*chance.pick(&ids)).filter(|id| old.contains(id) && may_stay(id));
         match backup {
             Some(backup) => self.restore(first, backup)?,
             None => self.situations.recovered_amid_faults += 1,
         }
         self.begins_anew(first, source, &old);
+        // An empty disk would join whichever cluster reaches it first, so it stays down while the old one runs.
+        empty.into_iter().for_each(|id| self.node_mut(id).is_lost = true);
         self.life.reborn = Some(first);
         self.life.joiners.remove(&first);
         ids.into_iter().for_each(|id| self.plan_start(id));
@@ -140,6 +146,8 @@ impl<S: StateMachine> Sim<S> {
         disk.clear_orders();
         disk.set_room(None);
         let cluster = NewCluster::of(id).address(format!("sim:{id}")).seed(self.life.chance.number());
+        let above = LogIndex::new(backup.info().position.index.get() + self.life.chance.between(1..=SKIPS_MAX));
+        let cluster = if self.life.chance.happens(500_000) { cluster.above(above) } else { cluster };
         let restored = restore_on(&disk.process(), std::slice::from_ref(backup), Path::new(DATA_DIRECTORY), &cluster);
         restored.map_err(|error| {
             let what = format!("a backup cannot be restored on n{id}: {error}");
@@ -155,6 +163,7 @@ impl<S: StateMachine> Sim<S> {
         let Some(Rebirth { next: Step::EndOldCluster(stays), servers, .. }) = self.life.rebirth.take() else { return };
         for id in self.ids().into_iter().filter(|id| Some(*id) != stays) {
             self.take_outsider_out(id);
+            self.node_mut(id).is_lost = false;
             self.plan_start(id);
         }
         self.grow_to(servers);
@@ -170,6 +179,7 @@ impl<S: StateMachine> Sim<S> {
 fn store(mut backup: Backup) -> Option<BackupFile> {
     let (disk, mut bytes) = (SimDisk::new(0).process(), Vec::new());
     backup.read_to_end(&mut bytes).ok()?;
+    disk.create_directory(Path::new(BACKUPS)).expect("the disk is empty");
     let mut writer = BackupWriter::create_on(disk.clone(), Path::new(BACKUP), false).expect("the disk is empty");
     writer.append(&bytes).ok()?;
     writer.finish().ok()?;
