@@ -88,6 +88,7 @@ stories! {
     a_single_member_cannot_hand_over,
     a_snapshot_of_an_overruled_leader_is_refused,
     a_snapshot_taken_below_the_installed_one_is_dropped,
+    a_snapshot_that_became_due_meanwhile_is_taken,
     a_snapshot_that_cannot_be_read_is_taken_once_more,
     a_snapshot_whose_end_is_in_the_log_changes_nothing,
     a_split_vote,
