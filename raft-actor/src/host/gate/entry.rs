@@ -236,8 +236,6 @@ impl Gate {
             Some(_) if state.is_pending() || state.identity.incarnation == UNKNOWN => {
                 Self::learn(&mut state, peer, sender)
             }
-            // The host has left all groups, and this one cannot tell any more where its entries come from.
-            None if state.is_pending() => (false, Orders::default()),
             Some(_) | None => (!state.entry.strangers.contains(&peer), Orders::default()),
         };
         self.is_undecided.store(state.is_undecided(), Ordering::Release);
