@@ -21,7 +21,8 @@
 //!   this group. A host stores that disk when it first meets the voter.
 //! - A disk that has [joined](crate::Raft::set_joined) the group is not the disk of a first member. So while its log
 //!   names it as a voter without a record, it neither votes nor campaigns, and acknowledges only committed entries. This
-//!   protects members that have never met the old disk.
+//!   protects members that have never met the old disk. Its answers to heartbeats still confirm the reads of such a
+//!   member while that leads.
 //!
 //! # Why this is safe
 //!

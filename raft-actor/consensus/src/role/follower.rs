@@ -164,9 +164,14 @@ impl Handle<AppendEntries> for Follower {
                 }
                 shared.verify_through(verified);
                 shared.commit_through(commit::by_leader(shared.commit(), leader_commit, verified));
-                if verified >= leader_commit && shared.has_vote_of_founder() {
-                    // This log has all committed entries, and none of them removes the first member whose disk was lost.
-                    // So the leader takes this disk for that member's, and must not count it (see `directories`).
+                if shared.has_vote_of_founder() {
+                    // The leader may take this disk for that of a first member, so no commit may rely on it. If it was
+                    // added again instead, the entries up to its removal are committed (see `directories`).
+                    let durable = shared.commit().min(shared.outbox.durable());
+                    match is_heartbeat {
+                        true => shared.reply_append(from, round, AppendOutcome::Matched { durable }, effects),
+                        false => shared.outbox.acknowledge(from, round, verified.min(shared.commit()), effects),
+                    }
                     return Next::Stay;
                 }
                 if is_heartbeat {
