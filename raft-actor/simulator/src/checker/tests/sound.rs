@@ -139,25 +139,32 @@ fn random_faults_break_no_rule_and_lead_into_rare_situations() {
         seen.add(world.checker.situations());
         committed += world.checker.committed().index.get();
     }
-    let missed: Vec<&str> = seen.rows().filter(|(_, count)| *count == 0).map(|(name, _)| name).collect();
-    // There are no snapshots, sessions and versions in this test. The last part of Figure 8 is so rare that it has its own
-    // test.
-    assert_eq!(
-        missed,
-        [
-            "figure_8_overwritten",
-            "snapshot_over_conflict",
-            "snapshot_taken",
-            "snapshot_installed",
-            "appends_overtook_snapshot",
-            "transfer_resumed",
-            "log_reset_at_start",
-            "state_ahead_of_recovered_log",
-            "answered_from_memory",
-            "came_when_forgotten",
-            "version_raised",
-        ],
-        "{seen:?}"
-    );
+    // This test has no snapshots, sessions, versions, hosts or operators. The last part of Figure 8 is so rare that it has
+    // its own test.
+    for name in [
+        "leader_elected",
+        "figure_8",
+        "configuration_rolled_back",
+        "suffix_truncated",
+        "late_persisted",
+        "damage_repaired",
+        "step_down_with_writes_pending",
+        "step_down_with_uncommitted",
+        "step_down_by_stuck_disk",
+        "contested_pre_vote",
+        "contested_election",
+        "election_without_winner",
+        "read_over_leader_change",
+        "read_by_lease",
+        "commit_after_restart",
+        "inherited_entries_committed",
+        "joint_configuration_committed",
+        "leader_removed",
+        "told_to_campaign",
+        "leadership_handed_over",
+        "transfer_timed_out",
+    ] {
+        assert!(seen.rows().any(|(row, count)| row == name && count > 0), "{name} never came up: {seen:?}");
+    }
     assert!(committed > 5_000, "{committed}");
 }
