@@ -1,7 +1,8 @@
 //! Starts and stops a single node, while the other nodes of the same process continue.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use raft_actor::transport::Transport;
 use raft_actor::{HostBuilder, RaftAdmin, RaftHandle, StopReason};
@@ -55,8 +56,8 @@ pub(super) struct Seat {
     /// The switch that pauses or cuts off the node. `None` if users may not stop, pause or cut off the node.
     switch: Option<Arc<Switch>>,
     node: watch::Sender<Option<RaftHandle<Kv>>>,
-    /// The address that the node tells the others.
-    address: OnceLock<String>,
+    /// See [`Seat::port_without_host`]. Zero stands for `None`.
+    port_without_host: AtomicU16,
     /// Held while the node is being started or stopped. Has the reason if it could not start again, and has to.
     turn: Mutex<Option<Failure>>,
 }
@@ -76,7 +77,7 @@ impl Seat {
             build,
             switch,
             node: watch::Sender::new(None),
-            address: OnceLock::new(),
+            port_without_host: AtomicU16::new(0),
             turn: Mutex::default(),
         }
     }
@@ -100,8 +101,7 @@ impl Seat {
 
     /// Returns the node's port if it listens on all interfaces and has no address for the others.
     pub(super) fn port_without_host(&self) -> Option<u16> {
-        let address: SocketAddr = self.address.get()?.parse().ok()?;
-        address.ip().is_unspecified().then_some(address.port())
+        Some(self.port_without_host.load(Ordering::Relaxed)).filter(|port| *port != 0)
     }
 
     /// Starts the node again, so that it founds a cluster alone, unless `check` objects. If it cannot start, it has
@@ -119,7 +119,8 @@ impl Seat {
     }
 
     async fn start_as(&self, host: HostBuilder, tcp: Tcp) -> Result<(), Failure> {
-        self.address.get_or_init(|| tcp.address());
+        let anywhere = tcp.address().parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified());
+        self.port_without_host.store(anywhere.map_or(0, |address| address.port()), Ordering::Relaxed);
         let host = match &self.switch {
             Some(switch) => host.transport(switch.on(tcp)),
             None => host.transport(tcp),
