@@ -54,8 +54,8 @@ quietly run 1000ms
 change n1 n1,n2,n3
     n1@1 writes w9 append [8@1]
     n1@1 change 4 appended at 8@1
-    n1@1 -> n2 AppendEntries prev=7@1 [8@1] commit=7 r37
-    n1@1 -> n3 AppendEntries prev=7@1 [8@1] commit=7 r38
+    n1@1 -> n2 AppendEntries prev=7@1 [8@1] commit=7 r35
+    n1@1 -> n3 AppendEntries prev=7@1 [8@1] commit=7 r36
 quietly run 200ms
 configurations
     n1@1 counts the voters n1 n2 n3
@@ -65,10 +65,10 @@ crash n2
 propose n1 y
     n1@1 writes w12 append [11@1]
     n1@1 proposal 5 appended at 11@1
-    n1@1 -> n2 AppendEntries prev=10@1 [11@1] commit=10 r47
-    n1@1 -> n3 AppendEntries prev=10@1 [11@1] commit=10 r48
+    n1@1 -> n2 AppendEntries prev=10@1 [11@1] commit=10 r46
+    n1@1 -> n3 AppendEntries prev=10@1 [11@1] commit=10 r47
 settle
-    n3@1 writes w7 append [11@1]
-    n3@1 -> n1 AppendEntriesReply matched=11 r48
+    n3@1 writes w6 append [11@1]
+    n3@1 -> n1 AppendEntriesReply matched=11 r47
     n1@1 commits 10 => 11
     n1 applies 11@1 y

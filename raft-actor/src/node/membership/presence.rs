@@ -5,6 +5,7 @@ use actix::prelude::*;
 use raft_consensus::{ChangeOrigin, Input, Presence, ReadId, Shortfall, Time};
 
 use super::Change;
+use crate::callers::Failure;
 use crate::handle::{MembershipError, Purpose};
 use crate::node::RaftNode;
 use crate::node::leader_request::LeaderRequest;
@@ -38,6 +39,10 @@ impl RaftNode {
                 }
                 // This node no longer leads. The next leader makes its own automatic changes.
                 None if change.purpose == Purpose::Change(ChangeOrigin::Automatic) => {}
+                // It has stepped down by itself, because no majority answers. Tell the caller, as for a change that is lost.
+                None if self.raft.vote() == Some(self.context.node) => {
+                    change.answer(Err(Failure::NoLeader { leader: None }.into()));
+                }
                 None => self.dispatch(LeaderRequest::Change(change), ctx),
             }
         }
