@@ -398,9 +398,12 @@ impl State {
         usize::try_from(fitting).unwrap_or(usize::MAX).min(count)
     }
 
-    /// Returns the space that all files take up, in bytes.
+    /// Returns the space that all files take up, in bytes. A removed file takes none once it is closed, even if a crash
+    /// could still bring it back: a file system that needs the space makes the removal durable.
     fn used(&self) -> u64 {
-        self.files.values().map(|file| file.pages.length() as u64).sum()
+        let is_named = |id: &FileId| self.names.cached().values().any(|named| named == id);
+        let files = self.files.iter().filter(|(id, file)| file.opened > 0 || is_named(id));
+        files.map(|(_, file)| file.pages.length() as u64).sum()
     }
 
     fn sync_file(&mut self, id: FileId) {
