@@ -44,20 +44,23 @@ const ALONE: &str = "There is no other voter to repair it from. Restore a backup
 
 /// Advice for damage that is found while the log is in use.
 const AT_THE_NEXT_START: &str = "Start the node again: it gets back from its peers what is lost";
+/// Advice for damage that is found while the log is in use, in a group of one voter and further members.
+const ONE_VOTER: &str = "Start the node again. If it is the only voter, there is no other voter to repair it from, and \
+     the start says so: then restore a backup (raftctl restore), or keep what is in front of the damage (raftctl recover)";
 
 /// Returns the advice for damage that is found while the log is in use. `index` shows whether every group has other
 /// voters that can repair it.
 pub(super) fn advice_while_running(index: &Index, repair: bool) -> &'static str {
     // A log that is being repaired may still lack the configurations that added the other members.
-    let is_alone = |shape: &Shape| {
-        let HardState { term, damage, .. } = shape.hard_state;
-        term != TOMBSTONE.term && damage.is_none() && shape.last_configuration().members().len() == 1
-    };
-    let mut shapes = index.groups.values().map(|group| &group.shape);
+    let is_known = |shape: &&Shape| shape.hard_state.term != TOMBSTONE.term && shape.hard_state.damage.is_none();
+    let shapes = index.groups.values().map(|group| &group.shape);
+    let mut configurations = shapes.filter(is_known).map(Shape::last_configuration);
     if !repair {
         MANUAL
-    } else if shapes.any(is_alone) {
+    } else if configurations.clone().any(|last| last.members().len() == 1) {
         ALONE
+    } else if configurations.any(|last| last.voter_sets().any(|set| set.len() == 1)) {
+        ONE_VOTER
     } else {
         AT_THE_NEXT_START
     }
