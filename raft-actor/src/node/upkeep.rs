@@ -19,7 +19,7 @@ impl RaftNode {
             return;
         }
         let is_usable = |node: &JoiningNode| match node.has_other_disk {
-            true => self.raft.log().configuration().is_voter(node.node_id),
+            true => self.raft.log().configuration().voters.contains(&node.node_id),
             false => node.is_reached && !node.address.is_empty(),
         };
         let waiting = (self.joining)().into_iter().filter(is_usable);
