@@ -13,12 +13,11 @@ use raft_actor::remote::Sequence;
 use crate::chance::Chance;
 use crate::checker::Violation;
 use crate::clients::Request;
-use crate::faults::FaultKind;
 use crate::sessions::Number;
 use crate::world::Sim;
 
-/// Fraction of the runs with crashes that end with an idle time, in parts per million.
-const IDLE_PARTS: u32 = 200_000;
+/// Fraction of the runs with faults that end with an idle time, in parts per million.
+const IDLE_PARTS: u32 = 150_000;
 /// Identifies this module's stream of random numbers: see [`Chance::of`].
 const PURPOSE: u64 = 30;
 /// Durations of the idle time before the first restart, in seconds. Short sessions expire in 17 s.
@@ -30,7 +29,8 @@ impl<S: StateMachine> Sim<S> {
     /// In some runs, lets the group be idle while its servers restart. Its clients must be quiet.
     pub(crate) fn may_stay_idle(&mut self, limit: Duration) -> Result<(), Violation> {
         let mut chance = Chance::of(self.setup.seed, PURPOSE);
-        let is_chosen = chance.happens(IDLE_PARTS) && self.tally.of(FaultKind::Crash) > 0 && self.scripted.is_none();
+        let has_had_faults = self.tally.faults().next().is_some();
+        let is_chosen = chance.happens(IDLE_PARTS) && has_had_faults && self.scripted.is_none();
         if !is_chosen || self.group().is_over || !self.group().is_quiet || self.sound().len() < self.nodes.len() {
             return Ok(());
         }
