@@ -7,7 +7,7 @@ use raft_tests::raft_sim::{self, Options};
 use serde_json::Value;
 
 /// Returns the summary of these runs. All checks must pass.
-pub fn held(arguments: &[&str]) -> Value {
+pub(crate) fn held(arguments: &[&str]) -> Value {
     let arguments = ["raft-sim", "--json"].iter().chain(arguments);
     let options = Options::try_parse_from(arguments).unwrap_or_else(|error| panic!("{error}"));
     let mut out = Vec::new();
