@@ -168,6 +168,9 @@ impl<S: StateMachine> Sim<S> {
         }
         self.grow_to(servers);
         if let Some(id) = stays {
+            // It may still lead the old cluster, and would then send its log to the empty disks.
+            self.crash(id);
+            self.plan_start(id);
             let added_us = self.now_us() + self.life.chance.between(WAITS_US);
             let emptied_us = added_us + self.life.chance.between(WAITS_US);
             self.begin_replacement(id, added_us, Some(emptied_us), false);
