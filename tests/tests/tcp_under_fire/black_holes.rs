@@ -98,8 +98,11 @@ async fn a_port_that_refuses_costs_attempts_and_nothing_else() {
     let line = cluster.mesh.link(reign.leader, refusing);
     let leader = &cluster.nodes[reign.leader];
     let (failed, unsent) = (leader.count(Count::ConnectFailed), leader.count(Count::DroppedUnconnected));
-    line.set(Weather { refuse: true, ..Weather::default() });
-    eventually("the port refuses connections", async || (line.counts().deaf == 1).then_some(())).await;
+    // The leader also tries the address at which the other follower reaches the node.
+    for line in [line, cluster.mesh.link(friend, refusing)] {
+        line.set(Weather { refuse: true, ..Weather::default() });
+        eventually("the port refuses connections", async || (line.counts().deaf == 1).then_some(())).await;
+    }
     line.reset();
     cluster.commits(friend, 50, 100).await;
     cluster.counted(reign.leader, Count::ConnectFailed, failed, 20).await;
