@@ -6,6 +6,7 @@ use super::{DecodeError, ITEMS_MAX};
 const VARINT_BYTES_MAX: usize = 10;
 
 /// Appends `value` with seven bits per byte, lowest bits first (LEB128).
+#[inline]
 pub(super) fn write_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(value.to_le_bytes()[0] | 0x80);
@@ -31,6 +32,7 @@ impl<'a> Region<'a> {
         Ok(Self { bytes: payload, at: 0 })
     }
 
+    #[inline]
     pub(super) fn varint(&mut self) -> Result<u64, DecodeError> {
         let mut value = 0_u64;
         for (position, byte) in self.bytes[self.at..].iter().take(VARINT_BYTES_MAX).enumerate() {
@@ -48,6 +50,7 @@ impl<'a> Region<'a> {
         Err(DecodeError::Payload("a number is cut off or exceeds 64 bits"))
     }
 
+    #[inline]
     pub(super) fn take(&mut self, length: u64) -> Result<&'a [u8], DecodeError> {
         let end = usize::try_from(length).ok().and_then(|length| self.at.checked_add(length));
         let end = end.filter(|end| *end <= self.bytes.len());
