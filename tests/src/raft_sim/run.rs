@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use raft_actor::StateMachine;
-use raft_simulator::{Chance, Fault, FaultKind, Faults, SimCluster};
+use raft_simulator::{Chance, Fault, FaultKind, Faults, LifeEvent, SimCluster};
 
 use crate::register::{Command, DiskRegister, Get, Register, Response, Value};
 
@@ -71,6 +71,17 @@ const NO_TIME_PARTS: u32 = 125_000;
 const RECOVERY_PARTS: u32 = 100_000;
 /// Probability that some disks are so small that the log fills them, in parts per million.
 const SMALL_DISKS_PARTS: u32 = 120_000;
+/// Probability of each event in the life of a cluster, in parts per million. Some concern only runs with one group, or
+/// only those with several.
+const LIFE_PARTS: [(LifeEvent, u32); 5] = [
+    (LifeEvent::Growth, 120_000),
+    (LifeEvent::SecondFounding, 70_000),
+    (LifeEvent::Restore, 70_000),
+    (LifeEvent::Recovery, 70_000),
+    (LifeEvent::DifferentHosts, 400_000),
+];
+/// Probability that disks are replaced in runs with one of these events, and in all others, in parts per million.
+const NEW_DISKS_PARTS: (u32, u32) = (850_000, 60_000);
 
 impl Run {
     /// Returns the run of a seed. The seed determines the size of the cluster, mostly 3 or 5, and whether all or only
@@ -91,6 +102,7 @@ impl Run {
         if Chance::new(seed ^ u64::from_be_bytes(*b"small   ")).happens(SMALL_DISKS_PARTS) {
             faults = faults.on_small_disks();
         }
+        let faults = if faults.has_small_disks() { faults } else { with_life(faults, seed, groups) };
         let no_time = Chance::new(seed ^ u64::from_be_bytes(*b"no time ")).happens(NO_TIME_PARTS);
         // All groups together have a few more clients than a single group would have.
         let clients = if groups > 1 { clients.div_ceil(2) } else { clients };
@@ -126,6 +138,15 @@ impl Run {
     pub fn planned(&self) -> Vec<Fault> {
         self.cluster::<Register>().planned(self.seed)
     }
+}
+
+/// Adds the events in the life of the cluster that the seed determines.
+fn with_life(faults: Faults, seed: u64, groups: u64) -> Faults {
+    let mut chance = Chance::new(seed ^ u64::from_be_bytes(*b"its life"));
+    let drawn = LIFE_PARTS.into_iter().filter(|(_, parts)| chance.happens(*parts)).map(|(event, _)| event);
+    let faults = drawn.filter(|event| groups > 1 || *event != LifeEvent::DifferentHosts).fold(faults, Faults::with);
+    let parts = if faults.life().next().is_some() { NEW_DISKS_PARTS.0 } else { NEW_DISKS_PARTS.1 };
+    if chance.happens(parts) { faults.with(LifeEvent::NewDisks) } else { faults }
 }
 
 /// Returns the number of groups that the seed determines, mostly one.
