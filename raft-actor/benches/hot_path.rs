@@ -2,7 +2,7 @@
 //! machine is.
 //!
 //! Each benchmark has a limit, which is a few percent above the count when it was set. The program fails if a count
-//! exceeds its limit; see docs/BENCHMARKS.md. Needs valgrind.
+//! exceeds its limit; see docs/internals/BENCHMARKS.md. Needs valgrind.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::env;
@@ -240,6 +240,6 @@ fn main() -> ExitCode {
     if are_kept {
         return ExitCode::SUCCESS;
     }
-    eprintln!("the hot path has become longer; docs/BENCHMARKS.md says what to do");
+    eprintln!("the hot path has become longer; docs/internals/BENCHMARKS.md says what to do");
     ExitCode::FAILURE
 }

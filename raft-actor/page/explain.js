@@ -1,5 +1,5 @@
 // Turns events into sentences, with the section that has the reason: of the paper (§5.2), or of Ongaro's dissertation
-// (D §9.6). The events are those of docs/EVENTS.md, from whatever tells them: the lab, a live cluster or a recording.
+// (D §9.6). The events are those of docs/reference/EVENTS.md, from whatever tells them: the lab, a live cluster or a recording.
 //
 // Events that say the same of several servers have the same `key`, and `say(who)` makes one sentence of them.
 

@@ -1,5 +1,5 @@
 // Turns what nodes tell into what the picture shows: the status of `GET /raft/status` and the events of
-// `GET /raft/events` (docs/EVENTS.md) into the servers of a VIEW. Contents of entries are not told, so entries have an
+// `GET /raft/events` (docs/reference/EVENTS.md) into the servers of a VIEW. Contents of entries are not told, so entries have an
 // index and a term.
 
 /** The last entries of each log that are drawn. */

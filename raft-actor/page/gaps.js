@@ -1,5 +1,5 @@
 // Estimates how many messages nodes have sent while they told nothing: a busy node tells only a part of what happens
-// (docs/EVENTS.md), and a new status in the middle of its stream ends such a gap.
+// (docs/reference/EVENTS.md), and a new status in the middle of its stream ends such a gap.
 
 /** Gaps that are remembered. */
 const GAPS_MAX = 200;

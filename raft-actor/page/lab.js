@@ -2,7 +2,7 @@
 
 import { unpack } from "./pack.js";
 
-/** Starts the lab. `call(request)` takes and returns what docs/LAB.md describes. */
+/** Starts the lab. `call(request)` takes and returns what docs/internals/LAB.md describes. */
 export async function openLab() {
   const { instance } = await WebAssembly.instantiate(await bytes(), {});
   const { memory, alloc, free, call } = instance.exports;

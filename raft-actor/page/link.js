@@ -27,7 +27,7 @@ export function toFile(run) {
   setTimeout(() => URL.revokeObjectURL(address), 1000);
 }
 
-/** The run in a file, or `{recording}` for what nodes have told (docs/EVENTS.md). */
+/** The run in a file, or `{recording}` for what nodes have told (docs/reference/EVENTS.md). */
 export async function fromFile(file) {
   const text = await file.text();
   // A recording has one event per line.

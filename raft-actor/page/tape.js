@@ -1,4 +1,4 @@
-// Plays what nodes have told: a recording, or a cluster that runs now. It answers the same requests as the lab (docs/LAB.md),
+// Plays what nodes have told: a recording, or a cluster that runs now. It answers the same requests as the lab (docs/internals/LAB.md),
 // so the same player shows both.
 
 import { createClocks } from "./clocks.js";

@@ -98,12 +98,12 @@ pub use raft_consensus::{
 };
 pub use state_machine::{ApplyContext, MachineError, OnDisk, Records, Snapshot, SnapshotError, StateMachine, View};
 
-/// Compiles the program in `docs/LAB.md` as a doctest.
+/// Compiles the program in `docs/internals/LAB.md` as a doctest.
 #[cfg(all(doctest, feature = "actix-web"))]
-#[doc = include_str!("../../docs/LAB.md")]
+#[doc = include_str!("../../docs/internals/LAB.md")]
 struct PageOnLab;
 
-/// Compiles the program in `docs/READS.md` as a doctest.
+/// Compiles the program in `docs/guide/READS.md` as a doctest.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/READS.md")]
+#[doc = include_str!("../../docs/guide/READS.md")]
 struct PageOnReads;

@@ -1,6 +1,6 @@
 //! Connects the hosts and clients of raft-actor across machines.
 //!
-//! [`Tcp`] carries messages over TCP connections; `docs/WIRE.md` describes the bytes. [`LocalNetwork`] connects hosts
+//! [`Tcp`] carries messages over TCP connections; `docs/internals/WIRE.md` describes the bytes. [`LocalNetwork`] connects hosts
 //! within one process. Neither of them interprets the messages. [`RemoteClient`] uses a cluster from a service that runs
 //! no node.
 //!
@@ -31,7 +31,7 @@ pub use raft_actor::transport::{LocalNetwork, LocalTransport};
 pub use raft_simulator as sim;
 pub use tcp::{Count, Tcp, TcpCounters, TcpOptions};
 
-/// Compiles the program in `docs/CLIENTS.md` as a doc-test.
+/// Compiles the program in `docs/guide/CLIENTS.md` as a doc-test.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/CLIENTS.md")]
+#[doc = include_str!("../../docs/guide/CLIENTS.md")]
 pub struct PageOnClients;

@@ -1,6 +1,6 @@
 //! The program `raft-scale`: where to put the members and the leader of a cluster, and how many groups hosts can run.
 //!
-//! Each figure comes from a formula, and is compared with clusters of production code in simulated time. `docs/SCALE.md`
+//! Each figure comes from a formula, and is compared with clusters of production code in simulated time. `docs/operate/SCALE.md`
 //! explains the results.
 
 mod counter;

@@ -126,7 +126,7 @@ mod tests {
         true_ms(lease_reads.lease(), 1.0 - slew) - true_ms(lease_reads.promise(), 1.0 + slew)
     }
 
-    /// Checks the figures that docs/READS.md gives.
+    /// Checks the figures that docs/guide/READS.md gives.
     #[test]
     fn ten_percent_are_enough_for_clocks_that_are_slewed_and_one_percent_is_not() {
         let (chrony, kernel, others) = (0.083_333, 0.1, 0.000_5);

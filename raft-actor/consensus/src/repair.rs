@@ -51,7 +51,7 @@
 //! again.
 //!
 //! *An older copy of the disk* may also lack votes and terms. Then this argument holds only from the moment when the
-//! member is marked. docs/RECOVERY.md says what can be lost before.
+//! member is marked. docs/operate/RECOVERY.md says what can be lost before.
 
 use crate::{DamageId, LogIndex, LogPosition};
 

@@ -1,4 +1,4 @@
-//! Checks that the files and functions named in `docs/PROTOCOL.md` exist.
+//! Checks that the files and functions named in `docs/internals/PROTOCOL.md` exist.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,11 +8,11 @@ fn package() -> &'static Path {
 }
 
 fn document() -> String {
-    let path = package().join("../../docs/PROTOCOL.md");
+    let path = package().join("../../docs/internals/PROTOCOL.md");
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// `docs/PROTOCOL.md` names the files in these folders by their path from the root of the repository, and all others by
+/// `docs/internals/PROTOCOL.md` names the files in these folders by their path from the root of the repository, and all others by
 /// their path in this package.
 const OUTSIDE: [&str; 3] = ["raft-actor/", "raft-transport/", "tests/tests/"];
 
@@ -75,6 +75,9 @@ fn every_story_is_named_in_the_document() {
     let files = std::fs::read_dir(package().join("tests/stories")).expect("the stories are part of the package");
     for file in files {
         let name = file.expect("a readable folder").file_name().to_string_lossy().into_owned();
-        assert!(!name.ends_with(".story") || document.contains(&name), "docs/PROTOCOL.md does not name {name}");
+        assert!(
+            !name.ends_with(".story") || document.contains(&name),
+            "docs/internals/PROTOCOL.md does not name {name}"
+        );
     }
 }

@@ -64,7 +64,7 @@ impl Lab {
         serde_json::to_string(&answer).unwrap_or_default()
     }
 
-    /// Answers one of the requests of docs/LAB.md.
+    /// Answers one of the requests of docs/internals/LAB.md.
     fn answer(&mut self, request: &str) -> Result<Answer<'_>, String> {
         let mut fields = Fields::parse(request)?;
         let what: String = fields.take("do")?;

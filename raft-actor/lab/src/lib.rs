@@ -4,7 +4,7 @@
 //! disk, clock and state machine. The network, the clients and time are simulated, too. A [`Run`] determines everything
 //! that happens, on every machine and in every browser.
 //!
-//! [`Lab::call`] takes a request and returns an answer, both as JSON. docs/LAB.md describes them.
+//! [`Lab::call`] takes a request and returns an answer, both as JSON. docs/internals/LAB.md describes them.
 //!
 //! ```
 //! let mut lab = raft_lab::Lab::default();

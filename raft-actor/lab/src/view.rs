@@ -1,6 +1,6 @@
 //! The answer to `{"do":"view"}`: everything that a picture of the world shows.
 //!
-//! Fields that `GET /raft/status` also has have the same names and meanings (docs/HTTP.md). Times are microseconds of
+//! Fields that `GET /raft/status` also has have the same names and meanings (docs/reference/HTTP.md). Times are microseconds of
 //! virtual time. A log contains its last 100 entries, or the last N with `{"do":"view","entries":N}`. `committed`
 //! begins with the first entry that any of these logs contains.
 

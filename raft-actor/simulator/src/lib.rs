@@ -1,7 +1,7 @@
 //! Simulates whole clusters of raft-actor: the real actors, on a network, disks and clocks that a seed determines.
 //!
 //! [`SimCluster`] runs clusters with random faults, or as a script says. The same seed gives the same run on every
-//! machine. `docs/SIMULATION.md` explains how to test a state machine with it.
+//! machine. `docs/guide/SIMULATION.md` explains how to test a state machine with it.
 //!
 //! | to see | read |
 //! |---|---|
@@ -81,7 +81,7 @@ pub use script::Ticket;
 pub use workload::{Call, Return, Workload};
 pub use world::Sim;
 
-/// The examples in `docs/SIMULATION.md`, compiled as doc-tests.
+/// The examples in `docs/guide/SIMULATION.md`, compiled as doc-tests.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/SIMULATION.md")]
+#[doc = include_str!("../../../docs/guide/SIMULATION.md")]
 struct PageForUsers;

@@ -1,6 +1,6 @@
 //! The beginning of a backup file. The file of a snapshot follows it, as the node has it on its disk. So a backup is
 //! made and checked at the speed of a copy, and the format of the state is described only once, in
-//! `docs/DISK_FORMAT.md`.
+//! `docs/internals/DISK_FORMAT.md`.
 
 use std::path::Path;
 

@@ -3,7 +3,7 @@
 //! [`RaftAdmin::backup`](crate::RaftAdmin::backup) returns a [`Backup`], which is a [`Read`](std::io::Read). It holds
 //! the state at one moment after the call, with the sessions of clients. [`BackupWriter`] stores it in a file and checks
 //! every byte. [`restore`] turns the file into the data directory of a node that begins a new cluster alone.
-//! `docs/RECOVERY.md` says when to do what, and `docs/DISK_FORMAT.md` describes the file. `raftctl backup` and
+//! `docs/operate/RECOVERY.md` says when to do what, and `docs/internals/DISK_FORMAT.md` describes the file. `raftctl backup` and
 //! `raftctl restore` do the same from a terminal.
 //!
 //! ```

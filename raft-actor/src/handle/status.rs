@@ -37,16 +37,16 @@ pub struct Status {
     /// [`GroupOptions::rest_after`](crate::GroupOptions::rest_after).
     pub rests: bool,
     /// Whether the log was damaged and is still being repaired by the peers. Until it is complete, this node has no
-    /// vote, and its copies of entries do not count towards a majority. See docs/RECOVERY.md.
+    /// vote, and its copies of entries do not count towards a majority. See docs/operate/RECOVERY.md.
     pub damaged: bool,
     /// The committed entry that this node's build cannot decode, if there is one. The node's state machine then applies
-    /// nothing any more. Such a node still votes and stores the log, but it does not lead. See docs/LEADERSHIP.md.
+    /// nothing any more. Such a node still votes and stores the log, but it does not lead. See docs/operate/LEADERSHIP.md.
     pub cannot_apply: Option<CannotApply>,
     /// Whether this node was removed from the group, as far as it knows. A node that was away learns this from other members
     /// within a few seconds.
     pub was_removed: bool,
     /// How much space the disk of this node has for more entries. With `Low` and `Full`, the node takes no commands, and
-    /// leads only if no other voter can. In JSON `enough`, `low` or `full`. See docs/OPERATING.md.
+    /// leads only if no other voter can. In JSON `enough`, `low` or `full`. See docs/operate/OPERATING.md.
     #[serde(serialize_with = "room")]
     pub disk_room: Room,
     /// The version of commands that the group uses, as far as this node has applied the log. See

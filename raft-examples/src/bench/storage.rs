@@ -175,7 +175,7 @@ impl Source {
         Some(GroupWrite { group: GROUP, hard_state: None, log })
     }
 
-    /// Returns the size of a batch in the log (`docs/DISK_FORMAT.md`).
+    /// Returns the size of a batch in the log (`docs/internals/DISK_FORMAT.md`).
     fn record_bytes(&self, batch: u64) -> usize {
         batch as usize * (48 + self.payload.len().next_multiple_of(8))
     }

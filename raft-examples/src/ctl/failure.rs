@@ -140,7 +140,7 @@ pub enum Failure {
     /// A new certificate does not belong to its CA.
     #[cfg(feature = "tls")]
     #[error(
-        "{0}. If another tool has created the CA, create the certificates with that tool, too; docs/SECURITY.md says how"
+        "{0}. If another tool has created the CA, create the certificates with that tool, too; docs/operate/SECURITY.md says how"
     )]
     Certificate(raft_transport::tls::TlsError),
     /// A key or certificate cannot be created.

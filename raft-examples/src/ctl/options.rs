@@ -103,7 +103,7 @@ pub enum Command {
     Snapshot,
     /// Shows the events of the node given by --node, until that node stops or you press Ctrl-C
     Watch {
-        /// Show only events with this name, for example role_changed; can be repeated (docs/EVENTS.md lists the names)
+        /// Show only events with this name, for example role_changed; can be repeated (docs/reference/EVENTS.md lists the names)
         #[arg(long, value_name = "EVENT")]
         only: Vec<String>,
     },
@@ -130,7 +130,7 @@ pub enum Command {
 /// Options of `raftctl record`.
 #[derive(Debug, Args)]
 pub struct Recording {
-    /// The new file, with one JSON object per line (docs/EVENTS.md describes them)
+    /// The new file, with one JSON object per line (docs/reference/EVENTS.md describes them)
     pub file: PathBuf,
     /// End when the file has this size, for example 500k, 100M or 2G
     #[arg(long, default_value = "100M", value_name = "SIZE", value_parser = size)]

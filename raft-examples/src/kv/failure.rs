@@ -32,7 +32,7 @@ pub enum Failure {
     },
     /// The certificate of the node cannot be used.
     #[cfg(feature = "tls")]
-    #[error("{0}; raftctl cert creates certificates, and docs/SECURITY.md says more")]
+    #[error("{0}; raftctl cert creates certificates, and docs/operate/SECURITY.md says more")]
     Certificate(raft_transport::tls::TlsError),
     /// The certificate for HTTPS cannot be used.
     #[error("cannot serve HTTPS with {certificate} (--https-cert) and {key} (--https-key): {reason}")]

@@ -83,7 +83,7 @@ fn metrics_and_events(node: &Client) {
     assert!(heard.starts_with("HTTP/1.1 200") && heard.contains("text/event-stream"), "{heard}");
     let (_, first) = heard.split_once("data: ").expect("an event");
     assert!(first.starts_with(r#"{"event":"status","node_id":1,"#), "{heard}");
-    assert!(heard.contains(r#""group":1,"#), "as docs/EVENTS.md says of a host with one group: {heard}");
+    assert!(heard.contains(r#""group":1,"#), "as docs/reference/EVENTS.md says of a host with one group: {heard}");
     for event in ["appended", "durable", "committed"] {
         assert!(heard.contains(&format!(r#"data: {{"event":"{event}","node":1,"#)), "{event}: {heard}");
     }

@@ -60,7 +60,7 @@ const FRAME_ROOM_BYTES: u32 = 4096;
 /// clones share one connection and one session.
 ///
 /// Each command is applied **once**. Whatever happens on the way, the client repeats it within its session until the
-/// deadline. [`without_session`](RemoteClient::without_session) switches that off. `docs/CLIENTS.md` explains the
+/// deadline. [`without_session`](RemoteClient::without_session) switches that off. `docs/guide/CLIENTS.md` explains the
 /// guarantees.
 ///
 /// The client runs on the tokio runtime on which [`connect`](RemoteClient::connect) is called, which can be of any

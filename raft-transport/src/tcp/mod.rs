@@ -201,7 +201,7 @@ impl Tcp {
         if !self.local.ip().is_loopback() && !self.tls.as_ref().is_some_and(Tls::is_required) {
             tracing::warn!(
                 "every program that can connect to {} can read and change all data and the members of the cluster, because \
-                 this port accepts connections without TLS. Use certificates (docs/SECURITY.md), or keep the port on a \
+                 this port accepts connections without TLS. Use certificates (docs/operate/SECURITY.md), or keep the port on a \
                  network that you trust",
                 self.local
             );

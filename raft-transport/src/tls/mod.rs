@@ -5,7 +5,7 @@
 //!
 //! A certificate says in its [name](CertificateName) which node its holder is. Both sides compare that with what the other
 //! side says in the handshake of the protocol, so a node cannot act as another one, and a client cannot act as a node.
-//! `docs/SECURITY.md` shows how to create certificates and how a running cluster changes to TLS.
+//! `docs/operate/SECURITY.md` shows how to create certificates and how a running cluster changes to TLS.
 //!
 //! | file | content |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! A scripted node. It sends what the test wants, in the format of docs/WIRE.md.
+//! A scripted node. It sends what the test wants, in the format of docs/internals/WIRE.md.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -126,7 +126,7 @@ impl Line {
     }
 }
 
-/// Returns the header of a command in a session according to docs/DISK_FORMAT.md: flags, sequence number, acknowledged
+/// Returns the header of a command in a session according to docs/internals/DISK_FORMAT.md: flags, sequence number, acknowledged
 /// number, client.
 pub(crate) fn session_of(command: &[u8]) -> (u8, u64, u64, String) {
     assert_eq!(command[0], 1, "a command of a session");

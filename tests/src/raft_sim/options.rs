@@ -61,7 +61,7 @@ pub struct Options {
     /// The state machine keeps its state on the servers' disks, and loses what it has not synced
     #[arg(long)]
     pub on_disk: bool,
-    /// Saves what the nodes tell to this file, which the page "Raft made visible" plays (docs/EVENTS.md)
+    /// Saves what the nodes tell to this file, which the page "Raft made visible" plays (docs/reference/EVENTS.md)
     #[arg(long, value_name = "FILE", conflicts_with = "seeds")]
     pub events: Option<PathBuf>,
     /// Prints every event of the run

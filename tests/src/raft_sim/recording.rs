@@ -1,5 +1,5 @@
 //! Saves the events that the nodes of a simulated run report. The page "Raft made visible" plays them, and
-//! docs/EVENTS.md describes the file.
+//! docs/reference/EVENTS.md describes the file.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};

@@ -9,7 +9,7 @@ use clap::Parser;
 ///
 /// It builds the old program from Git, and the new one from the files of the workspace. Meanwhile clients with sessions
 /// write and read through all nodes. On the way up, the followers are replaced first and the leader last, as
-/// docs/UPGRADING.md says. On the way back, the leader is always replaced first, which is the hardest order. Each node
+/// docs/operate/UPGRADING.md says. On the way back, the leader is always replaced first, which is the hardest order. Each node
 /// stays away until it needs a snapshot of the other build.
 ///
 /// The exit code is 0 if nothing acknowledged was lost, nothing was applied twice, all answers are linearizable, all

@@ -25,12 +25,12 @@ fn is_test_name(name: &str) -> bool {
 
 #[test]
 fn every_test_that_architecture_names_exists() {
-    every_test_named_in("docs/ARCHITECTURE.md");
+    every_test_named_in("docs/internals/ARCHITECTURE.md");
 }
 
 #[test]
 fn every_test_that_the_page_on_testing_names_exists() {
-    every_test_named_in("docs/TESTING.md");
+    every_test_named_in("docs/internals/TESTING.md");
 }
 
 fn every_test_named_in(document: &str) {
@@ -47,12 +47,12 @@ fn every_test_named_in(document: &str) {
 
 #[test]
 fn every_path_that_architecture_names_exists() {
-    let text = read("docs/ARCHITECTURE.md");
+    let text = read("docs/internals/ARCHITECTURE.md");
     let is_path =
         |name: &&str| name.contains('/') && !name.contains([' ', '<', ':', '*', '{']) && !name.starts_with('/');
     let missing: Vec<&str> =
         quoted(&text).into_iter().filter(is_path).filter(|path| !workspace().join(path).exists()).collect();
-    assert!(missing.is_empty(), "docs/ARCHITECTURE.md names paths that do not exist: {missing:?}");
+    assert!(missing.is_empty(), "docs/internals/ARCHITECTURE.md names paths that do not exist: {missing:?}");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn metrics_in(text: &str) -> BTreeSet<&str> {
 #[test]
 fn every_metric_of_the_dashboard_and_the_alerts_exists_and_is_documented() {
     let code: Vec<_> = ["raft-actor", "raft-examples"].into_iter().flat_map(sources).collect();
-    let page = read("docs/METRICS.md");
+    let page = read("docs/reference/METRICS.md");
     for file in ["docs/deploy/grafana.json", "docs/deploy/alerts.yml"] {
         let text = read(file);
         let metrics = metrics_in(&text);
@@ -108,21 +108,24 @@ fn every_metric_of_the_dashboard_and_the_alerts_exists_and_is_documented() {
         for name in metrics {
             let is_served = code.iter().any(|source| !source.is_test() && source.text.contains(&format!("\"{name}\"")));
             assert!(is_served, "{file} uses {name}, which no node has");
-            assert!(page.contains(&format!("| `{name}` |")), "docs/METRICS.md does not describe {name}");
+            assert!(page.contains(&format!("| `{name}` |")), "docs/reference/METRICS.md does not describe {name}");
         }
     }
 }
 
 #[test]
 fn every_alert_is_the_same_in_the_rules_and_on_the_page_and_has_a_paragraph() {
-    let (page, rules) = (read("docs/METRICS.md"), read("docs/deploy/alerts.yml"));
+    let (page, rules) = (read("docs/reference/METRICS.md"), read("docs/deploy/alerts.yml"));
     let field = |line: &'static str| rules.lines().filter_map(move |text| text.trim().strip_prefix(line));
     let alerts: Vec<_> = field("- alert: ").zip(field("expr: ")).zip(field("for: ")).collect();
     assert_eq!(alerts.len(), page.lines().filter(|line| line.starts_with("| [") && line.contains("](#")).count());
     for ((name, expression), time) in alerts {
         let anchor = name.to_lowercase().replace(' ', "-");
         let row = format!("| [{name}](#{anchor}) | `{expression}` | {time} |");
-        assert!(page.contains(&row), "docs/METRICS.md lacks {row}");
-        assert!(page.contains(&format!("\n### {name}\n")), "docs/METRICS.md does not say what to do about {name}");
+        assert!(page.contains(&row), "docs/reference/METRICS.md lacks {row}");
+        assert!(
+            page.contains(&format!("\n### {name}\n")),
+            "docs/reference/METRICS.md does not say what to do about {name}"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! The rules of `docs/ARCHITECTURE.md` about what must be absent, as far as types and visibility do not ensure them.
+//! The rules of `docs/internals/ARCHITECTURE.md` about what must be absent, as far as types and visibility do not ensure them.
 //!
 //! If a test fails, the code is in the wrong place. Extending a list here changes the architecture, so the document has
 //! to change as well.

@@ -1,5 +1,5 @@
 //! Bugs that other systems had, as scripts for the simulator. They use the real actors and the real log on simulated
-//! disks, networks and clocks. `docs/TESTING.md` lists the bugs.
+//! disks, networks and clocks. `docs/internals/TESTING.md` lists the bugs.
 
 mod clients;
 mod disks;

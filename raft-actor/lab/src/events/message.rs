@@ -3,7 +3,7 @@
 use raft_consensus::{AppendOutcome, LogIndex, LogPosition, Message, Round, Term};
 use serde::Serialize;
 
-/// The content of a message without its entries, as in the events of production nodes (docs/EVENTS.md).
+/// The content of a message without its entries, as in the events of production nodes (docs/reference/EVENTS.md).
 #[derive(Debug, Clone, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub(crate) enum MessageSummary {

@@ -33,7 +33,7 @@ fn tables(text: &str) -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn events_have_the_names_and_fields_of_production_and_those_that_the_lab_adds() {
-    let mut known = tables(&read("../../docs/EVENTS.md"));
+    let mut known = tables(&read("../../docs/reference/EVENTS.md"));
     for (name, fields) in tables(&read("src/events.rs")) {
         known.entry(name).or_default().extend(fields);
     }
@@ -64,20 +64,23 @@ fn events_have_the_names_and_fields_of_production_and_those_that_the_lab_adds() 
 
 #[test]
 fn the_page_about_the_lab_names_every_request_action_and_setting() {
-    let page = read("../../docs/LAB.md");
+    let page = read("../../docs/internals/LAB.md");
     let actions = quoted(&page);
     for line in read("src/actions.rs").lines().filter(|line| line.contains(" = \"") && line.contains("\" {")) {
         let name = line.split('"').nth(1).expect("a name");
-        assert!(actions.contains(name), "docs/LAB.md does not name the action {name}");
+        assert!(actions.contains(name), "docs/internals/LAB.md does not name the action {name}");
     }
     for line in read("src/lab.rs").lines() {
         if let Some((name, _)) = line.trim().strip_prefix('"').and_then(|line| line.split_once("\" => ")) {
-            assert!(page.contains(&format!("{{\"do\":\"{name}\"")), "docs/LAB.md does not explain the request {name}");
+            assert!(
+                page.contains(&format!("{{\"do\":\"{name}\"")),
+                "docs/internals/LAB.md does not explain the request {name}"
+            );
         }
     }
     let view = Asked::with(1, 1).ask(&json!({"do": "view"}));
     for setting in view["settings"].as_object().expect("settings").keys() {
-        assert!(actions.contains(setting), "docs/LAB.md does not name the setting {setting}");
+        assert!(actions.contains(setting), "docs/internals/LAB.md does not name the setting {setting}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Decodes the bytes of a log, as `docs/DISK_FORMAT.md` describes them.
+//! Decodes the bytes of a log, as `docs/internals/DISK_FORMAT.md` describes them.
 
 use std::collections::BTreeMap;
 

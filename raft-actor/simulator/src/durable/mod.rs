@@ -1,7 +1,7 @@
 //! Reads what is durable on a simulated disk, independently of the log that writes it.
 //!
 //! A check that asked the log what is durable would have to trust the log. This reader was written from
-//! `docs/DISK_FORMAT.md` alone and shares no code with the log. If the two disagree, one of them deviates from that
+//! `docs/internals/DISK_FORMAT.md` alone and shares no code with the log. If the two disagree, one of them deviates from that
 //! document. The reader sees what remains after a machine crash that keeps no unsynced data. It reads each new batch
 //! once.
 //!
@@ -10,7 +10,7 @@
 //! | `format` | bytes and records |
 //! | `machine` | how far a state machine on disk has applied the log |
 //! | `segment` | one file, and its link to the previous one |
-//! | `snapshots` | the snapshots beside the log, also read according to `docs/DISK_FORMAT.md` |
+//! | `snapshots` | the snapshots beside the log, also read according to `docs/internals/DISK_FORMAT.md` |
 //! | `state` | the state of one group that results from its records |
 
 use std::collections::VecDeque;
@@ -35,7 +35,7 @@ pub use self::state::{DurableState, PayloadKind, Record, payload_hash};
 
 use self::segment::{Fault, Groups, Segment, number_of};
 
-/// The error for durable bytes that contradict `docs/DISK_FORMAT.md`.
+/// The error for durable bytes that contradict `docs/internals/DISK_FORMAT.md`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{path}, offset {offset}: {what}", path = path.display())]
 pub struct Damage {

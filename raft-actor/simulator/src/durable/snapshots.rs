@@ -1,5 +1,5 @@
 //! Reads the snapshots on a simulated disk, independently of the code that writes them, according to
-//! `docs/DISK_FORMAT.md`.
+//! `docs/internals/DISK_FORMAT.md`.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! Adds servers to a growing cluster, and replaces lost disks, as `docs/RECOVERY.md` and `docs/GROUPS.md` describe.
+//! Adds servers to a growing cluster, and replaces lost disks, as `docs/operate/RECOVERY.md` and `docs/guide/GROUPS.md` describe.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

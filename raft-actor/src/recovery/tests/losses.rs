@@ -167,7 +167,7 @@ fn check(disk: &SimDisk, pasts: &BTreeMap<u64, Past>, is_end_hit: bool, case: &s
         assert!(told.lost.is_none() || !shown.lost.is_empty(), "{case}: inspect names no loss");
         let is_current = past.log.starts_with(&kept);
         seen.earlier_logs += u32::from(!is_current);
-        // The end of a log can be lost without a trace, see "Limits of the log" in docs/DISK_FORMAT.md.
+        // The end of a log can be lost without a trace, see "Limits of the log" in docs/internals/DISK_FORMAT.md.
         if !told.may_have_lost_more && !is_end_hit {
             assert!(is_current, "{case}: replaced entries are kept without a warning");
             let lost =

@@ -1,4 +1,4 @@
-//! State machines that keep their state on a disk of their own. `docs/STATE_MACHINES.md` describes them.
+//! State machines that keep their state on a disk of their own. `docs/guide/STATE_MACHINES.md` describes them.
 //!
 //! Such a state machine stores the effects of a batch of commands in one transaction with the [`records`] that the
 //! framework needs after a restart.

@@ -1,4 +1,4 @@
-//! The format of a snapshot file: a header, blocks, and an end. `docs/DISK_FORMAT.md` has the tables.
+//! The format of a snapshot file: a header, blocks, and an end. `docs/internals/DISK_FORMAT.md` has the tables.
 //!
 //! Every part has its own CRC, so the reader never returns bytes that were not written, and never allocates memory for
 //! a corrupt length. The last block has a CRC of the whole file, which is also part of the file's name.

@@ -1,4 +1,4 @@
-//! The snapshots of a group: one file each, of which only the newest is needed. `docs/DISK_FORMAT.md` describes the
+//! The snapshots of a group: one file each, of which only the newest is needed. `docs/internals/DISK_FORMAT.md` describes the
 //! format and the guarantees.
 //!
 //! A snapshot gets its final name only when all of its bytes are durable. So a file with a final name is complete,

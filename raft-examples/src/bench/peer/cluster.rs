@@ -1,6 +1,6 @@
 //! Does the same work on the openraft crate.
 //!
-//! Wherever the setup leaves a choice, the benchmark takes the one that favours openraft; see `docs/BENCHMARKS.md`.
+//! Wherever the setup leaves a choice, the benchmark takes the one that favours openraft; see `docs/internals/BENCHMARKS.md`.
 
 use std::collections::BTreeSet;
 use std::io;

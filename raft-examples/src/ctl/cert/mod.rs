@@ -14,7 +14,7 @@ Example, for a cluster of three nodes and a service that uses it:
   raftctl cert ca
   raftctl cert node 1 2 3 --cluster demo
   raftctl cert client billing --cluster demo
-Each command shows the options for the new files. docs/SECURITY.md says how to replace them, and how a running cluster
+Each command shows the options for the new files. docs/operate/SECURITY.md says how to replace them, and how a running cluster
 changes to TLS.";
 
 /// Options of `raftctl cert`.

@@ -108,7 +108,7 @@ impl Nemesis {
     }
 }
 
-/// The contents of a segment of the log. It is parsed according to `docs/DISK_FORMAT.md`, as far as these tests need
+/// The contents of a segment of the log. It is parsed according to `docs/internals/DISK_FORMAT.md`, as far as these tests need
 /// it.
 struct Segment {
     path: PathBuf,

@@ -1,6 +1,6 @@
 //! Does the same work on etcd, with the same number of processes, on the same disk and over the same loopback network.
 //!
-//! The clients send gRPC to the leader, like etcd's own clients. `docs/BENCHMARKS.md` describes how the comparison is
+//! The clients send gRPC to the leader, like etcd's own clients. `docs/internals/BENCHMARKS.md` describes how the comparison is
 //! kept fair.
 
 use super::super::options::RaftBench;
