@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use raft_consensus::Time;
+use raft_actor_core::Time;
 use tokio::time::Instant;
 
 /// A monotonic clock. All actors of a host share one, so that its readings can be compared.

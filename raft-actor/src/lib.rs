@@ -91,8 +91,8 @@ pub use handle::{
 pub use host::{DiskCheckError, GroupError, GroupOptions, HostBuilder, NodeThread, Placement, RaftHost, StartError};
 pub use latency::{Latencies, Latency};
 pub use local_cluster::{LocalCluster, LocalClusterBuilder};
-pub use raft_consensus as consensus;
-pub use raft_consensus::{
+pub use raft_actor_core as consensus;
+pub use raft_actor_core::{
     Absence, ELECTION_PRIORITY_MAX, GroupId, InvalidMembership, LEASE_DRIFT_PERCENT_MAX, LeaseChange, LeaseReads,
     LogIndex, LogPosition, Membership, NodeId, Role, Settings, Shortfall, Term,
 };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use raft_consensus::{NodeId, Settings};
+use raft_actor_core::{NodeId, Settings};
 
 use crate::handle::RaftHandle;
 use crate::host::{MemberOptions, NodeThread, Placement, RaftHost, StartError, member_option_setters};

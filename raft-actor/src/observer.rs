@@ -1,6 +1,6 @@
 //! Observers of the consensus core.
 
-use raft_consensus::{Effect, GroupId, Input, Raft};
+use raft_actor_core::{Effect, GroupId, Input, Raft};
 
 /// Sees every step of the consensus core of a node from outside, for checkers, traces and pictures.
 ///

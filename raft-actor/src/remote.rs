@@ -5,7 +5,7 @@
 //! all of this for you.
 
 use bytes::Bytes;
-use raft_consensus::GroupId;
+use raft_actor_core::GroupId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raft_consensus::{Configuration, Input, Membership, NodeId, Role, Time};
+use raft_actor_core::{Configuration, Input, Membership, NodeId, Role, Time};
 use serde::Serialize;
 
 use crate::clients::CLIENTS_MAX;

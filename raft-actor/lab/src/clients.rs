@@ -3,7 +3,7 @@
 //! A client has one command at a time. It numbers its commands, so that a write is applied once although the client
 //! sends it again. It tries another server after a refusal or a timeout, unless the user has chosen the server.
 
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 
 use crate::machine::{Answer, Command};
 use crate::random::Random;

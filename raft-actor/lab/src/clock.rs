@@ -1,6 +1,6 @@
 //! The clock of a server. It can run fast, run slowly, and be set forward.
 
-use raft_consensus::Time;
+use raft_actor_core::Time;
 
 /// The time that all clocks show at the beginning. It is an hour and not zero, as on hosts that have been running for a
 /// while.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_consensus::{
+use raft_actor_core::{
     Configuration, DirectoryId, Entries, Entry, HardState, Log, LogAtStart, LogIndex, LogPosition, LogWrite, WriteSeq,
 };
 
@@ -156,7 +156,7 @@ fn shape(image: &Image, first: &Configuration) -> Log {
 
 #[cfg(test)]
 mod tests {
-    use raft_consensus::{Payload, Term};
+    use raft_actor_core::{Payload, Term};
 
     use super::*;
 

@@ -24,7 +24,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_consensus::{LogIndex, LogPosition, NodeId, Term};
+use raft_actor_core::{LogIndex, LogPosition, NodeId, Term};
 use serde::Serialize;
 
 use crate::machine::{Answer, Command};

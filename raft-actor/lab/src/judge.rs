@@ -1,6 +1,6 @@
 //! Checks the safety properties of Raft (Figure 3) from outside.
 
-use raft_consensus::{Log, LogIndex, LogPosition, NodeId, Term};
+use raft_actor_core::{Log, LogIndex, LogPosition, NodeId, Term};
 
 use crate::small_map::SmallMap;
 
@@ -102,7 +102,7 @@ impl Judge {
 
 #[cfg(test)]
 mod tests {
-    use raft_consensus::{Configuration, Entry, Payload};
+    use raft_actor_core::{Configuration, Entry, Payload};
 
     use super::*;
 

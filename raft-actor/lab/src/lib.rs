@@ -1,6 +1,6 @@
 //! The production core of Raft in a simulated world, native and as WebAssembly.
 //!
-//! The lab runs one to nine servers. Each is the core that runs in production (`raft_consensus::Raft`), with a simulated
+//! The lab runs one to nine servers. Each is the core that runs in production (`raft_actor_core::Raft`), with a simulated
 //! disk, clock and state machine. The network, the clients and time are simulated, too. A [`Run`] determines everything
 //! that happens, on every machine and in every browser.
 //!

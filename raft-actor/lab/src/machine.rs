@@ -1,7 +1,7 @@
 //! The state machine of the lab: a key-value store with sessions.
 
 use bytes::Bytes;
-use raft_consensus::{Configuration, Entry, LogIndex, LogPosition, Payload, SnapshotMeta};
+use raft_actor_core::{Configuration, Entry, LogIndex, LogPosition, Payload, SnapshotMeta};
 use serde::Serialize;
 
 use crate::json::{Fields, FromJson, Value, pair};
@@ -178,7 +178,7 @@ impl Machine {
 
 #[cfg(test)]
 mod tests {
-    use raft_consensus::Term;
+    use raft_actor_core::Term;
 
     use super::*;
 

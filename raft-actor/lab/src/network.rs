@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use raft_consensus::{Message, NodeId};
+use raft_actor_core::{Message, NodeId};
 
 use crate::machine::Snapshot;
 use crate::random::Random;
@@ -162,7 +162,7 @@ impl Network {
 
 #[cfg(test)]
 mod tests {
-    use raft_consensus::{Term, TimeoutNow};
+    use raft_actor_core::{Term, TimeoutNow};
 
     use super::*;
 

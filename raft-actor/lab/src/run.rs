@@ -1,6 +1,6 @@
 //! A run: the seed, the servers, the settings and the actions of the user. They determine everything that happens.
 
-use raft_consensus as raft;
+use raft_actor_core as raft;
 use serde::Serialize;
 
 use crate::Action;

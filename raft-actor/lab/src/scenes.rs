@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use raft_consensus::{Entry, HardState, LogIndex, LogPosition, NodeId, Payload, Raft, Role, Term};
+use raft_actor_core::{Entry, HardState, LogIndex, LogPosition, NodeId, Payload, Raft, Role, Term};
 
 use crate::disk::Image;
 use crate::machine::Logged;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_consensus::{
+use raft_actor_core::{
     Configuration, DirectoryId, Input, LogIndex, LogPosition, NodeId, PeerState, Raft, Start, Term, VoteRefusal,
 };
 
@@ -165,7 +165,7 @@ impl Server {
     /// Returns whether this server is sending a snapshot to `peer`.
     pub(crate) fn sends_snapshot_to(&self, peer: NodeId) -> bool {
         let is_sent =
-            |(id, status): (NodeId, raft_consensus::PeerStatus)| id == peer && status.state == PeerState::Snapshot;
+            |(id, status): (NodeId, raft_actor_core::PeerStatus)| id == peer && status.state == PeerState::Snapshot;
         self.core.as_ref().is_some_and(|core| core.peers().any(is_sent))
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use raft_consensus::{
+use raft_actor_core::{
     AppendEntries, Effect, Effects, Input, InstallSnapshot, LogIndex, LogWrite, Message, NodeId, ProposalOutcome, Raft,
     ReadId, ReplicationOrder, Role, SnapshotOrder, TransferOutcome, TransferRefusal,
 };

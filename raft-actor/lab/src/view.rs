@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use raft_consensus::{
+use raft_actor_core::{
     Configuration, Entry, LogIndex, LogPosition, Message, NodeId, Payload, PeerState, Raft, Term, notation,
 };
 use serde::Serialize;
@@ -243,7 +243,7 @@ impl World {
             learners: configuration.learners.clone(),
             changing_to: changing_to(configuration),
             votes: core
-                .filter(|core| core.role() == raft_consensus::Role::Candidate)
+                .filter(|core| core.role() == raft_actor_core::Role::Candidate)
                 .map(|core| core.votes_granted().collect()),
             peers: core.map(of_peers).unwrap_or_default(),
             data: &server.machine.data,

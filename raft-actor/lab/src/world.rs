@@ -3,7 +3,7 @@
 //! Events at the same time have a fixed order: messages by number, then servers, then clients. So the events depend
 //! only on the run, and not on the steps in which time is advanced.
 
-use raft_consensus::{Commands, Configuration, Input, NodeId, ProposalId, Raft, ReadId, Role, Term};
+use raft_actor_core::{Commands, Configuration, Input, NodeId, ProposalId, Raft, ReadId, Role, Term};
 
 use crate::clients::{Clients, Move, Reply, RequestId};
 use crate::disk::Image;

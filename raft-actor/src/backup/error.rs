@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use raft_consensus::{LogIndex, NodeId};
+use raft_actor_core::{LogIndex, NodeId};
 
 use crate::callers::{ReadError, TakeSnapshotError};
 use crate::log_storage::LogError;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use raft_consensus::{Configuration, GroupId, LogPosition};
+use raft_actor_core::{Configuration, GroupId, LogPosition};
 
 use super::error::{BackupError, io_error};
 use super::format::{self, Header};

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use raft_consensus::{Configuration, GroupId};
+use raft_actor_core::{Configuration, GroupId};
 use serde::{Deserialize, Serialize};
 
 use super::error::{BackupError, io_error};

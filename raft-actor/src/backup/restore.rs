@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use raft_consensus::{Configuration, HardState, LogIndex, LogPosition, LogWrite, NodeId, SnapshotMeta};
+use raft_actor_core::{Configuration, HardState, LogIndex, LogPosition, LogWrite, NodeId, SnapshotMeta};
 
 use super::error::{BackupError, io_error};
 use super::file::BackupFile;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use raft_consensus::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMeta, Term};
+use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMeta, Term};
 use tokio::sync::Semaphore;
 
 use super::*;

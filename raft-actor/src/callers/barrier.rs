@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use actix::dev::OneshotSender;
-use raft_consensus::Time;
+use raft_actor_core::Time;
 
 use super::error::ReadError;
 use super::permits::Permit;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_consensus::{LogIndex, NodeId};
+use raft_actor_core::{LogIndex, NodeId};
 
 use super::StopReason;
 use crate::envelope::ForwardError;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use raft_consensus::Time;
+use raft_actor_core::Time;
 
 use super::permits::{Admission, Amount};
 use super::request::Request;

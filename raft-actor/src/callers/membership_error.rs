@@ -1,6 +1,6 @@
 //! The errors of membership changes.
 
-use raft_consensus::{InvalidMembership, NodeId, Shortfall};
+use raft_actor_core::{InvalidMembership, NodeId, Shortfall};
 
 use super::StopReason;
 use super::error::no_leader;

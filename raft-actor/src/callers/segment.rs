@@ -4,7 +4,7 @@ use std::any::Any;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use raft_consensus::Time;
+use raft_actor_core::Time;
 
 use super::Failure;
 use super::request::Request;

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
 use actix::dev::OneshotSender;
-use raft_consensus::Time;
+use raft_actor_core::Time;
 use tokio::task::coop::poll_proceed;
 
 use super::request::Request;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_consensus::{LogIndex, NodeId};
+use raft_actor_core::{LogIndex, NodeId};
 
 use crate::log_storage::LogError;
 use crate::state_machine::{MachineError, SnapshotError};

@@ -1,6 +1,6 @@
 //! The errors of leadership transfers.
 
-use raft_consensus::{NodeId, Term};
+use raft_actor_core::{NodeId, Term};
 
 use super::StopReason;
 use super::error::no_leader;

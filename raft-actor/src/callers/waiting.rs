@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_consensus::{NodeId, Time};
+use raft_actor_core::{NodeId, Time};
 
 use super::Failure;
 use super::answers::Answers;

@@ -5,7 +5,7 @@
 //! of these.
 
 use bytes::Bytes;
-use raft_consensus::{GroupId, Message, NodeId, Term};
+use raft_actor_core::{GroupId, Message, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
 pub mod codec;
@@ -98,14 +98,14 @@ pub enum ForwardKind {
     LeaseRead,
     /// One empty request for the read index. The sender answers linearizable reads itself once it has applied the log
     /// through that index. The reply is the leader's term and the read index (a
-    /// [`LogIndex`](raft_consensus::LogIndex)), both as `u64` in little-endian.
+    /// [`LogIndex`](raft_actor_core::LogIndex)), both as `u64` in little-endian.
     ///
     /// If the request is the text `version`, any member answers it: with the version of commands that its state machine
     /// understands, as `u32` in little-endian.
     ReadIndex,
     /// Like `ReadIndex`, under the leader's lease if it holds one.
     LeaseReadIndex,
-    /// One [`Membership`](raft_consensus::Membership) in MessagePack: the members that the cluster should have.
+    /// One [`Membership`](raft_actor_core::Membership) in MessagePack: the members that the cluster should have.
     Membership,
     /// One optional [`NodeId`] in MessagePack: the node that should become leader.
     Transfer,

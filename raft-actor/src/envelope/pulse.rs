@@ -1,6 +1,6 @@
 //! A sign of life that a host sends on behalf of all its quiescent groups.
 
-use raft_consensus::GroupId;
+use raft_actor_core::GroupId;
 use serde::{Deserialize, Serialize};
 
 /// Tells other hosts that the sender is alive. While they receive pulses, the groups that the sender leads need no

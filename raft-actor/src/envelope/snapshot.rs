@@ -2,10 +2,10 @@
 //!
 //! The leader asks how much of a snapshot the follower already has, and continues from there. The follower writes the
 //! chunks to its disk without involving the core. Only the complete, verified snapshot reaches the core, as the Raft
-//! message [`InstallSnapshot`](raft_consensus::Message).
+//! message [`InstallSnapshot`](raft_actor_core::Message).
 
 use bytes::Bytes;
-use raft_consensus::{Round, Term};
+use raft_actor_core::{Round, Term};
 use serde::{Deserialize, Serialize};
 
 use crate::state_machine::SnapshotId;

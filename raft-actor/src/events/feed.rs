@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft_consensus::{GroupId, NodeId, Term, Time};
+use raft_actor_core::{GroupId, NodeId, Term, Time};
 use tokio::sync::broadcast;
 
 use super::{Event, EventKind, Events};

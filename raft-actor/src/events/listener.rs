@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use actix::prelude::Message;
-use raft_consensus::{Term, Time};
+use raft_actor_core::{Term, Time};
 use tokio::sync::broadcast::{self, error::RecvError, error::TryRecvError};
 use tokio::sync::oneshot;
 

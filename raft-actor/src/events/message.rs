@@ -1,6 +1,6 @@
 //! Summaries of the messages between nodes, without the entries and snapshots that these carry.
 
-use raft_consensus::{AppendOutcome, LogIndex, LogPosition, Message, ReplicationOrder, Round, Term};
+use raft_actor_core::{AppendOutcome, LogIndex, LogPosition, Message, ReplicationOrder, Round, Term};
 use serde::Serialize;
 
 /// The fields of a message, except for its entries.

@@ -10,8 +10,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_consensus::notation;
-use raft_consensus::{GroupId, LogIndex, LogPosition, NodeId, Role, Term, Time};
+use raft_actor_core::notation;
+use raft_actor_core::{GroupId, LogIndex, LogPosition, NodeId, Role, Term, Time};
 use serde::{Serialize, Serializer};
 
 mod feed;

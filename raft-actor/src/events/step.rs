@@ -1,6 +1,6 @@
 //! Derives events from a step of the core.
 
-use raft_consensus::{Configuration, Effect, HardState, Input, LogIndex, LogPosition, LogWrite, Raft, Role, Time};
+use raft_actor_core::{Configuration, Effect, HardState, Input, LogIndex, LogPosition, LogWrite, Raft, Role, Time};
 
 use super::feed::EventFeed;
 use super::{ConfigurationSummary, EventKind};

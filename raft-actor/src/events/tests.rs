@@ -1,6 +1,6 @@
 //! Tests the buffer between a node and its listeners, and the JSON of the events.
 
-use raft_consensus::{GroupId, LogIndex, LogPosition, Message, NodeId, RequestVote, Role, Term, Time};
+use raft_actor_core::{GroupId, LogIndex, LogPosition, Message, NodeId, RequestVote, Role, Term, Time};
 use serde_json::{Value, json};
 
 use super::*;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use actix::WeakRecipient;
 use actix::prelude::Recipient;
-use raft_consensus::{ChangeOrigin, LogIndex, LogPosition, Membership, NodeId, Role};
+use raft_actor_core::{ChangeOrigin, LogIndex, LogPosition, Membership, NodeId, Role};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::asker::Asker;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use raft_consensus::{CommandPacker, Commands, Time};
+use raft_actor_core::{CommandPacker, Commands, Time};
 
 use super::AwaitBarrier;
 use super::queue::{AnyQueue, Drained};

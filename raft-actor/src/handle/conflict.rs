@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 use serde::Serialize;
 
 use super::RaftAdmin;

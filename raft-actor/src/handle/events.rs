@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use actix::WeakRecipient;
 use actix::prelude::{Message, Recipient};
-use raft_consensus::{NodeId, Term};
+use raft_actor_core::{NodeId, Term};
 
 use super::StopReason;
 

@@ -1,6 +1,6 @@
 //! Asks whether the group can do without a node, and changes its members although it cannot.
 
-use raft_consensus::{ChangeOrigin, LogPosition, Membership, NodeId, Shortfall};
+use raft_actor_core::{ChangeOrigin, LogPosition, Membership, NodeId, Shortfall};
 
 use super::membership::Purpose;
 use super::{MembershipError, RaftAdmin, StopReason};

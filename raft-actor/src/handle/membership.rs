@@ -6,7 +6,7 @@ use std::time::Duration;
 use actix::prelude::*;
 use bytes::Bytes;
 use litemap::LiteMap;
-use raft_consensus::{ChangeOrigin, InvalidMembership, LeaseChange, LogPosition, Membership, NodeId, Shortfall};
+use raft_actor_core::{ChangeOrigin, InvalidMembership, LeaseChange, LogPosition, Membership, NodeId, Shortfall};
 use serde::{Deserialize, Serialize};
 
 use super::asker::{Asker, Outcome};

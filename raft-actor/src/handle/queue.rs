@@ -13,7 +13,7 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_consensus::{CommandPacker, Commands, Time};
+use raft_actor_core::{CommandPacker, Commands, Time};
 
 use super::ClientQueue;
 use crate::busy_poll;

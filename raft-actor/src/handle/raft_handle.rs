@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use actix::prelude::{Addr, Recipient};
-use raft_consensus::{LogIndex, LogPosition, Membership, NodeId};
+use raft_actor_core::{LogIndex, LogPosition, Membership, NodeId};
 
 use super::admin::{NodeFace, RaftAdmin, StatusWatch};
 use super::events::RaftEvent;

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_consensus::Time;
+use raft_actor_core::Time;
 
 use super::WriteError;
 use super::queue::Queue;

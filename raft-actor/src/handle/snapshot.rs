@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_consensus::LogIndex;
+use raft_actor_core::LogIndex;
 use tokio::sync::oneshot;
 
 use crate::callers::TakeSnapshotError;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_consensus::{Configuration, LogIndex, LogPosition, NodeId, PeerState, Raft, Role, Room, Term, Time};
+use raft_actor_core::{Configuration, LogIndex, LogPosition, NodeId, PeerState, Raft, Role, Room, Term, Time};
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
@@ -168,7 +168,7 @@ impl Status {
     /// Returns the status that the core reports at `now`. The core does not report damaged peers, the vote, the terms
     /// in the log, the free space on the disk, and entries that cannot be applied; [`refresh`](Self::refresh) adds
     /// these. `versions`: the version of commands that the group uses, and the one that this node understands.
-    pub(crate) fn new(cluster: Arc<str>, core: &raft_consensus::Status, versions: (u32, u32), now: Time) -> Self {
+    pub(crate) fn new(cluster: Arc<str>, core: &raft_actor_core::Status, versions: (u32, u32), now: Time) -> Self {
         let configuration = &core.configuration;
         let voters = configuration.members().into_iter().filter(|id| configuration.is_voter(*id));
         let peers = core.peers.iter().map(|(id, peer)| (*id, PeerStatus::new(peer, false, now)));
@@ -243,7 +243,7 @@ impl Status {
 }
 
 impl PeerStatus {
-    fn new(core: &raft_consensus::PeerStatus, damaged: bool, now: Time) -> Self {
+    fn new(core: &raft_actor_core::PeerStatus, damaged: bool, now: Time) -> Self {
         let last_contact = core.last_contact.map(|at| now.since(at));
         Self { match_index: core.matched, state: core.state, damaged, last_contact }
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use bytes::Bytes;
-use raft_consensus::{NodeId, Term};
+use raft_actor_core::{NodeId, Term};
 use serde::{Deserialize, Serialize};
 
 use super::asker::{Asker, Outcome};

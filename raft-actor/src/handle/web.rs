@@ -6,7 +6,7 @@ use actix_web::body::BoxBody;
 use actix_web::dev::Payload;
 use actix_web::http::StatusCode;
 use actix_web::{Error, FromRequest, HttpRequest, HttpResponse, ResponseError, error, web};
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 use serde::Serialize;
 
 use super::{

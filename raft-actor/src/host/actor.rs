@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use actix::prelude::*;
 use futures_util::future::{Either, select};
-use raft_consensus::{GroupId, NodeId};
+use raft_actor_core::{GroupId, NodeId};
 use tokio::sync::watch;
 
 use super::connect::ReadyTransport;

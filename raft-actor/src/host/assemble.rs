@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use litemap::LiteMap;
-use raft_consensus::{GroupId, LogIndex, NodeId};
+use raft_actor_core::{GroupId, LogIndex, NodeId};
 use tokio::sync::watch;
 
 use super::actor::{HostActor, LogAccess, Resources};

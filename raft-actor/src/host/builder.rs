@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use raft_consensus::{LeaseReads, NodeId};
+use raft_actor_core::{LeaseReads, NodeId};
 
 use super::labels::{self, Labels};
 use super::member_options::{MemberOptions, member_option_setters};

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raft_consensus::{NodeId, Time};
+use raft_actor_core::{NodeId, Time};
 
 use crate::clock::Clock;
 use crate::handle::{Conflict, ConflictReason};

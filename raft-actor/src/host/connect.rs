@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 
 use super::StartError;
 use super::actor::HostActor;

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use litemap::LiteMap;
-use raft_consensus::{GroupId, LeaseReads, LogIndex, NodeId};
+use raft_actor_core::{GroupId, LeaseReads, LogIndex, NodeId};
 
 use crate::collect::collect;
 use crate::handle::JoiningNode;

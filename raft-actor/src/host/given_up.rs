@@ -6,7 +6,7 @@
 //! the recovery has appended, in the term of the recovery. The log then continues from this snapshot. No other member can
 //! contradict that, because the group begins anew with this node.
 
-use raft_consensus::{DamageId, GroupId, HardState, LogIndex, LogPosition, SnapshotMeta};
+use raft_actor_core::{DamageId, GroupId, HardState, LogIndex, LogPosition, SnapshotMeta};
 
 use super::StartError;
 use super::restore::{OpenedGroup, held};

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use actix::WeakRecipient;
 use actix::prelude::*;
-use raft_consensus::{GroupId, LogPosition, Raft, Start, Upkeep};
+use raft_actor_core::{GroupId, LogPosition, Raft, Start, Upkeep};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostHold, RunningGroup};

@@ -1,6 +1,6 @@
 //! The reasons why a host cannot create, open or destroy a group.
 
-use raft_consensus::GroupId;
+use raft_actor_core::GroupId;
 
 use super::StartError;
 

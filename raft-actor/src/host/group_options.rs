@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 
 use super::member_options::{MemberOptions, member_option_setters};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use litemap::LiteMap;
-use raft_consensus::GroupId;
+use raft_actor_core::GroupId;
 use tokio::sync::watch;
 
 use super::GroupError;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use actix::{Addr, Handler};
 use litemap::LiteMap;
-use raft_consensus::{GroupId, Message, MovedServer, NodeId, Time};
+use raft_actor_core::{GroupId, Message, MovedServer, NodeId, Time};
 
 use super::actor::{Disconnect, HostActor, Shutdown};
 use super::conflicts::Conflicts;

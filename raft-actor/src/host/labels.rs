@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 
 /// Maximum number of labels of one host.
 const LABELS_MAX: usize = 8;

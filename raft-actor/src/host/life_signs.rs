@@ -13,7 +13,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use litemap::LiteMap;
-use raft_consensus::{GroupId, NodeId, Settings, Time};
+use raft_actor_core::{GroupId, NodeId, Settings, Time};
 
 use crate::envelope::Pulse;
 

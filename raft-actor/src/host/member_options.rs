@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use raft_consensus::{LeaseReads, Settings, UpkeepRules};
+use raft_actor_core::{LeaseReads, Settings, UpkeepRules};
 
 use super::StartError;
 use crate::handle::{DEFAULT_LIFETIME, QueueLimits};

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use litemap::LiteMap;
-use raft_consensus::{GroupId, NodeId, Time};
+use raft_actor_core::{GroupId, NodeId, Time};
 
 use super::actor::HostActor;
 use crate::collect::collect;

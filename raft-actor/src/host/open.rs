@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use raft_consensus::{
+use raft_actor_core::{
     Configuration, Entries, Entry, GroupId, HardState, LeaseReads, LogIndex, LogPosition, LogWrite, NodeId, Payload,
     Term,
 };

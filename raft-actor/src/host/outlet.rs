@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use raft_consensus::{GroupId, NodeId};
+use raft_actor_core::{GroupId, NodeId};
 
 use super::inbound::HostInbound;
 use crate::envelope::Envelope;

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 
 use super::NodeThread;
 

@@ -3,7 +3,7 @@
 //! [`LifeSigns`](super::life_signs::LifeSigns) contains the rules.
 
 use actix::prelude::*;
-use raft_consensus::{GroupId, NodeId, Time};
+use raft_actor_core::{GroupId, NodeId, Time};
 
 use super::actor::HostActor;
 use super::life_signs::Lost;

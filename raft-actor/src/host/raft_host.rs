@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use actix::prelude::*;
-use raft_consensus::{GroupId, NodeId};
+use raft_actor_core::{GroupId, NodeId};
 use tokio::sync::oneshot;
 
 use super::actor::{HostActor, HostHold, WithHost};

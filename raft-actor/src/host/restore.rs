@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use raft_consensus::{DamageId, GroupId, Log, LogAtStart, LogIndex, LogPosition, LogWrite, NodeId, SnapshotMeta};
+use raft_actor_core::{DamageId, GroupId, Log, LogAtStart, LogIndex, LogPosition, LogWrite, NodeId, SnapshotMeta};
 
 use super::StartError;
 use super::open::Home;

@@ -1,6 +1,6 @@
 //! Starts hosts.
 
-use raft_consensus::GroupId;
+use raft_actor_core::GroupId;
 use tokio::sync::oneshot;
 
 use super::assemble::assemble;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use raft_consensus::{LogIndex, LogPosition, NodeId};
+use raft_actor_core::{LogIndex, LogPosition, NodeId};
 
 use crate::log_storage::LogError;
 use crate::state_machine::{MachineError, SnapshotError};

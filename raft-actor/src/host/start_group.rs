@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use actix::prelude::*;
-use raft_consensus::GroupId;
+use raft_actor_core::GroupId;
 
 use super::actor::HostActor;
 use super::given_up::accept;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_consensus::{GroupId, HardState, LogWrite, Time, WriteSeq};
+use raft_actor_core::{GroupId, HardState, LogWrite, Time, WriteSeq};
 
 use super::{GroupWrite, LogCounters, LogCounts, LogError, LogStorage};
 use crate::busy_poll::Yielder;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use raft_consensus::{Entries, LogIndex, LogPosition, LogWrite};
+use raft_actor_core::{Entries, LogIndex, LogPosition, LogWrite};
 
 /// The most recently written entries, which are read most often.
 ///
@@ -139,7 +139,7 @@ fn last_index(piece: &Entries) -> LogIndex {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use raft_consensus::{Entry, Payload, Term};
+    use raft_actor_core::{Entry, Payload, Term};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use raft_consensus::LogWrite;
+use raft_actor_core::LogWrite;
 use serde::Serialize;
 
 use super::GroupWrite;

@@ -11,7 +11,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use raft_consensus::GroupId;
+use raft_actor_core::GroupId;
 
 use super::LogError;
 use super::disk::{self, Disk, HostDisk, Lock};

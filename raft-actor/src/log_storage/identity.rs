@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use raft_consensus::{GroupId, LogIndex, NodeId};
+use raft_actor_core::{GroupId, LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::LogError;

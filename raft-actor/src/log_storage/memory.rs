@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft_consensus::{Configuration, Entries, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, Run};
+use raft_actor_core::{Configuration, Entries, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, Run};
 
 use super::{GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup};
 
@@ -228,8 +228,8 @@ mod tests {
         log.write(&[GroupWrite { group, hard_state: None, log: Some(append) }]).unwrap();
         let read = log.reader().read(group, LogIndex::new(2), LogIndex::new(3), u64::MAX).unwrap();
         let places = |entries: &Entries| -> Vec<*const u8> {
-            let place = |entry: raft_consensus::Entry| match entry.payload {
-                raft_consensus::Payload::Command(command) => command.as_ptr(),
+            let place = |entry: raft_actor_core::Entry| match entry.payload {
+                raft_actor_core::Payload::Command(command) => command.as_ptr(),
                 other => panic!("{other:?} is no command"),
             };
             entries.iter().map(place).collect()

@@ -2,7 +2,7 @@
 //!
 //! [`LogStorage`] is the interface. The write-ahead log and the memory log implement it and pass the same contract
 //! tests. You can implement a log of your own. A log only stores terms and indexes. The rules of Raft that use them are
-//! in the crate `raft-consensus`.
+//! in the crate `raft-actor-core`.
 //!
 //! One owner on one thread drives a log, with [`write`](LogStorage::write) and then [`sync`](LogStorage::sync). A write
 //! is durable only after the next `sync` has returned `Ok`.
@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 /// The types that an implementation of [`LogStorage`] needs.
-pub use raft_consensus::{
+pub use raft_actor_core::{
     Entries, Entry, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, Payload, Room, Term,
 };
 

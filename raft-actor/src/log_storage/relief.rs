@@ -19,7 +19,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_consensus::{GroupId, Room, Time};
+use raft_actor_core::{GroupId, Room, Time};
 
 /// Maximum number of groups that take snapshots for space at the same time.
 const AT_ONCE_MAX: usize = 32;

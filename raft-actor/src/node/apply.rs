@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use actix::prelude::*;
-use raft_consensus::{Entries, LogIndex};
+use raft_actor_core::{Entries, LogIndex};
 
 use super::RaftNode;
 use crate::callers::{Failure, Waiting};
@@ -255,7 +255,7 @@ impl RaftNode {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use raft_consensus::{Entry, LogPosition, Payload, Term};
+    use raft_actor_core::{Entry, LogPosition, Payload, Term};
 
     use super::*;
 

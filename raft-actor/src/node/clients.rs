@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use actix::WeakAddr;
 use actix::prelude::*;
-use raft_consensus::{Input, LogPosition, NodeId, ProposalId, ProposalOutcome, ReadId, Role, Time};
+use raft_actor_core::{Input, LogPosition, NodeId, ProposalId, ProposalOutcome, ReadId, Role, Time};
 
 use super::leader_request::LeaderRequest;
 use super::{RaftNode, SendOut};

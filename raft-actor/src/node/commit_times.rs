@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use raft_consensus::{LogIndex, Time};
+use raft_actor_core::{LogIndex, Time};
 
 use crate::latency::Histogram;
 

@@ -1,7 +1,7 @@
 //! Handles what the host reports about its connections to the hosts of other members.
 
 use actix::prelude::*;
-use raft_consensus::Input;
+use raft_actor_core::Input;
 
 use super::{HostSilent, PeerHungUp, PeerMet, PeerMoved, PeerUnreachable, RaftNode};
 

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use litemap::LiteMap;
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 
 /// How many forwards the node remembers of each sender. No network delivers a copy after so many later messages.
 const REMEMBERED_MAX: usize = 256;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use futures_core::Stream;
-use raft_consensus::{LogPosition, Raft, Term, Time};
+use raft_actor_core::{LogPosition, Raft, Term, Time};
 use tokio::sync::watch;
 
 use super::turns::Turn;

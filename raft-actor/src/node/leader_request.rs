@@ -1,7 +1,7 @@
 //! Requests that only a leader can serve.
 
 use bytes::Bytes;
-use raft_consensus::{Configuration, NodeId, Time};
+use raft_actor_core::{Configuration, NodeId, Time};
 
 use super::membership::Change;
 use super::transfer::Transfer;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use actix::Context;
 use bytes::{Buf, Bytes};
 use litemap::LiteMap;
-use raft_consensus::{ClockReading, Commands, Entries, Input, LogClock, LogIndex, NodeId, ProposalId, Run, Time};
+use raft_actor_core::{ClockReading, Commands, Entries, Input, LogClock, LogIndex, NodeId, ProposalId, Run, Time};
 
 use super::RaftNode;
 use crate::envelope::{Body, ForwardReply};
@@ -125,7 +125,7 @@ impl LogTime {
 
 impl RaftNode {
     /// Passes a message from another member to the core.
-    pub(super) fn received(&mut self, from: NodeId, message: raft_consensus::Message, ctx: &mut Context<Self>) {
+    pub(super) fn received(&mut self, from: NodeId, message: raft_actor_core::Message, ctx: &mut Context<Self>) {
         let now = self.clock.now();
         self.count_quiescence(now);
         // Send the reading first, so that a candidate has it before the vote.

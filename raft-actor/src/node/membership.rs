@@ -9,7 +9,7 @@
 mod presence;
 
 use actix::prelude::*;
-use raft_consensus::{
+use raft_actor_core::{
     ChangeOrigin, ChangeState, Configuration, Input, LogPosition, Membership, MembershipRefusal, NodeId, PresenceCheck,
     ProposalId, Term, Time,
 };

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use actix::prelude::*;
-use raft_consensus::{GroupId, LogIndex, MovedServer, NodeId, Round, Term};
+use raft_actor_core::{GroupId, LogIndex, MovedServer, NodeId, Round, Term};
 
 use crate::envelope::Envelope;
 use crate::handle::StopReason;

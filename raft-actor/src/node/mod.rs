@@ -12,7 +12,7 @@ use std::sync::Arc;
 use actix::WeakAddr;
 use actix::prelude::*;
 use litemap::LiteMap;
-use raft_consensus::{Effect, Effects, GroupId, Input, LogIndex, NodeId, Raft, ReplicationOrder, Term, Time, Upkeep};
+use raft_actor_core::{Effect, Effects, GroupId, Input, LogIndex, NodeId, Raft, ReplicationOrder, Term, Time, Upkeep};
 
 use crate::busy_poll;
 use crate::callers::Failure;

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use raft_consensus::LogIndex;
+use raft_actor_core::LogIndex;
 
 use crate::state_machine::{SharedSessions, command};
 

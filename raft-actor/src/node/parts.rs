@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_consensus::{Raft, Upkeep};
+use raft_actor_core::{Raft, Upkeep};
 
 use super::{Front, GroupStopped, MembersChanged, Peers, Timer, Turns};
 use crate::clock::Clock;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use litemap::LiteMap;
-use raft_consensus::{Configuration, GroupId, LogIndex, LogPosition, NodeId, Raft, Time};
+use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, NodeId, Raft, Time};
 
 use super::{MembersChanged, RaftNode};
 use crate::transport::Outbound;
@@ -164,7 +164,7 @@ fn hang_up_after(raft: &Raft) -> Duration {
 mod tests {
     use std::cell::RefCell;
 
-    use raft_consensus::{HardState, Log, Settings, Start, Term};
+    use raft_actor_core::{HardState, Log, Settings, Start, Term};
 
     use super::*;
     use crate::envelope::Envelope;

@@ -1,7 +1,7 @@
 //! Requests of clients that run no node.
 
 use actix::prelude::*;
-use raft_consensus::Role;
+use raft_actor_core::Role;
 
 use super::{RaftNode, RemoteClientRequest};
 use crate::envelope::{ForwardError, ForwardKind};

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_consensus::{LogIndex, NodeId, Role, Time};
+use raft_actor_core::{LogIndex, NodeId, Role, Time};
 
 use super::RaftNode;
 use crate::envelope::{Body, Forward, ForwardError, ForwardKind, ForwardReply};

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use raft_consensus::{Entries, LogIndex, LogPosition, ReadId, Term, Time};
+use raft_actor_core::{Entries, LogIndex, LogPosition, ReadId, Term, Time};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 

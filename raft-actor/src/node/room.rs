@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use actix::prelude::*;
-use raft_consensus::{CommandPacker, Input, ProposalId, Role, Room, Time};
+use raft_actor_core::{CommandPacker, Input, ProposalId, Role, Room, Time};
 
 use super::RaftNode;
 use crate::callers::Failure;

@@ -8,7 +8,7 @@
 //!    nodes.
 
 use actix::prelude::*;
-use raft_consensus::{Input, ProposalId, Role, Time};
+use raft_actor_core::{Input, ProposalId, Role, Time};
 
 use super::RaftNode;
 use crate::callers::Failure;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use actix::prelude::*;
 use litemap::LiteMap;
-use raft_consensus::{NodeId, Role, SnapshotOrder};
+use raft_actor_core::{NodeId, Role, SnapshotOrder};
 
 use super::RaftNode;
 use crate::envelope::{Body, SnapshotChunk, SnapshotOutcome, SnapshotReply};

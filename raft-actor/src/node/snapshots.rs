@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use actix::prelude::*;
 use litemap::LiteMap;
-use raft_consensus::{Input, InstallSnapshot, LogIndex, LogPosition, Message as RaftMessage, Time};
+use raft_actor_core::{Input, InstallSnapshot, LogIndex, LogPosition, Message as RaftMessage, Time};
 use tokio::sync::oneshot;
 
 use super::room::Space;

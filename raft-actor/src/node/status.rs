@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_consensus::{Input, LogIndex, NodeId, Role, Term, Time};
+use raft_actor_core::{Input, LogIndex, NodeId, Role, Term, Time};
 
 use super::RaftNode;
 use crate::callers::CANNOT_APPLY_ADVICE as ADVICE;

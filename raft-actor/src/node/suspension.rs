@@ -18,7 +18,7 @@
 
 use std::time::Duration;
 
-use raft_consensus::Time;
+use raft_actor_core::Time;
 
 /// The measured time of suspension may vary by this much, because two clocks are read one after the other.
 const JITTER: Duration = Duration::from_millis(1);

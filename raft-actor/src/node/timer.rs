@@ -13,7 +13,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_consensus::Time;
+use raft_actor_core::Time;
 use tokio::sync::Notify;
 
 use crate::clock::Clock;

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use bytes::Bytes;
-use raft_consensus::{Commands, Configuration, Input, NodeId, Role, Term, Time};
+use raft_actor_core::{Commands, Configuration, Input, NodeId, Role, Term, Time};
 
 use super::RaftNode;
 use super::leader_request::LeaderRequest;

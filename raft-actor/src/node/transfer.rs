@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_consensus::{Input, NodeId, ProposalId, Time, TransferOutcome, TransferRefusal};
+use raft_actor_core::{Input, NodeId, ProposalId, Time, TransferOutcome, TransferRefusal};
 
 use super::RaftNode;
 use super::leader_request::LeaderRequest;

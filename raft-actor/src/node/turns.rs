@@ -210,7 +210,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use actix::prelude::{Actor, Addr, Handler, Message, MessageResult};
-    use raft_consensus::WriteSeq;
+    use raft_actor_core::WriteSeq;
 
     use super::*;
 

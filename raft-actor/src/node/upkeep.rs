@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use actix::prelude::*;
-use raft_consensus::{ChangeOrigin, Membership, NodeId, Time, WaitingServer};
+use raft_actor_core::{ChangeOrigin, Membership, NodeId, Time, WaitingServer};
 
 use super::RaftNode;
 use super::membership::Change;

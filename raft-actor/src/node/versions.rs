@@ -20,7 +20,7 @@ use std::time::Duration;
 use actix::prelude::*;
 use bytes::Bytes;
 use litemap::LiteMap;
-use raft_consensus::{Commands, Input, NodeId, ProposalId, Role, Time};
+use raft_actor_core::{Commands, Input, NodeId, ProposalId, Role, Time};
 
 use super::RaftNode;
 use crate::envelope::{Body, Forward, ForwardError, ForwardKind, ForwardReply};

@@ -4,7 +4,7 @@
 //! from the newest readable snapshot to the first entry that cannot be read, or is not known to follow the one
 //! before it (`log_storage/wal/remains.rs` has that rule). They are the beginning of a log that the node once had.
 
-use raft_consensus::{Configuration, DamageId, GroupId, LogIndex, LogPosition, Term};
+use raft_actor_core::{Configuration, DamageId, GroupId, LogIndex, LogPosition, Term};
 
 use super::plan::awaits_repair;
 use super::survey::Survey;

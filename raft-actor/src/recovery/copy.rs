@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use raft_consensus::GroupId;
+use raft_actor_core::GroupId;
 
 use crate::log_storage::directory::{IDENTITY_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY};
 use crate::log_storage::disk::{Disk, copy};

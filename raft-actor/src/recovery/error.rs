@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use raft_consensus::{GroupId, LogIndex, NodeId};
+use raft_actor_core::{GroupId, LogIndex, NodeId};
 
 use crate::log_storage::LogError;
 use crate::state_machine::SnapshotError;

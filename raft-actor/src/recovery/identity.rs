@@ -1,6 +1,6 @@
 //! The identity of a cluster that begins anew from the data of an old one.
 
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use raft_consensus::{GroupId, LogIndex, NodeId, Term};
+use raft_actor_core::{GroupId, LogIndex, NodeId, Term};
 use serde::{Serialize, Serializer};
 
 use crate::transport::{DirectoryId, Incarnation};

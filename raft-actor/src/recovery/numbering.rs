@@ -13,7 +13,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use raft_consensus::{LogIndex, TERM_JUMP_MAX, Term};
+use raft_actor_core::{LogIndex, TERM_JUMP_MAX, Term};
 
 use super::identity::TERMS_APART;
 

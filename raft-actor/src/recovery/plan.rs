@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use litemap::LiteMap;
-use raft_consensus::{Configuration, DamageId, GroupId, HardState, LogIndex, LogPosition, NodeId, Term};
+use raft_actor_core::{Configuration, DamageId, GroupId, HardState, LogIndex, LogPosition, NodeId, Term};
 use serde::Serialize;
 
 use super::choice::{Choice, Outcome};

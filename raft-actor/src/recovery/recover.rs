@@ -16,7 +16,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use raft_consensus::{Entries, Entry, LogPosition, LogWrite, Payload};
+use raft_actor_core::{Entries, Entry, LogPosition, LogWrite, Payload};
 
 use super::identity::new_beginning;
 use super::plan::{Plan, Recovery};

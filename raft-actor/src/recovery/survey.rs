@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use litemap::{Entry, LiteMap};
-use raft_consensus::{GroupId, SnapshotMeta};
+use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::RecoveryError;
 use super::choice::Outcome;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use raft_consensus::{
+use raft_actor_core::{
     Configuration, DamageId, Entries, Entry, GroupId, HardState, LogIndex, LogPosition, LogWrite, NodeId, Payload,
     SnapshotMeta, Term,
 };

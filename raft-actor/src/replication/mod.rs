@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use actix::WeakRecipient;
 use actix::prelude::*;
-use raft_consensus::{AppendEntries, Entries, GroupId, Message as RaftMessage, NodeId, ReplicationOrder};
+use raft_actor_core::{AppendEntries, Entries, GroupId, Message as RaftMessage, NodeId, ReplicationOrder};
 
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope};

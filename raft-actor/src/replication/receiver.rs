@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use actix::prelude::*;
 use bytes::Bytes;
-use raft_consensus::{NodeId, Round, Term};
+use raft_actor_core::{NodeId, Round, Term};
 
 use super::StreamContext;
 use super::disk_work::beside;

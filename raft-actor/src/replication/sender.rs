@@ -2,7 +2,7 @@
 
 use actix::prelude::*;
 use bytes::Bytes;
-use raft_consensus::{NodeId, SnapshotOrder, Time};
+use raft_actor_core::{NodeId, SnapshotOrder, Time};
 
 use super::StreamContext;
 use super::disk_work::beside;

@@ -3,7 +3,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_consensus::{Entry, LogIndex, LogPosition, LogWrite, Payload, Round, Settings, Term};
+use raft_actor_core::{Entry, LogIndex, LogPosition, LogWrite, Payload, Round, Settings, Term};
 use tokio::sync::mpsc as channel;
 
 use super::*;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use raft_consensus::Settings;
+use raft_actor_core::Settings;
 
 /// Maximum number of snapshot bytes in one message, unless the transport allows less.
 const CHUNK_BYTES: u64 = 256 << 10;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::prelude::{Actor, AsyncContext, Context, Handler, Message, Recipient, WrapFuture};
-use raft_consensus::{Entries, LogIndex, LogPosition, SnapshotMeta};
+use raft_actor_core::{Entries, LogIndex, LogPosition, SnapshotMeta};
 use tokio::sync::{oneshot, watch};
 
 use super::StateMachine;

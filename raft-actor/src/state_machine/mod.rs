@@ -9,7 +9,7 @@
 use std::io;
 use std::time::Duration;
 
-use raft_consensus::{LogIndex, LogPosition, Term};
+use raft_actor_core::{LogIndex, LogPosition, Term};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_consensus::{Entries, LogIndex, LogPosition, Run, SnapshotMeta};
+use raft_actor_core::{Entries, LogIndex, LogPosition, Run, SnapshotMeta};
 
 use super::actor::{AnyMachine, Applied, Apply, Feedback, MachineParts, StateMachineStopped};
 use super::command::{self, Once, Stamp};

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use raft_consensus::LogIndex;
+use raft_actor_core::LogIndex;
 
 use super::command::Stamp;
 use super::{StateMachine, Writes};

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use actix::prelude::*;
-use raft_consensus::{LogPosition, SnapshotMeta};
+use raft_actor_core::{LogPosition, SnapshotMeta};
 
 use super::actor::{Feedback, Restore, SnapshotNews, StateMachineActor, TakeSnapshot};
 use super::background::in_background;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use bytes::Bytes;
-use raft_consensus::{
+use raft_actor_core::{
     Commands, Configuration, Entries, Entry, GroupId, LogIndex, LogPosition, Payload, SnapshotMeta, Term,
 };
 use serde::{Deserialize, Serialize};
@@ -420,7 +420,7 @@ async fn forwarded_requests_are_answered_in_bytes() {
     let outlet: crate::callers::Outlet = Arc::new(move |reply| drop(sender.send(reply)));
     let forward = |kind, requests| Forward { id: 1, timeout_ms: 1000, kind, term: None, requests };
     let write = forward(ForwardKind::Write, vec![command("a")]);
-    let now = raft_consensus::Time::ZERO;
+    let now = raft_actor_core::Time::ZERO;
     let mut batch = bench.clients.accept_forward(write, now, outlet.clone()).writes.expect("a write");
     let answers = vec![(LogIndex::new(1), batch.waiting.answers())];
     bench.machine.do_send(Apply { entries: commands(1, batch.commands), answers });

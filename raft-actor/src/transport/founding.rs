@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_consensus::{DirectoryId, NodeId};
+use raft_actor_core::{DirectoryId, NodeId};
 use serde::{Deserialize, Serialize};
 
 /// The founding that a data directory belongs to.

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use litemap::LiteMap;
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 
 use super::{Credentials, Credit, DirectoryId, Hello, Inbound, Outbound, Refusal, Transport};
 use crate::envelope::Envelope;

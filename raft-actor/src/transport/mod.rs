@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_consensus::{GroupId, LogIndex, NodeId};
+use raft_actor_core::{GroupId, LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -23,7 +23,7 @@ use crate::envelope::{Envelope, Forward, ForwardError, ForwardReply};
 
 pub(crate) use founding::{Ancestry, Founding};
 pub use local::{LocalNetwork, LocalTransport};
-pub use raft_consensus::DirectoryId;
+pub use raft_actor_core::DirectoryId;
 
 /// Carries messages between hosts.
 pub trait Transport: Send + 'static {

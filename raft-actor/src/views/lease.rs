@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use raft_consensus::{LogIndex, Time};
+use raft_actor_core::{LogIndex, Time};
 
 use crate::clock::Clock;
 

@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwapOption;
-use raft_consensus::LogIndex;
+use raft_actor_core::LogIndex;
 use tokio::sync::watch;
 
 use crate::callers::slots::Outcome;

@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use raft_consensus::LogIndex;
+use raft_actor_core::LogIndex;
 use tokio::sync::watch;
 
 use super::{Published, Views};

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Waker;
 use std::time::Duration;
 
-use raft_consensus::{LogIndex, Time};
+use raft_actor_core::{LogIndex, Time};
 
 use super::SharedLease;
 use crate::clock::{Clock, TimeSource, Work};

@@ -108,7 +108,7 @@ mod tests {
     use std::sync::Arc;
 
     use futures_util::StreamExt;
-    use raft_consensus::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMeta, Term};
+    use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMeta, Term};
     use tokio::sync::Semaphore;
 
     use super::*;

@@ -7,7 +7,7 @@ use actix_web::http::header;
 use actix_web::web::Bytes;
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use futures_util::stream::{self, Stream};
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse};
 use futures_util::FutureExt;
 use futures_util::future::join;
-use raft_consensus::Room;
+use raft_actor_core::Room;
 use serde_json::json;
 
 use super::not_begun::wrong_cluster;

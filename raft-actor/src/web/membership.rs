@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use actix_web::{HttpRequest, HttpResponse, web};
-use raft_consensus::{Membership, NodeId};
+use raft_actor_core::{Membership, NodeId};
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::json;

@@ -4,7 +4,7 @@ use std::fmt::{Display, Write};
 
 use actix_web::body::BoxBody;
 use actix_web::{HttpRequest, HttpResponse, Responder};
-use raft_consensus::{LogIndex, NodeId, Role, Room};
+use raft_actor_core::{LogIndex, NodeId, Role, Room};
 
 use super::Node;
 use crate::log_storage::LogCounts;

@@ -11,7 +11,7 @@ use actix_web::http::header::{
 use actix_web::http::{Method, Uri, header::HeaderValue};
 use actix_web::middleware::Next;
 use actix_web::{Error, HttpMessage, HttpRequest, HttpResponse, Route, guard, web};
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 
 /// The page with its style, its scripts and the lab, as one file.
 const PAGE: &str = include_str!("../../page/raft.html");

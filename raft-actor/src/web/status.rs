@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use actix_web::{HttpRequest, HttpResponse, web};
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::refusal::Refusal;

@@ -1,7 +1,7 @@
 //! `POST /raft/transfer`.
 
 use actix_web::{HttpRequest, HttpResponse, web};
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 use serde::Deserialize;
 use serde_json::json;
 

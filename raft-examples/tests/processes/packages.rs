@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use crate::cluster::spawn;
 use crate::examples::seats_are_reserved_once;
 
-const PACKAGES: [&str; 4] = ["raft-consensus", "raft-actor", "raft-simulator", "raft-transport"];
+const PACKAGES: [&str; 4] = ["raft-actor-core", "raft-actor", "raft-simulator", "raft-transport"];
 
 /// Runs `command`, and checks that it succeeds.
 fn run(command: &mut Command) {

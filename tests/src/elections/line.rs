@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use raft_consensus::{ELECTION_PRIORITY_MAX, Settings};
+use raft_actor_core::{ELECTION_PRIORITY_MAX, Settings};
 
 /// One of the two graphs in Figure 16 of the paper.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

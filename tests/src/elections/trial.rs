@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use raft_consensus::{
+use raft_actor_core::{
     AppendEntries, Configuration, Effect, Effects, Entries, HardState, Input, Log, LogIndex, LogPosition, Message,
     NodeId, PreVoteReply, Raft, Role, Round, Start, Term, Time,
 };

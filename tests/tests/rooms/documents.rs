@@ -39,7 +39,7 @@ fn every_test_named_in(document: &str) {
     assert!(named.len() > 10, "the document should name the tests that guard its rules, found only {named:?}");
     let all: Vec<_> =
         ["raft-actor", "raft-transport", "raft-examples", "tests"].into_iter().flat_map(sources).collect();
-    let story = |name: &str| workspace().join(format!("raft-actor/consensus/tests/stories/{name}.story")).exists();
+    let story = |name: &str| workspace().join(format!("raft-actor/core/tests/stories/{name}.story")).exists();
     let is_test = |name: &str| all.iter().any(|source| source.text.contains(&format!("fn {name}(")));
     let missing: Vec<&&str> = named.iter().filter(|name| !is_test(name) && !story(name)).collect();
     assert!(missing.is_empty(), "{document} names tests that do not exist: {missing:?}");

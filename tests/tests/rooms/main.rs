@@ -11,7 +11,7 @@ use source::{manifest_keys, offences, read, sources};
 /// The directories with Rust code of this project.
 const CRATES: [&str; 6] = [
     "raft-actor/src",
-    "raft-actor/consensus/src",
+    "raft-actor/core/src",
     "raft-actor/simulator/src",
     "raft-transport/src",
     "raft-examples/src",
@@ -43,34 +43,34 @@ fn consensus_touches_no_runtime_file_socket_clock_or_thread() {
         "println!",
         "eprintln!",
     ];
-    none(offences("raft-actor/consensus/src", &words), "consensus/ is pure: the caller passes in time and randomness");
+    none(offences("raft-actor/core/src", &words), "the core is pure: the caller passes in time and randomness");
 }
 
 #[test]
 fn consensus_contains_no_await() {
-    none(offences("raft-actor/consensus/src", &["async", ".await", "Future", "Pin"]), "consensus/ never waits");
+    none(offences("raft-actor/core/src", &["async", ".await", "Future", "Pin"]), "the core never waits");
 }
 
 #[test]
 fn consensus_is_deterministic() {
     let words = ["HashMap", "HashSet", "thread_rng", "RandomState", "rand::rng()", "random", "SysRng", "from_os_rng"];
-    none(offences("raft-actor/consensus/src", &words), "the same inputs and seed give the same effects");
+    none(offences("raft-actor/core/src", &words), "the same inputs and seed give the same effects");
 }
 
 #[test]
 fn consensus_depends_on_nothing_that_could_do_io() {
     let allowed = ["bytes", "serde", "thiserror", "rand"];
-    let foreign: Vec<String> = manifest_keys("raft-actor/consensus/Cargo.toml", "dependencies")
+    let foreign: Vec<String> = manifest_keys("raft-actor/core/Cargo.toml", "dependencies")
         .into_iter()
         .filter(|key| !allowed.contains(&key.as_str()))
         .collect();
-    none(foreign, "the dependencies of consensus/ must be unable to do I/O");
+    none(foreign, "the dependencies of the core must be unable to do I/O");
 }
 
 #[test]
 fn the_framework_does_not_depend_on_its_transports() {
     let dependencies = manifest_keys("raft-actor/Cargo.toml", "dependencies");
-    assert!(dependencies.contains(&"raft-consensus".to_owned()), "{dependencies:?}");
+    assert!(dependencies.contains(&"raft-actor-core".to_owned()), "{dependencies:?}");
     assert!(!dependencies.contains(&"raft-transport".to_owned()), "raft-transport depends on raft-actor, never back");
 }
 
@@ -157,8 +157,8 @@ fn what_judges_the_log_does_not_share_its_code() {
 
 #[test]
 fn examples_use_the_public_face_only() {
-    let mut found = offences("raft-examples/src", &["consensus::", "raft_consensus"]);
-    found.extend(offences("raft-examples/examples", &["consensus::", "raft_consensus"]));
+    let mut found = offences("raft-examples/src", &["consensus::", "raft_actor_core"]);
+    found.extend(offences("raft-examples/examples", &["consensus::", "raft_actor_core"]));
     none(found, "if an example needs an internal item, a user would need it as well");
 }
 

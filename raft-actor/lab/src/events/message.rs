@@ -1,6 +1,6 @@
 //! Summaries of Raft messages, as events show them.
 
-use raft_consensus::{AppendOutcome, LogIndex, LogPosition, Message, Round, Term};
+use raft_actor_core::{AppendOutcome, LogIndex, LogPosition, Message, Round, Term};
 use serde::Serialize;
 
 /// The content of a message without its entries, as in the events of production nodes (docs/reference/EVENTS.md).

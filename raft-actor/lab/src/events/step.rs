@@ -1,6 +1,6 @@
 //! Derives events from a step of the core, as production nodes do.
 
-use raft_consensus::{
+use raft_actor_core::{
     Configuration, HardState, IgnoredCounts, Input, LogIndex, LogPosition, LogWrite, NodeId, Raft, Role, notation,
 };
 

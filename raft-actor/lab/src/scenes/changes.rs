@@ -14,7 +14,7 @@ pub(super) const SCENES: &[Scene] = &[
             act: |_| vec![Action::Membership { voters: (1..=5).collect(), learners: [].into() }],
         }],
         promise: |world| {
-            let is_settled = |core: &raft_consensus::Raft| {
+            let is_settled = |core: &raft_actor_core::Raft| {
                 let (index, configuration) = core.log().configuration_entry();
                 core.commit() >= index && configuration.is_settled() && configuration.voters.len() == 5
             };

@@ -5,7 +5,7 @@
 //! number, which holds its length and kind, and its bytes. Indexes are not written, because they follow from `prev`. So
 //! the format *cannot express* a gap in the log or a falling term.
 
-use raft_consensus::{Configuration, Entries, EntryPacker, LogIndex, LogPosition, Run, Term};
+use raft_actor_core::{Configuration, Entries, EntryPacker, LogIndex, LogPosition, Run, Term};
 
 use super::frame::FrameWriter;
 use super::region::{Region, write_varint};

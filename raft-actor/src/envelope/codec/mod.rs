@@ -11,9 +11,9 @@
 //! **Memory.** A received frame lies in the read buffer of its connection, next to other frames. Decoding copies the
 //! payload of a frame *once*, into one allocation of exactly its size, which all entries of the batch share. An entry
 //! that stays in the log for an hour therefore keeps its own batch in memory (as it always does, see
-//! [`Entries`](raft_consensus::Entries)), but never a read buffer. One copy of 16 KiB costs less than 64 small ones.
+//! [`Entries`](raft_actor_core::Entries)), but never a read buffer. One copy of 16 KiB costs less than 64 small ones.
 
-use raft_consensus::{
+use raft_actor_core::{
     AppendEntries, AppendEntriesReply, GroupId, LogIndex, LogPosition, Message, NodeId, PreVote, PreVoteReply,
     RepairTarget, RequestVote, RequestVoteReply, Round, Term, TimeoutNow,
 };

@@ -1,7 +1,7 @@
 //! Encodes snapshot chunks. The payload is the chunk's bytes, exactly as in the snapshot file.
 
 use bytes::Bytes;
-use raft_consensus::{Round, Term};
+use raft_actor_core::{Round, Term};
 use serde::{Deserialize, Serialize};
 
 use super::DecodeError;

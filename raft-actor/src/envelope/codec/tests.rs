@@ -3,7 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use raft_consensus::{AppendOutcome, Configuration, DirectoryId, Entries, Entry, Payload};
+use raft_actor_core::{AppendOutcome, Configuration, DirectoryId, Entries, Entry, Payload};
 
 use super::frame::LENGTH_BYTES;
 use super::*;

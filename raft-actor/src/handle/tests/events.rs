@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use actix::prelude::*;
-use raft_consensus::Term;
+use raft_actor_core::Term;
 
 use crate::handle::{BecameCandidate, BecameFollower, BecameLeader, NodeStopped, StopReason, Subscriptions};
 

@@ -1,7 +1,7 @@
 //! Tests of callers whose requests are answered by another node.
 
 use bytes::Bytes;
-use raft_consensus::Time;
+use raft_actor_core::Time;
 
 use super::support::*;
 use crate::callers::{Failure, Waiting};

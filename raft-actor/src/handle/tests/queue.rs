@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use raft_consensus::Time;
+use raft_actor_core::Time;
 use serde::{Deserialize, Serialize};
 
 use super::support::*;
@@ -344,6 +344,6 @@ fn whoever_waits_for_ever_has_a_deadline_all_the_same() {
     let (queue, node) = words();
     let mut caller = queue.write(String::new(), Duration::MAX);
     let waiting = node.writes().waiting;
-    assert!(waiting.earliest_deadline() < raft_consensus::Time::NEVER, "never is for those nobody waits for");
+    assert!(waiting.earliest_deadline() < raft_actor_core::Time::NEVER, "never is for those nobody waits for");
     assert!(look(&mut caller).is_none());
 }

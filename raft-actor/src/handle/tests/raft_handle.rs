@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_consensus::{Configuration, GroupId, LogIndex, LogPosition, Membership, NodeId, PeerState, Role, Term, Time};
+use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, Membership, NodeId, PeerState, Role, Term, Time};
 use tokio::sync::{Semaphore, watch};
 
 use super::support::*;
@@ -97,9 +97,9 @@ struct Parts {
     deaf: Addr<Deaf>,
 }
 
-fn core_status(role: Role) -> raft_consensus::Status {
+fn core_status(role: Role) -> raft_actor_core::Status {
     let position = |index, term| LogPosition::new(Term::new(term), LogIndex::new(index));
-    raft_consensus::Status {
+    raft_actor_core::Status {
         id: 1.into(),
         role,
         term: Term::new(4),
@@ -118,7 +118,7 @@ fn core_status(role: Role) -> raft_consensus::Status {
         },
         peers: BTreeMap::from([(
             2.into(),
-            raft_consensus::PeerStatus {
+            raft_actor_core::PeerStatus {
                 matched: LogIndex::new(9),
                 state: PeerState::Replicate,
                 last_contact: Some(Time::from_millis(40)),

@@ -30,7 +30,7 @@ struct Task {
 /// Acts as a node that splits its callers into parts, and answers, fails, expires or drops the parts at random.
 fn moody_node(node: &ClientQueue, rng: &mut StdRng, elsewhere: &Sender<Task>) -> bool {
     if rng.random_bool(0.05) {
-        node.expire(if rng.random_bool(0.5) { far() } else { raft_consensus::Time::ZERO });
+        node.expire(if rng.random_bool(0.5) { far() } else { raft_actor_core::Time::ZERO });
     }
     let batch = match node.poll_batch(&mut std::task::Context::from_waker(std::task::Waker::noop())) {
         Poll::Ready(Some(batch)) => batch,

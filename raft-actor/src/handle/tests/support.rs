@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::Duration;
 
-use raft_consensus::Time;
+use raft_actor_core::Time;
 use serde::{Deserialize, Serialize};
 
 use crate::callers::slots::Pending;

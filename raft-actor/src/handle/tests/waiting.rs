@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use raft_consensus::Time;
+use raft_actor_core::Time;
 use serde::{Deserialize, Serialize};
 
 use super::support::*;

@@ -18,7 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use raft_consensus::{DirectoryId, GroupId, LogIndex, NodeId};
+use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 
 use crate::collect::collect;
 use crate::log_storage::Identity;

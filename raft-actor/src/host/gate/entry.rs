@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
-use raft_consensus::{DirectoryId, GroupId, LogIndex, NodeId};
+use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 
 use super::founding::{self, Evidence, History, UNKNOWN};
 use super::{Gate, Orders, PEERS_MAX, State};

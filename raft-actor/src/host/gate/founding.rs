@@ -26,7 +26,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_consensus::{DirectoryId, NodeId};
+use raft_actor_core::{DirectoryId, NodeId};
 
 use crate::collect::collect;
 use crate::recovery::identity::is_founding;

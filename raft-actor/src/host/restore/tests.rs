@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use raft_consensus::{Configuration, Entry, Payload, Term};
+use raft_actor_core::{Configuration, Entry, Payload, Term};
 
 use super::*;
 use crate::host::open::GROUP;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_consensus::{GroupId, Room};
+use raft_actor_core::{GroupId, Room};
 
 use super::{LogClient, LogStorageActor};
 use crate::log_storage::LogError;

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::task::Waker;
 
-use raft_consensus::{Entry, LogIndex, LogPosition, Payload, Term, Time};
+use raft_actor_core::{Entry, LogIndex, LogPosition, Payload, Term, Time};
 
 use super::*;
 use crate::clock::TimeSource;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use raft_consensus::{
+use raft_actor_core::{
     Configuration, Entries, Entry, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, Payload,
 };
 

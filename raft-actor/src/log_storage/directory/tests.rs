@@ -1,6 +1,6 @@
 use std::fs;
 
-use raft_consensus::NodeId;
+use raft_actor_core::NodeId;
 
 use super::*;
 use crate::log_storage::sim_disk::{Keep, SimDisk};

@@ -43,7 +43,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft_consensus::Dice;
+use raft_actor_core::Dice;
 use rand::RngExt;
 
 use self::names::{FileId, Names};

@@ -3,7 +3,7 @@
 //! All batches are built in one reused buffer, and each is written to the disk with one call. No memory is allocated
 //! per entry.
 
-use raft_consensus::{Entries, GroupId, HardState, LogIndex, LogPosition, LogWrite, Run};
+use raft_actor_core::{Entries, GroupId, HardState, LogIndex, LogPosition, LogWrite, Run};
 
 use super::record::{DAMAGED, HEADER_BYTES, Header, Kind, LAST, MOVED, VOTED};
 use crate::log_storage::GroupWrite;

@@ -1,5 +1,5 @@
 //! Repairs a log that has lost durable data, so that the other members can restore what is missing. What a member with
-//! such a log may do until then is decided by the module `repair` of the crate `raft-consensus`.
+//! such a log may do until then is decided by the module `repair` of the crate `raft-actor-core`.
 //!
 //! All groups of the log count as damaged, because it is unknown which group an unreadable record belonged to:
 //!
@@ -17,7 +17,7 @@
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use raft_consensus::{DamageId, GroupId, HardState};
+use raft_actor_core::{DamageId, GroupId, HardState};
 
 use super::active::{Active, Carried, Link, encode_beginning};
 use super::batch::Label;

@@ -37,7 +37,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_consensus::{GroupId, HardState, LogIndex, LogWrite, Room};
+use raft_actor_core::{GroupId, HardState, LogIndex, LogWrite, Room};
 
 mod active;
 mod batch;

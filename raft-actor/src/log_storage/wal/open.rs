@@ -12,7 +12,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use raft_consensus::GroupId;
+use raft_actor_core::GroupId;
 use serde::Deserialize;
 
 use super::WalOptions;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use raft_consensus::{Entries, EntryPacker, GroupId, LogIndex, LogPosition, Term};
+use raft_actor_core::{Entries, EntryPacker, GroupId, LogIndex, LogPosition, Term};
 
 use super::index::{Index, Location, size_bytes};
 use super::mend;

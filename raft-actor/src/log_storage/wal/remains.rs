@@ -17,7 +17,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use raft_consensus::{Configuration, HardState, LogIndex, LogPosition, Term};
+use raft_actor_core::{Configuration, HardState, LogIndex, LogPosition, Term};
 
 use super::index::{Location, hard_state};
 use super::record::{Header, Kind, MOVED};

@@ -7,7 +7,7 @@
 //! not: its advice would make the operator begin a second cluster.
 
 use litemap::LiteMap;
-use raft_consensus::{DamageId, GroupId};
+use raft_actor_core::{DamageId, GroupId};
 
 use super::files::Files;
 use super::remains::Remains;

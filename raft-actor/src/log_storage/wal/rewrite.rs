@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use raft_consensus::{Configuration, GroupId, HardState, LogIndex, LogPosition};
+use raft_actor_core::{Configuration, GroupId, HardState, LogIndex, LogPosition};
 
 use super::active::{Active, Link, encode_beginning, too_large};
 use super::batch::Label;

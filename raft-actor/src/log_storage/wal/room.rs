@@ -13,7 +13,7 @@
 
 use std::io::ErrorKind;
 
-use raft_consensus::Room;
+use raft_actor_core::Room;
 
 use super::Wal;
 use super::active::Shortage;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use raft_consensus::{GroupId, LogIndex};
+use raft_actor_core::{GroupId, LogIndex};
 
 use super::index::Location;
 use super::open::read_beginning;

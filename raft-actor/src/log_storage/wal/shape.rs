@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use raft_consensus::{Configuration, HardState, LogIndex, LogPosition, Term};
+use raft_actor_core::{Configuration, HardState, LogIndex, LogPosition, Term};
 use serde::{Deserialize, Serialize};
 
 /// The terms, bounds and configurations of one group's log, and the group's hard state.

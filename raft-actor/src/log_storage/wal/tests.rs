@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use raft_consensus::{HardState, Term};
+use raft_actor_core::{HardState, Term};
 use tempfile::TempDir;
 
 use super::*;
@@ -35,7 +35,7 @@ pub(super) fn open(directory: &Path) -> Wal {
     disk::FaultyDisk::lazy().open(directory)
 }
 
-pub(super) fn append(group: u64, entries: raft_consensus::Entries) -> GroupWrite {
+pub(super) fn append(group: u64, entries: raft_actor_core::Entries) -> GroupWrite {
     GroupWrite { group: group.into(), hard_state: None, log: Some(LogWrite::Append(entries)) }
 }
 

@@ -2,7 +2,7 @@
 //! decides what follows from that.
 
 use actix::prelude::*;
-use raft_consensus::{ChangeOrigin, Input, Presence, ReadId, Shortfall, Time};
+use raft_actor_core::{ChangeOrigin, Input, Presence, ReadId, Shortfall, Time};
 
 use super::Change;
 use crate::callers::Failure;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use raft_consensus::{Entry, Payload};
+use raft_actor_core::{Entry, Payload};
 
 use super::*;
 use crate::WriteError;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use actix_rt::System;
-use raft_consensus::{
+use raft_actor_core::{
     AppendEntries, Entries, Entry, LogPosition, Membership, Message, Payload, RequestVote, Round, Settings,
 };
 use serde::{Deserialize, Serialize};

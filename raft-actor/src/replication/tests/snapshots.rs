@@ -5,7 +5,7 @@ use std::path::Path;
 use std::pin::pin;
 
 use futures_util::future::{Either, select};
-use raft_consensus::{Configuration, SnapshotMeta, SnapshotOrder};
+use raft_actor_core::{Configuration, SnapshotMeta, SnapshotOrder};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 

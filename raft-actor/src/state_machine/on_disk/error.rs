@@ -2,7 +2,7 @@
 
 use std::io;
 
-use raft_consensus::LogIndex;
+use raft_actor_core::LogIndex;
 
 use super::Owner;
 

@@ -10,7 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_consensus::{GroupId, LogIndex, LogPosition, SnapshotMeta};
+use raft_actor_core::{GroupId, LogIndex, LogPosition, SnapshotMeta};
 
 use super::owned::panic_message;
 use super::sessions::Sessions;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_consensus::{GroupId, SnapshotMeta};
+use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::error::{SnapshotError, io_error};
 use super::format::{Block, Flaw, Parser, VERSION, VERSION_AT};

@@ -6,7 +6,7 @@
 use std::io::{self, Write};
 
 use crc32fast::Hasher;
-use raft_consensus::{GroupId, SnapshotMeta};
+use raft_actor_core::{GroupId, SnapshotMeta};
 use serde::{Deserialize, Serialize};
 
 use super::id::SnapshotId;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use raft_consensus::{GroupId, SnapshotMeta};
+use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::SnapshotError;
 use super::file::{of_flaw, verify_rest};

@@ -1,6 +1,6 @@
 //! The identity and the file names of snapshots.
 
-use raft_consensus::{LogIndex, LogPosition, Term};
+use raft_actor_core::{LogIndex, LogPosition, Term};
 use serde::{Deserialize, Serialize};
 
 /// Identifies one snapshot file. Two servers may write different bytes for a snapshot of the same entries.

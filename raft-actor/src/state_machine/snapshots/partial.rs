@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use raft_consensus::SnapshotMeta;
+use raft_actor_core::SnapshotMeta;
 
 use super::SnapshotError;
 use super::error::{io_error, remove_useless};

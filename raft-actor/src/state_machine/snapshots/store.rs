@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use actix::WeakRecipient;
-use raft_consensus::{GroupId, SnapshotMeta};
+use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::SnapshotError;
 use super::error::{io_error, remove_useless};

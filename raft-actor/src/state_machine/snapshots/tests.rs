@@ -5,7 +5,7 @@ use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use raft_consensus::{Configuration, GroupId, LogIndex, LogPosition, NodeId, SnapshotMeta, Term};
+use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, NodeId, SnapshotMeta, Term};
 
 use super::*;
 use crate::log_storage::disk::Disk;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Barrier};
 
 use actix_web::{App, test};
-use raft_consensus::Room;
+use raft_actor_core::Room;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

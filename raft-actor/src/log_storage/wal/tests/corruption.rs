@@ -6,10 +6,10 @@ use super::*;
 
 /// Writes 400 entries of group 1 in 20 batches, over several segments, and does work that can wait in between. Returns
 /// the entries.
-fn written(directory: &Path) -> raft_consensus::Entries {
+fn written(directory: &Path) -> raft_actor_core::Entries {
     let mut wal = open(directory);
     let mut model = Model::default();
-    let mut all = raft_consensus::Entries::new();
+    let mut all = raft_actor_core::Entries::new();
     for index in 0..20 {
         let first = 20 * index + 1;
         let entries = commands(index + 1, first..=first + 19);

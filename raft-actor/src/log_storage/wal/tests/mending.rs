@@ -1,6 +1,6 @@
 //! Tests which part of a log survives damage in its middle.
 
-use raft_consensus::{Configuration, DamageId, Entries, Entry, LogPosition, Payload};
+use raft_actor_core::{Configuration, DamageId, Entries, Entry, LogPosition, Payload};
 
 use super::*;
 use crate::log_storage::sim_disk::{Keep, SimDisk};

@@ -1,7 +1,7 @@
 //! Tests the log on a disk that is nearly full. Data that only makes the log faster or safer must never stop it while
 //! there is space for the actual writes.
 
-use raft_consensus::Room;
+use raft_actor_core::Room;
 
 use super::disk::FaultyDisk;
 use super::*;

@@ -235,9 +235,9 @@ fn records_inside_a_command_are_no_records() {
     let bytes = written(directory.path());
     let places = records(&bytes);
     let mut wal = open(directory.path());
-    let payload = raft_consensus::Payload::Command(Bytes::from(bytes.clone()));
-    let position = raft_consensus::LogPosition::new(Term::new(2), LogIndex::new(10));
-    let entries = [raft_consensus::Entry { position, payload }].into_iter().collect();
+    let payload = raft_actor_core::Payload::Command(Bytes::from(bytes.clone()));
+    let position = raft_actor_core::LogPosition::new(Term::new(2), LogIndex::new(10));
+    let entries = [raft_actor_core::Entry { position, payload }].into_iter().collect();
     wal.write(&[append(1, entries)]).unwrap();
     wal.sync().unwrap();
     drop(wal);

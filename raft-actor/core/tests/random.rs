@@ -1,0 +1,93 @@
+//! Random schedules with every fault of the model. Each step is checked. Then the faults end, and the cluster must
+//! recover and serve requests.
+//!
+//! `RAFT_SEEDS=0..100000 cargo test -p raft-actor-core --test random` runs more seeds than the normal test run. A
+//! failure prints its seed.
+mod support;
+
+#[path = "random/chaos.rs"]
+mod chaos;
+#[path = "random/tally.rs"]
+mod tally;
+
+use std::ops::Range;
+
+use chaos::Chaos;
+use tally::Tally;
+
+/// Returns the seeds to run: `default`, or those in the environment.
+fn seeds(default: Range<u64>) -> Range<u64> {
+    let Ok(range) = std::env::var("RAFT_SEEDS") else { return default };
+    let bounds = range.split_once("..").and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));
+    let (from, to): (u64, u64) = bounds.unwrap_or_else(|| panic!("RAFT_SEEDS={range} is no range, 0..1000 is"));
+    from..to
+}
+
+fn survive(members: u64, default: Range<u64>) {
+    let mut tally = Tally::default();
+    let seeds = seeds(default);
+    let count = seeds.end - seeds.start;
+    for seed in seeds {
+        let mut chaos = Chaos::new(members, seed);
+        chaos.rage();
+        chaos.recover();
+        tally.add(chaos.tally());
+    }
+    println!("{count} seeds of {members} members: {tally:?}");
+    // Check that the faults did occur, because without them these runs would test nothing.
+    if count >= 50 {
+        tally.assert_complete(count);
+    }
+}
+
+#[test]
+fn three_members_survive_random_faults() {
+    survive(3, 0..200);
+}
+
+#[test]
+fn four_members_survive_random_faults() {
+    survive(4, 0..60);
+}
+
+#[test]
+fn five_members_survive_random_faults() {
+    survive(5, 0..100);
+}
+
+#[test]
+fn the_same_seed_gives_the_same_trace() {
+    let trace = || {
+        let mut chaos = Chaos::new(3, 42);
+        chaos.rage();
+        chaos.recover();
+        chaos.cluster.trace
+    };
+    assert_eq!(trace(), trace());
+}
+
+/// Runs `faults` and then `end` for each seed, with three and with five members.
+fn end_in_silence(default: Range<u64>, faults: fn(&mut Chaos), end: fn(&mut Chaos)) {
+    for seed in seeds(default) {
+        for members in [3, 5] {
+            let mut chaos = Chaos::new(members, seed);
+            faults(&mut chaos);
+            end(&mut chaos);
+        }
+    }
+}
+
+#[test]
+fn a_cluster_becomes_healthy_after_faults_although_nothing_is_written() {
+    end_in_silence(0..40, Chaos::rage, Chaos::idle);
+}
+
+#[test]
+fn a_damaged_member_is_repaired_after_faults_although_nothing_is_written() {
+    end_in_silence(0..60, Chaos::rage_with_damage, Chaos::idle);
+}
+
+#[test]
+fn after_faults_a_member_leads_that_can_apply_the_log() {
+    end_in_silence(40..80, Chaos::rage, Chaos::idle_with_old_builds);
+}

@@ -1,0 +1,152 @@
+//! The build of a member does not understand a committed command, so its state machine applies no more entries. Such a
+//! member is a good follower, but must not lead, because writes would wait for it in vain.
+
+use raft_actor_core::{Role, TransferOutcome, TransferRefusal};
+
+use crate::support::{Cluster, Setup, node};
+
+fn led_by_the_first(count: u64) -> Cluster {
+    let mut cluster = Cluster::of(count);
+    cluster.elect(1);
+    cluster.propose_all(1, &["a", "b"]);
+    cluster.run(300);
+    cluster
+}
+
+#[test]
+fn a_leader_that_cannot_apply_hands_over_to_a_member_that_can() {
+    let mut cluster = led_by_the_first(3);
+    cluster.cannot_apply(2);
+    cluster.cannot_apply(1);
+    cluster.settle();
+    assert_eq!(cluster.leader(), Some(3), "n3 takes over within a few round trips");
+    cluster.run(30_000);
+    assert_eq!(cluster.leader(), Some(3));
+}
+
+#[test]
+fn a_member_that_cannot_apply_does_not_campaign_when_the_leader_dies() {
+    let mut cluster = led_by_the_first(3);
+    cluster.cannot_apply(2);
+    for _ in 0..5 {
+        cluster.crash(1);
+        cluster.run(10_000);
+        assert_eq!(cluster.leader(), Some(3));
+        assert_eq!(cluster.role(2), Role::Follower);
+        cluster.restart(1);
+        cluster.run(500);
+        let back = cluster.transfer(3, Some(1));
+        cluster.run(500);
+        assert!(matches!(cluster.transfers[&back], TransferOutcome::Done { .. }));
+    }
+}
+
+#[test]
+fn leadership_is_not_handed_to_a_member_that_cannot_apply() {
+    let mut cluster = led_by_the_first(3);
+    cluster.cannot_apply(2);
+    let named = cluster.transfer(1, Some(2));
+    cluster.run(500);
+    let refusal = TransferRefusal::CannotApply { to: node(2) };
+    assert_eq!(cluster.transfers[&named], TransferOutcome::Refused(refusal));
+    assert_eq!(cluster.leader(), Some(1));
+    let free = cluster.transfer(1, None);
+    cluster.run(500);
+    assert!(matches!(cluster.transfers[&free], TransferOutcome::Done { leader, .. } if leader == node(3)));
+}
+
+#[test]
+fn a_member_that_cannot_apply_votes_and_acknowledges() {
+    let mut cluster = led_by_the_first(3);
+    cluster.cannot_apply(2);
+    cluster.crash(1);
+    cluster.run(10_000);
+    assert_eq!(cluster.leader(), Some(3), "n3 wins with the vote of n2");
+    let committed = cluster.status(3).commit;
+    cluster.propose(3, "c");
+    cluster.run(300);
+    assert!(cluster.status(3).commit > committed, "n2 stores the entry");
+}
+
+#[test]
+fn if_no_member_can_apply_there_is_no_leader() {
+    let mut cluster = led_by_the_first(3);
+    let term = cluster.term(1);
+    (1..=3).for_each(|n| cluster.cannot_apply(n));
+    cluster.run(30_000);
+    assert_eq!(cluster.leader(), None);
+    assert!((1..=3).all(|n| cluster.term(n) == term), "no member campaigns");
+    // The restart of n2 simulates an upgrade to a build that understands the command.
+    cluster.crash(2);
+    cluster.restart(2);
+    cluster.run(10_000);
+    assert_eq!(cluster.leader(), Some(2));
+}
+
+#[test]
+fn a_member_that_is_alone_and_cannot_apply_does_not_lead() {
+    let mut cluster = led_by_the_first(1);
+    cluster.cannot_apply(1);
+    cluster.run(10_000);
+    assert_eq!(cluster.role(1), Role::Follower);
+}
+
+/// n3 can apply the log but lacks entries. n1 and n2 must refuse it their votes. If neither of them campaigned, the
+/// group would never have a leader.
+#[test]
+fn members_that_cannot_apply_bring_the_one_that_can_up_to_date() {
+    let mut cluster = led_by_the_first(3);
+    cluster.partition(&[3]);
+    cluster.propose(1, "c");
+    cluster.run(300);
+    cluster.cannot_apply(2);
+    cluster.cannot_apply(1);
+    cluster.run(5_000);
+    assert_eq!(cluster.leader(), None, "neither n1 nor n2 can apply the log");
+    cluster.heal();
+    cluster.run(10_000);
+    assert_eq!(cluster.leader(), Some(3));
+    assert_eq!(cluster.log(3)[..cluster.log(1).len()], cluster.log(1)[..]);
+}
+
+#[test]
+fn a_leader_that_gives_up_its_leadership_takes_no_commands() {
+    let mut cluster = led_by_the_first(3);
+    cluster.partition(&[1]);
+    cluster.cannot_apply(1);
+    let last = cluster.status(1).last;
+    cluster.propose(1, "c");
+    assert_eq!(cluster.status(1).last, last);
+}
+
+/// n1 is damaged, so it may not campaign. n2 and n3 cannot apply the log, so they campaign only if a voter that can
+/// apply it asks for votes. So n1 has to ask, although it cannot win.
+#[test]
+fn a_damaged_member_is_repaired_although_only_it_can_apply() {
+    let mut cluster = led_by_the_first(3);
+    cluster.cannot_apply(2);
+    cluster.cannot_apply(3);
+    cluster.crash(1);
+    cluster.damage(1, 1);
+    cluster.restart(1);
+    cluster.run(30_000);
+    assert!(!cluster.is_damaged(1));
+    assert_eq!(cluster.leader(), Some(1));
+}
+
+/// A leader hands over only to a voter that is probably alive, but in a quiescent group no member has answered for a
+/// long time.
+#[test]
+fn a_quiescent_leader_that_cannot_apply_hands_over_as_well() {
+    let cluster = Setup::of(3).settings(|settings| {
+        settings.rest_after_ms = 200;
+        settings.rest_ms_max = 30_000;
+    });
+    let mut cluster = cluster.start();
+    cluster.elect(1);
+    cluster.propose_all(1, &["a"]);
+    cluster.run(20_000);
+    cluster.cannot_apply(1);
+    cluster.run(300);
+    assert!(cluster.leader().is_some_and(|leader| leader != 1), "{:?}", cluster.leader());
+}

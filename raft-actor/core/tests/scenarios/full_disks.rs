@@ -1,0 +1,156 @@
+//! Members whose disks have no space for more entries. A write that fails ends a member, so it has to stop taking
+//! commands before that, and keep its vote (etcd #2819).
+
+use raft_actor_core::{Role, Room, TransferOutcome, TransferRefusal};
+
+use crate::support::{Cluster, Setup, node};
+
+fn led_by_the_first(count: u64) -> Cluster {
+    let mut cluster = Cluster::of(count);
+    cluster.elect(1);
+    cluster.propose_all(1, &["a", "b"]);
+    cluster.run(300);
+    cluster
+}
+
+/// Returns how often n1 has sent entries to `to`.
+fn sent_entries(cluster: &Cluster, to: u64) -> usize {
+    let receiver = format!("-> n{to} AppendEntries");
+    let has_entries = |line: &&String| line.starts_with("n1@") && line.contains(&receiver) && !line.contains(" [] ");
+    cluster.trace.iter().filter(has_entries).count()
+}
+
+#[test]
+fn leadership_goes_to_a_member_with_space_and_each_one_is_asked_again_later() {
+    let mut cluster = led_by_the_first(3);
+    cluster.set_room(2, Room::Low);
+    let first = cluster.transfer(1, None);
+    cluster.run(500);
+    assert!(matches!(cluster.transfers[&first], TransferOutcome::Done { leader, .. } if leader == node(3)));
+
+    cluster.set_room(1, Room::Low);
+    let refused = cluster.transfer(3, None);
+    cluster.run(500);
+    assert_eq!(cluster.transfers[&refused], TransferOutcome::Refused(TransferRefusal::NobodyElse));
+    assert_eq!(cluster.leader(), Some(3));
+
+    cluster.set_room(2, Room::Enough);
+    let second = cluster.transfer(3, None);
+    cluster.run(500);
+    assert!(matches!(cluster.transfers[&second], TransferOutcome::Done { leader, .. } if leader == node(2)));
+}
+
+#[test]
+fn a_follower_without_space_keeps_following_and_catches_up_when_it_has_some() {
+    let mut cluster = led_by_the_first(3);
+    let stored = cluster.log(3).len();
+    cluster.set_room(3, Room::Full);
+    cluster.propose(1, "c");
+    cluster.run(20_000);
+    assert_eq!(cluster.status(1).commit, cluster.status(1).last.index, "n1 and n2 commit");
+    assert_eq!((cluster.log(3).len(), cluster.role(3)), (stored, Role::Follower));
+    assert_eq!(cluster.term(3), cluster.term(1), "there was no election");
+    assert!(sent_entries(&cluster, 3) < 8, "the command is not sent again and again");
+
+    cluster.set_room(3, Room::Enough);
+    cluster.run(500);
+    assert_eq!(cluster.log(3).len(), cluster.log(1).len());
+}
+
+/// A new leader's no-op and a membership change contain no commands, so members with full disks still store them. An
+/// operator may need both to replace a member with a full disk.
+#[test]
+fn members_without_space_elect_a_leader_and_change_the_membership() {
+    let mut cluster = led_by_the_first(3);
+    (1..=3).for_each(|n| cluster.set_room(n, Room::Full));
+    cluster.crash(1);
+    cluster.run(10_000);
+    let leader = cluster.leader().expect("n2 and n3 elect one of them");
+    let status = cluster.status(leader);
+    assert_eq!(status.commit, status.last.index, "its first entry is committed, so it serves reads");
+    let change = cluster.change_membership(leader, &[2, 3], &[]);
+    cluster.run(1_000);
+    let at = cluster.changes[&change].expect("it begins");
+    assert!(cluster.status(leader).commit >= at.index);
+    assert_eq!(cluster.status(leader).configuration.voters.len(), 2);
+}
+
+fn has_committed_all(cluster: &Cluster, n: u64) -> bool {
+    cluster.status(n).commit == cluster.status(n).last.index
+}
+
+/// More commands are on their way than fit into the leader's window, so the followers never see the configuration.
+#[test]
+fn commands_that_full_followers_have_ignored_block_no_change_of_the_membership() {
+    let mut cluster = led_by_the_first(3);
+    (2..=3).for_each(|n| cluster.set_room(n, Room::Full));
+    for _ in 0..30 {
+        cluster.propose(1, "on its way");
+    }
+    cluster.set_room(1, Room::Full);
+    cluster.change_membership(1, &[1, 2], &[3]);
+    cluster.run(2_000);
+    assert!(has_committed_all(&cluster, 1));
+    assert_eq!(cluster.status(1).configuration.voters.len(), 2);
+}
+
+#[test]
+fn a_command_that_full_followers_have_ignored_blocks_no_reads_after_an_election() {
+    let mut cluster = led_by_the_first(3);
+    (2..=3).for_each(|n| cluster.set_room(n, Room::Full));
+    cluster.propose(1, "on its way");
+    cluster.settle();
+    cluster.crash(1);
+    cluster.restart(1);
+    cluster.set_room(1, Room::Full);
+    cluster.elect(1);
+    cluster.run(2_000);
+    assert!(has_committed_all(&cluster, 1), "the no-op is committed");
+}
+
+/// The commands that the full follower lacks are committed, so only the leader knows that it is needed now.
+#[test]
+fn a_full_follower_catches_up_when_the_others_are_no_majority_any_more() {
+    for dead in [1, 2] {
+        let mut cluster = led_by_the_first(3);
+        cluster.set_room(3, Room::Full);
+        for _ in 0..30 {
+            cluster.propose(1, "without n3");
+            cluster.run(10);
+        }
+        assert!(!cluster.member(1).core().needs_full_followers() && cluster.member(1).core().is_full(node(3)));
+        cluster.crash(dead);
+        cluster.run(10_000);
+        let leader = 3 - dead;
+        assert!(cluster.member(leader).core().needs_full_followers());
+        cluster.change_membership(leader, &[leader, 3], &[]);
+        cluster.run(2_000);
+        assert!(has_committed_all(&cluster, leader));
+        assert_eq!(cluster.status(leader).configuration.voters.len(), 2);
+
+        cluster.set_room(3, Room::Enough);
+        cluster.run(1_000);
+        assert!(!cluster.member(leader).core().needs_full_followers());
+    }
+}
+
+#[test]
+fn a_full_follower_stores_no_more_commands_than_its_allowance() {
+    let mut cluster = Setup::of(3).settings(|settings| settings.uncommitted_bytes_max = 1_000).start();
+    cluster.elect(1);
+    cluster.run(300);
+    let stored = cluster.log(3).len();
+    (2..=3).for_each(|n| cluster.set_room(n, Room::Full));
+    for _ in 0..10 {
+        cluster.propose(1, &"x".repeat(100));
+        cluster.run(1_000);
+    }
+    assert_eq!(cluster.log(3).len(), stored + 4, "each takes 124 of the 500 bytes");
+    let sent = sent_entries(&cluster, 3);
+    cluster.run(20_000);
+    assert_eq!(sent_entries(&cluster, 3), sent, "the rest is not sent again and again");
+
+    cluster.set_room(3, Room::Enough);
+    cluster.run(500);
+    assert!(has_committed_all(&cluster, 1));
+}

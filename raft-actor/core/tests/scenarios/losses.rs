@@ -1,0 +1,251 @@
+//! A member comes back without entries that it had acknowledged, and its storage has not noticed: the disk holds an
+//! older copy, or the log was truncated at a position that looks like its end. The leader knows which entries the
+//! member had.
+
+use raft_actor_core::{AppendEntriesReply, AppendOutcome, DamageId, LogIndex, Message, Round, Term};
+
+use crate::support::disk::{Disk, Image};
+use crate::support::lone::{append, matched, pre_vote, pre_vote_reply};
+use crate::support::{Cluster, Lone, Setup, at, entry, index, log_of_terms};
+
+/// Returns three servers with some entries under leader n1, and a copy of n3's disk from before the last entries.
+fn with_copy() -> (Cluster, Image) {
+    let mut cluster = Cluster::of(3);
+    cluster.elect(1);
+    cluster.propose(1, "a");
+    cluster.run(300);
+    let copy = cluster.member(3).disk.durable().clone();
+    cluster.propose_all(1, &["b", "c", "d"]);
+    cluster.run(300);
+    (cluster, copy)
+}
+
+/// Restarts n3 with an older copy of its disk.
+fn put_back(cluster: &mut Cluster, copy: &Image) {
+    if cluster.member(3).is_up() {
+        cluster.crash(3);
+    }
+    cluster.member_mut(3).disk = Disk::with(copy.clone());
+    cluster.restart(3);
+}
+
+#[test]
+fn a_follower_with_an_older_copy_of_its_disk_gets_back_what_it_lost() {
+    let (mut cluster, copy) = with_copy();
+    put_back(&mut cluster, &copy);
+    cluster.run(1_000);
+    assert_eq!(cluster.log(3), cluster.log(1));
+    assert!(!cluster.is_damaged(3), "n3 is repaired");
+    cluster.crash(2);
+    let committed = cluster.status(1).commit;
+    cluster.propose(1, "committed with n1 and n3");
+    cluster.run(300);
+    assert!(cluster.status(1).commit > committed);
+}
+
+#[test]
+fn a_follower_whose_log_was_truncated_recovers_all_lost_entries() {
+    for left in 0..5 {
+        let (mut cluster, _) = with_copy();
+        let mut cut = cluster.member(3).disk.durable().clone();
+        cut.entries.truncate(left);
+        put_back(&mut cluster, &cut);
+        cluster.run(1_000);
+        assert_eq!(cluster.log(3), cluster.log(1), "{left} entries were left");
+        assert!(!cluster.is_damaged(3));
+    }
+}
+
+/// The follower had acknowledged the lost entries. Until it has recovered them, it elects no leader, and its log counts
+/// towards no majority.
+#[test]
+fn a_follower_that_learns_of_its_loss_marks_itself_and_elects_no_leader() {
+    let (mut cluster, copy) = with_copy();
+    cluster.crash(2);
+    cluster.propose(1, "e");
+    cluster.run(300);
+    put_back(&mut cluster, &copy);
+    cluster.member_mut(1).streams_held = true;
+    cluster.run(500);
+    assert!(cluster.is_damaged(3), "durably");
+    assert_eq!(cluster.status(1).peers[&3.into()].matched, LogIndex::ZERO);
+    cluster.crash(1);
+    cluster.restart(2);
+    cluster.run(30_000);
+    assert_eq!(cluster.leader(), None, "n3 may have held what n2 lacks");
+    cluster.member_mut(1).streams_held = false;
+    cluster.restart(1);
+    cluster.run(10_000);
+    assert!(cluster.leader().is_some() && !cluster.is_damaged(3));
+}
+
+/// The leader has told the damaged follower the last entry that it may have acknowledged. The follower votes only for a
+/// candidate that holds the log up to there.
+#[test]
+fn a_follower_that_is_being_repaired_elects_members_that_hold_what_it_lost() {
+    for (old_leader_is_back, successor) in [(true, 1), (false, 2)] {
+        let (mut cluster, copy) = with_copy();
+        put_back(&mut cluster, &copy);
+        cluster.member_mut(1).streams_held = true;
+        cluster.run(500);
+        assert!(cluster.is_damaged(3));
+        cluster.crash(1);
+        if old_leader_is_back {
+            cluster.crash(2);
+            cluster.restart(1);
+        }
+        cluster.member_mut(1).streams_held = false;
+        cluster.run(10_000);
+        assert_eq!(cluster.leader(), Some(successor));
+        assert!(!cluster.is_damaged(3) && cluster.log(3) == cluster.log(successor));
+    }
+}
+
+#[test]
+fn each_loss_under_one_leader_is_noticed_and_made_good() {
+    let (mut cluster, copy) = with_copy();
+    for command in ["e", "f", "g"] {
+        put_back(&mut cluster, &copy);
+        cluster.run(1_000);
+        assert_eq!(cluster.log(3), cluster.log(1));
+        cluster.propose(1, command);
+        cluster.run(300);
+    }
+    assert_eq!(cluster.leader(), Some(1), "the same leader noticed all losses");
+    assert_eq!(cluster.member(1).latest_loss().map(|loss| loss.number), Some(3));
+}
+
+#[test]
+fn the_leader_says_who_has_lost_which_entries() {
+    let (mut cluster, copy) = with_copy();
+    let acknowledged = cluster.status(3).last.index;
+    put_back(&mut cluster, &copy);
+    cluster.run(1_000);
+    let loss = cluster.member(1).latest_loss().expect("the leader has noticed the loss");
+    assert_eq!((loss.member, loss.acknowledged, loss.holds), (3.into(), acknowledged, copy.last().index));
+}
+
+/// The copy of the disk was made during an earlier repair, so it already marks the log as damaged.
+#[test]
+fn a_marked_copy_that_lacks_more_than_the_leader_knows_is_repaired_too() {
+    let (mut cluster, _) = with_copy();
+    cluster.crash(3);
+    cluster.damage(3, 1);
+    let marked = cluster.member(3).disk.durable().clone();
+    cluster.restart(3);
+    cluster.run(1_000);
+    assert!(!cluster.is_damaged(3));
+    cluster.propose(1, "e");
+    cluster.run(300);
+    put_back(&mut cluster, &marked);
+    cluster.run(1_000);
+    assert!(!cluster.is_damaged(3));
+    assert_eq!(cluster.log(3), cluster.log(1));
+}
+
+/// The leader purges the entries that its snapshot covers, so the follower needs the snapshot.
+#[test]
+fn a_follower_that_lost_purged_entries_gets_a_snapshot() {
+    let setup = Setup::of(3).settings(|settings| {
+        settings.snapshot_entries = 2;
+        settings.log_tail_entries = 0;
+    });
+    let mut cluster = setup.start();
+    cluster.elect(1);
+    let copy = Image { hard_state: cluster.member(3).disk.durable().hard_state, ..Image::default() };
+    cluster.member_mut(3).snapshots.held = true;
+    cluster.propose_all(1, &["a", "b", "c", "d"]);
+    cluster.run(300);
+    assert!(cluster.status(1).base.index > LogIndex::ZERO);
+    cluster.member_mut(3).snapshots.held = false;
+    put_back(&mut cluster, &copy);
+    cluster.run(1_000);
+    assert_eq!(cluster.status(3).last, cluster.status(1).last);
+    assert!(!cluster.is_damaged(3));
+}
+
+/// Returns a follower with one entry, after the leader told it that it had acknowledged three. Also returns the
+/// messages that the follower sent.
+fn told(damage: u64) -> (Lone, Vec<(u64, Message)>) {
+    let mut lone = Lone::with(&Setup::of(3).log(1, log_of_terms(&[1])));
+    let Message::AppendEntries(mut heartbeat) = append(1, at(1, 1), vec![], 0) else {
+        panic!("`append` returns an AppendEntries")
+    };
+    heartbeat.repair = Some(raft_actor_core::RepairTarget { damage: DamageId(damage), through: index(3) });
+    lone.receive(2, Message::AppendEntries(heartbeat));
+    let sent = lone.sent();
+    (lone, sent)
+}
+
+#[test]
+fn the_mark_is_durable_before_the_follower_answers() {
+    let (mut lone, sent) = told(7);
+    assert!(matches!(sent.as_slice(), [(2, Message::AppendEntriesReply(reply))] if reply.damage == Some(DamageId(7))));
+    assert_eq!(lone.member.disk.durable().hard_state.damage, Some(DamageId(7)));
+    lone.deadline();
+    lone.forget();
+    lone.receive(3, pre_vote(9, at(2, 1)));
+    assert_eq!(lone.sent(), [(3, pre_vote_reply(1, false))], "the follower may have acknowledged entry 3");
+    lone.receive(3, pre_vote(9, at(3, 1)));
+    assert_eq!(lone.sent(), [(3, pre_vote_reply(9, true))]);
+    lone.receive(2, append(1, at(1, 1), vec![entry(2, 1), entry(3, 1)], 0));
+    assert_eq!(lone.member.disk.durable().hard_state.damage, None, "the follower has recovered all entries");
+}
+
+/// Returns a leader of three servers with three entries of its term, all acknowledged by n2.
+fn leader_of_a_level_follower() -> (Lone, Term, Round) {
+    let mut lone = Lone::leader(&Setup::of(3), 3);
+    lone.receive(2, matched(1, 1, 1));
+    lone.input(raft_actor_core::Input::Propose {
+        id: raft_actor_core::ProposalId(1),
+        commands: vec![bytes::Bytes::from_static(b"a"), bytes::Bytes::from_static(b"b")].into(),
+    });
+    let mut round = Round::ZERO;
+    for _ in 0..3 {
+        for (_, append) in lone.sent_appends().into_iter().filter(|(to, _)| *to == 2) {
+            round = append.round;
+            lone.acknowledge(2, &append);
+        }
+    }
+    assert_eq!(lone.status().peers[&2.into()].matched, index(3));
+    let term = lone.status().term;
+    (lone, term, round)
+}
+
+fn refusal(term: Term, round: Round) -> Message {
+    let outcome = AppendOutcome::Conflict { refused: index(3), hint: at(1, 1) };
+    Message::AppendEntriesReply(AppendEntriesReply { term, round, outcome, damage: None })
+}
+
+#[test]
+fn a_late_refusal_from_before_the_match_is_no_loss() {
+    let (mut lone, term, round) = leader_of_a_level_follower();
+    lone.receive(2, refusal(term, round));
+    assert_eq!(lone.status().peers[&2.into()].matched, index(3));
+    assert_eq!(lone.member.latest_loss(), None);
+}
+
+/// A follower of an older build ignores the leader's message that it has lost entries, so it never marks its log as
+/// damaged.
+#[test]
+fn a_follower_of_an_older_build_gets_its_entries_back_as_well() {
+    let (mut lone, term, _) = leader_of_a_level_follower();
+    lone.forget();
+    lone.deadline();
+    let mut holds = 1;
+    for _ in 0..10 {
+        for (_, append) in lone.sent_appends().into_iter().filter(|(to, _)| *to == 2) {
+            let outcome = if append.prev.index > index(holds) {
+                AppendOutcome::Conflict { refused: append.prev.index, hint: at(1, holds) }
+            } else {
+                holds = holds.max(append.entries.last_position().unwrap_or(append.prev).index.get());
+                AppendOutcome::Matched { durable: index(holds.min(append.prev.index.get().max(holds))) }
+            };
+            let reply = AppendEntriesReply { term, round: append.round, outcome, damage: None };
+            lone.receive(2, Message::AppendEntriesReply(reply));
+        }
+        lone.deadline();
+    }
+    assert_eq!(holds, 3);
+    assert_eq!(lone.status().peers[&2.into()].matched, index(3), "the follower counts again");
+}

@@ -1,0 +1,31 @@
+//! A change that has waited for future voters becomes joint only if enough voters are present then.
+
+use raft_actor_core::Role;
+
+use crate::support::{Cluster, Setup, node};
+
+/// n3 is to be replaced by n4, which is down. n2 dies in silence just before n4 starts, so the leader has heard from it
+/// a moment ago.
+#[test]
+fn a_waiting_change_does_not_become_joint_after_a_voter_that_it_needs_has_died() {
+    let mut cluster: Cluster = Setup::of(3).joining(4).start();
+    cluster.member_mut(1).check_presence();
+    cluster.elect(1);
+    cluster.run(200);
+    cluster.crash(4);
+    cluster.change_membership(1, &[2, 4], &[]);
+    cluster.run(200);
+    cluster.crash(2);
+    cluster.restart(4);
+    cluster.run(5000);
+    cluster.propose(1, "x");
+    cluster.run(200);
+    let status = cluster.status(1);
+    assert_eq!((status.role, status.commit), (Role::Leader, status.last.index), "n1 and n3 still commit");
+    assert_eq!(status.peers[&node(4)].matched, status.last.index, "n4 has caught up");
+    assert_eq!(status.configuration.voters, [1, 2, 3].map(node).into());
+    cluster.restart(2);
+    cluster.run(5000);
+    assert_eq!(cluster.status(2).configuration.voters, [2, 4].map(node).into());
+    assert!(cluster.status(2).configuration.is_settled());
+}

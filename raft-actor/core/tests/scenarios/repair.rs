@@ -1,0 +1,334 @@
+//! A damaged log is repaired from the peers. Until then its member elects no leader and helps to commit nothing. The
+//! tests cover the ways in which a repair can elect or commit wrongly (Protocol-Aware Recovery, FAST 2018).
+
+use raft_actor_core::{
+    AppendEntriesReply, AppendOutcome, DamageId, Effect, LogIndex, LogPosition, Message, RepairTarget, Role, Round,
+};
+
+use crate::support::lone::{append, pre_vote, pre_vote_reply, request_vote};
+use crate::support::{Cluster, Lone, Setup, at, entry, index, log_of_terms};
+
+/// Returns three servers with some entries under leader n1. n3 is down, and its disk has lost all but the first entry.
+fn damaged() -> Cluster {
+    let mut cluster = Cluster::of(3);
+    cluster.elect(1);
+    cluster.propose_all(1, &["a", "b", "c"]);
+    cluster.run(300);
+    cluster.crash(3);
+    cluster.damage(3, 1);
+    cluster
+}
+
+#[test]
+fn a_damaged_member_gets_everything_back_and_can_be_elected_again() {
+    let mut cluster = damaged();
+    cluster.restart(3);
+    assert!(cluster.is_damaged(3));
+    cluster.run(500);
+    assert!(!cluster.is_damaged(3), "the mark is durably removed");
+    assert_eq!(cluster.log(3), cluster.log(1));
+    cluster.crash(1);
+    cluster.run(5_000);
+    cluster.propose(cluster.leader().expect("two undamaged servers elect a leader"), "d");
+    cluster.run(500);
+    assert_eq!(cluster.applied(2), cluster.applied(3));
+}
+
+/// The entry was on n1 and on n3's damaged disk. n2 never had it, and must not win with n3's vote.
+#[test]
+fn a_damaged_member_does_not_elect_a_candidate_that_its_lost_log_would_have_refused() {
+    let mut cluster = Cluster::of(3);
+    cluster.elect(1);
+    cluster.partition(&[2]);
+    cluster.propose(1, "only on n1 and n3");
+    cluster.run(300);
+    let committed = cluster.checker.committed();
+    cluster.crash(1);
+    cluster.crash(3);
+    cluster.damage(3, 1);
+    cluster.heal();
+    cluster.restart(3);
+    cluster.run(30_000);
+    assert_eq!(cluster.leader(), None, "no running server holds all committed entries");
+    cluster.restart(1);
+    cluster.run(10_000);
+    assert_eq!(cluster.leader(), Some(1), "the last holder leads");
+    assert!(!cluster.is_damaged(3));
+    assert!(cluster.status(3).last.index > committed);
+}
+
+#[test]
+fn a_damaged_member_does_not_campaign_with_the_longest_log() {
+    let mut member = Setup::of(3).log(1, log_of_terms(&[1, 1, 1])).member(1);
+    member.disk.damage(index(3));
+    let mut lone = Lone::started(member);
+    for _ in 0..5 {
+        lone.deadline();
+        assert_eq!(lone.status().role, Role::Follower);
+    }
+    // The damaged member asks for pre-votes only to show that it needs a leader. It claims an empty log, so no server
+    // grants one.
+    let is_empty =
+        |message: &Message| matches!(message, Message::PreVote(request) if request.last == LogPosition::ZERO);
+    assert!(lone.sent().iter().all(|(_, message)| is_empty(message)));
+}
+
+#[test]
+fn a_damaged_member_grants_neither_vote_nor_pre_vote() {
+    let mut lone = lone_damaged();
+    lone.deadline();
+    lone.forget();
+    lone.receive(2, pre_vote(9, at(50, 8)));
+    assert_eq!(lone.sent(), [(2, pre_vote_reply(1, false))]);
+    lone.forget();
+    lone.receive(2, request_vote(9, at(50, 8)));
+    assert!(matches!(lone.sent().as_slice(), [(2, Message::RequestVoteReply(reply))] if !reply.granted));
+}
+
+/// The entries that a damaged member has recovered are correct, but it may have acknowledged more. So its log counts
+/// towards no majority yet.
+#[test]
+fn a_damaged_member_helps_to_commit_nothing_before_it_is_repaired() {
+    let mut cluster = damaged();
+    cluster.crash(2);
+    cluster.restart(3);
+    cluster.member_mut(3).disk.held = true;
+    cluster.propose(1, "d");
+    let committed = cluster.status(1).commit;
+    cluster.run(400);
+    assert_eq!(cluster.status(1).commit, committed, "the repair target is not durable on n3");
+    cluster.member_mut(3).disk.held = false;
+    cluster.work(3.into());
+    cluster.run(500);
+    assert!(cluster.status(1).commit > committed);
+    assert!(!cluster.is_damaged(3));
+}
+
+#[test]
+fn a_crash_in_the_middle_of_a_repair_does_not_forget_it() {
+    let mut cluster = damaged();
+    cluster.restart(3);
+    cluster.member_mut(3).disk.held = true;
+    cluster.run(300);
+    cluster.crash(3);
+    cluster.member_mut(3).disk.held = false;
+    cluster.crash(1);
+    cluster.restart(3);
+    assert!(cluster.is_damaged(3));
+    cluster.run(10_000);
+    assert_eq!(cluster.leader(), None, "only n2 is undamaged");
+    cluster.restart(1);
+    cluster.run(10_000);
+    assert!(!cluster.is_damaged(3) && cluster.leader().is_some());
+}
+
+#[test]
+fn a_log_that_is_damaged_twice_under_one_leader_is_repaired_twice() {
+    let mut cluster = damaged();
+    for command in ["d", "e", "f"] {
+        cluster.restart(3);
+        cluster.run(500);
+        assert!(!cluster.is_damaged(3));
+        cluster.propose(1, command);
+        cluster.run(500);
+        assert_eq!(cluster.log(3), cluster.log(1));
+        cluster.crash(3);
+        cluster.damage(3, 2);
+    }
+    assert_eq!(cluster.leader(), Some(1), "the same leader repaired all damages");
+}
+
+/// n1 leads while both other members are damaged. They still answer its heartbeats, so n1 keeps its leadership and
+/// repairs both.
+#[test]
+fn a_leader_repairs_a_majority() {
+    let mut cluster = damaged();
+    cluster.crash(2);
+    cluster.damage(2, 2);
+    cluster.restart(2);
+    cluster.restart(3);
+    cluster.run(1_000);
+    assert_eq!(cluster.leader(), Some(1));
+    assert!(!cluster.is_damaged(2) && !cluster.is_damaged(3));
+    assert_eq!((cluster.log(2), cluster.log(3)), (cluster.log(1), cluster.log(1)));
+}
+
+#[test]
+fn if_all_members_are_damaged_there_is_no_leader() {
+    let mut cluster = damaged();
+    cluster.crash(1);
+    cluster.crash(2);
+    for n in 1..=3 {
+        cluster.damage(n, 3);
+        cluster.restart(n);
+    }
+    cluster.run(30_000);
+    assert_eq!(cluster.leader(), None);
+    assert!((1..=3).all(|n| cluster.is_damaged(n)));
+}
+
+/// A damaged leader restarts as a follower. The entries that were committed with its own copy are safe on the other
+/// members.
+#[test]
+fn a_damaged_leader_is_repaired_by_its_successor() {
+    let mut cluster = damaged();
+    cluster.restart(3);
+    cluster.run(500);
+    cluster.crash(1);
+    cluster.damage(1, 1);
+    cluster.restart(1);
+    cluster.run(10_000);
+    assert!(matches!(cluster.leader(), Some(2 | 3)));
+    assert!(!cluster.is_damaged(1));
+    assert_eq!(cluster.log(1), cluster.log(2));
+}
+
+/// Returns server 1 of three. Its log has lost all entries but the first, and is marked as damaged, with the damage id
+/// 1.
+fn lone_damaged() -> Lone {
+    let mut member = Setup::of(3).log(1, log_of_terms(&[1, 1])).member(1);
+    member.disk.damage(index(1));
+    Lone::started(member)
+}
+
+/// Returns a heartbeat that tells a damaged member through which index it must hold the leader's log to be repaired.
+fn target(of: u64, damage: u64, through: u64) -> Message {
+    let Message::AppendEntries(mut heartbeat) = append(of, at(0, 0), vec![], 0) else {
+        panic!("`append` returns an AppendEntries")
+    };
+    heartbeat.repair = Some(RepairTarget { damage: DamageId(damage), through: index(through) });
+    Message::AppendEntries(heartbeat)
+}
+
+fn is_whole(lone: &Lone) -> bool {
+    lone.member.disk.durable().hard_state.damage.is_none()
+}
+
+#[test]
+fn a_target_is_reached_only_by_a_log_that_equals_the_leaders() {
+    let mut lone = lone_damaged();
+    lone.receive(2, target(1, 1, 2));
+    assert!(!is_whole(&lone), "one entry is missing");
+    lone.receive(2, append(1, at(1, 1), vec![entry(2, 1)], 0));
+    assert!(is_whole(&lone));
+}
+
+#[test]
+fn the_target_of_an_earlier_damage_counts_for_nothing() {
+    let mut lone = lone_damaged();
+    lone.receive(2, append(1, at(0, 0), vec![entry(1, 1)], 0));
+    lone.receive(2, target(1, 7, 1));
+    assert!(!is_whole(&lone), "the target is for another damage");
+    lone.receive(2, target(1, 1, 1));
+    assert!(is_whole(&lone));
+}
+
+#[test]
+fn the_target_of_one_leader_is_not_reached_with_the_entries_of_another() {
+    let mut lone = lone_damaged();
+    lone.receive(2, target(1, 1, 2));
+    lone.receive(3, append(2, at(1, 1), vec![entry(2, 2)], 0));
+    assert!(!is_whole(&lone), "n3 has not named a target of its own");
+    lone.receive(3, target(2, 1, 2));
+    assert!(is_whole(&lone));
+}
+
+/// A damaged member may hold as many entries as the leader asks for, but some may differ from the leader's. So only
+/// entries that are known to match count.
+#[test]
+fn a_target_is_not_reached_by_entries_that_are_not_known_to_match_the_leaders() {
+    let mut member = Setup::of(3).log(1, log_of_terms(&[1, 1, 1])).member(1);
+    member.disk.damage(index(2));
+    let mut lone = Lone::started(member);
+    lone.receive(2, target(2, 1, 2));
+    assert!(!is_whole(&lone), "the member holds two entries, but the second differs from the leader's");
+    lone.receive(2, append(2, at(1, 1), vec![entry(2, 2)], 0));
+    assert!(is_whole(&lone));
+}
+
+/// A crash can interrupt a write, so that its term, vote and flag for a damaged log are durable, but its entries are
+/// not.
+#[test]
+fn the_mark_is_not_removed_by_the_write_that_brings_the_last_entries() {
+    let mut lone = lone_damaged();
+    lone.receive(2, target(1, 1, 2));
+    lone.forget();
+    lone.member.disk.held = true;
+    lone.receive(2, append(1, at(1, 1), vec![entry(2, 1)], 0));
+    let unmarks =
+        |effect: &Effect| matches!(effect, Effect::Persist { hard_state: Some(state), .. } if state.damage.is_none());
+    assert!(!lone.effects().iter().any(unmarks));
+    lone.member.disk.held = false;
+    lone.persist();
+    assert!(is_whole(&lone));
+}
+
+/// A leader of three servers with one entry of its own. n3 never answers.
+struct LeaderOfThree(Lone);
+
+impl LeaderOfThree {
+    fn new() -> Self {
+        Self(Lone::leader(&Setup::of(3), 3))
+    }
+
+    /// Sends a heartbeat and returns its number.
+    fn heartbeat(&mut self) -> Round {
+        self.0.forget();
+        self.0.deadline();
+        let rounds = self.0.sent().into_iter().filter_map(|(to, message)| match message {
+            Message::AppendEntries(append) if to == 2 => Some(append.round),
+            _ => None,
+        });
+        rounds.last().expect("a heartbeat is due")
+    }
+
+    /// Delivers n2's reply to the heartbeat with this number.
+    fn hears(&mut self, round: Round, durable: u64, damage: Option<u64>) {
+        let (term, outcome) = (self.0.status().term, AppendOutcome::Matched { durable: index(durable) });
+        let reply = AppendEntriesReply { term, round, outcome, damage: damage.map(DamageId) };
+        self.0.receive(2, Message::AppendEntriesReply(reply));
+    }
+
+    fn commit(&self) -> LogIndex {
+        self.0.status().commit
+    }
+}
+
+#[test]
+fn entries_of_a_damaged_member_do_not_count_until_it_is_repaired() {
+    let mut leader = LeaderOfThree::new();
+    let round = leader.heartbeat();
+    leader.hears(round, 0, Some(1));
+    let round = leader.heartbeat();
+    leader.hears(round, 1, Some(1));
+    assert_eq!(leader.commit(), LogIndex::ZERO, "the entry is on two of three servers, but one of them is damaged");
+    let round = leader.heartbeat();
+    leader.hears(round, 1, None);
+    assert_eq!(leader.commit(), index(1));
+}
+
+/// A late reply reports a loss of entries that is already repaired. If it began another repair, the leader would
+/// require entries that the member never had, and the member would mark its log as damaged again.
+#[test]
+fn a_late_reply_from_before_the_end_of_a_repair_begins_no_other() {
+    let mut leader = LeaderOfThree::new();
+    let round = leader.heartbeat();
+    leader.hears(round, 0, Some(1));
+    let (during, end) = (leader.heartbeat(), leader.heartbeat());
+    leader.hears(end, 1, None);
+    leader.hears(during, 0, Some(1));
+    assert_eq!(leader.0.status().peers[&2.into()].matched, index(1));
+    let later = leader.heartbeat();
+    leader.hears(later, 0, Some(1));
+    assert_eq!(leader.0.status().peers[&2.into()].matched, LogIndex::ZERO, "the later reply reports a new damage");
+}
+
+#[test]
+fn a_late_reply_from_before_the_damage_completes_no_repair() {
+    let mut leader = LeaderOfThree::new();
+    let before = leader.heartbeat();
+    let after = leader.heartbeat();
+    leader.hears(after, 0, Some(1));
+    leader.hears(before, 1, None);
+    assert_eq!(leader.commit(), LogIndex::ZERO, "the acknowledged entries were lost after that reply");
+}

@@ -1,0 +1,129 @@
+//! A model of a state machine, which remembers the entries that it has applied.
+
+use std::collections::VecDeque;
+
+use raft_actor_core::{Configuration, Entry, LogIndex, LogPosition};
+
+use super::disk::Disk;
+use super::snapshots::Snapshot;
+
+/// A state machine whose state is the list of entries it applied.
+#[derive(Debug, Default)]
+pub struct Machine {
+    applied: Vec<Entry>,
+    ordered: VecDeque<Order>,
+    /// While set, the state machine carries out an order only when the test tells it to.
+    pub held: bool,
+    /// Whether the state machine's state survives a crash.
+    pub on_disk: bool,
+}
+
+#[derive(Debug, Clone)]
+enum Order {
+    Apply(LogIndex),
+    Freeze,
+    Load(Box<Snapshot>),
+}
+
+/// The result of an order to the state machine.
+#[derive(Debug)]
+pub enum Done {
+    /// The state machine applied these entries.
+    Applied(Vec<Entry>),
+    /// The state machine made a snapshot of itself, which can be stored while it continues.
+    Frozen(Snapshot),
+    /// The state machine loaded this snapshot.
+    Loaded(Snapshot),
+}
+
+impl Machine {
+    /// Returns all entries applied so far.
+    pub fn entries(&self) -> &[Entry] {
+        &self.applied
+    }
+
+    /// Returns the last applied index.
+    pub fn applied(&self) -> LogIndex {
+        self.position().index
+    }
+
+    fn position(&self) -> LogPosition {
+        self.applied.last().map_or(LogPosition::ZERO, |entry| entry.position)
+    }
+
+    /// Returns whether the state machine has orders to carry out.
+    pub fn has_work(&self) -> bool {
+        !self.ordered.is_empty()
+    }
+
+    /// Queues an order to apply the entries up to and including `through`.
+    pub fn order(&mut self, through: LogIndex) {
+        let ends = self.ordered.iter().rev().find_map(|order| match order {
+            Order::Apply(through) => Some(*through),
+            Order::Load(snapshot) => Some(snapshot.meta.position.index),
+            Order::Freeze => None,
+        });
+        let before = ends.unwrap_or(self.applied());
+        assert!(through > before, "an order to apply through {through} came after one through {before}");
+        self.ordered.push_back(Order::Apply(through));
+    }
+
+    /// Queues an order to make a snapshot, after the earlier orders.
+    pub fn freeze(&mut self) {
+        self.ordered.push_back(Order::Freeze);
+    }
+
+    /// Queues an order to load a snapshot, after the earlier orders.
+    pub fn load(&mut self, snapshot: Snapshot) {
+        self.ordered.push_back(Order::Load(Box::new(snapshot)));
+    }
+
+    /// Carries out the oldest order. Only durable entries may be applied.
+    pub fn run(&mut self, disk: &Disk, first: &Configuration) -> Option<Done> {
+        Some(match self.ordered.pop_front()? {
+            Order::Apply(through) => Done::Applied(self.apply(through, disk)),
+            Order::Freeze => Done::Frozen(Snapshot::of(&self.applied, first)),
+            Order::Load(snapshot) => {
+                self.become_of(&snapshot);
+                Done::Loaded(*snapshot)
+            }
+        })
+    }
+
+    fn apply(&mut self, through: LogIndex, disk: &Disk) -> Vec<Entry> {
+        let entries = disk.written().range(self.applied(), through);
+        let first = entries.first().map(|entry| entry.position.index);
+        assert_eq!(first, Some(self.applied().next()), "the log must hold the entries to apply");
+        assert_eq!(
+            entries.last().map(|entry| entry.position.index),
+            Some(through),
+            "the log must hold the entries to apply"
+        );
+        for entry in &entries {
+            assert!(disk.durable().contains(entry.position), "{} is applied before it is durable", entry.position);
+        }
+        self.applied.extend(entries.iter().cloned());
+        entries
+    }
+
+    fn become_of(&mut self, snapshot: &Snapshot) {
+        let position = snapshot.meta.position;
+        assert!(position.index > self.applied(), "a machine at {} must not go back to {position}", self.applied());
+        self.applied = snapshot.entries.to_vec();
+    }
+
+    /// Loads the newest snapshot when the member starts, unless the state machine's own state is as new.
+    pub fn start(&mut self, newest: Option<&Snapshot>) {
+        if let Some(snapshot) = newest.filter(|snapshot| snapshot.meta.position.index > self.applied()) {
+            self.become_of(snapshot);
+        }
+    }
+
+    /// Simulates a crash: the waiting orders are lost, and so is the state, unless it is on disk.
+    pub fn crash(&mut self) {
+        self.ordered.clear();
+        if !self.on_disk {
+            self.applied.clear();
+        }
+    }
+}

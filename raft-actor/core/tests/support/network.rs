@@ -1,0 +1,66 @@
+//! The messages in flight, and the links between servers.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use raft_actor_core::{Message, NodeId};
+
+/// A message in flight.
+#[derive(Debug, Clone)]
+pub struct Packet {
+    pub from: NodeId,
+    pub to: NodeId,
+    pub message: Message,
+}
+
+/// The messages in flight, oldest first, and the links that are cut.
+#[derive(Debug, Default)]
+pub struct Network {
+    /// The messages in flight.
+    pub in_flight: VecDeque<Packet>,
+    cut: BTreeSet<(NodeId, NodeId)>,
+}
+
+impl Network {
+    /// Sends a message. Returns `false` if the link is cut, so that the message is lost.
+    pub fn send(&mut self, packet: Packet) -> bool {
+        let connected = self.connects(packet.from, packet.to);
+        if connected {
+            self.in_flight.push_back(packet);
+        }
+        connected
+    }
+
+    /// Returns whether messages from `from` reach `to`.
+    pub fn connects(&self, from: NodeId, to: NodeId) -> bool {
+        !self.cut.contains(&(from, to))
+    }
+
+    /// Cuts one direction of a link. Messages in flight there are lost.
+    pub fn cut(&mut self, from: NodeId, to: NodeId) {
+        self.cut.insert((from, to));
+        self.in_flight.retain(|packet| (packet.from, packet.to) != (from, to));
+    }
+
+    /// Restores one direction of a link.
+    pub fn mend(&mut self, from: NodeId, to: NodeId) {
+        self.cut.remove(&(from, to));
+    }
+
+    /// Restores every link.
+    pub fn heal(&mut self) {
+        self.cut.clear();
+    }
+
+    /// Takes the oldest message for which `wanted` holds.
+    pub fn take_first(&mut self, wanted: impl Fn(&Packet) -> bool) -> Option<Packet> {
+        let place = self.in_flight.iter().position(wanted)?;
+        self.in_flight.remove(place)
+    }
+
+    /// Takes all messages for which `wanted` holds.
+    pub fn take_all(&mut self, wanted: impl Fn(&Packet) -> bool) -> Vec<Packet> {
+        let (taken, left) = std::mem::take(&mut self.in_flight).into_iter().partition(|packet| wanted(packet));
+        self.in_flight = left;
+        taken.into()
+    }
+}
