@@ -42,10 +42,61 @@
 //! | make backups and restore them | [`backup`] |
 //! | serve many groups with one host | [`RaftHost`] |
 //! | look at the data of a stopped node, or go on after a majority was lost | [`recovery`] |
-//! | use a cluster from a program without a node | `RemoteClient` of the crate `raft-transport` |
+//! | use a cluster from a program that runs no node | `RemoteClient` of the crate `raft-transport` |
 //!
 //! The folder `docs` of the repository has a page for each of these topics. Nodes log through
 //! [tracing](https://docs.rs/tracing). Without a subscriber, nothing is printed.
+//!
+//! # The actors
+//! Each member of a group is a `RaftNode`. It passes every input to the rules of Raft, which are one pure function, and
+//! turns their effects into messages to the actors that wait for disks, the network and your state machine.
+//!
+//! ```text
+//!  your tasks ===> RaftHandle <=== [Gateway] <--- Write, Read --- your actors
+//!                      |                                               ^
+//!                      | a queue of requests, taken in batches         |
+//!                      v                                               |
+//! +-[RaftNode]------------------+ --- BecameLeader, BecameFollower ----+
+//! |                             |
+//! |  input                      | --- Apply, Query, TakeSnapshot, Restore --> [StateMachineActor]
+//! |    |                        | <-- Applied, SnapshotNews -----------------   owns your state
+//! |    v                        |
+//! |  Raft::step, in one role:   | --- Flush --------------------------------> [LogStorageActor]
+//! |                             | <-- Persisted -----------------------------   one for each host
+//! |    Follower <-------+       |
+//! |     |   ^           |       | --- MembersChanged, GroupStopped ---------> [HostActor]
+//! |     v   |           |       | <-- HostSilent, StopNode ------------------   one for each host
+//! |    Candidate --> Leader     |
+//! |                             | --- Replicate ----> [ReplicationStream] ===> +-----------+
+//! |    |                        | --- ReplyArrived -> [SnapshotSender] ======> |           |
+//! |    v                        | --- ChunkArrived -> [SnapshotReceiver] ====> | Transport |
+//! |  effects                    | <-- SnapshotReceived ---+                    | to other  |
+//! |                             | === votes, replies, cached entries ========> | hosts     |
+//! |                             | <-- Received ------------------------------- |           |
+//! +-----------------------------+                                              +-----------+
+//!
+//! [actor]    ---> actix message    ===> function call
+//! ```
+//!
+//! The roles are structs within the node, with one handler for each message of the protocol. A handler returns the next
+//! role, so a missing handler or an illegal transition does not compile. Your actors can
+//! [subscribe](RaftAdmin::subscribe) to [`BecameLeader`], [`BecameFollower`] and [`BecameCandidate`].
+//!
+//! A function call replaces a message where the work needs no other thread. The node sends cached entries itself, so a
+//! `ReplicationStream` exists only while a peer needs entries from the disk. The node also calls a log in memory, and a
+//! state machine that is [placed](Placement) on its thread. Writes to a log on disk wait in one queue for all groups,
+//! and one `Flush` makes the log take all of them.
+//!
+//! # For authors of transports, logs and simulators
+//! Applications need none of these modules.
+//!
+//! | to | see |
+//! |---|---|
+//! | carry messages between hosts | [`transport`], and [`envelope`] for the messages and their encoding |
+//! | serve or write a remote client | [`remote`] |
+//! | store logs in another way | [`log_storage`] |
+//! | replace the time, and see each step of a node | [`clock`], [`observer`] |
+//! | use the rules of Raft without actors | [`consensus`] |
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
