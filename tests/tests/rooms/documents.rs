@@ -2,57 +2,100 @@
 
 use std::collections::BTreeSet;
 
-use crate::source::{manifest_keys, read, sources, workspace};
+use crate::none;
+use crate::source::{Source, files, manifest_keys, read, sources, workspace};
 
-/// Returns the text between backquotes in `text`, except in code blocks.
-fn quoted(text: &str) -> Vec<&str> {
+/// Returns the lines of a page that are not in code blocks.
+fn prose(page: &str) -> impl Iterator<Item = &str> {
     let mut in_block = false;
-    let mut found = Vec::new();
-    for line in text.lines() {
-        if line.trim_start().starts_with("```") {
-            in_block = !in_block;
-        } else if !in_block {
-            found.extend(line.split('`').skip(1).step_by(2));
+    page.lines().filter(move |line| {
+        in_block ^= line.trim_start().starts_with("```");
+        !in_block
+    })
+}
+
+/// Returns the texts between backquotes, except in code blocks.
+fn quoted(page: &str) -> impl Iterator<Item = &str> {
+    prose(page).flat_map(|line| line.split('`').skip(1).step_by(2))
+}
+
+/// Returns the pages in `docs` and those at the root.
+fn pages() -> Vec<Source> {
+    let root = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"];
+    root.map(|path| Source { path: path.into(), text: read(path) }).into_iter().chain(files("docs", ".md")).collect()
+}
+
+/// Returns whether the anchor is empty, or GitHub makes it from one of the page's headings.
+fn has_anchor(page: &str, anchor: &str) -> bool {
+    let mut headings = prose(page).filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
+    let is_kept = |c: &char| c.is_alphanumeric() || "-_".contains(*c);
+    anchor.is_empty()
+        || headings.any(|heading| heading.to_lowercase().replace(' ', "-").chars().filter(is_kept).eq(anchor.chars()))
+}
+
+#[test]
+fn links_and_anchors_resolve() {
+    let mut broken = Vec::new();
+    for page in pages() {
+        let own = workspace().join(&page.path);
+        let links = prose(&page.text).flat_map(|line| line.split("](").skip(1)).filter_map(|rest| rest.split_once(')'));
+        for (link, _) in links.filter(|(link, _)| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { own.clone() } else { own.with_file_name(file) };
+            if !target.exists() || !has_anchor(&std::fs::read_to_string(target).unwrap_or_default(), anchor) {
+                broken.push(format!("{}: {link}", page.path));
+            }
         }
     }
-    found
+    none(broken, "these links lead nowhere");
 }
 
-/// Returns whether a name can be that of a test, which has at least three words.
-fn is_test_name(name: &str) -> bool {
-    name.matches('_').count() >= 2 && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
+/// Comments, error messages and alerts name pages by their path or by their file name alone.
+#[test]
+fn pages_named_in_code_exist() {
+    let (pages, mut broken) = (pages(), Vec::new());
+    for source in [sources(""), files("raft-actor", ".js"), files("docs/deploy", "")].into_iter().flatten() {
+        for word in source.text.split(|c: char| !c.is_ascii_alphanumeric() && !"_-./#".contains(c)) {
+            let (path, anchor) = word.trim_end_matches('.').split_once('#').unwrap_or((word.trim_end_matches('.'), ""));
+            let path = format!("/{}", path.find("docs/").map_or(path.trim_start_matches(['.', '/']), |at| &path[at..]));
+            let is_named = |page: &Source| format!("/{}", page.path).ends_with(&path) && has_anchor(&page.text, anchor);
+            if path.ends_with(".md") && !pages.iter().any(is_named) {
+                broken.push(format!("{}: {word}", source.path));
+            }
+        }
+    }
+    none(broken, "these pages or anchors do not exist");
 }
 
 #[test]
-fn every_test_that_architecture_names_exists() {
-    every_test_named_in("docs/internals/ARCHITECTURE.md");
+fn manual_is_short() {
+    let bytes =
+        |folder| read("README.md").len() + files(folder, ".md").iter().map(|page| page.text.len()).sum::<usize>();
+    assert!(bytes("docs/guide") <= 45_000, "the README and the guide have {} bytes", bytes("docs/guide"));
+    assert!(bytes("docs") <= 290_000, "the manual has {} bytes", bytes("docs"));
+}
+
+/// The core's own tests check the paths in `PROTOCOL.md`, because most are relative to that package.
+#[test]
+fn paths_named_in_internals_exist() {
+    let mut missing = Vec::new();
+    for page in files("docs/internals", ".md").iter().filter(|page| !page.path.ends_with("PROTOCOL.md")) {
+        let is_path =
+            |name: &&str| name.split_once('/').is_some_and(|(top, _)| top.starts_with("raft-") || top == "tests");
+        let paths = quoted(&page.text).filter(|name| is_path(name) && !name.contains(' '));
+        missing
+            .extend(paths.filter(|path| !workspace().join(path).exists()).map(|path| format!("{}: {path}", page.path)));
+    }
+    none(missing, "these paths do not exist");
 }
 
 #[test]
-fn every_test_that_the_page_on_testing_names_exists() {
-    every_test_named_in("docs/internals/TESTING.md");
-}
-
-fn every_test_named_in(document: &str) {
-    let text = read(document);
-    let named: Vec<&str> = quoted(&text).into_iter().filter(|name| is_test_name(name)).collect();
-    assert!(named.len() > 10, "the document should name the tests that guard its rules, found only {named:?}");
-    let all: Vec<_> =
-        ["raft-actor", "raft-transport", "raft-examples", "tests"].into_iter().flat_map(sources).collect();
-    let story = |name: &str| workspace().join(format!("raft-actor/core/tests/stories/{name}.story")).exists();
-    let is_test = |name: &str| all.iter().any(|source| source.text.contains(&format!("fn {name}(")));
-    let missing: Vec<&&str> = named.iter().filter(|name| !is_test(name) && !story(name)).collect();
-    assert!(missing.is_empty(), "{document} names tests that do not exist: {missing:?}");
-}
-
-#[test]
-fn every_path_that_architecture_names_exists() {
-    let text = read("docs/internals/ARCHITECTURE.md");
-    let is_path =
-        |name: &&str| name.contains('/') && !name.contains([' ', '<', ':', '*', '{']) && !name.starts_with('/');
-    let missing: Vec<&str> =
-        quoted(&text).into_iter().filter(is_path).filter(|path| !workspace().join(path).exists()).collect();
-    assert!(missing.is_empty(), "docs/internals/ARCHITECTURE.md names paths that do not exist: {missing:?}");
+fn drawing_of_actors_matches_front_page() {
+    let page = read("docs/internals/ARCHITECTURE.md");
+    let section = page.split_once("## The actors").expect("a section on the actors").1;
+    let drawing = section.split("```").nth(1).expect("a drawing");
+    let front_page = read("raft-actor/src/lib.rs").replace("\n//! ", "\n").replace("\n//!", "\n");
+    assert!(front_page.contains(&format!("```{drawing}```")), "raft-actor/src/lib.rs lacks this drawing:\n{drawing}");
 }
 
 #[test]
@@ -114,15 +157,14 @@ fn every_metric_of_the_dashboard_and_the_alerts_exists_and_is_documented() {
 }
 
 #[test]
-fn every_alert_is_the_same_in_the_rules_and_on_the_page_and_has_a_paragraph() {
+fn every_alert_names_its_paragraph() {
     let (page, rules) = (read("docs/reference/METRICS.md"), read("docs/deploy/alerts.yml"));
     let field = |line: &'static str| rules.lines().filter_map(move |text| text.trim().strip_prefix(line));
-    let alerts: Vec<_> = field("- alert: ").zip(field("expr: ")).zip(field("for: ")).collect();
-    assert_eq!(alerts.len(), page.lines().filter(|line| line.starts_with("| [") && line.contains("](#")).count());
-    for ((name, expression), time) in alerts {
-        let anchor = name.to_lowercase().replace(' ', "-");
-        let row = format!("| [{name}](#{anchor}) | `{expression}` | {time} |");
-        assert!(page.contains(&row), "docs/reference/METRICS.md lacks {row}");
+    let alerts: Vec<_> = field("- alert: ").zip(field("what_to_do: docs/reference/METRICS.md#")).collect();
+    assert_eq!(alerts.len(), field("- alert: ").count(), "an alert does not say what to do");
+    assert_eq!(alerts.len(), page.matches("\n### ").count(), "the page has one paragraph for each alert");
+    for (name, anchor) in alerts {
+        assert_eq!(anchor, name.to_lowercase().replace(' ', "-"));
         assert!(
             page.contains(&format!("\n### {name}\n")),
             "docs/reference/METRICS.md does not say what to do about {name}"

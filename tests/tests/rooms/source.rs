@@ -59,24 +59,29 @@ pub(crate) fn read(path: &str) -> String {
 
 /// Returns all Rust files in `folder` in a fixed order. It is an error if there are none.
 pub(crate) fn sources(folder: &str) -> Vec<Source> {
+    files(folder, ".rs")
+}
+
+/// Returns all files in `folder` whose names have this ending, in a fixed order. It is an error if there are none.
+pub(crate) fn files(folder: &str, ending: &str) -> Vec<Source> {
     let root = workspace();
     let mut found = Vec::new();
-    collect(&root.join(folder), &mut found);
+    collect(&root.join(folder), ending, &mut found);
     found.sort();
-    assert!(!found.is_empty(), "no Rust files in {folder}: was it moved?");
+    assert!(!found.is_empty(), "no files *{ending} in {folder}: was it moved?");
     let relative =
         |path: &Path| path.strip_prefix(&root).expect("it is in the workspace").to_string_lossy().replace('\\', "/");
     found.iter().map(|path| Source { path: relative(path), text: fs::read_to_string(path).unwrap() }).collect()
 }
 
-fn collect(folder: &Path, found: &mut Vec<PathBuf>) {
+fn collect(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
     let Ok(entries) = fs::read_dir(folder) else { return };
     for entry in entries {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if path.is_dir() && name != "target" && !name.starts_with('.') {
-            collect(&path, found);
-        } else if name.ends_with(".rs") {
+            collect(&path, ending, found);
+        } else if path.is_file() && name.ends_with(ending) {
             found.push(path);
         }
     }
