@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use raft_actor_core::{
-    AppendEntries, AppendEntriesReply, AppendOutcome, Configuration, Entry, Input, InstallSnapshot, LogIndex,
-    LogPosition, Membership, Message, Payload, PreVote, PreVoteReply, ProposalId, ReadId, RequestVote,
+    AppendEntries, AppendEntriesReply, AppendOutcome, Configuration, Entries, Entry, Ignored, Input, InstallSnapshot,
+    LogIndex, LogPosition, Membership, Message, Payload, PreVote, PreVoteReply, ProposalId, ReadId, RequestVote,
     RequestVoteReply, Role, Round, SnapshotMeta, Term, Wish,
 };
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use support::lone::heartbeat;
-use support::{Lone, Setup, log_of_terms, voters};
+use support::{Lone, Setup, at, index, log_of_terms, term, voters};
 
 struct Liar {
     rng: ChaCha8Rng,
@@ -215,8 +215,7 @@ fn a_strange_configuration_does_not_stop_its_leader() {
     for seed in 0..500 {
         let mut liar = Liar { rng: ChaCha8Rng::seed_from_u64(seed) };
         let payload = Payload::Configuration(Box::new(liar.configuration()));
-        let mut lone =
-            Lone::with(&Setup::of(4).seed(seed).log(1, vec![Entry { position: support::at(1, 1), payload }]));
+        let mut lone = Lone::with(&Setup::of(4).seed(seed).log(1, vec![Entry { position: at(1, 1), payload }]));
         lone.become_candidate();
         for number in 1..20 {
             let status = lone.status();
@@ -260,4 +259,37 @@ fn the_number_of_replies_that_wait_for_a_slow_disk_is_bounded() {
     lone.persist();
     let sent = lone.sent();
     assert!(sent.len() <= 6, "{} messages were waiting", sent.len());
+}
+
+#[test]
+fn the_highest_term_from_a_hostile_peer_disables_no_member() {
+    let mut cluster = Setup::of(3).fast().start();
+    cluster.elect(1);
+    let max = term(u64::MAX);
+    let hostile = [
+        Message::RequestVote(RequestVote { term: max, last: at(9, 9), leadership_transfer: true }),
+        Message::RequestVoteReply(RequestVoteReply { term: max, granted: true }),
+        Message::PreVote(PreVote { term: max, last: at(9, 9) }),
+        Message::PreVoteReply(PreVoteReply { term: max, granted: false }),
+        Message::AppendEntries(AppendEntries {
+            term: max,
+            prev: at(u64::MAX, u64::MAX),
+            entries: Entries::new(),
+            commit: index(u64::MAX),
+            round: Round::new(u64::MAX),
+            rest: false,
+            repair: None,
+        }),
+    ];
+    for message in hostile {
+        for n in 1..=3 {
+            cluster.receive(n, 9, message.clone());
+        }
+    }
+    cluster.settle();
+    assert_eq!(cluster.raft(2).ignored().count(Ignored::ImplausibleTerm), 5);
+    assert_eq!((cluster.leaders(), cluster.raft(1).term()), (vec![1], term(1)));
+    cluster.propose(1, "x");
+    cluster.settle();
+    assert_eq!(cluster.raft(1).commit(), index(2));
 }

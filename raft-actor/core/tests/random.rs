@@ -23,36 +23,39 @@ fn seeds(default: Range<u64>) -> Range<u64> {
     from..to
 }
 
-fn survive(members: u64, default: Range<u64>) {
+fn survive(members: u64, default: Range<u64>) -> Tally {
     let mut tally = Tally::default();
-    let seeds = seeds(default);
-    let count = seeds.end - seeds.start;
-    for seed in seeds {
+    for seed in seeds(default) {
         let mut chaos = Chaos::new(members, seed);
         chaos.rage();
         chaos.recover();
-        tally.add(chaos.tally());
+        tally.add_run(chaos.tally);
     }
-    println!("{count} seeds of {members} members: {tally:?}");
-    // Check that the faults did occur, because without them these runs would test nothing.
-    if count >= 50 {
-        tally.assert_complete(count);
+    println!("{members} members: {tally:?}");
+    tally
+}
+
+/// Such small clusters cannot show every event, so only their progress is required.
+#[test]
+fn one_and_two_members_survive_random_faults() {
+    for members in [1, 2] {
+        survive(members, 0..20).require(20, "leaders committed reads_served crashes");
     }
 }
 
 #[test]
 fn three_members_survive_random_faults() {
-    survive(3, 0..200);
+    survive(3, 0..200).assert_complete();
 }
 
 #[test]
 fn four_members_survive_random_faults() {
-    survive(4, 0..60);
+    survive(4, 0..60).assert_complete();
 }
 
 #[test]
 fn five_members_survive_random_faults() {
-    survive(5, 0..100);
+    survive(5, 0..100).assert_complete();
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::testing::{Cluster, configuration, id};
+use crate::testing::{configuration, id};
 use crate::{Absence, DirectoryId};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -158,56 +158,6 @@ fn an_automatic_replacement_ends_when_the_voter_returns_and_an_operators_goes_on
     assert_eq!(revised(&mut upkeep(REPLACES, &[(3, MINUTE)]), &chosen(&[1, 2, 4]), &[]), None);
     assert_eq!(revised(&mut upkeep(REPLACES, &[]), &chosen(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
     assert_eq!(revised(&mut upkeep(REPLACES, &[]), &requested(&[1, 2, 4]), &[]), None);
-}
-
-/// Runs the cluster for `time`, and asks its leader once per interval whether the membership should change.
-fn look_for(cluster: &mut Cluster, upkeep: &mut Upkeep, time: Duration) -> Option<Membership> {
-    let until = cluster.now.after(time);
-    while cluster.now < until {
-        cluster.run_for(LOOK_EVERY);
-        let now = cluster.now;
-        if let Some(change) = upkeep.look(cluster.raft(1), &waiting([9]), now) {
-            return Some(change);
-        }
-    }
-    None
-}
-
-#[test]
-fn absence_is_measured_while_the_leader_runs_and_ends_with_an_answer() {
-    let limit = 8 * LOOK_EVERY;
-    let rules = UpkeepRules { replaces_after: Some(limit), ..REPLACES };
-    let mut cluster = Cluster::of(3);
-    cluster.time_out(1);
-    let mut upkeep = Upkeep::new(rules);
-    assert_eq!(upkeep.next_look(cluster.raft(2)), Time::NEVER, "it does not lead");
-    assert_eq!(upkeep.next_look(cluster.raft(1)), Time::ZERO);
-    assert_eq!(look_for(&mut cluster, &mut upkeep, 2 * limit), None);
-    cluster.cut.insert((id(1), id(3)));
-    assert_eq!(look_for(&mut cluster, &mut upkeep, limit / 2), None);
-    cluster.cut.clear();
-    assert_eq!(look_for(&mut cluster, &mut upkeep, 2 * limit), None, "server 3 is back");
-
-    // The leader is paused for an hour, and then checks the membership before it hears from any other server.
-    let later = cluster.now.after(60 * MINUTE);
-    assert_eq!(upkeep.look(cluster.raft(1), &waiting([9]), later), None);
-    assert!(upkeep.absence(id(3)) <= 2 * LOOK_EVERY, "{:?}", upkeep.absence(id(3)));
-
-    let mut upkeep = Upkeep::new(rules);
-    cluster.cut.insert((id(1), id(3)));
-    let change = look_for(&mut cluster, &mut upkeep, 2 * limit).expect("server 3 is gone");
-    assert_eq!((change.voters, &*change.addresses[&id(9)]), (ids(&[1, 2, 9]), "n9"));
-}
-
-#[test]
-fn a_new_leader_waits_until_it_knows_which_voters_answer() {
-    let mut cluster = Cluster::of(3);
-    cluster.cut.insert((id(1), id(3)));
-    cluster.time_out(1);
-    assert_eq!(look_for(&mut cluster, &mut Upkeep::new(ADDS), MINUTE), None, "voters 1 and 2 are no majority of four");
-    cluster.cut.clear();
-    let change = look_for(&mut cluster, &mut Upkeep::new(ADDS), MINUTE).expect("all are there");
-    assert_eq!(change.voters, ids(&[1, 2, 3, 9]));
 }
 
 proptest! {

@@ -19,7 +19,7 @@ use crate::tally::Tally;
 mod idle;
 mod leases;
 mod recovery;
-pub(crate) mod snapshots;
+mod snapshots;
 
 use leases::Leases;
 use snapshots::Pace;
@@ -113,7 +113,7 @@ pub(crate) struct Chaos {
     rng: ChaCha8Rng,
     mix: Mix,
     count: u64,
-    tally: Tally,
+    pub(crate) tally: Tally,
     proposed: BTreeMap<ProposalId, Vec<Bytes>>,
     /// The reads, each with the member that was asked. Reads at a member that crashes are removed.
     asked: BTreeMap<ReadId, NodeId>,
@@ -157,10 +157,6 @@ impl Chaos {
         }
         let (tally, proposed, asked, handing_over, paused) = Default::default();
         Self { cluster, rng, mix, count, tally, proposed, asked, handing_over, paused, commands: 0, leases }
-    }
-
-    pub(crate) fn tally(&self) -> Tally {
-        self.tally
     }
 
     fn happens(&mut self, per_mille: u32) -> bool {
@@ -223,7 +219,7 @@ impl Chaos {
                 if self.rng.random_range(0..100) < 80 {
                     self.cluster.step(node(n), Input::Deadline);
                 } else {
-                    self.tally.late_deadlines += 1;
+                    self.tally.count("late_deadlines", 1);
                 }
             }
         }
@@ -239,7 +235,7 @@ impl Chaos {
             let before = self.cluster.trace.len();
             self.cluster.run_order(node(n));
             let void = self.cluster.trace[before..].iter().any(|line| line.ends_with(": overwritten"));
-            self.tally.void_orders += usize::from(void);
+            self.tally.count("void_orders", usize::from(void));
         }
         let pending = self.cluster.member(n).disk.pending();
         if self.rng.random_range(0..100) < self.mix.disk && pending > 0 {
@@ -262,19 +258,19 @@ impl Chaos {
             }
             let reorder = self.happens(self.mix.reorder);
             let place = if reorder { self.rng.random_range(0..waiting) } else { 0 };
-            self.tally.reordered += usize::from(place > 0);
+            self.tally.count("reordered", usize::from(place > 0));
             let Packet { from, to, message } = self.cluster.network.in_flight[place].clone();
             if self.is_up(to.get()) && !self.is_awake(to.get()) {
                 continue;
             }
             if self.happens(self.mix.duplicate) {
-                self.tally.duplicated += 1;
+                self.tally.count("duplicated", 1);
             } else {
                 self.cluster.network.in_flight.remove(place);
             }
             if self.happens(self.mix.drop) || !self.is_up(to.get()) {
                 // A lost snapshot message stands for a lost chunk of the snapshot. Its sender notices the loss later.
-                self.tally.dropped += 1;
+                self.tally.count("dropped", 1);
             } else {
                 self.cluster.step(to, Input::Received { from, message });
             }
@@ -357,7 +353,7 @@ impl Chaos {
 
     fn accidents(&mut self) {
         if self.happens(self.mix.partition) {
-            self.tally.partitions += 1;
+            self.tally.count("partitions", 1);
             let n = self.leader_or_any();
             match self.rng.random_range(0..3) {
                 0 => {
@@ -388,7 +384,7 @@ impl Chaos {
             }
         }
         if self.happens(self.mix.pause) && self.is_awake(n) {
-            self.tally.pauses += 1;
+            self.tally.count("pauses", 1);
             let pause = Duration::from_millis(self.rng.random_range(20..800));
             self.paused.insert(n, self.cluster.now.after(pause));
         }
@@ -396,7 +392,7 @@ impl Chaos {
             self.crash(n);
         }
         if self.happens(self.mix.crash_in_change) && self.leads_a_change(n) {
-            self.tally.crashes_in_a_change += 1;
+            self.tally.count("crashes_in_a_change", 1);
             self.crash(n);
         }
         if self.happens(self.mix.restart) && !self.is_up(peer) {
@@ -413,10 +409,10 @@ impl Chaos {
     }
 
     pub(super) fn crash(&mut self, n: u64) {
-        self.tally.crashes += 1;
+        self.tally.count("crashes", 1);
         let pending = self.cluster.member(n).disk.pending();
         if pending > 0 && self.rng.random_bool(0.5) {
-            self.tally.torn_writes += 1;
+            self.tally.count("torn_writes", 1);
             let (writes, entries) = (self.rng.random_range(0..=pending), self.rng.random_range(0..4));
             self.cluster.disk(node(n)).tear(writes, entries);
         }
@@ -425,44 +421,50 @@ impl Chaos {
         self.handing_over.retain(|_, member| *member != node(n));
     }
 
+    /// Counts the events that show in the checker, in the answers and in the trace.
     fn count_events(&mut self) {
-        self.tally.leaders = self.cluster.checker.leaders().len();
-        self.tally.committed = self.cluster.checker.committed().get();
-        let served = self.cluster.reads.values().filter(|outcome| matches!(outcome, ReadOutcome::Ready(_))).count();
-        self.tally.reads_served = served;
-        self.tally.reads_served_by_lease = self.cluster.checker.served_by_lease();
-        self.tally.reads_refused = self.cluster.reads.len() - served;
-        self.count_changes();
-        self.count_transfers();
-        self.count_snapshots();
-        self.tally.truncations = self.cluster.trace.iter().filter(|line| line.contains(" replace ")).count();
-    }
-
-    fn count_transfers(&mut self) {
-        self.tally.told_to_campaign = self.cluster.checker.told_to_campaign();
-        for outcome in self.cluster.transfers.values() {
-            match outcome {
-                TransferOutcome::Done { .. } => self.tally.transfers += 1,
-                TransferOutcome::TimedOut => self.tally.transfers_timed_out += 1,
-                TransferOutcome::Superseded { .. } => self.tally.transfers_superseded += 1,
-                TransferOutcome::Refused(_) => self.tally.transfers_refused += 1,
-            }
+        let (cluster, tally) = (&self.cluster, &mut self.tally);
+        let served = cluster.reads.values().filter(|outcome| matches!(outcome, ReadOutcome::Ready(_))).count();
+        tally.count("leaders", cluster.checker.leaders().len());
+        tally.count("committed", cluster.checker.applied().len());
+        tally.count("reads_served", served);
+        tally.count("reads_served_by_lease", cluster.checker.served_by_lease());
+        tally.count("reads_refused", cluster.reads.len() - served);
+        tally.count("told_to_campaign", cluster.checker.told_to_campaign());
+        for outcome in cluster.transfers.values() {
+            let event = match outcome {
+                TransferOutcome::Done { .. } => "transfers",
+                TransferOutcome::TimedOut => "transfers_timed_out",
+                TransferOutcome::Superseded { .. } => "transfers_superseded",
+                TransferOutcome::Refused(_) => "transfers_refused",
+            };
+            tally.count(event, 1);
         }
-    }
-
-    fn count_changes(&mut self) {
-        let applied = self.cluster.checker.applied();
-        let configurations = applied.iter().filter_map(|entry| match &entry.payload {
+        let configurations = cluster.checker.applied().iter().filter_map(|entry| match &entry.payload {
             Payload::Configuration(configuration) => Some((entry.position, configuration.is_joint())),
             Payload::Noop | Payload::Command(_) => None,
         });
         let configurations: Vec<(LogPosition, bool)> = configurations.collect();
+        // A change is taken over if its joint configuration is ended by another leader than the one that began it.
         let pairs = configurations.windows(2).filter(|pair| pair[0].1);
-        self.tally.taken_over = pairs.filter(|pair| pair[0].0.term < pair[1].0.term).count();
-        self.tally.changes = configurations.iter().filter(|(_, is_joint)| *is_joint).count();
-        self.tally.rolled_back = self.cluster.checker.configurations_written() - configurations.len();
-        self.tally.changes_refused = self.cluster.changes.values().filter(|outcome| outcome.is_err()).count();
-        let is_removal = |line: &&String| line.contains(" leader => learner");
-        self.tally.leaders_removed = self.cluster.trace.iter().filter(is_removal).count();
+        tally.count("changes_taken_over", pairs.filter(|pair| pair[0].0.term < pair[1].0.term).count());
+        tally.count("changes", configurations.iter().filter(|(_, is_joint)| *is_joint).count());
+        tally.count("changes_rolled_back", cluster.checker.configurations_written() - configurations.len());
+        tally.count("changes_refused", cluster.changes.values().filter(|outcome| outcome.is_err()).count());
+        for (event, words) in [
+            ("truncations", " replace "),
+            ("leaders_removed", " leader => learner"),
+            ("snapshots_taken", " has stored its snapshot "),
+            ("snapshots_failed", " cannot store its snapshot"),
+            ("snapshots_sent", " orders its snapshot "),
+            ("snapshots_given_up", " with its snapshot"),
+            ("snapshots_dropped", " drops the snapshot "),
+            ("snapshots_installed", " loads the snapshot "),
+            ("purges", " purge through "),
+            ("resets", " reset to "),
+            ("crashes_before_a_reset", " resets its log to "),
+        ] {
+            tally.count(event, cluster.trace.iter().filter(|line| line.contains(words)).count());
+        }
     }
 }

@@ -131,3 +131,24 @@ fn a_leader_that_is_overruled_commits_nothing_more() {
     let late: Vec<(u64, Message)> = leader.sent();
     assert!(late.iter().all(|(_, message)| !matches!(message, Message::AppendEntries(_))), "{late:?}");
 }
+
+/// A commit index that arrives outside AppendEntries takes effect immediately for the entries known to match the
+/// leader's, and for the rest as they arrive.
+#[test]
+fn a_leaders_commit_index_counts_as_far_as_the_logs_are_equal() {
+    let mut cluster = Cluster::of(3);
+    cluster.elect(1);
+    cluster.propose(1, "x");
+    cluster.settle();
+    // Entry 3 is committed while it is still on its way to n2, with a commit index of 2.
+    cluster.propose(1, "y");
+    cluster.deliver(1, 3);
+    cluster.deliver(3, 1);
+    assert_eq!((cluster.status(1).commit, cluster.status(2).commit), (index(3), index(1)));
+    cluster.input(node(2), Input::Committed { term: term(9), through: index(2) });
+    assert_eq!(cluster.status(2).commit, index(1), "the commit index of another term's leader does not count");
+    cluster.input(node(2), Input::Committed { term: term(1), through: index(3) });
+    assert_eq!(cluster.status(2).commit, index(2));
+    cluster.deliver(1, 2);
+    assert_eq!(cluster.status(2).commit, index(3), "the commit index advances with the entry");
+}

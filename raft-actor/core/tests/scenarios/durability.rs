@@ -3,7 +3,7 @@
 use raft_actor_core::{AppendOutcome, HardState, Input, Message, ProposalId, Role};
 
 use crate::support::lone::{append, heartbeat, pre_vote, request_vote, vote};
-use crate::support::{Cluster, Lone, Setup, at, entry, index, log_of_terms, node, term};
+use crate::support::{Cluster, Lone, Packet, Setup, at, entry, index, log_of_terms, node, term};
 
 fn matches(lone: &mut Lone) -> Vec<u64> {
     let matched = |(_, message): (u64, Message)| {
@@ -204,4 +204,49 @@ fn a_proposal_is_answered_at_once_with_its_position() {
     let outcome = raft_actor_core::ProposalOutcome::Appended { first: at(2, 1) };
     assert!(leader.effects().contains(&raft_actor_core::Effect::Proposed { id: ProposalId(7), outcome }));
     assert_eq!(leader.status().commit, index(0));
+}
+
+#[test]
+fn a_leader_with_a_stuck_disk_steps_down_and_neither_campaigns_nor_votes_until_it_clears() {
+    let mut cluster = Setup::of(3).fast().start();
+    cluster.elect(1);
+    cluster.member_mut(1).disk.held = true;
+    cluster.propose(1, "x");
+    cluster.settle();
+    assert_eq!(cluster.raft(1).commit(), index(2), "the others' disks suffice to commit");
+    assert_eq!(cluster.status(1).applied, index(1), "the leader applies only entries that are durable on its own disk");
+    cluster.run(3000);
+    let leaders = cluster.leaders();
+    assert!(leaders.len() == 1 && leaders[0] != 1, "{leaders:?}");
+    let votes = cluster.delivered.iter().filter(|Packet { from, message, .. }| match message {
+        Message::RequestVoteReply(reply) => *from == node(1) && reply.granted,
+        Message::PreVoteReply(reply) => *from == node(1) && reply.granted,
+        Message::RequestVote(_) | Message::PreVote(_) => *from == node(1) && message.term() > term(1),
+        Message::AppendEntries(_)
+        | Message::AppendEntriesReply(_)
+        | Message::InstallSnapshot(_)
+        | Message::TimeoutNow(_) => false,
+    });
+    assert_eq!(votes.count(), 0);
+    cluster.member_mut(1).disk.held = false;
+    cluster.work(node(1));
+    cluster.settle();
+    cluster.run(100);
+    assert_eq!(cluster.status(1).applied, cluster.status(leaders[0]).commit);
+}
+
+#[test]
+fn slow_follower_disks_do_not_depose_a_leader() {
+    let mut cluster = Setup::of(3).fast().start();
+    cluster.elect(1);
+    cluster.member_mut(2).disk.held = true;
+    cluster.member_mut(3).disk.held = true;
+    cluster.propose(1, "x");
+    cluster.run(900);
+    assert_eq!(cluster.leaders(), [1]);
+    assert_eq!(cluster.raft(1).commit(), index(1));
+    cluster.member_mut(2).disk.held = false;
+    cluster.work(node(2));
+    cluster.settle();
+    assert_eq!(cluster.raft(1).commit(), index(2));
 }

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use raft_actor_core::{Role, Term, Time};
 
+use crate::support::cluster::ReadOutcome;
 use crate::support::lone::{append, heartbeat, pre_vote, pre_vote_reply, request_vote};
-use crate::support::{Cluster, Lone, Setup, at, log_of_terms, node, term};
+use crate::support::{Cluster, Lone, Setup, at, index, log_of_terms, node, term};
 
 /// etcd #8243: a server with the better log but a lower term and a server with a higher term but a worse log must not
 /// block each other's pre-votes for ever. So a refusal carries the higher term.
@@ -244,4 +245,33 @@ fn a_pre_vote_that_is_won_when_the_disk_is_stuck_begins_no_election() {
     };
     assert_eq!(campaign(false), (Role::Candidate, term(2)));
     assert_eq!(campaign(true), (Role::Follower, term(1)));
+}
+
+#[test]
+fn a_leader_cut_off_from_its_quorum_steps_down_and_follows_its_successor() {
+    let mut cluster = Setup::of(3).fast().start();
+    cluster.elect(1);
+    cluster.partition(&[1]);
+    cluster.propose(1, "x");
+    cluster.run(500);
+    assert_ne!(cluster.raft(1).role(), Role::Leader);
+    let [successor] = cluster.leaders()[..] else { panic!("leaders: {:?}", cluster.leaders()) };
+    assert_ne!(successor, 1);
+    assert_eq!(cluster.raft(1).term(), term(1), "pre-votes do not raise a term");
+    cluster.propose(successor, "x");
+    cluster.settle();
+    cluster.heal();
+    cluster.run(200);
+    assert_eq!(cluster.leaders(), [successor], "the returning member disturbs nobody");
+    assert_eq!(cluster.log(1), cluster.log(successor), "the entry that only this member had was overwritten");
+}
+
+#[test]
+fn a_single_member_elects_itself_at_once_and_commits_alone() {
+    let mut cluster = Cluster::of(1);
+    assert_eq!(cluster.member(1).next_deadline(), Time::ZERO);
+    cluster.run(1);
+    cluster.propose_all(1, &["a", "b"]);
+    let read = cluster.read(1);
+    assert_eq!((cluster.applied(1).len(), cluster.reads[&read]), (3, ReadOutcome::Ready(index(3))));
 }

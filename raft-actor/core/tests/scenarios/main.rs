@@ -1,5 +1,5 @@
-//! Bugs of other Raft implementations, each as a scenario that would reveal it here. The doc comments name the system
-//! and the report.
+//! Scenarios of small clusters. Many would reveal a bug of another Raft implementation: their doc comments name the
+//! system and the report.
 #[path = "../support/mod.rs"]
 mod support;
 
@@ -9,11 +9,14 @@ mod disks;
 mod durability;
 mod elections;
 mod full_disks;
+mod hang_up;
 mod leases;
 mod losses;
 mod membership;
 mod presence;
+mod quiescence;
 mod reads;
 mod repair;
 mod replication;
 mod silence;
+mod upkeep;

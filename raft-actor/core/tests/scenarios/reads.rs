@@ -84,3 +84,13 @@ fn reads_that_wait_together_share_a_round() {
     let answered = leader.effects().iter().filter(|effect| matches!(effect, Effect::ReadReady { .. })).count();
     assert_eq!(answered, 0);
 }
+
+#[test]
+fn a_read_is_refused_when_its_leader_steps_down() {
+    let mut cluster = Cluster::of(3);
+    cluster.elect(1);
+    cluster.partition(&[1]);
+    let read = cluster.read(1);
+    cluster.run(5000);
+    assert_eq!(cluster.reads.get(&read), Some(&ReadOutcome::Refused));
+}

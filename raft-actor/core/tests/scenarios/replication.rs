@@ -1,9 +1,10 @@
 //! Messages that arrive late or twice, or that refer to overwritten entries.
 
-use raft_actor_core::{Input, Message};
+use bytes::Bytes;
+use raft_actor_core::{Commands, Input, Message, ProposalOutcome};
 
 use crate::support::lone::append;
-use crate::support::{Cluster, Lone, Setup, at, entry, index, log_of_terms, node};
+use crate::support::{Cluster, Lone, Packet, Setup, at, entry, index, log_of_terms, node};
 
 /// §5.3, "if an existing entry conflicts": a late, repeated AppendEntries may cover fewer entries than the log holds.
 /// It must not truncate the later ones, especially not committed ones.
@@ -89,8 +90,8 @@ fn lost_messages_are_sent_again() {
         cluster.propose(1, &format!("{n}"));
         cluster.network.take_all(|_| true);
     }
-    cluster.run(1000);
-    assert_eq!(cluster.status(1).commit, index(11));
+    cluster.run(300);
+    assert_eq!((cluster.status(1).commit, cluster.status(1).peers[&node(2)].matched), (index(11), index(11)));
     assert_eq!(cluster.applied(2), cluster.applied(1));
     assert_eq!(cluster.applied(3), cluster.applied(1));
     assert_eq!(cluster.status(1).term.get(), 1);
@@ -161,4 +162,35 @@ fn a_follower_that_answers_and_lags_is_sent_no_snapshot() {
     cluster.run(300);
     assert_eq!(cluster.status(3).applied, cluster.status(1).last.index);
     assert!(!cluster.trace.iter().any(|line| line.contains(" orders its snapshot ")));
+}
+
+#[test]
+fn heartbeats_claim_no_more_than_what_is_known_to_match() {
+    let mut cluster = Cluster::of(3);
+    cluster.elect(1);
+    cluster.partition(&[2]);
+    cluster.propose_all(1, &["a", "b", "c"]);
+    cluster.settle();
+    cluster.heal();
+    cluster.deadline(1);
+    assert_eq!(cluster.network.in_flight.len(), 2);
+    for Packet { to, message, .. } in &cluster.network.in_flight {
+        let Message::AppendEntries(heartbeat) = message else { panic!("{message:?}") };
+        let matched = if *to == node(2) { at(1, 1) } else { at(4, 1) };
+        assert_eq!((heartbeat.prev, heartbeat.commit), (matched, matched.index), "to {to}");
+    }
+}
+
+#[test]
+fn above_the_limit_of_uncommitted_bytes_a_leader_refuses_proposals() {
+    let mut cluster = Cluster::of(3);
+    cluster.elect(1);
+    cluster.partition(&[1]);
+    let large = Commands::from(vec![Bytes::from(vec![0; 40 << 20])]);
+    let [_, second, third] = [(); 3].map(|()| {
+        let id = cluster.fresh_proposal();
+        cluster.input(node(1), Input::Propose { id, commands: large.clone() });
+        cluster.proposals[&id]
+    });
+    assert!(matches!((second, third), (ProposalOutcome::Appended { .. }, ProposalOutcome::Overloaded)), "{third:?}");
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use raft_actor_core::notation::{self, Moment};
 use raft_actor_core::{
     Effect, Entry, Input, LogIndex, LogPosition, Membership, MembershipRefusal, Message, NodeId, PeerState, ProposalId,
-    ProposalOutcome, ReadId, Role, Room, Status, Term, Time, TransferOutcome,
+    ProposalOutcome, Raft, ReadId, Role, Room, Status, Term, Time, TransferOutcome,
 };
 
 use super::checker::membership::configurations;
@@ -42,6 +42,8 @@ pub struct Cluster {
     pub checker: Checker,
     /// One line per event, oldest first.
     pub trace: Vec<String>,
+    /// The messages that [`hand_over`](Self::hand_over) has delivered, oldest first.
+    pub delivered: Vec<Packet>,
     /// The answers to proposals.
     pub proposals: BTreeMap<ProposalId, ProposalOutcome>,
     /// The answers to changes of the membership.
@@ -69,6 +71,7 @@ impl Cluster {
             network: Network::default(),
             checker: Checker::default(),
             trace: Vec::new(),
+            delivered: Vec::new(),
             proposals: BTreeMap::new(),
             changes: BTreeMap::new(),
             transfers: BTreeMap::new(),
@@ -105,6 +108,10 @@ impl Cluster {
         self.members.get_mut(&node(n)).expect("a member of this cluster")
     }
 
+    pub fn raft(&self, n: u64) -> &Raft {
+        self.member(n).core()
+    }
+
     pub fn status(&self, n: u64) -> Status {
         self.member(n).status()
     }
@@ -136,6 +143,11 @@ impl Cluster {
     pub fn leader(&self) -> Option<u64> {
         let leads = |member: &&Member| member.is_up() && member.role() == Role::Leader;
         self.members.values().filter(leads).max_by_key(|member| member.term()).map(|member| member.id.get())
+    }
+
+    /// Returns all running members that consider themselves leaders.
+    pub fn leaders(&self) -> Vec<u64> {
+        self.ids_up().into_iter().map(NodeId::get).filter(|n| self.role(*n) == Role::Leader).collect()
     }
 
     // ---- events at one member ----
@@ -217,13 +229,13 @@ impl Cluster {
 
     /// Makes the state machine of a member fail on a committed command, as if its build did not understand it.
     pub fn cannot_apply(&mut self, n: u64) {
-        self.members.get_mut(&node(n)).expect("a member of this cluster").cannot_apply();
+        self.member_mut(n).cannot_apply();
         self.input(node(n), Input::Stirred);
     }
 
     /// Sets how much space the disk of a member has for more entries.
     pub fn set_room(&mut self, n: u64, room: Room) {
-        self.members.get_mut(&node(n)).expect("a member of this cluster").set_room(room);
+        self.member_mut(n).set_room(room);
     }
 
     /// Runs a member's simulated disk, its state machine and its orders to send entries, until only work is left that
@@ -445,13 +457,19 @@ impl Cluster {
 
     /// Delivers a packet, if its receiver is running.
     pub fn hand_over(&mut self, packet: Packet) {
-        let Packet { from, to, message } = packet;
+        let Packet { from, to, message } = packet.clone();
         if self.members.get(&to).is_some_and(Member::is_up) {
+            self.delivered.push(packet);
             self.introduce(from, to);
             self.input(to, Input::Received { from, message });
         } else if let Message::InstallSnapshot(_) = message {
             self.snapshot_lost(from, to);
         }
+    }
+
+    /// Passes `n` a message that the test has written in the name of `from`.
+    pub fn receive(&mut self, n: u64, from: u64, message: Message) {
+        self.input(node(n), Input::Received { from: node(from), message });
     }
 
     /// Tells the receiver which disk the sender has, unless the receiver knows it already.

@@ -15,6 +15,7 @@ pub mod snapshots;
 
 pub use cluster::Cluster;
 pub use lone::Lone;
+pub use network::Packet;
 pub use setup::Setup;
 
 use bytes::Bytes;

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use raft_actor_core::{Message, NodeId};
 
 /// A message in flight.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Packet {
     pub from: NodeId,
     pub to: NodeId,

@@ -51,6 +51,11 @@ impl Setup {
         self
     }
 
+    /// Shortens the minimum election timeout to 100 ms and the heartbeat interval to 10 ms.
+    pub fn fast(self) -> Self {
+        self.settings(|settings| (settings.election_timeout_ms_min, settings.heartbeat_ms) = (100, 10))
+    }
+
     /// Changes the default settings.
     pub fn settings(mut self, change: impl FnOnce(&mut Settings)) -> Self {
         change(&mut self.settings);

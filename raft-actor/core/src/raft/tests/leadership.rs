@@ -1,4 +1,4 @@
-//! Tests of how leadership is won, kept and lost: ignoring candidates while a leader is alive, check-quorum, reads.
+//! Tests of how leadership is won, kept and lost: ignoring candidates while a leader is alive, check-quorum.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ fn heartbeat(term: u64, round: u64) -> Message {
 }
 
 /// Returns a leader of term 1 in a cluster of three, and the time of its election. No member has replied to it since.
-fn lone_leader() -> (Raft, Time) {
+pub(super) fn lone_leader() -> (Raft, Time) {
     let mut raft = Raft::new(start(1, [1, 2, 3], &[]));
     let now = raft.next_deadline();
     step(&mut raft, now, Input::Deadline);
@@ -47,7 +47,7 @@ fn reply(round: u64, outcome: AppendOutcome) -> Message {
     })
 }
 
-fn matched(round: u64, durable: u64) -> Message {
+pub(super) fn matched(round: u64, durable: u64) -> Message {
     reply(round, AppendOutcome::Matched { durable: LogIndex::new(durable) })
 }
 
@@ -133,77 +133,4 @@ fn a_follower_that_has_just_echoed_entries_needs_no_heartbeat() {
     assert!(sent(&step(&mut raft, at(heartbeat), Input::Deadline)).is_empty());
     assert_eq!(raft.next_deadline(), at(half + heartbeat), "the interval counts from when the entries were sent");
     assert_eq!(sent(&step(&mut raft, at(half + heartbeat), Input::Deadline)).len(), 2);
-}
-
-#[test]
-fn a_read_waits_until_the_no_op_of_its_term_is_committed() {
-    let (mut raft, now) = lone_leader();
-    let asked = step(&mut raft, now, Input::Read { id: ReadId(1) });
-    let rounds: Vec<Round> = sent(&asked)
-        .into_iter()
-        .map(|(_, message)| match message {
-            Message::AppendEntries(heartbeat) => heartbeat.round,
-            other => panic!("{other:?}"),
-        })
-        .collect();
-    let effects = step(&mut raft, now, received(2, matched(rounds[0].get(), 0)));
-    assert!(!effects.iter().any(|effect| matches!(effect, Effect::ReadReady { .. })), "{effects:?}");
-    step(&mut raft, now, Input::Persisted(WriteSeq::new(2)));
-    let effects = step(&mut raft, now, received(3, matched(1, 1)));
-    assert!(effects.contains(&Effect::ReadReady { id: ReadId(1), index: LogIndex::new(1) }), "{effects:?}");
-}
-
-#[test]
-fn an_echo_of_a_round_sent_before_the_read_does_not_confirm_it() {
-    let (mut raft, now) = lone_leader();
-    step(&mut raft, now, Input::Persisted(WriteSeq::new(2)));
-    step(&mut raft, now, received(2, matched(1, 1)));
-    assert_eq!(raft.commit(), LogIndex::new(1));
-    step(&mut raft, now, Input::Read { id: ReadId(1) });
-    let effects = step(&mut raft, now, received(3, matched(2, 1)));
-    assert!(!effects.iter().any(|effect| matches!(effect, Effect::ReadReady { .. })), "{effects:?}");
-}
-
-#[test]
-fn a_refused_pre_vote_teaches_a_lagging_member_the_term_so_that_it_can_win() {
-    // etcd #8243: n1 has the longer log but an old term, and n2 has a later term but a short log. n3 cannot be reached.
-    let mut cluster = Cluster::with_logs(&[&[1, 2, 2], &[1], &[1]]);
-    cluster.input(id(2), received(3, request_vote(8, at(0, 0), false)));
-    cluster.cut.extend([(id(1), id(3)), (id(2), id(3))]);
-    cluster.settle();
-    assert_eq!((cluster.raft(1).term(), cluster.raft(2).term()), (Term::new(2), Term::new(8)));
-    cluster.run_for(Duration::from_secs(1));
-    assert_eq!(cluster.leaders(), [id(1)]);
-}
-
-#[test]
-fn a_refusal_skips_a_whole_term_in_a_round_trip() {
-    // The follower holds 40 entries of each of four terms that its leader never saw.
-    let strange: Vec<u64> = [1; 3].into_iter().chain((0..160).map(|n| 2 + n / 40)).collect();
-    let leaders: Vec<u64> = [1; 3].into_iter().chain([7; 200]).collect();
-    let mut cluster = Cluster::with_logs(&[&leaders, &strange, &leaders]);
-    cluster.time_out(1);
-    cluster.run_for(Duration::from_millis(20));
-    assert_eq!(cluster.log(2), cluster.log(1));
-    let refusals = cluster.delivered.iter().filter(|(from, _, message)| match message {
-        Message::AppendEntriesReply(reply) => *from == id(2) && matches!(reply.outcome, AppendOutcome::Conflict { .. }),
-        _ => false,
-    });
-    assert!(refusals.count() <= 2);
-}
-
-#[test]
-fn heartbeats_claim_no_more_than_what_is_known_to_match() {
-    let mut cluster = Cluster::of(3);
-    cluster.time_out(1);
-    cluster.cut.insert((id(1), id(2)));
-    cluster.propose(1, 3);
-    cluster.now = cluster.raft(1).next_deadline();
-    cluster.input(id(1), Input::Deadline);
-    for (_, to, message) in &cluster.messages {
-        let Message::AppendEntries(heartbeat) = message else { panic!("{message:?}") };
-        let matched = if *to == id(2) { at(1, 1) } else { at(1, 4) };
-        assert_eq!((heartbeat.prev, heartbeat.commit), (matched, matched.index), "to {to}");
-    }
-    assert_eq!(cluster.messages.len(), 2);
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::leadership::{lone_leader, matched};
 use crate::testing::*;
 use crate::*;
 
@@ -37,10 +38,14 @@ fn is_dropped(mut raft: Raft, from: u64, message: Message, reason: Ignored) {
     assert_eq!(raft.status(), before);
 }
 
-fn leader() -> Cluster {
-    let mut cluster = Cluster::of(3);
-    cluster.time_out(1);
-    cluster
+/// Returns member 1 as the leader of term 1. Both followers have acknowledged its first entry.
+fn leader() -> Raft {
+    let (mut raft, now) = lone_leader();
+    step(&mut raft, now, Input::Persisted(WriteSeq::new(2)));
+    step(&mut raft, now, received(2, matched(1, 1)));
+    step(&mut raft, now, received(3, matched(2, 1)));
+    assert_eq!(raft.commit(), LogIndex::new(1));
+    raft
 }
 
 #[test]
@@ -83,8 +88,7 @@ fn a_commit_index_beyond_the_log_commits_the_entries_that_the_message_covers() {
 #[test]
 fn a_second_leader_of_the_same_term_is_dropped() {
     is_dropped(follower(), 3, append(3, at(3, 3), &[3], 3, 2), Ignored::SecondLeader);
-    let leader = leader().raft(1).clone();
-    is_dropped(leader, 3, append(1, at(1, 1), &[1], 1, 2), Ignored::SecondLeader);
+    is_dropped(leader(), 3, append(1, at(1, 1), &[1], 1, 2), Ignored::SecondLeader);
 }
 
 #[test]
@@ -117,7 +121,7 @@ fn a_candidate_with_a_log_from_the_future_is_dropped() {
 #[test]
 fn replies_of_servers_outside_the_configuration_have_no_effect_not_even_their_term() {
     let reply = |term| RequestVoteReply { term: Term::new(term), granted: true };
-    is_dropped(leader().raft(1).clone(), 9, Message::RequestVoteReply(reply(40)), Ignored::UnknownSender);
+    is_dropped(leader(), 9, Message::RequestVoteReply(reply(40)), Ignored::UnknownSender);
 }
 
 #[test]
@@ -132,14 +136,13 @@ fn an_acknowledgement_of_entries_that_were_never_sent_is_dropped() {
     };
     let matched = |index| AppendOutcome::Matched { durable: LogIndex::new(index) };
     let conflict = |refused, hint| AppendOutcome::Conflict { refused: LogIndex::new(refused), hint };
-    let raft = || leader().raft(1).clone();
-    is_dropped(raft(), 2, reply(1, matched(2)), Ignored::BeyondSent);
-    is_dropped(raft(), 2, reply(1, matched(u64::MAX)), Ignored::BeyondSent);
-    is_dropped(raft(), 2, reply(u64::MAX, matched(1)), Ignored::BeyondSent);
-    is_dropped(raft(), 2, reply(0, matched(1)), Ignored::BeyondSent);
-    is_dropped(raft(), 2, reply(1, conflict(u64::MAX, at(1, 1))), Ignored::BeyondSent);
-    is_dropped(raft(), 2, reply(1, conflict(1, at(1, 1))), Ignored::Malformed);
-    is_dropped(raft(), 2, reply(1, AppendOutcome::Stale), Ignored::Malformed);
+    is_dropped(leader(), 2, reply(1, matched(2)), Ignored::BeyondSent);
+    is_dropped(leader(), 2, reply(1, matched(u64::MAX)), Ignored::BeyondSent);
+    is_dropped(leader(), 2, reply(u64::MAX, matched(1)), Ignored::BeyondSent);
+    is_dropped(leader(), 2, reply(0, matched(1)), Ignored::BeyondSent);
+    is_dropped(leader(), 2, reply(1, conflict(u64::MAX, at(1, 1))), Ignored::BeyondSent);
+    is_dropped(leader(), 2, reply(1, conflict(1, at(1, 1))), Ignored::Malformed);
+    is_dropped(leader(), 2, reply(1, AppendOutcome::Stale), Ignored::Malformed);
 }
 
 #[test]
@@ -173,8 +176,8 @@ fn no_message_makes_any_role_panic() {
     let mut candidate = Raft::new(start(2, [1, 2, 3], &[1, 1, 3]));
     step(&mut candidate, Time::from_millis(300), Input::Deadline);
     let mut leader = leader();
-    leader.input(id(1), Input::Propose { id: ProposalId(1), commands: vec![Bytes::new(); 3].into() });
-    for role in [follower(), candidate, leader.raft(1).clone()] {
+    step(&mut leader, NOW, Input::Propose { id: ProposalId(1), commands: vec![Bytes::new(); 3].into() });
+    for role in [follower(), candidate, leader] {
         // Send each message to a fresh copy of the role, and also all of them, one after another, to a single copy.
         let mut worn = role.clone();
         for message in &messages {

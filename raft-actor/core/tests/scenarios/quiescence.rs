@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use crate::testing::*;
-use crate::*;
+use raft_actor_core::{Input, LeaseReads, Message, ReadId};
 
-const REST_MAX: Duration = Duration::from_secs(10);
+use crate::support::cluster::ReadOutcome;
+use crate::support::lone::{pre_vote, request_vote};
+use crate::support::{Cluster, Packet, Setup, at, node, voters};
+
+const REST_MS_MAX: u64 = 10_000;
 
 /// Returns three quiescent members under leader 1. A group becomes quiescent after 50 ms.
 fn at_rest() -> Cluster {
@@ -14,30 +17,33 @@ fn at_rest() -> Cluster {
 
 /// Returns three quiescent members under leader 1, with these lease reads. Their election timeouts depend on `seed`.
 fn at_rest_with(lease_reads: Option<LeaseReads>, seed: u64) -> Cluster {
-    let mut cluster = Cluster::of(3);
-    for (n, member) in &mut cluster.members {
-        let start = start(n.get(), 1..=3, &[]);
-        let rest_ms_max = u64::try_from(REST_MAX.as_millis()).expect("small");
-        let settings = Settings { rest_after_ms: 50, rest_ms_max, ..start.settings };
-        let log = Log::new(LogPosition::ZERO, configuration(1..=3).with_lease_reads(lease_reads));
-        member.raft = Raft::new(Start { settings, log, seed: start.seed + seed, ..start });
-    }
+    let setup = Setup::of(3).fast().seed(seed).configuration(voters(3).with_lease_reads(lease_reads));
+    let mut cluster =
+        setup.settings(|settings| (settings.rest_after_ms, settings.rest_ms_max) = (50, REST_MS_MAX)).start();
     // A member that has just started may have heard a leader before its restart. That leader may hold a lease, so the
     // member helps to elect no other one for a while.
-    cluster.run_for(lease_reads.map_or(Duration::ZERO, |lease_reads| lease_reads.promise() / 2));
-    while cluster.leaders() != [id(1)] {
-        cluster.time_out(1);
+    while cluster.leaders() != [1] {
+        cluster.deadline(1);
+        cluster.settle();
     }
-    cluster.propose(1, 3);
-    cluster.run_for(Duration::from_millis(90));
-    assert!(cluster.members.values().all(|member| member.raft.rests()), "all members are quiescent");
-    assert_eq!(cluster.leaders(), [id(1)]);
+    cluster.propose_all(1, &["a", "b", "c"]);
+    cluster.run(90);
+    assert!(all_rest(&cluster), "all members are quiescent");
+    assert_eq!(cluster.leaders(), [1]);
     cluster.delivered.clear();
     cluster
 }
 
+fn all_rest(cluster: &Cluster) -> bool {
+    (1..=3).all(|n| cluster.raft(n).rests())
+}
+
+fn is_answered(cluster: &Cluster, read: ReadId) -> bool {
+    matches!(cluster.reads.get(&read), Some(ReadOutcome::Ready(_)))
+}
+
 fn silent(cluster: &mut Cluster, n: u64, host: u64) {
-    cluster.input(id(n), Input::HostSilent(id(host)));
+    cluster.input(node(n), Input::HostSilent(node(host)));
     cluster.settle();
 }
 
@@ -45,14 +51,14 @@ fn silent(cluster: &mut Cluster, n: u64, host: u64) {
 fn a_quiescent_group_is_silent_and_keeps_its_leader() {
     let mut cluster = at_rest();
     let before = cluster.raft(1).term();
-    cluster.run_for(REST_MAX / 2);
+    cluster.run(REST_MS_MAX / 2);
     assert_eq!(cluster.delivered, [], "a quiescent group sends nothing");
     assert!(
-        (1..=3).all(|n| cluster.raft(n).next_deadline() > cluster.now.after(REST_MAX / 4)),
+        (1..=3).all(|n| cluster.raft(n).next_deadline() > cluster.now.after(Duration::from_millis(REST_MS_MAX / 4))),
         "a quiescent member has no early deadline"
     );
-    cluster.run_for(REST_MAX * 20);
-    assert_eq!((cluster.leaders(), cluster.raft(2).term()), (vec![id(1)], before));
+    cluster.run(REST_MS_MAX * 20);
+    assert_eq!((cluster.leaders(), cluster.raft(2).term()), (vec![1], before));
     // In each period the leader sends one heartbeat, and all members reply.
     assert!(cluster.delivered.len() <= 22 * 4, "{} messages", cluster.delivered.len());
 }
@@ -60,94 +66,92 @@ fn a_quiescent_group_is_silent_and_keeps_its_leader() {
 #[test]
 fn a_quiescent_leader_does_not_count_as_silent() {
     let mut cluster = at_rest();
-    cluster.run_for(REST_MAX * 3);
-    cluster.propose(1, 1);
-    cluster.run_for(Duration::from_millis(90));
-    cluster.run_for(REST_MAX / 2);
-    let longest = cluster.members.values().map(|member| member.raft.longest_silence()).max();
+    cluster.run(REST_MS_MAX * 3);
+    cluster.propose(1, "x");
+    cluster.run(90);
+    cluster.run(REST_MS_MAX / 2);
+    let longest = (1..=3).map(|n| cluster.raft(n).longest_silence()).max();
     assert!(longest.is_some_and(|longest| longest < Duration::from_millis(200)), "{longest:?}");
 }
 
 #[test]
 fn without_the_setting_no_member_becomes_quiescent() {
-    let mut cluster = Cluster::of(3);
-    cluster.time_out(1);
-    cluster.run_for(Duration::from_secs(5));
-    assert!(cluster.members.values().all(|member| !member.raft.rests()));
+    let mut cluster = Setup::of(3).fast().start();
+    cluster.elect(1);
+    cluster.run(5000);
+    assert!((1..=3).all(|n| !cluster.raft(n).rests()));
     let is_call = |message: &Message| matches!(message, Message::AppendEntries(append) if append.rest);
-    assert!(!cluster.delivered.iter().any(|(_, _, message)| is_call(message)));
+    assert!(!cluster.delivered.iter().any(|Packet { message, .. }| is_call(message)));
 }
 
 #[test]
 fn a_command_wakes_a_quiescent_group_and_is_committed() {
     let mut cluster = at_rest();
-    cluster.run_for(Duration::from_secs(3));
-    cluster.propose(1, 1);
-    assert_eq!(cluster.applied(1), LogIndex::new(5));
+    cluster.run(3000);
+    cluster.propose(1, "x");
+    cluster.settle();
+    assert_eq!(cluster.applied(1).len(), 5);
     assert!(!cluster.raft(1).rests());
-    cluster.run_for(Duration::from_millis(20));
-    assert_eq!(cluster.applied(3), LogIndex::new(5));
-    cluster.run_for(Duration::from_millis(90));
-    assert!(cluster.members.values().all(|member| member.raft.rests()), "all members are quiescent again");
+    cluster.run(20);
+    assert_eq!(cluster.applied(3).len(), 5);
+    cluster.run(90);
+    assert!(all_rest(&cluster), "all members are quiescent again");
 }
 
 #[test]
 fn a_read_in_a_quiescent_group_asks_a_quorum() {
     let mut cluster = at_rest();
-    cluster.run_for(Duration::from_secs(3));
-    cluster.cut.extend([(id(1), id(2)), (id(1), id(3))]);
-    cluster.input(id(1), Input::Read { id: ReadId(7) });
+    cluster.run(3000);
+    cluster.partition(&[1]);
+    let read = cluster.read(1);
     cluster.settle();
-    let is_answered = |cluster: &Cluster| {
-        cluster.members[&id(1)].answers.iter().any(|answer| matches!(answer, Effect::ReadReady { .. }))
-    };
-    assert!(!is_answered(&cluster), "the leader may have been replaced while it was quiescent");
-    cluster.cut.clear();
-    cluster.run_for(Duration::from_millis(20));
-    assert!(is_answered(&cluster));
+    assert!(!is_answered(&cluster, read), "the leader may have been replaced while it was quiescent");
+    cluster.heal();
+    cluster.run(20);
+    assert!(is_answered(&cluster, read));
 }
 
 #[test]
 fn a_quiescent_follower_campaigns_when_the_leaders_host_falls_silent() {
     let mut cluster = at_rest();
-    cluster.run_for(Duration::from_secs(3));
-    cluster.cut.extend([(id(1), id(2)), (id(1), id(3))]);
+    cluster.run(3000);
+    cluster.partition(&[1]);
     silent(&mut cluster, 2, 1);
     silent(&mut cluster, 3, 1);
-    cluster.run_for(Duration::from_millis(300));
-    assert!(cluster.leaders().iter().any(|leader| *leader != id(1)), "{:?}", cluster.leaders());
+    cluster.run(300);
+    assert!(cluster.leaders().iter().any(|leader| *leader != 1), "{:?}", cluster.leaders());
 }
 
 #[test]
 fn a_quiescent_leader_that_is_cut_off_steps_down_when_other_hosts_fall_silent() {
     let mut cluster = at_rest();
-    cluster.cut.extend([(id(1), id(2)), (id(1), id(3))]);
-    cluster.run_for(Duration::from_secs(3));
-    assert_eq!(cluster.leaders(), [id(1)], "the leader has not noticed yet");
+    cluster.partition(&[1]);
+    cluster.run(3000);
+    assert_eq!(cluster.leaders(), [1], "the leader has not noticed yet");
     silent(&mut cluster, 1, 2);
-    cluster.run_for(Duration::from_millis(250));
-    assert_eq!(cluster.leaders(), [], "check-quorum (dissertation 6.2)");
+    cluster.run(250);
+    assert_eq!(cluster.leader(), None, "check-quorum (dissertation 6.2)");
 }
 
 /// The leader does not notice that one follower cannot reach another, so it has no reason to send a heartbeat. A
 /// follower that stopped being quiescent would wait for one in vain, and then campaign.
 #[test]
 fn a_quiescent_follower_that_cannot_reach_another_one_stays_quiescent() {
-    for input in [Input::Unreachable(id(3)), Input::HungUp(id(3))] {
+    for input in [Input::Unreachable(node(3)), Input::HungUp(node(3))] {
         let mut cluster = at_rest();
-        cluster.input(id(2), input);
+        cluster.input(node(2), input);
         assert!(cluster.raft(2).rests());
-        cluster.run_for(REST_MAX / 2);
+        cluster.run(REST_MS_MAX / 2);
         assert_eq!(cluster.delivered, [], "no member asks for votes");
     }
-    for input in [Input::Unreachable(id(1)), Input::HungUp(id(1))] {
+    for input in [Input::Unreachable(node(1)), Input::HungUp(node(1))] {
         let mut cluster = at_rest();
-        cluster.input(id(2), input);
+        cluster.input(node(2), input);
         assert!(!cluster.raft(2).rests(), "a follower that cannot reach its leader wakes");
     }
-    for input in [Input::Unreachable(id(3)), Input::HungUp(id(3))] {
+    for input in [Input::Unreachable(node(3)), Input::HungUp(node(3))] {
         let mut cluster = at_rest();
-        cluster.input(id(1), input);
+        cluster.input(node(1), input);
         assert!(!cluster.raft(1).rests(), "a leader that cannot reach a member wakes");
     }
 }
@@ -157,16 +161,15 @@ fn a_quiescent_follower_that_cannot_reach_another_one_stays_quiescent() {
 #[test]
 fn a_removed_server_that_missed_its_removal_does_not_wake_a_quiescent_member() {
     let mut cluster = at_rest();
-    cluster.run_for(Duration::from_secs(3));
-    let (before, term, behind) = (cluster.raft(1).term(), Term::new(9), at(1, 1));
+    cluster.run(3000);
+    let (before, behind) = (cluster.term(1), at(1, 1));
     for n in 1..=3 {
-        cluster.input(id(n), received(4, Message::PreVote(PreVote { term, last: behind })));
-        let request = RequestVote { term, last: behind, leadership_transfer: false };
-        cluster.input(id(n), received(4, Message::RequestVote(request)));
+        cluster.receive(n, 4, pre_vote(9, behind));
+        cluster.receive(n, 4, request_vote(9, behind));
         assert!(cluster.raft(n).rests(), "n{n}");
     }
-    cluster.run_for(REST_MAX / 2);
-    assert_eq!((cluster.leaders(), cluster.raft(1).term()), (vec![id(1)], before));
+    cluster.run(REST_MS_MAX / 2);
+    assert_eq!((cluster.leaders(), cluster.raft(1).term()), (vec![1], before));
     assert_eq!(cluster.delivered, [], "no member asks for votes");
 }
 
@@ -175,7 +178,7 @@ fn a_removed_server_that_missed_its_removal_does_not_wake_a_quiescent_member() {
 fn a_server_that_could_be_elected_wakes_a_quiescent_member() {
     let mut cluster = at_rest();
     let last = cluster.raft(2).log().last();
-    cluster.input(id(2), received(4, Message::PreVote(PreVote { term: Term::new(9), last })));
+    cluster.receive(2, 4, pre_vote(9, last));
     assert!(!cluster.raft(2).rests());
 }
 
@@ -184,9 +187,9 @@ fn a_server_that_could_be_elected_wakes_a_quiescent_member() {
 #[test]
 fn no_follower_stays_quiescent_for_ever_without_its_leader() {
     let mut cluster = at_rest();
-    cluster.cut.extend([(id(1), id(2)), (id(1), id(3))]);
-    cluster.run_for(REST_MAX * 2 + Duration::from_millis(500));
-    assert!(cluster.leaders().iter().any(|leader| *leader != id(1)), "{:?}", cluster.leaders());
+    cluster.partition(&[1]);
+    cluster.run(REST_MS_MAX * 2 + 500);
+    assert!(cluster.leaders().iter().any(|leader| *leader != 1), "{:?}", cluster.leaders());
 }
 
 #[test]
@@ -194,31 +197,32 @@ fn a_false_alarm_costs_no_more_than_an_election() {
     let mut cluster = at_rest();
     silent(&mut cluster, 2, 1);
     silent(&mut cluster, 3, 1);
-    cluster.run_for(Duration::from_secs(1));
+    cluster.run(1000);
     assert_eq!(cluster.leaders().len(), 1);
-    assert!(cluster.members.values().all(|member| member.raft.rests()));
+    assert!(all_rest(&cluster));
 }
 
 #[test]
 fn a_member_that_restarts_finds_the_leader_and_does_not_depose_it() {
     let mut cluster = at_rest();
-    cluster.run_for(Duration::from_secs(3));
+    cluster.run(3000);
     let term = cluster.raft(1).term();
-    cluster.restart(3, 9);
-    cluster.run_for(Duration::from_millis(400));
-    assert_eq!((cluster.leaders(), cluster.raft(3).leader(), cluster.raft(3).term()), (vec![id(1)], Some(id(1)), term));
+    cluster.crash(3);
+    cluster.restart(3);
+    cluster.run(400);
+    assert_eq!((cluster.leaders(), cluster.raft(3).leader(), cluster.raft(3).term()), (vec![1], Some(node(1)), term));
 }
 
 #[test]
 fn a_group_with_a_member_that_lags_or_is_away_is_not_quiescent() {
     let mut cluster = at_rest();
-    cluster.cut.extend([(id(1), id(3)), (id(2), id(3))]);
-    cluster.propose(1, 1);
-    cluster.run_for(Duration::from_secs(1));
+    cluster.partition(&[3]);
+    cluster.propose(1, "x");
+    cluster.run(1000);
     assert!(!cluster.raft(1).rests() && !cluster.raft(2).rests());
-    cluster.cut.clear();
-    cluster.run_for(Duration::from_secs(2));
-    assert!(cluster.members.values().all(|member| member.raft.rests()));
+    cluster.heal();
+    cluster.run(2000);
+    assert!(all_rest(&cluster));
 }
 
 /// Reports about hosts do not change when a member last heard its leader. Leases rely on that time, because the member
@@ -226,37 +230,30 @@ fn a_group_with_a_member_that_lags_or_is_away_is_not_quiescent() {
 #[test]
 fn the_silence_of_a_host_does_not_make_a_member_forget_that_it_heard_the_leader() {
     let mut cluster = at_rest();
-    cluster.input(id(1), Input::Stirred);
-    cluster.run_for(Duration::from_millis(90));
+    cluster.input(node(1), Input::Stirred);
+    cluster.run(90);
     assert!(cluster.raft(2).rests());
     let heard = cluster.now;
     silent(&mut cluster, 2, 1);
-    let pre_vote = PreVote { term: Term::new(9), last: at(8, 8) };
-    cluster.input(id(2), received(3, Message::PreVote(pre_vote)));
-    let refused = cluster
-        .messages
-        .iter()
-        .any(|(from, _, message)| *from == id(2) && matches!(message, Message::PreVoteReply(reply) if !reply.granted));
+    cluster.receive(2, 3, pre_vote(9, at(8, 8)));
+    let is_refusal = |message: &Message| matches!(message, Message::PreVoteReply(reply) if !reply.granted);
+    let refused = cluster.network.in_flight.iter().any(|packet| packet.from == node(2) && is_refusal(&packet.message));
     assert!(refused && cluster.now == heard, "within the minimum election timeout");
 }
 
 #[test]
 fn a_single_member_becomes_quiescent_too() {
-    let mut cluster = Cluster::of(1);
-    let start = start(1, [1], &[]);
-    let settings = Settings { rest_after_ms: 50, ..start.settings };
-    cluster.member(1).raft = Raft::new(Start { settings, ..start });
-    cluster.run_for(Duration::from_millis(200));
+    let mut cluster = Setup::of(1).fast().settings(|settings| settings.rest_after_ms = 50).start();
+    cluster.run(200);
     assert!(cluster.raft(1).rests());
-    cluster.propose(1, 1);
-    assert_eq!(cluster.applied(1), LogIndex::new(2));
+    cluster.propose(1, "x");
+    cluster.settle();
+    assert_eq!(cluster.applied(1).len(), 2);
 }
 
 fn reads_by_lease(cluster: &mut Cluster) -> bool {
-    let before = cluster.members[&id(1)].answers.len();
-    cluster.input(id(1), Input::ReadByLease { id: ReadId(7) });
-    let is_ready = |answer: &Effect| matches!(answer, Effect::ReadReady { .. });
-    cluster.members[&id(1)].answers[before..].iter().any(is_ready)
+    let read = cluster.read_by_lease(1);
+    is_answered(cluster, read)
 }
 
 /// A quiescent leader sends no heartbeats, so no quorum renews its lease, even if the other hosts are alive
@@ -265,13 +262,13 @@ fn reads_by_lease(cluster: &mut Cluster) -> bool {
 fn a_lease_expires_in_a_quiescent_group_and_the_next_read_wakes_it() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 150, drift_percent_max: 10 };
     let mut cluster = at_rest_with(Some(lease_reads), 0);
-    cluster.run_for(lease_reads.promise());
+    cluster.run(u64::try_from(lease_reads.promise().as_millis()).expect("a short time"));
     assert!(cluster.raft(1).rests());
     assert!(!reads_by_lease(&mut cluster), "the leader may have been replaced while it was quiescent");
-    cluster.run_for(Duration::from_millis(20));
+    cluster.run(20);
     assert!(!cluster.raft(1).rests());
     assert!(reads_by_lease(&mut cluster), "a quorum has confirmed the leader");
-    let answered = cluster.members[&id(1)].answers.iter().filter(|answer| matches!(answer, Effect::ReadReady { .. }));
+    let answered = cluster.reads.values().filter(|read| matches!(read, ReadOutcome::Ready(_)));
     assert_eq!(answered.count(), 2, "the first read is answered as well");
 }
 
@@ -282,19 +279,19 @@ fn no_other_leader_is_elected_while_a_quiescent_leader_may_have_a_lease() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 150, drift_percent_max: 0 };
     for seed in 0..50 {
         let mut cluster = at_rest_with(Some(lease_reads), seed);
-        cluster.cut.extend([(id(1), id(2)), (id(1), id(3))]);
+        cluster.partition(&[1]);
         let mut has_answered = false;
         for _ in 0..500 {
             silent(&mut cluster, 2, 1);
             silent(&mut cluster, 3, 1);
-            let is_replaced = cluster.leaders().iter().any(|leader| *leader != id(1));
-            let is_answered = cluster.leaders().contains(&id(1)) && reads_by_lease(&mut cluster);
+            let is_replaced = cluster.leaders().iter().any(|leader| *leader != 1);
+            let is_answered = cluster.leaders().contains(&1) && reads_by_lease(&mut cluster);
             assert!(!(is_replaced && is_answered), "{seed}");
             has_answered |= is_answered;
-            cluster.run_for(Duration::from_millis(1));
+            cluster.run(1);
         }
         assert!(
-            has_answered && cluster.leaders().iter().any(|leader| *leader != id(1)),
+            has_answered && cluster.leaders().iter().any(|leader| *leader != 1),
             "seed {seed}: no read was answered or no other leader was elected"
         );
     }
@@ -306,11 +303,11 @@ fn no_other_leader_is_elected_while_a_quiescent_leader_may_have_a_lease() {
 fn a_follower_that_has_just_heard_the_leader_waits_a_whole_timeout() {
     for seed in 0..50 {
         let mut cluster = at_rest_with(None, seed);
-        cluster.input(id(1), Input::Stirred);
-        cluster.run_for(Duration::from_millis(1));
+        cluster.input(node(1), Input::Stirred);
+        cluster.run(1);
         assert!(!cluster.raft(2).rests(), "the leader's heartbeat has woken the follower");
         while !cluster.raft(2).rests() {
-            cluster.run_for(Duration::from_millis(1));
+            cluster.run(1);
         }
         let heard = cluster.now;
         silent(&mut cluster, 2, 1);

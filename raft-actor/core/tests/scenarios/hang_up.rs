@@ -1,0 +1,112 @@
+//! When a leader's process ends, its connections break, and the followers do not wait for an election timeout.
+
+use std::time::Duration;
+
+use raft_actor_core::{Input, LeaseReads, Message};
+
+use crate::support::{Cluster, Packet, Setup, node, voters};
+
+/// Returns three members under leader 1. The minimum election timeout is 100 ms.
+fn led_by_1(lease_reads: Option<LeaseReads>) -> Cluster {
+    let mut cluster = Setup::of(3).fast().configuration(voters(3).with_lease_reads(lease_reads)).start();
+    cluster.elect(1);
+    cluster.run(30);
+    cluster
+}
+
+/// Ends the process of `n`. The other members notice the broken connections.
+fn end(cluster: &mut Cluster, n: u64) {
+    cluster.crash(n);
+    (1..=3).filter(|other| *other != n).for_each(|other| hang_up(cluster, other, n));
+}
+
+fn hang_up(cluster: &mut Cluster, n: u64, by: u64) {
+    cluster.input(node(n), Input::HungUp(node(by)));
+    cluster.settle();
+}
+
+fn leads(cluster: &Cluster, n: u64) -> bool {
+    cluster.leaders().contains(&n)
+}
+
+#[test]
+fn a_leader_whose_process_ends_is_replaced_within_a_tenth_of_the_timeout() {
+    let mut cluster = led_by_1(None);
+    end(&mut cluster, 1);
+    cluster.run(10);
+    assert!(leads(&cluster, 2) || leads(&cluster, 3), "{:?}", cluster.leaders());
+}
+
+/// The first candidate wins before the next one would begin, so votes are not split although all followers notice the
+/// end of the leader at the same time.
+#[test]
+fn followers_that_lose_their_leader_campaign_in_turns() {
+    for dead in 1..=3 {
+        let mut cluster = led_by_1(None);
+        while cluster.leaders() != [dead] {
+            cluster.run(150);
+            cluster.deadline(dead);
+            cluster.settle();
+        }
+        cluster.run(30);
+        cluster.delivered.clear();
+        end(&mut cluster, dead);
+        cluster.run(20);
+        let asked =
+            cluster.delivered.iter().filter(|Packet { message, .. }| matches!(message, Message::RequestVote(_)));
+        let candidates: std::collections::BTreeSet<_> = asked.map(|packet| packet.from).collect();
+        assert_eq!(candidates.len(), 1, "after {dead}: {candidates:?}");
+        assert!(leads(&cluster, candidates.first().expect("one").get()));
+    }
+}
+
+/// A follower that lost only its own connection to the leader cannot disturb the others (dissertation 4.2.3).
+#[test]
+fn a_follower_that_alone_lost_its_leader_does_not_disturb_the_cluster() {
+    let mut cluster = led_by_1(None);
+    let term = cluster.raft(1).term();
+    for _ in 0..20 {
+        hang_up(&mut cluster, 2, 1);
+        cluster.run(40);
+    }
+    assert_eq!((cluster.leaders(), cluster.raft(1).term()), (vec![1], term));
+    assert_eq!(cluster.raft(2).leader(), Some(node(1)), "member 2 still follows the leader");
+}
+
+#[test]
+fn the_end_of_another_followers_process_is_no_reason_to_campaign() {
+    let mut cluster = led_by_1(None);
+    cluster.delivered.clear();
+    hang_up(&mut cluster, 2, 3);
+    hang_up(&mut cluster, 3, 2);
+    cluster.run(90);
+    assert!(!cluster.delivered.iter().any(|Packet { message, .. }| matches!(message, Message::PreVote(_))));
+}
+
+/// Only the connection may have failed, and the leader may still answer reads by its lease, relying on this member's
+/// promise (dissertation 6.4.1).
+#[test]
+fn a_lease_promise_outlives_the_connection() {
+    let lease_reads = LeaseReads { election_timeout_ms_min: 100, drift_percent_max: 10 };
+    let mut cluster = led_by_1(Some(lease_reads));
+    let heard = cluster.now;
+    end(&mut cluster, 1);
+    while cluster.now < heard.after(lease_reads.promise() - Duration::from_millis(15)) {
+        assert!(!leads(&cluster, 2) && !leads(&cluster, 3), "elected after {:?}", cluster.now.since(heard));
+        cluster.run(1);
+    }
+    cluster.run(1000);
+    assert!(leads(&cluster, 2) || leads(&cluster, 3), "{:?}", cluster.leaders());
+}
+
+#[test]
+fn a_member_with_a_lower_priority_still_waits_longer() {
+    let mut cluster = led_by_1(None);
+    cluster.crash(3);
+    cluster.member_mut(3).settings.election_priority = 1;
+    cluster.restart(3);
+    cluster.run(30);
+    end(&mut cluster, 1);
+    cluster.run(10);
+    assert!(leads(&cluster, 2), "{:?}", cluster.leaders());
+}

@@ -1,0 +1,61 @@
+//! The membership changes that a leader makes without an operator. It checks the membership once a second.
+
+use std::time::Duration;
+
+use raft_actor_core::{Membership, Time, Upkeep, UpkeepRules, WaitingServer};
+
+use crate::support::{Cluster, Setup, node};
+
+fn replacing_after(millis: u64) -> Upkeep {
+    Upkeep::new(UpkeepRules { adds_servers: false, replaces_after: Some(Duration::from_millis(millis)) })
+}
+
+/// Asks leader 1 whether the membership should change, while server 9 waits to be added.
+fn look(cluster: &Cluster, upkeep: &mut Upkeep, now: Time) -> Option<Membership> {
+    upkeep.look(cluster.raft(1), &[WaitingServer { id: node(9), address: "n9".to_owned() }], now)
+}
+
+/// Runs the cluster, and asks its leader once a second whether the membership should change.
+fn look_for(cluster: &mut Cluster, upkeep: &mut Upkeep, seconds: u64) -> Option<Membership> {
+    (0..seconds).find_map(|_| {
+        cluster.run(1000);
+        look(cluster, upkeep, cluster.now)
+    })
+}
+
+#[test]
+fn absence_is_measured_while_the_leader_runs_and_ends_with_an_answer() {
+    let (mut cluster, mut upkeep) = (Setup::of(3).fast().start(), replacing_after(8000));
+    cluster.elect(1);
+    assert_eq!(upkeep.next_look(cluster.raft(2)), Time::NEVER, "it does not lead");
+    assert_eq!(upkeep.next_look(cluster.raft(1)), Time::ZERO);
+    assert_eq!(look_for(&mut cluster, &mut upkeep, 16), None);
+    cluster.partition(&[3]);
+    assert_eq!(look_for(&mut cluster, &mut upkeep, 4), None);
+    cluster.heal();
+    assert_eq!(look_for(&mut cluster, &mut upkeep, 16), None, "server 3 is back");
+    cluster.partition(&[3]);
+    let change = look_for(&mut cluster, &mut upkeep, 16).expect("server 3 is gone");
+    assert_eq!((change.voters, &*change.addresses[&node(9)]), ([1, 2, 9].map(node).into(), "n9"));
+
+    // If the leader is paused for an hour between two checks, that counts as an absence of two seconds.
+    for (limit_ms, is_replaced) in [(2000, true), (2001, false)] {
+        let mut upkeep = replacing_after(limit_ms);
+        assert_eq!(look_for(&mut cluster, &mut upkeep, 1), None);
+        cluster.run(1000);
+        let later = cluster.now.after(Duration::from_secs(3600));
+        assert_eq!(look(&cluster, &mut upkeep, later).is_some(), is_replaced, "{limit_ms} ms");
+    }
+}
+
+#[test]
+fn a_new_leader_waits_until_it_knows_which_voters_answer() {
+    let adding = || Upkeep::new(UpkeepRules { adds_servers: true, replaces_after: None });
+    let mut cluster = Setup::of(3).fast().start();
+    cluster.partition(&[3]);
+    cluster.elect(1);
+    assert_eq!(look_for(&mut cluster, &mut adding(), 60), None, "voters 1 and 2 are no majority of four");
+    cluster.heal();
+    let change = look_for(&mut cluster, &mut adding(), 60).expect("all are there");
+    assert_eq!(change.voters, [1, 2, 3, 9].map(node).into());
+}
