@@ -3,6 +3,7 @@
 #![warn(missing_docs)]
 
 pub mod elections;
+pub mod kv;
 pub mod log_order;
 pub mod mutants;
 pub mod proxy;

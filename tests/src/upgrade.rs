@@ -5,14 +5,10 @@
 //! | the order in which nodes are replaced, and the results | `program` |
 //! | how a released build is made from Git | `builds` |
 //! | the processes | `cluster` |
-//! | the clients, and what they are told | `load`, `client` |
-//! | what must hold at the end | `judge` |
+//! | the clients, and what must hold at the end | [`kv`](crate::kv) |
 
 mod builds;
-mod client;
 mod cluster;
-mod judge;
-mod load;
 mod options;
 mod program;
 

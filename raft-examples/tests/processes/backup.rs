@@ -2,36 +2,15 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Value, json};
 
 use crate::client::{Client, eventually};
-use crate::cluster::{Cluster, Process, spawn};
-
-fn raftctl(args: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raftctl"));
-    command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    spawn(&mut command).wait_with_output().expect("a child of ours")
-}
-
-/// Runs a command that must succeed, and returns its output.
-#[track_caller]
-fn done(args: &[&str]) -> String {
-    let output = raftctl(args);
-    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success() && err.is_empty(), "{args:?}: {out}{err}");
-    out.into_owned()
-}
-
-/// Runs a command that must fail, and returns its error message.
-#[track_caller]
-fn refused(args: &[&str]) -> String {
-    let output = raftctl(args);
-    assert!(!output.status.success() && output.stdout.is_empty(), "{args:?}: {output:?}");
-    String::from_utf8_lossy(&output.stderr).into_owned()
-}
+use crate::cluster::{Cluster, start_kv};
+use crate::process::{Process, spawn};
+use crate::raftctl::{fails, run, succeeds};
 
 /// Returns the command line of an initial member with another data directory. With `joins`, the node joins a cluster.
 fn args_in(cluster: &Cluster, at: usize, data_dir: &Path, joins: bool) -> Vec<String> {
@@ -68,7 +47,7 @@ fn a_cluster_begins_again_with_a_backup_made_under_writes_and_refuses_its_old_me
                 assert_eq!(node.put(&format!("more-{number}"), "x", 30_000).expect("all nodes run").status, 200);
             }
         });
-        let output = raftctl(&["--node", node.base(), "backup", file, "--json"]);
+        let output = run(&["--node", node.base(), "backup", file, "--json"]);
         is_saved.store(true, Ordering::Relaxed);
         output
     });
@@ -76,21 +55,21 @@ fn a_cluster_begins_again_with_a_backup_made_under_writes_and_refuses_its_old_me
     let saved: Value = serde_json::from_slice(&output.stdout).expect("an object");
     assert_eq!((&saved["cluster"], &saved["file"]), (&json!("test"), &json!(file)), "{saved}");
     assert_eq!(saved["bytes"].as_u64(), fs::metadata(file).ok().map(|file| file.len()));
-    let again = refused(&["--node", node.base(), "backup", file]);
+    let again = fails(&["--node", node.base(), "backup", file]);
     assert!(again.contains("exists already") && again.contains("--force"), "{again}");
     for node in &mut cluster.nodes {
         assert!(node.terminate().success());
     }
 
     let old = cluster.data_dir(0);
-    let full = refused(&["restore", file, "--data-dir", old.to_str().expect("text")]);
+    let full = fails(&["restore", file, "--data-dir", old.to_str().expect("text")]);
     assert!(full.contains("is not empty"), "{full}");
-    let said = done(&["restore", file, "--data-dir", new]);
+    let said = succeeds(&["restore", file, "--data-dir", new]);
     assert!(said.contains("raft-kv node --id 1 --cluster test") && said.contains("--join --id 2"), "{said}");
     assert!(said.contains(&format!("add 3={}", cluster.raft_address(2))), "{said}");
 
     // The first node starts with its usual options, apart from the directory.
-    cluster.nodes[0] = Process::start(args_in(&cluster, 0, Path::new(new), false), &place.join("new-1.txt"));
+    cluster.nodes[0] = start_kv(args_in(&cluster, 0, Path::new(new), false), &place.join("new-1.txt"));
     let first = cluster.clients[0].clone();
     eventually("it leads alone", || (first.status().ok()?["role"] == "leader").then_some(()));
     for number in 0..20 {
@@ -104,8 +83,8 @@ fn a_cluster_begins_again_with_a_backup_made_under_writes_and_refuses_its_old_me
     for at in [1, 2] {
         let output = place.join(format!("new-{}.txt", at + 1));
         let args = args_in(&cluster, at, &place.join(format!("new-{}", at + 1)), true);
-        cluster.nodes[at] = Process::start(args, &output);
-        done(&["--node", first.base(), "add", &format!("{}={}", at + 1, cluster.raft_address(at))]);
+        cluster.nodes[at] = start_kv(args, &output);
+        succeeds(&["--node", first.base(), "add", &format!("{}={}", at + 1, cluster.raft_address(at))]);
     }
     cluster.nodes[0].kill();
     cluster.write_until_accepted("after", "the restore");
@@ -150,7 +129,7 @@ fn a_backup_without_a_leader_says_so_and_an_interrupted_one_leaves_no_file() {
     cluster.nodes[1..].iter_mut().for_each(Process::kill);
     let (file, partial) = (cluster.dir.path().join("one"), cluster.dir.path().join("one.partial"));
     let args = ["--node", cluster.clients[0].base(), "backup", file.to_str().expect("text")];
-    let said = refused(&[&args[..], &["--timeout", "500ms"]].concat());
+    let said = fails(&[&args[..], &["--timeout", "500ms"]].concat());
     assert!(said.contains("a leader has to confirm") && !said.contains("stale"), "{said}");
 
     eventually("it has no leader", || cluster.clients[0].status().ok()?["leader_id"].is_null().then_some(()));
@@ -170,9 +149,9 @@ fn a_backup_of_a_released_build_is_restored_with_its_sessions() {
     let (new, output) = (cluster.dir.path().join("new"), cluster.dir.path().join("new.txt"));
     let address = cluster.raft_address(0);
     let directory = new.to_str().expect("text");
-    done(&["restore", file, "--data-dir", directory, "--cluster", "test", "--address", &address]);
+    succeeds(&["restore", file, "--data-dir", directory, "--cluster", "test", "--address", &address]);
 
-    cluster.nodes[0] = Process::start(args_in(&cluster, 0, &new, false), &output);
+    cluster.nodes[0] = start_kv(args_in(&cluster, 0, &new, false), &output);
     let node = &cluster.clients[0];
     eventually("it leads alone", || (node.status().ok()?["role"] == "leader").then_some(()));
     assert_eq!(node.get("colour", 30_000).expect("it leads").text, "red");

@@ -9,8 +9,9 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::client::{Asked, Client, DEADLINE, eventually};
-use crate::cluster::{Cluster, Ports, Process};
+use crate::cluster::Cluster;
 use crate::dev;
+use crate::process::{Ports, Process};
 
 /// Maximum number of open files of the node.
 const FILES_MAX: u64 = 200;

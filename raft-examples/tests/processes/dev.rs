@@ -3,7 +3,8 @@
 use tempfile::TempDir;
 
 use crate::client::{Client, eventually};
-use crate::cluster::{Ports, Process};
+use crate::cluster::start_kv;
+use crate::process::{Ports, Process};
 
 fn args(dir: &TempDir, ports: &Ports, nodes: usize) -> Vec<String> {
     let mut args: Vec<String> = ["dev"].map(str::to_owned).into();
@@ -19,8 +20,8 @@ fn args(dir: &TempDir, ports: &Ports, nodes: usize) -> Vec<String> {
 
 /// Starts `raft-kv dev` with at most four nodes, and waits until they know a leader.
 pub(crate) fn start(dir: &TempDir, ports: &Ports, nodes: usize) -> (Process, Vec<Client>) {
-    let mut process = Process::start(args(dir, ports, nodes), &dir.path().join("dev.txt"));
-    let clients: Vec<Client> = (0..nodes).map(|at| Client::new(&format!("http://{}", ports.http(at)))).collect();
+    let mut process = start_kv(args(dir, ports, nodes), &dir.path().join("dev.txt"));
+    let clients: Vec<Client> = (0..nodes).map(|at| ports.client(at)).collect();
     eventually("it serves", || {
         assert!(process.is_running(), "{}", process.printed());
         let leads = |client: &Client| client.status().is_ok_and(|status| status["leader_id"].is_u64());
@@ -52,7 +53,7 @@ fn dev_refuses_another_number_of_nodes_over_the_same_data() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let (mut process, _) = start(&dir, &ports, 1);
     assert!(process.terminate().success());
-    let mut process = Process::start(args(&dir, &ports, 3), &dir.path().join("dev.txt"));
+    let mut process = start_kv(args(&dir, &ports, 3), &dir.path().join("dev.txt"));
     assert!(!process.exited().success());
     assert!(process.printed().contains("--nodes 1"), "{}", process.printed());
 }

@@ -4,7 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use crate::client::eventually;
-use crate::cluster::{Cluster, Ports, Process};
+use crate::cluster::{Cluster, start_kv};
+use crate::process::Ports;
 
 /// Replaces the value of an option.
 fn with(mut args: Vec<String>, option: &str, value: &str) -> Vec<String> {
@@ -16,7 +17,7 @@ fn with(mut args: Vec<String>, option: &str, value: &str) -> Vec<String> {
 /// Starts a process that is expected to end by itself. Returns its output.
 #[track_caller]
 fn refused(cluster: &Cluster, args: Vec<String>) -> String {
-    let mut process = Process::start(args, &cluster.dir.path().join("refused.txt"));
+    let mut process = start_kv(args, &cluster.dir.path().join("refused.txt"));
     let status = process.exited();
     let printed = process.printed();
     assert!(!status.success(), "expected a refusal: {printed}");

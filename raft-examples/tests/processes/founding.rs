@@ -5,7 +5,8 @@ use std::fs;
 use serde_json::json;
 
 use crate::client::{Client, eventually};
-use crate::cluster::{Cluster, Ports, Process};
+use crate::cluster::{Cluster, start_kv};
+use crate::process::{Ports, Process};
 use crate::raftctl::{done, objects, refused};
 
 fn is_unready_as(node: &Client, error: &str) -> Option<()> {
@@ -22,9 +23,9 @@ fn init_founds_once_and_the_same_command_on_an_empty_directory_serves_nothing() 
         let (id, raft, http) = (at + 1, ports.raft(at), ports.http(at));
         let line = format!("node --id {id} --cluster test --listen {raft} --http {http} --join {all} --data-dir");
         let args = line.split(' ').map(str::to_owned).chain([data_dir(at).display().to_string()]);
-        Process::start(args.collect(), &dir.path().join(format!("node-{id}.txt")))
+        start_kv(args.collect(), &dir.path().join(format!("node-{id}.txt")))
     });
-    let [first, second, _] = &[0, 1, 2].map(|at| Client::new(&format!("http://{}", ports.http(at))));
+    let [first, second, _] = &[0, 1, 2].map(|at| ports.client(at));
     eventually("the nodes meet", || (first.status().ok()?["joining"].as_array()?.len() == 2).then_some(()));
     let waits = done(first, &["status"]);
     assert!(waits.contains("raftctl init") && waits.contains("raftctl add"), "{waits}");

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::client::{Answer, Asked, Client};
-use crate::cluster::Ports;
 use crate::dev;
+use crate::process::Ports;
 
 fn ask(node: &Client, method: &str, path: &str, body: &str) -> Answer {
     node.send(method, path, body.as_bytes()).expect("an answer")

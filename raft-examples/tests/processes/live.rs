@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::client::{Client, eventually};
-use crate::cluster::Ports;
 use crate::dev;
+use crate::process::Ports;
 use crate::tab::Tab;
 
 /// What the page draws of each server: its role and term, the last entry of its log, and the last committed one.

@@ -7,7 +7,6 @@ mod backup;
 /// A real browser, as the tests of the page use it.
 #[path = "../../../raft-actor/lab/tests/page/browser.rs"]
 mod browser;
-mod client;
 mod cluster;
 #[cfg(target_os = "linux")]
 mod connections;
@@ -36,3 +35,6 @@ mod tab;
 mod tls;
 mod tokens;
 mod workload;
+mod writers;
+
+use raft_tests::kv::{client, process};

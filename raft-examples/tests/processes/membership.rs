@@ -1,91 +1,17 @@
 //! Replaces all members over HTTP while clients write.
 
-use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
-
 use serde_json::{Value, json};
 
 use crate::client::{Client, eventually};
-use crate::cluster::{Cluster, Ports};
-
-/// The writes of one client.
-#[derive(Default)]
-struct Written {
-    keys: Vec<String>,
-    longest: Duration,
-}
-
-/// Clients that use a given list of nodes.
-struct Load {
-    /// The nodes to use; `None` stops the clients.
-    nodes: Arc<Mutex<Option<Vec<Client>>>>,
-    written: Vec<Arc<Mutex<Written>>>,
-    threads: Vec<JoinHandle<()>>,
-}
-
-impl Load {
-    fn start(clients: &[Client], writers: usize) -> Self {
-        let nodes = Arc::new(Mutex::new(Some(clients.to_vec())));
-        let written: Vec<Arc<Mutex<Written>>> = (0..writers).map(|_| Arc::default()).collect();
-        let threads = written.iter().cloned().enumerate().map(|(writer, written)| {
-            let nodes = Arc::clone(&nodes);
-            std::thread::spawn(move || {
-                for turn in 0.. {
-                    let Some(clients) = nodes.lock().expect("no writer panicked").clone() else { break };
-                    let key = format!("m{writer}-{turn}");
-                    let began = Instant::now();
-                    write(&clients, writer + turn, &key);
-                    let mut written = written.lock().expect("this writer did not panic");
-                    written.keys.push(key);
-                    written.longest = written.longest.max(began.elapsed());
-                }
-            })
-        });
-        Self { threads: threads.collect(), nodes, written }
-    }
-
-    fn count(&self, writer: usize) -> usize {
-        self.written[writer].lock().expect("no writer panicked").keys.len()
-    }
-
-    /// Waits until every client has written a few more times.
-    fn progress(&self) {
-        let before: Vec<usize> = (0..self.written.len()).map(|writer| self.count(writer)).collect();
-        eventually("every writer's writes go on", || {
-            assert!(self.threads.iter().all(|thread| !thread.is_finished()), "a write failed");
-            let has_written = |(writer, before): (usize, &usize)| self.count(writer) >= before + 5;
-            before.iter().enumerate().all(has_written).then_some(())
-        });
-    }
-
-    /// Makes the clients use these nodes. When this returns, no client still waits for one of the former nodes.
-    fn move_to(&self, clients: &[Client]) {
-        *self.nodes.lock().expect("no writer panicked") = Some(clients.to_vec());
-        self.progress();
-    }
-
-    fn end(self) -> Written {
-        *self.nodes.lock().expect("no writer panicked") = None;
-        self.threads.into_iter().for_each(|thread| thread.join().expect("no write failed"));
-        let mut all = Written::default();
-        for written in self.written {
-            let written = std::mem::take(&mut *written.lock().expect("no writer panicked"));
-            all.keys.extend(written.keys);
-            all.longest = all.longest.max(written.longest);
-        }
-        all
-    }
-}
+use crate::cluster::Cluster;
+use crate::process::Ports;
+use crate::writers::Writers;
 
 /// Sends a write to one node after another, as long as it certainly was not applied. Any other failure fails the test.
-fn write(clients: &[Client], first: usize, key: &str) {
+fn write(clients: &[Client], writer: usize, turn: usize, key: &str) {
     eventually("some node takes the write", || {
-        let answer = clients[first % clients.len()].put(key, key, 1_000);
-        let answers = std::iter::once(answer)
-            .chain((1..clients.len()).map(|next| clients[(first + next) % clients.len()].put(key, key, 1_000)));
-        for answer in answers {
-            let answer = answer.expect("no node is stopped that is still used");
+        for client in clients.iter().cycle().skip((writer + turn) % clients.len()).take(clients.len()) {
+            let answer = client.put(key, key, 1_000).expect("no node is stopped that is still used");
             if answer.status == 200 {
                 return Some(());
             }
@@ -132,7 +58,7 @@ fn the_new_address_of_a_member_that_has_moved_gets_into_the_log_by_itself() {
 #[test]
 fn all_members_are_replaced_while_clients_write_and_no_write_fails() {
     let mut cluster = Cluster::start_with(3, &["--snapshot-every", "100"]);
-    let load = Load::start(&cluster.clients, 8);
+    let load = Writers::start(&cluster.clients, 8, write);
     eventually("the founders let go of the beginning of their logs", || {
         let lacks_the_beginning =
             |client: &Client| client.status().ok()?["first_log_index"].as_u64().filter(|at| *at > 1);
@@ -159,10 +85,5 @@ fn all_members_are_replaced_while_clients_write_and_no_write_fails() {
         let (snapshot, first) = (status["snapshot_index"].as_u64(), status["first_log_index"].as_u64());
         assert!(snapshot > Some(0) && first > Some(1), "it got the log and no snapshot: {status}");
     }
-    let Written { keys, longest } = load.end();
-    println!("{} writes were acknowledged, none failed; the longest took {longest:?}", keys.len());
-    for (at, key) in keys.iter().enumerate() {
-        let read = new[at % 3].get(key, 5_000).map(|answer| answer.text);
-        assert_eq!(read.as_deref(), Ok(key.as_str()), "{key}");
-    }
+    load.finish(new);
 }

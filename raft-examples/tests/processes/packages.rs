@@ -5,8 +5,8 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::cluster::spawn;
 use crate::examples::seats_are_reserved_once;
+use crate::process::spawn;
 
 const PACKAGES: [&str; 4] = ["raft-actor-core", "raft-actor", "raft-simulator", "raft-transport"];
 

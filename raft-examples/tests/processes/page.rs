@@ -2,14 +2,15 @@
 //! that the page shows.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::client::{Answer, Asked, Client, eventually};
-use crate::cluster::{Cluster, Ports, spawn};
-use crate::dev;
+use crate::cluster::Cluster;
+use crate::process::{Ports, spawn};
+use crate::{dev, raftctl};
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
@@ -143,11 +144,7 @@ fn a_recording_has_the_events_of_all_nodes_and_ends_with_ctrl_c() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 3);
     let file = dir.path().join("incident.jsonl");
-    let record = |args: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_raftctl"));
-        command.args(["--node", nodes[1].base(), "record"]).arg(&file).args(args).stdin(Stdio::null());
-        spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()))
-    };
+    let record = |args: &[&str]| spawn(raftctl::command(&["--node", nodes[1].base(), "record"]).arg(&file).args(args));
     let recorder = record(&[]);
     eventually("all nodes are recorded", || {
         let begun = lines(&file).iter().filter(|line| line["event"] == "status").count();

@@ -7,25 +7,44 @@ use std::process::{Child, Command, Output, Stdio};
 use serde_json::{Value, json};
 
 use crate::client::{Client, eventually};
-use crate::cluster::{Cluster, spawn};
+use crate::cluster::Cluster;
+use crate::process::spawn;
 
-fn start(node: &Client, args: &[&str]) -> Child {
+/// Returns a command that runs `raftctl` without input, with pipes for its output.
+pub(crate) fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_raftctl"));
-    command.args(["--node", node.base()]).args(args).stdin(Stdio::null());
-    spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()))
+    command.args(args).env_remove("RAFT_TOKEN").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
 }
 
-fn raftctl(node: &Client, args: &[&str]) -> Output {
-    start(node, args).wait_with_output().expect("a child of ours")
+pub(crate) fn run(args: &[&str]) -> Output {
+    spawn(&mut command(args)).wait_with_output().expect("a child of ours")
+}
+
+pub(crate) fn start(node: &Client, args: &[&str]) -> Child {
+    spawn(command(&["--node", node.base()]).args(args))
 }
 
 /// Runs a command that must succeed, and returns its output.
 #[track_caller]
+pub(crate) fn succeeds(args: &[&str]) -> String {
+    let output = run(args);
+    assert!(output.status.success() && output.stderr.is_empty(), "{args:?}: {output:?}");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// Runs a command that must fail, and returns its error message.
+#[track_caller]
+pub(crate) fn fails(args: &[&str]) -> String {
+    let output = run(args);
+    assert!(!output.status.success() && output.stdout.is_empty(), "{args:?}: {output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+/// Like [`succeeds`], for a command to a node.
+#[track_caller]
 pub(crate) fn done(node: &Client, args: &[&str]) -> String {
-    let output = raftctl(node, args);
-    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success() && err.is_empty(), "{args:?}: {out}{err}");
-    out.into_owned()
+    succeeds(&[&["--node", node.base()], args].concat())
 }
 
 /// Runs a command with `--json`, and returns the objects that it prints.
@@ -35,13 +54,10 @@ pub(crate) fn objects(node: &Client, args: &[&str]) -> Vec<Value> {
     printed.lines().map(|line| serde_json::from_str(line).expect("an object per line")).collect()
 }
 
-/// Runs a command that must fail, and returns its error message.
+/// Like [`fails`], for a command to a node.
 #[track_caller]
 pub(crate) fn refused(node: &Client, args: &[&str]) -> String {
-    let output = raftctl(node, args);
-    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(!output.status.success() && out.is_empty(), "{args:?}: {out}{err}");
-    err.into_owned()
+    fails(&[&["--node", node.base()], args].concat())
 }
 
 fn roles(members: &[Value]) -> Vec<(u64, &str)> {

@@ -1,22 +1,21 @@
 //! A rolling restart: each node in turn is stopped and started again, and no client's write fails.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread::JoinHandle;
-
 use serde_json::json;
 
 use crate::client::{Client, NoAnswer, eventually};
 use crate::cluster::Cluster;
+use crate::writers::Writers;
 
 /// Sends a write to one node after another until one accepts it. A node that is stopping refuses the write, or its
 /// socket is closed. The write then goes to the next node with the same number, so that it cannot be applied twice. Any
 /// other outcome fails the test: no response in time, no leader, or an unknown outcome.
-fn write(clients: &[Client], first: usize, key: &str, numbers: &[(&str, &str)]) -> usize {
+pub(crate) fn write(clients: &[Client], writer: usize, turn: usize, key: &str) {
+    let (name, sequence) = (format!("writer-{writer}"), (turn + 1).to_string());
+    let numbers = [("Raft-Client-Id", name.as_str()), ("Raft-Sequence", sequence.as_str())];
     eventually("some node takes the write", || {
-        for at in (0..clients.len()).map(|turn| (first + turn) % clients.len()) {
-            match clients[at].send_with("PUT", &format!("/kv/{key}?timeout_ms=5000"), key.as_bytes(), numbers) {
-                Ok(answer) if answer.status == 200 => return Some(at),
+        for at in (0..clients.len()).map(|next| (writer + turn + next) % clients.len()) {
+            match clients[at].send_with("PUT", &format!("/kv/{key}?timeout_ms=5000"), key.as_bytes(), &numbers) {
+                Ok(answer) if answer.status == 200 => return Some(()),
                 Ok(answer) => {
                     assert_eq!(answer.status, 503, "{answer:?}");
                     let was = answer.json();
@@ -27,55 +26,11 @@ fn write(clients: &[Client], first: usize, key: &str, numbers: &[(&str, &str)]) 
             }
         }
         None
-    })
-}
-
-/// Clients that use all nodes.
-pub(crate) struct Load {
-    stop: Arc<AtomicBool>,
-    written: Arc<AtomicU64>,
-    threads: Vec<JoinHandle<Vec<String>>>,
-}
-
-impl Load {
-    pub(crate) fn start(clients: &[Client], writers: usize) -> Self {
-        let (stop, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let threads = (0..writers).map(|writer| {
-            let (stop, written) = (Arc::clone(&stop), Arc::clone(&written));
-            let clients = clients.to_vec();
-            std::thread::spawn(move || {
-                let mut keys = Vec::new();
-                for turn in 0.. {
-                    if stop.load(Ordering::Relaxed) {
-                        break;
-                    }
-                    let key = format!("r{writer}-{turn}");
-                    let (name, sequence) = (format!("writer-{writer}"), (turn + 1).to_string());
-                    write(&clients, writer + turn, &key, &[("Raft-Client-Id", &name), ("Raft-Sequence", &sequence)]);
-                    written.fetch_add(1, Ordering::Relaxed);
-                    keys.push(key);
-                }
-                keys
-            })
-        });
-        Self { threads: threads.collect(), stop, written }
-    }
-
-    /// Waits until some more writes have been acknowledged.
-    pub(crate) fn progress(&self) {
-        let before = self.written.load(Ordering::Relaxed);
-        eventually("writes go on", || (self.written.load(Ordering::Relaxed) >= before + 20).then_some(()));
-    }
-
-    /// Stops the clients, and returns the keys that they have written.
-    pub(crate) fn end(self) -> Vec<String> {
-        self.stop.store(true, Ordering::Relaxed);
-        self.threads.into_iter().flat_map(|thread| thread.join().expect("no write failed")).collect()
-    }
+    });
 }
 
 /// Stops a node and starts it again, with these arguments. Returns when the next one can be stopped.
-pub(crate) fn restart(cluster: &mut Cluster, load: &Load, at: usize, args: Vec<String>) {
+pub(crate) fn restart(cluster: &mut Cluster, load: &Writers, at: usize, args: Vec<String>) {
     let status = cluster.nodes[at].terminate();
     assert!(status.success(), "{status}: {}", cluster.nodes[at].printed());
     load.progress();
@@ -92,7 +47,7 @@ pub(crate) fn restart(cluster: &mut Cluster, load: &Load, at: usize, args: Vec<S
 #[test]
 fn a_rolling_restart_under_load_shows_no_failed_write() {
     let mut cluster = Cluster::start(3);
-    let load = Load::start(&cluster.clients, 4);
+    let load = Writers::start(&cluster.clients, 4, write);
     load.progress();
     for round in 0..2 {
         for at in 0..3 {
@@ -109,10 +64,5 @@ fn a_rolling_restart_under_load_shows_no_failed_write() {
             restart(&mut cluster, &load, at, args);
         }
     }
-    let written = load.end();
-    println!("{} writes were acknowledged, none failed", written.len());
-    for key in &written {
-        let read = cluster.clients[0].get(key, 5_000).map(|answer| answer.text);
-        assert_eq!(read.as_deref(), Ok(key.as_str()), "{key}");
-    }
+    load.finish(&cluster.clients);
 }

@@ -8,7 +8,8 @@ use raft_transport::RemoteClient;
 use raft_transport::tls::Tls;
 
 use crate::cluster::Cluster;
-use crate::rolling::{Load, restart};
+use crate::rolling::{self, restart};
+use crate::writers::Writers;
 
 /// Runs `raftctl cert` to create certificates, and returns its output.
 fn cert(dir: &Path, args: &str) -> String {
@@ -37,7 +38,7 @@ fn a_running_cluster_changes_to_tls_node_by_node_and_no_write_fails() {
     cert(&dir, "ca");
     let options = cert(&dir, "node 1 2 3 --cluster test");
     cert(&dir, "client counter --cluster test");
-    let load = Load::start(&cluster.clients, 2);
+    let load = Writers::start(&cluster.clients, 2, rolling::write);
     load.progress();
     for mode in ["prefer", "require"] {
         for (at, line) in options.lines().enumerate() {
@@ -48,7 +49,7 @@ fn a_running_cluster_changes_to_tls_node_by_node_and_no_write_fails() {
             restart(&mut cluster, &load, at, args);
         }
     }
-    assert!(load.end().len() >= 200);
+    load.finish(&cluster.clients);
 
     for client in &cluster.clients {
         let metrics = client.send("GET", "/raft/metrics", b"").expect("metrics").text;

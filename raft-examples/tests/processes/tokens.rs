@@ -1,20 +1,19 @@
 //! Tests of nodes that require an access token from programs and from people.
 
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::Output;
 
 use serde_json::json;
 use tempfile::TempDir;
 
 use crate::client::{Client, eventually};
-use crate::cluster::{Ports, Process, spawn};
+use crate::cluster::start_kv;
+use crate::process::{Ports, spawn};
 use crate::tab::Tab;
 
 fn raftctl(args: &[&str], token_file: Option<&Path>) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raftctl"));
-    command.args(args).args(token_file.map(|file| format!("--token-file={}", file.display())));
-    let command = command.env_remove("RAFT_TOKEN").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    spawn(command).wait_with_output().expect("a child of ours")
+    let token = token_file.map(|file| format!("--token-file={}", file.display()));
+    spawn(crate::raftctl::command(args).args(token)).wait_with_output().expect("a child of ours")
 }
 
 #[test]
@@ -35,7 +34,7 @@ fn a_node_that_is_configured_by_a_file_asks_programs_and_people_for_a_token() {
     let lines = config.as_object().expect("an object").iter().map(|(name, value)| format!("{name} = {value}\n"));
     std::fs::write(file("dev.toml"), lines.collect::<String>()).expect("a temporary directory");
     let args = ["dev", "--config", &file("dev.toml").display().to_string()].map(str::to_owned);
-    let mut process = Process::start(args.into(), &file("dev.txt"));
+    let mut process = start_kv(args.into(), &file("dev.txt"));
     let node = Client::new(&format!("http://127.0.0.1:{http}"));
     eventually("it is ready, and tells that to everybody", || {
         assert!(process.is_running(), "{}", process.printed());
@@ -91,7 +90,7 @@ fn over_https_a_certificate_takes_the_place_of_a_token() {
         ("tls-key", "node-1.key"),
     ];
     args.extend(files.map(|(option, name)| format!("--{option}={}", file(name))));
-    let mut process = Process::start(args, &dir.path().join("node.txt"));
+    let mut process = start_kv(args, &dir.path().join("node.txt"));
 
     let node = format!("https://{http}");
     let ask = |more: &[&str]| raftctl(&[&["--node", &node, "snapshot"], more].concat(), None);

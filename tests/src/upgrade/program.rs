@@ -9,9 +9,9 @@ use serde_json::json;
 
 use super::builds::{Build, BuildError};
 use super::cluster::{Cluster, ClusterError, NODES};
-use super::judge;
-use super::load::{Lap, Load};
 use super::options::Options;
+use crate::kv::checks;
+use crate::kv::load::{Lap, Load, Plan};
 use crate::mutants::workspace;
 
 /// Number of writes that must be acknowledged between two steps.
@@ -63,11 +63,12 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     let dir: PathBuf = options.data_dir.clone().unwrap_or_else(|| temporary.path().to_owned());
     let mut cluster = Cluster::new(&dir, options.election_timeout_ms)?;
     for node in 0..NODES {
-        cluster.start(node, &from.program, &from.name)?;
+        cluster.start(node, &from)?;
     }
     cluster.wait_for("a leader is elected", Cluster::leader)?;
-    let clients = cluster.clients();
-    let load = Load::start(&clients, options.clients);
+    let (nodes, clients, pause) = (cluster.clients.clone(), options.clients.into(), Duration::from_millis(1));
+    let plan = Plan { clients, keys: 8, reads_percent: 25, pause, timeout_ms: 5_000, retries: true, seed: 0 };
+    let load = Load::start(&nodes, plan);
     let is_busy = |_: &Cluster| (load.writes() >= WRITES_BETWEEN).then_some(());
     cluster.wait_for("writes are acknowledged", is_busy)?;
     let mut steps = Vec::new();
@@ -85,10 +86,10 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
             }
         }
     }
-    let record = load.stop();
-    let mut wrong = judge::of_answers(&record);
-    cluster.wait_for("all nodes have applied everything", |cluster| cluster.is_level().then_some(()))?;
-    wrong.extend(judge::of_data(&clients, &record.operations));
+    let record = load.stop(&nodes);
+    let mut wrong = checks::wrong_answers(&record);
+    cluster.wait_for("all nodes have applied everything", |_| checks::have_applied_all(&nodes).then_some(()))?;
+    wrong.extend(checks::differing_values(&nodes, &record));
     wrong.extend(steps.iter().filter(|step| step.lap.longest_write.took > options.write_wait_max()).map(too_long));
     conclude(options, &steps, (&from, &to), &wrong, out)?;
     Ok(if wrong.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -110,7 +111,7 @@ fn replace(
     let stopping = begun.elapsed();
     cluster.wait_for("the others have purged what the node lacks", |cluster| cluster.has_purged(had).then_some(()))?;
     let begun = Instant::now();
-    cluster.start(node, &after.program, &after.name)?;
+    cluster.start(node, after)?;
     cluster.wait_for("the node has caught up", |cluster| cluster.has_caught_up(node).then_some(()))?;
     let returning = begun.elapsed();
     let target = load.writes() + WRITES_BETWEEN;

@@ -9,14 +9,14 @@
 
 mod disk;
 mod fault;
-mod judge;
 mod lines;
-mod load;
 mod watch;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use raft_tests::kv::checks;
+use raft_tests::kv::load::{Load, Plan};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
@@ -24,11 +24,9 @@ use rand::{RngExt, SeedableRng};
 use crate::client::{DEADLINE, eventually};
 use crate::cluster::Cluster;
 use fault::Fault;
-use load::Load;
 use watch::Watch;
 
 const NODES: usize = 5;
-const CLIENTS: usize = 10;
 /// Number of combinations of two faults in each round.
 const DOUBLE_STRIKES: usize = 6;
 
@@ -64,7 +62,9 @@ struct Nemesis {
 impl Nemesis {
     fn start(seed: u64) -> Self {
         let cluster = Cluster::start_under_fire(NODES);
-        let load = Load::start(&cluster.clients, CLIENTS, seed);
+        let pause = Duration::from_millis(4);
+        let plan = Plan { clients: 10, keys: 4, reads_percent: 35, pause, timeout_ms: 1_500, retries: false, seed };
+        let load = Load::start(&cluster.clients, plan);
         let watch = Watch::start(&cluster.clients);
         load.progress();
         Self { cluster, load, watch, chance: StdRng::seed_from_u64(seed), happened: BTreeMap::new() }
@@ -198,9 +198,12 @@ impl Nemesis {
         println!("faults: {:?}", self.happened);
         println!("lines: {:?}", self.cluster.mesh.as_ref().expect("a cluster under fire").counts());
         self.cluster.settled();
-        let history = self.load.stop(&self.cluster.clients);
-        judge::all_nodes_have_the_same(&self.cluster.clients, history.operations());
-        judge::what_clients_were_told(history.operations());
+        println!("{}", self.load.summary());
+        let nodes = &self.cluster.clients;
+        let record = self.load.stop(nodes);
+        eventually("all nodes have applied everything", || checks::have_applied_all(nodes).then_some(()));
+        let wrong = [checks::differing_values(nodes, &record), checks::wrong_answers(&record)].concat();
+        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
         println!("terms: {}", self.watch.stop());
     }
 }

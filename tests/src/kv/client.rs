@@ -9,25 +9,27 @@ use ureq::Agent;
 use ureq::http::Request;
 
 /// How long a test waits for something that must happen. The limit is generous, because the machine may be busy.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The response of a node.
 #[derive(Debug, Clone)]
-pub(crate) struct Answer {
-    pub(crate) status: u16,
-    pub(crate) text: String,
+pub struct Answer {
+    /// The HTTP status.
+    pub status: u16,
+    /// The body.
+    pub text: String,
 }
 
 impl Answer {
     /// Returns the body as JSON, or `null` if it is not JSON.
-    pub(crate) fn json(&self) -> Value {
+    pub fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or(Value::Null)
     }
 
     /// Returns whether the write may have been applied, according to this 503 response. Every such response must say
     /// so.
     #[track_caller]
-    pub(crate) fn maybe_applied(&self) -> bool {
+    pub fn maybe_applied(&self) -> bool {
         let json = self.json();
         json["maybe_applied"].as_bool().unwrap_or_else(|| panic!("503 without maybe_applied: {self:?}"))
     }
@@ -35,7 +37,7 @@ impl Answer {
 
 /// The reasons for a missing response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum NoAnswer {
+pub enum NoAnswer {
     /// No process listened, so the request was not sent.
     NotSent,
     /// The connection broke or stayed silent, so the outcome of the request is unknown.
@@ -53,18 +55,19 @@ impl From<ureq::Error> for NoAnswer {
 
 /// A client of one node.
 #[derive(Debug, Clone)]
-pub(crate) struct Client {
+pub struct Client {
     agent: Agent,
     base: String,
 }
 
 impl Client {
-    pub(crate) fn new(base: &str) -> Self {
+    /// Returns a client of the node with this URL.
+    pub fn new(base: &str) -> Self {
         Self::with_patience(base, Duration::from_secs(30))
     }
 
-    /// Returns a client of the same node with another timeout.
-    pub(crate) fn impatient(&self, patience: Duration) -> Self {
+    /// Returns a client of the same node with another timeout, and with connections of its own.
+    pub fn impatient(&self, patience: Duration) -> Self {
         Self::with_patience(&self.base, patience)
     }
 
@@ -74,15 +77,17 @@ impl Client {
     }
 
     /// Returns the URL of the node.
-    pub(crate) fn base(&self) -> &str {
+    pub fn base(&self) -> &str {
         &self.base
     }
 
-    pub(crate) fn send(&self, method: &str, path: &str, body: &[u8]) -> Result<Answer, NoAnswer> {
+    /// Sends a request, and waits for the response.
+    pub fn send(&self, method: &str, path: &str, body: &[u8]) -> Result<Answer, NoAnswer> {
         self.send_with(method, path, body, &[])
     }
 
-    pub(crate) fn send_with(
+    /// Like [`send`](Self::send), with headers.
+    pub fn send_with(
         &self,
         method: &str,
         path: &str,
@@ -99,34 +104,29 @@ impl Client {
         Ok(Answer { status: response.status().as_u16(), text })
     }
 
-    pub(crate) fn put(&self, key: &str, value: &str, timeout_ms: u64) -> Result<Answer, NoAnswer> {
+    /// Writes a key.
+    pub fn put(&self, key: &str, value: &str, timeout_ms: u64) -> Result<Answer, NoAnswer> {
         self.send("PUT", &format!("/kv/{key}?timeout_ms={timeout_ms}"), value.as_bytes())
     }
 
-    pub(crate) fn get(&self, key: &str, timeout_ms: u64) -> Result<Answer, NoAnswer> {
+    /// Reads a key linearizably.
+    pub fn get(&self, key: &str, timeout_ms: u64) -> Result<Answer, NoAnswer> {
         self.send("GET", &format!("/kv/{key}?timeout_ms={timeout_ms}"), b"")
     }
 
-    pub(crate) fn get_stale(&self, key: &str) -> Result<Answer, NoAnswer> {
+    /// Reads a key from the state of this node.
+    pub fn get_stale(&self, key: &str) -> Result<Answer, NoAnswer> {
         self.send("GET", &format!("/kv/{key}?consistency=stale"), b"")
     }
 
-    pub(crate) fn delete(&self, key: &str, timeout_ms: u64) -> Result<Answer, NoAnswer> {
-        self.send("DELETE", &format!("/kv/{key}?timeout_ms={timeout_ms}"), b"")
-    }
-
-    pub(crate) fn cas(
-        &self,
-        key: &str,
-        expect: Option<&str>,
-        value: &str,
-        timeout_ms: u64,
-    ) -> Result<Answer, NoAnswer> {
+    /// Writes a key if it has the expected value.
+    pub fn cas(&self, key: &str, expect: Option<&str>, value: &str, timeout_ms: u64) -> Result<Answer, NoAnswer> {
         let body = serde_json::json!({ "expect": expect, "value": value }).to_string();
         self.send("POST", &format!("/kv/{key}/cas?timeout_ms={timeout_ms}"), body.as_bytes())
     }
 
-    pub(crate) fn status(&self) -> Result<Value, NoAnswer> {
+    /// Returns the status of the node.
+    pub fn status(&self) -> Result<Value, NoAnswer> {
         let answer = self.send("GET", "/raft/status", b"")?;
         if answer.status == 408 {
             // The test has paused the process after it accepted the connection. When the process continued, the time
@@ -139,18 +139,18 @@ impl Client {
 }
 
 /// A request that has been sent. Its response is read later.
-pub(crate) struct Asked {
+pub struct Asked {
     stream: TcpStream,
 }
 
 impl Asked {
     /// Sends a `GET`. Returns when the operating system has the request, even if the node does not read it yet.
-    pub(crate) fn get(node: &Client, path: &str) -> Self {
+    pub fn get(node: &Client, path: &str) -> Self {
         Self::send(node, &format!("GET {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n"))
     }
 
     /// Connects to the node and sends `request` as raw HTTP, without reading the response.
-    pub(crate) fn send(node: &Client, request: &str) -> Self {
+    pub fn send(node: &Client, request: &str) -> Self {
         let address = node.base.strip_prefix("http://").expect("a plain address");
         let mut stream = TcpStream::connect(address).expect("the node listens");
         stream.set_read_timeout(Some(DEADLINE)).expect("a socket");
@@ -159,7 +159,7 @@ impl Asked {
     }
 
     /// Reads from an endless response, such as a stream of events, until it contains `part`.
-    pub(crate) fn hear(&mut self, part: &str) -> String {
+    pub fn hear(&mut self, part: &str) -> String {
         let (mut answer, mut buffer) = (Vec::new(), [0; 4096]);
         loop {
             let text = String::from_utf8_lossy(&answer);
@@ -173,22 +173,28 @@ impl Asked {
     }
 
     /// Reads the whole response, with its head and its body.
-    pub(crate) fn answer(mut self) -> String {
+    pub fn answer(mut self) -> String {
         let mut answer = String::new();
         self.stream.read_to_string(&mut answer).expect("an answer, and the end of the connection");
         answer
     }
 }
 
-/// Polls until `what` returns a value.
-#[track_caller]
-pub(crate) fn eventually<T>(claim: &str, mut what: impl FnMut() -> Option<T>) -> T {
+/// Polls until `what` returns a value, for at most [`DEADLINE`].
+pub fn poll<T>(mut what: impl FnMut() -> Option<T>) -> Option<T> {
     let give_up = Instant::now() + DEADLINE;
     loop {
-        if let Some(result) = what() {
-            return result;
+        let found = what();
+        if found.is_some() || Instant::now() >= give_up {
+            return found;
         }
-        assert!(Instant::now() < give_up, "not within {DEADLINE:?}: {claim}");
         std::thread::sleep(Duration::from_millis(10));
     }
+}
+
+/// Like [`poll`], but panics with `claim` at the deadline.
+#[track_caller]
+pub fn eventually<T>(claim: &str, what: impl FnMut() -> Option<T>) -> T {
+    let Some(found) = poll(what) else { panic!("not within {DEADLINE:?}: {claim}") };
+    found
 }
