@@ -4,28 +4,13 @@ use std::collections::BTreeMap;
 
 use raft_actor::consensus::Settings;
 use raft_actor::transport::Transport;
-use raft_actor::{ApplyContext, Membership, RaftHandle, RaftHost, StateMachine, Status};
+use raft_actor::{Membership, RaftHandle, RaftHost, Status};
 use raft_transport::{Count, Tcp, TcpCounters};
-use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Sum(u64);
+#[path = "remote_client/machine.rs"]
+mod machine;
 
-impl StateMachine for Sum {
-    type Command = u64;
-    type Response = u64;
-    type Query = ();
-    type Answer = u64;
-
-    fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
-        self.0 += add;
-        self.0
-    }
-
-    fn query(&self, (): ()) -> u64 {
-        self.0
-    }
-}
+use machine::Sum;
 
 type Hosts = BTreeMap<u64, (RaftHandle<Sum>, std::sync::Arc<TcpCounters>)>;
 

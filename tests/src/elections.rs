@@ -5,10 +5,6 @@
 
 mod line;
 mod options;
-#[cfg(feature = "plot")]
-mod picture;
-#[cfg(not(feature = "plot"))]
-#[path = "elections/absent.rs"]
 mod picture;
 mod program;
 mod summary;

@@ -2,6 +2,8 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod chart;
+pub mod counter;
 pub mod elections;
 pub mod kv;
 pub mod log_order;

@@ -3,16 +3,9 @@
 //! Each figure comes from a formula, and is compared with clusters of production code in simulated time. `docs/operate/SCALE.md`
 //! explains the results.
 
-mod counter;
-mod curve;
 mod deployment;
 mod groups;
 mod options;
-#[cfg(feature = "plot")]
-mod picture;
-#[cfg(not(feature = "plot"))]
-#[path = "scale/absent.rs"]
-mod picture;
 mod program;
 mod regions;
 mod round_trips;

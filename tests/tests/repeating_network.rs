@@ -8,27 +8,8 @@ use std::time::Duration;
 
 use raft_actor::envelope::Envelope;
 use raft_actor::transport::{Hello, Inbound, LocalNetwork, LocalTransport, Outbound, Transport};
-use raft_actor::{ApplyContext, NodeId, RaftHost, Settings, StateMachine};
-use serde::{Deserialize, Serialize};
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Counter(u64);
-
-impl StateMachine for Counter {
-    type Command = u64;
-    type Response = u64;
-    type Query = ();
-    type Answer = u64;
-
-    fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
-        self.0 += add;
-        self.0
-    }
-
-    fn query(&self, (): ()) -> u64 {
-        self.0
-    }
-}
+use raft_actor::{NodeId, RaftHost, Settings};
+use raft_tests::counter::Counter;
 
 struct Twice(LocalTransport);
 

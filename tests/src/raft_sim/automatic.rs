@@ -9,13 +9,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use raft_actor::Membership;
 use raft_actor::consensus::{Message, NodeId, Settings};
 use raft_actor::envelope::Body;
-use raft_actor::{ApplyContext, Membership, StateMachine};
 use raft_simulator::{Chance, Failure, FaultKind, Outcome, Report, Sim, SimCluster, Transit, Violation};
-use serde::{Deserialize, Serialize};
 
 use super::run::Run;
+use crate::counter::Counter;
 
 /// Probability that a seed has such a run, in parts per million.
 const CHOSEN_PARTS: u32 = 250_000;
@@ -29,25 +29,6 @@ const REPLACED_AFTER: Duration = Duration::from_secs(15);
 const ENDS_WITHIN: Duration = Duration::from_secs(90);
 /// Number of voters beyond which a leader adds only learners.
 const VOTERS_MAX: usize = 7;
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Counter(u64);
-
-impl StateMachine for Counter {
-    type Command = u64;
-    type Response = u64;
-    type Query = ();
-    type Answer = u64;
-
-    fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
-        self.0 += add;
-        self.0
-    }
-
-    fn query(&self, (): ()) -> u64 {
-        self.0
-    }
-}
 
 /// Returns whether this run is followed by one without an operator. That needs wiped disks and changes of the members
 /// among its faults.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use raft_actor::Settings;
 use raft_simulator::{Failure, Sim, SimCluster, Transit, Violation};
 
-use super::counter::Counter;
+use crate::counter::Counter;
 
 /// Heartbeats per second, with the default `heartbeat_ms`. Hosts send pulses (signs of life for all groups together) at
 /// the same rate.

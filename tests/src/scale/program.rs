@@ -4,9 +4,9 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use super::curve::Figure;
 use super::options::{Options, Subject};
-use super::{picture, show_groups, show_regions};
+use super::{show_groups, show_regions};
+use crate::chart::Figure;
 
 /// Carries out the command line.
 ///
@@ -21,7 +21,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<()> {
 }
 
 fn store(directory: &Path, name: &str, figure: &Figure) -> io::Result<()> {
-    let svg = picture::draw(figure)?;
+    let svg = figure.draw()?;
     fs::create_dir_all(directory)?;
     fs::write(directory.join(format!("scale-{name}.svg")), svg)
 }

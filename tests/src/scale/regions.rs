@@ -5,8 +5,8 @@ use std::time::Duration;
 use raft_actor::Settings;
 use raft_simulator::{Failure, Request, Sim, SimCluster, Violation};
 
-use super::counter::Counter;
 use super::deployment::{Deployment, Operation};
+use crate::counter::Counter;
 
 /// How long the cluster is left alone after an election (`CALM`) and between two requests (`PAUSE`), so that all
 /// members know what is committed. `PAUSE` is no multiple of the heartbeat interval, so that requests arrive at varying

@@ -4,9 +4,9 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
-use super::curve::{Curve, Figure};
 use super::groups::{Fleet, Measured, measure};
 use super::options::{GroupsOptions, Options};
+use crate::chart::{Curve, Figure};
 
 /// The clusters that are simulated to confirm the formula, as numbers of hosts and of groups. Each host has a member of
 /// each group.
@@ -68,6 +68,7 @@ pub(super) fn show(groups: &GroupsOptions, options: &Options, out: &mut dyn Writ
         x: "busy groups with a member on the host",
         y: "messages sent each second",
         curves,
+        distribution_over: None,
     })
 }
 

@@ -4,11 +4,11 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
-use super::curve::{Curve, Figure};
 use super::deployment::{Deployment, Operation};
 use super::options::{Options, RegionsOptions};
 use super::regions::simulate;
 use super::round_trips::RoundTrips;
+use crate::chart::{Curve, Figure};
 
 /// Deployments that are compared if none is given: on one continent, around the world, and with five members.
 const EXAMPLES: [&str; 3] =
@@ -64,6 +64,7 @@ pub(super) fn show(regions: &RegionsOptions, options: &Options, out: &mut dyn Wr
         x: "round trip from the client to the leader, ms",
         y: "ms until the answer",
         curves: writes,
+        distribution_over: None,
     })
 }
 

@@ -1,11 +1,11 @@
-//! The state machine of the simulated clusters.
+//! The simplest state machine, for tests and programs that do not care about the state.
 
 use raft_actor::{ApplyContext, StateMachine};
 use serde::{Deserialize, Serialize};
 
 /// A state machine that adds up the numbers in its commands.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Counter(u64);
+pub struct Counter(u64);
 
 impl StateMachine for Counter {
     type Command = u64;
