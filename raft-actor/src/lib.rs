@@ -119,16 +119,17 @@ pub mod host;
 mod latency;
 mod local_cluster;
 pub mod log_storage;
+mod machine_errors;
 mod node;
 pub mod observer;
 pub mod recovery;
 mod registry;
 pub mod remote;
 mod replication;
+mod scheduler;
 pub mod state_machine;
 mod tasks;
 pub mod transport;
-mod views;
 #[cfg(feature = "actix-web")]
 #[allow(clippy::disallowed_methods, reason = "HTTP clients have a time of their own")]
 pub mod web;

@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::encoding;
+pub use crate::state_machine::command::Sequence;
 use crate::state_machine::command::{self, Once};
 use crate::state_machine::sessions;
 
@@ -71,21 +72,6 @@ pub fn decode_answer<T: DeserializeOwned + Send>(bytes: &[u8]) -> Result<T, Malf
 /// If the bytes are not a `T`.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
     encoding::decode_deep(bytes).map_err(|_| Malformed)
-}
-
-/// Identifies a command of a session (dissertation 6.3).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Sequence<'a> {
-    /// The name of the client: 1 to 128 bytes. No other client may use it.
-    pub client: &'a str,
-    /// The number of the command. The client counts its commands from 1.
-    pub sequence: u64,
-    /// The client needs no more answers to commands up to this sequence number, so the cluster may forget them. Always
-    /// less than `sequence`.
-    pub acknowledged: u64,
-    /// Whether the cluster may not know the client yet, because none of its commands has been answered. If it is
-    /// `false` and the cluster does not know the client, the session has expired and the command fails.
-    pub may_open: bool,
 }
 
 /// Encodes a command as it is stored in the log. With a `sequence` it is a command of a session, which is applied only

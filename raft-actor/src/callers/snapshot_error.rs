@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::StopReason;
-use crate::state_machine::SnapshotError;
+use crate::machine_errors::snapshot::SnapshotError;
 
 /// The reason why [`snapshot`](crate::RaftAdmin::snapshot) failed. The log stays as it is, so nothing is lost.
 #[derive(Debug, Clone, thiserror::Error)]

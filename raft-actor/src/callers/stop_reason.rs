@@ -5,7 +5,8 @@ use std::sync::Arc;
 use raft_actor_core::{LogIndex, NodeId};
 
 use crate::log_storage::LogError;
-use crate::state_machine::{MachineError, SnapshotError};
+use crate::machine_errors::on_disk::MachineError;
+use crate::machine_errors::snapshot::SnapshotError;
 
 /// The reason why a node, or one of its groups, has stopped. It is cheap to clone, because every waiting caller gets a
 /// copy.

@@ -13,7 +13,7 @@ mod pulse;
 mod snapshot;
 
 pub use pulse::Pulse;
-pub use snapshot::{SnapshotChunk, SnapshotOutcome, SnapshotReply};
+pub use snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
 
 /// A message on its way from one host to another.
 #[derive(Debug, Clone, PartialEq)]

@@ -5,10 +5,19 @@
 //! message [`InstallSnapshot`](raft_actor_core::Message).
 
 use bytes::Bytes;
-use raft_actor_core::{Round, Term};
+use raft_actor_core::{LogPosition, Round, Term};
 use serde::{Deserialize, Serialize};
 
-use crate::state_machine::SnapshotId;
+/// Identifies one snapshot file. Two servers may write different bytes for a snapshot of the same entries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SnapshotId {
+    /// The last entry that the snapshot covers.
+    pub position: LogPosition,
+    /// Size of the complete snapshot file, in bytes.
+    pub size_bytes: u64,
+    /// CRC-32 of the file up to its last block.
+    pub checksum: u32,
+}
 
 /// A chunk of a snapshot file. Without bytes, it asks how much of the file the receiver already has.
 #[derive(Debug, Clone, PartialEq)]

@@ -3,21 +3,11 @@
 use std::fmt;
 use std::sync::Arc;
 
-use actix::prelude::Message;
 use raft_actor_core::{Term, Time};
 use tokio::sync::broadcast::{self, error::RecvError, error::TryRecvError};
-use tokio::sync::oneshot;
 
 use super::feed::Shared;
 use super::{Event, EventKind};
-use crate::handle::Status;
-
-/// Asks a node for its status and for all events after it.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub(crate) struct ListenFromStatus {
-    pub(crate) answer: oneshot::Sender<(Arc<Status>, Events)>,
-}
 
 /// The events of a node since [`RaftAdmin::events`](crate::RaftAdmin::events) was called. Does not keep the node
 /// running.

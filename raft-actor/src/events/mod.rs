@@ -26,7 +26,6 @@ pub use listener::Events;
 pub use message::MessageSummary;
 
 pub(crate) use feed::EventFeed;
-pub(crate) use listener::ListenFromStatus;
 
 /// An event in a node.
 #[derive(Debug, Clone, PartialEq, Eq)]

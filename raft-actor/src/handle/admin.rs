@@ -12,6 +12,8 @@ use raft_actor_core::{ChangeOrigin, LogIndex, LogPosition, Membership, NodeId, R
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::asker::Asker;
+use super::conflict::ConflictReport;
+use super::disk_check::{DiskCheck, DiskCheckError};
 use super::events::{RaftEvent, Subscriptions};
 use super::membership::{ChangeMembership, Purpose, check_addresses};
 use super::transfer::{Leadership, TransferLeadership};
@@ -20,8 +22,7 @@ use super::{
     TakeSnapshotError, TransferError,
 };
 use crate::callers::DEFAULT_TIMEOUT;
-use crate::events::{EventFeed, Events, ListenFromStatus};
-use crate::host::{Conflicts, DiskCheck, DiskCheckError};
+use crate::events::{EventFeed, Events};
 use crate::latency::{GroupLatencies, Latencies};
 use crate::log_storage::{LogCounters, LogCounts};
 use crate::transport::AddressRule;
@@ -56,7 +57,7 @@ pub(crate) struct NodeFace {
     /// The labels of all hosts that this one has met, and its own.
     pub(crate) labels: Box<dyn Fn() -> BTreeMap<NodeId, BTreeMap<String, String>> + Send + Sync>,
     /// The host's conflicts with hosts of other clusters.
-    pub(crate) conflicts: Arc<Conflicts>,
+    pub(crate) conflicts: Arc<dyn ConflictReport>,
     /// The node's actor, for requests that do not go through the queue.
     pub(crate) change_membership: WeakRecipient<ChangeMembership>,
     pub(crate) take_snapshot: WeakRecipient<AskForSnapshot>,
@@ -100,6 +101,13 @@ pub(crate) struct NodeFace {
 pub struct RaftAdmin {
     pub(super) node: Arc<NodeFace>,
     timeout: Duration,
+}
+
+/// Asks a node for its status and for all events after it.
+#[derive(actix::Message)]
+#[rtype(result = "()")]
+pub(crate) struct ListenFromStatus {
+    pub(crate) answer: oneshot::Sender<(Arc<Status>, Events)>,
 }
 
 /// Opens any number of event streams of a node, without keeping the node running.

@@ -12,7 +12,7 @@ use super::queue::{AnyQueue, Drained};
 use crate::callers::permits::Amount;
 use crate::callers::{Barrier, Failure, Outlet, Waiting};
 use crate::envelope::{Forward, ForwardKind};
-use crate::views::SharedLease;
+use crate::state_machine::views::SharedLease;
 
 /// Maximum number of writes returned by one poll. It keeps the node responsive, and limits the size of an append to the
 /// log.

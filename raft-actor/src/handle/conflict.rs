@@ -57,6 +57,13 @@ impl fmt::Display for Conflict {
     }
 }
 
+/// A host's record of its conflicts. The methods of [`RaftAdmin`] describe the results.
+pub(crate) trait ConflictReport: Send + Sync {
+    fn list(&self) -> Vec<Conflict>;
+    fn is_in_wrong_cluster(&self, members: &[NodeId], has_leader: bool) -> bool;
+    fn members_met(&self) -> Vec<NodeId>;
+}
+
 impl RaftAdmin {
     /// Returns the nodes of other clusters that this node has met in the last ten seconds. Empty in a healthy
     /// installation. Never waits.

@@ -8,12 +8,13 @@ use actix::dev::{MessageResponse, OneshotSender, channel};
 use actix::prelude::{Actor, Addr, Context, Handler, Message};
 
 use super::admin::HostControl;
-use super::queue::{Consistency, Queue};
+use super::queue::Queue;
 use super::{ReadError, WriteError};
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::callers::Request;
 use crate::callers::slots::{Outcome, Waiter};
 use crate::state_machine::StateMachine;
+use crate::state_machine::views::Consistency;
 
 /// The number of messages that an actor's mailbox holds unless the actor says otherwise.
 const MAILBOX_CAPACITY: usize = 16;

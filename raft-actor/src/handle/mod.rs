@@ -14,6 +14,7 @@ mod backup;
 mod barrier;
 mod client_queue;
 mod conflict;
+pub(crate) mod disk_check;
 mod events;
 mod gateway;
 mod majority;
@@ -45,10 +46,11 @@ pub use transfer::Leadership;
 
 #[cfg(feature = "actix-web")]
 pub(crate) use admin::Listener;
-pub(crate) use admin::{HostControl, NodeFace};
+pub(crate) use admin::{HostControl, ListenFromStatus, NodeFace};
 pub(crate) use asker::Asker;
 pub(crate) use barrier::AwaitBarrier;
 pub(crate) use client_queue::{ClientBatch, ClientQueue, WriteBatch};
+pub(crate) use conflict::ConflictReport;
 pub(crate) use events::Subscriptions;
 pub(crate) use membership::{
     ChangeMembership, Purpose, decode_wanted, encode as encode_wanted, from_wire as change_from_wire,

@@ -24,8 +24,8 @@ use crate::callers::{Failure, Request, Waiting};
 use crate::clock::Clock;
 use crate::encoding::{BatchDecoder, decode, encode_request, with_scratch, written};
 use crate::state_machine::command::{self, Framed, Once};
+use crate::state_machine::views::{Consistency, SharedLease, Views};
 use crate::state_machine::{Reads, StateMachine, Writes};
-use crate::views::{SharedLease, Views};
 
 /// An idle node is woken once a quarter of the waiting callers have sent another request. If the node waited for all
 /// callers, callers and node would take turns. If it did not wait, it would do most of its work for batches of only a
@@ -67,15 +67,6 @@ struct Inner<S: StateMachine> {
     /// Whether the node has found the queue empty, and no push has woken it or scheduled its waking since. The node is
     /// also polled for other reasons, and can check this flag without taking the lock.
     is_watched: Arc<AtomicBool>,
-}
-
-/// The kinds of reads.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Consistency {
-    Linearizable,
-    /// Like linearizable reads, but the leader may rely on its lease, if it has one, instead of asking a majority.
-    Lease,
-    Local,
 }
 
 /// A caller that was refused, and the reason. It contains the waiter, because the refusal may have to go through

@@ -12,7 +12,7 @@ use raft_actor_core::{LogIndex, LogPosition, Membership, NodeId};
 use super::admin::{NodeFace, RaftAdmin, StatusWatch};
 use super::events::RaftEvent;
 use super::gateway::Gateway;
-use super::queue::{Consistency, Queue};
+use super::queue::Queue;
 use super::session::SessionNames;
 use super::{Leadership, MembershipError, ReadError, Status, StopReason, TakeSnapshotError, TransferError, WriteError};
 use crate::callers::DEFAULT_TIMEOUT;
@@ -20,6 +20,7 @@ use crate::callers::slots::Pending;
 use crate::events::Events;
 use crate::log_storage::LogCounts;
 use crate::state_machine::StateMachine;
+use crate::state_machine::views::Consistency;
 use crate::state_machine::{Reads, Writes};
 
 /// The handle of a running node. An application writes and reads through it. It is cheap to clone, `Send` and `Sync`.

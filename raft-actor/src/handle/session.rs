@@ -15,7 +15,7 @@ use super::WriteError;
 use super::queue::Queue;
 use super::raft_handle::RaftHandle;
 use crate::callers::slots::Pending;
-use crate::remote::Sequence;
+use crate::state_machine::command::Sequence;
 use crate::state_machine::command::{self, Once};
 use crate::state_machine::sessions::ANSWERS_MAX;
 use crate::state_machine::{StateMachine, Writes};

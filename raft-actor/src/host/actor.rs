@@ -11,16 +11,17 @@ use raft_actor_core::{GroupId, NodeId};
 use tokio::sync::watch;
 
 use super::connect::ReadyTransport;
-use super::disk_check::DiskCheck;
 use super::groups::Groups;
 use super::inbound::HostInbound;
 use super::life_signs::LifeSigns;
 use super::threads::{JOIN_MAX, OwnThreads};
 use crate::clock::Clock;
+use crate::handle::disk_check::DiskCheck;
 use crate::handle::{HostControl, StopReason};
 use crate::log_storage::{CloseLog, ForgetLogClient, LogCounters, LogOrders, LogReader, LogStorageActor};
-use crate::node::{Alarm, GroupStopped, MembersChanged, RaftNode, StopNode, Timer, Turns};
+use crate::node::{Alarm, GroupStopped, MembersChanged, RaftNode, StopNode, Timer};
 use crate::observer::Observer;
+use crate::scheduler::Turns;
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::transport::{AddressRule, Outbound};
 

@@ -24,7 +24,8 @@ use crate::busy_poll::busy_poll;
 use crate::clock::Clock;
 use crate::collect::collect;
 use crate::log_storage::{LogShare, LogStorage, LogStorageActor};
-use crate::node::{MembersChanged, Timer, Turns};
+use crate::node::{MembersChanged, Timer};
+use crate::scheduler::Turns;
 use crate::tasks::spawn;
 use crate::transport::Hello;
 

@@ -7,10 +7,11 @@ use std::sync::{Arc, Mutex};
 
 use actix::WeakRecipient;
 use actix::prelude::*;
-use raft_actor_core::{GroupId, LogPosition, Raft, Start, Upkeep};
+use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, Start, Upkeep};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostHold, RunningGroup};
+use super::conflicts::Conflicts;
 use super::member_options::MemberConfig;
 use super::open::Home;
 use super::outlet::GroupOutbound;
@@ -19,7 +20,8 @@ use super::start_group::Lifetime;
 use super::threads::on_a_thread;
 use crate::events::EventFeed;
 use crate::handle::{
-    ClientQueue, HandleParts, HostControl, NodeFace, Queue, RaftHandle, SessionNames, Status, StopReason, Subscriptions,
+    ClientQueue, Conflict, ConflictReport, HandleParts, HostControl, NodeFace, Queue, RaftHandle, SessionNames, Status,
+    StopReason, Subscriptions,
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogClient};
@@ -102,7 +104,7 @@ impl HostActor {
             waiting_for: Box::new(move || inbound.upgrade()?.gate.waiting_for_now()),
             joining: Box::new(joining),
             labels: Box::new(labels),
-            conflicts: Arc::clone(&self.inbound.conflicts),
+            conflicts: Arc::clone(&self.inbound.conflicts) as _,
             status: started.status,
             stopped: has_stopped,
             log: Arc::clone(&self.resources.log.counters),
@@ -309,6 +311,20 @@ fn start_machine(new: Box<dyn FnOnce() -> StateMachineActor + Send>, arbiter: Op
         query: addr.clone().recipient(),
         take_snapshot: addr.clone().recipient(),
         restore: addr.recipient(),
+    }
+}
+
+impl ConflictReport for Conflicts {
+    fn list(&self) -> Vec<Conflict> {
+        Self::list(self)
+    }
+
+    fn is_in_wrong_cluster(&self, members: &[NodeId], has_leader: bool) -> bool {
+        Self::is_in_wrong_cluster(self, members, has_leader)
+    }
+
+    fn members_met(&self) -> Vec<NodeId> {
+        Self::members_met(self)
     }
 }
 

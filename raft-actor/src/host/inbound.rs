@@ -17,8 +17,9 @@ use super::pulse::{LostAgain, PulseReceived};
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope, ForwardError};
 use crate::handle::{JoiningNode, StopReason};
-use crate::node::{PeerHungUp, PeerMoved, PeerUnreachable, RaftNode, Received, RemoteClientRequest};
+use crate::node::{PeerHungUp, PeerMoved, RaftNode, Received, RemoteClientRequest};
 use crate::registry::Registry;
+use crate::replication::PeerUnreachable;
 use crate::transport::{ClientRequest, Credentials, Credit, Hello, Inbound, Refusal};
 
 /// Minimum time between two log messages of the same kind that unidentified connections can cause.

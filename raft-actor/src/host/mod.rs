@@ -17,14 +17,12 @@
 //! | `labels` | the labels of this host and of the others |
 //! | `newcomers` | the hosts that wait to be added to a group |
 //! | `life_signs`, `pulse` | tell quiescent groups whether the hosts of their leaders are alive |
-//! | `disk_check` | checks whether the disk responds |
 
 mod actor;
 mod assemble;
 mod builder;
 mod conflicts;
 mod connect;
-mod disk_check;
 mod gate;
 mod given_up;
 mod group;
@@ -47,10 +45,10 @@ mod start_error;
 mod start_group;
 mod threads;
 
+pub use crate::handle::disk_check::DiskCheckError;
 pub use builder::HostBuilder;
+#[cfg(test)]
 pub(crate) use conflicts::Conflicts;
-pub(crate) use disk_check::DiskCheck;
-pub use disk_check::DiskCheckError;
 pub use group_error::GroupError;
 pub use group_options::GroupOptions;
 pub(crate) use member_options::{MemberOptions, member_option_setters};

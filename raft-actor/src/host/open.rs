@@ -13,9 +13,9 @@ use rand::{RngExt, SeedableRng};
 
 use super::StartError;
 use super::builder::{HostBuilder, LogPlace};
-use super::disk_check::DiskCheck;
 use super::gate::incarnation;
 use crate::collect::collect;
+use crate::handle::disk_check::DiskCheck;
 use crate::log_storage::directory::Origin;
 use crate::log_storage::disk::Disk;
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, MemoryLog, RecoveredGroup, Wal, WalOptions};

@@ -12,7 +12,7 @@ use raft_actor_core::{GroupId, HardState, LogWrite, Time, WriteSeq};
 use super::{GroupWrite, LogCounters, LogCounts, LogError, LogStorage};
 use crate::busy_poll::Yielder;
 use crate::clock::{Clock, Work};
-use crate::node::Turns;
+use crate::scheduler::{Flush, Persisted, Turns};
 
 mod room;
 
@@ -35,13 +35,6 @@ pub(crate) struct Persist {
     pub(crate) seq: WriteSeq,
     pub(crate) hard_state: Option<HardState>,
     pub(crate) log: Option<LogWrite>,
-}
-
-/// Tells a node that all writes it has ordered, up to number `seq`, are durable.
-#[derive(Debug, Clone, Copy, Message)]
-#[rtype(result = "()")]
-pub(crate) struct Persisted {
-    pub(crate) seq: WriteSeq,
 }
 
 /// Tells a node that the log has failed or that its actor has ended. The content of the disk is unknown until the log
@@ -90,11 +83,6 @@ pub(crate) struct CloseLog;
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct MakeRoom;
-
-/// Asks the log to perform all writes that the nodes have queued.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(crate) struct Flush;
 
 /// Data that a host's log shares with the nodes, which may run on other threads. Clones refer to the same data.
 #[derive(Clone, Default)]

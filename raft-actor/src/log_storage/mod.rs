@@ -29,8 +29,8 @@ pub mod sim_disk;
 mod wal;
 
 pub(crate) use actor::{
-    CloseLog, Flush, ForgetLogClient, LogClient, LogOrders, LogShare, LogStorageActor, MakeRoom, Persist, Persisted,
-    RoomNews, StorageFailed, Usage, WithLog,
+    CloseLog, ForgetLogClient, LogClient, LogOrders, LogShare, LogStorageActor, MakeRoom, Persist, RoomNews,
+    StorageFailed, Usage, WithLog,
 };
 pub(crate) use cache::LogCache;
 pub(crate) use counts::LogCounters;

@@ -3,7 +3,8 @@
 use actix::prelude::*;
 use raft_actor_core::Input;
 
-use super::{HostSilent, PeerHungUp, PeerMet, PeerMoved, PeerUnreachable, RaftNode};
+use super::{HostSilent, PeerHungUp, PeerMet, PeerMoved, RaftNode};
+use crate::replication::PeerUnreachable;
 
 impl Handler<PeerUnreachable> for RaftNode {
     type Result = ();

@@ -9,7 +9,6 @@ use futures_core::Stream;
 use raft_actor_core::{LogPosition, Raft, Term, Time};
 use tokio::sync::watch;
 
-use super::turns::Turn;
 use crate::callers::{Failure, Outlet, Waiting};
 use crate::envelope::Forward;
 use crate::events::EventFeed;
@@ -17,6 +16,7 @@ use crate::handle::{
     AwaitBarrier, BecameCandidate, BecameFollower, BecameLeader, CannotApply, ClientBatch, ClientQueue, NodeStopped,
     Status, StopReason, Subscriptions,
 };
+use crate::scheduler::Turn;
 
 /// The node's side of the request queue, the status and the events that it shares with its handles.
 pub(crate) struct Front {

@@ -4,12 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use actix::prelude::*;
-use raft_actor_core::{GroupId, LogIndex, MovedServer, NodeId, Round, Term};
+use raft_actor_core::{GroupId, LogIndex, MovedServer, NodeId};
 
 use crate::envelope::Envelope;
 use crate::handle::StopReason;
-use crate::log_storage::LogError;
-use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotId};
 use crate::transport::{ClientRequest, Credit, DirectoryId};
 
 /// A message for this group has arrived from another host.
@@ -29,22 +27,6 @@ pub(crate) struct RemoteClientRequest {
     /// Flow control credit. It is released when the request has been accepted, which lets the client send more.
     pub(crate) credit: Credit,
 }
-
-/// A snapshot from a leader has arrived completely. It is checked and durable. `term` and `round` are those of the
-/// transfer.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(crate) struct SnapshotReceived {
-    pub(crate) from: NodeId,
-    pub(crate) term: Term,
-    pub(crate) round: Round,
-    pub(crate) snapshot: ReceivedSnapshot,
-}
-
-/// Messages to the host with this id are being lost, or this host could not send one that the core has ordered.
-#[derive(Debug, Clone, Copy, Message)]
-#[rtype(result = "()")]
-pub(crate) struct PeerUnreachable(pub(crate) NodeId);
 
 /// The process of the host with this id has probably ended.
 #[derive(Debug, Clone, Copy, Message)]
@@ -87,21 +69,6 @@ pub(crate) struct PeerMoved(pub(crate) MovedServer);
 #[rtype(result = "()")]
 pub(crate) struct StopNode {
     pub(crate) reason: StopReason,
-}
-
-/// This member can no longer read data on its disk that a peer needs.
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub(crate) enum Unreadable {
-    /// Entries of the log cannot be read.
-    Log(LogError),
-    /// A snapshot cannot be read.
-    Snapshot {
-        /// The id of the damaged snapshot.
-        id: SnapshotId,
-        /// The error that occurred when the snapshot was read.
-        error: SnapshotError,
-    },
 }
 
 /// Tells the host that its member of a group has stopped.

@@ -19,9 +19,10 @@ use crate::callers::Failure;
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope};
 use crate::handle::{JoiningNode, StopReason};
-use crate::log_storage::{LogCache, LogOrders, Persist, Persisted, StorageFailed};
+use crate::log_storage::{LogCache, LogOrders, Persist, StorageFailed};
 use crate::observer::Observer;
-use crate::replication::{PeerStream, StreamContext};
+use crate::replication::{PeerStream, StreamContext, Unreadable};
+use crate::scheduler::{Persisted, Turns};
 use crate::state_machine::{Applied, StateMachineStopped};
 
 mod apply;
@@ -51,7 +52,6 @@ mod suspension;
 mod timer;
 mod to_leader;
 mod transfer;
-mod turns;
 mod upkeep;
 mod versions;
 
@@ -62,10 +62,9 @@ pub(crate) use front::Front;
 use log_time::LogTime;
 use membership::Changes;
 use messages::SendOut;
-pub(crate) use messages::SnapshotReceived;
 pub(crate) use messages::{
-    GroupStopped, HostSilent, MembersChanged, PeerHungUp, PeerMet, PeerMoved, PeerUnreachable, Received,
-    RemoteClientRequest, StopNode, Suffrage, Unreadable,
+    GroupStopped, HostSilent, MembersChanged, PeerHungUp, PeerMet, PeerMoved, Received, RemoteClientRequest, StopNode,
+    Suffrage,
 };
 use new_sessions::NewSessions;
 pub(crate) use parts::{Machine, NodeParts};
@@ -79,7 +78,6 @@ use suspension::Suspension;
 pub(crate) use timer::{Alarm, Timer, Wake};
 use to_leader::ToLeader;
 use transfer::Transfers;
-pub(crate) use turns::Turns;
 use versions::Versions;
 
 /// A member of a Raft group.

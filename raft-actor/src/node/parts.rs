@@ -7,13 +7,14 @@ use std::time::Duration;
 use actix::prelude::*;
 use raft_actor_core::{Raft, Upkeep};
 
-use super::{Front, GroupStopped, MembersChanged, Peers, Timer, Turns};
+use super::{Front, GroupStopped, MembersChanged, Peers, Timer};
 use crate::clock::Clock;
 use crate::handle::JoiningNode;
 use crate::latency::Histogram;
 use crate::log_storage::LogOrders;
 use crate::observer::Observer;
 use crate::replication::StreamContext;
+use crate::scheduler::Turns;
 use crate::state_machine::{Apply, ApplyHere, Query, Restore, SharedSessions, TakeSnapshot};
 
 /// The state machine's actor, without the types that the application defines.

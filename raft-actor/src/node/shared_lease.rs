@@ -1,5 +1,5 @@
 //! Publishes the lease that the core holds, so that callers can read from a view on their own threads. The documentation
-//! of [`views`](crate::views) explains why that is safe.
+//! of [`views`](crate::state_machine::views) explains why that is safe.
 
 use super::RaftNode;
 

@@ -1,7 +1,7 @@
 //! Transfers of snapshots from one server's disk to another's.
 //!
 //! The node passes chunks and replies to the actors that send and receive snapshots. The core only learns of complete
-//! snapshots ([`SnapshotReceived`](super::SnapshotReceived)).
+//! snapshots ([`SnapshotReceived`](crate::replication::SnapshotReceived)).
 
 use std::collections::BTreeSet;
 

@@ -7,10 +7,10 @@ use litemap::LiteMap;
 use raft_actor_core::{Input, InstallSnapshot, LogIndex, LogPosition, Message as RaftMessage, Time};
 use tokio::sync::oneshot;
 
+use super::RaftNode;
 use super::room::Space;
-use super::{RaftNode, SnapshotReceived};
 use crate::handle::{AskForSnapshot, AskForSnapshotFile, StopReason, TakeSnapshotError};
-use crate::replication::beside;
+use crate::replication::{SnapshotReceived, beside};
 use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotFile, SnapshotId, SnapshotStore};
 use crate::state_machine::{Restore, SnapshotNews, TakeSnapshot};
 use crate::tasks::blocking;

@@ -8,8 +8,8 @@ use raft_actor_core::{Input, LogIndex, NodeId, Role, Term, Time};
 
 use super::RaftNode;
 use crate::callers::CANNOT_APPLY_ADVICE as ADVICE;
-use crate::events::{EventKind, ListenFromStatus};
-use crate::handle::{BecameCandidate, BecameFollower, BecameLeader, CannotApply};
+use crate::events::EventKind;
+use crate::handle::{BecameCandidate, BecameFollower, BecameLeader, CannotApply, ListenFromStatus};
 
 /// Minimum interval between two updates of a busy node's status.
 const STATUS_EVERY: Duration = Duration::from_millis(10);

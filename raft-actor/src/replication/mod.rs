@@ -23,8 +23,7 @@ use raft_actor_core::{AppendEntries, Entries, GroupId, Message as RaftMessage, N
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope};
 use crate::log_storage::{LogCache, LogError, LogReader};
-use crate::node::{PeerUnreachable, Unreadable};
-use crate::state_machine::snapshots::SnapshotStore;
+use crate::state_machine::snapshots::{SnapshotError, SnapshotId, SnapshotStore};
 use crate::tasks::blocking;
 use crate::transport::Outbound;
 
@@ -34,7 +33,7 @@ mod sender;
 mod window;
 
 pub(crate) use disk_work::beside;
-pub(crate) use receiver::SnapshotReception;
+pub(crate) use receiver::{SnapshotReceived, SnapshotReception};
 pub(crate) use sender::SnapshotSending;
 pub(crate) use window::SnapshotPace;
 
@@ -42,6 +41,26 @@ pub(crate) use window::SnapshotPace;
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct Replicate(pub(crate) ReplicationOrder);
+
+/// Messages to the host with this id are being lost, or this host could not send one that the core has ordered.
+#[derive(Debug, Clone, Copy, Message)]
+#[rtype(result = "()")]
+pub(crate) struct PeerUnreachable(pub(crate) NodeId);
+
+/// This member can no longer read data on its disk that a peer needs.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) enum Unreadable {
+    /// Entries of the log cannot be read.
+    Log(LogError),
+    /// A snapshot cannot be read.
+    Snapshot {
+        /// The id of the damaged snapshot.
+        id: SnapshotId,
+        /// The error that occurred when the snapshot was read.
+        error: SnapshotError,
+    },
+}
 
 /// What a replication stream gets from its node. All streams of a group share the same values.
 #[derive(Clone)]

@@ -10,7 +10,6 @@ use super::StreamContext;
 use super::disk_work::beside;
 use super::sender::Cease;
 use crate::envelope::{Body, Envelope, SnapshotChunk, SnapshotOutcome, SnapshotReply};
-use crate::node::SnapshotReceived;
 use crate::state_machine::snapshots::{PartialSnapshot, ReceivedSnapshot, SnapshotError, SnapshotId, SnapshotStore};
 use crate::transport::Credit;
 
@@ -23,6 +22,17 @@ pub(super) struct Arrived {
     /// The chunk's share of the transport's flow control. Dropped once the chunk is written, which lets the sender
     /// continue.
     credit: Credit,
+}
+
+/// A snapshot from a leader has arrived completely. It is checked and durable. `term` and `round` are those of the
+/// transfer.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct SnapshotReceived {
+    pub(crate) from: NodeId,
+    pub(crate) term: Term,
+    pub(crate) round: Round,
+    pub(crate) snapshot: ReceivedSnapshot,
 }
 
 /// Receives the snapshots of a group. Dropping it stops the receiver.

@@ -4,11 +4,10 @@ use actix::prelude::*;
 use bytes::Bytes;
 use raft_actor_core::{NodeId, SnapshotOrder, Time};
 
-use super::StreamContext;
 use super::disk_work::beside;
 use super::window::Window;
+use super::{StreamContext, Unreadable};
 use crate::envelope::{Body, Envelope, SnapshotChunk, SnapshotOutcome, SnapshotReply};
-use crate::node::Unreadable;
 use crate::state_machine::snapshots::{SnapshotError, SnapshotFile};
 
 /// The peer has replied to a chunk.

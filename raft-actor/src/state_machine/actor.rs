@@ -17,7 +17,7 @@ use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use crate::callers::{Answers, Failure, StopReason};
 use crate::clock::{Clock, Work};
 use crate::latency::Histogram;
-use crate::views::Views;
+use crate::state_machine::views::Views;
 
 /// Applies committed entries and answers the callers that wait for them.
 #[derive(Message)]

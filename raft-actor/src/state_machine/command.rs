@@ -40,6 +40,21 @@ const MAY_OPEN: u8 = 1;
 /// Flag: no command follows. The client only extends its session.
 const KEEP_ALIVE: u8 = 2;
 
+/// Identifies a command of a session (dissertation 6.3).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Sequence<'a> {
+    /// The name of the client: 1 to 128 bytes. No other client may use it.
+    pub client: &'a str,
+    /// The number of the command. The client counts its commands from 1.
+    pub sequence: u64,
+    /// The client needs no more answers to commands up to this sequence number, so the cluster may forget them. Always
+    /// less than `sequence`.
+    pub acknowledged: u64,
+    /// Whether the cluster may not know the client yet, because none of its commands has been answered. If it is
+    /// `false` and the cluster does not know the client, the session has expired and the command fails.
+    pub may_open: bool,
+}
+
 /// What a client sends with a command so that it is applied only once (§8, dissertation 6.3).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Once<'a> {

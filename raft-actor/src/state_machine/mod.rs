@@ -25,6 +25,7 @@ pub(crate) mod sessions;
 mod snapshot;
 pub(crate) mod snapshots;
 mod view;
+pub(crate) mod views;
 
 #[cfg(test)]
 mod tests;

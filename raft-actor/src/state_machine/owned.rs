@@ -19,7 +19,7 @@ use crate::callers::{Answers, Failure, StopReason};
 use crate::clock::Clock;
 use crate::encoding::{BatchDecoder, decode, encode_answer, to_remember};
 use crate::latency::Histogram;
-use crate::views::{Publisher, Views};
+use crate::state_machine::views::{Publisher, Views};
 
 /// How long the state machine may take for the entries of one [`Apply`] before a warning is logged.
 const SLOW: Duration = Duration::from_secs(1);

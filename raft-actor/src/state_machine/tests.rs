@@ -19,8 +19,8 @@ use super::*;
 use crate::clock::Clock;
 use crate::encoding::{decode, encode_to_bytes};
 use crate::envelope::{Forward, ForwardKind};
-use crate::handle::queue::Consistency;
 use crate::handle::{ClientQueue, Queue, QueueLimits, ReadError, StopReason, WriteError};
+use crate::state_machine::views::Consistency;
 
 const SECOND: Duration = Duration::from_secs(1);
 

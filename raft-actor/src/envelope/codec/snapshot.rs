@@ -5,8 +5,8 @@ use raft_actor_core::{Round, Term};
 use serde::{Deserialize, Serialize};
 
 use super::DecodeError;
+use crate::envelope::SnapshotId;
 use crate::envelope::{SnapshotChunk, SnapshotReply};
-use crate::state_machine::SnapshotId;
 
 /// [`SnapshotChunk`] without its bytes, which are the payload.
 #[derive(Debug, Serialize, Deserialize)]

@@ -7,9 +7,9 @@ use super::support::*;
 use crate::callers::{Failure, Waiting};
 use crate::encoding::encode_to_bytes;
 use crate::envelope::{Forward, ForwardError, ForwardKind, ForwardReply};
-use crate::handle::queue::Consistency;
 use crate::handle::{ReadError, WriteError};
 use crate::state_machine::command::{Once, begin_once, plain};
+use crate::state_machine::views::Consistency;
 
 const NOT_LEADER: ForwardError = ForwardError::NotLeader { leader: None };
 

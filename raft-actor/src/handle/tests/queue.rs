@@ -12,9 +12,10 @@ use crate::callers::Failure;
 use crate::clock::Clock;
 use crate::encoding::decode;
 use crate::envelope::{Forward, ForwardError, ForwardKind};
-use crate::handle::queue::{Consistency, Queue};
+use crate::handle::queue::Queue;
 use crate::handle::{QueueLimits, ReadError, WriteError};
 use crate::state_machine::command::plain;
+use crate::state_machine::views::Consistency;
 use crate::{ApplyContext, StateMachine};
 
 #[test]

@@ -11,7 +11,8 @@ use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, Membership,
 use tokio::sync::{Semaphore, watch};
 
 use super::support::*;
-use crate::events::{EventFeed, ListenFromStatus};
+use crate::events::EventFeed;
+use crate::handle::ListenFromStatus;
 use crate::handle::gateway::{QueuedRead, QueuedWrite};
 use crate::handle::{
     AskForSnapshot, AskForSnapshotFile, AwaitBarrier, ChangeMembership, ClientQueue, Gateway, HandleParts, HostControl,

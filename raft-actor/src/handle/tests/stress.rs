@@ -13,8 +13,9 @@ use rand::{RngExt, SeedableRng};
 use super::support::*;
 use crate::callers::permits::Amount;
 use crate::callers::{Answers, Failure, Waiting};
-use crate::handle::queue::{AnyQueue, Consistency};
+use crate::handle::queue::AnyQueue;
 use crate::handle::{ClientQueue, QueueLimits};
+use crate::state_machine::views::Consistency;
 
 const CLIENTS: u64 = 4;
 const ROUNDS: u64 = 150;

@@ -11,9 +11,10 @@ use serde::{Deserialize, Serialize};
 use super::support::*;
 use crate::callers::Failure;
 use crate::clock::Clock;
-use crate::handle::queue::{Consistency, Queue};
+use crate::handle::queue::Queue;
 use crate::handle::{QueueLimits, ReadError, WriteError};
 use crate::state_machine::Reads;
+use crate::state_machine::views::Consistency;
 use crate::{ApplyContext, StateMachine};
 
 #[test]

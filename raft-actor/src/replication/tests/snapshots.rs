@@ -12,9 +12,7 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 use crate::envelope::{SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::log_storage::sim_disk::SimDisk;
-use crate::node::SnapshotReceived;
-use crate::state_machine::SnapshotId;
-use crate::state_machine::snapshots::{SnapshotError, SnapshotFile};
+use crate::state_machine::snapshots::SnapshotFile;
 use crate::transport::Credit;
 
 mod rot;

@@ -3,24 +3,21 @@
 //! Such a state machine stores the effects of a batch of commands in one transaction with the [`records`] that the
 //! framework needs after a restart.
 
-use std::fmt;
 use std::io;
 use std::ops::DerefMut;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_actor_core::{GroupId, LogIndex, LogPosition, SnapshotMeta};
+use raft_actor_core::{LogIndex, LogPosition, SnapshotMeta};
 
 use super::owned::panic_message;
 use super::sessions::Sessions;
 
-mod error;
 mod records;
 #[cfg(test)]
 mod tests;
 
-pub use error::MachineError;
+pub use crate::machine_errors::on_disk::{MachineError, Owner};
 pub(crate) use records::Stored;
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
@@ -194,21 +191,6 @@ impl Records {
     /// messages; it need not be stored.
     pub fn through(&self) -> LogIndex {
         self.through
-    }
-}
-
-/// The cluster and the group whose state a state machine holds.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Owner {
-    /// The name of the cluster.
-    pub cluster: Arc<str>,
-    /// The group in that cluster.
-    pub group: GroupId,
-}
-
-impl fmt::Display for Owner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "group {} of the cluster {:?}", self.group, self.cluster)
     }
 }
 

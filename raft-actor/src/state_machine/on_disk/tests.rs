@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use raft_actor_core::{Configuration, Term};
+use raft_actor_core::{Configuration, GroupId, Term};
 
 use super::super::command::{CLIENT_BYTES_MAX, Once, Stamp};
 use super::super::sessions::Seen;

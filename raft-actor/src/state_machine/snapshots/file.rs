@@ -8,10 +8,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_actor_core::{GroupId, SnapshotMeta};
 
-use super::error::{SnapshotError, io_error};
 use super::format::{Block, Flaw, Parser, VERSION, VERSION_AT};
 use super::id::SnapshotId;
 use crate::log_storage::disk::{Disk, DiskFile};
+use crate::machine_errors::snapshot::{SnapshotError, io_error};
 
 /// Advice for a snapshot that is found damaged when it is opened.
 const ADVICE: &str = "Move the file away and start again: what the log still holds is then applied anew. If the log \

@@ -1,18 +1,8 @@
-//! The identity and the file names of snapshots.
+//! The file names of snapshots.
 
 use raft_actor_core::{LogIndex, LogPosition, Term};
-use serde::{Deserialize, Serialize};
 
-/// Identifies one snapshot file. Two servers may write different bytes for a snapshot of the same entries.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct SnapshotId {
-    /// The last entry that the snapshot covers.
-    pub position: LogPosition,
-    /// Size of the complete snapshot file, in bytes.
-    pub size_bytes: u64,
-    /// CRC-32 of the file up to its last block.
-    pub checksum: u32,
-}
+pub use crate::envelope::SnapshotId;
 
 /// The meaning of a file name in the snapshot directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

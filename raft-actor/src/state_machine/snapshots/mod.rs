@@ -19,7 +19,6 @@
 //! | `id` | file names |
 //! | `survey` | which snapshots there are, for a node that does not run |
 
-mod error;
 mod file;
 mod format;
 mod growing;
@@ -32,7 +31,7 @@ mod survey;
 #[cfg(test)]
 mod tests;
 
-pub use error::SnapshotError;
+pub use crate::machine_errors::snapshot::SnapshotError;
 pub(crate) use file::SnapshotFile;
 pub(crate) use format::{VERSION as SNAPSHOT_FORMAT, format_for};
 pub(crate) use growing::GrowingSnapshot;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use raft_actor_core::SnapshotMeta;
 
 use super::SnapshotError;
-use super::error::{io_error, remove_useless};
 use super::file::verify;
 use super::format::{Block, Flaw, Parser};
 use super::id::SnapshotId;
 use super::store::Shared;
 use crate::log_storage::disk::{DiskFile, GradualSync};
+use crate::machine_errors::snapshot::{io_error, remove_useless};
 
 /// The snapshots that a store receives. At most one is being received. Complete ones wait until they are adopted or
 /// dropped.

@@ -9,7 +9,6 @@ use actix::WeakRecipient;
 use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::SnapshotError;
-use super::error::{io_error, remove_useless};
 use super::file::SnapshotFile;
 use super::format::Writer;
 #[cfg(test)]
@@ -20,6 +19,7 @@ use super::memory_disk::MemoryDisk;
 use super::partial::{PartialSnapshot, ReceivedSnapshot, Receptions, receive};
 use crate::log_storage::MakeRoom;
 use crate::log_storage::disk::{Disk, DiskFile};
+use crate::machine_errors::snapshot::{io_error, remove_useless};
 
 /// Keeps the newest snapshot of a group, writes newer ones, and receives those of other members. Clones refer to the
 /// same store, and any thread may use it.

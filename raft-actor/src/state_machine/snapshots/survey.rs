@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::SnapshotError;
-use super::error::io_error;
 use super::file::SnapshotFile;
 use super::id::{FileName, SnapshotId};
 use crate::log_storage::disk::Disk;
+use crate::machine_errors::snapshot::io_error;
 
 /// A snapshot file that was completed, so has its final name. It may have been damaged since.
 #[derive(Debug)]

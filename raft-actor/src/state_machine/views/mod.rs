@@ -37,7 +37,6 @@ use tokio::sync::watch;
 
 use crate::callers::slots::Outcome;
 use crate::clock::Clock;
-use crate::handle::queue::Consistency;
 use crate::state_machine::{Reads, StateMachine, View, ask};
 
 mod lease;
@@ -48,6 +47,15 @@ mod tests;
 
 pub(crate) use lease::SharedLease;
 pub(crate) use publisher::Publisher;
+
+/// The kinds of reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Consistency {
+    Linearizable,
+    /// Like linearizable reads, but the leader may rely on its lease, if it has one, instead of asking a majority.
+    Lease,
+    Local,
+}
 
 /// The latest view of a group's state machine, and what callers need to read from it.
 pub(crate) struct Views<S: StateMachine> {

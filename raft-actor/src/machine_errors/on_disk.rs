@@ -1,10 +1,24 @@
 //! Errors of state machines on disk.
 
-use std::io;
+use std::sync::Arc;
+use std::{fmt, io};
 
-use raft_actor_core::LogIndex;
+use raft_actor_core::{GroupId, LogIndex};
 
-use super::Owner;
+/// The cluster and the group whose state a state machine holds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Owner {
+    /// The name of the cluster.
+    pub cluster: Arc<str>,
+    /// The group in that cluster.
+    pub group: GroupId,
+}
+
+impl fmt::Display for Owner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "group {} of the cluster {:?}", self.group, self.cluster)
+    }
+}
 
 /// Why a state machine cannot start or continue. The message says what to do.
 #[derive(Debug, thiserror::Error)]

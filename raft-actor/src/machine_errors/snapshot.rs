@@ -92,13 +92,13 @@ impl SnapshotError {
 }
 
 /// Converts an error of the operating system. Adds what was attempted with which file.
-pub(super) fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> SnapshotError {
+pub(crate) fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> SnapshotError {
     let path = path.to_owned();
     move |source| SnapshotError::Io { action, path, source }
 }
 
 /// Removes a file that is not needed any more. If that fails, the next start removes it.
-pub(super) fn remove_useless(disk: &dyn Disk, path: &Path) {
+pub(crate) fn remove_useless(disk: &dyn Disk, path: &Path) {
     if let Err(error) = disk.remove(path) {
         tracing::debug!(path = %path.display(), %error, "a file that nobody needs stays until the next start");
     }

@@ -10,9 +10,8 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 
-use actix::prelude::Recipient;
-
-use crate::log_storage::{Flush, Persisted};
+use actix::prelude::{Message, Recipient};
+use raft_actor_core::WriteSeq;
 
 /// Number of groups woken per round. The memory that the groups of six rounds touch fits into 1 MiB of cache.
 const BEGIN_TOGETHER: usize = 8;
@@ -20,6 +19,18 @@ const BEGIN_TOGETHER: usize = 8;
 /// Maximum number of rounds for which the log waits for more writes before it syncs. A sync takes as much processor
 /// time as a handful of writes, so the groups that are about to write should share it.
 const ROUNDS_BEFORE_SYNC: usize = 4;
+
+/// Asks the log to perform all writes that the nodes have queued.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub(crate) struct Flush;
+
+/// Tells a node that all writes it has ordered, up to number `seq`, are durable.
+#[derive(Debug, Clone, Copy, Message)]
+#[rtype(result = "()")]
+pub(crate) struct Persisted {
+    pub(crate) seq: WriteSeq,
+}
 
 /// The queue in which the groups of a host wait until they are woken, a few at a time. Clones share one queue.
 #[derive(Clone, Default)]
@@ -209,8 +220,7 @@ mod tests {
     use std::pin::pin;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use actix::prelude::{Actor, Addr, Handler, Message, MessageResult};
-    use raft_actor_core::WriteSeq;
+    use actix::prelude::{Actor, Addr, Handler, MessageResult};
 
     use super::*;
 

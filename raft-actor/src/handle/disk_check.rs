@@ -51,7 +51,7 @@ struct Shared {
 }
 
 impl DiskCheck {
-    pub(super) fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> Self {
+    pub(crate) fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> Self {
         let (path, outcome) = (data_dir.join(FILE_NAME), watch::Sender::new(None));
         Self { shared: Arc::new(Shared { disk, path, is_running: AtomicBool::new(false), outcome }) }
     }
