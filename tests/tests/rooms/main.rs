@@ -74,6 +74,34 @@ fn the_framework_does_not_depend_on_its_transports() {
     assert!(!dependencies.contains(&"raft-transport".to_owned()), "raft-transport depends on raft-actor, never back");
 }
 
+/// The modules of the framework, from the bottom to the top.
+const MODULE_ORDER: &str = "collect tasks latency clock registry observer busy_poll encoding scheduler events envelope \
+    transport log_storage machine_errors callers state_machine recovery backup handle replication node host remote \
+    local_cluster web";
+
+/// A module uses only those before it, so there is no cycle. Only the last one may use the crate's re-exports.
+#[test]
+fn modules_use_only_lower_modules() {
+    let order: Vec<&str> = MODULE_ORDER.split_whitespace().collect();
+    let rank = |text: &str| {
+        let name = text.split(|c: char| !c.is_alphanumeric() && c != '_').next();
+        order.iter().position(|module| Some(*module) == name)
+    };
+    let mut found = Vec::new();
+    for source in sources("raft-actor/src").iter().filter(|source| !source.is_test()) {
+        let Some(path) = source.path.strip_prefix("raft-actor/src/").filter(|path| *path != "lib.rs") else { continue };
+        let own = rank(path).unwrap_or_else(|| panic!("add the module of {path} to MODULE_ORDER"));
+        for (number, line) in source.product_code() {
+            // A macro's `$crate::` is resolved where the macro is used.
+            let line = line.replace("$crate::", "");
+            if line.split("crate::").skip(1).any(|used| rank(used).unwrap_or(order.len() - 1) > own) {
+                found.push(format!("{}:{number}: {}", source.path, line.trim()));
+            }
+        }
+    }
+    none(found, "move the shared item down to the lower of the two modules");
+}
+
 /// The files that may have thread-local state: a buffer that is empty between uses, and whether the thread polls for
 /// work.
 const OF_A_THREAD: [&str; 2] = ["raft-actor/src/encoding.rs", "raft-actor/src/busy_poll.rs"];

@@ -13,13 +13,15 @@ pub(crate) struct Source {
 
 impl Source {
     /// Returns the lines of product code with their numbers. Comments are removed, and the code ends before the
-    /// `#[cfg(test)]` of a test module.
+    /// `#[cfg(test)]` of an inline test module.
     pub(crate) fn product_code(&self) -> impl Iterator<Item = (usize, &str)> {
         let lines: Vec<&str> = self.text.lines().collect();
         let end = (0..lines.len())
             .find(|&at| {
                 lines[at].trim() == "#[cfg(test)]"
-                    && lines.get(at + 1).is_some_and(|next| next.trim_start().starts_with("mod "))
+                    && lines
+                        .get(at + 1)
+                        .is_some_and(|next| next.trim_start().starts_with("mod ") && next.ends_with('{'))
             })
             .unwrap_or(lines.len());
         lines.into_iter().take(end).enumerate().map(|(at, line)| (at + 1, without_comment(line)))
