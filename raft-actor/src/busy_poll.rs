@@ -234,9 +234,9 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Turns(AtomicUsize);
+    struct WakeScheduler(AtomicUsize);
 
-    impl Wake for Turns {
+    impl Wake for WakeScheduler {
         fn wake(self: Arc<Self>) {
             self.0.fetch_add(1, Ordering::Relaxed);
         }
@@ -248,7 +248,7 @@ mod tests {
     }
 
     /// Polls the future once, and returns whether it wants another turn.
-    fn turn(turns: &Arc<Turns>, polling: Pin<&mut impl Future<Output = ()>>) -> bool {
+    fn turn(turns: &Arc<WakeScheduler>, polling: Pin<&mut impl Future<Output = ()>>) -> bool {
         let before = turns.0.load(Ordering::Relaxed);
         assert!(polling.poll(&mut Context::from_waker(&Waker::from(Arc::clone(turns)))).is_pending());
         turns.0.load(Ordering::Relaxed) > before
@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn a_request_keeps_the_thread_awake() {
-        let turns = Arc::<Turns>::default();
+        let turns = Arc::<WakeScheduler>::default();
         let mut polling = pin!(busy_poll(Duration::from_secs(3600)));
         assert!(!turn(&turns, polling.as_mut()), "nothing was requested yet");
         stir();
@@ -266,7 +266,7 @@ mod tests {
 
     #[test]
     fn the_thread_sleeps_if_another_one_needs_the_processor() {
-        let turns = Arc::<Turns>::default();
+        let turns = Arc::<WakeScheduler>::default();
         let mut polling = pin!(poll_with(Duration::from_secs(3600), || false));
         turn(&turns, polling.as_mut());
         stir();
@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn when_the_limit_has_passed_the_thread_sleeps_until_the_next_request() {
-        let turns = Arc::<Turns>::default();
+        let turns = Arc::<WakeScheduler>::default();
         let mut polling = pin!(busy_poll(Duration::ZERO));
         for _ in 0..3 {
             assert!(!turn(&turns, polling.as_mut()));
@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn when_it_is_dropped_the_thread_sleeps_as_before_and_another_one_can_begin() {
-        let turns = Arc::<Turns>::default();
+        let turns = Arc::<WakeScheduler>::default();
         for _ in 0..2 {
             let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
             assert!(!turn(&turns, polling.as_mut()));
@@ -299,7 +299,7 @@ mod tests {
 
     #[test]
     fn a_second_one_on_the_same_thread_has_nothing_to_do() {
-        let turns = Arc::<Turns>::default();
+        let turns = Arc::<WakeScheduler>::default();
         let (mut first, mut second) = (pin!(busy_poll(Duration::ZERO)), pin!(busy_poll(Duration::ZERO)));
         assert!(!turn(&turns, first.as_mut()));
         assert!(!turn(&turns, second.as_mut()));
@@ -309,7 +309,7 @@ mod tests {
 
     #[test]
     fn a_node_is_woken_when_the_tasks_beside_had_their_turns_or_enough_of_them_have_asked() {
-        let (turns, node) = (Arc::<Turns>::default(), Arc::<Turns>::default());
+        let (turns, node) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
         let waker = || Waker::from(Arc::clone(&node));
         let woken = || node.0.load(Ordering::Relaxed);
         wake_node(waker(), 3);
@@ -343,7 +343,7 @@ mod tests {
 
     #[test]
     fn a_thread_that_looks_for_work_wakes_its_own_tasks() {
-        let (turns, task) = (Arc::<Turns>::default(), Arc::<Turns>::default());
+        let (turns, task) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
         assert!(post().is_none(), "nobody would fetch it");
         turn(&turns, polling.as_mut());
@@ -371,7 +371,7 @@ mod tests {
     fn nothing_is_left_for_a_runtime_while_another_one_runs_on_its_thread() {
         let runtime = || runtime::Builder::new_current_thread().build().expect("a runtime");
         let (first, second) = (runtime(), runtime());
-        let (turns, node) = (Arc::<Turns>::default(), Arc::<Turns>::default());
+        let (turns, node) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
         let task = Waker::from(Arc::clone(&turns));
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
         first.block_on(async {
@@ -390,7 +390,7 @@ mod tests {
     /// A caller may block its thread until it has its answer. Then no task on that thread could wake the caller.
     #[test]
     fn only_tasks_of_the_same_runtime_are_woken_that_way() {
-        let waker = Waker::from(Arc::<Turns>::default());
+        let waker = Waker::from(Arc::<WakeScheduler>::default());
         let mut polling = pin!(busy_poll(Duration::from_secs(3600)));
         assert!(polling.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
         let post = post().expect("it looks for work");

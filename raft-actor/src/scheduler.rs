@@ -14,7 +14,7 @@ use actix::prelude::{Message, Recipient};
 use raft_actor_core::WriteSeq;
 
 /// Number of groups woken per round. The memory that the groups of six rounds touch fits into 1 MiB of cache.
-const BEGIN_TOGETHER: usize = 8;
+const WOKEN_PER_ROUND: usize = 8;
 
 /// Maximum number of rounds for which the log waits for more writes before it syncs. A sync takes as much processor
 /// time as a handful of writes, so the groups that are about to write should share it.
@@ -34,22 +34,22 @@ pub(crate) struct Persisted {
 
 /// The queue in which the groups of a host wait until they are woken, a few at a time. Clones share one queue.
 #[derive(Clone, Default)]
-pub(crate) struct Turns {
-    line: Arc<Mutex<Line>>,
+pub(crate) struct WakeScheduler {
+    queue: Arc<Mutex<WakeQueue>>,
 }
 
 #[derive(Default)]
-struct Line {
+struct WakeQueue {
     /// Nodes to be told that their writes are durable. They go first, so that requests in progress are completed before
     /// new ones begin.
-    answers: VecDeque<Answer>,
+    confirmations: VecDeque<Confirmation>,
     /// Nodes with new requests.
     waiting: VecDeque<Arc<NodeWaker>>,
     /// The log that has to be told about new writes, and the number of rounds until it is told. It is told earlier if
     /// no node waits to be woken. `None` if there are no new writes.
     log: Option<(Recipient<Flush>, usize)>,
     /// How many nodes were woken in this round.
-    begun: usize,
+    woken: usize,
     /// The waker of the task that wakes the nodes in rounds. Set while that task sleeps, because no node waits.
     asleep: Option<Waker>,
     /// Whether the task that wakes the nodes in rounds has ended. Nodes are then woken at once and never wait.
@@ -57,41 +57,41 @@ struct Line {
 }
 
 /// Tells a node that its writes are durable.
-pub(crate) type Answer = (Arc<Recipient<Persisted>>, Persisted);
+pub(crate) type Confirmation = (Arc<Recipient<Persisted>>, Persisted);
 
 /// The waker of one node. It queues the node instead of waking it if other nodes wait, or if enough were woken in this
 /// round.
 struct NodeWaker {
-    line: Weak<Mutex<Line>>,
+    queue: Weak<Mutex<WakeQueue>>,
     /// The waker of the node's task.
     task: Mutex<Option<Waker>>,
 }
 
 /// One node's access to the host's queue of nodes that wait to be woken.
-pub(crate) struct Turn {
+pub(crate) struct WakeHandle {
     node: Arc<NodeWaker>,
     /// The field `node`, converted to a [`Waker`].
     waker: Waker,
 }
 
-impl Turns {
+impl WakeScheduler {
     /// Returns a handle with which one more node can wait in this queue until it is woken.
-    pub(crate) fn turn(&self) -> Turn {
-        let node = Arc::new(NodeWaker { line: Arc::downgrade(&self.line), task: Mutex::default() });
-        Turn { waker: Waker::from(Arc::clone(&node)), node }
+    pub(crate) fn register(&self) -> WakeHandle {
+        let node = Arc::new(NodeWaker { queue: Arc::downgrade(&self.queue), task: Mutex::default() });
+        WakeHandle { waker: Waker::from(Arc::clone(&node)), node }
     }
 
     /// Tells the nodes that one sync has made their writes durable. The thread of the log calls this. It only has to
     /// wake the node thread once, instead of sending a message to each node.
-    pub(crate) fn answer(&self, answers: Vec<Answer>) {
-        let mut line = lock(&self.line);
-        if line.is_closed || (line.answers.is_empty() && answers.len() <= BEGIN_TOGETHER) {
+    pub(crate) fn confirm(&self, confirmations: Vec<Confirmation>) {
+        let mut queue = lock(&self.queue);
+        if queue.is_closed || (queue.confirmations.is_empty() && confirmations.len() <= WOKEN_PER_ROUND) {
             // Send under the lock, as `next_round` does, so that a node learns of its writes in their order.
-            return answers.into_iter().for_each(tell);
+            return confirmations.into_iter().for_each(send_confirmation);
         }
-        line.answers.extend(answers);
-        let asleep = line.asleep.take();
-        drop(line);
+        queue.confirmations.extend(confirmations);
+        let asleep = queue.asleep.take();
+        drop(queue);
         if let Some(asleep) = asleep {
             asleep.wake();
         }
@@ -99,41 +99,41 @@ impl Turns {
 
     /// Tells the log that there are new writes: at once if no node waits to be woken, otherwise after a few rounds at
     /// most.
-    pub(crate) fn tell_log(&self, log: &Recipient<Flush>) {
-        let mut line = lock(&self.line);
-        if line.is_closed || line.is_empty() {
-            drop(line);
+    pub(crate) fn request_flush(&self, log: &Recipient<Flush>) {
+        let mut queue = lock(&self.queue);
+        if queue.is_closed || queue.is_empty() {
+            drop(queue);
             return log.do_send(Flush);
         }
-        line.log = Some((log.clone(), ROUNDS_BEFORE_SYNC));
+        queue.log = Some((log.clone(), ROUNDS_BEFORE_SYNC));
     }
 
     /// Wakes the queued nodes, a few at a time. Never returns.
     pub(crate) async fn run(self) {
-        let open = Open(self);
-        poll_fn(|cx| open.0.next_round(cx)).await
+        let guard = CloseOnDrop(self);
+        poll_fn(|cx| guard.0.next_round(cx)).await
     }
 
     /// Wakes the next few nodes. Then this task queues up behind them, so that they run before the next round.
     fn next_round(&self, cx: &mut Context<'_>) -> Poll<()> {
-        let mut line = lock(&self.line);
-        let told = line.answers.len().min(BEGIN_TOGETHER);
-        line.answers.drain(..told).for_each(tell);
-        let begun = line.waiting.len().min(BEGIN_TOGETHER - told);
-        line.begun = told + begun;
-        let first: Vec<Arc<NodeWaker>> = line.waiting.drain(..begun).collect();
-        let is_done = line.is_empty();
+        let mut queue = lock(&self.queue);
+        let confirmed = queue.confirmations.len().min(WOKEN_PER_ROUND);
+        queue.confirmations.drain(..confirmed).for_each(send_confirmation);
+        let woken = queue.waiting.len().min(WOKEN_PER_ROUND - confirmed);
+        queue.woken = confirmed + woken;
+        let first: Vec<Arc<NodeWaker>> = queue.waiting.drain(..woken).collect();
+        let is_done = queue.is_empty();
         if is_done {
-            line.asleep = Some(cx.waker().clone());
+            queue.asleep = Some(cx.waker().clone());
         }
-        if let Some((log, rounds)) = line.log.take() {
+        if let Some((log, rounds)) = queue.log.take() {
             match rounds.checked_sub(1) {
-                Some(rounds) if !is_done => line.log = Some((log, rounds)),
+                Some(rounds) if !is_done => queue.log = Some((log, rounds)),
                 Some(_) | None => log.do_send(Flush),
             }
         }
-        drop(line);
-        first.iter().for_each(|node| node.begin());
+        drop(queue);
+        first.iter().for_each(|node| node.wake_now());
         if !is_done {
             cx.waker().wake_by_ref();
         }
@@ -141,41 +141,41 @@ impl Turns {
     }
 }
 
-impl Line {
+impl WakeQueue {
     /// Returns whether no node waits to be woken.
     fn is_empty(&self) -> bool {
-        self.answers.is_empty() && self.waiting.is_empty()
+        self.confirmations.is_empty() && self.waiting.is_empty()
     }
 }
 
-fn tell((node, persisted): Answer) {
+fn send_confirmation((node, persisted): Confirmation) {
     node.do_send(persisted);
 }
 
-fn lock(line: &Mutex<Line>) -> MutexGuard<'_, Line> {
+fn lock(queue: &Mutex<WakeQueue>) -> MutexGuard<'_, WakeQueue> {
     // No panic can leave the queue inconsistent, so continue with a poisoned mutex.
-    line.lock().unwrap_or_else(PoisonError::into_inner)
+    queue.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A guard held by the task that wakes the queued nodes. Dropping it wakes all queued nodes, and later ones are woken
 /// at once.
-struct Open(Turns);
+struct CloseOnDrop(WakeScheduler);
 
-impl Drop for Open {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        let mut line = lock(&self.0.line);
-        line.is_closed = true;
-        std::mem::take(&mut line.answers).into_iter().for_each(tell);
-        let (waiting, log) = (std::mem::take(&mut line.waiting), line.log.take());
-        drop(line);
+        let mut queue = lock(&self.0.queue);
+        queue.is_closed = true;
+        std::mem::take(&mut queue.confirmations).into_iter().for_each(send_confirmation);
+        let (waiting, log) = (std::mem::take(&mut queue.waiting), queue.log.take());
+        drop(queue);
         if let Some((log, _)) = log {
             log.do_send(Flush);
         }
-        waiting.iter().for_each(|node| node.begin());
+        waiting.iter().for_each(|node| node.wake_now());
     }
 }
 
-impl Turn {
+impl WakeHandle {
     /// Returns a waker for the task of `cx` that may queue the task behind other nodes instead of waking it at once. It
     /// is the same waker each time.
     pub(crate) fn waker(&self, cx: &Context<'_>) -> &Waker {
@@ -189,7 +189,7 @@ impl Turn {
 }
 
 impl NodeWaker {
-    fn begin(&self) {
+    fn wake_now(&self) {
         let task = self.task.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some(task) = task {
             task.wake();
@@ -199,16 +199,16 @@ impl NodeWaker {
 
 impl Wake for NodeWaker {
     fn wake(self: Arc<Self>) {
-        let Some(line) = self.line.upgrade() else { return self.begin() };
-        let mut line = lock(&line);
-        if line.is_closed || (line.begun < BEGIN_TOGETHER && line.waiting.is_empty()) {
-            line.begun += 1;
-            drop(line);
-            return self.begin();
+        let Some(queue) = self.queue.upgrade() else { return self.wake_now() };
+        let mut queue = lock(&queue);
+        if queue.is_closed || (queue.woken < WOKEN_PER_ROUND && queue.waiting.is_empty()) {
+            queue.woken += 1;
+            drop(queue);
+            return self.wake_now();
         }
-        line.waiting.push_back(Arc::clone(&self));
-        let asleep = line.asleep.take();
-        drop(line);
+        queue.waiting.push_back(Arc::clone(&self));
+        let asleep = queue.asleep.take();
+        drop(queue);
         if let Some(asleep) = asleep {
             asleep.wake();
         }
@@ -235,10 +235,10 @@ mod tests {
     }
 
     /// Returns `count` fake nodes, each with a waker that goes through the host's queue.
-    fn nodes(turns: &Turns, count: usize) -> Vec<(Arc<Node>, Waker)> {
+    fn nodes(scheduler: &WakeScheduler, count: usize) -> Vec<(Arc<Node>, Waker)> {
         let node = |_| {
-            let (node, turn) = (Arc::<Node>::default(), turns.turn());
-            let waker = turn.waker(&Context::from_waker(&Waker::from(Arc::clone(&node)))).clone();
+            let (node, handle) = (Arc::<Node>::default(), scheduler.register());
+            let waker = handle.waker(&Context::from_waker(&Waker::from(Arc::clone(&node)))).clone();
             (node, waker)
         };
         (0..count).map(node).collect()
@@ -250,33 +250,33 @@ mod tests {
 
     #[test]
     fn a_few_nodes_are_woken_per_round_and_none_is_forgotten() {
-        let turns = Turns::default();
+        let scheduler = WakeScheduler::default();
         let host = Arc::<Node>::default();
         let host_waker = Waker::from(Arc::clone(&host));
         let mut cx = Context::from_waker(&host_waker);
-        let mut line = pin!(turns.clone().run());
-        assert!(line.as_mut().poll(&mut cx).is_pending());
-        let nodes = nodes(&turns, 2 * BEGIN_TOGETHER + 3);
-        nodes.iter().for_each(|(_, turn)| turn.wake_by_ref());
-        assert_eq!(woken(&nodes), BEGIN_TOGETHER);
+        let mut queue = pin!(scheduler.clone().run());
+        assert!(queue.as_mut().poll(&mut cx).is_pending());
+        let nodes = nodes(&scheduler, 2 * WOKEN_PER_ROUND + 3);
+        nodes.iter().for_each(|(_, handle)| handle.wake_by_ref());
+        assert_eq!(woken(&nodes), WOKEN_PER_ROUND);
         assert_eq!(host.0.load(Ordering::Relaxed), 1, "the first node that has to wait wakes the line");
-        assert!(line.as_mut().poll(&mut cx).is_pending());
-        assert_eq!(woken(&nodes), 2 * BEGIN_TOGETHER);
+        assert!(queue.as_mut().poll(&mut cx).is_pending());
+        assert_eq!(woken(&nodes), 2 * WOKEN_PER_ROUND);
         assert_eq!(host.0.load(Ordering::Relaxed), 2, "the line continues after all tasks on the thread had a turn");
-        assert!(line.as_mut().poll(&mut cx).is_pending());
+        assert!(queue.as_mut().poll(&mut cx).is_pending());
         assert_eq!(woken(&nodes), nodes.len());
         assert_eq!(host.0.load(Ordering::Relaxed), 2, "the line is empty");
     }
 
     /// A node that records what it is told.
     #[derive(Default)]
-    struct Told(Vec<u64>);
+    struct Recorder(Vec<u64>);
 
-    impl Actor for Told {
+    impl Actor for Recorder {
         type Context = actix::Context<Self>;
     }
 
-    impl Handler<Persisted> for Told {
+    impl Handler<Persisted> for Recorder {
         type Result = ();
         fn handle(&mut self, persisted: Persisted, _: &mut Self::Context) {
             self.0.push(persisted.seq.get());
@@ -285,37 +285,37 @@ mod tests {
 
     #[derive(Message)]
     #[rtype(result = "Vec<u64>")]
-    struct WhatYouWereTold;
+    struct GetConfirmed;
 
-    impl Handler<WhatYouWereTold> for Told {
-        type Result = MessageResult<WhatYouWereTold>;
-        fn handle(&mut self, _: WhatYouWereTold, _: &mut Self::Context) -> Self::Result {
+    impl Handler<GetConfirmed> for Recorder {
+        type Result = MessageResult<GetConfirmed>;
+        fn handle(&mut self, _: GetConfirmed, _: &mut Self::Context) -> Self::Result {
             MessageResult(self.0.clone())
         }
     }
 
     /// Returns what each of the nodes was told so far.
-    async fn told(nodes: &[Addr<Told>]) -> Vec<Vec<u64>> {
+    async fn told(nodes: &[Addr<Recorder>]) -> Vec<Vec<u64>> {
         let mut all = Vec::new();
         for node in nodes {
-            all.push(node.send(WhatYouWereTold).await.expect("it lives"));
+            all.push(node.send(GetConfirmed).await.expect("it lives"));
         }
         all
     }
 
     #[actix_rt::test]
     async fn a_few_at_a_time_are_told_what_a_sync_made_durable_in_the_order_of_their_writes() {
-        let turns = Turns::default();
+        let scheduler = WakeScheduler::default();
         let host = Arc::<Node>::default();
         let host_waker = Waker::from(Arc::clone(&host));
         let mut cx = Context::from_waker(&host_waker);
-        let mut line = pin!(turns.clone().run());
-        assert!(line.as_mut().poll(&mut cx).is_pending());
-        let nodes: Vec<Addr<Told>> = (0..BEGIN_TOGETHER + 1).map(|_| Told::default().start()).collect();
+        let mut queue = pin!(scheduler.clone().run());
+        assert!(queue.as_mut().poll(&mut cx).is_pending());
+        let nodes: Vec<Addr<Recorder>> = (0..WOKEN_PER_ROUND + 1).map(|_| Recorder::default().start()).collect();
         let sync = |seq, count| {
-            let answer =
-                |node: &Addr<Told>| (Arc::new(node.clone().recipient()), Persisted { seq: WriteSeq::new(seq) });
-            turns.answer(nodes[..count].iter().map(answer).collect());
+            let confirmation =
+                |node: &Addr<Recorder>| (Arc::new(node.clone().recipient()), Persisted { seq: WriteSeq::new(seq) });
+            scheduler.confirm(nodes[..count].iter().map(confirmation).collect());
         };
         sync(1, 2);
         assert_eq!(told(&nodes).await[..3], [vec![1], vec![1], vec![]], "few are told at once");
@@ -323,12 +323,12 @@ mod tests {
         sync(3, 1);
         assert_eq!(told(&nodes).await[0], [1], "a later sync does not overtake earlier ones");
         assert_eq!(host.0.load(Ordering::Relaxed), 1, "one word from the log for all of them");
-        assert!(line.as_mut().poll(&mut cx).is_pending());
+        assert!(queue.as_mut().poll(&mut cx).is_pending());
         let after_one_round = told(&nodes).await;
-        assert_eq!((&after_one_round[0], &after_one_round[BEGIN_TOGETHER]), (&vec![1, 2], &vec![]));
-        assert!(line.as_mut().poll(&mut cx).is_pending());
+        assert_eq!((&after_one_round[0], &after_one_round[WOKEN_PER_ROUND]), (&vec![1, 2], &vec![]));
+        assert!(queue.as_mut().poll(&mut cx).is_pending());
         let after_two = told(&nodes).await;
-        assert_eq!((&after_two[0], &after_two[BEGIN_TOGETHER]), (&vec![1, 2, 3], &vec![2]));
+        assert_eq!((&after_two[0], &after_two[WOKEN_PER_ROUND]), (&vec![1, 2, 3], &vec![2]));
     }
 
     /// A log that counts how often it is told of writes.
@@ -337,11 +337,11 @@ mod tests {
 
     #[derive(Message)]
     #[rtype(result = "usize")]
-    struct HowOften;
+    struct GetFlushes;
 
-    impl Handler<HowOften> for Log {
+    impl Handler<GetFlushes> for Log {
         type Result = usize;
-        fn handle(&mut self, _: HowOften, _: &mut Self::Context) -> usize {
+        fn handle(&mut self, _: GetFlushes, _: &mut Self::Context) -> usize {
             self.0
         }
     }
@@ -359,46 +359,46 @@ mod tests {
 
     #[actix_rt::test]
     async fn the_log_waits_for_those_in_line_but_for_a_few_rounds_at_most() {
-        let turns = Turns::default();
+        let scheduler = WakeScheduler::default();
         let mut cx = Context::from_waker(Waker::noop());
-        let mut line = pin!(turns.clone().run());
-        assert!(line.as_mut().poll(&mut cx).is_pending());
+        let mut queue = pin!(scheduler.clone().run());
+        assert!(queue.as_mut().poll(&mut cx).is_pending());
         let log = Log::default().start();
         let flush = log.clone().recipient();
-        let told = async || log.send(HowOften).await.expect("it lives");
-        turns.tell_log(&flush);
+        let told = async || log.send(GetFlushes).await.expect("it lives");
+        scheduler.request_flush(&flush);
         assert_eq!(told().await, 1, "the line is empty, so the log is told at once");
-        let nodes = nodes(&turns, 3 * BEGIN_TOGETHER);
-        nodes.iter().for_each(|(_, turn)| turn.wake_by_ref());
-        turns.tell_log(&flush);
-        assert!(line.as_mut().poll(&mut cx).is_pending());
+        let nodes = nodes(&scheduler, 3 * WOKEN_PER_ROUND);
+        nodes.iter().for_each(|(_, handle)| handle.wake_by_ref());
+        scheduler.request_flush(&flush);
+        assert!(queue.as_mut().poll(&mut cx).is_pending());
         assert_eq!(told().await, 1, "nodes wait");
-        assert!(line.as_mut().poll(&mut cx).is_pending());
+        assert!(queue.as_mut().poll(&mut cx).is_pending());
         assert_eq!(told().await, 2, "all have begun");
-        turns.tell_log(&flush);
+        scheduler.request_flush(&flush);
         assert_eq!(told().await, 3);
-        for (_, turn) in nodes.iter().cycle().take(BEGIN_TOGETHER * (ROUNDS_BEFORE_SYNC + 3)) {
-            turn.wake_by_ref();
+        for (_, handle) in nodes.iter().cycle().take(WOKEN_PER_ROUND * (ROUNDS_BEFORE_SYNC + 3)) {
+            handle.wake_by_ref();
         }
-        turns.tell_log(&flush);
+        scheduler.request_flush(&flush);
         for _ in 0..=ROUNDS_BEFORE_SYNC {
             assert_eq!(told().await, 3);
-            assert!(line.as_mut().poll(&mut cx).is_pending());
+            assert!(queue.as_mut().poll(&mut cx).is_pending());
         }
         assert_eq!(told().await, 4, "nodes wait, but the log has waited for long enough");
     }
 
     #[test]
     fn no_node_waits_when_the_task_that_wakes_them_has_ended() {
-        let turns = Turns::default();
-        let mut line = Box::pin(turns.clone().run());
-        assert!(line.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-        let nodes = nodes(&turns, BEGIN_TOGETHER + 2);
-        nodes.iter().for_each(|(_, turn)| turn.wake_by_ref());
-        drop(line);
+        let scheduler = WakeScheduler::default();
+        let mut queue = Box::pin(scheduler.clone().run());
+        assert!(queue.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        let nodes = nodes(&scheduler, WOKEN_PER_ROUND + 2);
+        nodes.iter().for_each(|(_, handle)| handle.wake_by_ref());
+        drop(queue);
         assert_eq!(woken(&nodes), nodes.len());
         nodes[0].1.wake_by_ref();
-        drop(turns);
+        drop(scheduler);
         nodes[1].1.wake_by_ref();
         assert_eq!(woken(&nodes), nodes.len() + 2);
     }

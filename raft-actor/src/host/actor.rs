@@ -21,7 +21,7 @@ use crate::handle::{HostControl, StopReason};
 use crate::log_storage::{CloseLog, ForgetLogClient, LogCounters, LogOrders, LogReader, LogStorageActor};
 use crate::node::{Alarm, GroupStopped, MembersChanged, RaftNode, StopNode, Timer};
 use crate::observer::Observer;
-use crate::scheduler::Turns;
+use crate::scheduler::WakeScheduler;
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::transport::{AddressRule, Outbound};
 
@@ -58,7 +58,7 @@ pub(super) struct Resources {
     pub(super) clock: Clock,
     pub(super) observer: Option<Arc<dyn Observer>>,
     pub(super) timer: Timer,
-    pub(super) turns: Turns,
+    pub(super) scheduler: WakeScheduler,
     pub(super) log: LogAccess,
     /// Whether the host runs entirely on the caller's thread, and may start no other.
     pub(super) is_on_one_thread: bool,

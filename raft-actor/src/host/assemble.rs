@@ -25,7 +25,7 @@ use crate::clock::Clock;
 use crate::collect::collect;
 use crate::log_storage::{LogShare, LogStorage, LogStorageActor};
 use crate::node::{MembersChanged, Timer};
-use crate::scheduler::Turns;
+use crate::scheduler::WakeScheduler;
 use crate::tasks::spawn;
 use crate::transport::Hello;
 
@@ -61,9 +61,9 @@ pub(super) fn assemble(
     };
     let log_is_inline = opened.storage.is_volatile() || placement.is_current_thread();
     let log_arbiter = (!log_is_inline).then(spawn_arbiter);
-    let (timer, turns) = (Timer::new(clock.clone()), Turns::default());
-    let (storage, log) = start_log(opened.storage, log_arbiter.as_ref(), clock.clone(), turns.clone());
-    let tasks = [spawn(timer.clone().run()), spawn(turns.clone().run())];
+    let (timer, scheduler) = (Timer::new(clock.clone()), WakeScheduler::default());
+    let (storage, log) = start_log(opened.storage, log_arbiter.as_ref(), clock.clone(), scheduler.clone());
+    let tasks = [spawn(timer.clone().run()), spawn(scheduler.clone().run())];
     let message_bytes_max = transport.message_bytes_max();
     let defaults = Defaults { member: builder.member, founders, message_bytes_max, seed };
     let resources = Resources {
@@ -72,7 +72,7 @@ pub(super) fn assemble(
         clock,
         observer: builder.observer,
         timer,
-        turns,
+        scheduler,
         log,
         is_on_one_thread: placement.is_current_thread(),
         machine_arbiter: machine_thread.as_ref().map(NodeThread::arbiter),
@@ -174,10 +174,10 @@ fn start_log(
     storage: Box<dyn LogStorage>,
     thread: Option<&Arbiter>,
     clock: Clock,
-    turns: Turns,
+    scheduler: WakeScheduler,
 ) -> (Addr<LogStorageActor>, LogAccess) {
     let reader = storage.reader();
-    let share = LogShare::new(turns);
+    let share = LogShare::new(scheduler);
     let counters = share.counters();
     let (actor, orders) = match thread {
         Some(arbiter) => {

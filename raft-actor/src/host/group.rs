@@ -25,8 +25,8 @@ use crate::handle::{
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogClient};
-use crate::node::{Front, Machine, NodeParts, Peers, RaftNode, StopNode};
-use crate::replication::{SnapshotPace, StreamContext};
+use crate::node::{ClientSide, Machine, NodeSetup, Peers, RaftNode, StopNode};
+use crate::replication::{SnapshotLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{Feedback, MachineParts, SharedSessions, StateMachine, StateMachineActor};
 
@@ -182,7 +182,7 @@ impl HostActor {
             let persisted = Arc::new(node.clone().recipient());
             let (failed, room) = (node.clone().recipient(), node.recipient());
             self.storage.do_send(LogClient { group, persisted, failed, room });
-            RaftNode::new(NodeParts {
+            RaftNode::new(NodeSetup {
                 raft,
                 clock,
                 observer: resources.observer.clone(),
@@ -191,7 +191,7 @@ impl HostActor {
                 machine,
                 front,
                 timer: resources.timer.clone(),
-                turns: resources.turns.clone(),
+                scheduler: resources.scheduler.clone(),
                 host: host.clone().recipient(),
                 members: host.clone().recipient(),
                 peers: Peers::new(resources.peers.clone(), gate.configured(group)),
@@ -216,11 +216,11 @@ impl HostActor {
         raft: &Raft,
         versions: (u32, u32),
         queue: ClientQueue,
-    ) -> (Front, watch::Receiver<Arc<Status>>) {
+    ) -> (ClientSide, watch::Receiver<Arc<Status>>) {
         let cluster = &self.resources.cluster;
         let status = Status::new(Arc::clone(cluster), &raft.status(), versions, self.resources.clock.now());
         let (status, status_seen) = watch::channel(Arc::new(status));
-        let front = Front {
+        let front = ClientSide {
             queue: Arc::new(queue),
             status,
             subscriptions: Subscriptions::default(),
@@ -256,7 +256,7 @@ impl HostActor {
             unreadable: node.downgrade().recipient(),
             unreachable: node.downgrade().recipient(),
             snapshots,
-            pace: SnapshotPace::of(raft.settings(), resources.snapshot_message_bytes_max),
+            snapshot_limits: SnapshotLimits::of(raft.settings(), resources.snapshot_message_bytes_max),
             clock: resources.clock.clone(),
         }
     }

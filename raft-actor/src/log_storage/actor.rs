@@ -12,7 +12,7 @@ use raft_actor_core::{GroupId, HardState, LogWrite, Time, WriteSeq};
 use super::{GroupWrite, LogCounters, LogCounts, LogError, LogStorage};
 use crate::busy_poll::Yielder;
 use crate::clock::{Clock, Work};
-use crate::scheduler::{Flush, Persisted, Turns};
+use crate::scheduler::{Flush, Persisted, WakeScheduler};
 
 mod room;
 
@@ -90,13 +90,13 @@ pub(crate) struct LogShare {
     /// Writes that the nodes have ordered and the log has not taken yet. One `Flush` makes the log take all of them.
     orders: Arc<Mutex<Vec<Persist>>>,
     /// Tells the nodes which writes are durable.
-    turns: Turns,
+    scheduler: WakeScheduler,
     counters: Arc<LogCounters>,
 }
 
 impl LogShare {
-    pub(crate) fn new(turns: Turns) -> Self {
-        Self { turns, ..Self::default() }
+    pub(crate) fn new(scheduler: WakeScheduler) -> Self {
+        Self { scheduler, ..Self::default() }
     }
 
     /// Returns the counters of the log.
@@ -160,7 +160,7 @@ impl LogOrders {
                 let is_first = orders.len() == 1;
                 drop(orders);
                 if is_first {
-                    share.turns.tell_log(flush);
+                    share.scheduler.request_flush(flush);
                 }
                 None
             }
@@ -340,7 +340,7 @@ impl LogStorageActor {
             let client = self.clients.get(&group)?;
             Some((Arc::clone(&client.persisted), Persisted { seq }))
         });
-        self.share.turns.answer(answers.collect());
+        self.share.scheduler.confirm(answers.collect());
         Ok(())
     }
 

@@ -60,7 +60,7 @@ impl ApplyFeed {
     }
 
     /// Returns whether the entries that end with `last` are the only ones that the state machine still has to apply.
-    fn is_last_word(&self, last: LogIndex) -> bool {
+    fn is_final_batch(&self, last: LogIndex) -> bool {
         self.inflight.is_empty() && !self.halted && last == self.target
     }
 
@@ -76,8 +76,8 @@ impl ApplyFeed {
 
     /// Returns the next entries for the state machine, if there are any and it is not too far behind.
     fn next(&self) -> Option<NextBatch> {
-        let room = self.inflight_bytes < APPLY_INFLIGHT_BYTES_MAX && !self.reading && !self.held;
-        (room && self.sent < self.target).then(|| NextBatch { from: self.sent.next(), through: self.target })
+        let has_capacity = self.inflight_bytes < APPLY_INFLIGHT_BYTES_MAX && !self.reading && !self.held;
+        (has_capacity && self.sent < self.target).then(|| NextBatch { from: self.sent.next(), through: self.target })
     }
 
     /// The next batch is being read from disk. The state machine gets nothing until the read has ended.
@@ -122,7 +122,7 @@ impl ApplyFeed {
     }
 
     /// The state machine has been given these entries.
-    fn handed_over(&mut self, entries: &Entries) {
+    fn record_sent(&mut self, entries: &Entries) {
         if let Some(last) = entries.last_position() {
             self.sent = last.index;
             if self.halted {
@@ -151,7 +151,7 @@ impl RaftNode {
         while let Some(next) = self.feed.next() {
             let cached = self.cache.borrow().read(next.from, next.through, APPLY_BATCH_BYTES_MAX);
             match cached {
-                Some(entries) => self.hand_over(entries),
+                Some(entries) => self.send_to_machine(entries),
                 None if self.context.reader_is_fast => {
                     let read = self.context.reader.read(self.group, next.from, next.through, APPLY_BATCH_BYTES_MAX);
                     if !self.read_to_apply(next, read, ctx) {
@@ -174,13 +174,13 @@ impl RaftNode {
             if !node.feed.expects(next) {
                 // Meanwhile, a snapshot has replaced the entries that were read.
                 node.feed_machine(ctx);
-                return node.settle(ctx);
+                return node.run_timers(ctx);
             }
             let read = result.unwrap_or(Err(LogError::Stopped));
             if node.read_to_apply(next, read, ctx) {
                 node.feed_machine(ctx);
             }
-            node.settle(ctx);
+            node.run_timers(ctx);
         });
         ctx.spawn(done);
     }
@@ -189,7 +189,7 @@ impl RaftNode {
     fn read_to_apply(&mut self, next: NextBatch, read: Result<Entries, LogError>, ctx: &mut Context<Self>) -> bool {
         match read {
             Ok(entries) if entries.first_index() == Some(next.from) => {
-                self.hand_over(entries);
+                self.send_to_machine(entries);
                 true
             }
             // The log has lost this entry: it is committed, and it was durable on this member.
@@ -205,15 +205,17 @@ impl RaftNode {
         }
     }
 
-    fn hand_over(&mut self, entries: Entries) {
+    fn send_to_machine(&mut self, entries: Entries) {
         // A state machine on this thread applies the latest entries in a direct call. It gets a backlog as messages, so
         // that other actors on the thread get their turns between two batches.
-        let is_last_word = entries.last_position().is_some_and(|last| self.feed.is_last_word(last.index));
-        self.feed.handed_over(&entries);
+        let is_final_batch = entries.last_position().is_some_and(|last| self.feed.is_final_batch(last.index));
+        self.feed.record_sent(&entries);
         self.log_time.applies(&entries);
         let apply = Apply { answers: self.requests.apply(&entries), entries };
         match &self.machine.here {
-            Some(machine) if is_last_word => self.done.applied = machine.apply_now(apply).or(self.done.applied),
+            Some(machine) if is_final_batch => {
+                self.completions.applied = machine.apply_now(apply).or(self.completions.applied)
+            }
             Some(_) | None => self.machine.apply.do_send(apply),
         }
         if self.feed.is_halted() {
@@ -270,7 +272,7 @@ mod tests {
         feed.allow(LogIndex::new(100));
         let mut handed = 0;
         while let Some(next) = feed.next() {
-            feed.handed_over(&entries(next.from.get(), 1 << 20));
+            feed.record_sent(&entries(next.from.get(), 1 << 20));
             handed += 1;
         }
         assert_eq!(handed, 8, "eight times a MiB fill the window");
@@ -282,14 +284,14 @@ mod tests {
     fn only_the_last_of_what_may_be_applied_is_applied_on_the_spot_and_nothing_before_it_is_elsewhere() {
         let mut feed = ApplyFeed::new(LogIndex::ZERO);
         feed.allow(LogIndex::new(2));
-        assert!(!feed.is_last_word(LogIndex::new(1)), "there is more");
-        assert!(feed.is_last_word(LogIndex::new(2)));
-        feed.handed_over(&entries(1, 1));
-        assert!(!feed.is_last_word(LogIndex::new(2)), "it would overtake the first");
+        assert!(!feed.is_final_batch(LogIndex::new(1)), "there is more");
+        assert!(feed.is_final_batch(LogIndex::new(2)));
+        feed.record_sent(&entries(1, 1));
+        assert!(!feed.is_final_batch(LogIndex::new(2)), "it would overtake the first");
         feed.applied(LogIndex::new(1));
-        assert!(feed.is_last_word(LogIndex::new(2)));
+        assert!(feed.is_final_batch(LogIndex::new(2)));
         feed.halt();
-        assert!(!feed.is_last_word(LogIndex::new(2)));
+        assert!(!feed.is_final_batch(LogIndex::new(2)));
     }
 
     #[test]
@@ -297,11 +299,11 @@ mod tests {
         let mut feed = ApplyFeed::new(LogIndex::ZERO);
         feed.allow(LogIndex::new(100));
         while let Some(next) = feed.next() {
-            feed.handed_over(&entries(next.from.get(), 1 << 20));
+            feed.record_sent(&entries(next.from.get(), 1 << 20));
         }
         feed.halt();
         while let Some(next) = feed.next() {
-            feed.handed_over(&entries(next.from.get(), 1 << 20));
+            feed.record_sent(&entries(next.from.get(), 1 << 20));
         }
         assert_eq!(feed.sent(), LogIndex::new(100));
     }

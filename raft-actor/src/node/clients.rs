@@ -9,7 +9,7 @@ use actix::prelude::*;
 use raft_actor_core::{Input, LogPosition, NodeId, ProposalId, ProposalOutcome, ReadId, Role, Time};
 
 use super::leader_request::LeaderRequest;
-use super::{RaftNode, SendOut};
+use super::{RaftNode, SendEnvelope};
 use crate::callers::{Failure, Outlet, Waiting};
 use crate::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
 use crate::handle::{AwaitBarrier, ClientBatch, StopReason, WriteBatch};
@@ -28,7 +28,7 @@ impl StreamHandler<ClientBatch> for RaftNode {
     fn handle(&mut self, batch: ClientBatch, ctx: &mut Context<Self>) {
         self.accept_batch(batch, ctx);
         self.status_is_stale = true;
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 
     /// Called when the queue of client requests was closed. Unless the node has closed it itself, the last handle was
@@ -47,7 +47,7 @@ impl Handler<AwaitBarrier> for RaftNode {
         if let Some(waiting) = self.front.accept_barrier(barrier) {
             self.dispatch(LeaderRequest::Read { waiting, by_lease: false }, ctx);
         }
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -92,11 +92,11 @@ impl RaftNode {
         if self.raft.hands_over_to().is_some() || self.must_wait_for_noop() {
             return self.to_leader.park(LeaderRequest::Write(batch));
         }
-        let Some(WriteBatch { mut commands, waiting }) = self.with_room_for(batch) else { return };
-        let (new_sessions, knows_all) = (&mut self.new_sessions, !self.feed.is_halted());
+        let Some(WriteBatch { mut commands, waiting }) = self.refuse_what_does_not_fit(batch) else { return };
+        let (new_sessions, is_applying) = (&mut self.new_sessions, !self.feed.is_halted());
         let now = self.clock.now();
         self.log_time.stamp(&mut commands, now, |framed, time_ms| {
-            new_sessions.judge(framed, time_ms, knows_all);
+            new_sessions.check(framed, time_ms, is_applying);
         });
         let has_tick = self.log_time.tick(&mut commands, now);
         self.proposing = Some(Proposing { waiting, has_tick, at: now });
@@ -111,7 +111,7 @@ impl RaftNode {
     /// Returns whether commands have to wait until this leader has applied the entries of its predecessors. Before
     /// that, it knows neither the log time nor all sessions. Commands that it would refuse anyway do not wait.
     fn must_wait_for_noop(&self) -> bool {
-        self.unapplied_noop.is_some() && !self.feed.is_halted() && self.refusal_for_room().is_none()
+        self.unapplied_noop.is_some() && !self.feed.is_halted() && self.disk_full_failure().is_none()
     }
 
     /// Handles the consensus core's decision to append or refuse the commands that were just proposed.
@@ -132,7 +132,7 @@ impl RaftNode {
             ProposalOutcome::Overloaded => Failure::Overloaded,
         };
         self.new_sessions.proposed(None);
-        self.log_time.not_told();
+        self.log_time.stamp_was_refused();
         waiting.fail(failure);
     }
 
@@ -151,7 +151,7 @@ impl RaftNode {
 
     /// Serves requests that another node has forwarded, or sends them back. They are never forwarded again.
     pub(super) fn forwarded_to_us(&mut self, origin: NodeId, forward: Forward, ctx: &mut Context<Self>) {
-        if !self.seen_forwards.first_time(origin, forward.id) {
+        if !self.recent_forwards.is_new(origin, forward.id) {
             // A transport may deliver a message twice. The first copy was answered, or will be. Serving the second one
             // could apply its commands twice.
             tracing::debug!(%origin, id = forward.id, "a Forward came again");
@@ -180,7 +180,7 @@ impl RaftNode {
         match forward.kind {
             ForwardKind::Membership => self.change_forwarded_to_us(origin, forward, ctx),
             ForwardKind::Transfer => self.transfer_forwarded_to_us(origin, forward, ctx),
-            ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex => self.tell_index(origin, &forward, ctx),
+            ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex => self.reply_read_index(origin, &forward, ctx),
             ForwardKind::Write | ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal => {
                 let outlet = self.outlet(origin);
                 self.accept_forward(forward, outlet, ctx);
@@ -189,7 +189,7 @@ impl RaftNode {
     }
 
     /// Tells a follower the read index for its reads.
-    fn tell_index(&mut self, origin: NodeId, forward: &Forward, ctx: &mut Context<Self>) {
+    fn reply_read_index(&mut self, origin: NodeId, forward: &Forward, ctx: &mut Context<Self>) {
         let outlet = self.outlet(origin);
         let Some(waiting) = self.front.accept_index_read(forward, self.clock.now(), outlet) else { return };
         let id = self.requests.ask_for_index(waiting);
@@ -201,7 +201,7 @@ impl RaftNode {
     fn confirm_read(&mut self, id: ReadId, by_lease: bool, ctx: &mut Context<Self>) {
         let lease = self.raft.log().configuration().lease_reads.filter(|_| by_lease).map(|reads| reads.lease());
         let input = match lease {
-            Some(lease) if self.suspension.lets_leases_hold(self.clock.suspended(), self.clock.now(), lease) => {
+            Some(lease) if self.suspension.allows_leases(self.clock.suspended(), self.clock.now(), lease) => {
                 Input::ReadByLease { id }
             }
             Some(_) | None => Input::Read { id },
@@ -222,7 +222,7 @@ impl RaftNode {
         Arc::new(move |reply| {
             let envelope = Envelope { from, to: origin, group, body: Body::ForwardReply(reply) };
             if let Some(addr) = addr.as_ref().and_then(WeakAddr::upgrade) {
-                addr.do_send(SendOut(envelope));
+                addr.do_send(SendEnvelope(envelope));
             }
         })
     }

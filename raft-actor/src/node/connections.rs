@@ -14,7 +14,7 @@ impl Handler<PeerUnreachable> for RaftNode {
         self.upkeep.lost(peer);
         self.step(Input::Unreachable(peer), ctx);
         self.peer_unreachable(peer);
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -26,7 +26,7 @@ impl Handler<PeerHungUp> for RaftNode {
         self.upkeep.lost(peer);
         self.step(Input::HungUp(peer), ctx);
         self.peer_unreachable(peer);
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -38,7 +38,7 @@ impl Handler<HostSilent> for RaftNode {
         // as long as that host is silent.
         if self.raft.rests() {
             self.step(Input::HostSilent(host), ctx);
-            self.settle(ctx);
+            self.run_timers(ctx);
         }
     }
 }
@@ -51,7 +51,7 @@ impl Handler<PeerMet> for RaftNode {
         self.versions.forget(peer);
         self.log_time.met(peer);
         self.step(Input::Met { peer, directory }, ctx);
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -60,6 +60,6 @@ impl Handler<PeerMoved> for RaftNode {
 
     fn handle(&mut self, PeerMoved(server): PeerMoved, ctx: &mut Context<Self>) {
         self.upkeep.moved(server);
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }

@@ -10,13 +10,13 @@ const REMEMBERED_MAX: usize = 256;
 
 /// The ids of the latest forwards of every sender.
 #[derive(Debug, Default)]
-pub(super) struct SeenForwards {
+pub(super) struct RecentForwards {
     of: LiteMap<NodeId, VecDeque<u64>>,
 }
 
-impl SeenForwards {
+impl RecentForwards {
     /// Remembers a forward. Returns whether it has arrived for the first time.
-    pub(super) fn first_time(&mut self, origin: NodeId, id: u64) -> bool {
+    pub(super) fn is_new(&mut self, origin: NodeId, id: u64) -> bool {
         let ids = self.of.entry(origin).or_default();
         // A copy usually follows soon after the original, so search from the end.
         if ids.iter().rev().any(|seen| *seen == id) {
@@ -36,18 +36,18 @@ mod tests {
 
     #[test]
     fn a_forward_is_new_once_for_each_origin_and_in_any_order() {
-        let mut seen = SeenForwards::default();
+        let mut seen = RecentForwards::default();
         let (a, b) = (NodeId::from(1), NodeId::from(2));
-        assert!([5, 7, 6].into_iter().all(|id| seen.first_time(a, id)));
-        assert!(!seen.first_time(a, 5));
-        assert!(!seen.first_time(a, 6));
-        assert!(seen.first_time(b, 5));
+        assert!([5, 7, 6].into_iter().all(|id| seen.is_new(a, id)));
+        assert!(!seen.is_new(a, 5));
+        assert!(!seen.is_new(a, 6));
+        assert!(seen.is_new(b, 5));
     }
 
     #[test]
     fn memory_is_bounded() {
-        let mut seen = SeenForwards::default();
-        assert!((0..10_000).all(|id| seen.first_time(NodeId::from(1), id)));
+        let mut seen = RecentForwards::default();
+        assert!((0..10_000).all(|id| seen.is_new(NodeId::from(1), id)));
         assert_eq!(seen.of.values().map(VecDeque::len).sum::<usize>(), REMEMBERED_MAX);
     }
 }

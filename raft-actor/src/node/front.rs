@@ -16,10 +16,10 @@ use crate::handle::{
     AwaitBarrier, BecameCandidate, BecameFollower, BecameLeader, CannotApply, ClientBatch, ClientQueue, NodeStopped,
     Status, StopReason, Subscriptions,
 };
-use crate::scheduler::Turn;
+use crate::scheduler::WakeHandle;
 
 /// The node's side of the request queue, the status and the events that it shares with its handles.
-pub(crate) struct Front {
+pub(crate) struct ClientSide {
     pub(crate) queue: Arc<ClientQueue>,
     pub(crate) status: watch::Sender<Arc<Status>>,
     pub(crate) subscriptions: Subscriptions,
@@ -39,7 +39,7 @@ pub(crate) struct Front {
     pub(crate) status_of: Option<(LogPosition, LogPosition)>,
 }
 
-impl Front {
+impl ClientSide {
     pub(super) fn publish_status(&mut self, raft: &Raft, now: Time) {
         let status_of = Some((raft.log().configured_at(), raft.log().base()));
         let has_same_members = std::mem::replace(&mut self.status_of, status_of) == status_of;
@@ -106,15 +106,15 @@ impl Front {
 
     /// Returns the stream of the clients' requests. It gives one batch per poll, so that other actors on the thread get
     /// their turns between two batches.
-    pub(super) fn client_batches(&self, turn: Turn) -> ClientBatches {
-        ClientBatches { queue: Arc::clone(&self.queue), turn, has_taken: false, watcher: None }
+    pub(super) fn client_batches(&self, wake_handle: WakeHandle) -> ClientBatches {
+        ClientBatches { queue: Arc::clone(&self.queue), wake_handle, has_taken: false, watcher: None }
     }
 }
 
-/// The stream of the clients' requests that [`Front::client_batches`] returns.
+/// The stream of the clients' requests that [`ClientSide::client_batches`] returns.
 pub(super) struct ClientBatches {
     queue: Arc<ClientQueue>,
-    turn: Turn,
+    wake_handle: WakeHandle,
     has_taken: bool,
     /// The waker of the task that found the queue empty.
     watcher: Option<Waker>,
@@ -130,17 +130,17 @@ impl Stream for ClientBatches {
             self.has_taken = false;
             return Poll::Pending;
         }
-        let waker = self.turn.waker(cx).clone();
-        let mut in_turn = Context::from_waker(&waker);
+        let waker = self.wake_handle.waker(cx).clone();
+        let mut scheduled = Context::from_waker(&waker);
         if std::mem::take(&mut self.has_taken) {
-            if self.queue.has_more(&mut in_turn) {
+            if self.queue.has_more(&mut scheduled) {
                 waker.wake();
             } else {
                 self.watcher = Some(cx.waker().clone());
             }
             return Poll::Pending;
         }
-        let batch = self.queue.poll_batch(&mut in_turn);
+        let batch = self.queue.poll_batch(&mut scheduled);
         match &batch {
             Poll::Pending => self.watcher = Some(cx.waker().clone()),
             Poll::Ready(batch) => self.has_taken = batch.is_some(),

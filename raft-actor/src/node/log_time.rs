@@ -26,7 +26,7 @@ pub(super) struct LogTime {
     /// No command that the state machine was given has a higher index.
     last_command: LogIndex,
     /// The last time stamp that this leader has put into the log.
-    told_ms: Option<u64>,
+    stamped_ms: Option<u64>,
     /// When each member was last sent a reading, on its present connection.
     readings_sent: LiteMap<NodeId, Time>,
     lifetime_ms: u32,
@@ -43,7 +43,7 @@ impl LogTime {
         Self {
             clock: LogClock::new(applied, Duration::from_millis(time_ms), now),
             last_command: applied,
-            told_ms: None,
+            stamped_ms: None,
             readings_sent: LiteMap::new(),
             lifetime_ms: u32::try_from(lifetime.as_millis()).unwrap_or(u32::MAX),
         }
@@ -52,7 +52,7 @@ impl LogTime {
     /// The group has another leader, or none. `noop`: the index of this member's no-op, if it is the new leader.
     pub(super) fn leader_changed(&mut self, noop: Option<LogIndex>, now: Time) {
         self.clock.leader_changed(noop, now);
-        self.told_ms = None;
+        self.stamped_ms = None;
         self.readings_sent.clear();
     }
 
@@ -102,11 +102,11 @@ impl LogTime {
     /// Returns whether it did.
     pub(super) fn tick(&mut self, commands: &mut Commands, now: Time) -> bool {
         let stamp = self.stamp_at(now);
-        let is_recent = |told_ms: u64| stamp.time_ms < told_ms.saturating_add(RESOLUTION_MS);
-        if self.told_ms.is_some_and(is_recent) {
+        let is_recent = |stamped_ms: u64| stamp.time_ms < stamped_ms.saturating_add(RESOLUTION_MS);
+        if self.stamped_ms.is_some_and(is_recent) {
             return false;
         }
-        self.told_ms = Some(stamp.time_ms);
+        self.stamped_ms = Some(stamp.time_ms);
         self.clock.proposed(Duration::from_millis(stamp.time_ms));
         if commands.iter().next().is_none_or(command::wants_stamp) {
             return false;
@@ -118,8 +118,8 @@ impl LogTime {
     }
 
     /// The commands that were stamped last were not appended. So the log may have no recent time stamp.
-    pub(super) fn not_told(&mut self) {
-        self.told_ms = None;
+    pub(super) fn stamp_was_refused(&mut self) {
+        self.stamped_ms = None;
     }
 }
 
@@ -129,8 +129,8 @@ impl RaftNode {
         let now = self.clock.now();
         self.count_quiescence(now);
         // Send the reading first, so that a candidate has it before the vote.
-        let told_at = self.log_time.readings_sent.get(&from).copied();
-        if let Some(reading) = self.log_time.clock.reading_for(&message, told_at, now) {
+        let sent_at = self.log_time.readings_sent.get(&from).copied();
+        if let Some(reading) = self.log_time.clock.reading_for(&message, sent_at, now) {
             self.send_reading(from, reading, now);
         }
         self.step(Input::Received { from, message }, ctx);
@@ -176,7 +176,7 @@ impl RaftNode {
     pub(super) fn record_time(&mut self, now: Time, ctx: &mut Context<Self>) {
         if !self.log_time.clock.must_record(self.shutdown.is_some(), now)
             || self.raft.hands_over_to().is_some()
-            || self.refusal_for_room().is_some()
+            || self.disk_full_failure().is_some()
         {
             return;
         }
@@ -260,7 +260,7 @@ mod tests {
         assert_eq!(tick(&mut time, at_ms(3)), Some(3));
         assert_eq!(tick(&mut time, at_ms(12)), None);
         assert_eq!(tick(&mut time, at_ms(13)), Some(13));
-        time.not_told();
+        time.stamp_was_refused();
         assert_eq!(tick(&mut time, at_ms(14)), Some(14), "the last tick is not in the log");
         time.leader_changed(Some(LogIndex::new(1)), at_ms(15));
         assert_eq!(tick(&mut time, at_ms(15)), Some(15), "nor may the ticks of an earlier term be");

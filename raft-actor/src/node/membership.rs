@@ -67,7 +67,7 @@ pub(super) struct Changes {
     begun: Vec<(LogPosition, Box<Change>)>,
     /// The term and index of the configuration that removes this leader, if the leader has already tried to transfer
     /// its leadership because of that configuration.
-    handed_over_for: LogPosition,
+    transferred_for: LogPosition,
 }
 
 impl Changes {
@@ -150,8 +150,8 @@ impl RaftNode {
     }
 
     /// Answers the callers whose changes have ended. To be called after every step.
-    pub(super) fn look_at_changes(&mut self) {
-        self.look_at_doubted_changes();
+    pub(super) fn resolve_changes(&mut self) {
+        self.resolve_doubted_changes();
         if self.changes.begun.is_empty() {
             return;
         }
@@ -182,7 +182,7 @@ impl RaftNode {
         if matches!(change.purpose, Purpose::AskToStop(_)) {
             return self.park_for_retry(LeaderRequest::Change(change));
         }
-        if self.is_out() {
+        if self.is_removed() {
             // This node was removed, so the next leader will not send its log here.
             return change.answer(Err(MembershipError::Unknown {}));
         }
@@ -191,7 +191,7 @@ impl RaftNode {
 
     /// Resolves the forwarded membership changes that a former leader never answered, as soon as an entry of the next
     /// leader's own term is committed. If such a change is not in this node's log by then, it will never happen.
-    fn look_at_doubted_changes(&mut self) {
+    fn resolve_doubted_changes(&mut self) {
         let (log, term) = (self.raft.log(), self.raft.term());
         if self.changes.in_doubt.is_empty() || log.term_at(self.raft.commit()) != Some(term) {
             return;
@@ -225,12 +225,12 @@ impl RaftNode {
     /// Transfers the leadership of a leader that is being removed while it is still a member (dissertation 3.10). So
     /// the others need not notice its absence first, and it learns the outcome of the requests that it has served. If
     /// the transfer fails, the leader completes the change by itself.
-    pub(super) fn hand_over_on_the_way_out(&mut self, ctx: &mut Context<Self>) {
+    pub(super) fn transfer_if_being_removed(&mut self, ctx: &mut Context<Self>) {
         if !self.raft.is_on_its_way_out() {
             return;
         }
         let at = self.raft.log().configured_at();
-        if std::mem::replace(&mut self.changes.handed_over_for, at) != at {
+        if std::mem::replace(&mut self.changes.transferred_for, at) != at {
             let id = ProposalId(self.requests.next_id());
             self.step(Input::TransferLeadership { id, to: None }, ctx);
         }
@@ -263,7 +263,7 @@ impl Handler<ChangeMembership> for RaftNode {
     fn handle(&mut self, request: ChangeMembership, ctx: &mut Context<Self>) {
         self.accept_change(request, ctx);
         self.status_is_stale = true;
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 

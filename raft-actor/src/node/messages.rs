@@ -111,4 +111,4 @@ pub(crate) struct MembersChanged {
 /// Asks the node to send a message. Other threads use this, because they have no access to the transport.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct SendOut(pub(crate) Envelope);
+pub(crate) struct SendEnvelope(pub(crate) Envelope);

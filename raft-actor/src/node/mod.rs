@@ -22,7 +22,7 @@ use crate::handle::{JoiningNode, StopReason};
 use crate::log_storage::{LogCache, LogOrders, Persist, StorageFailed};
 use crate::observer::Observer;
 use crate::replication::{PeerStream, StreamContext, Unreadable};
-use crate::scheduler::{Persisted, Turns};
+use crate::scheduler::{Persisted, WakeScheduler};
 use crate::state_machine::{Applied, StateMachineStopped};
 
 mod apply;
@@ -57,26 +57,26 @@ mod versions;
 
 use apply::ApplyFeed;
 use commit_times::CommitTimes;
-use duplicates::SeenForwards;
-pub(crate) use front::Front;
+use duplicates::RecentForwards;
+pub(crate) use front::ClientSide;
 use log_time::LogTime;
 use membership::Changes;
-use messages::SendOut;
+use messages::SendEnvelope;
 pub(crate) use messages::{
     GroupStopped, HostSilent, MembersChanged, PeerHungUp, PeerMet, PeerMoved, Received, RemoteClientRequest, StopNode,
     Suffrage,
 };
 use new_sessions::NewSessions;
-pub(crate) use parts::{Machine, NodeParts};
+pub(crate) use parts::{Machine, NodeSetup};
 pub(crate) use peers::Peers;
 use removal::Removal;
-use requests::Requests;
+use requests::PendingRequests;
 use shutdown::Shutdown;
 use snapshot_transfer::SnapshotTransfers;
 use snapshots::Snapshots;
 use suspension::Suspension;
 pub(crate) use timer::{Alarm, Timer, Wake};
-use to_leader::ToLeader;
+use to_leader::Forwarding;
 use transfer::Transfers;
 use versions::Versions;
 
@@ -91,11 +91,11 @@ pub(crate) struct RaftNode {
     cache: Rc<RefCell<LogCache>>,
     storage: LogOrders,
     machine: Machine,
-    done: Done,
+    completions: Completions,
     streams: LiteMap<NodeId, PeerStream>,
-    front: Front,
-    requests: Requests,
-    to_leader: ToLeader,
+    front: ClientSide,
+    requests: PendingRequests,
+    to_leader: Forwarding,
     changes: Changes,
     snapshots: Snapshots,
     snapshot_transfers: SnapshotTransfers,
@@ -105,10 +105,10 @@ pub(crate) struct RaftNode {
     removal: Removal,
     transfers: Transfers,
     /// When a leader whose disk is nearly full next tries to transfer its leadership.
-    hand_over_at: Time,
+    transfer_at: Time,
     /// Set while the node shuts down.
     shutdown: Option<Shutdown>,
-    seen_forwards: SeenForwards,
+    recent_forwards: RecentForwards,
     peers: Peers,
     upkeep: Upkeep,
     /// Returns the nodes that wait to be added to the group.
@@ -121,13 +121,13 @@ pub(crate) struct RaftNode {
     feed: ApplyFeed,
     alarm: Option<Alarm>,
     timer: Timer,
-    turns: Turns,
+    scheduler: WakeScheduler,
     /// Whether a committed configuration has removed this node, in this run.
     was_removed: bool,
     suspension: Suspension,
     /// The consensus core numbers each case in which another member has lost entries. This is the number of the last
     /// case that this node has reported.
-    losses_told: u64,
+    losses_reported: u64,
     /// The term that this node leads and the index of its no-op, until the no-op is applied here.
     unapplied_noop: Option<(Term, LogIndex)>,
     status_published_at: Time,
@@ -140,22 +140,22 @@ pub(crate) struct RaftNode {
 
 /// Results of the core's effects that were ready at once. They become inputs of the core after the remaining effects.
 #[derive(Default)]
-struct Done {
+struct Completions {
     persisted: Option<Persisted>,
     applied: Option<Applied>,
     /// Whether the node is already passing results of effects to the core. Steps that this causes only add their
     /// results, instead of passing them on themselves.
-    is_in_hand: bool,
+    is_draining: bool,
 }
 
 impl RaftNode {
-    pub(crate) fn new(parts: NodeParts) -> Self {
+    pub(crate) fn new(parts: NodeSetup) -> Self {
         let (time_ms, version_in_use) = parts.sessions.time_and_version();
         let log_time = LogTime::new(parts.session_lifetime, parts.raft.applied(), time_ms, parts.clock.now());
         let suspension = Suspension::new(parts.clock.suspended());
-        let to_leader = ToLeader::new(parts.raft.settings().election_timeout_min() / 2);
-        let NodeParts { raft, clock, observer, context, storage, machine, front, timer, turns, .. } = parts;
-        let NodeParts { host, members, peers, upkeep, joining, .. } = parts;
+        let to_leader = Forwarding::new(parts.raft.settings().election_timeout_min() / 2);
+        let NodeSetup { raft, clock, observer, context, storage, machine, front, timer, scheduler, .. } = parts;
+        let NodeSetup { host, members, peers, upkeep, joining, .. } = parts;
         let versions = Versions::new(front.commands_version_max, version_in_use);
         Self {
             group: context.group,
@@ -168,10 +168,10 @@ impl RaftNode {
             context,
             storage,
             machine,
-            done: Done::default(),
+            completions: Completions::default(),
             streams: LiteMap::new(),
             front,
-            requests: Requests::new(parts.run),
+            requests: PendingRequests::new(parts.run),
             to_leader,
             changes: Changes::default(),
             snapshots: Snapshots::new(parts.snapshot_expansion),
@@ -181,9 +181,9 @@ impl RaftNode {
             versions,
             removal: Removal::default(),
             transfers: Transfers::default(),
-            hand_over_at: Time::ZERO,
+            transfer_at: Time::ZERO,
             shutdown: None,
-            seen_forwards: SeenForwards::default(),
+            recent_forwards: RecentForwards::default(),
             peers,
             upkeep,
             joining,
@@ -192,10 +192,10 @@ impl RaftNode {
             stepped_at: Time::ZERO,
             alarm: None,
             timer,
-            turns,
+            scheduler,
             was_removed: false,
             suspension,
-            losses_told: 0,
+            losses_reported: 0,
             unapplied_noop: None,
             status_published_at: Time::ZERO,
             status_is_stale: true,
@@ -227,32 +227,32 @@ impl RaftNode {
         if let Some(before) = heard {
             self.front.events.after(before, now, &self.raft, effects.as_slice());
         }
-        self.tell_loss(now);
+        self.warn_of_loss(now);
         self.follow_members(now);
         for effect in effects.drain() {
             self.carry_out(effect, ctx);
         }
         self.effects = effects;
-        self.go_on_with_done(ctx);
-        self.look_at_changes();
-        self.hand_over_on_the_way_out(ctx);
+        self.drain_completions(ctx);
+        self.resolve_changes();
+        self.transfer_if_being_removed(ctx);
     }
 
     /// Passes the results of effects that were ready at once to the core, until there are no more.
-    fn go_on_with_done(&mut self, ctx: &mut Context<Self>) {
-        if std::mem::replace(&mut self.done.is_in_hand, true) {
+    fn drain_completions(&mut self, ctx: &mut Context<Self>) {
+        if std::mem::replace(&mut self.completions.is_draining, true) {
             return;
         }
         while self.stopped.is_none() {
-            if let Some(persisted) = self.done.persisted.take() {
+            if let Some(persisted) = self.completions.persisted.take() {
                 self.persisted(persisted, ctx);
-            } else if let Some(applied) = self.done.applied.take() {
+            } else if let Some(applied) = self.completions.applied.take() {
                 self.applied(applied, ctx);
             } else {
                 break;
             }
         }
-        self.done.is_in_hand = false;
+        self.completions.is_draining = false;
     }
 
     fn persisted(&mut self, Persisted { seq }: Persisted, ctx: &mut Context<Self>) {
@@ -283,9 +283,9 @@ impl RaftNode {
 
     /// Handles all deadlines that have passed, and sets the alarm for the next one. To be called at the end of every
     /// handler.
-    fn settle(&mut self, ctx: &mut Context<Self>) {
+    fn run_timers(&mut self, ctx: &mut Context<Self>) {
         busy_poll::stir();
-        self.go_on_with_done(ctx);
+        self.drain_completions(ctx);
         if self.stopped.is_some() {
             return;
         }
@@ -295,14 +295,14 @@ impl RaftNode {
         }
         self.expire_leader_requests(now);
         self.requests.expire(now);
-        self.look_at_changes();
+        self.resolve_changes();
         self.changes.expire(now, self.raft.log().configuration());
         self.snapshots.expire(now);
         self.transfers.expire(now);
-        self.peers.hang_up(now, &*self.context.outbound);
-        self.hand_over_if_full(now, ctx);
+        self.peers.disconnect_removed(now, &*self.context.outbound);
+        self.transfer_if_full(now, ctx);
         self.retry_parked(now, ctx);
-        self.keep_up(now, ctx);
+        self.run_autopilot(now, ctx);
         self.raise_version(ctx);
         self.record_time(now, ctx);
         self.ask_whether_removed(now);
@@ -317,7 +317,7 @@ impl RaftNode {
             .min(self.snapshots.earliest_deadline())
             .min(self.transfers.earliest_deadline())
             .min(shut_down_at)
-            .min(self.next_hand_over())
+            .min(self.next_transfer())
             .min(self.peers.earliest_deadline())
             .min(self.upkeep.next_look(&self.raft))
             .min(self.status_due());
@@ -333,7 +333,7 @@ impl RaftNode {
                     self.cache.borrow_mut().write(write);
                 }
                 let persisted = self.storage.order(Persist { group: self.group, seq, hard_state, log });
-                self.done.persisted = persisted.or(self.done.persisted);
+                self.completions.persisted = persisted.or(self.completions.persisted);
             }
             Effect::Send { to, message } => {
                 // Ignore a failure: the core sends lost messages again.
@@ -420,10 +420,10 @@ impl Actor for RaftNode {
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.address = Some(ctx.address().downgrade());
         self.follow_members(self.clock.now());
-        self.tell_snapshot_size();
+        self.report_snapshot_size();
         self.alarm = Some(self.timer.alarm(ctx.address().recipient()));
-        Self::add_stream(self.front.client_batches(self.turns.turn()), ctx);
-        self.settle(ctx);
+        Self::add_stream(self.front.client_batches(self.scheduler.register()), ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -455,12 +455,12 @@ impl Handler<Received> for RaftNode {
                 // The sender of the snapshot may send more once its flow control credit is released. So keep the credit
                 // until the chunk is written.
                 self.snapshot_chunk(from, chunk, credit, ctx);
-                return self.settle(ctx);
+                return self.run_timers(ctx);
             }
         }
         drop(credit);
         self.status_is_stale = true;
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -469,7 +469,7 @@ impl Handler<Persisted> for RaftNode {
 
     fn handle(&mut self, persisted: Persisted, ctx: &mut Context<Self>) {
         self.persisted(persisted, ctx);
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -478,14 +478,14 @@ impl Handler<Applied> for RaftNode {
 
     fn handle(&mut self, applied: Applied, ctx: &mut Context<Self>) {
         self.applied(applied, ctx);
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
-impl Handler<SendOut> for RaftNode {
+impl Handler<SendEnvelope> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, SendOut(envelope): SendOut, _: &mut Context<Self>) {
+    fn handle(&mut self, SendEnvelope(envelope): SendEnvelope, _: &mut Context<Self>) {
         self.context.outbound.send(envelope);
     }
 }
@@ -495,7 +495,7 @@ impl Handler<Wake> for RaftNode {
 
     fn handle(&mut self, _: Wake, ctx: &mut Context<Self>) {
         self.front.queue.expire(self.clock.now());
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -507,7 +507,7 @@ impl Handler<Suffrage> for RaftNode {
         if is_granted {
             self.step(Input::SuffrageGranted, ctx);
         }
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -543,7 +543,7 @@ impl Handler<StateMachineStopped> for RaftNode {
             // The state machine has stopped, but this member's log and its vote are still useful.
             StateMachineStopped::Poisoned { index, error } => {
                 self.cannot_apply(index, error, ctx);
-                self.settle(ctx);
+                self.run_timers(ctx);
             }
         }
     }

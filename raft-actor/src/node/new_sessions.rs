@@ -24,12 +24,12 @@ pub(super) struct NewSessions {
     /// The clients that begin a session in the proposal that the core is deciding on.
     proposing: Vec<String>,
     /// Whether the proposal that the core is deciding on contains commands of sessions.
-    proposes: bool,
+    has_session_commands: bool,
     /// The clients whose first command is in the log, but is not applied here yet. Each item belongs to one proposal,
     /// and begins with the index of its last entry: once that is applied, the item is removed.
-    under_way: VecDeque<(LogIndex, Vec<String>)>,
+    unapplied: VecDeque<(LogIndex, Vec<String>)>,
     /// The names of all clients that begin a session in the current proposal (`proposing`) or in an entry that is not
-    /// applied yet (`under_way`).
+    /// applied yet (`unapplied`).
     names: BTreeSet<String>,
     /// The index of the last entry of the last proposal that contained commands of sessions.
     last: LogIndex,
@@ -42,8 +42,8 @@ impl NewSessions {
         Self {
             sessions,
             proposing: Vec::new(),
-            proposes: false,
-            under_way: VecDeque::new(),
+            has_session_commands: false,
+            unapplied: VecDeque::new(),
             names: BTreeSet::new(),
             last: LogIndex::ZERO,
             applied: LogIndex::ZERO,
@@ -53,7 +53,7 @@ impl NewSessions {
     /// This node was elected. Forgets the clients in its proposals of earlier terms: the entries are applied or
     /// overwritten before this leader checks another command.
     pub(super) fn becomes_leader(&mut self) {
-        self.under_way.clear();
+        self.unapplied.clear();
         self.names.clear();
         self.last = LogIndex::ZERO;
     }
@@ -64,14 +64,14 @@ impl NewSessions {
         self.sessions.time_and_version()
     }
 
-    /// Removes the permission to begin a session from a command whose client may have been known before. `knows_all`:
+    /// Removes the permission to begin a session from a command whose client may have been known before. `is_applying`:
     /// this node still applies committed entries, so it knows all sessions.
-    pub(super) fn judge(&mut self, framed: &mut [u8], time_ms: u64, knows_all: bool) {
-        let is_first = !std::mem::replace(&mut self.proposes, true);
+    pub(super) fn check(&mut self, framed: &mut [u8], time_ms: u64, is_applying: bool) {
+        let is_first = !std::mem::replace(&mut self.has_session_commands, true);
         let is_current = is_first && self.last <= self.applied;
         let Some(client) = command::begins(framed) else { return };
         let may_begin =
-            knows_all && !self.names.contains(client) && self.sessions.lock().may_begin(client, time_ms, is_current);
+            is_applying && !self.names.contains(client) && self.sessions.lock().may_begin(client, time_ms, is_current);
         if may_begin {
             self.names.insert(client.to_owned());
             self.proposing.push(client.to_owned());
@@ -85,10 +85,10 @@ impl NewSessions {
     pub(super) fn proposed(&mut self, last: Option<LogIndex>) {
         let clients = std::mem::take(&mut self.proposing);
         match last {
-            Some(last) if self.proposes => {
+            Some(last) if self.has_session_commands => {
                 self.last = last;
                 if !clients.is_empty() {
-                    self.under_way.push_back((last, clients));
+                    self.unapplied.push_back((last, clients));
                 }
             }
             Some(_) => {}
@@ -96,14 +96,14 @@ impl NewSessions {
                 self.names.remove(client);
             }),
         }
-        self.proposes = false;
+        self.has_session_commands = false;
     }
 
     /// All entries through `through` are applied here.
     pub(super) fn applied(&mut self, through: LogIndex) {
         self.applied = through;
-        while self.under_way.front().is_some_and(|(last, _)| *last <= through) {
-            for client in self.under_way.pop_front().into_iter().flat_map(|(_, clients)| clients) {
+        while self.unapplied.front().is_some_and(|(last, _)| *last <= through) {
+            for client in self.unapplied.pop_front().into_iter().flat_map(|(_, clients)| clients) {
                 self.names.remove(&client);
             }
         }
@@ -132,7 +132,7 @@ mod tests {
             let mut framed = Vec::new();
             begin_once(&Once { client, sequence: 1, acknowledged: 0, may_open: true }, &mut framed).unwrap();
             command::stamp(&mut framed, Stamp { time_ms, lifetime_ms: 10 });
-            self.new_sessions.judge(&mut framed, time_ms, true);
+            self.new_sessions.check(&mut framed, time_ms, true);
             command::begins(&framed).is_some()
         }
 

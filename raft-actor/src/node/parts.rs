@@ -7,14 +7,14 @@ use std::time::Duration;
 use actix::prelude::*;
 use raft_actor_core::{Raft, Upkeep};
 
-use super::{Front, GroupStopped, MembersChanged, Peers, Timer};
+use super::{ClientSide, GroupStopped, MembersChanged, Peers, Timer};
 use crate::clock::Clock;
 use crate::handle::JoiningNode;
 use crate::latency::Histogram;
 use crate::log_storage::LogOrders;
 use crate::observer::Observer;
 use crate::replication::StreamContext;
-use crate::scheduler::Turns;
+use crate::scheduler::WakeScheduler;
 use crate::state_machine::{Apply, ApplyHere, Query, Restore, SharedSessions, TakeSnapshot};
 
 /// The state machine's actor, without the types that the application defines.
@@ -29,16 +29,16 @@ pub(crate) struct Machine {
 }
 
 /// Everything that the host passes to a new node.
-pub(crate) struct NodeParts {
+pub(crate) struct NodeSetup {
     pub(crate) raft: Raft,
     pub(crate) clock: Clock,
     pub(crate) observer: Option<Arc<dyn Observer>>,
     pub(crate) context: StreamContext,
     pub(crate) storage: LogOrders,
     pub(crate) machine: Machine,
-    pub(crate) front: Front,
+    pub(crate) front: ClientSide,
     pub(crate) timer: Timer,
-    pub(crate) turns: Turns,
+    pub(crate) scheduler: WakeScheduler,
     pub(crate) host: Recipient<GroupStopped>,
     /// The host's actor, which the node tells when the members change.
     pub(crate) members: Recipient<MembersChanged>,

@@ -37,11 +37,11 @@ impl RaftNode {
             self.snapshot_transfers.forget(&changed.left);
             self.versions.members_changed();
             self.was_removed |= changed.left.contains(&self.context.node);
-            let is_out = self.was_removed && self.is_out();
-            if is_out {
+            let is_removed = self.was_removed && self.is_removed();
+            if is_removed {
                 self.fail_unreadable();
             }
-            let was_removed = self.has_started_removed() || is_out;
+            let was_removed = self.has_started_removed() || is_removed;
             self.set_removed(was_removed);
             // Publish the status before callers are answered, so that they find the new members in it.
             self.status_is_stale = true;
@@ -81,10 +81,10 @@ impl Peers {
         for peer in &left {
             if self.members.remove(peer).is_some() {
                 self.operator.remove(peer);
-                self.leaving.insert(*peer, now.after(hang_up_after(raft)));
+                self.leaving.insert(*peer, now.after(disconnect_after(raft)));
             }
         }
-        self.arrive(raft.id(), log.configuration(), outbound);
+        self.update_addresses(raft.id(), log.configuration(), outbound);
         let configuration = log.configuration();
         let (directories, addresses) = (configuration.directories.clone(), configuration.addresses.clone());
         let (committed, latest) = (self.committed, configured_at.index);
@@ -121,7 +121,7 @@ impl Peers {
         left
     }
 
-    fn arrive(&mut self, own: NodeId, latest: &Configuration, outbound: &dyn Outbound) {
+    fn update_addresses(&mut self, own: NodeId, latest: &Configuration, outbound: &dyn Outbound) {
         for (peer, address) in latest.addresses.iter().filter(|(peer, _)| **peer != own) {
             let before = self.members.insert(*peer, address.clone());
             if before.as_ref() == Some(address) {
@@ -143,12 +143,12 @@ impl Peers {
     }
 
     /// Closes the connections to members that were removed long enough ago.
-    pub(super) fn hang_up(&mut self, now: Time, outbound: &dyn Outbound) {
+    pub(super) fn disconnect_removed(&mut self, now: Time, outbound: &dyn Outbound) {
         self.leaving.iter().filter(|(_, at)| **at <= now).for_each(|(peer, _)| outbound.forget(*peer));
         self.leaving.retain(|_, at| *at > now);
     }
 
-    /// Returns when the next connection to a removed member is to be closed with [`hang_up`](Self::hang_up).
+    /// Returns when the next connection to a removed member is to be closed with [`disconnect_removed`](Self::disconnect_removed).
     pub(super) fn earliest_deadline(&self) -> Time {
         self.leaving.values().copied().min().unwrap_or(Time::NEVER)
     }
@@ -156,7 +156,7 @@ impl Peers {
 
 /// Returns how long the connection to a removed member stays open. This is enough for messages in flight, and this host
 /// does not try for ever to reach one that was switched off.
-fn hang_up_after(raft: &Raft) -> Duration {
+fn disconnect_after(raft: &Raft) -> Duration {
     raft.settings().election_timeout_min() * 2
 }
 
@@ -173,9 +173,9 @@ mod tests {
 
     /// A transport that records its calls.
     #[derive(Default)]
-    struct Told(RefCell<Vec<String>>);
+    struct RecordingTransport(RefCell<Vec<String>>);
 
-    impl Outbound for Told {
+    impl Outbound for RecordingTransport {
         fn send(&self, _: Envelope) -> bool {
             false
         }
@@ -189,7 +189,7 @@ mod tests {
         }
     }
 
-    impl Told {
+    impl RecordingTransport {
         fn take(&self) -> Vec<String> {
             self.0.take()
         }
@@ -221,17 +221,17 @@ mod tests {
 
     #[test]
     fn the_transport_is_told_every_address_and_the_most_promising_last() {
-        let told = Told::default();
+        let transport = RecordingTransport::default();
         let mut peers = Peers::new([(NodeId::from(2), "flag".to_owned())].into(), LogIndex::ZERO);
         let first = of(&[(1, "a"), (2, "log"), (3, "c")]);
-        peers.follow(GROUP, &node(std::slice::from_ref(&first), 1), Time::ZERO, &told);
-        assert_eq!(told.take(), ["2 at log", "2 at flag", "3 at c"]);
+        peers.follow(GROUP, &node(std::slice::from_ref(&first), 1), Time::ZERO, &transport);
+        assert_eq!(transport.take(), ["2 at log", "2 at flag", "3 at c"]);
         let joined = of(&[(1, "a"), (2, "log"), (3, "c"), (4, "d")]);
-        peers.follow(GROUP, &node(&[first.clone(), joined.clone()], 1), Time::ZERO, &told);
-        assert_eq!(told.take(), ["4 at d"], "nothing is said twice, and the flag holds");
+        peers.follow(GROUP, &node(&[first.clone(), joined.clone()], 1), Time::ZERO, &transport);
+        assert_eq!(transport.take(), ["4 at d"], "nothing is said twice, and the flag holds");
         let moved = of(&[(1, "a"), (2, "new"), (3, "c"), (4, "d")]);
-        peers.follow(GROUP, &node(&[first, joined, moved], 1), Time::ZERO, &told);
-        assert_eq!(told.take(), ["2 at new"]);
+        peers.follow(GROUP, &node(&[first, joined, moved], 1), Time::ZERO, &transport);
+        assert_eq!(transport.take(), ["2 at new"]);
     }
 
     fn left(changed: Option<MembersChanged>) -> Vec<u64> {
@@ -240,23 +240,23 @@ mod tests {
 
     #[test]
     fn a_removed_member_is_forgotten_a_little_after_its_removal_is_committed() {
-        let told = Told::default();
+        let transport = RecordingTransport::default();
         let mut peers = Peers::new(BTreeMap::new(), LogIndex::ZERO);
         let configurations = [of(&[(1, "a"), (2, "b"), (3, "c")]), of(&[(1, "a"), (2, "b")])];
-        peers.follow(GROUP, &node(&configurations[..1], 1), Time::ZERO, &told);
+        peers.follow(GROUP, &node(&configurations[..1], 1), Time::ZERO, &transport);
         assert_eq!(
-            left(peers.follow(GROUP, &node(&configurations, 1), Time::ZERO, &told)),
+            left(peers.follow(GROUP, &node(&configurations, 1), Time::ZERO, &transport)),
             [0_u64; 0],
             "it may be rolled back"
         );
-        let changed = peers.follow(GROUP, &node(&configurations, 2), Time::ZERO, &told).expect("a change");
+        let changed = peers.follow(GROUP, &node(&configurations, 2), Time::ZERO, &transport).expect("a change");
         assert_eq!((changed.committed, changed.members.len()), (LogIndex::new(2), 2));
         assert_eq!(left(Some(changed)), [3]);
-        assert_eq!(told.take(), ["2 at b", "3 at c"]);
+        assert_eq!(transport.take(), ["2 at b", "3 at c"]);
         let at = peers.earliest_deadline();
         assert!(at > Time::ZERO && at < Time::NEVER);
-        peers.hang_up(at, &told);
-        assert_eq!(told.take(), ["forget 3"]);
+        peers.disconnect_removed(at, &transport);
+        assert_eq!(transport.take(), ["forget 3"]);
         assert_eq!(peers.earliest_deadline(), Time::NEVER);
     }
 
@@ -265,12 +265,12 @@ mod tests {
         let with = of(&[(1, "a"), (3, "c")]);
         let configurations = [with.clone(), of(&[(1, "a")]), with];
         for steps in [vec![1, 2, 3], vec![1, 3]] {
-            let told = Told::default();
+            let transport = RecordingTransport::default();
             let mut peers = Peers::new(BTreeMap::new(), LogIndex::ZERO);
             for count in steps {
-                peers.follow(GROUP, &node(&configurations[..count], count as u64), Time::ZERO, &told);
+                peers.follow(GROUP, &node(&configurations[..count], count as u64), Time::ZERO, &transport);
             }
-            assert_eq!(told.take(), ["3 at c", "forget 3", "3 at c"]);
+            assert_eq!(transport.take(), ["3 at c", "forget 3", "3 at c"]);
             assert_eq!(peers.earliest_deadline(), Time::NEVER);
         }
     }
@@ -278,12 +278,12 @@ mod tests {
     /// After a restart the node commits its log from the beginning again. Removals in it were handled long ago.
     #[test]
     fn no_removal_is_handled_twice() {
-        let told = Told::default();
+        let transport = RecordingTransport::default();
         let with = of(&[(1, "a"), (3, "c")]);
         let configurations = [with.clone(), of(&[(1, "a")]), with];
         let mut peers = Peers::new(BTreeMap::new(), LogIndex::new(3));
-        peers.follow(GROUP, &node(&configurations, 0), Time::ZERO, &told);
-        assert_eq!(left(peers.follow(GROUP, &node(&configurations, 3), Time::ZERO, &told)), [0_u64; 0]);
-        assert_eq!(told.take(), ["3 at c"]);
+        peers.follow(GROUP, &node(&configurations, 0), Time::ZERO, &transport);
+        assert_eq!(left(peers.follow(GROUP, &node(&configurations, 3), Time::ZERO, &transport)), [0_u64; 0]);
+        assert_eq!(transport.take(), ["3 at c"]);
     }
 }

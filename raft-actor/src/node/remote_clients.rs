@@ -14,7 +14,7 @@ impl Handler<RemoteClientRequest> for RaftNode {
         self.serve_remote_client(request, ctx);
         drop(credit);
         self.status_is_stale = true;
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 

@@ -6,9 +6,9 @@
 use std::time::Duration;
 
 /// The timeout is this many times the time that the last answer took.
-const SPREAD: u32 = 4;
+const LATENCY_FACTOR: u32 = 4;
 /// While no answer comes, the timeout grows to at most this many times the shortest one.
-const LONGEST: u32 = 8;
+const BACKOFF_FACTOR_MAX: u32 = 8;
 
 #[derive(Debug)]
 pub(super) struct ReplyTimeouts {
@@ -29,15 +29,15 @@ impl ReplyTimeouts {
 
     /// Adapts the timeout to `after`, the time that the leader took to answer.
     pub(super) fn answered(&mut self, is_read: bool, after: Duration) {
-        *self.of_mut(is_read) = after.saturating_mul(SPREAD).max(self.shortest);
+        *self.of_mut(is_read) = after.saturating_mul(LATENCY_FACTOR).max(self.shortest);
     }
 
     /// No answer has come in time. Doubles the timeout.
     pub(super) fn missed(&mut self, is_read: bool) {
-        let longest = self.shortest.saturating_mul(LONGEST);
-        let patience = self.of_mut(is_read);
+        let longest = self.shortest.saturating_mul(BACKOFF_FACTOR_MAX);
+        let timeout = self.of_mut(is_read);
         // A slow answer may have set a longer timeout than this limit. Keep it.
-        *patience = patience.saturating_mul(2).min(longest).max(*patience);
+        *timeout = timeout.saturating_mul(2).min(longest).max(*timeout);
     }
 
     fn of_mut(&mut self, is_read: bool) -> &mut Duration {
@@ -52,15 +52,15 @@ mod tests {
     #[test]
     fn a_busy_leader_is_given_time_and_a_quick_one_is_not_waited_for() {
         let ms = Duration::from_millis;
-        let mut patience = ReplyTimeouts::new(ms(500));
-        patience.missed(false);
-        patience.missed(false);
-        assert_eq!((patience.of(false), patience.of(true)), (ms(2_000), ms(500)));
-        (0..100).for_each(|_| patience.missed(false));
-        assert_eq!(patience.of(false), ms(4_000));
-        patience.answered(false, ms(900));
-        assert_eq!(patience.of(false), ms(3_600));
-        patience.answered(false, ms(1));
-        assert_eq!(patience.of(false), ms(500));
+        let mut timeout = ReplyTimeouts::new(ms(500));
+        timeout.missed(false);
+        timeout.missed(false);
+        assert_eq!((timeout.of(false), timeout.of(true)), (ms(2_000), ms(500)));
+        (0..100).for_each(|_| timeout.missed(false));
+        assert_eq!(timeout.of(false), ms(4_000));
+        timeout.answered(false, ms(900));
+        assert_eq!(timeout.of(false), ms(3_600));
+        timeout.answered(false, ms(1));
+        assert_eq!(timeout.of(false), ms(500));
     }
 }

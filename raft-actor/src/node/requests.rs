@@ -42,7 +42,7 @@ impl Proposed {
 }
 
 /// The requests that this node serves and has not answered yet.
-pub(super) struct Requests {
+pub(super) struct PendingRequests {
     last_id: u64,
     proposed: VecDeque<Proposed>,
     /// Reads whose read index the core has yet to confirm.
@@ -60,7 +60,7 @@ pub(super) struct Requests {
     earliest_deadline: Time,
 }
 
-impl Requests {
+impl PendingRequests {
     /// Creates an empty set of requests. `run` seeds the request ids and differs each time the node starts, so that an
     /// answer to a request from before a restart is not mistaken for the answer to a new one.
     pub(super) fn new(run: u64) -> Self {
@@ -125,13 +125,13 @@ impl Requests {
                 waiting.answers().answer_encoded(Ok(encode_read_index(term, index)));
                 waiting.complete();
             }
-            Some(waiting) => self.must_see(index, waiting),
+            Some(waiting) => self.wait_for_index(index, waiting),
             None => {}
         }
     }
 
     /// Adds reads that this node answers once all entries through `index` are applied.
-    pub(super) fn must_see(&mut self, index: LogIndex, waiting: Waiting) {
+    pub(super) fn wait_for_index(&mut self, index: LogIndex, waiting: Waiting) {
         self.note_deadline(&waiting);
         self.confirmed.push((index, waiting));
     }
@@ -243,15 +243,15 @@ impl Requests {
         let unknown = Failure::TimedOut { maybe_applied: true };
         let unread = Failure::TimedOut { maybe_applied: false };
         let mut earliest = Time::NEVER;
-        let mut look_at = |waiting: &mut Waiting, failure: &Failure| {
+        let mut expire_callers = |waiting: &mut Waiting, failure: &Failure| {
             waiting.expire(now, failure.clone());
             earliest = earliest.min(waiting.earliest_deadline());
         };
-        self.proposed.iter_mut().for_each(|proposed| look_at(&mut proposed.waiting, &unknown));
-        self.applying.iter_mut().for_each(|(_, waiting)| look_at(waiting, &unknown));
-        self.asked.values_mut().for_each(|waiting| look_at(waiting, &unread));
-        self.confirmed.iter_mut().for_each(|(_, waiting)| look_at(waiting, &unread));
-        self.querying.iter_mut().for_each(|waiting| look_at(waiting, &unread));
+        self.proposed.iter_mut().for_each(|proposed| expire_callers(&mut proposed.waiting, &unknown));
+        self.applying.iter_mut().for_each(|(_, waiting)| expire_callers(waiting, &unknown));
+        self.asked.values_mut().for_each(|waiting| expire_callers(waiting, &unread));
+        self.confirmed.iter_mut().for_each(|(_, waiting)| expire_callers(waiting, &unread));
+        self.querying.iter_mut().for_each(|waiting| expire_callers(waiting, &unread));
         // Remove expired reads. Otherwise they would take up capacity of the queue while this node lags behind.
         self.confirmed.retain(|(_, waiting)| waiting.earliest_deadline() != Time::NEVER);
         self.querying.retain(|waiting| !waiting.is_answered());

@@ -22,14 +22,14 @@ const FREEING_BYTES_MAX: usize = 4 << 10;
 
 /// What a node does for the space of its host's disk.
 #[derive(Default)]
-pub(super) struct Space {
+pub(super) struct DiskUsage {
     /// Where the log's actor reads how much space this group takes up.
     usage: Arc<Usage>,
     /// Whether the log's actor waits for the snapshot that is being taken.
     is_freeing: bool,
 }
 
-impl Space {
+impl DiskUsage {
     pub(super) fn set_snapshot_bytes(&self, bytes: u64) {
         self.usage.snapshot_bytes.store(bytes, Ordering::Relaxed);
     }
@@ -62,15 +62,15 @@ impl RaftNode {
 
     /// Returns the failure for commands that this node does not take, because its disk is nearly full, or because it
     /// leads and too many followers could not store them.
-    pub(super) fn refusal_for_room(&self) -> Option<Failure> {
-        let lacks_room = self.raft.room() != Room::Enough || self.raft.needs_full_followers();
-        lacks_room.then(|| Failure::DiskFull { free_bytes: self.storage.disk_free_bytes() })
+    pub(super) fn disk_full_failure(&self) -> Option<Failure> {
+        let is_full = self.raft.room() != Room::Enough || self.raft.needs_full_followers();
+        is_full.then(|| Failure::DiskFull { free_bytes: self.storage.disk_free_bytes() })
     }
 
     /// Refuses the commands that there is no space for, and returns the others, if there are any. Commands that make the
     /// state smaller may use the last free space, but no member's reserve.
-    pub(super) fn with_room_for(&self, batch: WriteBatch) -> Option<WriteBatch> {
-        let Some(failure) = self.refusal_for_room() else { return Some(batch) };
+    pub(super) fn refuse_what_does_not_fit(&self, batch: WriteBatch) -> Option<WriteBatch> {
+        let Some(failure) = self.disk_full_failure() else { return Some(batch) };
         let is_low = self.raft.room() == Room::Low && !self.raft.needs_full_followers();
         let WriteBatch { commands, mut waiting } = batch;
         let (mut taken, mut their_callers) = (CommandPacker::default(), waiting.split_to(0));
@@ -90,26 +90,26 @@ impl RaftNode {
 
     /// Returns a "disk full" failure for commands that the leader has refused as overloaded, if this node's disk is
     /// nearly full. A leader that refuses commands for lack of space only answers that it is overloaded.
-    pub(super) fn refusal_of_leader<T>(&self, outcomes: &[Result<T, ForwardError>]) -> Option<Failure> {
+    pub(super) fn disk_full_at_leader<T>(&self, outcomes: &[Result<T, ForwardError>]) -> Option<Failure> {
         let is_overloaded = |outcome: &Result<T, ForwardError>| matches!(outcome, Err(ForwardError::Overloaded));
-        self.refusal_for_room().filter(|_| outcomes.iter().all(is_overloaded))
+        self.disk_full_failure().filter(|_| outcomes.iter().all(is_overloaded))
     }
 
     /// Transfers the leadership if this node leads and its disk is nearly full. Commands wait meanwhile, for an election
     /// timeout at most. If no other voter takes over, this node keeps leading, answers reads, and tries again later.
-    pub(super) fn hand_over_if_full(&mut self, now: Time, ctx: &mut Context<Self>) {
-        if now < self.next_hand_over() {
+    pub(super) fn transfer_if_full(&mut self, now: Time, ctx: &mut Context<Self>) {
+        if now < self.next_transfer() {
             return;
         }
-        self.hand_over_at = now.after(self.raft.settings().election_timeout_min() * ASK_AGAIN_AFTER);
+        self.transfer_at = now.after(self.raft.settings().election_timeout_min() * ASK_AGAIN_AFTER);
         let id = ProposalId(self.requests.next_id());
         self.step(Input::TransferLeadership { id, to: None }, ctx);
     }
 
-    /// Returns when to call [`hand_over_if_full`](Self::hand_over_if_full).
-    pub(super) fn next_hand_over(&self) -> Time {
+    /// Returns when to call [`transfer_if_full`](Self::transfer_if_full).
+    pub(super) fn next_transfer(&self) -> Time {
         let is_due = self.raft.room() != Room::Enough && self.raft.role() == Role::Leader && self.shutdown.is_none();
-        if is_due { self.hand_over_at } else { Time::NEVER }
+        if is_due { self.transfer_at } else { Time::NEVER }
     }
 }
 
@@ -120,13 +120,13 @@ impl Handler<RoomNews> for RaftNode {
         match news {
             RoomNews::Watched(usage) => {
                 self.snapshots.space.usage = usage;
-                self.tell_snapshot_size();
+                self.report_snapshot_size();
                 return self.report_log_size();
             }
             RoomNews::Allowance(bytes) => return self.raft.set_allowance(bytes),
             RoomNews::Changed(room) => {
                 self.raft.set_room(room);
-                self.hand_over_at = Time::ZERO;
+                self.transfer_at = Time::ZERO;
                 self.publish_status_now();
             }
             RoomNews::FreeLog { tail_bytes_max } => {
@@ -134,6 +134,6 @@ impl Handler<RoomNews> for RaftNode {
                 self.status_is_stale = true;
             }
         }
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }

@@ -5,7 +5,7 @@ use super::RaftNode;
 
 /// A new end of the lease is published only once it has advanced by the lease's duration divided by this number,
 /// because each update costs the reading threads a cache miss.
-const PARTS: u32 = 16;
+const PUBLISH_STEPS: u32 = 16;
 
 impl RaftNode {
     /// Publishes the lease after a step of the core. Must be called before the effects of the step are carried out: a
@@ -20,10 +20,10 @@ impl RaftNode {
         let (Some(until), Some(lease)) = (until, lease) else { return shared.end() };
         shared.commit(self.raft.commit());
         let published = shared.until();
-        if until >= published && until.since(published) < lease / PARTS {
+        if until >= published && until.since(published) < lease / PUBLISH_STEPS {
             return;
         }
-        if self.suspension.lets_leases_hold(self.clock.suspended(), self.stepped_at, lease) {
+        if self.suspension.allows_leases(self.clock.suspended(), self.stepped_at, lease) {
             shared.extend(until);
         } else {
             shared.end();

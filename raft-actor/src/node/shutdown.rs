@@ -19,7 +19,7 @@ pub(super) struct Shutdown {
     /// The time at which the node stops even if callers still wait.
     until: Time,
     /// The leadership transfer that the node has requested, until the core has answered.
-    handing_over: Option<ProposalId>,
+    transfer: Option<ProposalId>,
     /// Whether the node led when the shutdown began, so that other nodes may wait for its answers.
     has_led: bool,
     /// The time at which the node stops, if all callers have been answered.
@@ -36,18 +36,18 @@ impl RaftNode {
         let until = self.clock.now().after(self.raft.settings().election_timeout_min());
         let has_led = self.raft.role() == Role::Leader;
         let id = ProposalId(self.requests.next_id());
-        self.shutdown = Some(Shutdown { until, handing_over: has_led.then_some(id), has_led, done_at: None });
+        self.shutdown = Some(Shutdown { until, transfer: has_led.then_some(id), has_led, done_at: None });
         if has_led {
             self.record_time(self.clock.now(), ctx);
             self.step(Input::TransferLeadership { id, to: None }, ctx);
         }
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 
     /// A leadership transfer has ended, possibly the one that this shutdown has requested.
     pub(super) fn transfer_ended(&mut self, id: ProposalId) {
         if let Some(shutdown) = &mut self.shutdown {
-            shutdown.handing_over.take_if(|own| *own == id);
+            shutdown.transfer.take_if(|own| *own == id);
         }
     }
 
@@ -56,7 +56,7 @@ impl RaftNode {
         let heartbeat = self.raft.settings().heartbeat();
         let is_done = self.to_leader.is_empty() && self.requests.is_empty();
         let Some(shutdown) = &mut self.shutdown else { return Time::NEVER };
-        if !is_done || shutdown.handing_over.is_some() {
+        if !is_done || shutdown.transfer.is_some() {
             shutdown.done_at = None;
         } else {
             let done_at = if shutdown.has_led { now.after(heartbeat) } else { now };

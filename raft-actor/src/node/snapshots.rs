@@ -8,9 +8,9 @@ use raft_actor_core::{Input, InstallSnapshot, LogIndex, LogPosition, Message as 
 use tokio::sync::oneshot;
 
 use super::RaftNode;
-use super::room::Space;
+use super::room::DiskUsage;
 use crate::handle::{AskForSnapshot, AskForSnapshotFile, StopReason, TakeSnapshotError};
-use crate::replication::{SnapshotReceived, beside};
+use crate::replication::{SnapshotReceived, run_blocking};
 use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotFile, SnapshotId, SnapshotStore};
 use crate::state_machine::{Restore, SnapshotNews, TakeSnapshot};
 use crate::tasks::blocking;
@@ -44,7 +44,7 @@ pub(super) struct Snapshots {
     callers: Vec<SnapshotCaller>,
     /// Snapshots that have arrived and that the core has not decided on yet.
     received: LiteMap<LogPosition, ReceivedSnapshot>,
-    pub(super) space: Space,
+    pub(super) space: DiskUsage,
 }
 
 impl Snapshots {
@@ -74,7 +74,7 @@ impl Snapshots {
 
 impl RaftNode {
     /// Tells the core how large the log may grow after the newest snapshot. The core does not know the sizes of files.
-    pub(super) fn tell_snapshot_size(&mut self) {
+    pub(super) fn report_snapshot_size(&mut self) {
         let bytes = self.context.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
         self.snapshots.space.set_snapshot_bytes(bytes);
         self.raft.postpone_snapshots(bytes.saturating_mul(self.snapshots.expansion.into()));
@@ -112,7 +112,7 @@ impl RaftNode {
                 "a snapshot cannot be read any more; another one is taken in its place");
             self.step(Input::SnapshotLost, ctx);
         }
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 
     /// Asks the state machine to load a snapshot from the leader (Figure 13, rule 8).
@@ -199,7 +199,7 @@ impl Handler<SnapshotNews> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, news: SnapshotNews, ctx: &mut Context<Self>) {
-        self.tell_snapshot_size();
+        self.report_snapshot_size();
         match news {
             SnapshotNews::Taken(meta) => {
                 let through = meta.position.index;
@@ -215,7 +215,7 @@ impl Handler<SnapshotNews> for RaftNode {
             SnapshotNews::Restored(position) => self.snapshot_restored(position, ctx),
         }
         self.status_is_stale = true;
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -231,7 +231,7 @@ impl Handler<SnapshotReceived> for RaftNode {
         let message = RaftMessage::InstallSnapshot(InstallSnapshot { term, round, snapshot: meta });
         self.step(Input::Received { from, message }, ctx);
         self.status_is_stale = true;
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -247,7 +247,7 @@ impl Handler<AskForSnapshot> for RaftNode {
         self.snapshots.callers.push(SnapshotCaller { through, deadline, answer });
         self.order_snapshot(ctx);
         self.status_is_stale = true;
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 
@@ -262,7 +262,7 @@ impl Handler<AskForSnapshotFile> for RaftNode {
             let missing = SnapshotError::Over { reason: "this node has no snapshot" };
             return drop(answer.send(Err(Arc::new(missing))));
         };
-        let verified = beside(self.context.reader_is_fast, move || (file.verify(), file));
+        let verified = run_blocking(self.context.reader_is_fast, move || (file.verify(), file));
         ctx.spawn(verified.into_actor(self).map(|verified, node, ctx| {
             let outcome = match verified {
                 Some((Ok(()), file)) => Ok(file),

@@ -31,7 +31,7 @@ impl RaftNode {
             // Subscribers learn of a new leader later, when its no-op is applied. Only then can it serve all requests.
             Role::Leader => {
                 self.new_sessions.becomes_leader();
-                self.hand_over_at = Time::ZERO;
+                self.transfer_at = Time::ZERO;
             }
             Role::Follower | Role::Learner => self.front.follows(&BecameFollower { term, leader }),
             Role::Candidate => self.front.campaigns(&BecameCandidate { term }),
@@ -52,9 +52,9 @@ impl RaftNode {
     }
 
     /// Logs a warning if the last step has shown that a member has lost entries.
-    pub(super) fn tell_loss(&mut self, now: Time) {
-        let Some(loss) = self.raft.latest_loss().filter(|loss| loss.number > self.losses_told) else { return };
-        self.losses_told = loss.number;
+    pub(super) fn warn_of_loss(&mut self, now: Time) {
+        let Some(loss) = self.raft.latest_loss().filter(|loss| loss.number > self.losses_reported) else { return };
+        self.losses_reported = loss.number;
         self.status_is_stale = true;
         tracing::warn!(node = %self.context.node, group = %self.group, peer = %loss.member,
             acknowledged = %loss.acknowledged, holds = %loss.holds,

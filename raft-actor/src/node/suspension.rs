@@ -29,29 +29,29 @@ pub(super) struct Suspension {
     /// How long the computer had been suspended in total when this was last checked.
     known: Duration,
     /// The time from which leases are valid again.
-    over_at: Time,
+    void_until: Time,
 }
 
 impl Suspension {
     /// `suspended`: how long the computer has been suspended in total, when the node starts.
     pub(super) fn new(suspended: Duration) -> Self {
-        Self { known: suspended, over_at: Time::ZERO }
+        Self { known: suspended, void_until: Time::ZERO }
     }
 
     /// Returns whether the node may rely on its clock for leases. `lease`: how long a lease lasts after the leader has
     /// sent the round of messages that extends it.
-    pub(super) fn lets_leases_hold(&mut self, suspended: Duration, now: Time, lease: Duration) -> bool {
+    pub(super) fn allows_leases(&mut self, suspended: Duration, now: Time, lease: Duration) -> bool {
         if suspended > self.known + JITTER {
             self.known = suspended;
-            self.over_at = now.after(lease);
+            self.void_until = now.after(lease);
         }
-        now >= self.over_at
+        now >= self.void_until
     }
 
     /// Converts the end of a lease to the clock that includes suspensions. Returns `None` if leases are void at present.
     /// `now`: when the node has last read its clock.
     pub(super) fn lease_end(&self, until: Time, now: Time) -> Option<Time> {
-        (now >= self.over_at).then(|| until.after(self.known))
+        (now >= self.void_until).then(|| until.after(self.known))
     }
 }
 
@@ -64,10 +64,10 @@ mod tests {
         let at_ms = |ms: u64| Time::from_micros(ms * 1_000);
         let (lease, hour) = (Duration::from_millis(800), Duration::from_secs(3_600));
         let mut suspension = Suspension::new(hour);
-        assert!(suspension.lets_leases_hold(hour + JITTER / 2, at_ms(10), lease), "it was long before");
-        assert!(!suspension.lets_leases_hold(2 * hour, at_ms(20), lease));
-        assert!(!suspension.lets_leases_hold(2 * hour, at_ms(819), lease));
-        assert!(suspension.lets_leases_hold(2 * hour, at_ms(820), lease));
+        assert!(suspension.allows_leases(hour + JITTER / 2, at_ms(10), lease), "it was long before");
+        assert!(!suspension.allows_leases(2 * hour, at_ms(20), lease));
+        assert!(!suspension.allows_leases(2 * hour, at_ms(819), lease));
+        assert!(suspension.allows_leases(2 * hour, at_ms(820), lease));
     }
     /// Moves the computer's clocks, the node's checks and its rounds of messages through suspensions at any moment, and
     /// compares the published end of the lease with the true one.
@@ -88,10 +88,7 @@ mod tests {
                         suspended += lasts;
                     }
                     let until = round.0.after(lease);
-                    if moment % 3 == 0
-                        && suspension.lets_leases_hold(suspended, stepped_at, lease)
-                        && until > stepped_at
-                    {
+                    if moment % 3 == 0 && suspension.allows_leases(suspended, stepped_at, lease) && until > stepped_at {
                         let end = suspension.lease_end(until, stepped_at).expect("leases hold");
                         assert!(end <= until.after(round.1), "suspended at {suspended_at} for {lasts:?}");
                         published += 1;

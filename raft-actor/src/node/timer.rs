@@ -29,10 +29,10 @@ const SLEEP_MAX: Duration = Duration::from_secs(3600);
 /// The timer of a host. Clones share one timer.
 #[derive(Clone)]
 pub(crate) struct Timer {
-    shared: Rc<Shared>,
+    state: Rc<TimerState>,
 }
 
-struct Shared {
+struct TimerState {
     clock: Clock,
     sleepers: RefCell<Sleepers>,
     /// The time until which the timer currently sleeps.
@@ -53,11 +53,11 @@ struct Sleepers {
 }
 
 struct Sleeper {
-    times: Rc<Times>,
+    times: Rc<AlarmTimes>,
     wake: Recipient<Wake>,
 }
 
-struct Times {
+struct AlarmTimes {
     /// The time that the alarm is set to.
     at: Cell<Time>,
     /// The timer's queue may contain several times for this alarm. This is the earliest of them.
@@ -67,32 +67,36 @@ struct Times {
 /// The alarm of one node. Dropping it removes the node from the timer.
 pub(crate) struct Alarm {
     id: u64,
-    times: Rc<Times>,
-    shared: Rc<Shared>,
+    times: Rc<AlarmTimes>,
+    state: Rc<TimerState>,
 }
 
 impl Timer {
     pub(crate) fn new(clock: Clock) -> Self {
-        let shared =
-            Shared { clock, sleepers: RefCell::default(), asleep_until: Cell::new(Time::ZERO), earlier: Notify::new() };
-        Self { shared: Rc::new(shared) }
+        let state = TimerState {
+            clock,
+            sleepers: RefCell::default(),
+            asleep_until: Cell::new(Time::ZERO),
+            earlier: Notify::new(),
+        };
+        Self { state: Rc::new(state) }
     }
 
     /// Adds a node, and returns its alarm.
     pub(crate) fn alarm(&self, wake: Recipient<Wake>) -> Alarm {
-        let times = Rc::new(Times { at: Cell::new(Time::NEVER), queued: Cell::new(Time::NEVER) });
-        let mut sleepers = self.shared.sleepers.borrow_mut();
+        let times = Rc::new(AlarmTimes { at: Cell::new(Time::NEVER), queued: Cell::new(Time::NEVER) });
+        let mut sleepers = self.state.sleepers.borrow_mut();
         let id = sleepers.next_id;
         sleepers.next_id += 1;
         sleepers.by_id.insert(id, Sleeper { times: Rc::clone(&times), wake });
-        Alarm { id, times, shared: Rc::clone(&self.shared) }
+        Alarm { id, times, state: Rc::clone(&self.state) }
     }
 
     /// Wakes nodes when their alarms are due, for ever.
     pub(crate) async fn run(self) {
-        let Shared { clock, asleep_until, earlier, .. } = &*self.shared;
+        let TimerState { clock, asleep_until, earlier, .. } = &*self.state;
         loop {
-            let next = self.shared.earliest();
+            let next = self.state.earliest();
             asleep_until.set(next);
             let mut sleep = pin!(clock.sleep_until(next));
             let mut moved = pin!(earlier.notified());
@@ -101,12 +105,12 @@ impl Timer {
                 Poll::Pending => moved.as_mut().poll(cx),
             })
             .await;
-            self.shared.wake_due();
+            self.state.wake_due();
         }
     }
 }
 
-impl Shared {
+impl TimerState {
     fn earliest(&self) -> Time {
         let first = self.sleepers.borrow().queue.peek().map_or(Time::NEVER, |Reverse((at, _))| *at);
         first.min(self.clock.now().after(SLEEP_MAX))
@@ -146,17 +150,17 @@ impl Alarm {
             return;
         }
         self.times.queued.set(at);
-        self.shared.sleepers.borrow_mut().queue.push(Reverse((at, self.id)));
-        if at < self.shared.asleep_until.get() {
-            self.shared.asleep_until.set(at);
-            self.shared.earlier.notify_one();
+        self.state.sleepers.borrow_mut().queue.push(Reverse((at, self.id)));
+        if at < self.state.asleep_until.get() {
+            self.state.asleep_until.set(at);
+            self.state.earlier.notify_one();
         }
     }
 }
 
 impl Drop for Alarm {
     fn drop(&mut self) {
-        if let Ok(mut sleepers) = self.shared.sleepers.try_borrow_mut() {
+        if let Ok(mut sleepers) = self.state.sleepers.try_borrow_mut() {
             sleepers.by_id.remove(&self.id);
         }
     }
@@ -253,7 +257,7 @@ mod tests {
                 alarm.set(Time::from_millis(ms));
             }
             alarm.set(Time::from_millis(300));
-            assert_eq!(timer.shared.sleepers.borrow().queue.len(), 1);
+            assert_eq!(timer.state.sleepers.borrow().queue.len(), 1);
             until(&clock, 2_000).await;
             assert!(matches!(woken.borrow()[..], [300..=302]), "{woken:?}");
         });

@@ -54,16 +54,16 @@ struct Forwarded {
     term: Term,
     request: LeaderRequest,
     /// Whether messages to or from the node `to` were lost since the request was sent.
-    is_cut: bool,
+    is_disconnected: bool,
     /// The time until which this node still waits for the former leader's answer. Set once another node leads.
-    given_up_at: Option<Time>,
+    abandon_at: Option<Time>,
     sent_at: Time,
     /// The time at which the answer is considered lost.
     overdue_at: Time,
 }
 
 /// The requests that wait for a leader, whether their callers are at this node or at another one.
-pub(super) struct ToLeader {
+pub(super) struct Forwarding {
     parked: VecDeque<LeaderRequest>,
     /// The requests that were sent to a leader, by the id of the [`Forward`] that contains them.
     forwarded: BTreeMap<u64, Forwarded>,
@@ -77,7 +77,7 @@ pub(super) struct ToLeader {
     reply_timeouts: ReplyTimeouts,
 }
 
-impl ToLeader {
+impl Forwarding {
     /// `reply_timeout`: the shortest time after which the answer to commands or reads is considered lost.
     pub(super) fn new(reply_timeout: Duration) -> Self {
         Self {
@@ -110,7 +110,7 @@ impl ToLeader {
 
     fn keep_forwarded(&mut self, id: u64, forwarded: Forwarded) {
         let deadline = forwarded.request.earliest_deadline().min(forwarded.overdue_at);
-        self.next_deadline = self.next_deadline.min(deadline).min(forwarded.given_up_at.unwrap_or(Time::NEVER));
+        self.next_deadline = self.next_deadline.min(deadline).min(forwarded.abandon_at.unwrap_or(Time::NEVER));
         self.forwarded.insert(id, forwarded);
     }
 
@@ -125,11 +125,11 @@ impl ToLeader {
     fn leader_changed(&mut self, leader: NodeId, until: Time) {
         for forwarded in self.forwarded.values_mut() {
             if forwarded.to == leader {
-                forwarded.given_up_at = None;
+                forwarded.abandon_at = None;
             } else {
-                let until = if forwarded.is_cut { Time::ZERO } else { until };
-                let given_up_at = *forwarded.given_up_at.get_or_insert(until);
-                self.next_deadline = self.next_deadline.min(given_up_at);
+                let until = if forwarded.is_disconnected { Time::ZERO } else { until };
+                let abandon_at = *forwarded.abandon_at.get_or_insert(until);
+                self.next_deadline = self.next_deadline.min(abandon_at);
             }
         }
     }
@@ -138,9 +138,9 @@ impl ToLeader {
     /// waiting for these answers.
     fn connection_lost(&mut self, peer: NodeId) {
         for forwarded in self.forwarded.values_mut().filter(|forwarded| forwarded.to == peer) {
-            forwarded.is_cut = true;
-            if let Some(given_up_at) = &mut forwarded.given_up_at {
-                *given_up_at = Time::ZERO;
+            forwarded.is_disconnected = true;
+            if let Some(abandon_at) = &mut forwarded.abandon_at {
+                *abandon_at = Time::ZERO;
                 self.next_deadline = Time::ZERO;
             }
         }
@@ -162,7 +162,7 @@ impl ToLeader {
         for (id, forwarded) in std::mem::take(&mut self.forwarded) {
             let Some(request) = forwarded.request.expire_forwarded(now, latest) else { continue };
             let forwarded = Forwarded { request, ..forwarded };
-            if forwarded.overdue_at <= now || forwarded.is_given_up(now) {
+            if forwarded.overdue_at <= now || forwarded.is_abandoned(now) {
                 overdue.push((id, forwarded));
             } else {
                 self.keep_forwarded(id, forwarded);
@@ -186,8 +186,8 @@ impl ToLeader {
 
 impl Forwarded {
     /// Returns whether to stop waiting for the answer: another node leads now, and the time for late answers is over.
-    fn is_given_up(&self, now: Time) -> bool {
-        self.given_up_at.is_some_and(|given_up_at| given_up_at <= now)
+    fn is_abandoned(&self, now: Time) -> bool {
+        self.abandon_at.is_some_and(|abandon_at| abandon_at <= now)
     }
 }
 
@@ -204,7 +204,7 @@ impl RaftNode {
             }
             // This node was removed and gets no more of the log, so it cannot answer reads. The leader would only tell
             // it the read index.
-            (Role::Follower | Role::Candidate | Role::Learner, Some(_)) if request.is_read() && self.is_out() => {
+            (Role::Follower | Role::Candidate | Role::Learner, Some(_)) if request.is_read() && self.is_removed() => {
                 request.fail(Failure::NotMember);
             }
             (Role::Follower | Role::Candidate | Role::Learner, Some(leader)) => self.forward(leader, request),
@@ -225,7 +225,7 @@ impl RaftNode {
             // This node is the only member, and it cannot lead until it runs a build that understands the entry at
             // `index`.
             request.fail(Failure::CannotApply { index });
-        } else if self.raft.role() == Role::Leader || self.hears_of_leaders() {
+        } else if self.raft.role() == Role::Leader || self.will_learn_of_leader() {
             self.to_leader.park(request);
         } else {
             request.fail(Failure::NotMember);
@@ -278,7 +278,7 @@ impl RaftNode {
         let mut encoded = request.encode();
         if let LeaderRequest::Write(batch) = &mut request {
             loop {
-                let later = encoded.split_off(fitting(&encoded));
+                let later = encoded.split_off(count_fitting(&encoded));
                 if later.is_empty() {
                     break;
                 }
@@ -303,8 +303,8 @@ impl RaftNode {
         let forward = Forward { id, timeout_ms, kind: request.kind(), term: Some(term), requests };
         if self.send(leader, Body::Forward(forward)) {
             let overdue_at = sent_at.after(self.reply_timeout(&request));
-            let (is_cut, given_up_at) = (false, None);
-            let forwarded = Forwarded { to: leader, term, request, is_cut, given_up_at, sent_at, overdue_at };
+            let (is_disconnected, abandon_at) = (false, None);
+            let forwarded = Forwarded { to: leader, term, request, is_disconnected, abandon_at, sent_at, overdue_at };
             self.to_leader.keep_forwarded(id, forwarded);
         } else {
             self.park_for_retry(request);
@@ -345,15 +345,15 @@ impl RaftNode {
             }
             LeaderRequest::Read { waiting, by_lease } => {
                 self.to_leader.reply_timeouts.answered(true, waited);
-                self.read_index_answered(waiting, by_lease, only(outcomes), ctx);
+                self.read_index_answered(waiting, by_lease, only_outcome(outcomes), ctx);
             }
             LeaderRequest::Change(change) if has_restarted => self.doubt_change(forwarded.term, change),
-            LeaderRequest::Change(change) => match change_from_wire(only(outcomes)) {
+            LeaderRequest::Change(change) => match change_from_wire(only_outcome(outcomes)) {
                 Some(outcome) => change.answer(outcome),
                 None => self.park_for_retry(LeaderRequest::Change(change)),
             },
             LeaderRequest::Transfer(_) if has_restarted => self.park_for_retry(forwarded.request),
-            LeaderRequest::Transfer(transfer) => match transfer_from_wire(only(outcomes)) {
+            LeaderRequest::Transfer(transfer) => match transfer_from_wire(only_outcome(outcomes)) {
                 Some(outcome) => transfer.answer(outcome),
                 None => self.park_for_retry(LeaderRequest::Transfer(Transfer { asked: None, ..transfer })),
             },
@@ -363,7 +363,7 @@ impl RaftNode {
     /// Passes the leader's answers on to the callers. Commands that were certainly not appended are tried again.
     fn commands_answered(&mut self, batch: &mut WriteBatch, first: u32, outcomes: Vec<Result<Bytes, ForwardError>>) {
         let first = usize::try_from(first).unwrap_or(usize::MAX);
-        if let Some(failure) = self.refusal_of_leader(&outcomes) {
+        if let Some(failure) = self.disk_full_at_leader(&outcomes) {
             let end = first.saturating_add(outcomes.len()).min(batch.waiting.len());
             return batch.waiting.take_out(first.min(end)..end).fail(failure);
         }
@@ -389,10 +389,12 @@ impl RaftNode {
         let read_index = answer.and_then(|answer| decode_read_index(&answer).ok_or(ForwardError::Unknown));
         match read_index.map_err(Failure::from_wire) {
             // The log of a removed node does not grow any more.
-            Ok((_, index)) if index > self.raft.log().last().index && self.is_out() => waiting.fail(Failure::NotMember),
+            Ok((_, index)) if index > self.raft.log().last().index && self.is_removed() => {
+                waiting.fail(Failure::NotMember)
+            }
             Ok((term, index)) => {
                 self.to_leader.retry_after = RETRY_AFTER;
-                self.requests.must_see(index, waiting);
+                self.requests.wait_for_index(index, waiting);
                 // The leader has committed this index. Tell the core now, so that the reads need not wait for the next
                 // heartbeat.
                 self.step(Input::Committed { term, through: index }, ctx);
@@ -408,23 +410,23 @@ impl RaftNode {
         let overdue = self.to_leader.expire(now, self.raft.leader(), self.raft.log().configuration());
         let (mut has_reads, mut has_writes) = (false, false);
         for (id, mut forwarded) in overdue {
-            let is_given_up = forwarded.is_given_up(now);
+            let is_abandoned = forwarded.is_abandoned(now);
             match forwarded.request {
                 LeaderRequest::Read { .. } | LeaderRequest::Transfer(_) => {
                     has_reads |= forwarded.request.is_read();
                     self.park_for_retry(forwarded.request);
                 }
-                LeaderRequest::Write(batch) if is_given_up => batch.waiting.fail(Failure::Unknown),
+                LeaderRequest::Write(batch) if is_abandoned => batch.waiting.fail(Failure::Unknown),
                 LeaderRequest::Write(ref mut batch) => {
                     has_writes = true;
-                    for run in runs_of_sessions(&batch.commands) {
+                    for run in session_ranges(&batch.commands) {
                         batch.waiting.take_out(run).fail(Failure::Unknown);
                     }
                     if !batch.waiting.is_empty() {
                         self.to_leader.keep_forwarded(id, Forwarded { overdue_at: Time::NEVER, ..forwarded });
                     }
                 }
-                LeaderRequest::Change(change) if is_given_up => self.doubt_change(forwarded.term, change),
+                LeaderRequest::Change(change) if is_abandoned => self.doubt_change(forwarded.term, change),
                 LeaderRequest::Change(change) => {
                     if let Some(change) = self.watch_if_begun(change) {
                         let request = LeaderRequest::Change(change);
@@ -462,7 +464,7 @@ impl RaftNode {
             self.park_for_retry(request);
         }
         self.to_leader.connection_lost(peer);
-        if self.is_out() {
+        if self.is_removed() {
             // This node was removed, so it will not learn from a later leader whether these requests took effect.
             for request in self.to_leader.take_forwarded(|forwarded| forwarded.to == peer) {
                 request.fail(Failure::Unknown);
@@ -471,11 +473,11 @@ impl RaftNode {
     }
 
     /// Returns whether this node will hear of the next leader, so that requests may wait here for it.
-    fn hears_of_leaders(&mut self) -> bool {
-        if self.is_out() {
+    fn will_learn_of_leader(&mut self) -> bool {
+        if self.is_removed() {
             return false;
         }
-        if !self.is_in_its_log() {
+        if !self.is_member_in_log() {
             // This node is being added to the group. It gets no message if that fails, so check again after a moment.
             self.retry_soon();
         }
@@ -484,8 +486,8 @@ impl RaftNode {
 
     /// Returns whether this node was removed from the group. A node that is being added, or has lost its log, is not a
     /// member according to its own log either. But it receives messages from a leader.
-    pub(super) fn is_out(&self) -> bool {
-        if self.is_in_its_log() {
+    pub(super) fn is_removed(&self) -> bool {
+        if self.is_member_in_log() {
             return false;
         }
         // The leader sends a removed member the log up to the configuration without it, and no further.
@@ -495,19 +497,19 @@ impl RaftNode {
     }
 
     /// Returns whether the log names this node as a member, or names no members.
-    fn is_in_its_log(&self) -> bool {
+    fn is_member_in_log(&self) -> bool {
         let members = self.raft.log().members_from(self.raft.commit());
         members.is_empty() || members.contains(&self.context.node)
     }
 }
 
 /// Returns the only outcome in the answer to a read index request, a membership change or a transfer.
-fn only(mut outcomes: Vec<Result<Bytes, ForwardError>>) -> Result<Bytes, ForwardError> {
+fn only_outcome(mut outcomes: Vec<Result<Bytes, ForwardError>>) -> Result<Bytes, ForwardError> {
     outcomes.pop().unwrap_or(Err(ForwardError::Unknown))
 }
 
 /// Returns how many of these requests fit into one [`Forward`], at least one.
-fn fitting(encoded: &[Bytes]) -> usize {
+fn count_fitting(encoded: &[Bytes]) -> usize {
     let mut bytes = 0;
     let fit = encoded.iter().take(FORWARD_REQUESTS_MAX).take_while(|request| {
         bytes += request.len();
@@ -517,7 +519,7 @@ fn fitting(encoded: &[Bytes]) -> usize {
 }
 
 /// Returns the positions of the commands that belong to sessions, as ranges within the request.
-fn runs_of_sessions(commands: &Commands) -> Vec<Range<usize>> {
+fn session_ranges(commands: &Commands) -> Vec<Range<usize>> {
     let mut runs: Vec<Range<usize>> = Vec::new();
     for (place, _) in commands.iter().enumerate().filter(|(_, framed)| command::wants_stamp(framed)) {
         match runs.last_mut() {

@@ -123,7 +123,7 @@ impl Handler<TransferLeadership> for RaftNode {
     fn handle(&mut self, request: TransferLeadership, ctx: &mut Context<Self>) {
         self.accept_transfer(request, ctx);
         self.status_is_stale = true;
-        self.settle(ctx);
+        self.run_timers(ctx);
     }
 }
 

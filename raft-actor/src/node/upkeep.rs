@@ -12,8 +12,8 @@ use crate::handle::{Asker, JoiningNode, Purpose};
 impl RaftNode {
     /// Continues the requests that wait for the members' answers. Then asks the core for the next automatic membership
     /// change, if a check is due, and begins it. No caller waits for the outcome. If the change is refused or lost, a later check repeats it.
-    pub(super) fn keep_up(&mut self, now: Time, ctx: &mut Context<Self>) {
-        self.look_at_presence(now, ctx);
+    pub(super) fn run_autopilot(&mut self, now: Time, ctx: &mut Context<Self>) {
+        self.resolve_checks(now, ctx);
         self.upkeep.follow(&self.raft);
         if now < self.upkeep.next_look(&self.raft) {
             return;

@@ -42,14 +42,14 @@ pub(super) struct Versions {
     in_use: u32,
     /// The last version of commands that this leader has proposed in a log entry.
     appended: u32,
-    others: LiteMap<NodeId, Other>,
+    others: LiteMap<NodeId, PeerVersion>,
     /// Whether the leader has to check again if it can raise the version of commands, because something has changed.
-    is_open: bool,
+    must_check: bool,
 }
 
 /// What the leader knows about the state machine of another member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Other {
+enum PeerVersion {
     /// The member was asked for its version at time `at`, in the request with this id.
     Asked { id: u64, at: Time },
     /// The member's state machine understands this version of commands.
@@ -60,12 +60,12 @@ impl Versions {
     /// `own`: the version of commands that this node's state machine understands. `in_use`: the version that the group
     /// used before this node started.
     pub(super) fn new(own: u32, in_use: u32) -> Self {
-        Self { own, in_use, appended: 0, others: LiteMap::new(), is_open: true }
+        Self { own, in_use, appended: 0, others: LiteMap::new(), must_check: true }
     }
 
     /// Returns whether this node understands a later version of commands than the group uses or this leader has
     /// proposed.
-    fn may_rise(&self) -> bool {
+    fn can_upgrade(&self) -> bool {
         self.own > self.in_use.max(self.appended)
     }
 
@@ -73,8 +73,8 @@ impl Versions {
     fn must_ask(&self, member: NodeId, now: Time) -> bool {
         match self.others.get(&member) {
             None => true,
-            Some(Other::Asked { at, .. }) => now.since(*at) >= ASK_AGAIN_AFTER,
-            Some(Other::Understands(_)) => false,
+            Some(PeerVersion::Asked { at, .. }) => now.since(*at) >= ASK_AGAIN_AFTER,
+            Some(PeerVersion::Understands(_)) => false,
         }
     }
 
@@ -82,7 +82,7 @@ impl Versions {
     /// reply.
     fn answered(&mut self, member: NodeId, reply: &ForwardReply) -> bool {
         match self.others.get(&member) {
-            Some(Other::Asked { id, .. }) if *id == reply.id => {}
+            Some(PeerVersion::Asked { id, .. }) if *id == reply.id => {}
             Some(_) | None => return false,
         }
         let answer = match reply.outcomes.first() {
@@ -90,8 +90,8 @@ impl Versions {
             Some(Err(_)) | None => None,
         };
         // Any other answer comes from a build that does not know versions of commands, and counts as version 0.
-        self.others.insert(member, Other::Understands(answer.unwrap_or(0)));
-        self.is_open = true;
+        self.others.insert(member, PeerVersion::Understands(answer.unwrap_or(0)));
+        self.must_check = true;
         true
     }
 
@@ -100,7 +100,7 @@ impl Versions {
     fn next(&self, others: impl IntoIterator<Item = NodeId>) -> Option<u32> {
         let mut lowest = self.own;
         for member in others {
-            let Some(Other::Understands(version)) = self.others.get(&member) else { return None };
+            let Some(PeerVersion::Understands(version)) = self.others.get(&member) else { return None };
             lowest = lowest.min(*version);
         }
         (lowest > self.in_use.max(self.appended)).then_some(lowest)
@@ -117,12 +117,12 @@ impl Versions {
     pub(super) fn leader_changed(&mut self) {
         self.others.clear();
         self.appended = 0;
-        self.is_open = true;
+        self.must_check = true;
     }
 
     /// Notes that the membership has changed, so that the leader checks again whether it can raise the version.
     pub(super) fn members_changed(&mut self) {
-        self.is_open = true;
+        self.must_check = true;
     }
 
     /// The state machine has applied entries. Returns whether the group uses a later version since then.
@@ -137,7 +137,7 @@ impl RaftNode {
     /// Asks a member which version of commands it understands, if this leader needs to know that. Called when the
     /// member has just sent a message.
     pub(super) fn ask_for_version(&mut self, member: NodeId) {
-        if !self.versions.may_rise() || self.raft.role() != Role::Leader {
+        if !self.versions.can_upgrade() || self.raft.role() != Role::Leader {
             return;
         }
         let now = self.clock.now();
@@ -149,7 +149,7 @@ impl RaftNode {
         let requests = vec![Bytes::from_static(QUESTION)];
         let question = Forward { id, timeout_ms, kind: ForwardKind::ReadIndex, term: None, requests };
         if self.send(member, Body::Forward(question)) {
-            self.versions.others.insert(member, Other::Asked { id, at: now });
+            self.versions.others.insert(member, PeerVersion::Asked { id, at: now });
         }
     }
 
@@ -171,16 +171,16 @@ impl RaftNode {
 
     /// Appends an entry with a later version, if this node leads and all members understand that version.
     pub(super) fn raise_version(&mut self, ctx: &mut Context<Self>) {
-        if !self.versions.is_open || self.raft.role() != Role::Leader {
+        if !self.versions.must_check || self.raft.role() != Role::Leader {
             return;
         }
         // Until the leader has applied the entries of its predecessors, it may not know the version in use.
-        let may_append = self.raft.hands_over_to().is_none() && self.refusal_for_room().is_none();
+        let may_append = self.raft.hands_over_to().is_none() && self.disk_full_failure().is_none();
         if self.unapplied_noop.is_some() || !may_append {
             return;
         }
-        self.versions.is_open = false;
-        if !self.versions.may_rise() {
+        self.versions.must_check = false;
+        if !self.versions.can_upgrade() {
             return;
         }
         let others = self.raft.log().configuration().members().into_iter().filter(|id| *id != self.context.node);
@@ -192,7 +192,7 @@ impl RaftNode {
         self.step(Input::Propose { id: ProposalId(0), commands }, ctx);
         if self.raft.log().last() == last {
             // The leader has too many entries that are not committed yet. Try again soon.
-            self.versions.is_open = true;
+            self.versions.must_check = true;
         } else {
             self.versions.appended = version;
         }
@@ -220,7 +220,7 @@ mod tests {
 
     fn tell(versions: &mut Versions, member: u64, answer: Result<Vec<u8>, ForwardError>) {
         let member = NodeId::new(member);
-        versions.others.insert(member, Other::Asked { id: 7, at: Time::ZERO });
+        versions.others.insert(member, PeerVersion::Asked { id: 7, at: Time::ZERO });
         let reply = |id| ForwardReply { id, first: 0, outcomes: vec![answer.clone().map(Bytes::from)] };
         assert!(!versions.answered(member, &reply(8)), "it answers another question");
         assert!(versions.answered(member, &reply(7)));
@@ -278,7 +278,7 @@ mod tests {
         let mut versions = Versions::new(1, 0);
         let member = NodeId::new(2);
         assert!(versions.must_ask(member, Time::ZERO));
-        versions.others.insert(member, Other::Asked { id: 7, at: Time::ZERO });
+        versions.others.insert(member, PeerVersion::Asked { id: 7, at: Time::ZERO });
         assert!(!versions.must_ask(member, Time::from_millis(999)));
         assert!(versions.must_ask(member, Time::from_millis(1_000)));
     }

@@ -32,10 +32,10 @@ mod receiver;
 mod sender;
 mod window;
 
-pub(crate) use disk_work::beside;
+pub(crate) use disk_work::run_blocking;
 pub(crate) use receiver::{SnapshotReceived, SnapshotReception};
 pub(crate) use sender::SnapshotSending;
-pub(crate) use window::SnapshotPace;
+pub(crate) use window::SnapshotLimits;
 
 /// Asks a stream to send the log entries that the core has ordered.
 #[derive(Debug, Message)]
@@ -80,7 +80,7 @@ pub(crate) struct StreamContext {
     /// The snapshots of the group.
     pub(crate) snapshots: SnapshotStore,
     /// Chunk size, window and timeouts for sending snapshots.
-    pub(crate) pace: SnapshotPace,
+    pub(crate) snapshot_limits: SnapshotLimits,
     pub(crate) clock: Clock,
 }
 
@@ -93,15 +93,15 @@ pub(crate) struct StreamContext {
 pub(crate) struct PeerStream {
     actor: Option<Addr<ReplicationStream>>,
     /// Number of the core's orders to send entries that the stream's actor has not completed yet.
-    handed_over: Rc<Cell<usize>>,
+    pending_orders: Rc<Cell<usize>>,
 }
 
 impl PeerStream {
     /// Sends the entries that the core has ordered, or passes the order to the stream's actor.
     pub(crate) fn carry_out(&mut self, context: &StreamContext, order: ReplicationOrder) {
         if let Some(actor) = &self.actor {
-            if actor.connected() && self.handed_over.get() > 0 {
-                self.handed_over.update(|orders| orders + 1);
+            if actor.connected() && self.pending_orders.get() > 0 {
+                self.pending_orders.update(|orders| orders + 1);
                 return actor.do_send(Replicate(order));
             }
             self.actor = None;
@@ -109,9 +109,9 @@ impl PeerStream {
         if context.send_now(&order) {
             return;
         }
-        self.handed_over = Rc::new(Cell::new(1));
+        self.pending_orders = Rc::new(Cell::new(1));
         let mut stream = ReplicationStream::new(context.clone());
-        stream.left = Rc::clone(&self.handed_over);
+        stream.pending_orders = Rc::clone(&self.pending_orders);
         let actor = stream.start();
         actor.do_send(Replicate(order));
         self.actor = Some(actor);
@@ -127,7 +127,7 @@ pub(crate) struct ReplicationStream {
     /// Orders that wait for a read from disk. While a read is in progress, its order is the first one.
     waiting: VecDeque<ReplicationOrder>,
     /// Number of the core's orders to send entries that are not completed yet.
-    left: Rc<Cell<usize>>,
+    pending_orders: Rc<Cell<usize>>,
 }
 
 impl StreamContext {
@@ -191,19 +191,19 @@ impl StreamContext {
 
 impl ReplicationStream {
     pub(crate) fn new(context: StreamContext) -> Self {
-        Self { context, waiting: VecDeque::new(), left: Rc::default() }
+        Self { context, waiting: VecDeque::new(), pending_orders: Rc::default() }
     }
 
     fn carry_out(&mut self, order: ReplicationOrder, ctx: &mut Context<Self>) {
         if self.context.send_now(&order) {
-            self.carried_out();
+            self.order_completed();
         } else {
             self.read_from_disk(order, ctx);
         }
     }
 
-    fn carried_out(&self) {
-        self.left.update(|orders| orders.saturating_sub(1));
+    fn order_completed(&self) {
+        self.pending_orders.update(|orders| orders.saturating_sub(1));
     }
 
     fn read_from_disk(&mut self, order: ReplicationOrder, ctx: &mut Context<Self>) {
@@ -215,7 +215,7 @@ impl ReplicationStream {
             let read = result.unwrap_or(Err(LogError::Stopped));
             stream.waiting.pop_front();
             stream.context.read_done(&order, read);
-            stream.carried_out();
+            stream.order_completed();
             while let Some(next) = stream.waiting.pop_front() {
                 let behind = stream.waiting.len();
                 stream.carry_out(next, ctx);

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use raft_actor_core::{NodeId, Round, Term};
 
 use super::StreamContext;
-use super::disk_work::beside;
-use super::sender::Cease;
+use super::disk_work::run_blocking;
+use super::sender::Stop;
 use crate::envelope::{Body, Envelope, SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::state_machine::snapshots::{PartialSnapshot, ReceivedSnapshot, SnapshotError, SnapshotId, SnapshotStore};
 use crate::transport::Credit;
@@ -16,7 +16,7 @@ use crate::transport::Credit;
 /// A chunk has arrived from the leader that the node follows.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(super) struct Arrived {
+pub(super) struct ChunkArrived {
     from: NodeId,
     chunk: SnapshotChunk,
     /// The chunk's share of the transport's flow control. Dropped once the chunk is written, which lets the sender
@@ -42,18 +42,18 @@ pub(crate) struct SnapshotReception(Addr<SnapshotReceiver>);
 impl SnapshotReception {
     /// Starts to wait for chunks. Reports every complete snapshot to `node`.
     pub(crate) fn start(context: StreamContext, node: Recipient<SnapshotReceived>) -> Self {
-        Self(SnapshotReceiver { context, node, current: None, serial: 0, complained_of: None }.start())
+        Self(SnapshotReceiver { context, node, current: None, serial: 0, last_failed: None }.start())
     }
 
     /// Accepts a chunk from the leader that the node follows.
     pub(crate) fn arrived(&self, from: NodeId, chunk: SnapshotChunk, credit: Credit) {
-        self.0.do_send(Arrived { from, chunk, credit });
+        self.0.do_send(ChunkArrived { from, chunk, credit });
     }
 }
 
 impl Drop for SnapshotReception {
     fn drop(&mut self) {
-        self.0.do_send(Cease);
+        self.0.do_send(Stop);
     }
 }
 
@@ -68,7 +68,7 @@ struct SnapshotReceiver {
     /// Numbers the snapshots that are received, so that late disk work for an earlier one is recognised.
     serial: u64,
     /// The last snapshot that could not be received, so that the warning is logged only once.
-    complained_of: Option<SnapshotId>,
+    last_failed: Option<SnapshotId>,
 }
 
 /// A snapshot that is being received.
@@ -98,27 +98,27 @@ enum Stage {
     /// The complete snapshot file is being verified.
     Checking,
     /// The node has the complete snapshot.
-    HandedOver,
+    Delivered,
 }
 
 /// How much of an offered snapshot this member already has.
 enum Found {
     /// No chunks are needed: this snapshot, or a newer one, is already complete.
-    Enough,
+    Complete,
     /// The member has only the beginning of the snapshot file, possibly zero bytes.
-    Beginning(PartialSnapshot),
+    Partial(PartialSnapshot),
 }
 
 fn find(store: &SnapshotStore, id: SnapshotId) -> Result<Found, SnapshotError> {
     // This snapshot or a newer one is installed, or is about to be. Once the state machine has loaded it, the node
     // tells the sender that the snapshot is not needed any more.
     if store.newest().is_some_and(|newest| newest.id().position.index >= id.position.index) {
-        return Ok(Found::Enough);
+        return Ok(Found::Complete);
     }
     match store.receive(id) {
-        Ok(partial) => Ok(Found::Beginning(partial)),
+        Ok(partial) => Ok(Found::Partial(partial)),
         // The file is already complete. The core has not decided yet whether to install it, or it is being installed.
-        Err(SnapshotError::Over { .. }) => Ok(Found::Enough),
+        Err(SnapshotError::Over { .. }) => Ok(Found::Complete),
         Err(error) => Err(error),
     }
 }
@@ -162,19 +162,19 @@ impl SnapshotReceiver {
         let Some(current) = &mut self.current else { return };
         current.stage = Stage::Opening;
         let (store, id) = (self.context.snapshots.clone(), current.id);
-        self.beside(ctx, move || find(&store, id), Self::opened);
+        self.run_blocking(ctx, move || find(&store, id), Self::opened);
     }
 
     /// Runs the disk operation `work`, and passes its result to `then`, unless another snapshot has replaced the
     /// current one meanwhile.
-    fn beside<T: Send + 'static>(
+    fn run_blocking<T: Send + 'static>(
         &self,
         ctx: &mut Context<Self>,
         work: impl FnOnce() -> T + Send + 'static,
         then: impl FnOnce(&mut Self, T, &mut Context<Self>) + 'static,
     ) {
         let serial = self.serial;
-        let done = beside(self.context.reader_is_fast, work).into_actor(self);
+        let done = run_blocking(self.context.reader_is_fast, work).into_actor(self);
         ctx.spawn(done.map(move |done, receiver, ctx| {
             if let Some(done) = done
                 && receiver.current.as_ref().is_some_and(|current| current.serial == serial)
@@ -187,14 +187,14 @@ impl SnapshotReceiver {
     fn opened(&mut self, found: Result<Found, SnapshotError>, ctx: &mut Context<Self>) {
         let Some(current) = &mut self.current else { return };
         match found {
-            Ok(Found::Beginning(partial)) => {
+            Ok(Found::Partial(partial)) => {
                 (current.written, current.accepted) = (partial.received(), partial.received());
                 current.stage = Stage::Ready(partial);
                 self.report(SnapshotOutcome::Continue);
-                self.go_on(ctx);
+                self.write_or_verify(ctx);
             }
-            Ok(Found::Enough) => {
-                current.stage = Stage::HandedOver;
+            Ok(Found::Complete) => {
+                current.stage = Stage::Delivered;
                 self.report(SnapshotOutcome::Whole);
             }
             Err(error) => self.fail(&error),
@@ -202,14 +202,14 @@ impl SnapshotReceiver {
     }
 
     /// Writes the waiting chunks, or verifies the file once it is complete.
-    fn go_on(&mut self, ctx: &mut Context<Self>) {
+    fn write_or_verify(&mut self, ctx: &mut Context<Self>) {
         let Some(current) = &mut self.current else { return };
         let Stage::Ready(mut partial) = std::mem::replace(&mut current.stage, Stage::Writing) else {
             unreachable!("only what is ready goes on");
         };
         if current.written == current.id.size_bytes {
             current.stage = Stage::Checking;
-            self.beside(ctx, move || partial.finish(), Self::checked);
+            self.run_blocking(ctx, move || partial.finish(), Self::checked);
         } else if current.waiting.is_empty() {
             current.stage = Stage::Ready(partial);
         } else {
@@ -219,7 +219,7 @@ impl SnapshotReceiver {
                 // Dropping the chunks also returns their flow-control credit to the transport.
                 written.map(|()| partial)
             };
-            self.beside(ctx, write, Self::written);
+            self.run_blocking(ctx, write, Self::written);
         }
     }
 
@@ -230,7 +230,7 @@ impl SnapshotReceiver {
                 current.written = partial.received();
                 current.stage = Stage::Ready(partial);
                 self.report(SnapshotOutcome::Continue);
-                self.go_on(ctx);
+                self.write_or_verify(ctx);
             }
             Err(error) => self.fail(&error),
         }
@@ -240,7 +240,7 @@ impl SnapshotReceiver {
         let Some(current) = &mut self.current else { return };
         match checked {
             Ok(snapshot) => {
-                current.stage = Stage::HandedOver;
+                current.stage = Stage::Delivered;
                 tracing::info!(node = %self.context.node, from = %current.from, position = %current.id.position,
                     bytes = current.id.size_bytes, "received a snapshot");
                 let (from, term, round) = (current.from, current.term, current.round);
@@ -254,7 +254,7 @@ impl SnapshotReceiver {
     fn fail(&mut self, error: &SnapshotError) {
         self.report(SnapshotOutcome::Failed);
         let Some(failed) = self.current.take() else { return };
-        if self.complained_of.replace(failed.id) != Some(failed.id) {
+        if self.last_failed.replace(failed.id) != Some(failed.id) {
             tracing::warn!(node = %self.context.node, from = %failed.from, %error, "cannot receive a snapshot");
         }
     }
@@ -264,10 +264,10 @@ impl Actor for SnapshotReceiver {
     type Context = Context<Self>;
 }
 
-impl Handler<Arrived> for SnapshotReceiver {
+impl Handler<ChunkArrived> for SnapshotReceiver {
     type Result = ();
 
-    fn handle(&mut self, Arrived { from, chunk, credit }: Arrived, ctx: &mut Context<Self>) {
+    fn handle(&mut self, ChunkArrived { from, chunk, credit }: ChunkArrived, ctx: &mut Context<Self>) {
         let Some(end) = chunk.end() else {
             return tracing::debug!(%from, "a chunk reaches beyond its snapshot");
         };
@@ -286,14 +286,14 @@ impl Handler<Arrived> for SnapshotReceiver {
             // Chunks that arrive now are dropped and sent again, because the offset to continue from is not known yet.
             Stage::Opening => {}
             // The core may have dropped the snapshot after it was complete, so check again how much of the file exists.
-            Stage::HandedOver if chunk.is_question() => self.open(ctx),
-            Stage::Checking | Stage::HandedOver => self.report(SnapshotOutcome::Whole),
+            Stage::Delivered if chunk.is_question() => self.open(ctx),
+            Stage::Checking | Stage::Delivered => self.report(SnapshotOutcome::Whole),
             Stage::Ready(_) | Stage::Writing if chunk.offset > current.accepted => self.report(SnapshotOutcome::Gap),
             Stage::Ready(_) | Stage::Writing if end <= current.accepted => self.report(SnapshotOutcome::Continue),
             Stage::Ready(_) => {
                 current.accepted = end;
                 current.waiting.push_back((chunk.offset, chunk.bytes, credit));
-                self.go_on(ctx);
+                self.write_or_verify(ctx);
             }
             Stage::Writing => {
                 current.accepted = end;
@@ -303,10 +303,10 @@ impl Handler<Arrived> for SnapshotReceiver {
     }
 }
 
-impl Handler<Cease> for SnapshotReceiver {
+impl Handler<Stop> for SnapshotReceiver {
     type Result = ();
 
-    fn handle(&mut self, _: Cease, ctx: &mut Context<Self>) {
+    fn handle(&mut self, _: Stop, ctx: &mut Context<Self>) {
         ctx.stop();
     }
 }

@@ -4,7 +4,7 @@ use actix::prelude::*;
 use bytes::Bytes;
 use raft_actor_core::{NodeId, SnapshotOrder, Time};
 
-use super::disk_work::beside;
+use super::disk_work::run_blocking;
 use super::window::Window;
 use super::{StreamContext, Unreadable};
 use crate::envelope::{Body, Envelope, SnapshotChunk, SnapshotOutcome, SnapshotReply};
@@ -13,12 +13,12 @@ use crate::state_machine::snapshots::{SnapshotError, SnapshotFile};
 /// The peer has replied to a chunk.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(super) struct Answered(pub(super) SnapshotReply);
+pub(super) struct ReplyArrived(pub(super) SnapshotReply);
 
 /// Stops the actor immediately.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(super) struct Cease;
+pub(super) struct Stop;
 
 /// A transfer in progress. Dropping it stops the transfer.
 #[derive(Debug)]
@@ -32,14 +32,14 @@ impl SnapshotSending {
 
     /// Passes on a reply from the peer.
     pub(crate) fn answered(&self, reply: SnapshotReply) {
-        self.0.do_send(Answered(reply));
+        self.0.do_send(ReplyArrived(reply));
     }
 }
 
 impl Drop for SnapshotSending {
     fn drop(&mut self) {
         // Stop the sender at once. Its timer would otherwise keep the transport alive while the host shuts down.
-        self.0.do_send(Cease);
+        self.0.do_send(Stop);
     }
 }
 
@@ -57,16 +57,16 @@ struct SnapshotSender {
     /// Whether the file is being verified or read on another thread.
     is_reading: bool,
     /// Whether the whole file was verified.
-    is_sound: bool,
+    is_verified: bool,
     /// Whether the peer has the complete file. It may still have to install it.
-    is_whole: bool,
+    is_complete: bool,
     /// Whether to give up, because the peer cannot take the snapshot or this node cannot read it.
-    is_in_vain: bool,
+    has_failed: bool,
 }
 
 impl SnapshotSender {
     fn new(context: StreamContext, order: SnapshotOrder, file: SnapshotFile) -> Self {
-        let window = Window::new(file.id().size_bytes, context.pace);
+        let window = Window::new(file.id().size_bytes, context.snapshot_limits);
         let heard_at = context.clock.now();
         Self {
             context,
@@ -75,9 +75,9 @@ impl SnapshotSender {
             window,
             heard_at,
             is_reading: false,
-            is_sound: false,
-            is_whole: false,
-            is_in_vain: false,
+            is_verified: false,
+            is_complete: false,
+            has_failed: false,
         }
     }
 
@@ -90,23 +90,23 @@ impl SnapshotSender {
 
     /// Asks how much of the file the peer has. The question carries the offset after the last byte sent, so that the
     /// reply reveals whether chunks were lost.
-    fn ask(&mut self) {
-        self.window.asked();
+    fn probe(&mut self) {
+        self.window.probed();
         self.send(self.window.next(), Bytes::new());
     }
 
     /// Verifies the whole file. It was intact when it was written or opened, but that may be long ago, and a peer must
     /// never receive damaged bytes.
-    fn look_through(&mut self, ctx: &mut Context<Self>) {
+    fn verify_file(&mut self, ctx: &mut Context<Self>) {
         self.is_reading = true;
         let file = self.file.clone();
-        let looked = beside(self.context.reader_is_fast, move || file.verify());
-        ctx.spawn(looked.into_actor(self).map(|looked, sender, ctx| {
+        let verified = run_blocking(self.context.reader_is_fast, move || file.verify());
+        ctx.spawn(verified.into_actor(self).map(|verified, sender, ctx| {
             sender.is_reading = false;
-            match looked {
+            match verified {
                 Some(Ok(())) => {
-                    sender.is_sound = true;
-                    sender.go_on(ctx);
+                    sender.is_verified = true;
+                    sender.send_window(ctx);
                 }
                 Some(Err(error)) => sender.cannot_read(error),
                 None => ctx.stop(),
@@ -117,23 +117,23 @@ impl SnapshotSender {
     /// Tells the node that the snapshot is damaged, so that it takes a new one. That takes time, so this transfer gives
     /// up only when its timer next expires.
     fn cannot_read(&mut self, error: SnapshotError) {
-        self.is_in_vain = true;
+        self.has_failed = true;
         self.context.cannot_read(Unreadable::Snapshot { id: self.file.id(), error });
     }
 
     /// Reads and sends as many bytes as the window allows, once the file is verified.
-    fn go_on(&mut self, ctx: &mut Context<Self>) {
-        let room = self.window.room();
-        if self.is_reading || self.is_whole || self.is_in_vain || room.is_empty() {
+    fn send_window(&mut self, ctx: &mut Context<Self>) {
+        let sendable = self.window.sendable();
+        if self.is_reading || self.is_complete || self.has_failed || sendable.is_empty() {
             return;
         }
-        if !self.is_sound {
-            return self.look_through(ctx);
+        if !self.is_verified {
+            return self.verify_file(ctx);
         }
         self.is_reading = true;
-        let (file, offset) = (self.file.clone(), room.start);
-        let length = usize::try_from(room.end - room.start).unwrap_or(usize::MAX);
-        let read = beside(self.context.reader_is_fast, move || file.read_at(offset, length));
+        let (file, offset) = (self.file.clone(), sendable.start);
+        let length = usize::try_from(sendable.end - sendable.start).unwrap_or(usize::MAX);
+        let read = run_blocking(self.context.reader_is_fast, move || file.read_at(offset, length));
         ctx.spawn(read.into_actor(self).map(move |read, sender, ctx| sender.read_done(offset, read, ctx)));
     }
 
@@ -147,14 +147,14 @@ impl SnapshotSender {
         // If the offsets differ, the peer has asked for another part of the file while this one was being read. Do not
         // send it then.
         if offset == self.window.next() && self.send_all(offset, bytes) {
-            self.go_on(ctx);
+            self.send_window(ctx);
         }
     }
 
     /// Sends the bytes in chunks. Returns whether the transport took all of them. If not, the sender later asks the
     /// peer how much it has, and sends the rest.
     fn send_all(&mut self, mut offset: u64, mut bytes: Bytes) -> bool {
-        let chunk_bytes = usize::try_from(self.context.pace.chunk_bytes).unwrap_or(usize::MAX);
+        let chunk_bytes = usize::try_from(self.context.snapshot_limits.chunk_bytes).unwrap_or(usize::MAX);
         while !bytes.is_empty() {
             let chunk = bytes.split_to(bytes.len().min(chunk_bytes));
             let end = offset + chunk.len() as u64;
@@ -167,22 +167,22 @@ impl SnapshotSender {
         true
     }
 
-    fn wake_later(&self, ctx: &mut Context<Self>) {
-        let (clock, pause) = (self.context.clock.clone(), self.context.pace.ask_after);
+    fn start_timer(&self, ctx: &mut Context<Self>) {
+        let (clock, pause) = (self.context.clock.clone(), self.context.snapshot_limits.ask_after);
         let slept = async move { clock.sleep(pause).await };
-        ctx.spawn(slept.into_actor(self).map(|(), sender, ctx| sender.woken(ctx)));
+        ctx.spawn(slept.into_actor(self).map(|(), sender, ctx| sender.on_timer(ctx)));
     }
 
-    fn woken(&mut self, ctx: &mut Context<Self>) {
+    fn on_timer(&mut self, ctx: &mut Context<Self>) {
         let silence = self.context.clock.now().since(self.heard_at);
-        if self.is_in_vain || silence >= self.context.pace.give_up_after {
+        if self.has_failed || silence >= self.context.snapshot_limits.give_up_after {
             return self.give_up(ctx);
         }
-        if self.is_whole || silence >= self.context.pace.ask_after {
-            self.ask();
+        if self.is_complete || silence >= self.context.snapshot_limits.ask_after {
+            self.probe();
         }
-        self.go_on(ctx);
-        self.wake_later(ctx);
+        self.send_window(ctx);
+        self.start_timer(ctx);
     }
 
     /// Ends the transfer, and tells the node that the snapshot could not be sent. The core determines again what the
@@ -202,37 +202,37 @@ impl Actor for SnapshotSender {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        self.ask();
-        self.wake_later(ctx);
+        self.probe();
+        self.start_timer(ctx);
     }
 }
 
-impl Handler<Answered> for SnapshotSender {
+impl Handler<ReplyArrived> for SnapshotSender {
     type Result = ();
 
-    fn handle(&mut self, Answered(reply): Answered, ctx: &mut Context<Self>) {
+    fn handle(&mut self, ReplyArrived(reply): ReplyArrived, ctx: &mut Context<Self>) {
         let SnapshotReply { id, round, received, outcome } = reply;
         if (id, round) != (self.file.id(), self.order.round) || received > id.size_bytes {
             return tracing::debug!(peer = %self.peer(), ?reply, "answers another sending");
         }
         self.heard_at = self.context.clock.now();
-        self.is_whole = outcome == SnapshotOutcome::Whole;
+        self.is_complete = outcome == SnapshotOutcome::Whole;
         match outcome {
-            SnapshotOutcome::Continue => self.window.reached(received),
-            SnapshotOutcome::Gap => self.window.lost_behind(received),
+            SnapshotOutcome::Continue => self.window.acknowledge(received),
+            SnapshotOutcome::Gap => self.window.gap_at(received),
             SnapshotOutcome::Whole => {}
             SnapshotOutcome::Covered => return ctx.stop(),
             // Do not report the failed transfer at once, because the peer's problem will probably persist for a while.
-            SnapshotOutcome::Failed => self.is_in_vain = true,
+            SnapshotOutcome::Failed => self.has_failed = true,
         }
-        self.go_on(ctx);
+        self.send_window(ctx);
     }
 }
 
-impl Handler<Cease> for SnapshotSender {
+impl Handler<Stop> for SnapshotSender {
     type Result = ();
 
-    fn handle(&mut self, _: Cease, ctx: &mut Context<Self>) {
+    fn handle(&mut self, _: Stop, ctx: &mut Context<Self>) {
         ctx.stop();
     }
 }

@@ -115,7 +115,7 @@ fn bench() -> Bench {
         unreadable: owner.downgrade().recipient(),
         unreachable: owner.downgrade().recipient(),
         snapshots: SnapshotStore::in_memory(GroupId::new(1)),
-        pace: SnapshotPace::of(&Settings::default(), u64::MAX),
+        snapshot_limits: SnapshotLimits::of(&Settings::default(), u64::MAX),
         clock: Clock::start(),
     };
     let stream = ReplicationStream::new(context.clone()).start();

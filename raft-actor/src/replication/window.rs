@@ -12,11 +12,11 @@ const WINDOW_CHUNKS: u64 = 4;
 /// Upper bound for the size of a message without the bytes of its chunk.
 const MESSAGE_OVERHEAD_BYTES: u64 = 1 << 10;
 /// The sender gives up on a peer that has not replied for this many election timeouts.
-const PATIENCE_TIMEOUTS: u32 = 20;
+const GIVE_UP_TIMEOUTS: u32 = 20;
 
 /// Sizes and timeouts for sending snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct SnapshotPace {
+pub(crate) struct SnapshotLimits {
     /// Snapshot bytes in one message.
     pub(crate) chunk_bytes: u64,
     /// Maximum number of bytes that were sent but not acknowledged. It bounds the memory of a transfer.
@@ -27,12 +27,12 @@ pub(crate) struct SnapshotPace {
     pub(crate) give_up_after: Duration,
 }
 
-impl SnapshotPace {
+impl SnapshotLimits {
     /// Derives the values from a member's `settings` and the maximum message size of the transport, in bytes.
     pub(crate) fn of(settings: &Settings, message_bytes_max: u64) -> Self {
         let chunk_bytes = CHUNK_BYTES.min(message_bytes_max.saturating_sub(MESSAGE_OVERHEAD_BYTES)).max(1);
         let ask_after = settings.election_timeout_min();
-        let give_up_after = ask_after * PATIENCE_TIMEOUTS;
+        let give_up_after = ask_after * GIVE_UP_TIMEOUTS;
         Self { chunk_bytes, window_bytes: WINDOW_CHUNKS * chunk_bytes, ask_after, give_up_after }
     }
 }
@@ -40,7 +40,7 @@ impl SnapshotPace {
 /// Which parts of a snapshot file were sent and acknowledged.
 #[derive(Debug)]
 pub(super) struct Window {
-    pace: SnapshotPace,
+    limits: SnapshotLimits,
     size_bytes: u64,
     /// The peer has all bytes before this offset. `None` until it has replied for the first time.
     acknowledged: Option<u64>,
@@ -51,8 +51,8 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub(super) fn new(size_bytes: u64, pace: SnapshotPace) -> Self {
-        Self { pace, size_bytes, acknowledged: None, next: 0, gap: None }
+    pub(super) fn new(size_bytes: u64, limits: SnapshotLimits) -> Self {
+        Self { limits, size_bytes, acknowledged: None, next: 0, gap: None }
     }
 
     /// Returns the offset before which everything was sent.
@@ -61,7 +61,7 @@ impl Window {
     }
 
     /// Records that the peer has all bytes before `received`.
-    pub(super) fn reached(&mut self, received: u64) {
+    pub(super) fn acknowledge(&mut self, received: u64) {
         let acknowledged = self.acknowledged.map_or(received, |before| before.max(received));
         if self.acknowledged != Some(acknowledged) {
             self.gap = None;
@@ -71,7 +71,7 @@ impl Window {
     }
 
     /// Records a gap: the peer has all bytes before `received`, and then got a chunk that begins later.
-    pub(super) fn lost_behind(&mut self, received: u64) {
+    pub(super) fn gap_at(&mut self, received: u64) {
         // The peer reports the same gap for every chunk that arrives after it. Fill it only once.
         if self.gap == Some(received) || received >= self.next {
             return;
@@ -84,16 +84,16 @@ impl Window {
 
     /// Lets the sender fill the last gap again when the peer next reports it, because the chunks that filled it may be
     /// lost as well.
-    pub(super) fn asked(&mut self) {
+    pub(super) fn probed(&mut self) {
         self.gap = None;
     }
 
     /// Returns the range of bytes to send now. It is empty if the window is full.
-    pub(super) fn room(&self) -> Range<u64> {
+    pub(super) fn sendable(&self) -> Range<u64> {
         let Some(acknowledged) = self.acknowledged else { return self.next..self.next };
-        let end = acknowledged.saturating_add(self.pace.window_bytes).min(self.size_bytes).max(self.next);
+        let end = acknowledged.saturating_add(self.limits.window_bytes).min(self.size_bytes).max(self.next);
         // Send only complete chunks, except for the last one of the file.
-        let end = if end == self.size_bytes { end } else { end - (end - self.next) % self.pace.chunk_bytes };
+        let end = if end == self.size_bytes { end } else { end - (end - self.next) % self.limits.chunk_bytes };
         self.next..end
     }
 
@@ -109,65 +109,65 @@ mod tests {
 
     fn window(size_bytes: u64) -> Window {
         let second = Duration::from_secs(1);
-        let pace = SnapshotPace { chunk_bytes: 10, window_bytes: 40, ask_after: second, give_up_after: 2 * second };
-        Window::new(size_bytes, pace)
+        let limits = SnapshotLimits { chunk_bytes: 10, window_bytes: 40, ask_after: second, give_up_after: 2 * second };
+        Window::new(size_bytes, limits)
     }
 
     #[test]
     fn nothing_is_sent_before_the_peer_says_how_much_it_has() {
         let mut window = window(100);
-        assert!(window.room().is_empty());
-        window.reached(30);
-        assert_eq!(window.room(), 30..70);
+        assert!(window.sendable().is_empty());
+        window.acknowledge(30);
+        assert_eq!(window.sendable(), 30..70);
     }
 
     #[test]
     fn no_more_than_the_window_is_on_its_way() {
         let mut window = window(100);
-        window.reached(0);
-        assert_eq!(window.room(), 0..40);
+        window.acknowledge(0);
+        assert_eq!(window.sendable(), 0..40);
         window.sent(40);
-        assert!(window.room().is_empty());
-        window.reached(15);
-        assert_eq!(window.room(), 40..50, "whole chunks");
+        assert!(window.sendable().is_empty());
+        window.acknowledge(15);
+        assert_eq!(window.sendable(), 40..50, "whole chunks");
         window.sent(50);
-        window.reached(50);
+        window.acknowledge(50);
         window.sent(90);
-        window.reached(70);
-        assert_eq!(window.room(), 90..100, "but for the last");
-        window.reached(60);
-        assert_eq!(window.room(), 90..100, "a late answer takes nothing back");
+        window.acknowledge(70);
+        assert_eq!(window.sendable(), 90..100, "but for the last");
+        window.acknowledge(60);
+        assert_eq!(window.sendable(), 90..100, "a late answer takes nothing back");
     }
 
     #[test]
     fn a_gap_is_filled_once_however_often_it_is_reported() {
         let mut window = window(100);
-        window.reached(0);
+        window.acknowledge(0);
         window.sent(40);
-        window.lost_behind(10);
-        assert_eq!(window.room(), 10..40);
+        window.gap_at(10);
+        assert_eq!(window.sendable(), 10..40);
         window.sent(40);
-        window.lost_behind(10);
-        assert!(window.room().is_empty());
-        window.asked();
-        window.lost_behind(10);
-        assert_eq!(window.room(), 10..40, "what filled it was lost too");
+        window.gap_at(10);
+        assert!(window.sendable().is_empty());
+        window.probed();
+        window.gap_at(10);
+        assert_eq!(window.sendable(), 10..40, "what filled it was lost too");
     }
 
     #[test]
     fn a_peer_that_lost_what_it_had_is_sent_it_again() {
         let mut window = window(100);
-        window.reached(80);
+        window.acknowledge(80);
         window.sent(100);
-        window.lost_behind(0);
-        assert_eq!(window.room(), 0..40);
+        window.gap_at(0);
+        assert_eq!(window.sendable(), 0..40);
     }
 
     #[test]
     fn chunks_fit_into_the_messages_of_the_transport() {
         let settings = Settings::default();
-        assert_eq!(SnapshotPace::of(&settings, u64::MAX).chunk_bytes, CHUNK_BYTES);
-        assert_eq!(SnapshotPace::of(&settings, 10_000).chunk_bytes, 10_000 - MESSAGE_OVERHEAD_BYTES);
-        assert_eq!(SnapshotPace::of(&settings, 0).chunk_bytes, 1);
+        assert_eq!(SnapshotLimits::of(&settings, u64::MAX).chunk_bytes, CHUNK_BYTES);
+        assert_eq!(SnapshotLimits::of(&settings, 10_000).chunk_bytes, 10_000 - MESSAGE_OVERHEAD_BYTES);
+        assert_eq!(SnapshotLimits::of(&settings, 0).chunk_bytes, 1);
     }
 }

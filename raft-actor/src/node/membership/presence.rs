@@ -29,7 +29,7 @@ impl RaftNode {
     }
 
     /// Continues the requests whose checks have a result.
-    pub(in crate::node) fn look_at_presence(&mut self, now: Time, ctx: &mut Context<Self>) {
+    pub(in crate::node) fn resolve_checks(&mut self, now: Time, ctx: &mut Context<Self>) {
         for (check, change) in std::mem::take(&mut self.changes.checking) {
             match self.raft.presence(&check, now) {
                 _ if change.deadline <= now => change.answer(Err(MembershipError::TimedOut { maybe_applied: false })),

@@ -34,14 +34,14 @@ const HOUR: Duration = Duration::from_secs(3600);
 struct Node {
     queue: Arc<Queue<Words>>,
     face: ClientQueue,
-    requests: Requests,
+    requests: PendingRequests,
 }
 
 impl Node {
     fn new() -> Self {
         let limits = QueueLimits { requests_max: 100, ..QueueLimits::default() };
         let (queue, face) = Queue::<Words>::new(limits, Clock::start());
-        Self { queue, face, requests: Requests::new(1) }
+        Self { queue, face, requests: PendingRequests::new(1) }
     }
 
     fn write(&self, timeout: Duration) -> Caller {
@@ -175,7 +175,7 @@ fn a_caller_whose_deadline_passes_while_its_command_is_in_the_log_learns_that_it
 #[test]
 fn two_runs_of_a_node_name_their_requests_differently() {
     let names = |run| {
-        let mut requests = Requests::new(run);
+        let mut requests = PendingRequests::new(run);
         [requests.next_id(), requests.next_id()]
     };
     let (one, other) = (names(1), names(2));

@@ -48,7 +48,7 @@ impl StateMachine for Counter {
 
 /// The outcome that a caller gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Told {
+enum Outcome {
     Success,
     /// The node is no member any more.
     NotMember,
@@ -60,7 +60,7 @@ enum Told {
     NoAnswer,
 }
 
-type Answer = Pin<Box<dyn Future<Output = Told>>>;
+type Answer = Pin<Box<dyn Future<Output = Outcome>>>;
 
 /// A fake network that connects the tested node to the peers that the test plays.
 #[derive(Clone, Default)]
@@ -180,9 +180,9 @@ impl Follower {
                 let read = self.raft.with_timeout(timeout).read(());
                 Box::pin(async {
                     match read.await {
-                        Ok(_) => Told::Success,
+                        Ok(_) => Outcome::Success,
                         Err(ReadError::NoLeader { is_member, .. }) => no_leader(is_member),
-                        Err(ReadError::TimedOut {} | ReadError::CannotApply { .. }) => Told::NoAnswer,
+                        Err(ReadError::TimedOut {} | ReadError::CannotApply { .. }) => Outcome::NoAnswer,
                         Err(error) => panic!("{error}"),
                     }
                 })
@@ -194,10 +194,10 @@ impl Follower {
         let write = self.raft.with_timeout(timeout).write(1);
         Box::pin(async {
             match write.await {
-                Ok(_) => Told::Success,
+                Ok(_) => Outcome::Success,
                 Err(WriteError::NoLeader { is_member, .. }) => no_leader(is_member),
-                Err(error) if error.maybe_applied() => Told::NoAnswer,
-                Err(WriteError::NodeStopped { .. }) => Told::Stopped,
+                Err(error) if error.maybe_applied() => Outcome::NoAnswer,
+                Err(WriteError::NodeStopped { .. }) => Outcome::Stopped,
                 Err(error) => panic!("{error}"),
             }
         })
@@ -207,10 +207,10 @@ impl Follower {
         let change = self.raft.admin().with_timeout(timeout).change_membership(wanted);
         Box::pin(async {
             match change.await {
-                Ok(_) => Told::Success,
+                Ok(_) => Outcome::Success,
                 Err(MembershipError::NoLeader { is_member, .. }) => no_leader(is_member),
-                Err(error) if error.maybe_applied() => Told::NoAnswer,
-                Err(MembershipError::NodeStopped { .. }) => Told::Stopped,
+                Err(error) if error.maybe_applied() => Outcome::NoAnswer,
+                Err(MembershipError::NodeStopped { .. }) => Outcome::Stopped,
                 Err(error) => panic!("{error}"),
             }
         })
@@ -220,9 +220,9 @@ impl Follower {
         let transfer = self.raft.admin().with_timeout(timeout).transfer_leadership(to.map(NodeId::from));
         Box::pin(async {
             match transfer.await {
-                Ok(_) => Told::Success,
+                Ok(_) => Outcome::Success,
                 Err(TransferError::NoLeader { is_member, .. }) => no_leader(is_member),
-                Err(TransferError::TimedOut {}) => Told::NoAnswer,
+                Err(TransferError::TimedOut {}) => Outcome::NoAnswer,
                 Err(error) => panic!("{error}"),
             }
         })
@@ -256,8 +256,8 @@ impl Follower {
     }
 }
 
-fn no_leader(is_member: bool) -> Told {
-    if is_member { Told::NoLeader } else { Told::NotMember }
+fn no_leader(is_member: bool) -> Outcome {
+    if is_member { Outcome::NoLeader } else { Outcome::NotMember }
 }
 
 /// The configuration with these voters.
@@ -277,7 +277,7 @@ fn a_removed_node_without_a_leader_refuses_every_request_at_once() {
         node.wire.peers().are_gone = true;
         let asked_at = node.clock.now();
         for kind in KINDS {
-            assert_eq!(node.ask(kind, HOUR).await, Told::NotMember, "{kind:?}");
+            assert_eq!(node.ask(kind, HOUR).await, Outcome::NotMember, "{kind:?}");
         }
         assert!(node.clock.now().since(asked_at) < TIMEOUT);
     });
@@ -293,7 +293,7 @@ fn a_group_that_can_have_no_leader_refuses_every_request_at_once() {
         let asked_at = node.clock.now();
         for kind in KINDS {
             let told = node.ask(kind, HOUR).await;
-            assert!(matches!(told, Told::NoLeader | Told::NoAnswer), "{kind:?}: {told:?}");
+            assert!(matches!(told, Outcome::NoLeader | Outcome::NoAnswer), "{kind:?}: {told:?}");
         }
         assert!(node.clock.now().since(asked_at) < TIMEOUT);
     });
@@ -303,7 +303,7 @@ fn a_group_that_can_have_no_leader_refuses_every_request_at_once() {
 fn every_request_ends_at_its_deadline_with_and_without_a_leader() {
     with_follower(async |node| {
         let timeout = TIMEOUT * 5 / 2;
-        for expected in [Told::NoLeader, Told::NoAnswer] {
+        for expected in [Outcome::NoLeader, Outcome::NoAnswer] {
             for kind in KINDS {
                 let asked_at = node.clock.now();
                 assert_eq!(node.ask(kind, timeout).await, expected, "{kind:?}");
@@ -324,7 +324,7 @@ fn a_request_without_a_deadline_waits_for_ever() {
         let (_, forward) = node.forward().await;
         node.wait(HOUR).await;
         node.answer(1, &forward, Ok(encode_to_bytes(&1_u64).expect("a number"))).await;
-        assert_eq!(write.await, Told::Success);
+        assert_eq!(write.await, Outcome::Success);
     });
 }
 
@@ -338,7 +338,7 @@ fn callers_that_give_up_while_there_is_no_leader_take_their_commands_along() {
         node.hear(1, 5).await;
         assert_eq!(node.forward().await.1.requests.len(), 1);
         let [first, _, last] = writes;
-        assert_eq!([first.await, last.await], [Told::NoLeader; 2]);
+        assert_eq!([first.await, last.await], [Outcome::NoLeader; 2]);
     });
 }
 
@@ -349,7 +349,7 @@ fn after_a_restart_of_the_leader_every_request_waits_for_the_next_one() {
         let lost = node.write(HOUR);
         let (_, forward) = node.forward().await;
         node.answer(1, &forward, Err(ForwardError::Forgotten)).await;
-        assert_eq!(lost.await, Told::NoAnswer);
+        assert_eq!(lost.await, Outcome::NoAnswer);
         let waiting = KINDS.map(|kind| node.ask(kind, HOUR));
         node.wait(TIMEOUT).await;
         assert_eq!(node.forwards().await, []);
@@ -388,7 +388,7 @@ fn whether_a_restarted_leader_has_begun_a_change_shows_in_the_log_of_the_next_on
             node.answer(1, &forward, Err(ForwardError::Forgotten)).await;
         }
         node.append(3, 6, LogPosition::ZERO, vec![configuration(&[1, 2]), Payload::Noop]).await;
-        assert_eq!([begun.await, lost.await], [Told::Success, Told::NoAnswer]);
+        assert_eq!([begun.await, lost.await], [Outcome::Success, Outcome::NoAnswer]);
     });
 }
 
@@ -398,7 +398,7 @@ fn a_change_whose_answer_was_lost_ends_when_it_is_in_the_log_of_this_node() {
         node.hear(1, 5).await;
         let change = node.change(Membership::of_voters([1, 2]), HOUR);
         node.append(1, 5, LogPosition::ZERO, vec![configuration(&[1, 2])]).await;
-        assert_eq!(change.await, Told::Success);
+        assert_eq!(change.await, Outcome::Success);
     });
 }
 
@@ -434,7 +434,7 @@ fn a_transfer_that_was_not_answered_ends_with_the_next_leader() {
             node.hear(3, 7).await;
             assert_eq!(node.forwards().await, []);
             for transfer in transfers {
-                assert_eq!(transfer.await, Told::Success);
+                assert_eq!(transfer.await, Outcome::Success);
             }
         });
     }
@@ -456,7 +456,7 @@ fn only_reads_are_sent_again_at_once_when_the_connection_breaks() {
 
 #[test]
 fn every_caller_is_answered_when_the_node_stops() {
-    for (has_leader, expected) in [(false, Told::Stopped), (true, Told::NoAnswer)] {
+    for (has_leader, expected) in [(false, Outcome::Stopped), (true, Outcome::NoAnswer)] {
         with_follower(async |node| {
             if has_leader {
                 node.hear(1, 5).await;

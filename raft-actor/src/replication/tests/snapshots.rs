@@ -22,9 +22,9 @@ const LEADER: NodeId = NodeId::new(1);
 const FOLLOWER: NodeId = NodeId::new(2);
 const STATE_BYTES: usize = 300_000;
 
-fn pace() -> SnapshotPace {
+fn snapshot_limits() -> SnapshotLimits {
     let ask_after = Duration::from_millis(100);
-    SnapshotPace { chunk_bytes: 10_000, window_bytes: 40_000, ask_after, give_up_after: 20 * ask_after }
+    SnapshotLimits { chunk_bytes: 10_000, window_bytes: 40_000, ask_after, give_up_after: 20 * ask_after }
 }
 
 fn open(disk: &SimDisk) -> SnapshotStore {
@@ -238,7 +238,7 @@ fn context(
         unreadable: owner.downgrade().recipient(),
         unreachable: owner.downgrade().recipient(),
         snapshots: store.clone(),
-        pace: pace(),
+        snapshot_limits: snapshot_limits(),
         clock: clock.clone(),
     }
 }
@@ -341,7 +341,7 @@ fn no_more_than_the_window_is_on_its_way_to_a_peer_that_does_not_confirm() {
             |envelope: &Envelope| outcome(envelope).is_none() || !std::mem::replace(&mut has_answered, true);
         let end = world.run(|in_flight| Some(in_flight.drain(..).filter(&mut arrives).collect())).await;
         assert!(matches!(end, Some(End::Unreachable)));
-        assert!(world.sent_bytes <= pace().window_bytes, "{} bytes", world.sent_bytes);
+        assert!(world.sent_bytes <= snapshot_limits().window_bytes, "{} bytes", world.sent_bytes);
     });
 }
 
@@ -356,7 +356,8 @@ fn a_peer_that_says_nothing_is_asked_and_given_up_in_bounded_time() {
         assert!(matches!(end, Some(End::Unreachable)));
         let silence = world.clock.now().since(begun);
         assert!(
-            silence >= pace().give_up_after && silence <= pace().give_up_after + 2 * pace().ask_after,
+            silence >= snapshot_limits().give_up_after
+                && silence <= snapshot_limits().give_up_after + 2 * snapshot_limits().ask_after,
             "{silence:?}"
         );
         assert!((15..=20).contains(&world.questions), "{} questions", world.questions);
@@ -374,7 +375,11 @@ fn after_a_broken_connection_the_next_sending_goes_on_where_the_last_one_stopped
         world.send(order(5, 8, &file), &file);
         let received = world.received(calm).await;
         assert_eq!(received.round, Round::new(8));
-        assert!(world.sent_bytes <= file.id().size_bytes - 150_000 + 2 * pace().window_bytes, "{}", world.sent_bytes);
+        assert!(
+            world.sent_bytes <= file.id().size_bytes - 150_000 + 2 * snapshot_limits().window_bytes,
+            "{}",
+            world.sent_bytes
+        );
         world.check(received, &file);
     });
 }
@@ -389,7 +394,7 @@ fn a_sending_goes_on_by_itself_when_the_network_is_back() {
         assert!(world.run(cut_after(150_000)).await.is_none());
         world.in_flight.clear();
         let received = world.received(calm).await;
-        assert!(world.sent_bytes <= file.id().size_bytes + 2 * pace().window_bytes, "{}", world.sent_bytes);
+        assert!(world.sent_bytes <= file.id().size_bytes + 2 * snapshot_limits().window_bytes, "{}", world.sent_bytes);
         world.check(received, &file);
     });
 }
@@ -545,7 +550,7 @@ fn a_peer_that_needs_nothing_ends_the_sending() {
             Some(vec![Envelope { from: FOLLOWER, to: LEADER, group: GROUP, body: Body::SnapshotReply(reply) }])
         };
         let clock = world.clock.clone();
-        let patience = pin!(clock.sleep(10 * pace().give_up_after));
+        let patience = pin!(clock.sleep(10 * snapshot_limits().give_up_after));
         let is_quiet = matches!(select(pin!(world.run(covered)), patience).await, Either::Right(_));
         assert!(is_quiet, "nothing comes of it any more, not even that it gives up");
         assert_eq!((world.questions, world.sent_bytes), (1, 0));
