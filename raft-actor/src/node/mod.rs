@@ -26,58 +26,41 @@ use crate::scheduler::{Persisted, WakeScheduler};
 use crate::state_machine::{Applied, StateMachineStopped};
 
 mod apply;
-mod clients;
-mod commit_times;
+mod client_side;
 mod connections;
-mod duplicates;
-mod front;
-mod leader_request;
-mod log_time;
 mod membership;
 mod messages;
-mod new_sessions;
-mod parts;
-mod peers;
-mod remote_clients;
-mod removal;
-mod reply_timeouts;
 mod requests;
-mod room;
-mod shared_lease;
+mod setup;
 mod shutdown;
-mod snapshot_transfer;
 mod snapshots;
 mod status;
-mod suspension;
-mod timer;
-mod to_leader;
-mod transfer;
-mod upkeep;
+mod time;
 mod versions;
 
 use apply::ApplyFeed;
-use commit_times::CommitTimes;
-use duplicates::RecentForwards;
-pub(crate) use front::ClientSide;
-use log_time::LogTime;
-use membership::Changes;
+pub(crate) use client_side::ClientSide;
+use membership::changes::Changes;
+use membership::leadership::Transfers;
+pub(crate) use membership::peers::Peers;
+use membership::removal::Removal;
 use messages::SendEnvelope;
 pub(crate) use messages::{
     GroupStopped, HostSilent, MembersChanged, PeerHungUp, PeerMet, PeerMoved, Received, RemoteClientRequest, StopNode,
     Suffrage,
 };
-use new_sessions::NewSessions;
-pub(crate) use parts::{Machine, NodeSetup};
-pub(crate) use peers::Peers;
-use removal::Removal;
-use requests::PendingRequests;
+use requests::commit_times::CommitTimes;
+use requests::duplicates::RecentForwards;
+use requests::forwarding::Forwarding;
+use requests::new_sessions::NewSessions;
+use requests::pending::PendingRequests;
+pub(crate) use setup::{Machine, NodeSetup};
 use shutdown::Shutdown;
-use snapshot_transfer::SnapshotTransfers;
 use snapshots::Snapshots;
-use suspension::Suspension;
-pub(crate) use timer::{Alarm, Timer, Wake};
-use to_leader::Forwarding;
-use transfer::Transfers;
+use snapshots::transfers::SnapshotTransfers;
+use time::log_time::LogTime;
+use time::suspension::Suspension;
+pub(crate) use time::timer::{Alarm, Timer, Wake};
 use versions::Versions;
 
 /// A member of a Raft group.
@@ -114,7 +97,7 @@ pub(crate) struct RaftNode {
     /// Returns the nodes that wait to be added to the group.
     joining: Box<dyn Fn() -> Vec<JoiningNode>>,
     /// The commands that were passed to the core, until the core appends or refuses them within the same step.
-    proposing: Option<clients::Proposing>,
+    proposing: Option<requests::Proposing>,
     commit_times: CommitTimes,
     /// When the last step of the core began.
     stepped_at: Time,

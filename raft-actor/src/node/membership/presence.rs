@@ -4,15 +4,15 @@
 use actix::prelude::*;
 use raft_actor_core::{ChangeOrigin, Input, Presence, ReadId, Shortfall, Time};
 
-use super::Change;
+use super::changes::Change;
 use crate::callers::Failure;
 use crate::handle::{MembershipError, Purpose};
 use crate::node::RaftNode;
-use crate::node::leader_request::LeaderRequest;
+use crate::node::requests::leader_request::LeaderRequest;
 
 impl RaftNode {
     /// Accepts a request about the members. Only called on the leader.
-    pub(in crate::node) fn begin_change(&mut self, change: Box<Change>, ctx: &mut Context<Self>) {
+    pub(crate) fn begin_change(&mut self, change: Box<Change>, ctx: &mut Context<Self>) {
         if let Some(change) = self.decide(change, None, ctx)
             && let Some(check) = self.raft.begin_presence_check(self.clock.now())
         {
@@ -24,12 +24,12 @@ impl RaftNode {
     }
 
     /// Returns whether an automatic change waits for the answers of the members.
-    pub(in crate::node) fn is_checking_own_change(&self) -> bool {
+    pub(crate) fn is_checking_own_change(&self) -> bool {
         self.changes.checking.iter().any(|(_, change)| change.purpose == Purpose::Change(ChangeOrigin::Automatic))
     }
 
     /// Continues the requests whose checks have a result.
-    pub(in crate::node) fn resolve_checks(&mut self, now: Time, ctx: &mut Context<Self>) {
+    pub(crate) fn resolve_checks(&mut self, now: Time, ctx: &mut Context<Self>) {
         for (check, change) in std::mem::take(&mut self.changes.checking) {
             match self.raft.presence(&check, now) {
                 _ if change.deadline <= now => change.answer(Err(MembershipError::TimedOut { maybe_applied: false })),

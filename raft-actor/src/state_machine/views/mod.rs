@@ -17,7 +17,7 @@
 //! 3. It refuses the view if that lacks one of these entries.
 //! 4. It reads the clock last. If the lease has not ended yet, it also held in step 2, however long the thread was paused
 //!    in between. This clock also runs while the computer is suspended. The node converts the end of the lease to it, so
-//!    that a suspension at any moment can only end the lease earlier (`node/suspension.rs`).
+//!    that a suspension at any moment can only end the lease earlier (`node/time/suspension.rs`).
 //!
 //! If the lease was revoked after step 2, the read is still correct: it was in progress while the lease held, and what
 //! was committed later may or may not be seen. If any step fails, the read takes the usual way through the node.

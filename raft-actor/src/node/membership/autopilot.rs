@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use actix::prelude::*;
 use raft_actor_core::{ChangeOrigin, Membership, NodeId, Time, WaitingServer};
 
-use super::RaftNode;
-use super::membership::Change;
 use crate::handle::{Asker, JoiningNode, Purpose};
+use crate::node::RaftNode;
+use crate::node::membership::changes::Change;
 
 impl RaftNode {
     /// Continues the requests that wait for the members' answers. Then asks the core for the next automatic membership
     /// change, if a check is due, and begins it. No caller waits for the outcome. If the change is refused or lost, a later check repeats it.
-    pub(super) fn run_autopilot(&mut self, now: Time, ctx: &mut Context<Self>) {
+    pub(crate) fn run_autopilot(&mut self, now: Time, ctx: &mut Context<Self>) {
         self.resolve_checks(now, ctx);
         self.upkeep.follow(&self.raft);
         if now < self.upkeep.next_look(&self.raft) {

@@ -25,7 +25,7 @@ const JITTER: Duration = Duration::from_millis(1);
 
 /// Whether the computer was suspended, and how long leases are void because of that.
 #[derive(Debug)]
-pub(super) struct Suspension {
+pub(crate) struct Suspension {
     /// How long the computer had been suspended in total when this was last checked.
     known: Duration,
     /// The time from which leases are valid again.
@@ -34,13 +34,13 @@ pub(super) struct Suspension {
 
 impl Suspension {
     /// `suspended`: how long the computer has been suspended in total, when the node starts.
-    pub(super) fn new(suspended: Duration) -> Self {
+    pub(crate) fn new(suspended: Duration) -> Self {
         Self { known: suspended, void_until: Time::ZERO }
     }
 
     /// Returns whether the node may rely on its clock for leases. `lease`: how long a lease lasts after the leader has
     /// sent the round of messages that extends it.
-    pub(super) fn allows_leases(&mut self, suspended: Duration, now: Time, lease: Duration) -> bool {
+    pub(crate) fn allows_leases(&mut self, suspended: Duration, now: Time, lease: Duration) -> bool {
         if suspended > self.known + JITTER {
             self.known = suspended;
             self.void_until = now.after(lease);
@@ -50,7 +50,7 @@ impl Suspension {
 
     /// Converts the end of a lease to the clock that includes suspensions. Returns `None` if leases are void at present.
     /// `now`: when the node has last read its clock.
-    pub(super) fn lease_end(&self, until: Time, now: Time) -> Option<Time> {
+    pub(crate) fn lease_end(&self, until: Time, now: Time) -> Option<Time> {
         (now >= self.void_until).then(|| until.after(self.known))
     }
 }

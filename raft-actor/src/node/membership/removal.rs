@@ -10,11 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor_core::{LogIndex, NodeId, Role, Time};
 
-use super::RaftNode;
 use crate::envelope::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
+use crate::node::RaftNode;
 
 /// Content of the request that asks whether its sender is still a member. Like the [question for a
-/// version](super::versions), it is sent as a request for the read index.
+/// version](crate::node::versions), it is sent as a request for the read index.
 const QUESTION: &[u8] = b"member";
 /// The first byte of the answer to a removed member. The index of the configuration without that member follows (u64).
 const REMOVED: u8 = 1;
@@ -24,7 +24,7 @@ const ASK_EVERY: Duration = Duration::from_secs(5);
 
 /// Tracks when this node asks the other members whether it was removed.
 #[derive(Debug, Default)]
-pub(super) struct Removal {
+pub(crate) struct Removal {
     /// The id of the last request that asked whether this node was removed. `None` if this node has had a leader since.
     asked: Option<u64>,
     /// When to ask next whether this node was removed. `None` as long as there is a leader.
@@ -59,7 +59,7 @@ fn removed_by(answer: &[u8]) -> Option<LogIndex> {
 impl RaftNode {
     /// Returns whether this node has started with a log whose members do not include it, and has received no entry since.
     /// A node that restarts while it is being added has such a log, too, but its leader soon sends more.
-    pub(super) fn has_started_removed(&mut self) -> bool {
+    pub(crate) fn has_started_removed(&mut self) -> bool {
         let log = self.raft.log();
         let (last, latest) = (log.last().index, log.configuration());
         *self.removal.started_with.get_or_insert(last) == last
@@ -71,7 +71,7 @@ impl RaftNode {
 
     /// Asks the other members whether this node is still one of them, if it has had no leader for a while. A node that has
     /// no leader wakes often enough for this, because it tries to be elected.
-    pub(super) fn ask_whether_removed(&mut self, now: Time) {
+    pub(crate) fn ask_whether_removed(&mut self, now: Time) {
         let own = self.context.node;
         let has_leader = self.raft.role() == Role::Leader || self.raft.rests() || self.raft.hears_leader(now);
         let is_named = self.raft.log().configuration().is_member(own);
@@ -92,7 +92,7 @@ impl RaftNode {
     }
 
     /// Tells another node whether it is still a member, if `forward` asks that. Returns `false` for any other request.
-    pub(super) fn tell_whether_removed(&self, other: NodeId, forward: &Forward) -> bool {
+    pub(crate) fn tell_whether_removed(&self, other: NodeId, forward: &Forward) -> bool {
         if forward.kind != ForwardKind::ReadIndex || !forward.requests.iter().eq([QUESTION]) {
             return false;
         }
@@ -109,7 +109,7 @@ impl RaftNode {
     }
 
     /// Handles another member's answer to whether this node was removed. Returns `false` for any other reply.
-    pub(super) fn told_whether_removed(&mut self, member: NodeId, reply: &ForwardReply) -> bool {
+    pub(crate) fn told_whether_removed(&mut self, member: NodeId, reply: &ForwardReply) -> bool {
         if self.removal.asked != Some(reply.id) {
             return false;
         }
@@ -126,7 +126,7 @@ impl RaftNode {
     }
 
     /// Records for the status whether this node was removed from the group.
-    pub(super) fn set_removed(&mut self, was_removed: bool) {
+    pub(crate) fn set_removed(&mut self, was_removed: bool) {
         if std::mem::replace(&mut self.front.was_removed, was_removed) != was_removed {
             self.status_is_stale = true;
             self.status_published_at = Time::ZERO;

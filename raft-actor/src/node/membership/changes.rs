@@ -1,12 +1,10 @@
 //! Membership changes that were requested at this node, or forwarded to it.
 //!
-//! A change waits for a leader like other requests ([`to_leader`](super::to_leader)). The leader first checks that
+//! A change waits for a leader like other requests ([`to_leader`](crate::node::requests::forwarding)). The leader first checks that
 //! enough voters are present ([`presence`]). Once the change has begun, its first
 //! configuration is in the log, and the term and index of that entry identify the change. Every member that has the
 //! entry can see from its own log how the change proceeds. So the caller learns the outcome even if another node leads
 //! by then.
-
-mod presence;
 
 use actix::prelude::*;
 use raft_actor_core::{
@@ -14,34 +12,34 @@ use raft_actor_core::{
     ProposalId, Term, Time,
 };
 
-use super::RaftNode;
-use super::leader_request::LeaderRequest;
 use crate::callers::Failure;
 use crate::envelope::{Forward, ForwardError};
 use crate::handle::{Asker, ChangeMembership, MembershipError, Purpose, StopReason, decode_wanted};
+use crate::node::RaftNode;
+use crate::node::requests::leader_request::LeaderRequest;
 
 /// Maximum number of changes that a node keeps at a time. More than one can be in progress only if each replaces the
 /// one before it.
 const CHANGES_MAX: usize = 64;
 
 /// A request to change the membership.
-pub(super) struct Change {
-    pub(super) wanted: Membership,
+pub(crate) struct Change {
+    pub(crate) wanted: Membership,
     /// If set, the change is refused unless the group has this membership, or a change to it is in progress.
-    pub(super) instead_of: Option<Membership>,
-    pub(super) purpose: Purpose,
-    pub(super) deadline: Time,
-    pub(super) asker: Asker<Result<LogPosition, MembershipError>>,
+    pub(crate) instead_of: Option<Membership>,
+    pub(crate) purpose: Purpose,
+    pub(crate) deadline: Time,
+    pub(crate) asker: Asker<Result<LogPosition, MembershipError>>,
 }
 
 impl Change {
-    pub(super) fn answer(self, outcome: Result<LogPosition, MembershipError>) {
+    pub(crate) fn answer(self, outcome: Result<LogPosition, MembershipError>) {
         self.asker.answer(outcome);
     }
 
     /// Tells the caller that the deadline has passed, although the change may have begun. `latest`: the configuration
     /// that this node knows.
-    pub(super) fn time_out(self, latest: &Configuration) {
+    pub(crate) fn time_out(self, latest: &Configuration) {
         let error = match &latest.wish {
             Some(wish) if latest.leads_to(&self.wanted) => {
                 let waiting_for = wish.voters.difference(&latest.voters).copied().collect();
@@ -55,9 +53,9 @@ impl Change {
 
 /// The membership changes that may be in the log, and whose callers have no answer yet.
 #[derive(Default)]
-pub(super) struct Changes {
+pub(crate) struct Changes {
     /// Requests for which this leader checks which members are present. Nothing of them is in the log.
-    checking: Vec<(PresenceCheck, Box<Change>)>,
+    pub(super) checking: Vec<(PresenceCheck, Box<Change>)>,
     /// The change that was passed to the core, until the core accepts or refuses it within the same step.
     asking: Option<Box<Change>>,
     /// Changes that were forwarded to a leader whose answer will not come, with the term of that leader. The log of the
@@ -76,7 +74,7 @@ impl Changes {
     }
 
     /// Returns the earliest deadline of the changes.
-    pub(super) fn earliest_deadline(&self) -> Time {
+    pub(crate) fn earliest_deadline(&self) -> Time {
         let in_doubt = self.in_doubt.iter().map(|(_, change)| change.deadline);
         let checking = self.checking.iter().map(|(check, change)| check.deadline().min(change.deadline));
         in_doubt
@@ -87,14 +85,14 @@ impl Changes {
     }
 
     /// Fails the changes whose deadlines have passed. `latest`: the configuration that this node knows.
-    pub(super) fn expire(&mut self, now: Time, latest: &Configuration) {
+    pub(crate) fn expire(&mut self, now: Time, latest: &Configuration) {
         let in_doubt = self.in_doubt.extract_if(.., |(_, change)| change.deadline <= now).map(|(_, change)| change);
         let begun = self.begun.extract_if(.., |(_, change)| change.deadline <= now).map(|(_, change)| change);
         in_doubt.chain(begun).for_each(|change| change.time_out(latest));
     }
 
     /// Fails all changes, because the node stops.
-    pub(super) fn fail_all(&mut self, reason: &StopReason) {
+    pub(crate) fn fail_all(&mut self, reason: &StopReason) {
         for (_, change) in self.checking.drain(..) {
             change.answer(Err(MembershipError::NodeStopped { reason: reason.clone(), maybe_applied: false }));
         }
@@ -108,7 +106,7 @@ impl Changes {
 
 impl RaftNode {
     /// Passes a change to the core, after its check.
-    fn request_change(&mut self, change: Box<Change>, origin: ChangeOrigin, ctx: &mut Context<Self>) {
+    pub(super) fn request_change(&mut self, change: Box<Change>, origin: ChangeOrigin, ctx: &mut Context<Self>) {
         let membership = change.wanted.clone();
         self.raft.set_change_origin(origin);
         self.changes.asking = Some(change);
@@ -120,7 +118,7 @@ impl RaftNode {
     }
 
     /// Handles the consensus core's decision to begin or refuse the membership change that was just requested.
-    pub(super) fn change_answered(&mut self, outcome: Result<LogPosition, MembershipRefusal>) {
+    pub(crate) fn change_answered(&mut self, outcome: Result<LogPosition, MembershipRefusal>) {
         let Some(change) = self.changes.asking.take() else { return };
         match outcome {
             Ok(first) => self.changes.begun.push((first, change)),
@@ -150,7 +148,7 @@ impl RaftNode {
     }
 
     /// Answers the callers whose changes have ended. To be called after every step.
-    pub(super) fn resolve_changes(&mut self) {
+    pub(crate) fn resolve_changes(&mut self) {
         self.resolve_doubted_changes();
         if self.changes.begun.is_empty() {
             return;
@@ -178,7 +176,7 @@ impl RaftNode {
 
     /// The leader of `term` will not answer whether it has begun this change. Keeps the change until the log of the
     /// next leader shows that.
-    pub(super) fn doubt_change(&mut self, term: Term, change: Box<Change>) {
+    pub(crate) fn doubt_change(&mut self, term: Term, change: Box<Change>) {
         if matches!(change.purpose, Purpose::AskToStop(_)) {
             return self.park_for_retry(LeaderRequest::Change(change));
         }
@@ -210,7 +208,7 @@ impl RaftNode {
     /// The leader has not answered this change in time, perhaps because the answer was lost. Watches the change if it
     /// is in this node's log. Otherwise returns it: it is not sent again, because that could undo another change that
     /// was made since.
-    pub(super) fn watch_if_begun(&mut self, change: Box<Change>) -> Option<Box<Change>> {
+    pub(crate) fn watch_if_begun(&mut self, change: Box<Change>) -> Option<Box<Change>> {
         if matches!(change.purpose, Purpose::AskToStop(_)) {
             self.park_for_retry(LeaderRequest::Change(change));
             return None;
@@ -225,7 +223,7 @@ impl RaftNode {
     /// Transfers the leadership of a leader that is being removed while it is still a member (dissertation 3.10). So
     /// the others need not notice its absence first, and it learns the outcome of the requests that it has served. If
     /// the transfer fails, the leader completes the change by itself.
-    pub(super) fn transfer_if_being_removed(&mut self, ctx: &mut Context<Self>) {
+    pub(crate) fn transfer_if_being_removed(&mut self, ctx: &mut Context<Self>) {
         if !self.raft.is_on_its_way_out() {
             return;
         }
@@ -237,7 +235,7 @@ impl RaftNode {
     }
 
     /// Accepts a change that another node has forwarded.
-    pub(super) fn change_forwarded_to_us(&mut self, origin: NodeId, forward: Forward, ctx: &mut Context<Self>) {
+    pub(crate) fn change_forwarded_to_us(&mut self, origin: NodeId, forward: Forward, ctx: &mut Context<Self>) {
         let Some((wanted, instead_of, purpose)) = decode_wanted(&forward.requests) else {
             return self.refuse_forward(origin, &forward, ForwardError::BadRequest);
         };

@@ -9,14 +9,14 @@ use actix::prelude::*;
 use litemap::LiteMap;
 use raft_actor_core::{NodeId, Role, SnapshotOrder};
 
-use super::RaftNode;
 use crate::envelope::{Body, SnapshotChunk, SnapshotOutcome, SnapshotReply};
+use crate::node::RaftNode;
 use crate::replication::{SnapshotReception, SnapshotSending};
 use crate::transport::Credit;
 
 /// The transfers in progress. Dropping this ends all of them.
 #[derive(Default)]
-pub(super) struct SnapshotTransfers {
+pub(crate) struct SnapshotTransfers {
     sendings: LiteMap<NodeId, SnapshotSending>,
     /// Receives snapshots. Started when the first chunk arrives.
     reception: Option<SnapshotReception>,
@@ -24,7 +24,7 @@ pub(super) struct SnapshotTransfers {
 
 impl SnapshotTransfers {
     /// Ends the transfers to peers that were removed.
-    pub(super) fn forget(&mut self, peers: &BTreeSet<NodeId>) {
+    pub(crate) fn forget(&mut self, peers: &BTreeSet<NodeId>) {
         self.sendings.retain(|peer, _| !peers.contains(peer));
     }
 }
@@ -32,7 +32,7 @@ impl SnapshotTransfers {
 impl RaftNode {
     /// Sends the newest snapshot to a peer, as the core has ordered. This is a new round, so it replaces a transfer to
     /// that peer that is in progress.
-    pub(super) fn send_snapshot(&mut self, order: SnapshotOrder) {
+    pub(crate) fn send_snapshot(&mut self, order: SnapshotOrder) {
         let Some(file) = self.context.snapshots.newest() else {
             tracing::warn!(peer = %order.peer, "there is no snapshot to send");
             return self.context.cannot_send_to(order.peer);
@@ -44,14 +44,14 @@ impl RaftNode {
     }
 
     /// Ends all transfers to peers if this node does not lead any more.
-    pub(super) fn stop_sending_snapshots(&mut self, role: Role) {
+    pub(crate) fn stop_sending_snapshots(&mut self, role: Role) {
         match role {
             Role::Leader => {}
             Role::Follower | Role::Learner | Role::Candidate => self.snapshot_transfers.sendings.clear(),
         }
     }
 
-    pub(super) fn snapshot_chunk(
+    pub(crate) fn snapshot_chunk(
         &mut self,
         from: NodeId,
         chunk: SnapshotChunk,
@@ -78,7 +78,7 @@ impl RaftNode {
         reception.arrived(from, chunk, credit);
     }
 
-    pub(super) fn snapshot_answered(&mut self, from: NodeId, reply: SnapshotReply) {
+    pub(crate) fn snapshot_answered(&mut self, from: NodeId, reply: SnapshotReply) {
         // Replies to a transfer that has ended are ignored.
         if let Some(sending) = self.snapshot_transfers.sendings.get(&from) {
             self.upkeep.snapshot_received(from, reply.received);

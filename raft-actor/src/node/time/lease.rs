@@ -1,7 +1,7 @@
 //! Publishes the lease that the core holds, so that callers can read from a view on their own threads. The documentation
 //! of [`views`](crate::state_machine::views) explains why that is safe.
 
-use super::RaftNode;
+use crate::node::RaftNode;
 
 /// A new end of the lease is published only once it has advanced by the lease's duration divided by this number,
 /// because each update costs the reading threads a cache miss.
@@ -10,7 +10,7 @@ const PUBLISH_STEPS: u32 = 16;
 impl RaftNode {
     /// Publishes the lease after a step of the core. Must be called before the effects of the step are carried out: a
     /// message may start an election, or tell a follower about a commit that no reader here may miss from then on.
-    pub(super) fn publish_lease(&mut self) {
+    pub(crate) fn publish_lease(&mut self) {
         let shared = self.front.queue.lease();
         if !shared.is_wanted() {
             return;

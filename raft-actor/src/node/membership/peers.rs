@@ -6,7 +6,7 @@ use std::time::Duration;
 use litemap::LiteMap;
 use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, NodeId, Raft, Time};
 
-use super::{MembersChanged, RaftNode};
+use crate::node::{MembersChanged, RaftNode};
 use crate::transport::Outbound;
 
 /// The addresses of the other members.
@@ -31,7 +31,7 @@ pub(crate) struct Peers {
 
 impl RaftNode {
     /// Tells the host and the transport if the members have changed. To be called after every step.
-    pub(super) fn follow_members(&mut self, now: Time) {
+    pub(crate) fn follow_members(&mut self, now: Time) {
         if let Some(changed) = self.peers.follow(self.group, &self.raft, now, &*self.context.outbound) {
             self.streams.retain(|peer, _| !changed.left.contains(peer));
             self.snapshot_transfers.forget(&changed.left);
@@ -60,7 +60,7 @@ impl Peers {
 
     /// Handles a new configuration, and returns what has changed. To be called after every step: this is cheap unless
     /// the configuration has changed.
-    pub(super) fn follow(
+    pub(crate) fn follow(
         &mut self,
         group: GroupId,
         raft: &Raft,
@@ -143,13 +143,13 @@ impl Peers {
     }
 
     /// Closes the connections to members that were removed long enough ago.
-    pub(super) fn disconnect_removed(&mut self, now: Time, outbound: &dyn Outbound) {
+    pub(crate) fn disconnect_removed(&mut self, now: Time, outbound: &dyn Outbound) {
         self.leaving.iter().filter(|(_, at)| **at <= now).for_each(|(peer, _)| outbound.forget(*peer));
         self.leaving.retain(|_, at| *at > now);
     }
 
     /// Returns when the next connection to a removed member is to be closed with [`disconnect_removed`](Self::disconnect_removed).
-    pub(super) fn earliest_deadline(&self) -> Time {
+    pub(crate) fn earliest_deadline(&self) -> Time {
         self.leaving.values().copied().min().unwrap_or(Time::NEVER)
     }
 }

@@ -5,33 +5,33 @@ use std::time::Duration;
 use actix::prelude::*;
 use raft_actor_core::{Input, NodeId, ProposalId, Time, TransferOutcome, TransferRefusal};
 
-use super::RaftNode;
-use super::leader_request::LeaderRequest;
 use crate::callers::Failure;
 use crate::envelope::{Forward, ForwardError};
 use crate::handle::{Asker, Leadership, StopReason, TransferError, TransferLeadership, decode_transfer};
+use crate::node::RaftNode;
+use crate::node::requests::leader_request::LeaderRequest;
 
 /// Maximum number of transfers that a node keeps at a time.
 const TRANSFERS_MAX: usize = 64;
 
 /// A request to transfer leadership.
-pub(super) struct Transfer {
+pub(crate) struct Transfer {
     /// The node that should lead. `None`: any node other than the leader.
-    pub(super) to: Option<NodeId>,
-    pub(super) deadline: Time,
+    pub(crate) to: Option<NodeId>,
+    pub(crate) deadline: Time,
     /// The leader that was asked for this transfer and may have begun it.
-    pub(super) asked: Option<NodeId>,
-    pub(super) asker: Asker<Result<Leadership, TransferError>>,
+    pub(crate) asked: Option<NodeId>,
+    pub(crate) asker: Asker<Result<Leadership, TransferError>>,
 }
 
 impl Transfer {
-    pub(super) fn answer(self, outcome: Result<Leadership, TransferError>) {
+    pub(crate) fn answer(self, outcome: Result<Leadership, TransferError>) {
         self.asker.answer(outcome);
     }
 
     /// Answers the caller, because another leader was elected meanwhile. That is a success if the caller wanted this
     /// leader, or any new one.
-    pub(super) fn superseded_by(self, new: Leadership) {
+    pub(crate) fn superseded_by(self, new: Leadership) {
         let Leadership { leader, term } = new;
         let is_wanted = self.to.is_none_or(|to| to == leader);
         self.answer(if is_wanted { Ok(new) } else { Err(TransferError::Superseded { leader, term }) });
@@ -40,25 +40,25 @@ impl Transfer {
 
 /// The transfers that this node's core has accepted and not answered.
 #[derive(Default)]
-pub(super) struct Transfers {
+pub(crate) struct Transfers {
     begun: Vec<(ProposalId, Transfer)>,
 }
 
 impl Transfers {
     /// Returns the earliest deadline of the transfers.
-    pub(super) fn earliest_deadline(&self) -> Time {
+    pub(crate) fn earliest_deadline(&self) -> Time {
         self.begun.iter().map(|(_, transfer)| transfer.deadline).min().unwrap_or(Time::NEVER)
     }
 
     /// Fails the transfers whose deadlines have passed.
-    pub(super) fn expire(&mut self, now: Time) {
+    pub(crate) fn expire(&mut self, now: Time) {
         for (_, transfer) in self.begun.extract_if(.., |(_, transfer)| transfer.deadline <= now) {
             transfer.answer(Err(TransferError::TimedOut {}));
         }
     }
 
     /// Fails all transfers, because the node stops.
-    pub(super) fn fail_all(&mut self, reason: &StopReason) {
+    pub(crate) fn fail_all(&mut self, reason: &StopReason) {
         for (_, transfer) in self.begun.drain(..) {
             transfer.answer(Err(TransferError::NodeStopped { reason: reason.clone() }));
         }
@@ -67,14 +67,14 @@ impl Transfers {
 
 impl RaftNode {
     /// Begins a leadership transfer. Only called on the leader.
-    pub(super) fn begin_transfer(&mut self, transfer: Transfer, ctx: &mut Context<Self>) {
+    pub(crate) fn begin_transfer(&mut self, transfer: Transfer, ctx: &mut Context<Self>) {
         let (id, to) = (ProposalId(self.requests.next_id()), transfer.to);
         self.transfers.begun.push((id, transfer));
         self.step(Input::TransferLeadership { id, to }, ctx);
     }
 
     /// Handles the core's answer to a transfer, which may come long after the request.
-    pub(super) fn transfer_answered(&mut self, id: ProposalId, outcome: TransferOutcome) {
+    pub(crate) fn transfer_answered(&mut self, id: ProposalId, outcome: TransferOutcome) {
         // Requests that had to wait for the leadership transfer can continue, here or at the new leader.
         self.retry_after_this_step();
         self.transfer_ended(id);
@@ -97,7 +97,7 @@ impl RaftNode {
     }
 
     /// Accepts a transfer that another node has forwarded.
-    pub(super) fn transfer_forwarded_to_us(&mut self, origin: NodeId, forward: Forward, ctx: &mut Context<Self>) {
+    pub(crate) fn transfer_forwarded_to_us(&mut self, origin: NodeId, forward: Forward, ctx: &mut Context<Self>) {
         let Some(to) = decode_transfer(&forward.requests) else {
             return self.refuse_forward(origin, &forward, ForwardError::BadRequest);
         };

@@ -1,5 +1,8 @@
 //! Takes, installs and drops snapshots as the core orders, and answers callers that requested one.
 
+pub(super) mod disk_space;
+pub(super) mod transfers;
+
 use std::sync::Arc;
 
 use actix::prelude::*;
@@ -7,9 +10,9 @@ use litemap::LiteMap;
 use raft_actor_core::{Input, InstallSnapshot, LogIndex, LogPosition, Message as RaftMessage, Time};
 use tokio::sync::oneshot;
 
-use super::RaftNode;
-use super::room::DiskUsage;
 use crate::handle::{AskForSnapshot, AskForSnapshotFile, StopReason, TakeSnapshotError};
+use crate::node::RaftNode;
+use crate::node::snapshots::disk_space::DiskUsage;
 use crate::replication::{SnapshotReceived, run_blocking};
 use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotFile, SnapshotId, SnapshotStore};
 use crate::state_machine::{Restore, SnapshotNews, TakeSnapshot};
@@ -34,7 +37,7 @@ impl SnapshotCaller {
 
 /// The snapshots that are being taken or have arrived, and the callers that wait for a snapshot.
 #[derive(Default)]
-pub(super) struct Snapshots {
+pub(crate) struct Snapshots {
     /// See [`HostBuilder::snapshot_expansion`](crate::HostBuilder::snapshot_expansion).
     expansion: u32,
     /// Whether the state machine is taking a snapshot.
@@ -44,28 +47,28 @@ pub(super) struct Snapshots {
     callers: Vec<SnapshotCaller>,
     /// Snapshots that have arrived and that the core has not decided on yet.
     received: LiteMap<LogPosition, ReceivedSnapshot>,
-    pub(super) space: DiskUsage,
+    pub(crate) space: DiskUsage,
 }
 
 impl Snapshots {
-    pub(super) fn new(expansion: u32) -> Self {
+    pub(crate) fn new(expansion: u32) -> Self {
         Self { expansion, ..Self::default() }
     }
 
     /// Returns the earliest deadline of a caller.
-    pub(super) fn earliest_deadline(&self) -> Time {
+    pub(crate) fn earliest_deadline(&self) -> Time {
         self.callers.iter().map(|caller| caller.deadline).min().unwrap_or(Time::NEVER)
     }
 
     /// Fails the callers whose deadlines have passed.
-    pub(super) fn expire(&mut self, now: Time) {
+    pub(crate) fn expire(&mut self, now: Time) {
         for caller in self.callers.extract_if(.., |caller| caller.deadline <= now) {
             caller.answer(Err(TakeSnapshotError::TimedOut {}));
         }
     }
 
     /// Fails all callers, because the node stops.
-    pub(super) fn fail_all(&mut self, reason: &StopReason) {
+    pub(crate) fn fail_all(&mut self, reason: &StopReason) {
         for caller in self.callers.drain(..) {
             caller.answer(Err(TakeSnapshotError::NodeStopped { reason: reason.clone() }));
         }
@@ -74,14 +77,14 @@ impl Snapshots {
 
 impl RaftNode {
     /// Tells the core how large the log may grow after the newest snapshot. The core does not know the sizes of files.
-    pub(super) fn report_snapshot_size(&mut self) {
+    pub(crate) fn report_snapshot_size(&mut self) {
         let bytes = self.context.snapshots.newest().map_or(0, |newest| newest.id().size_bytes);
         self.snapshots.space.set_snapshot_bytes(bytes);
         self.raft.postpone_snapshots(bytes.saturating_mul(self.snapshots.expansion.into()));
     }
 
     /// Asks the state machine for a snapshot. The state machine first applies the entries that it has been given.
-    pub(super) fn take_snapshot(&mut self) {
+    pub(crate) fn take_snapshot(&mut self) {
         self.snapshots.is_taking = true;
         self.machine.take_snapshot.do_send(TakeSnapshot::ForLog);
     }
@@ -106,7 +109,7 @@ impl RaftNode {
 
     /// Handles a damaged snapshot on this member's disk. The state machine is intact, so it takes another snapshot,
     /// which replaces the damaged one and can be sent to peers.
-    pub(super) fn snapshot_lost(&mut self, id: SnapshotId, error: &SnapshotError, ctx: &mut Context<Self>) {
+    pub(crate) fn snapshot_lost(&mut self, id: SnapshotId, error: &SnapshotError, ctx: &mut Context<Self>) {
         if self.context.snapshots.newest().is_some_and(|newest| newest.id() == id) {
             tracing::error!(node = %self.context.node, group = %self.group, %error,
                 "a snapshot cannot be read any more; another one is taken in its place");
@@ -116,7 +119,7 @@ impl RaftNode {
     }
 
     /// Asks the state machine to load a snapshot from the leader (Figure 13, rule 8).
-    pub(super) fn install_snapshot(&mut self, position: LogPosition, ctx: &mut Context<Self>) {
+    pub(crate) fn install_snapshot(&mut self, position: LogPosition, ctx: &mut Context<Self>) {
         let Some(snapshot) = self.snapshots.received.remove(&position) else {
             let violation = format!("the snapshot of {position} that is to be installed has not been received");
             return self.stop(StopReason::Broken { violation: violation.into() }, ctx);
@@ -128,7 +131,7 @@ impl RaftNode {
     }
 
     /// Drops a received snapshot that the core does not need.
-    pub(super) fn drop_snapshot(&mut self, position: LogPosition) {
+    pub(crate) fn drop_snapshot(&mut self, position: LogPosition) {
         let unwanted = self.snapshots.received.remove(&position);
         self.discard(unwanted);
     }
@@ -174,7 +177,7 @@ impl RaftNode {
 
     /// Requests a snapshot for the waiting callers, as soon as the entries that it must cover are applied. Call this
     /// whenever entries were applied.
-    pub(super) fn order_snapshot(&mut self, ctx: &mut Context<Self>) {
+    pub(crate) fn order_snapshot(&mut self, ctx: &mut Context<Self>) {
         self.report_log_size();
         let applied = self.raft.applied();
         let is_ready = |caller: &SnapshotCaller| caller.through <= applied;

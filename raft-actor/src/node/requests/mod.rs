@@ -1,6 +1,15 @@
 //! Requests of clients: accepts them from this node's handles and from other nodes, and serves them if this node leads.
 //!
-//! The module [`to_leader`](super::to_leader) handles the requests that another node has to serve.
+//! The module [`to_leader`](crate::node::requests::forwarding) handles the requests that another node has to serve.
+
+pub(super) mod commit_times;
+pub(super) mod duplicates;
+pub(super) mod forwarding;
+pub(super) mod leader_request;
+pub(super) mod new_sessions;
+pub(super) mod pending;
+pub(super) mod remote_clients;
+pub(super) mod reply_timeouts;
 
 use std::sync::Arc;
 
@@ -8,14 +17,14 @@ use actix::WeakAddr;
 use actix::prelude::*;
 use raft_actor_core::{Input, LogPosition, NodeId, ProposalId, ProposalOutcome, ReadId, Role, Time};
 
-use super::leader_request::LeaderRequest;
-use super::{RaftNode, SendEnvelope};
 use crate::callers::{Failure, Outlet, Waiting};
 use crate::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
 use crate::handle::{AwaitBarrier, ClientBatch, StopReason, WriteBatch};
+use crate::node::requests::leader_request::LeaderRequest;
+use crate::node::{RaftNode, SendEnvelope};
 
 /// Commands that were passed to the core, which has yet to append or refuse them.
-pub(super) struct Proposing {
+pub(crate) struct Proposing {
     /// The callers that have sent these commands.
     waiting: Waiting,
     /// Whether the node has inserted an entry before these commands that tells the state machine the time.
@@ -68,13 +77,13 @@ impl RaftNode {
     }
 
     /// Accepts requests whose callers are at another node, or are clients without a node.
-    pub(super) fn accept_forward(&mut self, forward: Forward, outlet: Outlet, ctx: &mut Context<Self>) {
+    pub(crate) fn accept_forward(&mut self, forward: Forward, outlet: Outlet, ctx: &mut Context<Self>) {
         let batch = self.front.accept_forward(forward, self.clock.now(), outlet);
         self.accept_batch(batch, ctx);
     }
 
     /// Serves a request. Only called on the leader.
-    pub(super) fn serve(&mut self, request: LeaderRequest, ctx: &mut Context<Self>) {
+    pub(crate) fn serve(&mut self, request: LeaderRequest, ctx: &mut Context<Self>) {
         match request {
             LeaderRequest::Write(batch) => self.propose(batch, ctx),
             LeaderRequest::Read { waiting, by_lease } => {
@@ -115,7 +124,7 @@ impl RaftNode {
     }
 
     /// Handles the consensus core's decision to append or refuse the commands that were just proposed.
-    pub(super) fn proposed(&mut self, outcome: ProposalOutcome) {
+    pub(crate) fn proposed(&mut self, outcome: ProposalOutcome) {
         let Some(Proposing { waiting, has_tick, at }) = self.proposing.take() else { return };
         let failure = match outcome {
             ProposalOutcome::Appended { first } => {
@@ -137,7 +146,7 @@ impl RaftNode {
     }
 
     /// Tries reads again that the core cannot confirm, because this node has lost its leadership.
-    pub(super) fn read_refused(&mut self, id: ReadId) {
+    pub(crate) fn read_refused(&mut self, id: ReadId) {
         if let Some(waiting) = self.requests.refuse(id) {
             // Another node forwarded these reads, and no request is forwarded twice. So send them back, and that node
             // tries again.
@@ -150,7 +159,7 @@ impl RaftNode {
     }
 
     /// Serves requests that another node has forwarded, or sends them back. They are never forwarded again.
-    pub(super) fn forwarded_to_us(&mut self, origin: NodeId, forward: Forward, ctx: &mut Context<Self>) {
+    pub(crate) fn forwarded_to_us(&mut self, origin: NodeId, forward: Forward, ctx: &mut Context<Self>) {
         if !self.recent_forwards.is_new(origin, forward.id) {
             // A transport may deliver a message twice. The first copy was answered, or will be. Serving the second one
             // could apply its commands twice.
@@ -209,14 +218,14 @@ impl RaftNode {
         self.step(input, ctx);
     }
 
-    pub(super) fn refuse_forward(&mut self, origin: NodeId, forward: &Forward, error: ForwardError) {
+    pub(crate) fn refuse_forward(&mut self, origin: NodeId, forward: &Forward, error: ForwardError) {
         let outcomes = forward.requests.iter().map(|_| Err(error)).collect();
         self.send(origin, Body::ForwardReply(ForwardReply { id: forward.id, first: 0, outcomes }));
     }
 
     /// Returns a function that sends answers to the node `origin`, which forwarded the requests. Any thread may call
     /// it.
-    pub(super) fn outlet(&self, origin: NodeId) -> Outlet {
+    pub(crate) fn outlet(&self, origin: NodeId) -> Outlet {
         let (from, group) = (self.context.node, self.group);
         let addr = self.address.clone();
         Arc::new(move |reply| {

@@ -8,11 +8,11 @@ use std::sync::atomic::Ordering;
 use actix::prelude::*;
 use raft_actor_core::{CommandPacker, Input, ProposalId, Role, Room, Time};
 
-use super::RaftNode;
 use crate::callers::Failure;
 use crate::envelope::ForwardError;
 use crate::handle::WriteBatch;
 use crate::log_storage::{RoomNews, Usage};
+use crate::node::RaftNode;
 
 /// How long a leader with little space waits before it asks the other voters again whether one of them can lead, in
 /// minimum election timeouts.
@@ -22,7 +22,7 @@ const FREEING_BYTES_MAX: usize = 4 << 10;
 
 /// What a node does for the space of its host's disk.
 #[derive(Default)]
-pub(super) struct DiskUsage {
+pub(crate) struct DiskUsage {
     /// Where the log's actor reads how much space this group takes up.
     usage: Arc<Usage>,
     /// Whether the log's actor waits for the snapshot that is being taken.
@@ -30,14 +30,14 @@ pub(super) struct DiskUsage {
 }
 
 impl DiskUsage {
-    pub(super) fn set_snapshot_bytes(&self, bytes: u64) {
+    pub(crate) fn set_snapshot_bytes(&self, bytes: u64) {
         self.usage.snapshot_bytes.store(bytes, Ordering::Relaxed);
     }
 }
 
 impl RaftNode {
     /// Tells the log's actor how much log a snapshot would free.
-    pub(super) fn report_log_size(&self) {
+    pub(crate) fn report_log_size(&self) {
         self.snapshots.space.usage.log_bytes.store(self.raft.applied_log_bytes(), Ordering::Relaxed);
     }
 
@@ -52,7 +52,7 @@ impl RaftNode {
     }
 
     /// Tells the log's actor how the snapshot that it waits for has ended, if there is one.
-    pub(super) fn end_freeing_log(&mut self, has_failed: bool) {
+    pub(crate) fn end_freeing_log(&mut self, has_failed: bool) {
         if std::mem::take(&mut self.snapshots.space.is_freeing) {
             self.raft.limit_log_tail(None);
             self.report_log_size();
@@ -62,14 +62,14 @@ impl RaftNode {
 
     /// Returns the failure for commands that this node does not take, because its disk is nearly full, or because it
     /// leads and too many followers could not store them.
-    pub(super) fn disk_full_failure(&self) -> Option<Failure> {
+    pub(crate) fn disk_full_failure(&self) -> Option<Failure> {
         let is_full = self.raft.room() != Room::Enough || self.raft.needs_full_followers();
         is_full.then(|| Failure::DiskFull { free_bytes: self.storage.disk_free_bytes() })
     }
 
     /// Refuses the commands that there is no space for, and returns the others, if there are any. Commands that make the
     /// state smaller may use the last free space, but no member's reserve.
-    pub(super) fn refuse_what_does_not_fit(&self, batch: WriteBatch) -> Option<WriteBatch> {
+    pub(crate) fn refuse_what_does_not_fit(&self, batch: WriteBatch) -> Option<WriteBatch> {
         let Some(failure) = self.disk_full_failure() else { return Some(batch) };
         let is_low = self.raft.room() == Room::Low && !self.raft.needs_full_followers();
         let WriteBatch { commands, mut waiting } = batch;
@@ -90,14 +90,14 @@ impl RaftNode {
 
     /// Returns a "disk full" failure for commands that the leader has refused as overloaded, if this node's disk is
     /// nearly full. A leader that refuses commands for lack of space only answers that it is overloaded.
-    pub(super) fn disk_full_at_leader<T>(&self, outcomes: &[Result<T, ForwardError>]) -> Option<Failure> {
+    pub(crate) fn disk_full_at_leader<T>(&self, outcomes: &[Result<T, ForwardError>]) -> Option<Failure> {
         let is_overloaded = |outcome: &Result<T, ForwardError>| matches!(outcome, Err(ForwardError::Overloaded));
         self.disk_full_failure().filter(|_| outcomes.iter().all(is_overloaded))
     }
 
     /// Transfers the leadership if this node leads and its disk is nearly full. Commands wait meanwhile, for an election
     /// timeout at most. If no other voter takes over, this node keeps leading, answers reads, and tries again later.
-    pub(super) fn transfer_if_full(&mut self, now: Time, ctx: &mut Context<Self>) {
+    pub(crate) fn transfer_if_full(&mut self, now: Time, ctx: &mut Context<Self>) {
         if now < self.next_transfer() {
             return;
         }
@@ -107,7 +107,7 @@ impl RaftNode {
     }
 
     /// Returns when to call [`transfer_if_full`](Self::transfer_if_full).
-    pub(super) fn next_transfer(&self) -> Time {
+    pub(crate) fn next_transfer(&self) -> Time {
         let is_due = self.raft.room() != Room::Enough && self.raft.role() == Role::Leader && self.shutdown.is_none();
         if is_due { self.transfer_at } else { Time::NEVER }
     }

@@ -5,7 +5,7 @@
 //! machine has the entry with that index) or *querying* (the state machine has it). Dropping the callers of a request
 //! answers them, so that none can be forgotten.
 //!
-//! Requests that wait for a leader are in [`to_leader`](super::to_leader).
+//! Requests that wait for a leader are in [`to_leader`](crate::node::requests::forwarding).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -42,7 +42,7 @@ impl Proposed {
 }
 
 /// The requests that this node serves and has not answered yet.
-pub(super) struct PendingRequests {
+pub(crate) struct PendingRequests {
     last_id: u64,
     proposed: VecDeque<Proposed>,
     /// Reads whose read index the core has yet to confirm.
@@ -63,7 +63,7 @@ pub(super) struct PendingRequests {
 impl PendingRequests {
     /// Creates an empty set of requests. `run` seeds the request ids and differs each time the node starts, so that an
     /// answer to a request from before a restart is not mistaken for the answer to a new one.
-    pub(super) fn new(run: u64) -> Self {
+    pub(crate) fn new(run: u64) -> Self {
         Self {
             // Begin in the lower half of all numbers, so that the ids never run out.
             last_id: ChaCha8Rng::seed_from_u64(run).random::<u64>() >> 1,
@@ -78,7 +78,7 @@ impl PendingRequests {
     }
 
     /// Returns a new id for a request to another node or to the core.
-    pub(super) fn next_id(&mut self) -> u64 {
+    pub(crate) fn next_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
     }
@@ -88,14 +88,14 @@ impl PendingRequests {
     }
 
     /// Returns whether no caller waits for an answer.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         let has_writes = !self.proposed.is_empty() || !self.applying.is_empty();
         let has_reads = !self.asked.is_empty() || !self.confirmed.is_empty();
         !has_writes && !has_reads && self.querying.iter().all(Waiting::is_answered)
     }
 
     /// Adds the callers of commands that were appended to the log. `first`: the term and index of the first command.
-    pub(super) fn propose(&mut self, first: LogPosition, waiting: Waiting) {
+    pub(crate) fn propose(&mut self, first: LogPosition, waiting: Waiting) {
         if waiting.is_empty() {
             return;
         }
@@ -104,7 +104,7 @@ impl PendingRequests {
     }
 
     /// Adds reads whose read index the core has to confirm.
-    pub(super) fn ask(&mut self, waiting: Waiting) -> ReadId {
+    pub(crate) fn ask(&mut self, waiting: Waiting) -> ReadId {
         self.note_deadline(&waiting);
         let id = ReadId(self.next_id());
         self.asked.insert(id, waiting);
@@ -112,14 +112,14 @@ impl PendingRequests {
     }
 
     /// Adds the request of another node for a read index.
-    pub(super) fn ask_for_index(&mut self, waiting: Waiting) -> ReadId {
+    pub(crate) fn ask_for_index(&mut self, waiting: Waiting) -> ReadId {
         let id = self.ask(waiting);
         self.indexes.insert(id);
         id
     }
 
     /// The core has confirmed the read index. `term`: the term that this node leads.
-    pub(super) fn confirm(&mut self, id: ReadId, term: Term, index: LogIndex) {
+    pub(crate) fn confirm(&mut self, id: ReadId, term: Term, index: LogIndex) {
         match self.asked.remove(&id) {
             Some(mut waiting) if self.indexes.remove(&id) => {
                 waiting.answers().answer_encoded(Ok(encode_read_index(term, index)));
@@ -131,30 +131,30 @@ impl PendingRequests {
     }
 
     /// Adds reads that this node answers once all entries through `index` are applied.
-    pub(super) fn wait_for_index(&mut self, index: LogIndex, waiting: Waiting) {
+    pub(crate) fn wait_for_index(&mut self, index: LogIndex, waiting: Waiting) {
         self.note_deadline(&waiting);
         self.confirmed.push((index, waiting));
     }
 
     /// Removes reads that the core cannot confirm.
-    pub(super) fn refuse(&mut self, id: ReadId) -> Option<Waiting> {
+    pub(crate) fn refuse(&mut self, id: ReadId) -> Option<Waiting> {
         self.indexes.remove(&id);
         self.asked.remove(&id)
     }
 
     /// Removes the reads whose read index is after `last`.
-    pub(super) fn take_unreadable(&mut self, last: LogIndex) -> Vec<Waiting> {
+    pub(crate) fn take_unreadable(&mut self, last: LogIndex) -> Vec<Waiting> {
         self.confirmed.extract_if(.., |(index, _)| *index > last).map(|(_, waiting)| waiting).collect()
     }
 
     /// Removes the reads that may be answered once all entries through `sent` are applied.
-    pub(super) fn take_readable(&mut self, sent: LogIndex) -> Vec<Waiting> {
+    pub(crate) fn take_readable(&mut self, sent: LogIndex) -> Vec<Waiting> {
         self.confirmed.extract_if(.., |(index, _)| *index <= sent).map(|(_, waiting)| waiting).collect()
     }
 
     /// Records reads that are now given to the state machine. Returns the handle through which it answers their
     /// callers.
-    pub(super) fn query(&mut self, mut waiting: Waiting) -> Answers {
+    pub(crate) fn query(&mut self, mut waiting: Waiting) -> Answers {
         self.note_deadline(&waiting);
         while self.querying.front().is_some_and(Waiting::is_answered) {
             self.querying.pop_front().into_iter().for_each(Waiting::complete);
@@ -171,7 +171,7 @@ impl PendingRequests {
     /// another term, the command was certainly not applied, and its caller learns that (§8). The same is true for
     /// commands at later indexes whose term is older than that of the last entry, because terms in a log never
     /// decrease.
-    pub(super) fn apply(&mut self, entries: &Entries) -> Vec<(LogIndex, Answers)> {
+    pub(crate) fn apply(&mut self, entries: &Entries) -> Vec<(LogIndex, Answers)> {
         let (Some(first), Some(last)) = (entries.first_index(), entries.last_position()) else {
             return Vec::new();
         };
@@ -200,7 +200,7 @@ impl PendingRequests {
     }
 
     /// The state machine has answered all callers through this index.
-    pub(super) fn applied(&mut self, through: LogIndex) {
+    pub(crate) fn applied(&mut self, through: LogIndex) {
         while self.applying.front().is_some_and(|(last, _)| *last <= through) {
             if let Some((_, waiting)) = self.applying.pop_front() {
                 waiting.complete();
@@ -209,7 +209,7 @@ impl PendingRequests {
     }
 
     /// A snapshot has replaced all entries through this index. The outcome of their commands is unknown.
-    pub(super) fn skipped(&mut self, through: LogIndex) {
+    pub(crate) fn skipped(&mut self, through: LogIndex) {
         for mut proposed in std::mem::take(&mut self.proposed) {
             proposed.split_below(through.next()).waiting.fail(Failure::Unknown);
             if !proposed.waiting.is_empty() {
@@ -219,7 +219,7 @@ impl PendingRequests {
     }
 
     /// Fails all callers, because the node stops.
-    pub(super) fn fail_all(&mut self, reason: &StopReason) {
+    pub(crate) fn fail_all(&mut self, reason: &StopReason) {
         let untouched = Failure::NodeStopped { reason: reason.clone(), maybe_applied: false };
         let unknown = Failure::NodeStopped { reason: reason.clone(), maybe_applied: true };
         self.proposed.drain(..).for_each(|proposed| proposed.waiting.fail(unknown.clone()));
@@ -231,12 +231,12 @@ impl PendingRequests {
     }
 
     /// Returns when to call [`expire`](Self::expire) next.
-    pub(super) fn earliest_deadline(&self) -> Time {
+    pub(crate) fn earliest_deadline(&self) -> Time {
         self.earliest_deadline
     }
 
     /// Fails the callers whose deadlines have passed.
-    pub(super) fn expire(&mut self, now: Time) {
+    pub(crate) fn expire(&mut self, now: Time) {
         if now < self.earliest_deadline {
             return;
         }
@@ -265,7 +265,7 @@ fn encode_read_index(term: Term, index: LogIndex) -> Bytes {
 }
 
 /// Decodes what [`encode_read_index`] returned.
-pub(super) fn decode_read_index(answer: &[u8]) -> Option<(Term, LogIndex)> {
+pub(crate) fn decode_read_index(answer: &[u8]) -> Option<(Term, LogIndex)> {
     let (term, index) = answer.split_first_chunk()?;
     let index = index.try_into().ok()?;
     Some((Term::new(u64::from_le_bytes(*term)), LogIndex::new(u64::from_le_bytes(index))))

@@ -3,8 +3,8 @@
 use actix::prelude::*;
 use raft_actor_core::Role;
 
-use super::{RaftNode, RemoteClientRequest};
 use crate::envelope::{ForwardError, ForwardKind};
+use crate::node::{RaftNode, RemoteClientRequest};
 use crate::transport::ClientRequest;
 
 impl Handler<RemoteClientRequest> for RaftNode {

@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use raft_actor_core::{Configuration, NodeId, Time};
 
-use super::membership::Change;
-use super::transfer::Transfer;
 use crate::callers::{Failure, Waiting};
 use crate::envelope::ForwardKind;
 use crate::handle::{TransferError, WriteBatch, encode_transfer, encode_wanted};
+use crate::node::membership::changes::Change;
+use crate::node::membership::leadership::Transfer;
 
 /// A request that only a leader can serve, from callers at this node or at the node that forwarded it.
-pub(super) enum LeaderRequest {
+pub(crate) enum LeaderRequest {
     /// Commands to replicate, and the callers that wait for their responses.
     Write(WriteBatch),
     /// Callers of linearizable reads. The queries stay with the callers until the state machine answers them.
@@ -24,7 +24,7 @@ pub(super) enum LeaderRequest {
 
 impl LeaderRequest {
     /// Returns whether another node forwarded this request. Such a request is never forwarded again.
-    pub(super) fn is_remote(&self) -> bool {
+    pub(crate) fn is_remote(&self) -> bool {
         match self {
             Self::Write(WriteBatch { waiting, .. }) | Self::Read { waiting, .. } => waiting.is_remote(),
             Self::Change(change) => change.asker.is_remote(),
@@ -32,18 +32,18 @@ impl LeaderRequest {
         }
     }
 
-    pub(super) fn is_read(&self) -> bool {
+    pub(crate) fn is_read(&self) -> bool {
         matches!(self, Self::Read { .. })
     }
 
     /// Returns whether this request may be sent again if its answer is lost. A read changes nothing. A repeated
     /// leadership transfer joins the one that is in progress, or finds that another node leads.
-    pub(super) fn may_repeat(&self) -> bool {
+    pub(crate) fn may_repeat(&self) -> bool {
         matches!(self, Self::Read { .. } | Self::Transfer(_))
     }
 
     /// Returns what kind of request the leader gets. For reads, that is only a request for the read index.
-    pub(super) fn kind(&self) -> ForwardKind {
+    pub(crate) fn kind(&self) -> ForwardKind {
         match self {
             Self::Write(_) => ForwardKind::Write,
             Self::Read { by_lease: false, .. } => ForwardKind::ReadIndex,
@@ -54,7 +54,7 @@ impl LeaderRequest {
     }
 
     /// Encodes the request for the leader.
-    pub(super) fn encode(&self) -> Vec<Bytes> {
+    pub(crate) fn encode(&self) -> Vec<Bytes> {
         match self {
             Self::Write(batch) => batch.commands.each().collect(),
             // The leader only tells the read index. This node answers the reads (dissertation 6.4).
@@ -65,7 +65,7 @@ impl LeaderRequest {
     }
 
     /// Returns the earliest deadline of the callers, or an earlier time.
-    pub(super) fn earliest_deadline(&self) -> Time {
+    pub(crate) fn earliest_deadline(&self) -> Time {
         match self {
             Self::Write(WriteBatch { waiting, .. }) | Self::Read { waiting, .. } => waiting.earliest_deadline(),
             Self::Change(change) => change.deadline,
@@ -74,7 +74,7 @@ impl LeaderRequest {
     }
 
     /// Returns the time at which the deadlines of all callers have passed.
-    pub(super) fn latest_deadline(&self) -> Time {
+    pub(crate) fn latest_deadline(&self) -> Time {
         match self {
             Self::Write(WriteBatch { waiting, .. }) | Self::Read { waiting, .. } => waiting.latest_deadline(),
             Self::Change(change) => change.deadline,
@@ -83,7 +83,7 @@ impl LeaderRequest {
     }
 
     /// Fails all callers.
-    pub(super) fn fail(self, failure: Failure) {
+    pub(crate) fn fail(self, failure: Failure) {
         match self {
             Self::Write(WriteBatch { waiting, .. }) | Self::Read { waiting, .. } => waiting.fail(failure),
             Self::Change(change) => change.answer(Err(failure.into())),
@@ -92,7 +92,7 @@ impl LeaderRequest {
     }
 
     /// Fails the callers of a parked request whose deadlines have passed. Returns the request if others still wait.
-    pub(super) fn expire_parked(self, now: Time, leader: Option<NodeId>) -> Option<Self> {
+    pub(crate) fn expire_parked(self, now: Time, leader: Option<NodeId>) -> Option<Self> {
         if now < self.earliest_deadline() {
             return Some(self);
         }
@@ -113,7 +113,7 @@ impl LeaderRequest {
 
     /// Fails the callers of a forwarded request whose deadlines have passed. Returns the request if others still wait.
     /// `latest`: the configuration as this node knows it.
-    pub(super) fn expire_forwarded(mut self, now: Time, latest: &Configuration) -> Option<Self> {
+    pub(crate) fn expire_forwarded(mut self, now: Time, latest: &Configuration) -> Option<Self> {
         if now < self.earliest_deadline() {
             return Some(self);
         }

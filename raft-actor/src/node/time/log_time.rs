@@ -7,8 +7,8 @@ use bytes::{Buf, Bytes};
 use litemap::LiteMap;
 use raft_actor_core::{ClockReading, Commands, Entries, Input, LogClock, LogIndex, NodeId, ProposalId, Run, Time};
 
-use super::RaftNode;
 use crate::envelope::{Body, ForwardReply};
+use crate::node::RaftNode;
 use crate::state_machine::command::{self, Stamp};
 
 /// Maximum age of the last time stamp in the log, in milliseconds, when the leader appends commands that have no stamp
@@ -21,8 +21,8 @@ const READING_ID: u64 = u64::MAX;
 
 /// This member's count of the log time, and what it has told the log and other members about it.
 #[derive(Debug)]
-pub(super) struct LogTime {
-    pub(super) clock: LogClock,
+pub(crate) struct LogTime {
+    pub(crate) clock: LogClock,
     /// No command that the state machine was given has a higher index.
     last_command: LogIndex,
     /// The last time stamp that this leader has put into the log.
@@ -39,7 +39,7 @@ fn millis(time: Duration) -> u64 {
 impl LogTime {
     /// `lifetime`: how long an unused session is remembered. `applied` and `time_ms`: the last entry that was applied
     /// before the start, and the log time there.
-    pub(super) fn new(lifetime: Duration, applied: LogIndex, time_ms: u64, now: Time) -> Self {
+    pub(crate) fn new(lifetime: Duration, applied: LogIndex, time_ms: u64, now: Time) -> Self {
         Self {
             clock: LogClock::new(applied, Duration::from_millis(time_ms), now),
             last_command: applied,
@@ -50,19 +50,19 @@ impl LogTime {
     }
 
     /// The group has another leader, or none. `noop`: the index of this member's no-op, if it is the new leader.
-    pub(super) fn leader_changed(&mut self, noop: Option<LogIndex>, now: Time) {
+    pub(crate) fn leader_changed(&mut self, noop: Option<LogIndex>, now: Time) {
         self.clock.leader_changed(noop, now);
         self.stamped_ms = None;
         self.readings_sent.clear();
     }
 
     /// A member has connected. It may have restarted, and so needs a reading.
-    pub(super) fn met(&mut self, member: NodeId) {
+    pub(crate) fn met(&mut self, member: NodeId) {
         self.readings_sent.remove(&member);
     }
 
     /// The state machine is given these entries.
-    pub(super) fn applies(&mut self, entries: &Entries) {
+    pub(crate) fn applies(&mut self, entries: &Entries) {
         for run in entries.runs() {
             let first = run.first().index;
             if let Run::Commands(_, commands) = run
@@ -74,12 +74,12 @@ impl LogTime {
     }
 
     /// The state machine has applied the log through `through`, and its log time is `time_ms`.
-    pub(super) fn applied(&mut self, through: LogIndex, time_ms: u64, now: Time) {
+    pub(crate) fn applied(&mut self, through: LogIndex, time_ms: u64, now: Time) {
         self.clock.applied(through, self.last_command.min(through), Duration::from_millis(time_ms), now);
     }
 
     /// The state machine has loaded a snapshot, whose log time is `time_ms`. Any of its entries may be a command.
-    pub(super) fn installed(&mut self, through: LogIndex, time_ms: u64, now: Time) {
+    pub(crate) fn installed(&mut self, through: LogIndex, time_ms: u64, now: Time) {
         self.last_command = self.last_command.max(through);
         self.applied(through, time_ms, now);
     }
@@ -90,7 +90,7 @@ impl LogTime {
     }
 
     /// Stamps the commands of sessions, and passes each of them to `then` with its time in milliseconds.
-    pub(super) fn stamp(&self, commands: &mut Commands, now: Time, mut then: impl FnMut(&mut [u8], u64)) {
+    pub(crate) fn stamp(&self, commands: &mut Commands, now: Time, mut then: impl FnMut(&mut [u8], u64)) {
         let stamp = self.stamp_at(now);
         commands.change(command::wants_stamp, |framed| {
             command::stamp(framed, stamp);
@@ -100,7 +100,7 @@ impl LogTime {
 
     /// Inserts an entry with the present log time before the commands, if the last time stamp in the log is too old.
     /// Returns whether it did.
-    pub(super) fn tick(&mut self, commands: &mut Commands, now: Time) -> bool {
+    pub(crate) fn tick(&mut self, commands: &mut Commands, now: Time) -> bool {
         let stamp = self.stamp_at(now);
         let is_recent = |stamped_ms: u64| stamp.time_ms < stamped_ms.saturating_add(RESOLUTION_MS);
         if self.stamped_ms.is_some_and(is_recent) {
@@ -118,14 +118,14 @@ impl LogTime {
     }
 
     /// The commands that were stamped last were not appended. So the log may have no recent time stamp.
-    pub(super) fn stamp_was_refused(&mut self) {
+    pub(crate) fn stamp_was_refused(&mut self) {
         self.stamped_ms = None;
     }
 }
 
 impl RaftNode {
     /// Passes a message from another member to the core.
-    pub(super) fn received(&mut self, from: NodeId, message: raft_actor_core::Message, ctx: &mut Context<Self>) {
+    pub(crate) fn received(&mut self, from: NodeId, message: raft_actor_core::Message, ctx: &mut Context<Self>) {
         let now = self.clock.now();
         self.count_quiescence(now);
         // Send the reading first, so that a candidate has it before the vote.
@@ -142,7 +142,7 @@ impl RaftNode {
 
     /// Counts the time until now if this member is quiescent. Its leader sends no heartbeats, but the signs of life of
     /// the leader's host have shown that it is alive.
-    pub(super) fn count_quiescence(&mut self, now: Time) {
+    pub(crate) fn count_quiescence(&mut self, now: Time) {
         if self.raft.rests() {
             self.log_time.clock.leader_is_alive(now);
         }
@@ -157,7 +157,7 @@ impl RaftNode {
     }
 
     /// Handles another member's reading of the log time. Returns `false` for any other reply.
-    pub(super) fn time_told(&mut self, from: NodeId, reply: &ForwardReply) -> bool {
+    pub(crate) fn time_told(&mut self, from: NodeId, reply: &ForwardReply) -> bool {
         if reply.id != READING_ID {
             return false;
         }
@@ -173,7 +173,7 @@ impl RaftNode {
     }
 
     /// Appends an entry that only holds the time, if this leader has been idle for long.
-    pub(super) fn record_time(&mut self, now: Time, ctx: &mut Context<Self>) {
+    pub(crate) fn record_time(&mut self, now: Time, ctx: &mut Context<Self>) {
         if !self.log_time.clock.must_record(self.shutdown.is_some(), now)
             || self.raft.hands_over_to().is_some()
             || self.disk_full_failure().is_some()

@@ -26,14 +26,14 @@ use actix::prelude::*;
 use bytes::Bytes;
 use raft_actor_core::{Commands, Configuration, Input, NodeId, Role, Term, Time};
 
-use super::RaftNode;
-use super::leader_request::LeaderRequest;
-use super::reply_timeouts::ReplyTimeouts;
-use super::requests::decode_read_index;
-use super::transfer::Transfer;
 use crate::callers::{Failure, Waiting};
 use crate::envelope::{Body, Forward, ForwardError, ForwardReply};
 use crate::handle::{CannotApply, Leadership, StopReason, WriteBatch, change_from_wire, transfer_from_wire};
+use crate::node::RaftNode;
+use crate::node::membership::leadership::Transfer;
+use crate::node::requests::leader_request::LeaderRequest;
+use crate::node::requests::pending::decode_read_index;
+use crate::node::requests::reply_timeouts::ReplyTimeouts;
 use crate::state_machine::command;
 
 /// How long a request waits before it is tried again after the leader has sent it back. Doubles with each attempt that
@@ -63,7 +63,7 @@ struct Forwarded {
 }
 
 /// The requests that wait for a leader, whether their callers are at this node or at another one.
-pub(super) struct Forwarding {
+pub(crate) struct Forwarding {
     parked: VecDeque<LeaderRequest>,
     /// The requests that were sent to a leader, by the id of the [`Forward`] that contains them.
     forwarded: BTreeMap<u64, Forwarded>,
@@ -79,7 +79,7 @@ pub(super) struct Forwarding {
 
 impl Forwarding {
     /// `reply_timeout`: the shortest time after which the answer to commands or reads is considered lost.
-    pub(super) fn new(reply_timeout: Duration) -> Self {
+    pub(crate) fn new(reply_timeout: Duration) -> Self {
         Self {
             parked: VecDeque::new(),
             forwarded: BTreeMap::new(),
@@ -92,18 +92,18 @@ impl Forwarding {
     }
 
     /// Returns whether no request waits for a leader.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.parked.is_empty() && self.forwarded.is_empty()
     }
 
     /// Returns how many of the requests are of this kind.
-    pub(super) fn count(&self, is_of_kind: impl Fn(&LeaderRequest) -> bool) -> usize {
+    pub(crate) fn count(&self, is_of_kind: impl Fn(&LeaderRequest) -> bool) -> usize {
         let forwarded = self.forwarded.values().map(|forwarded| &forwarded.request);
         self.parked.iter().chain(forwarded).filter(|request| is_of_kind(request)).count()
     }
 
     /// Keeps a request until it is tried again, at the latest when another leader is elected.
-    pub(super) fn park(&mut self, request: LeaderRequest) {
+    pub(crate) fn park(&mut self, request: LeaderRequest) {
         self.next_deadline = self.next_deadline.min(request.earliest_deadline());
         self.parked.push_back(request);
     }
@@ -172,12 +172,12 @@ impl Forwarding {
     }
 
     /// Returns when [`RaftNode::expire_leader_requests`] and [`RaftNode::retry_parked`] are due.
-    pub(super) fn next_deadline(&self) -> Time {
+    pub(crate) fn next_deadline(&self) -> Time {
         self.next_deadline.min(self.retry_at)
     }
 
     /// Fails all callers, because the node stops.
-    pub(super) fn fail_all(&mut self, reason: &StopReason) {
+    pub(crate) fn fail_all(&mut self, reason: &StopReason) {
         let stopped = |maybe_applied| Failure::NodeStopped { reason: reason.clone(), maybe_applied };
         self.parked.drain(..).for_each(|request| request.fail(stopped(false)));
         self.take_forwarded(|_| true).into_iter().for_each(|request| request.fail(stopped(true)));
@@ -193,7 +193,7 @@ impl Forwarded {
 
 impl RaftNode {
     /// Serves a request if this node leads. Otherwise forwards it to the leader, or parks it until there is one.
-    pub(super) fn dispatch(&mut self, request: LeaderRequest, ctx: &mut Context<Self>) {
+    pub(crate) fn dispatch(&mut self, request: LeaderRequest, ctx: &mut Context<Self>) {
         self.wake_group(ctx);
         match (self.raft.role(), self.known_leader()) {
             (Role::Leader, _) => self.serve(request, ctx),
@@ -218,7 +218,7 @@ impl RaftNode {
     }
 
     /// Keeps a request until this node leads or hears of a leader. Refuses it if neither can happen.
-    pub(super) fn park(&mut self, request: LeaderRequest) {
+    pub(crate) fn park(&mut self, request: LeaderRequest) {
         if let Some(CannotApply { index, .. }) = self.front.cannot_apply
             && self.raft.log().members_from(self.raft.commit()).iter().eq([&self.context.node])
         {
@@ -233,24 +233,24 @@ impl RaftNode {
     }
 
     /// Parks a request that certainly had no effect, or may be repeated, and tries it again after a moment.
-    pub(super) fn park_for_retry(&mut self, request: LeaderRequest) {
+    pub(crate) fn park_for_retry(&mut self, request: LeaderRequest) {
         self.park(request);
         self.retry_soon();
     }
 
     /// Tries the parked requests again after a moment, even if no other leader is elected.
-    pub(super) fn retry_soon(&mut self) {
+    pub(crate) fn retry_soon(&mut self) {
         let at = self.clock.now().after(self.to_leader.retry_after);
         self.to_leader.retry_at = self.to_leader.retry_at.min(at);
     }
 
     /// Tries the parked requests again as soon as the current step has ended.
-    pub(super) fn retry_after_this_step(&mut self) {
+    pub(crate) fn retry_after_this_step(&mut self) {
         self.to_leader.retry_at = Time::ZERO;
     }
 
     /// Tries the parked requests again, if it is time.
-    pub(super) fn retry_parked(&mut self, now: Time, ctx: &mut Context<Self>) {
+    pub(crate) fn retry_parked(&mut self, now: Time, ctx: &mut Context<Self>) {
         if now < self.to_leader.retry_at {
             return;
         }
@@ -322,7 +322,7 @@ impl RaftNode {
     }
 
     /// Handles the leader's answer to a request that this node forwarded.
-    pub(super) fn forward_answered(&mut self, from: NodeId, reply: ForwardReply, ctx: &mut Context<Self>) {
+    pub(crate) fn forward_answered(&mut self, from: NodeId, reply: ForwardReply, ctx: &mut Context<Self>) {
         let ForwardReply { id, first, outcomes } = reply;
         let Some(mut forwarded) = self.to_leader.forwarded.remove(&id) else { return };
         if forwarded.to != from {
@@ -406,7 +406,7 @@ impl RaftNode {
     }
 
     /// Fails the callers whose deadlines have passed, and handles the requests whose answers are overdue.
-    pub(super) fn expire_leader_requests(&mut self, now: Time) {
+    pub(crate) fn expire_leader_requests(&mut self, now: Time) {
         let overdue = self.to_leader.expire(now, self.raft.leader(), self.raft.log().configuration());
         let (mut has_reads, mut has_writes) = (false, false);
         for (id, mut forwarded) in overdue {
@@ -445,7 +445,7 @@ impl RaftNode {
     }
 
     /// The group has another leader, or has lost its leader.
-    pub(super) fn leader_changed(&mut self, leader: Option<NodeId>) {
+    pub(crate) fn leader_changed(&mut self, leader: Option<NodeId>) {
         let Some(leader) = leader else { return };
         self.to_leader.retry_after = RETRY_AFTER;
         let may_repeat = |forwarded: &Forwarded| forwarded.to != leader && forwarded.request.may_repeat();
@@ -459,7 +459,7 @@ impl RaftNode {
 
     /// Messages to `peer` were lost. Reads are sent again. Other requests may have arrived at `peer`, so they keep
     /// waiting for the answer.
-    pub(super) fn peer_unreachable(&mut self, peer: NodeId) {
+    pub(crate) fn peer_unreachable(&mut self, peer: NodeId) {
         for request in self.to_leader.take_forwarded(|forwarded| forwarded.to == peer && forwarded.request.is_read()) {
             self.park_for_retry(request);
         }
@@ -486,7 +486,7 @@ impl RaftNode {
 
     /// Returns whether this node was removed from the group. A node that is being added, or has lost its log, is not a
     /// member according to its own log either. But it receives messages from a leader.
-    pub(super) fn is_removed(&self) -> bool {
+    pub(crate) fn is_removed(&self) -> bool {
         if self.is_member_in_log() {
             return false;
         }

@@ -10,13 +10,13 @@ const REMEMBERED_MAX: usize = 256;
 
 /// The ids of the latest forwards of every sender.
 #[derive(Debug, Default)]
-pub(super) struct RecentForwards {
+pub(crate) struct RecentForwards {
     of: LiteMap<NodeId, VecDeque<u64>>,
 }
 
 impl RecentForwards {
     /// Remembers a forward. Returns whether it has arrived for the first time.
-    pub(super) fn is_new(&mut self, origin: NodeId, id: u64) -> bool {
+    pub(crate) fn is_new(&mut self, origin: NodeId, id: u64) -> bool {
         let ids = self.of.entry(origin).or_default();
         // A copy usually follows soon after the original, so search from the end.
         if ids.iter().rev().any(|seen| *seen == id) {
