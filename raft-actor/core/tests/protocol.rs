@@ -69,15 +69,13 @@ fn every_sentence_of_the_paper_has_a_test() {
     assert_eq!(numbers.collect::<BTreeSet<_>>(), (1..=26).collect());
 }
 
+/// The document does not list the stories, so each of them has to say which rule it shows.
 #[test]
-fn every_story_is_named_in_the_document() {
-    let document = document();
+fn every_story_begins_with_a_comment() {
     let files = std::fs::read_dir(package().join("tests/stories")).expect("the stories are part of the package");
-    for file in files {
-        let name = file.expect("a readable folder").file_name().to_string_lossy().into_owned();
-        assert!(
-            !name.ends_with(".story") || document.contains(&name),
-            "docs/internals/PROTOCOL.md does not name {name}"
-        );
+    for path in files.map(|file| file.expect("a readable folder").path()) {
+        let is_story = path.extension().is_some_and(|extension| extension == "story");
+        let text = std::fs::read_to_string(&path).expect("a text");
+        assert!(!is_story || text.starts_with("# "), "{} does not say what it shows", path.display());
     }
 }
