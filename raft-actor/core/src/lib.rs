@@ -111,6 +111,7 @@ mod log;
 mod log_clock;
 mod membership;
 mod message;
+mod message_summary;
 mod moves;
 pub mod notation;
 mod outbox;
@@ -151,6 +152,7 @@ pub use message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, Message, PreVote, PreVoteReply, RepairTarget,
     RequestVote, RequestVoteReply, TimeoutNow,
 };
+pub use message_summary::MessageSummary;
 pub use moves::MovedServer;
 pub use presence::{Absence, ChangeOrigin, Presence, PresenceCheck, Shortfall};
 pub use raft::{Raft, Start, TERM_JUMP_MAX};

@@ -24,16 +24,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_actor_core::{LogIndex, LogPosition, NodeId, Term};
+use raft_actor_core::{LogIndex, LogPosition, MessageSummary, NodeId, Term};
 use serde::Serialize;
 
 use crate::machine::{Answer, Command};
 use crate::{Action, random};
 
-mod message;
 pub(crate) mod step;
-
-pub(crate) use message::MessageSummary;
 
 /// An event of the simulation, such as a sent message or a change of role, with its server and time.
 #[derive(Debug, Clone, Serialize)]

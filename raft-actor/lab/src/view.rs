@@ -7,12 +7,12 @@
 use std::collections::BTreeSet;
 
 use raft_actor_core::{
-    Configuration, Entry, LogIndex, LogPosition, Message, NodeId, Payload, PeerState, Raft, Term, notation,
+    Configuration, Entry, LogIndex, LogPosition, Message, MessageSummary, NodeId, Payload, PeerState, Raft, Term,
+    notation,
 };
 use serde::Serialize;
 
 use crate::clients::Client;
-use crate::events::MessageSummary;
 use crate::machine::{Answer, Command, Logged};
 use crate::network::{LinkState, Packet};
 use crate::run::Settings;

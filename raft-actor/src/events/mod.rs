@@ -16,14 +16,13 @@ use serde::{Serialize, Serializer};
 
 mod feed;
 mod listener;
-mod message;
 mod step;
 
 #[cfg(test)]
 mod tests;
 
 pub use listener::Events;
-pub use message::MessageSummary;
+pub use raft_actor_core::MessageSummary;
 
 pub(crate) use feed::EventFeed;
 

@@ -1,7 +1,8 @@
-//! Summaries of the messages between nodes, without the entries and snapshots that these carry.
+//! Summaries of the messages between nodes, without their entries and snapshots. Events contain them.
 
-use raft_actor_core::{AppendOutcome, LogIndex, LogPosition, Message, ReplicationOrder, Round, Term};
 use serde::Serialize;
+
+use crate::{AppendOutcome, LogIndex, LogPosition, Message, ReplicationOrder, Round, Term};
 
 /// The fields of a message, except for its entries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -103,7 +104,7 @@ impl From<&Message> for MessageSummary {
                 term: m.term,
                 prev: m.prev,
                 last: m.entries.last_position().unwrap_or(m.prev),
-                entries: m.entries.len() as u64,
+                entries: u64::try_from(m.entries.len()).unwrap_or(u64::MAX),
                 commit_index: m.commit,
                 round: m.round,
             },
