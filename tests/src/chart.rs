@@ -30,12 +30,14 @@ pub(crate) struct Figure {
 }
 
 impl Figure {
-    /// Draws the chart as SVG.
+    /// Draws the chart as SVG. That should not fail; if it does, a user can use only the text of the library's error.
+    #[cfg(feature = "plot")]
     pub(crate) fn draw(&self) -> io::Result<String> {
-        // Drawing into memory should not fail. If it does, a user can use only the text of the library's error.
-        #[cfg(feature = "plot")]
-        return svg::draw(self).map_err(|error| io::Error::other(error.to_string()));
-        #[cfg(not(feature = "plot"))]
+        svg::draw(self).map_err(|error| io::Error::other(error.to_string()))
+    }
+
+    #[cfg(not(feature = "plot"))]
+    pub(crate) fn draw(&self) -> io::Result<String> {
         Err(io::Error::new(io::ErrorKind::Unsupported, "this build cannot draw; build with --features plot"))
     }
 }

@@ -72,7 +72,7 @@ impl Client {
     }
 
     fn with_patience(base: &str, patience: Duration) -> Self {
-        let config = Agent::config_builder().timeout_global(Some(patience)).http_status_as_error(false);
+        let config = Agent::config_builder().timeout_global(Some(patience)).http_status_as_error(false).proxy(None);
         Self { agent: config.build().new_agent(), base: base.to_owned() }
     }
 

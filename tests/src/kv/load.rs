@@ -187,7 +187,7 @@ impl Worker {
             if self.shared.stop.load(Ordering::Relaxed) {
                 break;
             }
-            if self.number == 0 && turn % OPERATIONS_PER_KEYS == 0 {
+            if self.number == 0 && turn.is_multiple_of(OPERATIONS_PER_KEYS) {
                 self.shared.next_keys();
             }
             let key = self.shared.first_key.load(Ordering::Relaxed) + self.chance.random_range(0..plan.keys);

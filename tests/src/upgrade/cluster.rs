@@ -69,8 +69,10 @@ impl Cluster {
         let node = |at: usize| {
             let data_dir = dir.join(format!("data-{}", at + 1));
             let mut args = node_args(at + 1, &data_dir, &ports.raft(at), &ports.http(at), election_timeout_ms);
-            args.push(format!("--snapshot-every={SNAPSHOT_EVERY}"));
-            args.extend((0..NODES).map(|peer| format!("--peer={}={}", peer + 1, ports.raft(peer))));
+            args.extend(["--snapshot-every".to_owned(), SNAPSHOT_EVERY.to_string()]);
+            args.extend(
+                (0..NODES).flat_map(|peer| ["--peer".to_owned(), format!("{}={}", peer + 1, ports.raft(peer))]),
+            );
             (Process::new("raft-kv", args, &dir.join(format!("node-{}.txt", at + 1))), String::new())
         };
         let clients = (0..NODES).map(|at| ports.client(at).impatient(PATIENCE)).collect();
