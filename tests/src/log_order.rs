@@ -42,12 +42,12 @@ fn index_of(operation: &Operation) -> Option<u64> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use raft_simulator::history::{Action, History};
 
     use super::*;
 
-    fn put(history: &mut History, value: u64, times: (u64, u64), index: u64) {
+    pub(crate) fn put(history: &mut History, value: u64, times: (u64, u64), index: u64) {
         let put = history.called(1, value, Action::Put(value), times.0);
         let told = Answer::Changed { index: Some(index), previous: None };
         history.returned(put, times.1, Outcome::Done(told));

@@ -9,7 +9,7 @@ use raft_actor::envelope::{ForwardError, ForwardKind};
 use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, ClientOptions, RemoteError, Trouble};
 
-use super::fake::{FakeNode, session_of};
+use super::fake::{FakeNode, Line, session_of};
 use super::machine::Sum;
 
 fn options() -> ClientOptions {
@@ -25,12 +25,15 @@ fn play<T: Send + 'static>(script: impl FnOnce() -> T + Send + 'static) -> JoinH
     thread::spawn(script)
 }
 
+/// Starts a node that runs its script when it has admitted a client. Returns its address.
+fn play_alone<T: Send + 'static>(script: fn(&FakeNode, Line) -> T) -> (String, JoinHandle<T>) {
+    let node = FakeNode::new(1);
+    (node.address(), play(move || script(&node, node.admit())))
+}
+
 #[tokio::test]
 async fn a_command_whose_answer_was_lost_is_asked_again_under_the_same_number() {
-    let node = FakeNode::new(1);
-    let address = node.address();
-    let node = play(move || {
-        let mut line = node.admit();
+    let (address, node) = play_alone(|node, mut line| {
         let first = line.asked();
         drop(line);
         let mut line = node.admit();
@@ -48,10 +51,7 @@ async fn a_command_whose_answer_was_lost_is_asked_again_under_the_same_number() 
 
 #[tokio::test]
 async fn without_a_session_a_lost_answer_is_an_unknown_outcome_and_nothing_is_sent_again() {
-    let node = FakeNode::new(1);
-    let address = node.address();
-    let node = play(move || {
-        let mut line = node.admit();
+    let (address, node) = play_alone(|node, mut line| {
         let lost = line.asked();
         assert_eq!(lost.requests[0][0], 0, "a plain command");
         drop(line);
@@ -136,10 +136,7 @@ async fn nodes_that_point_at_each_other_are_not_asked_without_a_pause() {
 
 #[tokio::test]
 async fn an_expired_session_is_an_error_and_the_next_command_begins_another_one() {
-    let node = FakeNode::new(1);
-    let address = node.address();
-    let node = play(move || {
-        let mut line = node.admit();
+    let (address, node) = play_alone(|_, mut line| {
         let known = line.asked();
         line.answer(&known, Ok(1));
         let forgotten = line.asked();
@@ -162,10 +159,7 @@ async fn an_expired_session_is_an_error_and_the_next_command_begins_another_one(
 
 #[tokio::test]
 async fn an_idle_session_gives_a_sign_of_life() {
-    let node = FakeNode::new(1);
-    let address = node.address();
-    let node = play(move || {
-        let mut line = node.admit();
+    let (address, node) = play_alone(|_, mut line| {
         let write = line.asked();
         line.answer(&write, Ok(1));
         let sign = line.asked();
@@ -183,10 +177,7 @@ async fn an_idle_session_gives_a_sign_of_life() {
 
 #[tokio::test]
 async fn what_is_not_answered_in_time_may_have_been_applied() {
-    let node = FakeNode::new(1);
-    let address = node.address();
-    let node = play(move || {
-        let mut line = node.admit();
+    let (address, node) = play_alone(|_, mut line| {
         line.asked();
         line.left();
     });
@@ -217,10 +208,7 @@ async fn a_node_that_never_answers_the_introduction_does_not_keep_a_client_from_
 
 #[tokio::test]
 async fn a_client_takes_no_more_than_it_may_hold() {
-    let node = FakeNode::new(1);
-    let address = node.address();
-    let node = play(move || {
-        let mut line = node.admit();
+    let (address, node) = play_alone(|_, mut line| {
         let first = line.asked();
         let second = line.asked();
         line.answer(&first, Ok(1));
@@ -237,10 +225,7 @@ async fn a_client_takes_no_more_than_it_may_hold() {
 
 #[test]
 fn a_client_whose_runtime_is_gone_says_so_and_leaves_nobody_waiting() {
-    let node = FakeNode::new(1);
-    let address = node.address();
-    let node = play(move || {
-        let mut line = node.admit();
+    let (address, node) = play_alone(|_, mut line| {
         line.asked();
         line.left();
     });
@@ -260,10 +245,7 @@ fn a_client_whose_runtime_is_gone_says_so_and_leaves_nobody_waiting() {
 /// Users set `Duration::MAX` for "no deadline". Adding that to the current time would panic.
 #[tokio::test]
 async fn a_client_without_any_deadline_is_served() {
-    let node = FakeNode::new(1);
-    let address = node.address();
-    let node = play(move || {
-        let mut line = node.admit();
+    let (address, node) = play_alone(|_, mut line| {
         for answer in [7, 8] {
             let asked = line.asked();
             line.answer(&asked, Ok(answer));

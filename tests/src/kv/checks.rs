@@ -45,12 +45,7 @@ mod tests {
     use raft_simulator::history::{Action, Answer, History, Outcome};
 
     use super::*;
-
-    fn put(history: &mut History, value: u64, times: (u64, u64), index: u64) {
-        let put = history.called(1, value, Action::Put(value), times.0);
-        let told = Answer::Changed { index: Some(index), previous: None };
-        history.returned(put, times.1, Outcome::Done(told));
-    }
+    use crate::log_order::tests::put;
 
     fn wrong(history: &History) -> String {
         wrong_answers(&Record { operations: history.operations().to_vec(), errors: Vec::new() }).concat()

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use raft_actor::consensus::{NodeId, Role};
-use raft_simulator::{Keep, Outcome, Violation};
+use raft_simulator::{Keep, Outcome};
 
+use crate::rot::write_much;
 use crate::support::{Script, all_agree, begin_write, is_applied, ms, play, read, settle_under, write};
 
 /// A leader with a stuck disk could still send heartbeats. If it kept the leadership, no write would ever succeed (etcd
@@ -196,14 +197,6 @@ fn a_server_whose_vote_may_be_lost_refuses_to_start_and_says_where() {
         let lines = read(sim, 2)?;
         sim.require(lines.len() == 4, "the others have all lines")
     });
-}
-
-/// Writes enough that later records also contain the term and the vote of each server.
-fn write_much(sim: &mut Script) -> Result<(), Violation> {
-    for number in 0..20 {
-        write(sim, 1, &format!("line {number} {}", "long ".repeat(200)))?;
-    }
-    sim.run_for(ms(500))
 }
 
 /// The leader restores the entries of a damaged follower without any action by an operator.

@@ -13,12 +13,12 @@ use crate::support::{
 };
 
 /// Configures a cluster with this number of founders, and of servers that wait to be added.
-fn cluster(founders: u64, joiners: u64) -> SimCluster<crate::support::Journal> {
+pub(crate) fn cluster(founders: u64, joiners: u64) -> SimCluster<crate::support::Journal> {
     SimCluster::of(founders).joiners(joiners).settings(settings())
 }
 
 /// Returns a membership with these voters and the addresses of all servers.
-fn of_voters(voters: &[u64]) -> Membership {
+pub(crate) fn of_voters(voters: &[u64]) -> Membership {
     let membership = Membership::of_voters(voters.iter().copied());
     (1..=5_u64).fold(membership, |membership, id| membership.address(id, format!("sim:{id}")))
 }

@@ -2,24 +2,14 @@
 
 use std::cell::Cell;
 
-use raft_actor::Membership;
 use raft_actor::consensus::{LogIndex, Role};
-use raft_simulator::{SimCluster, Transit};
+use raft_simulator::Transit;
 
+use crate::membership::{cluster, of_voters};
 use crate::support::{
     Played, Script, TIMEOUT, all_agree, append, append_reply, begin_write, elect, is_applied, is_on, ms, play_on,
-    settings, settle_under,
+    settle_under,
 };
-
-fn cluster(founders: u64, joiners: u64) -> SimCluster<crate::support::Journal> {
-    SimCluster::of(founders).joiners(joiners).settings(settings())
-}
-
-/// Returns a membership with these voters and the addresses of all servers.
-fn of_voters(voters: &[u64]) -> Membership {
-    let membership = Membership::of_voters(voters.iter().copied());
-    (1..=5_u64).fold(membership, |membership, id| membership.address(id, format!("sim:{id}")))
-}
 
 fn last(sim: &Script, node: u64) -> LogIndex {
     sim.seen(node).map(|seen| seen.last).unwrap_or_default()

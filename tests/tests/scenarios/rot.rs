@@ -23,7 +23,7 @@ fn with_snapshots(founders: u64) -> SimCluster<Journal> {
 }
 
 /// Writes enough that later records also contain the term and the vote of each server.
-fn write_much(sim: &mut Script) -> Played {
+pub(crate) fn write_much(sim: &mut Script) -> Played {
     for number in 0..20 {
         write(sim, 1, &format!("line {number} {}", "long ".repeat(200)))?;
     }

@@ -42,6 +42,18 @@ fn chunk_bytes(sent: &Envelope) -> usize {
     }
 }
 
+/// Lets S3 return, and waits until half of the snapshot was sent.
+fn send_half(sim: &mut Script) -> Played {
+    let sent = Rc::new(Cell::new(0));
+    let counted = Rc::clone(&sent);
+    sim.intercept(move |envelope| {
+        counted.set(counted.get() + chunk_bytes(envelope));
+        Transit::Arrives
+    });
+    sim.mend_network();
+    sim.expect("half of it was sent", |_| sent.get() > 500_000)
+}
+
 fn is_of_snapshots(sent: &Envelope) -> bool {
     matches!(sent.body, Body::SnapshotChunk(_) | Body::SnapshotReply(_))
 }
@@ -88,14 +100,7 @@ fn a_follower_behind_the_purge_gets_a_snapshot_however_badly_it_travels() {
 fn a_follower_that_crashes_while_it_receives_a_snapshot_goes_on_with_it() {
     play_on(&purging(), |sim| {
         let lines = leave_behind(sim)?;
-        let sent = Rc::new(Cell::new(0));
-        let counted = Rc::clone(&sent);
-        sim.intercept(move |envelope| {
-            counted.set(counted.get() + chunk_bytes(envelope));
-            Transit::Arrives
-        });
-        sim.mend_network();
-        sim.expect("half of it was sent", |_| sent.get() > 500_000)?;
+        send_half(sim)?;
         sim.crash(3);
         sim.run_for(ms(500))?;
         sim.start(3);
@@ -107,14 +112,7 @@ fn a_follower_that_crashes_while_it_receives_a_snapshot_goes_on_with_it() {
 fn a_new_leader_goes_on_with_the_snapshot_that_the_old_one_began_to_send() {
     play_on(&purging(), |sim| {
         let lines = leave_behind(sim)?;
-        let sent = Rc::new(Cell::new(0));
-        let counted = Rc::clone(&sent);
-        sim.intercept(move |envelope| {
-            counted.set(counted.get() + chunk_bytes(envelope));
-            Transit::Arrives
-        });
-        sim.mend_network();
-        sim.expect("half of it was sent", |_| sent.get() > 500_000)?;
+        send_half(sim)?;
         sim.crash(1);
         elect(sim, 2)?;
         sim.start(1);

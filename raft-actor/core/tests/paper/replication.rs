@@ -150,7 +150,6 @@ fn entries_of_former_leaders_are_applied_everywhere_in_order() {
         Setup::of(3).log(1, log_of_terms(&[1, 2])).log(2, log_of_terms(&[1])).log(3, log_of_terms(&[1])).start();
     cluster.elect(1);
     cluster.propose(1, "x");
-    cluster.settle();
     cluster.run(200);
     for n in 1..=3 {
         let applied: Vec<u64> = cluster.applied(n).iter().map(|entry| entry.position.term.get()).collect();

@@ -3,15 +3,8 @@
 
 use raft_actor_core::{Role, TransferOutcome, TransferRefusal};
 
-use crate::support::{Cluster, Setup, node};
-
-fn led_by_the_first(count: u64) -> Cluster {
-    let mut cluster = Cluster::of(count);
-    cluster.elect(1);
-    cluster.propose_all(1, &["a", "b"]);
-    cluster.run(300);
-    cluster
-}
+use crate::led_by_the_first;
+use crate::support::{Setup, node};
 
 #[test]
 fn a_leader_that_cannot_apply_hands_over_to_a_member_that_can() {

@@ -54,7 +54,6 @@ fn an_old_entry_is_committed_only_together_with_one_of_the_leaders_term() {
 fn acknowledgements_out_of_order_never_move_the_commit_index_back() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
     cluster.partition(&[3]);
     // Two messages are in flight. Their replies arrive in reverse order, and then once more.
     for command in ["x", "y"] {
@@ -90,7 +89,6 @@ fn a_commit_index_beyond_the_log_waits_for_the_entries() {
 fn a_leader_that_steps_down_keeps_its_uncommitted_entries() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
     cluster.propose(1, "x");
     // Both followers hold the entry, but the leader never learns of it.
     cluster.deliver(1, 2);

@@ -22,11 +22,6 @@ fn voters(cluster: &Cluster, n: u64) -> Vec<NodeId> {
     cluster.status(n).configuration.voters.iter().copied().collect()
 }
 
-fn cut_both(cluster: &mut Cluster, a: u64, b: u64) {
-    cluster.network.cut(node(a), node(b));
-    cluster.network.cut(node(b), node(a));
-}
-
 #[test]
 fn a_configuration_that_gives_a_vote_records_the_disks_of_all_voters() {
     let mut cluster = cluster(4);
@@ -57,13 +52,12 @@ fn a_leader_that_never_met_the_old_disk_does_not_count_the_new_one() {
     cluster.change_membership(1, &[1, 2, 3], &[]);
     cluster.run(300);
     cluster.transfer(1, Some(2));
-    cluster.settle();
     cluster.run(100);
     assert_eq!(cluster.leader(), Some(2));
     let first_term = cluster.term(2);
 
     // n1 is elected with n3's vote, and n2 does not learn of it.
-    cut_both(&mut cluster, 1, 2);
+    cluster.cut_both(1, 2);
     cluster.network.cut(node(2), node(3));
     let settings = cluster.member(3).settings.clone();
     cluster.now = cluster.now.after(settings.election_timeout_min() * 3);
@@ -76,7 +70,7 @@ fn a_leader_that_never_met_the_old_disk_does_not_count_the_new_one() {
 
     cluster.wipe(3);
     cluster.restart(3);
-    cut_both(&mut cluster, 1, 3);
+    cluster.cut_both(1, 3);
     cluster.network.mend(node(2), node(3));
     cluster.network.mend(node(3), node(2));
     let before = cluster.status(2).commit;

@@ -155,7 +155,6 @@ fn a_leader_counts_itself_only_when_its_own_disk_has_confirmed() {
 fn a_leader_whose_disk_hangs_is_replaced() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
     cluster.member_mut(1).disk.held = true;
     let id = cluster.propose(1, "x");
     cluster.run(10_000);
@@ -179,7 +178,6 @@ fn a_leader_whose_disk_hangs_is_replaced() {
 fn a_followers_slow_disk_does_not_depose_the_leader() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
     cluster.member_mut(2).disk.held = true;
     cluster.member_mut(3).disk.held = true;
     for _ in 0..20 {
@@ -230,7 +228,6 @@ fn a_leader_with_a_stuck_disk_steps_down_and_neither_campaigns_nor_votes_until_i
     assert_eq!(votes.count(), 0);
     cluster.member_mut(1).disk.held = false;
     cluster.work(node(1));
-    cluster.settle();
     cluster.run(100);
     assert_eq!(cluster.status(1).applied, cluster.status(leaders[0]).commit);
 }

@@ -89,9 +89,7 @@ fn a_request_for_votes_is_ignored_while_a_leader_is_heard() {
 fn a_bridge_between_the_leader_and_a_cut_off_server_keeps_the_leader() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
-    cluster.network.cut(node(1), node(3));
-    cluster.network.cut(node(3), node(1));
+    cluster.cut_both(1, 3);
     for _ in 0..30 {
         cluster.propose(1, "x");
         cluster.run(1000);
@@ -107,7 +105,6 @@ fn a_bridge_between_the_leader_and_a_cut_off_server_keeps_the_leader() {
 fn the_only_server_that_reaches_a_majority_becomes_the_leader() {
     let mut cluster = Cluster::of(5);
     cluster.elect(1);
-    cluster.settle();
     for a in 1..=5 {
         for b in 1..=5 {
             if a != b && a != 3 && b != 3 {
@@ -132,7 +129,6 @@ fn the_only_server_that_reaches_a_majority_becomes_the_leader() {
 fn a_follower_that_cannot_answer_does_not_disturb() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
     cluster.network.cut(node(3), node(1));
     cluster.run(20_000);
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, term(1)));
@@ -151,7 +147,6 @@ fn a_follower_that_cannot_answer_does_not_disturb() {
 fn a_leader_that_reaches_no_other_member_is_replaced() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
     cluster.network.cut(node(1), node(2));
     cluster.network.cut(node(1), node(3));
     cluster.run(10_000);
@@ -166,7 +161,6 @@ fn a_leader_that_reaches_no_other_member_is_replaced() {
 fn a_delayed_reply_does_not_extend_the_leadership() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
     cluster.deadline(1);
     let sent_at = cluster.now;
     cluster.deliver(1, 2);

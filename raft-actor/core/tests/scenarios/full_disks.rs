@@ -3,15 +3,8 @@
 
 use raft_actor_core::{Role, Room, TransferOutcome, TransferRefusal};
 
+use crate::led_by_the_first;
 use crate::support::{Cluster, Setup, node};
-
-fn led_by_the_first(count: u64) -> Cluster {
-    let mut cluster = Cluster::of(count);
-    cluster.elect(1);
-    cluster.propose_all(1, &["a", "b"]);
-    cluster.run(300);
-    cluster
-}
 
 /// Returns how often n1 has sent entries to `to`.
 fn sent_entries(cluster: &Cluster, to: u64) -> usize {

@@ -28,7 +28,6 @@ fn a_lease_is_as_long_as_the_configuration_says() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 500, drift_percent_max: 20 };
     let mut cluster = Setup::of(3).configuration(voters(3).with_lease_reads(lease_reads)).start();
     cluster.elect(1);
-    cluster.settle();
     cluster.partition(&[1]);
     cluster.pass(299, false);
     let within = cluster.read_by_lease(1);
@@ -54,7 +53,6 @@ fn without_lease_reads_a_majority_is_asked() {
 fn a_cluster_that_was_restarted_elects_a_leader_after_the_leases_that_may_have_been() {
     let mut cluster = Setup::of(3).lease_reads(10).start();
     cluster.elect(1);
-    cluster.settle();
     for n in 1..=3 {
         cluster.crash(n);
         cluster.restart(n);
@@ -73,7 +71,6 @@ fn a_cluster_that_was_restarted_elects_a_leader_after_the_leases_that_may_have_b
 fn an_echo_without_the_leaders_first_entry_gives_no_lease() {
     let mut cluster = Setup::of(3).lease_reads(10).start();
     cluster.elect(1);
-    cluster.settle();
     cluster.crash(3);
     cluster.transfer(1, Some(2));
     cluster.settle();

@@ -20,3 +20,14 @@ mod repair;
 mod replication;
 mod silence;
 mod upkeep;
+
+use support::Cluster;
+
+/// Returns a cluster under leader 1, in which all members have applied two commands.
+fn led_by_the_first(count: u64) -> Cluster {
+    let mut cluster = Cluster::of(count);
+    cluster.elect(1);
+    cluster.propose_all(1, &["a", "b"]);
+    cluster.run(300);
+    cluster
+}

@@ -232,7 +232,6 @@ fn a_lost_removal_notice_is_repeated_until_it_is_acknowledged() {
     cluster.deliver_round();
     assert_eq!(counted(&cluster, 1), (ids(&[1, 2]), vec![]));
     cluster.network.cut(node(1), node(3));
-    cluster.settle();
     cluster.run(500);
     assert_eq!(counted(&cluster, 3), (ids(&[1, 2]), ids(&[1, 2, 3])), "all notices were lost");
     cluster.heal();

@@ -35,7 +35,6 @@ fn no_read_is_served_before_the_leaders_own_no_op_is_committed() {
 fn an_echo_of_an_earlier_round_does_not_confirm_a_read() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
     cluster.deadline(1);
     cluster.deliver(1, 2);
     // The reply to the heartbeat is in flight when the read arrives and n1 is cut off.
@@ -53,7 +52,6 @@ fn an_echo_of_an_earlier_round_does_not_confirm_a_read() {
 fn a_leader_that_was_overruled_refuses_its_reads() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
     cluster.partition(&[1]);
     let stale = cluster.read(1);
     cluster.deadline(2);

@@ -41,7 +41,6 @@ fn a_message_that_contradicts_committed_entries_changes_nothing() {
 fn an_order_carried_out_after_the_log_was_overwritten_is_void() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
     cluster.member_mut(1).streams_held = true;
     cluster.propose(1, "lost");
     assert_eq!(cluster.member(1).orders.len(), 2);
@@ -66,7 +65,6 @@ fn the_window_bounds_the_messages_in_flight() {
     let setup = Setup::of(3).settings(|settings| settings.inflight_appends_max = 3);
     let mut cluster = setup.start();
     cluster.elect(1);
-    cluster.settle();
     for n in 0..100 {
         cluster.propose(1, &format!("{n}"));
     }
@@ -74,7 +72,6 @@ fn the_window_bounds_the_messages_in_flight() {
         let under_way = cluster.network.in_flight.iter().filter(|packet| packet.to == node(to)).count();
         assert!(under_way <= 3, "{under_way} messages to n{to}");
     }
-    cluster.settle();
     cluster.run(200);
     assert_eq!(cluster.applied(2).len(), 101);
     assert_eq!(cluster.applied(2), cluster.applied(3));
@@ -85,7 +82,6 @@ fn the_window_bounds_the_messages_in_flight() {
 fn lost_messages_are_sent_again() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
-    cluster.settle();
     for n in 0..10 {
         cluster.propose(1, &format!("{n}"));
         cluster.network.take_all(|_| true);

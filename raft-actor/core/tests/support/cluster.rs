@@ -520,6 +520,12 @@ impl Cluster {
         }
     }
 
+    /// Cuts both directions of a link.
+    pub fn cut_both(&mut self, a: u64, b: u64) {
+        self.network.cut(node(a), node(b));
+        self.network.cut(node(b), node(a));
+    }
+
     /// Restores all links.
     pub fn heal(&mut self) {
         self.network.heal();

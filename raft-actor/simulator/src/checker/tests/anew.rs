@@ -15,11 +15,9 @@ const LEFT: u64 = 5;
 /// Returns a cluster that has stopped after some writes, and its last committed entry. The first server's log is cut
 /// short, and ends with the configuration that a recovery appends.
 fn recovered() -> (World, LogPosition) {
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     for number in 0..8 {
-        world.propose(1, &[&format!("command {number}")]).unwrap();
-        world.settle().unwrap();
+        world.write(1, &[&format!("command {number}")]);
     }
     let last = world.checker.committed();
     assert_eq!(last, world.raft(1).log().last());

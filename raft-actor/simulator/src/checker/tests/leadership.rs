@@ -16,8 +16,7 @@ fn settled() -> World {
     let settings = Settings { storage_stall_ms_max: Some(STALL_MS_MAX), rest_after_ms: 10, ..Settings::default() };
     let mut world = World::with(3, 3, settings);
     world.elect(1);
-    world.propose(1, &["a"]).unwrap();
-    world.settle().unwrap();
+    world.write(1, &["a"]);
     world
 }
 
@@ -25,8 +24,7 @@ fn settled() -> World {
 fn waiting(n: u64) -> World {
     let mut world = settled();
     world.held.push(node(n));
-    world.propose(1, &["b"]).unwrap();
-    world.settle().unwrap();
+    world.write(1, &["b"]);
     world
 }
 
@@ -34,8 +32,7 @@ fn waiting(n: u64) -> World {
 fn at_rest() -> World {
     let mut world = settled();
     while !world.raft(1).rests() {
-        world.deadline(1).unwrap();
-        world.settle().unwrap();
+        world.tick(1);
     }
     world
 }
@@ -179,8 +176,7 @@ fn a_leader_of_the_past_may_rest_while_the_others_rest_in_a_later_term() {
     world.change(2, &[2, 3], &[]).unwrap();
     world.settle().unwrap();
     while !world.raft(2).rests() {
-        world.deadline(2).unwrap();
-        world.settle().unwrap();
+        world.tick(2);
     }
     assert!(world.raft(3).rests() && world.raft(1).term() < world.raft(3).term());
     world.idle_step(1, &[]).unwrap();

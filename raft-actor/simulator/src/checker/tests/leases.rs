@@ -15,8 +15,7 @@ fn settled() -> World {
     // Each server promises at its start to help no candidate for a while. Wait until these promises have expired.
     world.pass(1_000_000);
     world.elect(1);
-    world.propose(1, &["a"]).unwrap();
-    world.settle().unwrap();
+    world.write(1, &["a"]);
     world
 }
 
@@ -87,9 +86,7 @@ fn a_lease_may_rest_upon_the_word_of_a_server_whose_disk_was_wiped_since() {
 
 #[test]
 fn a_lease_that_nobody_allows_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.settle().unwrap();
+    let mut world = World::led_by_1();
     refused(world.answers_by_lease(), "leases_rest_upon_words");
 }
 

@@ -20,7 +20,7 @@ impl World {
 
     fn stores(&mut self, n: u64, stored_term: u64, vote: Option<u64>) -> Verdict {
         self.disk(n).hard_state = HardState { term: term(stored_term), vote: vote.map(node), damage: None };
-        self.checker.durable_changed(node(n), &self.disks[&node(n)])
+        self.look(n)
     }
 }
 
@@ -62,7 +62,7 @@ fn two_votes_of_one_server_in_one_term_are_refused() {
     let mut world = World::of(3);
     world.stores(1, 3, Some(2)).unwrap();
     world.disk(1).hard_state = HardState { term: term(3), vote: Some(node(3)), damage: None };
-    refused(world.checker.durable_changed(node(1), &world.disks[&node(1)]), "what_is_durable_stays");
+    refused(world.look(1), "what_is_durable_stays");
 }
 
 #[test]
@@ -82,15 +82,13 @@ fn a_stored_term_that_falls_is_refused() {
 
 #[test]
 fn a_match_that_is_not_durable_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     refused(world.says(2, 1, matched(2, 3)), "match_is_durable");
 }
 
 #[test]
 fn a_match_that_is_none_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     world.cut.push(node(1));
     world.propose(1, &["a"]).unwrap();
     world.cut.clear();
@@ -102,9 +100,7 @@ fn a_match_that_is_none_is_refused() {
 
 #[test]
 fn a_promise_of_a_passed_term_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.settle().unwrap();
+    let mut world = World::led_by_1();
     world.says(2, 1, matched(2, 2)).unwrap();
     refused(world.says(2, 1, matched(1, 1)), "promises_end_with_their_term");
     world.checker.crashed(node(2));
@@ -113,9 +109,7 @@ fn a_promise_of_a_passed_term_is_refused() {
 
 #[test]
 fn a_promise_of_a_damaged_server_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.settle().unwrap();
+    let mut world = World::led_by_1();
     world.says(2, 1, matched(2, 2)).unwrap();
     world.disk(2).hard_state.damage = Some(DamageId(1));
     refused(world.says(2, 1, matched(2, 2)), "the_damaged_promise_nothing");
@@ -136,9 +130,7 @@ fn a_candidate_that_tells_another_log_than_its_own_is_refused() {
 
 #[test]
 fn append_entries_of_who_does_not_lead_are_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.settle().unwrap();
+    let mut world = World::led_by_1();
     refused(world.says(2, 3, append(2, at(2, 2), Entries::new(), 2)), "leaders_replicate");
     refused(world.says(1, 3, append(2, at(2, 2), Entries::new(), 3)), "commit_is_durable");
     refused(world.says(1, 3, append(2, at(9, 2), Entries::new(), 2)), "log_matching");
@@ -153,26 +145,19 @@ fn append_entries_of_who_does_not_lead_are_refused() {
 
 #[test]
 fn a_disk_that_loses_what_was_durable_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.settle().unwrap();
+    let mut world = World::led_by_1();
     world.disk(2).truncate(LogIndex::new(1));
-    refused(world.checker.durable_changed(node(2), &world.disks[&node(2)]), "what_is_durable_stays");
+    refused(world.look(2), "what_is_durable_stays");
     world.checker.crashed(node(2));
     refused(world.start(2), "what_is_durable_stays");
 }
 
 #[test]
 fn a_disk_with_an_entry_that_nobody_wrote_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.settle().unwrap();
+    let mut world = World::led_by_1();
     world.disk(2).entries.push(command(3, 2, "a"));
-    refused(world.checker.durable_changed(node(2), &world.disks[&node(2)]), "log_matching");
-    let mut world = World::of(3);
-    world.elect(1);
-    world.propose(1, &["a"]).unwrap();
-    world.settle().unwrap();
+    refused(world.look(2), "log_matching");
+    let mut world = World::written(&["a"]);
     world.disk(2).entries[2] = command(3, 2, "b");
     refused(world.checker.recheck(&world.disks), "log_matching");
 }
@@ -180,9 +165,7 @@ fn a_disk_with_an_entry_that_nobody_wrote_is_refused() {
 #[test]
 fn a_server_that_starts_with_less_than_it_stored_is_refused() {
     let start_with = |change: fn(&mut super::world::ModelDisk)| {
-        let mut world = World::of(3);
-        world.elect(1);
-        world.settle().unwrap();
+        let mut world = World::led_by_1();
         world.crash(2, 9, 0).unwrap();
         let stored = world.disks[&node(2)].clone();
         change(world.disk(2));
@@ -198,9 +181,7 @@ fn a_server_that_starts_with_less_than_it_stored_is_refused() {
 #[test]
 fn a_storage_that_confirms_what_it_did_not_do_is_refused() {
     let confirm_early = |n: u64, input: fn(&mut World)| {
-        let mut world = World::of(3);
-        world.elect(1);
-        world.settle().unwrap();
+        let mut world = World::led_by_1();
         world.held.push(node(n));
         input(&mut world);
         let seq = world.last_ordered(n);
@@ -216,9 +197,7 @@ fn a_storage_that_confirms_what_it_did_not_do_is_refused() {
 
 #[test]
 fn a_vote_for_a_log_that_is_behind_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.settle().unwrap();
+    let mut world = World::led_by_1();
     let run = world.checker.members.get_mut(&node(2)).unwrap().run.as_mut().unwrap();
     let before = run.facts;
     let after = crate::checker::member::Facts { term: term(3), vote: Some(node(3)), ..before };

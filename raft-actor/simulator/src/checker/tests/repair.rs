@@ -30,29 +30,15 @@ impl World {
         self.lose(n, kept);
         self.start(n)
     }
-
-    fn look(&mut self, n: u64) -> Verdict {
-        self.checker.durable_changed(node(n), &self.disks[&node(n)])
-    }
-}
-
-/// Returns a cluster of three servers with n1 as leader and three entries on all of them.
-fn settled() -> World {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.propose(1, &["a", "b"]).expect("a sound step");
-    world.settle().expect("a sound step");
-    world
 }
 
 #[test]
 fn a_damaged_disk_may_lose_what_it_held_and_gets_it_back() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.damage(3, 1).expect("it reports the loss");
     assert!(!world.checker.is_whole(node(3)));
     for _ in 0..5 {
-        world.deadline(1).expect("a sound step");
-        world.settle().expect("a sound step");
+        world.tick(1);
     }
     assert!(world.checker.is_whole(node(3)));
     assert_eq!(world.checker.situations().damage_repaired, 1);
@@ -61,11 +47,11 @@ fn a_damaged_disk_may_lose_what_it_held_and_gets_it_back() {
 
 #[test]
 fn a_disk_to_which_nothing_happened_may_not_call_itself_damaged() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.lose(3, 1);
     refused(world.start(3), "what_is_durable_stays");
     // A log must not be marked as damaged while its server runs, even if the disk was damaged.
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.checker.damaged(node(3));
     world.disk(3).hard_state.damage = Some(DamageId(1));
     refused(world.look(3), "what_is_durable_stays");
@@ -73,7 +59,7 @@ fn a_disk_to_which_nothing_happened_may_not_call_itself_damaged() {
 
 #[test]
 fn a_damaged_disk_may_not_lose_anything_in_silence() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.checker.damaged(node(3));
     world.lose(3, 1);
     world.disk(3).hard_state.damage = None;
@@ -82,7 +68,7 @@ fn a_damaged_disk_may_not_lose_anything_in_silence() {
 
 #[test]
 fn a_vote_that_a_damage_took_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.checker.damaged(node(3));
     world.lose(3, 1);
     world.disk(3).hard_state.vote = None;
@@ -91,7 +77,7 @@ fn a_vote_that_a_damage_took_is_refused() {
 
 #[test]
 fn a_server_that_calls_itself_whole_before_it_is_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.damage(3, 1).expect("it reports the loss");
     world.disk(3).hard_state.damage = None;
     refused(world.look(3), "the_damaged_become_whole");
@@ -101,7 +87,7 @@ fn a_server_that_calls_itself_whole_before_it_is_is_refused() {
 /// opens the log.
 #[test]
 fn a_mark_whose_removal_was_written_may_go_when_the_log_is_opened_next() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.damage(3, 1).expect("it reports the loss");
     world.held.push(node(3));
     let removes = |world: &mut World| {
@@ -109,8 +95,7 @@ fn a_mark_whose_removal_was_written_may_go_when_the_log_is_opened_next() {
         ordered.any(|(_, hard_state, _)| hard_state.is_some_and(|hard_state| hard_state.damage.is_none()))
     };
     for _ in 0..5 {
-        world.deadline(1).expect("a sound step");
-        world.settle().expect("a sound step");
+        world.tick(1);
         if removes(&mut world) {
             break;
         }
@@ -125,7 +110,7 @@ fn a_mark_whose_removal_was_written_may_go_when_the_log_is_opened_next() {
 
 #[test]
 fn a_mark_that_goes_by_itself_while_nobody_runs_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.damage(3, 1).expect("it reports the loss");
     world.crash(3, usize::MAX, 0).expect("a sound end");
     let whole = world.disks[&node(1)].entries.clone();
@@ -136,7 +121,7 @@ fn a_mark_that_goes_by_itself_while_nobody_runs_is_refused() {
 
 #[test]
 fn a_commit_that_counts_what_a_damaged_server_holds_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.cut = vec![NodeId::from(2)];
     world.damage(3, 1).expect("it reports the loss");
     // The leader considers the server repaired, so it counts the entries that the server stores.
@@ -182,7 +167,7 @@ impl World {
 /// before its disk was wiped.
 #[test]
 fn a_leader_may_tell_a_server_to_campaign_of_whose_emptied_disk_it_has_not_heard() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.meets(1, 3, 30).expect("a sound step");
     world.empty(3, 1);
     world.meets(1, 3, 30).expect("it is told so again");
@@ -193,11 +178,10 @@ fn a_leader_may_tell_a_server_to_campaign_of_whose_emptied_disk_it_has_not_heard
 /// A flipped bit in an entry that a snapshot covers loses nothing, so the server does not report it.
 #[test]
 fn a_leader_may_tell_a_server_to_campaign_that_had_a_damage_of_no_account_and_has_got_more_since() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     for transfers in 1..=2 {
         world.checker.damaged(node(3));
-        world.propose(1, &["c"]).expect("a sound step");
-        world.settle().expect("a sound step");
+        world.write(1, &["c"]);
         world.transfer(1, 3).expect("3 has the whole log");
         assert_eq!(world.checker.situations().told_to_campaign, transfers);
         world.settle().expect("a sound step");
@@ -208,7 +192,7 @@ fn a_leader_may_tell_a_server_to_campaign_that_had_a_damage_of_no_account_and_ha
 
 #[test]
 fn a_leader_that_has_heard_of_an_emptied_disk_and_believes_the_old_one_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.empty(3, 1);
     // The core of n1 never learned the id of the old disk, so it does not notice that the new disk is another one.
     world.meets(1, 3, 31).expect("a sound step");
@@ -217,7 +201,7 @@ fn a_leader_that_has_heard_of_an_emptied_disk_and_believes_the_old_one_is_refuse
 
 #[test]
 fn what_an_earlier_leader_has_not_heard_of_is_no_excuse_in_another_office() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.empty(3, 1);
     world.cut = vec![node(3)];
     world.elect(2);
@@ -232,7 +216,7 @@ fn what_an_earlier_leader_has_not_heard_of_is_no_excuse_in_another_office() {
 
 #[test]
 fn a_leader_may_tell_a_server_to_campaign_until_it_hears_of_its_damage() {
-    let mut world = settled();
+    let mut world = World::written(&["a", "b"]);
     world.damage(3, 1).expect("it reports the loss");
     world.transfer(1, 3).expect("as far as it knows, 3 has the whole log");
     assert_eq!(world.checker.situations().told_to_campaign, 1);

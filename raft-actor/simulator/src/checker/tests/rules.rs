@@ -16,15 +16,6 @@ fn index(n: u64) -> LogIndex {
     LogIndex::new(n)
 }
 
-/// Returns a cluster of three servers with n1 as leader and no messages in progress.
-fn settled() -> World {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.propose(1, &["a"]).unwrap();
-    world.settle().unwrap();
-    world
-}
-
 impl World {
     pub(super) fn run(&mut self, n: u64) -> &mut Run {
         self.checker.members.get_mut(&node(n)).unwrap().run.as_mut().unwrap()
@@ -45,7 +36,7 @@ impl World {
 
 #[test]
 fn what_falls_is_refused() {
-    let fallen = |change: fn(&mut Facts)| settled().idle_step_after(1, change);
+    let fallen = |change: fn(&mut Facts)| World::written(&["a"]).idle_step_after(1, change);
     refused(fallen(|before| before.term = Term::new(3)), "term_never_falls");
     refused(fallen(|before| before.vote = Some(node(2))), "one_vote_a_term");
     refused(fallen(|before| before.commit = index(4)), "commit_never_falls");
@@ -55,10 +46,10 @@ fn what_falls_is_refused() {
 
 #[test]
 fn a_log_that_is_not_what_was_written_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a"]);
     world.run(1).log.truncate_after(index(2));
     refused(world.idle_step(1, &[]), "log_as_written");
-    let mut world = settled();
+    let mut world = World::written(&["a"]);
     world.run(1).recheck_at = 0;
     let run = world.run(1);
     // The recorded log ends with the same entry as the real one, but has a different entry in the middle.
@@ -70,20 +61,20 @@ fn a_log_that_is_not_what_was_written_is_refused() {
 
 #[test]
 fn a_leader_from_nowhere_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a"]);
     refused(world.idle_step_after(1, |before| before.role = Role::Follower), "election_safety");
 }
 
 #[test]
 fn a_durable_index_beyond_the_disk_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a"]);
     world.disk(1).truncate(index(2));
     refused(world.idle_step_after(1, |before| before.durable = index(2)), "persisted_is_durable");
 }
 
 #[test]
 fn effects_that_break_a_rule_are_refused() {
-    let of = |effect: Effect| settled().idle_step(1, &[effect]);
+    let of = |effect: Effect| World::written(&["a"]).idle_step(1, &[effect]);
     refused(of(Effect::Halt { violation: "a violation".to_owned() }), "halted");
     refused(of(Effect::Apply { through: index(9) }), "order_of_indexes");
     refused(of(Effect::ReadReady { id: ReadId(77), index: index(3) }), "reads_are_answered_once");
@@ -99,7 +90,7 @@ fn effects_that_break_a_rule_are_refused() {
     let purge = Some(LogWrite::Purge { through: index(9) });
     refused(of(Effect::Persist { seq: WriteSeq::new(9), hard_state: None, log: purge }), "purged_is_covered");
     let reset = Some(LogWrite::Reset { to: at(9, 2) });
-    let mut world = settled();
+    let mut world = World::written(&["a"]);
     let effect = Effect::Persist { seq: WriteSeq::new(9), hard_state: None, log: reset };
     refused(world.idle_step(2, &[effect]), "purged_is_covered");
 }
@@ -107,12 +98,12 @@ fn effects_that_break_a_rule_are_refused() {
 #[test]
 fn writes_out_of_order_are_refused() {
     let write = |seq| Effect::Persist { seq: WriteSeq::new(seq), hard_state: None, log: None };
-    refused(settled().idle_step(1, &[write(9), write(8)]), "writes_in_order");
+    refused(World::written(&["a"]).idle_step(1, &[write(9), write(8)]), "writes_in_order");
 }
 
 #[test]
 fn what_is_applied_before_it_is_durable_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a"]);
     world.disk(1).truncate(index(2));
     refused(world.idle_step(1, &[Effect::Apply { through: index(3) }]), "applied_is_durable");
 }
@@ -122,7 +113,7 @@ fn orders_of_what_is_not_there_are_refused() {
     let order = |prev: LogPosition, through: LogPosition, term: u64, commit: u64| {
         let (term, commit, round) = (Term::new(term), index(commit), Round::new(50));
         let order = ReplicationOrder { peer: node(2), term, prev, through, commit, round };
-        settled().idle_step(1, &[Effect::Replicate(order)])
+        World::written(&["a"]).idle_step(1, &[Effect::Replicate(order)])
     };
     order(at(2, 2), at(3, 2), 2, 3).unwrap();
     refused(order(at(2, 2), at(4, 2), 2, 3), "orders_are_in_the_log");
@@ -134,7 +125,7 @@ fn orders_of_what_is_not_there_are_refused() {
 
 #[test]
 fn a_read_that_misses_what_was_committed_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a"]);
     world.run(1).reads.insert(ReadId(5), index(3));
     refused(
         world.idle_step(1, &[Effect::ReadReady { id: ReadId(5), index: index(2) }]),
@@ -144,7 +135,7 @@ fn a_read_that_misses_what_was_committed_is_refused() {
 
 #[test]
 fn a_machine_that_says_it_is_done_and_is_not_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a"]);
     let run = world.run(2);
     (run.machine_applied, run.machine_told) = (index(2), index(2));
     run.cause = Cause::Applied(index(3));
@@ -153,7 +144,7 @@ fn a_machine_that_says_it_is_done_and_is_not_is_refused() {
 
 /// Checks a leader that appends `new` after the configuration of servers 1 to 3.
 fn changed_to(new: Configuration, prepare: impl Fn(&mut Checker)) -> Verdict {
-    let mut world = settled();
+    let mut world = World::written(&["a"]);
     let entry = Entry { position: at(4, 2), payload: Payload::Configuration(Box::new(new)) };
     world.checker.known.written.remember(node(1), &entry, at(3, 2)).unwrap();
     world.run(1).log.push(at(4, 2), true);
@@ -192,7 +183,7 @@ fn changes_of_the_membership_that_break_a_rule_are_refused() {
 
 #[test]
 fn a_removed_leader_that_stays_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a"]);
     world.change(1, &[2, 3], &[]).unwrap();
     while world.raft(1).role() == Role::Leader {
         let envelope = world.network.pop_front().expect("the change goes on");
@@ -215,9 +206,8 @@ fn memory_beyond_the_settings_is_refused() {
         Effect::Replicate(ReplicationOrder { peer: node(2), term, prev, through, commit, round })
     };
     let with = |limits: &Settings, effects: &[Effect]| {
-        let mut world = settled();
-        world.propose(1, &["b", "c"]).unwrap();
-        world.settle().unwrap();
+        let mut world = World::written(&["a"]);
+        world.write(1, &["b", "c"]);
         world.checker.known.limits = limits.clone();
         world.idle_step(1, effects)
     };
@@ -226,8 +216,7 @@ fn memory_beyond_the_settings_is_refused() {
     refused(with(&tight, &[order(2, 3), order(3, 4)]), "window_is_bounded");
     let narrow = Settings { inflight_bytes_max: 10, ..Settings::default() };
     refused(with(&narrow, &[order(2, 3), order(3, 4)]), "window_is_bounded");
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     world.cut.push(node(1));
     world.propose(1, &["a"]).unwrap();
     world.checker.known.limits.uncommitted_bytes_max = 10;
@@ -236,7 +225,7 @@ fn memory_beyond_the_settings_is_refused() {
 
 #[test]
 fn a_step_of_who_does_not_run_is_refused() {
-    let mut world = settled();
+    let mut world = World::written(&["a"]);
     world.checker.crashed(node(1));
     refused(world.step(1, Input::Deadline), "starts_with_what_is_durable");
     refused(world.checker.applied(node(1), at(3, 2), 0, 0), "applied_in_order");

@@ -28,12 +28,6 @@ fn write(seq: u64, log: LogWrite) -> Effect {
 }
 
 impl World {
-    /// Tells the checker that a server has emitted these effects, without changing its core.
-    fn pretend(&mut self, n: u64, effects: &[Effect]) -> crate::checker::Verdict {
-        let raft = self.servers[&node(n)].raft.as_ref().expect("it runs");
-        self.checker.after(node(n), raft, effects, &self.disks)
-    }
-
     /// Lets a server campaign. All its messages are lost.
     fn campaign(&mut self, n: u64) {
         let term = self.raft(n).term();
@@ -55,7 +49,7 @@ impl World {
     /// Writes a vote to a server's disk.
     fn store_vote(&mut self, voter: u64, term: u64, candidate: u64) {
         self.disk(voter).hard_state = HardState { term: Term::new(term), vote: Some(node(candidate)), damage: None };
-        self.checker.durable_changed(node(voter), &self.disks[&node(voter)]).expect("a sound change");
+        self.look(voter).expect("a sound change");
     }
 }
 
@@ -82,11 +76,9 @@ fn two_leaders_of_one_term_are_refused() {
 
 #[test]
 fn a_leader_that_lacks_what_is_committed_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     world.cut.push(node(3));
-    world.propose(1, &["a"]).unwrap();
-    world.settle().unwrap();
+    world.write(1, &["a"]);
     assert_eq!(world.checker.committed(), at(3, 2));
     world.campaign(3);
     world.store_vote(2, 3, 3);
@@ -95,8 +87,7 @@ fn a_leader_that_lacks_what_is_committed_is_refused() {
 
 #[test]
 fn a_leader_without_an_entry_of_its_own_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     let run = world.checker.members.get_mut(&node(1)).unwrap().run.as_mut().unwrap();
     let (before, after) = (run.facts, run.facts);
     run.leads_in = None;
@@ -107,44 +98,38 @@ fn a_leader_without_an_entry_of_its_own_is_refused() {
 
 #[test]
 fn a_leader_that_replaces_its_own_entries_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     let entries = Entries::from(vec![command(2, 2, "other")]);
-    refused(world.pretend(1, &[write(9, LogWrite::Replace(entries))]), "leader_append_only");
+    refused(world.idle_step(1, &[write(9, LogWrite::Replace(entries))]), "leader_append_only");
 }
 
 #[test]
 fn two_entries_with_one_position_are_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     world.propose(1, &["a"]).unwrap();
     let entries = Entries::from(vec![command(3, 2, "b")]);
-    refused(world.pretend(2, &[write(9, LogWrite::Append(entries))]), "log_matching");
+    refused(world.idle_step(2, &[write(9, LogWrite::Append(entries))]), "log_matching");
     // The same entry follows different entries in two logs.
     let noop = |index| Entry { position: at(index, 3), payload: Payload::Noop };
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     world.cut.push(node(3));
-    world.propose(1, &["a"]).unwrap();
-    world.settle().unwrap();
+    world.write(1, &["a"]);
     world.elect(2);
     assert_eq!(world.raft(2).log().last(), at(4, 3));
     let entries = Entries::from(vec![noop(3), noop(4)]);
-    refused(world.pretend(3, &[write(9, LogWrite::Append(entries))]), "log_matching");
+    refused(world.idle_step(3, &[write(9, LogWrite::Append(entries))]), "log_matching");
 }
 
 #[test]
 fn a_commit_that_no_majority_holds_durably_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     world.propose(1, &["a"]).unwrap();
     refused(world.step(1, forged_match(2, 2, 3, 3)), "commit_is_durable");
 }
 
 #[test]
 fn a_follower_that_is_the_first_to_commit_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     world.cut.extend([node(1), node(2), node(3)]);
     world.propose(1, &["a"]).unwrap();
     let append = AppendEntries {
@@ -162,8 +147,7 @@ fn a_follower_that_is_the_first_to_commit_is_refused() {
 
 #[test]
 fn an_entry_of_an_older_term_that_is_committed_by_counting_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
+    let mut world = World::led_by_1();
     let run = world.checker.members.get_mut(&node(1)).unwrap().run.as_mut().unwrap();
     // Pretend that the server is in the next term.
     run.facts.term = Term::new(2);
@@ -176,9 +160,7 @@ fn an_entry_of_an_older_term_that_is_committed_by_counting_is_refused() {
 
 #[test]
 fn another_commit_at_a_committed_index_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.settle().unwrap();
+    let mut world = World::led_by_1();
     let mut run = world.checker.members.get_mut(&node(2)).unwrap().run.take().unwrap();
     run.log.truncate_after(LogIndex::new(1));
     run.log.push(at(2, 1), false);
@@ -191,21 +173,16 @@ fn another_commit_at_a_committed_index_is_refused() {
 
 #[test]
 fn a_follower_that_removes_what_is_committed_is_refused() {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.propose(1, &["a"]).unwrap();
-    world.settle().unwrap();
+    let mut world = World::written(&["a"]);
     let entries = Entries::from(vec![command(3, 3, "b")]);
-    refused(world.pretend(2, &[write(9, LogWrite::Replace(entries))]), "committed_is_immutable");
+    refused(world.idle_step(2, &[write(9, LogWrite::Replace(entries))]), "committed_is_immutable");
 }
 
 #[test]
 fn another_command_response_or_order_at_a_state_machine_is_refused() {
     let applied = |position, command, response, invariant| {
-        let mut world = World::of(3);
-        world.elect(1);
-        world.propose(1, &["a", "b"]).unwrap();
-        world.settle().unwrap();
+        let mut world = World::led_by_1();
+        world.write(1, &["a", "b"]);
         let run = world.checker.members.get_mut(&node(3)).unwrap().run.as_mut().unwrap();
         // Pretend that the member was told to apply the entries 3 and 4, and has not done so yet.
         (run.machine_applied, run.apply_ordered) = (LogIndex::new(2), LogIndex::new(4));

@@ -29,8 +29,7 @@ struct Ignorant(World);
 
 impl Ignorant {
     fn new() -> Self {
-        let mut world = World::of(3);
-        world.elect(1);
+        let world = World::led_by_1();
         Self(world)
     }
 

@@ -25,11 +25,9 @@ fn the_last_picture_of_figure_8_is_recognized() {
     let mut world = World::with(5, 5, settings);
     // (a) n1 leads and replicates an entry to n2 only.
     world.elect(1);
-    world.deadline(1).unwrap();
-    world.settle().unwrap();
+    world.tick(1);
     world.cut = vec![node(3), node(4), node(5)];
-    world.propose(1, &["a"]).unwrap();
-    world.settle().unwrap();
+    world.write(1, &["a"]);
     world.crash(1, 9, 0).unwrap();
     // (b) n5 is elected by n3 and n4, and has a different entry at that index.
     world.cut = vec![node(2)];
@@ -54,8 +52,7 @@ fn the_last_picture_of_figure_8_is_recognized() {
     world.cut.clear();
     world.start(5).unwrap();
     world.elect(5);
-    world.deadline(5).unwrap();
-    world.settle().unwrap();
+    world.tick(5);
     // The old entry of n5 is also on a majority before the first entry of its new term.
     let seen = world.checker.situations();
     assert_eq!((seen.figure_8_overwritten, seen.figure_8), (1, 1), "{seen:?}");
@@ -66,12 +63,10 @@ fn the_last_picture_of_figure_8_is_recognized() {
 fn a_late_confirmation_of_what_was_overwritten_is_recognized() {
     let mut world = World::of(5);
     world.elect(1);
-    world.deadline(1).unwrap();
-    world.settle().unwrap();
+    world.tick(1);
     world.cut = vec![node(3), node(4), node(5)];
     world.held.push(node(2));
-    world.propose(1, &["a"]).unwrap();
-    world.settle().unwrap();
+    world.write(1, &["a"]);
     world.crash(1, 9, 0).unwrap();
     world.cut.clear();
     world.elect(3);

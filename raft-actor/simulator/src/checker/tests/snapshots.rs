@@ -36,14 +36,14 @@ impl World {
         if std::mem::take(&mut self.server(n).wants_snapshot) {
             let meta = self.meta(n, self.servers[&node(n)].applied);
             self.disk(n).snapshot = Some(meta.clone());
-            self.checker.durable_changed(node(n), &self.disks[&node(n)])?;
+            self.look(n)?;
             self.step(n, Input::SnapshotTaken(meta))?;
             self.work(n)?;
         }
         if let Some(meta) = self.server(n).to_install.take() {
             let position = meta.position;
             self.disk(n).snapshot = Some(meta);
-            self.checker.durable_changed(node(n), &self.disks[&node(n)])?;
+            self.look(n)?;
             self.checker.loaded(node(n), position.index)?;
             let server = self.server(n);
             (server.apply, server.applied) = (position.index, position.index);
@@ -60,12 +60,10 @@ fn one_lags() -> World {
     let settings = Settings { snapshot_entries: 5, log_tail_entries: 0, log_tail_bytes_max: 0, ..Settings::default() };
     let mut world = World::with(3, 3, settings);
     world.elect(1);
-    world.deadline(1).unwrap();
-    world.settle().unwrap();
+    world.tick(1);
     world.cut = vec![node(3)];
     for number in 0..12 {
-        world.propose(1, &[&format!("command {number}")]).unwrap();
-        world.settle().unwrap();
+        world.write(1, &[&format!("command {number}")]);
     }
     world.step(1, Input::Unreachable(node(3))).unwrap();
     world.cut.clear();
@@ -77,8 +75,7 @@ fn a_server_that_lags_behind_the_purge_catches_up_by_snapshot() {
     let mut world = one_lags();
     assert!(world.disk(1).base().index > world.disk(3).last().index, "the log lacks the entries that it needs");
     for _ in 0..4 {
-        world.deadline(1).unwrap();
-        world.settle().unwrap();
+        world.tick(1);
     }
     assert_eq!(world.disk(3).last(), world.disk(1).last());
     let seen = world.checker.situations();
@@ -94,10 +91,8 @@ fn a_server_that_lags_behind_the_purge_catches_up_by_snapshot() {
 
 #[test]
 fn a_snapshot_that_is_not_on_the_disk_counts_for_nothing() {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.deadline(1).unwrap();
-    world.settle().unwrap();
+    let mut world = World::led_by_1();
+    world.tick(1);
     let meta = world.meta(1, world.raft(1).applied());
     refused(world.step(1, Input::SnapshotTaken(meta)), "snapshot_is_durable");
 }
@@ -126,14 +121,14 @@ fn a_log_on_a_disk_never_begins_above_the_snapshot() {
     let mut world = one_lags();
     let through = world.disk(2).last().index;
     world.disk(2).apply(None, Some(&LogWrite::Purge { through }));
-    refused(world.checker.durable_changed(node(2), &world.disks[&node(2)]), "purged_is_covered");
+    refused(world.look(2), "purged_is_covered");
 }
 
 #[test]
 fn a_durable_snapshot_never_goes() {
     let mut world = one_lags();
     world.disk(2).snapshot = None;
-    refused(world.checker.durable_changed(node(2), &world.disks[&node(2)]), "what_is_durable_stays");
+    refused(world.look(2), "what_is_durable_stays");
 }
 
 #[test]
@@ -141,7 +136,7 @@ fn a_snapshot_of_what_never_committed_is_recognized() {
     let mut world = one_lags();
     let snapshot = world.disk(2).snapshot.as_mut().expect("it has one");
     snapshot.position = at(snapshot.position.index.get() + 9, snapshot.position.term.get());
-    refused(world.checker.durable_changed(node(2), &world.disks[&node(2)]), "state_machine_safety");
+    refused(world.look(2), "state_machine_safety");
 }
 
 #[test]
@@ -154,11 +149,8 @@ fn a_state_that_is_older_than_the_machine_is_not_loaded() {
 /// A state machine knows only its last command. Later entries without a command do not change the state.
 #[test]
 fn a_state_without_what_is_no_command_is_as_new() {
-    let mut world = World::of(3);
-    world.elect(1);
-    world.settle().unwrap();
-    world.propose(1, &["the last command"]).unwrap();
-    world.settle().unwrap();
+    let mut world = World::led_by_1();
+    world.write(1, &["the last command"]);
     let last_command = world.disk(1).last().index;
     world.change(1, &[1, 2], &[]).unwrap();
     world.settle().unwrap();

@@ -130,6 +130,20 @@ impl World {
         Self::with(count, count, Settings::default())
     }
 
+    /// Returns a cluster of three servers with n1 as leader and no messages in flight.
+    pub(super) fn led_by_1() -> Self {
+        let mut world = Self::of(3);
+        world.elect(1);
+        world
+    }
+
+    /// Like [`led_by_1`](Self::led_by_1), after n1 has committed these commands.
+    pub(super) fn written(commands: &[&str]) -> Self {
+        let mut world = Self::led_by_1();
+        world.write(1, commands);
+        world
+    }
+
     /// Founds a cluster with servers 1 to `founders`. The others, up to `count`, have empty disks.
     pub(super) fn with(founders: u64, count: u64, settings: Settings) -> Self {
         let configuration = Configuration::of_voters((1..=founders).map(|n| (node(n), format!("n{n}"))));
@@ -242,7 +256,7 @@ impl World {
             self.disk(n).apply(hard_state, log.as_ref());
         }
         self.checker.crashed(node(n));
-        self.checker.durable_changed(node(n), &self.disks[&node(n)])
+        self.look(n)
     }
 
     /// Takes one step of the core, and carries out the effects that need no disk, stream or state machine.
@@ -331,7 +345,7 @@ impl World {
 
     pub(super) fn sync(&mut self, n: u64, count: usize) -> Verdict {
         let Some(seq) = self.sync_quietly(n, count) else { return Ok(()) };
-        self.checker.durable_changed(node(n), &self.disks[&node(n)])?;
+        self.look(n)?;
         self.step(n, Input::Persisted(seq))
     }
 
@@ -375,6 +389,21 @@ impl World {
         self.work(n)
     }
 
+    /// Handles the next deadline of a server, and delivers all messages. The checker must accept that.
+    pub(super) fn tick(&mut self, n: u64) {
+        self.deadline(n).and_then(|()| self.settle()).expect("a sound step");
+    }
+
+    /// Proposes commands, and delivers all messages. The checker must accept that.
+    pub(super) fn write(&mut self, n: u64, commands: &[&str]) {
+        self.propose(n, commands).and_then(|()| self.settle()).expect("a sound step");
+    }
+
+    /// Shows the checker the disk of a server.
+    pub(super) fn look(&mut self, n: u64) -> Verdict {
+        self.checker.durable_changed(node(n), &self.disks[&node(n)])
+    }
+
     pub(super) fn pass(&mut self, micros: u64) {
         self.now = self.now.after(Duration::from_micros(micros));
     }
@@ -382,8 +411,7 @@ impl World {
     /// Makes a server the leader while all servers can communicate.
     pub(super) fn elect(&mut self, n: u64) {
         while self.raft(n).role() != Role::Leader {
-            self.deadline(n).expect("a sound step");
-            self.settle().expect("a sound step");
+            self.tick(n);
         }
     }
 
