@@ -29,8 +29,7 @@ struct Ignorant(World);
 
 impl Ignorant {
     fn new() -> Self {
-        let world = World::led_by_1();
-        Self(world)
+        Self(World::led_by_1())
     }
 
     fn commits(&mut self, command: Bytes) -> Verdict {
