@@ -133,7 +133,7 @@ impl PresenceCheck {
 pub struct Presence {
     /// The members that are not present.
     pub(crate) absent: BTreeMap<NodeId, Absence>,
-    /// The learners that would get a vote without waiting, and so without a second check.
+    /// The learners that would get a vote without a second check, if they answer.
     pub(crate) caught_up: BTreeSet<NodeId>,
     /// Whether the deadline of the check has passed.
     pub(crate) is_over: bool,
@@ -150,6 +150,10 @@ impl Presence {
     ) -> Option<Result<(), Shortfall>> {
         if *voters == current.voters {
             return Some(Ok(()));
+        }
+        let may_answer = |id: &NodeId| !self.is_over && self.absence(*id) == Some(Absence::Silent);
+        if voters.difference(&current.voters).any(|id| self.caught_up.contains(id) && may_answer(id)) {
+            return None;
         }
         let absence = |id: NodeId| match origin {
             ChangeOrigin::Forced => None,

@@ -139,3 +139,23 @@ fn a_leader_that_is_to_hand_over_to_a_server_with_an_empty_disk_leads_on() {
         sim.require(sim.seen(3).is_some_and(|seen| seen.applied.get() == 0), "3 gets no entries")
     });
 }
+
+/// The old disk holds every entry of the idle group, so it looks as if it had caught up.
+#[test]
+fn wiped_learner_is_promoted_with_its_new_disk() {
+    let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
+    play_on(&cluster, |sim| {
+        settle_under(sim, 1)?;
+        sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
+        sim.expect("4 is a learner", |sim| voters_at(sim, 4) == [1, 2, 3])?;
+        all_agree(sim)?;
+        sim.wipe(4);
+        sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
+        sim.run_for(ms(2000))?;
+        sim.require(voters_at(sim, 1) == [1, 2, 3], "the lost disk gets no vote")?;
+        sim.start(4);
+        sim.expect("4 has a vote", |sim| [1, 4].iter().all(|id| voters_at(sim, *id) == [1, 2, 3, 4]))?;
+        sim.crash_in_silence(3);
+        write(sim, 1, "with the new disk, or there is no majority")
+    });
+}

@@ -82,7 +82,12 @@ impl Leader {
         // If the change to these voters is already waiting, only `continue_change` gives them their votes, after its
         // check.
         let is_waiting = current.wish.is_some() && *current.next_voters() == wanted.voters;
-        let is_ready = |id| !(is_waiting && shared.checks_presence) && self.has_caught_up(shared, id);
+        // A learner of an idle group looks up to date long after it has died or lost its disk. The check before this
+        // request has waited an election timeout for such a learner. It now waits like any future voter.
+        let lately = shared.settings.election_timeout_min() / 2;
+        let last_contact = |id| self.progress(id).and_then(|progress| progress.status().last_contact);
+        let answers = |id| last_contact(id).is_some_and(|at| shared.now.since(at) < lately);
+        let is_ready = |id| (!shared.checks_presence || (!is_waiting && answers(id))) && self.has_caught_up(shared, id);
         let mut next = membership::enter(current, wanted, &shared.directories, is_ready)?;
         if next.wish.is_some() && !is_waiting {
             mark_origin(&mut next, origin, shared);
