@@ -254,7 +254,9 @@ impl Upkeep {
         }
         let mut next = members_of(configuration).address(server.id, &server.address);
         next.learners.insert(server.id);
-        Some(next)
+        // Without a majority, the change could not be committed.
+        let answering = configuration.voters.iter().filter(|id| !is_silent(id)).count();
+        (answering > configuration.voters.len() / 2).then_some(next)
     }
 
     fn allowed(&self, configuration: &Configuration, next: Membership) -> Option<Membership> {
