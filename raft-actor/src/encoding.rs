@@ -15,7 +15,6 @@ use rmp_serde::{decode, encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-mod batch;
 mod fingerprint;
 mod head;
 mod large_stack;
@@ -25,7 +24,6 @@ mod stream;
 mod tests;
 mod writer;
 
-pub(crate) use batch::BatchDecoder;
 use fingerprint::Fingerprint;
 use head::is_nested_less_than;
 use large_stack::on_large_stack;
@@ -112,7 +110,7 @@ pub(crate) fn decode_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, deco
     T::deserialize(&mut Reader::new(bytes, RECORD_DEPTH_MAX))
 }
 
-/// Encodes a response or an answer. If no thread with a large stack can be started, this thread encodes the value. An
+/// Encodes a response or an answer. If there is no large stack, the value is encoded on this one. An
 /// error would make this member remember another answer than the other members.
 ///
 /// # Errors
@@ -161,8 +159,8 @@ fn encode<T: Value>(value: &mut T, trust: Trust, out: &mut Vec<u8>) -> Result<()
 
 /// Runs `work`, which encodes a value, on a large stack.
 fn deeply(work: impl FnOnce() -> Result<(), encode::Error> + Send) -> Result<(), encode::Error> {
-    let no_thread = |error| format!("no thread can be started for a value that is nested so deeply: {error}");
-    let outcome = on_large_stack(work).map_err(|error| encode::Error::Syntax(no_thread(error)))?;
+    let no_stack = |error| format!("there is no stack for a value that is nested so deeply: {error}");
+    let outcome = on_large_stack(work).map_err(|error| encode::Error::Syntax(no_stack(error)))?;
     outcome.map_err(too_deep)
 }
 
@@ -299,7 +297,7 @@ impl Write for Length {
 /// Reads a value that this build or an earlier one encoded.
 pub(crate) fn decode<T: DeserializeOwned + Send>(bytes: &[u8]) -> Result<T, decode::Error> {
     decode_shallow(bytes).unwrap_or_else(|| {
-        // If no thread with a large stack can be started, decode on this thread. Failing would be worse: a member that
+        // If there is no large stack, decode on this one. Failing would be worse: a member that
         // cannot decode a command applies nothing any more.
         on_large_stack(|| decode_deep(bytes)).unwrap_or_else(|_| decode_deep(bytes))
     })

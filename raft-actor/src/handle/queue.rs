@@ -22,7 +22,7 @@ use crate::callers::permits::{Admission, Amount, Permit, QueueLimits};
 use crate::callers::slots::{Page, Pending, Resume, Waiter};
 use crate::callers::{Failure, Request, Waiting};
 use crate::clock::Clock;
-use crate::encoding::{BatchDecoder, decode, encode_request, with_scratch, written};
+use crate::encoding::{decode, encode_request, with_scratch, written};
 use crate::state_machine::command::{self, Framed, Once};
 use crate::state_machine::views::{Consistency, SharedLease, Views};
 use crate::state_machine::{Reads, StateMachine, Writes};
@@ -477,18 +477,15 @@ impl<S: StateMachine> AnyQueue for Queue<S> {
     }
 
     fn are_commands(&self, requests: &[Bytes]) -> Vec<bool> {
-        let numbered = || (0..).zip(requests.iter().map(|request| &request[..]));
-        let mut decoder = BatchDecoder::<S::Command>::new();
-        let is_command = |(number, bytes): (u64, &[u8])| {
+        let is_command = |bytes: &Bytes| {
             let is_one = |framed: Framed<'_>| match framed {
                 Framed { command: None, .. } => true,
                 Framed { once, command: Some(command) } => {
-                    once.is_none_or(|(once, _)| once.is_plausible())
-                        && decoder.decode(number, command, || command::unframed(&mut numbered())).is_ok()
+                    once.is_none_or(|(once, _)| once.is_plausible()) && decode::<S::Command>(command).is_ok()
                 }
             };
             bytes.len() as u64 <= self.limits.largest_command() && command::parse(bytes).is_some_and(is_one)
         };
-        numbered().map(is_command).collect()
+        requests.iter().map(is_command).collect()
     }
 }

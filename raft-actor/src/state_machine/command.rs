@@ -209,11 +209,6 @@ pub(crate) fn parse(framed: &[u8]) -> Option<Framed<'_>> {
     }
 }
 
-/// Returns the state machine's own bytes of these numbered commands. Leaves out the commands that have none.
-pub(crate) fn unframed<'a>(commands: &mut dyn Iterator<Item = (u64, &'a [u8])>) -> Vec<(u64, &'a [u8])> {
-    commands.filter_map(|(number, framed)| Some((number, parse(framed)?.command?))).collect()
-}
-
 /// Encodes a command outside of any session.
 #[cfg(test)]
 pub(crate) fn plain<T: serde::Serialize>(command: &T) -> bytes::Bytes {

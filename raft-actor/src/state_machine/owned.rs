@@ -17,7 +17,7 @@ use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use super::{ApplyContext, Reads, StateMachine};
 use crate::callers::{Answers, Failure, StopReason};
 use crate::clock::Clock;
-use crate::encoding::{BatchDecoder, decode, encode_answer, to_remember};
+use crate::encoding::{decode, encode_answer, to_remember};
 use crate::latency::Histogram;
 use crate::state_machine::views::{Publisher, Views};
 
@@ -81,7 +81,6 @@ impl<S: StateMachine> Owned<S> {
     /// propagates to the caller.
     fn apply(&mut self, entries: &Entries, replies: &mut Replies<S>) -> Result<(), Halt> {
         (self.time_ms, self.version) = self.sessions.time_and_version();
-        let mut decoder = BatchDecoder::new();
         // Skip earlier entries. A state machine on disk or a loaded snapshot already contains them, or they were sent
         // twice.
         for run in entries.range(self.applied().next(), LogIndex::new(u64::MAX)).runs() {
@@ -90,9 +89,7 @@ impl<S: StateMachine> Owned<S> {
                 Run::Commands(_, commands) => {
                     for command in commands.iter() {
                         let before = std::mem::replace(&mut self.covered.position, position);
-                        let decode =
-                            |bytes: &[u8]| decoder.decode(position.index.get(), bytes, || commands_in(entries));
-                        if let Err(halt) = self.apply_command(position, command, decode, replies) {
+                        if let Err(halt) = self.apply_command(position, command, replies) {
                             // This entry was not applied, so do not report it as applied.
                             self.covered.position = before;
                             return Err(halt);
@@ -113,13 +110,7 @@ impl<S: StateMachine> Owned<S> {
         Ok(())
     }
 
-    fn apply_command(
-        &mut self,
-        position: LogPosition,
-        command: &[u8],
-        decode: impl FnOnce(&[u8]) -> Result<S::Command, rmp_serde::decode::Error>,
-        replies: &mut Replies<S>,
-    ) -> Result<(), Halt> {
+    fn apply_command(&mut self, position: LogPosition, command: &[u8], replies: &mut Replies<S>) -> Result<(), Halt> {
         let poison = |error: String| Halt::Poison { index: position.index, error };
         if let Some(version) = command::version_in(command) {
             check_version(version, self.machine.version()).map_err(poison)?;
@@ -130,7 +121,8 @@ impl<S: StateMachine> Owned<S> {
             command::parse(command).ok_or_else(|| poison("it is no command, or one of a newer build".to_owned()))?;
         // Decode the command from the log's bytes even on the node that encoded it. If the encoding loses something,
         // all members then still apply the same command.
-        let command = framed.command.map(decode).transpose().map_err(|error| poison(error.to_string()))?;
+        let command =
+            framed.command.map(decode::<S::Command>).transpose().map_err(|error| poison(error.to_string()))?;
         if let Some((_, stamp)) = &framed.once {
             self.time_ms = self.time_ms.max(stamp.time_ms);
         }
@@ -314,17 +306,6 @@ enum Halt {
     Poison { index: LogIndex, error: String },
     /// The state machine's own storage failed.
     Failed(MachineError),
-}
-
-/// Returns the state machine's own commands in these entries, with their indexes.
-fn commands_in(entries: &Entries) -> Vec<(u64, &[u8])> {
-    let mut all = Vec::new();
-    for run in entries.runs() {
-        if let Run::Commands(first, commands) = run {
-            all.extend(command::unframed(&mut (first.index.get()..).zip(commands.iter())));
-        }
-    }
-    all
 }
 
 fn warn_if_slow(through: LogIndex, entries: usize, took: Duration) {
