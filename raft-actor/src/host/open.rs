@@ -193,10 +193,15 @@ fn open_directory(
             identity
         }
     };
+    directory.check_log_owner(&identity)?;
     // Only the first start may create the log. If it is missing later, it was lost.
     let (segment_bytes, repair) = (builder.log_segment_bytes, builder.repair_log);
     let options = WalOptions { segment_bytes, create: !identity.has_log, repair };
     let wal = Wal::open_on(Arc::clone(&builder.disk), directory.wal_path(), options)?;
+    if let Err(error) = directory.set_log_owner(&identity) {
+        // A full disk must not keep the node from starting. The next start tries again.
+        tracing::warn!(%error, "cannot record in the log which data directory it belongs to");
+    }
     let origin = directory.origin().clone();
     Ok(OpenedLog { directory: Some(directory), identity, origin, storage: Box::new(wal) })
 }

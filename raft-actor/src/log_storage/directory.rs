@@ -181,6 +181,7 @@ fn refuse_orphaned_log(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     })
 }
 
+mod log_owner;
 mod restoring;
 #[cfg(test)]
 mod tests;

@@ -112,6 +112,13 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
         Ok(None)
     }
 
+    /// Returns whether there is certainly no file with this name. A log asks after each sync, because a file that was
+    /// deleted while it is open still accepts writes and syncs. The default returns `false`.
+    fn is_missing(&self, path: &Path) -> bool {
+        let _ = path;
+        false
+    }
+
     /// Gives a file that never changes a second name, so that it remains when the first one is removed. Replaces the
     /// file that had the name. The default copies the file. The new name is durable after the next
     /// [`sync_directory`](Disk::sync_directory).

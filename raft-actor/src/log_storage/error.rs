@@ -3,6 +3,8 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use raft_actor_core::NodeId;
+
 /// Why a log cannot be opened, written or read. The message says what to do.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -46,6 +48,30 @@ pub enum LogError {
         /// The node and cluster that tried to open the directory.
         expected: String,
     },
+    /// The log in a data directory was written in another one.
+    #[error(
+        "{path} was written by node {node} in another data directory, so it lacks what this node has promised. Bring back \
+         the original. Otherwise remove this node from the cluster, let it join with an empty directory (--join) and add \
+         it again"
+    )]
+    #[non_exhaustive]
+    ForeignLog {
+        /// Path of the log's directory.
+        path: PathBuf,
+        /// The node that has written the log.
+        node: NodeId,
+    },
+    /// A file of the log was deleted or moved while the node ran.
+    #[error(
+        "{path} was deleted or moved while this node ran, so nothing that it writes would survive a restart. If the \
+         directory was moved, move it back. Otherwise remove this node from the cluster, let it join with an empty \
+         directory (--join) and add it again"
+    )]
+    #[non_exhaustive]
+    Deleted {
+        /// The former path of the file.
+        path: PathBuf,
+    },
     /// A backup was to be restored into the directory, but the directory is not empty.
     #[error(
         "{path} is not empty: there is {found}. A backup is restored into an empty or a new directory: move the old \
@@ -88,6 +114,8 @@ impl LogError {
             Self::Damaged { .. }
             | Self::Locked { .. }
             | Self::Foreign { .. }
+            | Self::ForeignLog { .. }
+            | Self::Deleted { .. }
             | Self::NotEmpty { .. }
             | Self::HalfRestored { .. }
             | Self::Version { .. }

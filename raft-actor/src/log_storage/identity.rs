@@ -82,7 +82,7 @@ pub(crate) struct Origin {
     pub(crate) founding: Founding,
     /// Whether the node has founded its cluster alone on this directory.
     pub(crate) founded_alone: bool,
-    /// The node that has shown that this founding was a mistake, because a cluster with this node existed already. Once
+    /// The node that has shown that the directory is a second founding or an older copy. Once
     /// this is set, the directory is never served again.
     pub(crate) stopped_by: Option<NodeId>,
     /// The groups that this directory has joined instead of founding them.

@@ -110,3 +110,19 @@ fn who_joins_has_an_empty_log_and_stays_a_joiner() {
     let error = open_in(place.path()).err();
     assert!(matches!(error, Some(StartError::LogMissing { .. })), "it founds nothing later either");
 }
+
+#[test]
+fn log_of_another_directory_is_refused() {
+    let place = tempfile::tempdir().expect("a directory");
+    let [own, of_peer, of_former_disk] = ["own", "peer", "former"].map(|name| place.path().join(name));
+    drop((open_in(&own), open_with(builder(&of_peer).node(2)), open_in(&of_former_disk)));
+    std::fs::rename(own.join("wal"), place.path().join("aside")).expect("moves");
+    for (other, node) in [(of_peer, 2), (of_former_disk, 1)] {
+        std::fs::rename(other.join("wal"), own.join("wal")).expect("moves");
+        let error = open_in(&own).err().expect("refused").to_string();
+        assert!(error.contains(&format!("was written by node {node} in another data directory")), "{error}");
+        std::fs::remove_dir_all(own.join("wal")).expect("removes");
+    }
+    std::fs::rename(place.path().join("aside"), own.join("wal")).expect("moves");
+    assert!(is_founded_once(&open_in(&own).expect("opens with its own log")));
+}

@@ -119,7 +119,12 @@ impl LogStorageActor {
         let later = async move { clock.sleep(wait).await }.into_actor(self);
         self.watch.timer = Some(ctx.spawn(later.map(|(), actor, ctx| {
             actor.watch.timer = None;
-            actor.watch_room(ctx);
+            // A sync also notices a deleted log. Without this one, an idle node would go on counting as a voter.
+            let synced = if actor.syncing.is_none() { actor.storage.borrow_mut().sync() } else { Ok(()) };
+            match synced {
+                Ok(()) => actor.watch_room(ctx),
+                Err(error) => actor.fail(error, ctx),
+            }
         })));
     }
 

@@ -83,6 +83,11 @@ impl Disk for RealDisk {
         Ok(Some(system.f_bavail.saturating_mul(system.f_frsize)))
     }
 
+    fn is_missing(&self, path: &Path) -> bool {
+        // Do not use `stat`. After it, some file systems record the time of the next write, which slows down its sync.
+        rustix::fs::access(path, rustix::fs::Access::EXISTS) == Err(rustix::io::Errno::NOENT)
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         lock_file(file, File::try_lock, a_moment())

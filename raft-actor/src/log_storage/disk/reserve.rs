@@ -169,6 +169,10 @@ impl Disk for HostDisk {
         RealDisk.free_bytes(directory)
     }
 
+    fn is_missing(&self, path: &Path) -> bool {
+        RealDisk.is_missing(path)
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         self.spend(|| RealDisk.lock(path))
     }

@@ -264,6 +264,10 @@ impl Wal {
             self.active.sync()?;
             self.is_unsynced = false;
         }
+        let path = &self.active.segment.path;
+        if self.files.disk().is_missing(path) {
+            return Err(LogError::Deleted { path: path.clone() });
+        }
         Ok(())
     }
 

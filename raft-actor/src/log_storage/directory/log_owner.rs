@@ -1,0 +1,60 @@
+//! Ties the log to its data directory.
+//!
+//! Members rely on the id of a directory for the votes and entries in its log. Another member's log has other votes, and
+//! may lack entries. So an empty file in `wal/` has the ids of the node and of the directory in its name. Nothing in such
+//! a file can be damaged, and earlier builds ignore it.
+
+use std::io::{self, ErrorKind};
+
+use raft_actor_core::NodeId;
+
+use super::DataDirectory;
+use crate::log_storage::error::io_error;
+use crate::log_storage::{Identity, LogError};
+use crate::transport::Founding;
+
+const PREFIX: &str = "owner-";
+
+fn file_name(identity: &Identity) -> String {
+    format!("{PREFIX}{}-{:016x}", identity.node, identity.directory.0)
+}
+
+fn node_in(file_name: &str) -> Option<NodeId> {
+    let (node, _) = file_name.strip_prefix(PREFIX)?.split_once('-')?;
+    node.parse().ok().map(NodeId::new)
+}
+
+impl DataDirectory {
+    /// Fails if the log was written in another directory. A log that names no owner is accepted.
+    pub(crate) fn check_log_owner(&self, identity: &Identity) -> Result<(), LogError> {
+        let path = self.wal_path();
+        // A recovery gives the directory a new id, and leaves its founding unrecorded.
+        let may_be_recovered = self.origin.founding == Founding::Unrecorded;
+        let is_own = |name: &str, node| name == file_name(identity) || (node == identity.node && may_be_recovered);
+        let owners = self.log_owners().map_err(io_error("list", &path))?;
+        match owners.into_iter().find(|(name, node)| !is_own(name, *node)) {
+            Some((_, node)) => Err(LogError::ForeignLog { path, node }),
+            None => Ok(()),
+        }
+    }
+
+    /// Records in the log, which must exist, that it belongs to this directory.
+    pub(crate) fn set_log_owner(&self, identity: &Identity) -> io::Result<()> {
+        let (path, own, owners) = (self.wal_path(), file_name(identity), self.log_owners()?);
+        if owners.iter().any(|(name, _)| *name == own) {
+            return Ok(());
+        }
+        owners.iter().try_for_each(|(name, _)| self.disk.remove(&path.join(name)))?;
+        self.disk.sync_directory(&path)?;
+        self.disk.create(&path.join(own))?;
+        self.disk.sync_directory(&path)
+    }
+
+    fn log_owners(&self) -> io::Result<Vec<(String, NodeId)>> {
+        let names = match self.disk.list(&self.wal_path()) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            names => names?,
+        };
+        Ok(names.into_iter().filter_map(|name| node_in(&name).map(|node| (name, node))).collect())
+    }
+}
