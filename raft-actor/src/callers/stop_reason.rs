@@ -47,8 +47,8 @@ pub enum StopReason {
         /// A description of what was found, with the values.
         violation: Arc<str>,
     },
-    /// The node has founded a cluster alone on an empty directory, although it is a member of an existing one. It does
-    /// not start on this directory again.
+    /// The node has begun a cluster of its own, on an empty directory or on an older copy of its directory, although it
+    /// is a member of an existing one. It does not start on this directory again.
     #[error("{}", second_founding(*member))]
     SecondFounding {
         /// A member of the existing cluster.
@@ -65,8 +65,8 @@ pub enum StopReason {
 /// Returns the explanation for a node that has founded a second cluster. `member` belongs to the existing one.
 pub(crate) fn second_founding(member: NodeId) -> String {
     format!(
-        "it has founded a new cluster on an empty directory, but it is a member of an existing one, as node {member} is. \
-         The existing cluster has nothing that was written here. If the volume with the old directory is only missing, \
+        "it has founded a new cluster on an empty directory or on an older copy, but it is a member of an existing one, as \
+         node {member} is. The existing cluster has nothing that was written here. If the right volume is only missing, \
          bring it back. Otherwise empty the directory, start this node with --join and the address of node {member}, and \
          add it again (raftctl add). If the new cluster is the right one, stop the members of the old one, and run raftctl \
          recover on this directory"

@@ -45,7 +45,7 @@ pub(crate) struct Orders {
     pub(crate) tell_groups: bool,
     /// Close the connections with these hosts. Connect again to those that have an address here.
     pub(crate) disconnect: BTreeMap<NodeId, Option<String>>,
-    /// Stop for good, because this node has shown that a cluster with this host existed before this host founded one.
+    /// Stop for good, because this node has shown that this host's cluster goes on without this host's directory.
     pub(crate) stop_for: Option<NodeId>,
 }
 
@@ -195,6 +195,9 @@ impl Gate {
             Err(Refusal::Incarnation)
         } else if other.node == self.hello.node {
             Err(Refusal::Identity { node: other.node })
+        } else if credentials.is_some_and(|theirs| state.is_older_copy(theirs)) {
+            orders = state.stop_for(other.node);
+            Err(Refusal::Incarnation)
         } else {
             let Credentials { configured, joining, .. } = credentials.cloned().unwrap_or_default();
             let admitted = Admitted { address: other.address.clone(), history, configured, joining };

@@ -96,3 +96,38 @@ async fn a_new_disk_that_one_group_has_added_gets_no_vote_in_another() {
     let with_new_disk = two[0].with_timeout(Duration::from_secs(3)).write(1).await;
     assert!(with_new_disk.is_err(), "host 3 and the new disk are no majority");
 }
+
+#[tokio::test]
+async fn node_stops_when_its_directory_is_deleted() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let busy = start(host(&network, place.path(), 1).found()).await;
+    let idle = start(host(&network, place.path(), 2).found()).await;
+    assert_eq!((busy.write(1).await.expect("it leads"), idle.write(1).await.expect("it leads")), (1, 1));
+    // Move the directories, because the logs may create files while they are being deleted.
+    let aside = tempfile::tempdir().expect("a directory");
+    ["1", "2"].iter().for_each(|id| std::fs::rename(place.path().join(id), aside.path().join(id)).expect("moves"));
+    assert!(busy.write(1).await.is_err(), "a restart would lose this write");
+    for raft in [busy, idle] {
+        let reason = raft.stopped().await;
+        assert!(matches!(reason, StopReason::Log(_)), "{reason}");
+    }
+}
+
+#[tokio::test]
+async fn copy_from_when_a_node_was_alone_stops_for_good() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let joining = |id| host(&network, place.path(), id).join();
+    start(joining(1).found()).await.shutdown().await;
+    let (directory, copy) = (place.path().join("1"), place.path().join("copy"));
+    assert!(std::process::Command::new("cp").arg("-R").args([&directory, &copy]).status().expect("runs").success());
+    let (first, second) = (start(joining(1)).await, start(joining(2)).await);
+    first.change_membership(Membership::of_voters([1, 2]).address(2, "local:2")).await.expect("grows");
+    second.write(1).await.expect("both run");
+    first.shutdown().await;
+    std::fs::remove_dir_all(&directory).and_then(|()| std::fs::rename(&copy, &directory)).expect("puts the copy back");
+
+    let reason = start(joining(1)).await.stopped().await;
+    assert!(matches!(reason, StopReason::SecondFounding { member } if member.get() == 2), "{reason}");
+    assert!(raft_actor::recovery::recover(&directory).expect("recovers").is_needed);
+    assert_eq!(start(joining(1)).await.write(7).await.expect("the old member stops it no more"), 7);
+}

@@ -38,7 +38,8 @@ pub(super) fn run(options: &Recovering, out: Out) -> Result<(), Failure> {
     object["done"] = options.yes.into();
     let text = || match (recovery.is_needed, options.yes) {
         (false, _) => format!(
-            "Nothing to do: node {} is the only member of cluster {:?} already. Start it with its usual options.",
+            "Nothing to do: node {} is the only member of cluster {:?} already. Start it with its usual options. If this \
+             directory is a copy from before other members were added, empty theirs first.",
             recovery.node_id, recovery.cluster
         ),
         (true, false) => intended(&recovery, path),

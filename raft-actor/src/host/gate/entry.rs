@@ -14,7 +14,7 @@ use super::founding::{self, Evidence, History, UNKNOWN};
 use super::{Gate, Orders, PEERS_MAX, State};
 use crate::collect::collect;
 use crate::node::Suffrage;
-use crate::transport::{Founding, Hello};
+use crate::transport::{Credentials, Founding, Hello};
 
 /// What this host has learned about its own founding in this run.
 #[derive(Default)]
@@ -97,16 +97,41 @@ impl State {
     /// Handles a host of another founding that may `claim` this node as a member. Stops this host, durably, if it has
     /// founded a second cluster.
     pub(super) fn hear_claim(&mut self, by: NodeId, claim: Option<usize>) -> Orders {
-        let may_stop = self.origin.founded_alone && self.origin.stopped_by.is_none() && !self.closed;
+        // A member of both clusters may be on an old volume, as after a new installation. So several founders stop only
+        // for hosts that were added to the other cluster.
+        let is_founder = self.origin.founded_alone || (self.is_first_directory() && !self.is_member(by));
+        let may_stop = is_founder && self.origin.stopped_by.is_none() && !self.closed;
         let Some(members) = claim.filter(|_| may_stop && self.entry.claims.len() < PEERS_MAX) else {
             return Orders::default();
         };
         self.entry.claims.insert(by, members);
-        // A log that was cut because of damage may name no other member, but the identity still does.
-        let is_alone = self.others().is_empty() && self.identity.peers.is_empty();
-        if !founding::is_second_founding(is_alone, &self.entry.claims) {
+        if !founding::is_second_founding(self.origin.founded_alone && self.is_alone(), &self.entry.claims) {
             return Orders::default();
         }
+        self.stop_for(by)
+    }
+
+    /// Returns whether this host has no other members. A log that was cut because of damage may name none, but the
+    /// identity still does.
+    fn is_alone(&self) -> bool {
+        self.others().is_empty() && self.identity.peers.is_empty()
+    }
+
+    /// Returns whether the credentials of a host of the same founding show that this directory is an older copy.
+    pub(super) fn is_older_copy(&self, theirs: &Credentials) -> bool {
+        // A future voter may be named by a configuration that was never committed. It still says that it is joining.
+        let mut as_voter = theirs.configured.iter().filter(|(group, _)| !theirs.joining.contains(group));
+        as_voter.any(|(group, index)| {
+            let Some(members) = self.groups.get(group).filter(|members| !members.voters.is_empty()) else {
+                return false;
+            };
+            let has_had_others = self.identity.configured.contains_key(group) || self.has_joined(*group);
+            founding::is_older_copy(!has_had_others && self.is_alone(), members.latest, *index)
+        })
+    }
+
+    /// Stops this host for good, because a member has shown that the cluster has gone on without this directory.
+    pub(super) fn stop_for(&mut self, by: NodeId) -> Orders {
         self.origin.stopped_by = Some(by);
         // Stop despite an error. After a restart, the other host connects again.
         self.store_or_log("record on its disk that it must not serve again");

@@ -22,11 +22,14 @@
 //!
 //! A single founder cannot tell a new cluster from a lost disk. It learns the truth when a member of the existing
 //! cluster connects to it, and then has to stop: see [`is_second_founding`]. Several founders wait for each other, so one
-//! that has lost its disk sees that the cluster has [begun without it](History::has_begun_without).
+//! that has lost its disk sees that the cluster has [begun without it](History::has_begun_without). If all of them have
+//! lost their disks, they found a second cluster, and stop for a majority of members that were added later.
+//!
+//! A copy of a directory from when its node was the only member also serves alone: see [`is_older_copy`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_actor_core::{DirectoryId, NodeId};
+use raft_actor_core::{DirectoryId, LogIndex, NodeId};
 
 use crate::collect::collect;
 use crate::recovery::identity::is_founding;
@@ -170,11 +173,22 @@ pub(super) fn claim_on(own: NodeId, theirs: &History) -> Option<usize> {
     }
 }
 
-/// Returns whether a node that has founded its cluster alone has to stop, because an existing cluster has it as a member.
+/// Returns whether a founder has to stop, because an existing cluster has it as a member.
 /// `claims` has the result of [`claim_on`] for each host of another founding that has connected.
 ///
 /// While the node is alone, a single claim is enough. Once it has other members, a single old volume that returns must
 /// not stop it. It then stops only for a majority, which can serve its own clients.
 pub(super) fn is_second_founding(is_alone: bool, claims: &BTreeMap<NodeId, usize>) -> bool {
     claims.values().any(|members| is_alone || claims.len() > members / 2)
+}
+
+/// Returns whether the directory of a host is an older copy, given another host of the same founding that is a voter of
+/// one of its groups. `has_always_been_alone`: by its log and its identity, no other host has ever been a member.
+/// `ours` and `theirs` are the indexes of the latest configurations.
+///
+/// A server becomes a voter only after a configuration that names it as a learner was committed, and the only voter
+/// commits nothing before it is on its own disk. So that disk has lost a committed entry. The host has elected itself
+/// since, in terms that the others may have used too, so its log cannot be repaired by matching terms (§5.3).
+pub(super) fn is_older_copy(has_always_been_alone: bool, ours: LogIndex, theirs: LogIndex) -> bool {
+    has_always_been_alone && theirs > ours
 }

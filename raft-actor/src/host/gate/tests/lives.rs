@@ -126,3 +126,32 @@ fn old_members_do_not_stop_a_restored_node() {
     }
     assert_eq!(restored.refused_as_wiped(2.into()), Orders::default());
 }
+
+#[test]
+fn wiped_founders_stop_for_a_majority_of_later_members() {
+    let pair = |base: u64| {
+        let both = [1, 2].map(|node| host(node, base + node, founders(2), pending()));
+        both.iter().for_each(|gate| drop(gate.follow(&members(1, &[], &[1, 2]))));
+        connect_all(&both.each_ref());
+        both
+    };
+    let ([one, two], [wiped, _]) = (pair(100), pair(200));
+    let added = [3, 4, 5].map(|node| follower_of(&one, node, 100 + node));
+    connect_all(&[&one, &two, &added[0], &added[1], &added[2]]);
+    assert_eq!(connect(&two, &wiped).1.stop_for, None, "node 2 may be on an old volume");
+    assert_eq!(added.each_ref().map(|member| connect(member, &wiped).1.stop_for), [None, None, Some(5.into())]);
+}
+
+#[test]
+fn copy_from_when_a_node_was_alone_stops_for_a_later_voter() {
+    let (original, copy, shrunk) = (alone(101), alone(101), alone(101));
+    let two = follower_of(&original, 2, 102);
+    two.joins(GROUP);
+    two.follow(&MembersChanged { placed: [1.into()].into(), ..recorded(8, &[1, 2], &[(2, 102)]) });
+    assert_eq!(connect(&two, &copy), (Ok(()), Orders::default()), "the addition may never have been committed");
+    two.follow(&recorded(9, &[1, 2], &[(2, 102)]));
+    shrunk.follow(&members(7, &[2], &[1]));
+    assert_eq!(connect(&two, &shrunk).1.stop_for, None, "a removed leader may have a longer log");
+    let (verdict, orders) = connect(&two, &copy);
+    assert_eq!((verdict, orders.stop_for, copy.has_suffrage()), (Err(Refusal::Incarnation), Some(2.into()), false));
+}
