@@ -9,19 +9,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{RaftHandle, RaftHost};
+use raft_actor::{HostBuilder, RaftHandle, RaftHost};
 use raft_examples::accounts::{Accounts, Deposit};
 
-/// Starts a cluster with one node. Returns the node, and a counter of the deposits that it applies.
-async fn start(place: &Path) -> Result<(RaftHandle<Accounts>, Arc<AtomicU64>), Box<dyn Error>> {
+/// Starts the only node of a cluster. Returns the node, and a counter of the deposits that it applies.
+async fn start(host: HostBuilder, place: &Path) -> Result<(RaftHandle<Accounts>, Arc<AtomicU64>), Box<dyn Error>> {
     let accounts = Accounts::open(place.join("accounts.redb"))?;
     let applied = accounts.applied();
-    let raft = RaftHost::builder()
+    let raft = host
         .node(1)
         .cluster("bank")
         .data_dir(place.join("node"))
         .transport(LocalNetwork::default().transport(1))
-        .peers([(1, "local:1")])
+        .join() // never founds a second cluster, even if the directory is lost
         .start(accounts)
         .await?;
     Ok((raft, applied))
@@ -34,7 +34,7 @@ fn deposit(amount: u64) -> Deposit {
 #[actix_rt::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let place = tempfile::tempdir()?;
-    let (raft, applied) = start(place.path()).await?;
+    let (raft, applied) = start(RaftHost::builder().found(), place.path()).await?;
     for outcome in raft.write_many((0..1_000).map(|_| deposit(1))).await {
         outcome?;
     }
@@ -43,7 +43,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     raft.shutdown().await;
 
     println!("the node is started again ...");
-    let (raft, applied) = start(place.path()).await?;
+    let (raft, applied) = start(RaftHost::builder(), place.path()).await?;
     let balance = raft.read("alice".to_owned()).await?;
     println!("... it holds {balance:?}, with {} deposits applied again", applied.load(Ordering::Relaxed));
     let answer = raft.write_once("till-7", 1, deposit(100)).await?;

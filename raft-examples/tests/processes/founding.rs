@@ -87,3 +87,25 @@ fn nodes_that_each_restore_the_same_backup_are_not_ready() {
     });
     assert_eq!(wrong[0].status().expect("it runs")["conflicts"][0]["reason"], "other_history");
 }
+
+/// Nodes 2 and 3 know only the address of node 1, and their logs have the old addresses of each other.
+#[test]
+fn members_that_all_move_find_each_other_through_a_third() {
+    let (dir, ports, moved) = (tempfile::tempdir().expect("a temporary directory"), Ports::reserve(), Ports::reserve());
+    let args = |at: usize, raft: String| {
+        let (id, http, seed) = (at + 1, ports.http(at), ports.raft(0));
+        let line = format!("node --id {id} --cluster test --listen {raft} --http {http} --join {seed} --data-dir");
+        line.split(' ').map(str::to_owned).chain([dir.path().join(id.to_string()).display().to_string()]).collect()
+    };
+    let mut nodes = [0, 1, 2].map(|at| Process::start(args(at, ports.raft(at)), &dir.path().join(format!("{at}.txt"))));
+    let clients = [0, 1, 2].map(|at| Client::new(&format!("http://{}", ports.http(at))));
+    eventually("the nodes meet", || (clients[0].status().ok()?["joining"].as_array()?.len() == 2).then_some(()));
+    done(&clients[0], &["init"]);
+    nodes.iter_mut().for_each(Process::kill);
+    (1..3).for_each(|at| nodes[at].restart_with(args(at, moved.raft(at))));
+    eventually("they run", || clients[1].status().and(clients[2].status()).ok());
+    nodes[0].restart_with([args(0, ports.raft(0)), vec!["--election-priority".into(), "0".into()]].concat());
+    for client in &clients {
+        eventually("all are ready", || client.send("GET", "/health/ready", b"").ok().filter(|got| got.status == 200));
+    }
+}
