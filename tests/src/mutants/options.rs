@@ -17,6 +17,9 @@ pub struct Options {
     /// Lists the mutations and the rules that they break, without running them
     #[arg(long)]
     pub list: bool,
+    /// Only checks that the mutations compile
+    #[arg(long)]
+    pub check: bool,
     /// A mutation survives if this many seeds find nothing
     #[arg(long, value_name = "N", default_value_t = 2_000, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub seeds_max: u64,

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::hunt::{Hunt, Outcome};
-use super::list::{ListError, Mutation, mutations, without_second_opinion};
+use super::list::{ListError, Misfit, Mutation, mutations, without_second_opinion};
 use super::options::Options;
 use super::report::{HEAD, Row};
 use super::workshop::{Workshop, WorkshopError};
@@ -26,6 +26,9 @@ pub enum Error {
     /// A list of mutations cannot be read.
     #[error(transparent)]
     List(#[from] ListError),
+    /// A change that is combined with every mutation does not apply any more.
+    #[error(transparent)]
+    Misfit(#[from] Misfit),
     /// The copy of the workspace cannot be created or built.
     #[error(transparent)]
     Workshop(#[from] WorkshopError),
@@ -64,6 +67,12 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     }
     let beside = if options.second_opinion { Vec::new() } else { without_second_opinion(&workspace())? };
     let mut workshop = Workshop::open(&workspace(), options.workshop.clone())?;
+    if options.check {
+        let broken = not_compiling(&wanted.iter().collect::<Vec<_>>(), &beside, &mut workshop)?;
+        broken.iter().try_for_each(|complaint| writeln!(out, "{complaint}"))?;
+        writeln!(out, "{} of {} mutations compile", wanted.len() - broken.len(), wanted.len())?;
+        return Ok(if broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
+    }
     let hunt = hunt(options);
     if !options.skip_baseline {
         eprintln!("building raft-sim without a mutation, and running {BASELINE_SEEDS} seeds");
@@ -100,6 +109,40 @@ fn wanted(options: &Options) -> Result<Vec<Mutation>, Error> {
     Ok(all)
 }
 
+/// Returns a complaint for each mutation that does not compile. Mutations of different lines are checked together, and
+/// a batch that fails is checked again in halves.
+fn not_compiling(all: &[&Mutation], beside: &[Mutation], workshop: &mut Workshop) -> Result<Vec<String>, Error> {
+    let (mut texts, mut batch, mut later, mut broken) = (BTreeMap::new(), Vec::new(), Vec::new(), Vec::new());
+    for mutation in beside {
+        mutation.apply(|file| workshop.original(file), &mut texts)?;
+    }
+    for mutation in all.iter().copied() {
+        let mut with_it = texts.clone();
+        match mutation.apply(|file| workshop.original(file), &mut with_it) {
+            Ok(()) => {
+                texts = with_it;
+                batch.push(mutation);
+            }
+            Err(misfit) if batch.is_empty() => broken.push(format!("{}: {misfit}", mutation.name)),
+            Err(_) => later.push(mutation),
+        }
+    }
+    workshop.change(&texts)?;
+    let halves = match (workshop.check(), &batch[..]) {
+        (Ok(()), _) => Vec::new(),
+        (Err(WorkshopError::DoesNotCompile(_)), [_, _, ..]) => batch.chunks(batch.len().div_ceil(2)).collect(),
+        (Err(error @ WorkshopError::DoesNotCompile(_)), [only]) => {
+            broken.push(format!("{}: {error}", only.name));
+            Vec::new()
+        }
+        (Err(error), _) => return Err(error.into()),
+    };
+    for rest in halves.into_iter().chain([&later[..]]).filter(|rest| !rest.is_empty()) {
+        broken.extend(not_compiling(rest, beside, workshop)?);
+    }
+    Ok(broken)
+}
+
 fn hunt(options: &Options) -> Hunt {
     let mut flags = vec!["--virtual-seconds".to_owned(), options.virtual_seconds.to_string()];
     if let Some(faults) = &options.faults {
@@ -111,9 +154,7 @@ fn hunt(options: &Options) -> Hunt {
 fn check_baseline(workshop: &mut Workshop, hunt: &Hunt, beside: &[Mutation]) -> Result<(), Error> {
     let mut texts = BTreeMap::new();
     for mutation in beside {
-        mutation
-            .apply(|file| workshop.original(file), &mut texts)
-            .map_err(|misfit| Error::NoBaseline(misfit.to_string()))?;
+        mutation.apply(|file| workshop.original(file), &mut texts)?;
     }
     workshop.change(&texts)?;
     let program = workshop.build()?;

@@ -119,20 +119,33 @@ impl Workshop {
     /// # Errors
     /// If the copy of the workspace does not compile.
     pub fn build(&self) -> Result<PathBuf, WorkshopError> {
+        self.cargo(&["build", "--release", "-p", "raft-tests", "--bin", "raft-sim"])?;
+        Ok(self.target.join("release").join(format!("raft-sim{}", std::env::consts::EXE_SUFFIX)))
+    }
+
+    /// Checks that the libraries compile in the current state.
+    ///
+    /// # Errors
+    /// If they do not.
+    pub fn check(&self) -> Result<(), WorkshopError> {
+        self.cargo(&["check", "-p", "raft-actor", "--features", "sim"])
+    }
+
+    fn cargo(&self, arguments: &[&str]) -> Result<(), WorkshopError> {
         let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let output = Command::new(cargo)
-            .args(["build", "--release", "--locked", "--quiet", "-p", "raft-tests", "--bin", "raft-sim"])
+            .args(arguments)
+            .args(["--locked", "--quiet"])
             .current_dir(&self.source)
             .env("CARGO_TARGET_DIR", &self.target)
             // Prefer a fast build to a fast program, because the program is built often and runs only briefly.
             .env("CARGO_PROFILE_RELEASE_LTO", "off")
-            .env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16")
-            .env("CARGO_PROFILE_RELEASE_DEBUG", "false")
+            .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "s")
             .env("CARGO_INCREMENTAL", "1")
             .output()
             .map_err(WorkshopError::Cargo)?;
         if output.status.success() {
-            return Ok(self.target.join("release").join(format!("raft-sim{}", std::env::consts::EXE_SUFFIX)));
+            return Ok(());
         }
         let said = String::from_utf8_lossy(&output.stderr);
         let errors = said.lines().skip_while(|line| !line.starts_with("error")).take(COMPLAINT_LINES);
