@@ -110,7 +110,6 @@ pub mod backup;
 mod busy_poll;
 mod callers;
 pub mod clock;
-mod collect;
 mod encoding;
 pub mod envelope;
 pub mod events;
@@ -159,3 +158,11 @@ struct PageOnLab;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/READS.md")]
 struct PageOnReads;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/STATE_MACHINES.md")]
+struct PageOnStateMachines;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/GROUPS.md")]
+struct PageOnGroups;

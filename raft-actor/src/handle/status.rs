@@ -8,8 +8,6 @@ use raft_actor_core::{Configuration, LogIndex, LogPosition, NodeId, PeerState, R
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
-use crate::collect::collect;
-
 /// Maximum length of [`Status::log_terms`].
 const LOG_TERMS_MAX: usize = 16;
 
@@ -40,7 +38,7 @@ pub struct Status {
     /// vote, and its copies of entries do not count towards a majority. See docs/operate/RECOVERY.md.
     pub damaged: bool,
     /// The committed entry that this node's build cannot decode, if there is one. The node's state machine then applies
-    /// nothing any more. Such a node still votes and stores the log, but it does not lead. See docs/operate/LEADERSHIP.md.
+    /// nothing any more. Such a node still votes and stores the log, but it does not lead. See docs/operate/UPGRADING.md.
     pub cannot_apply: Option<CannotApply>,
     /// Whether this node was removed from the group, as far as it knows. A node that was away learns this from other members
     /// within a few seconds.
@@ -198,7 +196,7 @@ impl Status {
             learners: configuration.learners.iter().copied().collect(),
             addresses: configuration.addresses.clone(),
             changing_to: changing_to(configuration),
-            peers: collect(peers),
+            peers: peers.collect(),
             longest_silence: core.longest_silence,
         }
     }

@@ -22,11 +22,9 @@ use super::threads::{OwnThreads, spawn_arbiter};
 use super::{NodeThread, StartError};
 use crate::busy_poll::busy_poll;
 use crate::clock::Clock;
-use crate::collect::collect;
 use crate::log_storage::{LogShare, LogStorage, LogStorageActor};
 use crate::node::{MembersChanged, Timer};
 use crate::scheduler::WakeScheduler;
-use crate::tasks::spawn;
 use crate::transport::Hello;
 
 /// Maximum delay between two attempts of other hosts to connect for which a single founder waits.
@@ -46,7 +44,7 @@ pub(super) fn assemble(
     let clock = builder.clock.take().unwrap_or_else(Clock::start);
     let (seed, placement) = (builder.draw_seed(), builder.placement.clone());
     if !placement.busy_poll_limit().is_zero() {
-        spawn(busy_poll(placement.busy_poll_limit()));
+        actix_rt::spawn(busy_poll(placement.busy_poll_limit()));
     }
     let gate = new_gate(&builder, &founders, transport.address(), &mut opened);
     // Half as much again leaves time for the connection itself.
@@ -63,7 +61,7 @@ pub(super) fn assemble(
     let log_arbiter = (!log_is_inline).then(spawn_arbiter);
     let (timer, scheduler) = (Timer::new(clock.clone()), WakeScheduler::default());
     let (storage, log) = start_log(opened.storage, log_arbiter.as_ref(), clock.clone(), scheduler.clone());
-    let tasks = [spawn(timer.clone().run()), spawn(scheduler.clone().run())];
+    let tasks = [actix_rt::spawn(timer.clone().run()), actix_rt::spawn(scheduler.clone().run())];
     let message_bytes_max = transport.message_bytes_max();
     let defaults = Defaults { member: builder.member, founders, message_bytes_max, seed };
     let resources = Resources {
@@ -122,7 +120,7 @@ fn new_gate(builder: &HostBuilder, founders: &BTreeMap<NodeId, String>, address:
     };
     Gate::new(
         hello,
-        collect(founders.keys().copied()),
+        founders.keys().copied().collect(),
         (opened.identity.clone(), opened.origin.clone()),
         opened.directory.take(),
     )

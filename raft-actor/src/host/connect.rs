@@ -8,7 +8,6 @@ use raft_actor_core::NodeId;
 
 use super::StartError;
 use super::actor::HostActor;
-use crate::tasks::spawn;
 use crate::transport::{Inbound, Transport};
 
 /// A transport that has not started yet.
@@ -39,7 +38,7 @@ impl HostActor {
         if !listens_for.is_zero() {
             tracing::info!(%node, "founds a new cluster alone, unless a member of an existing one connects within {listens_for:?}");
             let (inbound, clock) = (Arc::downgrade(&self.inbound), self.resources.clock.clone());
-            spawn(async move {
+            actix_rt::spawn(async move {
                 clock.sleep(listens_for).await;
                 if let Some(inbound) = inbound.upgrade() {
                     inbound.gate.set_listening(false);

@@ -15,7 +15,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use litemap::LiteMap;
 use raft_actor_core::{GroupId, LeaseReads, LogIndex, NodeId};
 
-use crate::collect::collect;
 use crate::handle::JoiningNode;
 use crate::log_storage::directory::Origin;
 use crate::log_storage::{DataDirectory, Identity, LogError};
@@ -93,7 +92,7 @@ impl State {
     /// Returns the other members of all groups on this host.
     fn others(&self) -> BTreeSet<NodeId> {
         let members = self.groups.values().flat_map(|members| &members.all);
-        collect(members.copied().filter(|node| *node != self.identity.node))
+        members.copied().filter(|node| *node != self.identity.node).collect()
     }
 
     /// Returns the directories of all known hosts. If a host was admitted in this run, the directory that it had then
@@ -282,7 +281,7 @@ impl Gate {
         );
         let before = state.identity.peers.clone();
         let gone: BTreeSet<NodeId> =
-            collect(left.iter().copied().filter(|node| !state.is_member_besides(*group, *node)));
+            left.iter().copied().filter(|node| !state.is_member_besides(*group, *node)).collect();
         for node in &gone {
             state.identity.peers.remove(node);
             state.refused.remove(node);
@@ -294,7 +293,7 @@ impl Gate {
             let configured = state.identity.configured.entry(*group).or_default();
             *configured = (*committed).max(*configured);
         }
-        let mut to_introduce: BTreeSet<NodeId> = collect(state.departed.extract_if(.., |peer| members.contains(peer)));
+        let mut to_introduce: BTreeSet<NodeId> = state.departed.extract_if(.., |peer| members.contains(peer)).collect();
         for member in members.iter().copied().filter(|member| *member != own) {
             let bindings = state.bindings();
             let is_refused = |disk, configured| bindings.objection((member, disk), configured, None).is_some();
@@ -339,21 +338,21 @@ impl Gate {
         let waiting = state.groups.iter().filter(|(group, members)| {
             members.all.is_empty() || state.origin.waiting.contains(group) || has_former_vote(group, members)
         });
-        let joining = collect(waiting.map(|(group, _)| *group).take(Credentials::GROUPS_MAX));
+        let joining = waiting.map(|(group, _)| *group).take(Credentials::GROUPS_MAX).collect();
         let named = state.groups.iter().filter(|(_, members)| names_us(members));
-        let configured = collect(named.map(|(group, members)| (*group, members.latest)).take(Credentials::GROUPS_MAX));
+        let configured = named.map(|(group, members)| (*group, members.latest)).take(Credentials::GROUPS_MAX).collect();
         // This host's `Hello` message only has the incarnation that it knew at its start. So send one that it has
         // learned since.
         let has_learned = self.hello.incarnation != state.identity.incarnation;
         let incarnation = if has_learned { state.identity.incarnation } else { UNKNOWN };
         let founding = match &state.origin.founding {
             Founding::Directories(all) => {
-                Founding::Directories(collect(all.iter().copied().take(Ancestry::DIRECTORIES_MAX)))
+                Founding::Directories(all.iter().copied().take(Ancestry::DIRECTORIES_MAX).collect())
             }
             other @ (Founding::Pending | Founding::Unrecorded) => other.clone(),
         };
         let peers =
-            collect(state.identity.peers.iter().map(|(peer, disk)| (*peer, *disk)).take(Ancestry::DIRECTORIES_MAX));
+            state.identity.peers.iter().map(|(peer, disk)| (*peer, *disk)).take(Ancestry::DIRECTORIES_MAX).collect();
         let ancestry = Some(Ancestry { founding, peers });
         Credentials { configured, incarnation, joining, ancestry, labels: BTreeMap::new() }
     }
@@ -376,7 +375,7 @@ impl Gate {
             peer.joining.contains(&group) && bound.is_some_and(|bound| bound != peer.history.directory)
         };
         let replaced = state.admitted.iter().filter(is_replaced);
-        collect(replaced.map(|(node, peer)| JoiningNode::new(*node, &peer.address, true, true)))
+        replaced.map(|(node, peer)| JoiningNode::new(*node, &peer.address, true, true)).collect()
     }
 
     /// Forgets a group that was destroyed on this host.

@@ -8,7 +8,6 @@ use raft_actor_core::GroupId;
 use tokio::sync::watch;
 
 use super::GroupError;
-use crate::collect::collect;
 
 /// The state of a group on this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,7 +54,7 @@ impl Groups {
             GroupState::Running | GroupState::Stopping => Some(true),
             GroupState::Busy { .. } | GroupState::Destroyed => None,
         };
-        collect(states.iter().filter_map(|(group, state)| Some((*group, runs(state)?))))
+        states.iter().filter_map(|(group, state)| Some((*group, runs(state)?))).collect()
     }
 
     /// Claims a group that does not exist, so that only the caller can create it.

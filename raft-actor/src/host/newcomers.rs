@@ -21,7 +21,6 @@ use litemap::LiteMap;
 use raft_actor_core::{GroupId, NodeId, Time};
 
 use super::actor::HostActor;
-use crate::collect::collect;
 use crate::handle::JoiningNode;
 use crate::transport::{DirectoryId, Hello};
 
@@ -121,7 +120,7 @@ impl Newcomers {
     /// The members of a group have changed. Newcomers that have got their places no longer wait.
     pub(super) fn follow(&self, group: GroupId, members: &BTreeSet<NodeId>, placed: &BTreeSet<NodeId>) {
         let mut state = self.state();
-        state.members.insert(group, collect(members.iter().map(|member| (*member, placed.contains(member)))));
+        state.members.insert(group, members.iter().map(|member| (*member, placed.contains(member))).collect());
         let waiting = &mut state.waiting;
         for (node, newcomer) in waiting.iter_mut() {
             if newcomer.refused_at.is_none() && placed.contains(node) {

@@ -14,7 +14,6 @@ use rand::{RngExt, SeedableRng};
 use super::StartError;
 use super::builder::{HostBuilder, LogPlace};
 use super::gate::incarnation;
-use crate::collect::collect;
 use crate::handle::disk_check::DiskCheck;
 use crate::log_storage::directory::Origin;
 use crate::log_storage::disk::Disk;
@@ -55,7 +54,7 @@ pub(super) struct Home {
 pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Result<Opened, StartError> {
     let node = builder.node.expect("validated before");
     let founders = builder.founders();
-    let founder_ids: BTreeSet<NodeId> = collect(founders.keys().copied());
+    let founder_ids: BTreeSet<NodeId> = founders.keys().copied().collect();
     let OpenedLog { mut directory, mut identity, mut origin, mut storage } = open_log(builder, node, &founder_ids)?;
     let path = directory.as_ref().map(|directory| directory.path().to_owned());
     if let Some(member) = origin.stopped_by {

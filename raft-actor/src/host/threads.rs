@@ -11,7 +11,6 @@ use actix_rt::ArbiterHandle;
 use tokio::sync::oneshot;
 
 use super::StartError;
-use crate::tasks::AnyResult;
 
 /// Stack size of a thread that may run state machines. Deeply nested commands are applied, cloned and dropped there,
 /// and a debug build needs about a kilobyte for each level of nesting. Only the part that is used takes memory.
@@ -151,13 +150,6 @@ pub(super) async fn on_a_thread<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StartError> {
-    let result = run_on_a_thread(name, Box::new(move || Box::new(work()))).await?;
-    Ok(*result.downcast().expect("the work returns a T"))
-}
-
-/// Runs `work` on a new thread. Has no type parameters, so that the compiler generates the code that starts a thread
-/// only once.
-async fn run_on_a_thread(name: &str, work: Box<dyn FnOnce() -> AnyResult + Send>) -> Result<AnyResult, StartError> {
     let (done, result) = oneshot::channel();
     let dispatch = tracing::dispatcher::get_default(Clone::clone);
     let thread = std::thread::Builder::new().name(name.to_owned());

@@ -12,7 +12,6 @@ use super::choice::{Choice, Outcome};
 use super::numbering::term_above;
 use super::survey::Survey;
 use super::{DamageFound, RecoveryError};
-use crate::collect::collect;
 use crate::log_storage::directory::Origin;
 use crate::log_storage::{Identity, Kept, Remains, TOMBSTONE};
 use crate::transport::DirectoryId;
@@ -171,7 +170,7 @@ impl<'a> Plan<'a> {
                 group: *id,
                 last_log_index: last.index,
                 last_log_term: last.term,
-                voters: collect(group.before.voter_sets().flatten().copied()),
+                voters: group.before.voter_sets().flatten().copied().collect(),
                 learners: group.before.learners.clone(),
                 addresses: group.before.addresses.clone(),
                 lost: group.lost,
@@ -228,9 +227,9 @@ impl<'a> GroupPlan<'a> {
     pub(super) fn configuration(&self, node: NodeId, directory: DirectoryId) -> Configuration {
         let address = self.before.addresses.get(&node);
         Configuration {
-            voters: collect([node]),
-            addresses: collect(address.map(|address| (node, address.clone()))),
-            directories: collect([(node, directory)]),
+            voters: [node].into(),
+            addresses: address.map(|address| (node, address.clone())).into_iter().collect(),
+            directories: [(node, directory)].into(),
             ..Configuration::default().with_lease_reads(self.before.lease_reads)
         }
     }

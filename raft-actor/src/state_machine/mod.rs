@@ -50,7 +50,7 @@ pub use view::View;
 ///
 /// Commands, responses, queries and answers travel between nodes as MessagePack with named fields, so a field with
 /// `#[serde(default)]` can be added later. Every value that serde can read back is restored exactly, including
-/// `Some(None)` and `Some(())`; see `docs/guide/STATE_MACHINES.md`. A command that cannot be read back, or is nested deeper
+/// `Some(None)` and `Some(())`; see `docs/reference/STATE_MACHINE_DETAILS.md`. A command that cannot be read back, or is nested deeper
 /// than 4 096 levels, is refused with [`BadRequest`](crate::WriteError::BadRequest) before it reaches the log. Every
 /// member applies a command as it was decoded from the log, even the node that encoded it.
 ///

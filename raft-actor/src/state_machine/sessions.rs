@@ -15,7 +15,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::command::{Once, Stamp};
-use crate::collect::collect;
 use crate::encoding::{counted, decode_record};
 
 mod evicted;
@@ -343,7 +342,7 @@ impl Sessions {
     pub(crate) fn replace(&mut self, by: Self) {
         let before = std::mem::replace(self, by);
         if let Some(unstored) = &before.changed {
-            self.changed = Some(collect(before.keys().chain(self.keys()).chain(unstored.iter().cloned())));
+            self.changed = Some(before.keys().chain(self.keys()).chain(unstored.iter().cloned()).collect());
         }
     }
 
@@ -391,7 +390,7 @@ impl Sessions {
     }
 
     fn of_clients(time_ms: u64, clients: BTreeMap<String, Arc<Client>>, evicted: BTreeMap<u64, u64>) -> Self {
-        let ends = collect(clients.iter().map(|(name, client)| (client.ends_ms, name.clone())));
+        let ends = clients.iter().map(|(name, client)| (client.ends_ms, name.clone())).collect();
         let bytes = clients.values().map(|client| client.size()).sum();
         Self { time_ms, version: 0, clients, ends, bytes, evicted: Arc::new(evicted.into()), changed: None }
     }

@@ -12,7 +12,7 @@ use crate::encoding;
 ///
 /// Every type that is `Clone + Serialize + DeserializeOwned + Send` implements this trait automatically. Freezing
 /// clones the state, and saving writes it as MessagePack with named fields. Every value that serde can read back is
-/// restored exactly; see `docs/guide/STATE_MACHINES.md`.
+/// restored exactly; see `docs/reference/STATE_MACHINE_DETAILS.md`.
 ///
 /// # What it costs
 /// No command is applied and no query is answered while `freeze` runs. With the automatic implementation, that is the

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::{Node, timeout_of};
 use crate::backup::{Backup, TakeBackupError};
-use crate::tasks::{blocking, spawn};
+use crate::tasks::blocking;
 use crate::{NodeId, ReadError, TakeSnapshotError};
 
 /// Default timeout until the first byte. A large state takes long to save.
@@ -48,7 +48,7 @@ pub(super) async fn head() -> HttpResponse {
 /// because the response is shorter than its header says.
 fn pieces(backup: Backup, patience: Duration) -> impl Stream<Item = io::Result<Bytes>> {
     let (sender, receiver) = mpsc::channel(1);
-    spawn(async move {
+    actix_rt::spawn(async move {
         let mut rest = Some(backup);
         while let Some(mut backup) = rest.take() {
             let read = blocking(move || (next_piece(&mut backup), backup));

@@ -75,7 +75,7 @@ fn the_framework_does_not_depend_on_its_transports() {
 }
 
 /// The modules of the framework, from the bottom to the top.
-const MODULE_ORDER: &str = "collect tasks latency clock registry observer busy_poll encoding scheduler events envelope \
+const MODULE_ORDER: &str = "tasks latency clock registry observer busy_poll encoding scheduler events envelope \
     transport log_storage machine_errors callers state_machine recovery backup handle replication node host remote \
     local_cluster web";
 

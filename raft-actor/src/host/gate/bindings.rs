@@ -20,7 +20,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use litemap::LiteMap;
 use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 
-use crate::collect::collect;
 use crate::log_storage::Identity;
 use crate::log_storage::directory::Origin;
 
@@ -89,6 +88,6 @@ impl Bindings<'_> {
     pub(super) fn to_keep(&self, node: NodeId) -> Vec<GroupId> {
         let is_recorded = |members: &Members| members.is_committed && members.directories.contains_key(&node);
         let unrecorded = self.groups.iter().filter(|(_, members)| members.all.contains(&node) && !is_recorded(members));
-        collect(unrecorded.map(|(group, _)| *group))
+        unrecorded.map(|(group, _)| *group).collect()
     }
 }

@@ -12,7 +12,6 @@ use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 
 use super::founding::{self, Evidence, History, UNKNOWN};
 use super::{Gate, Orders, PEERS_MAX, State};
-use crate::collect::collect;
 use crate::node::Suffrage;
 use crate::transport::{Credentials, Founding, Hello};
 
@@ -87,9 +86,9 @@ impl State {
     /// Returns the orders after this host has entered a founding: it parts from the hosts of all others.
     fn entered(&mut self) -> Orders {
         let strangers = self.admitted.iter().filter(|(node, peer)| !self.may_share_founding(**node, &peer.history));
-        let strangers: BTreeSet<NodeId> = collect(strangers.map(|(node, _)| *node));
+        let strangers: BTreeSet<NodeId> = strangers.map(|(node, _)| *node).collect();
         self.admitted.retain(|node, _| !strangers.contains(node));
-        let disconnect = collect(strangers.iter().map(|node| (*node, None)));
+        let disconnect = strangers.iter().map(|node| (*node, None)).collect();
         self.entry.strangers.extend(strangers);
         Orders { tell_groups: true, disconnect, stop_for: None }
     }
@@ -177,12 +176,12 @@ impl Gate {
             return Orders::default();
         }
         let (own, others) = (self.hello.directory, state.entry.confirmed_by.clone());
-        let histories: Vec<History> = collect(others.keys().map(|founder| state.admitted[founder].history.clone()));
+        let histories: Vec<History> = others.keys().map(|founder| state.admitted[founder].history.clone()).collect();
         let begin = |state: &mut State| {
             match founding::begun_among(own, &histories) {
                 Some(begun) => state.take_over(begun),
                 None if state.is_pending() => {
-                    state.origin.founding = Founding::Directories(collect(others.values().copied().chain([own])));
+                    state.origin.founding = Founding::Directories(others.values().copied().chain([own]).collect());
                 }
                 None => {}
             }
@@ -206,7 +205,7 @@ impl Gate {
             admitted.is_some() && admitted == state.entry.confirmed_by.get(founder).copied()
         };
         let others = self.founders.iter().filter(|founder| **founder != self.hello.node && !state.identity.confirmed);
-        collect(others.filter(|founder| !has_met(founder)).map(|founder| founder.get()))
+        others.filter(|founder| !has_met(founder)).map(|founder| founder.get()).collect()
     }
 
     /// Returns the founders that this host still waits for.

@@ -31,7 +31,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor_core::{DirectoryId, LogIndex, NodeId};
 
-use crate::collect::collect;
 use crate::recovery::identity::is_founding;
 use crate::transport::{Ancestry, Credentials, Founding, Hello, Incarnation};
 
@@ -104,7 +103,7 @@ impl History {
 
     /// Returns all directories that the host knows to belong to its cluster.
     fn directories(&self) -> BTreeSet<DirectoryId> {
-        let mut known: BTreeSet<_> = collect(self.peers().map(|(_, directory)| *directory).chain([self.directory]));
+        let mut known: BTreeSet<_> = self.peers().map(|(_, directory)| *directory).chain([self.directory]).collect();
         if let Founding::Directories(founders) = self.founding() {
             known.extend(founders);
         }

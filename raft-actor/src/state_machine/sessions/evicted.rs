@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::CLIENTS_MAX;
-use crate::collect::collect;
 
 /// Number of evicted clients after which no new client may open a session. They occupy 25 MB then.
 const EVICTED_MAX: usize = 1 << 19;
@@ -22,7 +21,7 @@ pub(super) struct Evicted {
 
 impl From<BTreeMap<u64, u64>> for Evicted {
     fn from(ends: BTreeMap<u64, u64>) -> Self {
-        Self { order: collect(ends.iter().map(|(hash, ends_ms)| (*ends_ms, *hash))), ends }
+        Self { order: ends.iter().map(|(hash, ends_ms)| (*ends_ms, *hash)).collect(), ends }
     }
 }
 
