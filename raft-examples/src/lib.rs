@@ -13,9 +13,18 @@ pub mod bench;
 pub mod ctl;
 pub mod kv;
 pub mod output;
+#[doc(hidden)]
 pub mod rebuild;
 
 /// Compiles and runs the programs of the README as doc-tests.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
 pub struct Readme;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/START.md")]
+struct PageOnStarting;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/CLIENTS.md")]
+struct PageOnClients;

@@ -1,7 +1,4 @@
-//! Builds a program of this package again, with cargo features that it was built without.
-//!
-//! Packages that only some users need would make the first build longer. So they belong to features, and a program that
-//! needs one builds itself with it, if it runs from a checkout.
+//! Builds `raft-bench` again, with the cargo features and the optimisations that measuring needs.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -22,6 +19,7 @@ pub struct Rebuild<'a> {
 
 impl Rebuild<'_> {
     /// Builds a program with TLS, and runs it in place of this process.
+    #[deprecated(note = "TLS is a default feature")]
     pub fn with_tls(program: &str) -> ExitCode {
         Rebuild { programs: &[program], features: "tls", profile: None, purpose: "TLS" }.run()
     }

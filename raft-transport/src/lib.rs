@@ -30,8 +30,3 @@ pub use raft_actor::transport::{LocalNetwork, LocalTransport};
 #[cfg(feature = "sim")]
 pub use raft_simulator as sim;
 pub use tcp::{Count, Tcp, TcpCounters, TcpOptions};
-
-/// Compiles the program in `docs/guide/CLIENTS.md` as a doc-test.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/CLIENTS.md")]
-pub struct PageOnClients;

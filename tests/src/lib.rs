@@ -6,6 +6,7 @@ mod chart;
 pub mod counter;
 pub mod elections;
 pub mod kv;
+pub mod length;
 pub mod log_order;
 pub mod mutants;
 pub mod proxy;

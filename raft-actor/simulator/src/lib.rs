@@ -85,3 +85,7 @@ pub use world::Sim;
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/guide/SIMULATION.md")]
 struct PageForUsers;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/reference/SIMULATOR.md")]
+struct PageOnSimulator;

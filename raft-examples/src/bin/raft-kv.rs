@@ -21,7 +21,8 @@ async fn main() -> ExitCode {
     if let Command::Node(options) = &start.command
         && (matches!(options.tls.files(), Ok(Some(_))) || matches!(options.https.files(&options.tls), Ok(Some(_))))
     {
-        return raft_examples::rebuild::Rebuild::with_tls("raft-kv");
+        let _ = writeln!(stderr(), "raft-kv: this program was built without TLS; install it with --features tls");
+        return ExitCode::FAILURE;
     }
     if start.is_check() {
         // Ignore a failure to write: the reader has exited, as in `raft-kv --check | head -1`.

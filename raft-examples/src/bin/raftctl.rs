@@ -9,7 +9,8 @@ fn main() -> ExitCode {
     let command_line = CommandLine::parse();
     #[cfg(not(feature = "tls"))]
     if command_line.options.needs_tls() {
-        return raft_examples::rebuild::Rebuild::with_tls("raftctl");
+        let _ = writeln!(stderr(), "raftctl: this program was built without TLS; install it with --features tls");
+        return ExitCode::FAILURE;
     }
     match command_line.run() {
         Ok(()) => ExitCode::SUCCESS,

@@ -97,7 +97,7 @@ fn members_that_all_move_find_each_other_through_a_third() {
         let line = format!("node --id {id} --cluster test --listen {raft} --http {http} --join {seed} --data-dir");
         line.split(' ').map(str::to_owned).chain([dir.path().join(id.to_string()).display().to_string()]).collect()
     };
-    let mut nodes = [0, 1, 2].map(|at| Process::start(args(at, ports.raft(at)), &dir.path().join(format!("{at}.txt"))));
+    let mut nodes = [0, 1, 2].map(|at| start_kv(args(at, ports.raft(at)), &dir.path().join(format!("{at}.txt"))));
     let clients = [0, 1, 2].map(|at| Client::new(&format!("http://{}", ports.http(at))));
     eventually("the nodes meet", || (clients[0].status().ok()?["joining"].as_array()?.len() == 2).then_some(()));
     done(&clients[0], &["init"]);

@@ -4,7 +4,9 @@ use crate::seeds::held;
 
 /// Runs a few seeds with these faults and groups. Each of the situations must come up.
 fn hold_and_meet(faults: &str, groups: &str, situations: &[&str]) {
-    let summary = held(&["--seeds", "0..8", "--virtual-seconds", "30", "--faults", faults, "--groups", groups]);
+    let Some(summary) = held(0..8, &["--virtual-seconds", "30", "--faults", faults, "--groups", groups]) else {
+        return;
+    };
     for situation in situations {
         assert!(summary["situations"][situation].as_u64() >= Some(1), "{situation}: {summary}");
     }

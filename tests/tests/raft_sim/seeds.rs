@@ -1,39 +1,45 @@
 //! Seeds that must pass.
 
+use std::ops::Range;
 use std::process::ExitCode;
 
 use clap::Parser;
+use raft_tests::length::scaled;
 use raft_tests::raft_sim::{self, Options};
 use serde_json::Value;
 
-/// Returns the summary of these runs. All checks must pass.
-pub(crate) fn held(arguments: &[&str]) -> Value {
-    let arguments = ["raft-sim", "--json"].iter().chain(arguments);
+/// Runs the seeds, or a part of them in a short test run. All checks must pass. Returns the summary if all seeds ran,
+/// because only then is every fault and situation expected to come up.
+pub(crate) fn held(seeds: Range<u64>, arguments: &[&str]) -> Option<Value> {
+    let end = seeds.start + scaled(seeds.end - seeds.start);
+    let range = format!("{}..{end}", seeds.start);
+    let arguments = [&["raft-sim", "--json", "--seeds", &range], arguments].concat();
     let options = Options::try_parse_from(arguments).unwrap_or_else(|error| panic!("{error}"));
     let mut out = Vec::new();
     let code = raft_sim::main(&options, &mut out).expect("there is room");
     let text = String::from_utf8(out).expect("it prints text");
     assert_eq!(code, ExitCode::SUCCESS, "{text}");
-    serde_json::from_str(text.lines().last().expect("a summary")).expect("an object")
+    let summary: Value = serde_json::from_str(text.lines().last().expect("a summary")).expect("an object");
+    assert_eq!(summary["seeds"], end - seeds.start);
+    assert_eq!(summary["histories"]["undecided"], 0, "of {}", summary["histories"]);
+    (end >= seeds.end).then_some(summary)
 }
 
 #[test]
 fn two_hundred_seeds_hold() {
-    let summary = held(&["--seeds", "0..200", "--virtual-seconds", "20"]);
-    assert_eq!(summary["seeds"], 200);
+    let Some(summary) = held(0..200, &["--virtual-seconds", "20"]) else { return };
     // A fault that did not occur proves nothing.
     for (kind, count) in summary["faults"].as_object().expect("an object") {
         assert!(count.as_u64() >= Some(5), "{kind} happened {count} times");
     }
     // An idle cluster would pass all checks as well, so require a minimum number of writes.
     assert!(summary["acked_writes_per_virtual_second"].as_f64() >= Some(20.0), "{summary}");
-    assert_eq!(summary["histories"]["undecided"], 0, "of {}", summary["histories"]);
 }
 
 #[test]
 fn seeds_of_machines_on_disk_hold() {
     // Disks are rarely wiped, but these seeds include such a case.
-    let summary = held(&["--seeds", "50..90", "--virtual-seconds", "20", "--on-disk"]);
+    let Some(summary) = held(50..90, &["--virtual-seconds", "20", "--on-disk"]) else { return };
     for kind in ["crash", "power_loss", "sync_failure", "disk_full", "bit_flip", "wiped_disk"] {
         assert!(summary["faults"][kind].as_u64() >= Some(1), "{kind}: {summary}");
     }
@@ -45,18 +51,17 @@ fn seeds_of_machines_on_disk_hold() {
 
 #[test]
 fn seeds_of_several_groups_hold() {
-    let summary = held(&["--seeds", "0..30", "--virtual-seconds", "20", "--groups", "3", "--clients", "3"]);
+    let Some(summary) = held(0..30, &["--virtual-seconds", "20", "--groups", "3", "--clients", "3"]) else { return };
     let groups = &summary["groups"];
-    assert_eq!(groups["runs_with_several"], 30);
+    assert_eq!(groups["runs_with_several"], summary["seeds"]);
     for count in ["begun", "destroyed", "stops"] {
         assert!(groups[count].as_u64() >= Some(5), "{count}: {groups}");
     }
-    assert_eq!(summary["histories"]["undecided"], 0, "of {}", summary["histories"]);
 }
 
 #[test]
 fn seeds_in_which_work_takes_no_time_hold() {
-    let summary = held(&["--seeds", "0..30", "--virtual-seconds", "20", "--no-time", "true"]);
+    let Some(summary) = held(0..30, &["--virtual-seconds", "20", "--no-time", "true"]) else { return };
     for kind in ["crash", "power_loss", "sync_failure", "disk_full"] {
         assert!(summary["faults"][kind].as_u64() >= Some(1), "{kind}: {summary}");
     }
@@ -67,13 +72,13 @@ fn seeds_in_which_work_takes_no_time_hold() {
 /// A check in the simulator ensures that no voter is replaced while it answers.
 #[test]
 fn seeds_in_which_leaders_replace_voters_that_are_gone_hold() {
-    let summary = held(&["--seeds", "0..30", "--virtual-seconds", "40", "--replace"]);
+    let Some(summary) = held(0..30, &["--virtual-seconds", "40", "--replace"]) else { return };
     assert!(summary["faults"]["membership_change"].as_u64() >= Some(10), "{summary}");
 }
 
 #[test]
 fn clusters_that_lose_more_than_they_can_bear_come_to_a_standstill_and_say_nothing_wrong() {
-    let summary = held(&["--seeds", "0..30", "--virtual-seconds", "20", "--faults", "all,lost"]);
+    let Some(summary) = held(0..30, &["--virtual-seconds", "20", "--faults", "all,lost"]) else { return };
     assert!(summary["unbearable_losses"].as_u64() >= Some(20), "{summary}");
     assert!(summary["standstills"].as_u64() >= Some(5), "{summary}");
 }
@@ -81,13 +86,15 @@ fn clusters_that_lose_more_than_they_can_bear_come_to_a_standstill_and_say_nothi
 #[test]
 fn clusters_that_are_recovered_from_one_server_go_on_with_what_it_had() {
     // When this test was written, the state machine of seed 52104 had applied more than its damaged log had left.
-    let summary =
-        held(&["--seeds", "52100..52120", "--virtual-seconds", "20", "--faults", "all,recovery", "--on-disk"]);
+    let Some(summary) = held(52100..52120, &["--virtual-seconds", "20", "--faults", "all,recovery", "--on-disk"])
+    else {
+        return;
+    };
     assert!(summary["recoveries"].as_u64() >= Some(15), "{summary}");
 }
 
 #[test]
 fn clusters_on_small_disks_get_their_space_back() {
-    let summary = held(&["--seeds", "0..12", "--virtual-seconds", "20", "--faults", "all,small_disks"]);
+    let Some(summary) = held(0..12, &["--virtual-seconds", "20", "--faults", "all,small_disks"]) else { return };
     assert!(summary["situations"]["full_disk_freed"].as_u64() >= Some(5), "{summary}");
 }

@@ -34,7 +34,9 @@ impl Browser {
     pub(crate) fn get() -> Option<MutexGuard<'static, Self>> {
         let Some(browser) = &*BROWSER else {
             assert!(env::var_os("CI").is_none(), "CI needs Chromium: apt-get install chromium");
-            println!("skipped: there is no Chromium on the PATH");
+            // Do not use `eprintln!`, because the test runner hides its output when a test passes.
+            let test = std::thread::current().name().unwrap_or("a test").to_owned();
+            let _ = writeln!(std::io::stderr(), "SKIPPED {test}: there is no Chromium on the PATH");
             return None;
         };
         // Ignore a poisoned lock. The test that panicked has only left its page open, so the browser is still usable.

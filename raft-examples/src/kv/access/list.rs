@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use hmac_sha256::Hash;
+use sha2::{Digest, Sha256};
 
 /// The permissions of an HTTP client. Each role includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,7 +81,7 @@ pub struct AccessListError {
 impl AccessList {
     /// Returns the line of the access list that grants `role` to this token. The caller adds the line to the file.
     pub fn line(role: Role, token: &str, name: &str) -> String {
-        let hash: String = Hash::hash(token.as_bytes()).iter().map(|byte| format!("{byte:02x}")).collect();
+        let hash: String = Sha256::digest(token).iter().map(|byte| format!("{byte:02x}")).collect();
         format!("{role:10} sha256:{hash} {name}")
     }
 
@@ -92,10 +92,10 @@ impl AccessList {
 
     /// Returns the holder of this token. The duration of the look-up reveals nothing about the tokens in the list.
     pub fn holder_of_token(&self, token: &str) -> Option<&Holder> {
-        let mut hash = Hash::new();
-        hash.update(token);
+        let hash = Sha256::digest(token);
+        let is_hash = |expected: &[u8]| hash.iter().zip(expected).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0;
         self.entries.iter().fold(None, |found, (proof, holder)| match proof {
-            Proof::Token(expected) if hash.finalize_verify(expected) => Some(holder),
+            Proof::Token(expected) if is_hash(expected) => Some(holder),
             Proof::Token(_) | Proof::Certificate(_) => found,
         })
     }
@@ -155,7 +155,7 @@ fn proof(word: &str) -> Result<Proof, String> {
         }
         (hex.len() == 64 && !hex.contains('+')).then_some(hash)
     });
-    if hash == Some(Hash::hash(b"")) {
+    if hash == Some(Sha256::digest("").into()) {
         return Err("this is the SHA-256 of an empty token: the program that made it got nothing".into());
     }
     hash.map(Proof::Token).ok_or_else(|| {
