@@ -101,7 +101,8 @@ pub enum ForwardKind {
     /// [`LogIndex`](raft_actor_core::LogIndex)), both as `u64` in little-endian.
     ///
     /// If the request is the text `version`, any member answers it: with the version of commands that its state machine
-    /// understands, as `u32` in little-endian.
+    /// understands, as `u32` in little-endian. Any member also answers the text `member`: with nothing, or, if the
+    /// sender was removed, with the byte 1 and the index of the configuration without it, as `u64` in little-endian.
     ReadIndex,
     /// Like `ReadIndex`, under the leader's lease if it holds one.
     LeaseReadIndex,

@@ -147,22 +147,12 @@ fn find_groups(opened: &mut Opened, only_group: Option<GroupId>, gate: &Gate) ->
             *state = GroupState::Destroyed;
             continue;
         }
-        let (log, latest) = (&recovered.log, recovered.log.configuration());
-        gate.follow(&MembersChanged {
-            group: *group,
-            committed: gate.configured(*group),
-            left: BTreeSet::new(),
-            // It is not known yet which configurations are committed. So include the members of all of them.
-            members: log.members_from(LogIndex::ZERO),
-            latest: log.configured_at().index,
-            voters: &latest.voters | &latest.voters_outgoing,
-            learners: latest.learners.clone(),
-            placed: latest.placed_members(),
-            directories: latest.directories.clone(),
-            // The transport gets the addresses later, when it starts.
-            addresses: BTreeMap::new(),
-        });
-        addresses.extend(latest.addresses.clone());
+        // It is not known yet which configurations are committed. So include the members of all of them.
+        let members = recovered.log.members_from(LogIndex::ZERO);
+        let mut change = MembersChanged::new(*group, &recovered.log, gate.configured(*group), members, BTreeSet::new());
+        // The transport gets the addresses later, when it starts.
+        addresses.append(&mut change.addresses);
+        gate.follow(&change);
     }
     Ok(FoundGroups { states, addresses })
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use actix::WeakRecipient;
 use actix::prelude::*;
-use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, Start, Upkeep};
+use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, Start};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostHold, RunningGroup};
@@ -25,7 +25,7 @@ use crate::handle::{
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogClient};
-use crate::node::{ClientSide, Machine, NodeSetup, Peers, RaftNode, StopNode};
+use crate::node::{ClientSide, Machine, NodeSetup, RaftNode, StopNode};
 use crate::replication::{SnapshotLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{Feedback, MachineParts, SharedSessions, StateMachine, StateMachineActor};
@@ -153,8 +153,17 @@ impl HostActor {
         raft.check_presence_before_promotions();
         raft.set_joined(suffrage.has_joined);
         let versions = (loaded.sessions.version(), machine.version);
-        let (front, status) = self.new_front(group, &raft, versions, machine.queue);
-        let (subscriptions, events) = (front.subscriptions.clone(), front.events.clone());
+        let cluster = Arc::clone(&resources.cluster);
+        let status = Status::new(Arc::clone(&cluster), &raft.status(), versions, clock.now());
+        let (publisher, status) = watch::channel(Arc::new(status));
+        let (subscriptions, events) = (Subscriptions::default(), EventFeed::new(resources.node, group));
+        let client_side = ClientSide {
+            queue: Arc::new(machine.queue),
+            status: publisher,
+            subscriptions: subscriptions.clone(),
+            events: events.clone(),
+            cluster,
+        };
         let sessions = SharedSessions::from(loaded.sessions);
         let latencies = GroupLatencies::default();
         let (exists, machine_exists) = watch::channel(());
@@ -173,7 +182,7 @@ impl HostActor {
                 feedback: Feedback { applied, stopped, snapshots: node.clone().recipient() },
                 snapshots,
                 saves_here: resources.is_on_one_thread,
-                clock: clock.clone(),
+                clock,
                 apply_times: Arc::clone(&latencies.apply),
                 exists,
             };
@@ -184,20 +193,21 @@ impl HostActor {
             self.storage.do_send(LogClient { group, persisted, failed, room });
             RaftNode::new(NodeSetup {
                 raft,
-                clock,
                 observer: resources.observer.clone(),
                 context,
                 storage: resources.log.orders.clone(),
                 machine,
-                front,
+                client_side,
                 timer: resources.timer.clone(),
                 scheduler: resources.scheduler.clone(),
                 host: host.clone().recipient(),
                 members: host.clone().recipient(),
-                peers: Peers::new(resources.peers.clone(), gate.configured(group)),
+                addresses: resources.peers.clone(),
+                configured: gate.configured(group),
                 commit_times: Arc::clone(&latencies.commit),
-                upkeep: Upkeep::new(config.upkeep),
-                joining: Box::new(joining),
+                upkeep: config.upkeep,
+                joining: Rc::new(joining),
+                commands_version_max: versions.1,
                 sessions,
                 session_lifetime: config.session_lifetime,
                 snapshot_expansion: config.snapshot_expansion,
@@ -205,34 +215,6 @@ impl HostActor {
             })
         });
         StartedNode { node, status, subscriptions, events, latencies, machine: machine_exists }
-    }
-
-    /// Returns the node's side of the request queue, status and events that it shares with its handles, and the
-    /// receiver of its status. `versions`: the version of commands that the group uses, and the one that this node
-    /// understands.
-    fn new_front(
-        &self,
-        group: GroupId,
-        raft: &Raft,
-        versions: (u32, u32),
-        queue: ClientQueue,
-    ) -> (ClientSide, watch::Receiver<Arc<Status>>) {
-        let cluster = &self.resources.cluster;
-        let status = Status::new(Arc::clone(cluster), &raft.status(), versions, self.resources.clock.now());
-        let (status, status_seen) = watch::channel(Arc::new(status));
-        let front = ClientSide {
-            queue: Arc::new(queue),
-            status,
-            subscriptions: Subscriptions::default(),
-            events: EventFeed::new(self.resources.node, group),
-            cluster: Arc::clone(cluster),
-            cannot_apply: None,
-            was_removed: false,
-            commands_version: versions.0,
-            commands_version_max: versions.1,
-            status_of: None,
-        };
-        (front, status_seen)
     }
 
     /// Returns the context that the replication streams to the group's other members need.

@@ -4,13 +4,16 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use actix::prelude::*;
-use raft_actor_core::{Entries, LogIndex};
+use raft_actor_core::{Entries, Input, LogIndex, Time};
 
-use super::RaftNode;
-use crate::callers::{Failure, Waiting};
-use crate::handle::StopReason;
+use super::parts::Part;
+use super::requests::{forwarding, reads};
+use super::{NodeSetup, RaftNode, status};
+use crate::callers::CANNOT_APPLY_ADVICE;
+use crate::events::EventKind;
+use crate::handle::{CannotApply, StopReason};
 use crate::log_storage::LogError;
-use crate::state_machine::{Apply, Query};
+use crate::state_machine::{Applied, Apply, StateMachineStopped};
 use crate::tasks::blocking;
 
 /// Maximum size of the entries in one message to the state machine.
@@ -34,8 +37,8 @@ pub(super) struct ApplyFeed {
     reading: bool,
     /// Whether a snapshot is being installed.
     held: bool,
-    /// Whether the state machine has stopped applying, because this build does not understand a committed command.
-    halted: bool,
+    /// The committed command that this build does not understand. The state machine has stopped applying there.
+    halted: Option<CannotApply>,
 }
 
 /// The next entries to give to the state machine.
@@ -47,7 +50,7 @@ struct NextBatch {
 
 impl ApplyFeed {
     /// Starts feeding the state machine after `applied`, the last entry that it has applied.
-    pub(super) fn new(applied: LogIndex) -> Self {
+    fn new(applied: LogIndex) -> Self {
         Self {
             target: applied,
             sent: applied,
@@ -55,13 +58,13 @@ impl ApplyFeed {
             inflight_bytes: 0,
             reading: false,
             held: false,
-            halted: false,
+            halted: None,
         }
     }
 
     /// Returns whether the entries that end with `last` are the only ones that the state machine still has to apply.
     fn is_final_batch(&self, last: LogIndex) -> bool {
-        self.inflight.is_empty() && !self.halted && last == self.target
+        self.inflight.is_empty() && !self.is_halted() && last == self.target
     }
 
     /// Returns the index of the last entry that the state machine has been given.
@@ -102,30 +105,34 @@ impl ApplyFeed {
 
     /// The state machine has loaded a snapshot that covers the log through `through`. It continues from there, even if
     /// it had stopped applying.
-    pub(super) fn installed(&mut self, through: LogIndex) {
+    fn installed(&mut self, through: LogIndex) {
         self.held = false;
-        self.halted = false;
+        self.halted = None;
         self.sent = self.sent.max(through);
         self.target = self.target.max(through);
     }
 
     /// Records that the state machine has stopped applying. It still gets entries, so that it can fail their callers.
     /// These do not count towards the limit on unapplied bytes, because it does not apply them.
-    fn halt(&mut self) {
-        self.halted = true;
+    fn halt(&mut self, at: CannotApply) {
+        self.halted = Some(at);
         self.inflight.clear();
         self.inflight_bytes = 0;
     }
 
     pub(super) fn is_halted(&self) -> bool {
-        self.halted
+        self.halted.is_some()
+    }
+
+    pub(super) fn cannot_apply(&self) -> Option<&CannotApply> {
+        self.halted.as_ref()
     }
 
     /// The state machine has been given these entries.
     fn record_sent(&mut self, entries: &Entries) {
         if let Some(last) = entries.last_position() {
             self.sent = last.index;
-            if self.halted {
+            if self.is_halted() {
                 return;
             }
             let bytes = entries.size_bytes();
@@ -135,7 +142,7 @@ impl ApplyFeed {
     }
 
     /// The state machine has applied all entries through `through`.
-    pub(super) fn applied(&mut self, through: LogIndex) {
+    fn applied(&mut self, through: LogIndex) {
         while let Some((last, bytes)) = self.inflight.front().copied()
             && last <= through
         {
@@ -145,112 +152,129 @@ impl ApplyFeed {
     }
 }
 
-impl RaftNode {
-    /// Gives the state machine the entries that it may apply, up to the limit for entries that it has not applied yet.
-    pub(super) fn feed_machine(&mut self, ctx: &mut Context<Self>) {
-        while let Some(next) = self.feed.next() {
-            let cached = self.cache.borrow().read(next.from, next.through, APPLY_BATCH_BYTES_MAX);
-            match cached {
-                Some(entries) => self.send_to_machine(entries),
-                None if self.context.reader_is_fast => {
-                    let read = self.context.reader.read(self.group, next.from, next.through, APPLY_BATCH_BYTES_MAX);
-                    if !self.read_to_apply(next, read, ctx) {
-                        return;
-                    }
+impl Part for ApplyFeed {
+    fn from_setup(setup: &NodeSetup) -> Self {
+        Self::new(setup.raft.status().applied)
+    }
+
+    fn on_applied(&mut self, applied: &Applied, _: Time) {
+        self.applied(applied.through);
+    }
+
+    fn on_snapshot_installed(&mut self, applied: &Applied, _: Time) {
+        self.installed(applied.through);
+    }
+}
+
+/// Gives the state machine the entries that it may apply, up to the limit for entries that it has not applied yet.
+pub(super) fn feed_machine(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
+    while let Some(next) = node.parts.feed.next() {
+        let cached = node.context.cache.borrow().read(next.from, next.through, APPLY_BATCH_BYTES_MAX);
+        match cached {
+            Some(entries) => send_to_machine(node, entries),
+            None if node.context.reader_is_fast => {
+                let read = node.context.reader.read(node.group, next.from, next.through, APPLY_BATCH_BYTES_MAX);
+                if !entries_read(node, next, read, ctx) {
+                    return;
                 }
-                None => self.read_to_apply_from_disk(next, ctx),
             }
-        }
-        self.serve_reads();
-    }
-
-    fn read_to_apply_from_disk(&mut self, next: NextBatch, ctx: &mut Context<Self>) {
-        self.feed.reading();
-        let reader = Arc::clone(&self.context.reader);
-        let group = self.group;
-        let read = blocking(move || reader.read(group, next.from, next.through, APPLY_BATCH_BYTES_MAX));
-        let done = read.into_actor(self).map(move |result, node, ctx| {
-            node.feed.read_done();
-            if !node.feed.expects(next) {
-                // Meanwhile, a snapshot has replaced the entries that were read.
-                node.feed_machine(ctx);
-                return node.run_timers(ctx);
-            }
-            let read = result.unwrap_or(Err(LogError::Stopped));
-            if node.read_to_apply(next, read, ctx) {
-                node.feed_machine(ctx);
-            }
-            node.run_timers(ctx);
-        });
-        ctx.spawn(done);
-    }
-
-    /// Gives entries that were read to the state machine. Returns whether to continue with the next ones.
-    fn read_to_apply(&mut self, next: NextBatch, read: Result<Entries, LogError>, ctx: &mut Context<Self>) -> bool {
-        match read {
-            Ok(entries) if entries.first_index() == Some(next.from) => {
-                self.send_to_machine(entries);
-                true
-            }
-            // The log has lost this entry: it is committed, and it was durable on this member.
-            Ok(_) => {
-                let violation = format!("the log does not hold committed entry {}", next.from);
-                self.stop(StopReason::Broken { violation: violation.into() }, ctx);
-                false
-            }
-            Err(error) => {
-                self.stop(StopReason::Log(Arc::new(error)), ctx);
-                false
-            }
+            None => read_from_disk(node, next, ctx),
         }
     }
+    reads::serve_confirmed(node);
+}
 
-    fn send_to_machine(&mut self, entries: Entries) {
-        // A state machine on this thread applies the latest entries in a direct call. It gets a backlog as messages, so
-        // that other actors on the thread get their turns between two batches.
-        let is_final_batch = entries.last_position().is_some_and(|last| self.feed.is_final_batch(last.index));
-        self.feed.record_sent(&entries);
-        self.log_time.applies(&entries);
-        let apply = Apply { answers: self.requests.apply(&entries), entries };
-        match &self.machine.here {
-            Some(machine) if is_final_batch => {
-                self.completions.applied = machine.apply_now(apply).or(self.completions.applied)
+fn read_from_disk(node: &mut RaftNode, next: NextBatch, ctx: &mut Context<RaftNode>) {
+    node.parts.feed.reading();
+    let reader = Arc::clone(&node.context.reader);
+    let group = node.group;
+    let read = blocking(move || reader.read(group, next.from, next.through, APPLY_BATCH_BYTES_MAX));
+    let done = read.into_actor(node).map(move |result, node, ctx| {
+        node.parts.feed.read_done();
+        // Drop the entries if a snapshot has replaced them meanwhile.
+        if !node.parts.feed.expects(next) || entries_read(node, next, result.unwrap_or(Err(LogError::Stopped)), ctx) {
+            feed_machine(node, ctx);
+        }
+        node.run_timers(ctx);
+    });
+    ctx.spawn(done);
+}
+
+/// Gives entries that were read to the state machine. Returns whether to continue with the next ones.
+fn entries_read(
+    node: &mut RaftNode,
+    next: NextBatch,
+    read: Result<Entries, LogError>,
+    ctx: &mut Context<RaftNode>,
+) -> bool {
+    match read {
+        Ok(entries) if entries.first_index() == Some(next.from) => {
+            send_to_machine(node, entries);
+            true
+        }
+        // The log has lost this entry: it is committed, and it was durable on this member.
+        Ok(_) => {
+            let violation = format!("the log does not hold committed entry {}", next.from);
+            node.stop(StopReason::Broken { violation: violation.into() }, ctx);
+            false
+        }
+        Err(error) => {
+            node.stop(StopReason::Log(Arc::new(error)), ctx);
+            false
+        }
+    }
+}
+
+fn send_to_machine(node: &mut RaftNode, entries: Entries) {
+    // A state machine on this thread applies the latest entries in a direct call. It gets a backlog as messages, so
+    // that other actors on the thread get their turns between two batches.
+    let is_final_batch = entries.last_position().is_some_and(|last| node.parts.feed.is_final_batch(last.index));
+    node.parts.feed.record_sent(&entries);
+    node.parts.log_time.applies(&entries);
+    let apply = Apply { answers: node.parts.pending.apply(&entries), entries };
+    match &node.machine.here {
+        Some(machine) if is_final_batch => {
+            node.completions.applied = machine.apply_now(apply).or(node.completions.applied)
+        }
+        Some(_) | None => node.machine.apply.do_send(apply),
+    }
+    if node.parts.feed.is_halted() {
+        // The state machine has stopped applying. Its actor fails the callers of these entries, but does not report
+        // that to the node. So the node can forget the callers now.
+        node.parts.pending.applied(node.parts.feed.sent());
+    }
+}
+
+/// This build does not understand a committed entry. The node continues as a follower, because its log and its vote
+/// are still useful.
+fn halt(node: &mut RaftNode, index: LogIndex, reason: Arc<str>, ctx: &mut Context<RaftNode>) {
+    tracing::error!(node = %node.context.node, group = %node.group, %index, %reason,
+        "this node cannot decode entry {index} and applies nothing any more. It leaves leading to the others. \
+         {CANNOT_APPLY_ADVICE}");
+    let kind = EventKind::CannotApply { index, reason: reason.to_string() };
+    node.client_side.events.tell(node.raft.term(), node.clock.now(), vec![kind]);
+    node.parts.feed.halt(CannotApply::new(index, reason));
+    node.parts.pending.applied(node.parts.feed.sent());
+    feed_machine(node, ctx);
+    node.raft.cannot_apply();
+    node.step(Input::Stirred, ctx);
+    // If no other member can lead, requests that wait for a leader must fail.
+    forwarding::retry_soon(node);
+    status::publish(node);
+}
+
+impl Handler<StateMachineStopped> for RaftNode {
+    type Result = ();
+
+    fn handle(&mut self, stopped: StateMachineStopped, ctx: &mut Context<Self>) {
+        match stopped {
+            StateMachineStopped::Failed(reason) => self.stop(reason, ctx),
+            // The state machine has stopped, but this member's log and its vote are still useful.
+            StateMachineStopped::Poisoned { index, error } => {
+                halt(self, index, error, ctx);
+                self.run_timers(ctx);
             }
-            Some(_) | None => self.machine.apply.do_send(apply),
         }
-        if self.feed.is_halted() {
-            // The state machine has stopped applying. Its actor fails the callers of these entries, but does not report
-            // that to the node. So the node can forget the callers now.
-            self.requests.applied(self.feed.sent());
-        }
-    }
-
-    /// The state machine has stopped applying. It still gets the entries, so that it can fail their callers.
-    pub(super) fn machine_halted(&mut self, ctx: &mut Context<Self>) {
-        self.feed.halt();
-        self.requests.applied(self.feed.sent());
-        self.feed_machine(ctx);
-    }
-
-    /// Sends reads to the state machine once it has been given all entries that the reads must see. It handles its
-    /// messages in order, so it applies those entries first.
-    pub(super) fn serve_reads(&mut self) {
-        let sent: LogIndex = self.feed.sent();
-        let readable = self.requests.take_readable(sent);
-        if !readable.is_empty() {
-            self.query(readable);
-        }
-    }
-
-    /// Fails the reads that need entries which this node will not get, because it was removed.
-    pub(super) fn fail_unreadable(&mut self) {
-        let last = self.raft.log().last().index;
-        self.requests.take_unreadable(last).into_iter().for_each(|waiting| waiting.fail(Failure::NotMember));
-    }
-
-    pub(super) fn query(&mut self, reads: Vec<Waiting>) {
-        let answers = reads.into_iter().map(|waiting| self.requests.query(waiting)).collect();
-        self.machine.query.do_send(Query { answers });
     }
 }
 
@@ -290,7 +314,7 @@ mod tests {
         assert!(!feed.is_final_batch(LogIndex::new(2)), "it would overtake the first");
         feed.applied(LogIndex::new(1));
         assert!(feed.is_final_batch(LogIndex::new(2)));
-        feed.halt();
+        feed.halt(CannotApply::new(LogIndex::new(1), "unknown".into()));
         assert!(!feed.is_final_batch(LogIndex::new(2)));
     }
 
@@ -301,7 +325,7 @@ mod tests {
         while let Some(next) = feed.next() {
             feed.record_sent(&entries(next.from.get(), 1 << 20));
         }
-        feed.halt();
+        feed.halt(CannotApply::new(LogIndex::new(1), "unknown".into()));
         while let Some(next) = feed.next() {
             feed.record_sent(&entries(next.from.get(), 1 << 20));
         }

@@ -1,20 +1,25 @@
-//! Handles what the host reports about its connections to the hosts of other members.
+//! Handles what the host reports about the hosts of other members, and about its own right to vote.
 
 use actix::prelude::*;
-use raft_actor_core::Input;
+use raft_actor_core::{Input, NodeId};
 
-use super::{HostSilent, PeerHungUp, PeerMet, PeerMoved, RaftNode};
+use super::parts::Part;
+use super::requests::forwarding;
+use super::{HostSilent, PeerHungUp, PeerMet, PeerMoved, RaftNode, Suffrage};
 use crate::replication::PeerUnreachable;
+
+fn peer_lost(node: &mut RaftNode, peer: NodeId, input: Input, ctx: &mut Context<RaftNode>) {
+    node.parts.on_peer_lost(peer);
+    node.step(input, ctx);
+    forwarding::peer_unreachable(node, peer);
+    node.run_timers(ctx);
+}
 
 impl Handler<PeerUnreachable> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, PeerUnreachable(peer): PeerUnreachable, ctx: &mut Context<Self>) {
-        self.versions.forget(peer);
-        self.upkeep.lost(peer);
-        self.step(Input::Unreachable(peer), ctx);
-        self.peer_unreachable(peer);
-        self.run_timers(ctx);
+        peer_lost(self, peer, Input::Unreachable(peer), ctx);
     }
 }
 
@@ -22,11 +27,7 @@ impl Handler<PeerHungUp> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, PeerHungUp(peer): PeerHungUp, ctx: &mut Context<Self>) {
-        self.versions.forget(peer);
-        self.upkeep.lost(peer);
-        self.step(Input::HungUp(peer), ctx);
-        self.peer_unreachable(peer);
-        self.run_timers(ctx);
+        peer_lost(self, peer, Input::HungUp(peer), ctx);
     }
 }
 
@@ -48,8 +49,7 @@ impl Handler<PeerMet> for RaftNode {
 
     fn handle(&mut self, PeerMet { peer, directory, bound }: PeerMet, ctx: &mut Context<Self>) {
         self.raft.bind(peer, bound);
-        self.versions.forget(peer);
-        self.log_time.met(peer);
+        self.parts.on_peer_connected(peer);
         self.step(Input::Met { peer, directory }, ctx);
         self.run_timers(ctx);
     }
@@ -59,7 +59,19 @@ impl Handler<PeerMoved> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, PeerMoved(server): PeerMoved, ctx: &mut Context<Self>) {
-        self.upkeep.moved(server);
+        self.parts.autopilot.peer_moved(server);
+        self.run_timers(ctx);
+    }
+}
+
+impl Handler<Suffrage> for RaftNode {
+    type Result = ();
+
+    fn handle(&mut self, Suffrage { is_granted, has_joined }: Suffrage, ctx: &mut Context<Self>) {
+        self.raft.set_joined(has_joined);
+        if is_granted {
+            self.step(Input::SuffrageGranted, ctx);
+        }
         self.run_timers(ctx);
     }
 }

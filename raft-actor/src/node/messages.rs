@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use actix::prelude::*;
-use raft_actor_core::{GroupId, LogIndex, MovedServer, NodeId};
+use raft_actor_core::{GroupId, Log, LogIndex, MovedServer, NodeId};
 
 use crate::envelope::Envelope;
 use crate::handle::StopReason;
@@ -106,6 +106,31 @@ pub(crate) struct MembersChanged {
     pub(crate) directories: BTreeMap<NodeId, DirectoryId>,
     /// The addresses of the members in the latest configuration.
     pub(crate) addresses: BTreeMap<NodeId, String>,
+}
+
+impl MembersChanged {
+    /// Takes the remaining fields from the latest configuration of `log`.
+    pub(crate) fn new(
+        group: GroupId,
+        log: &Log,
+        committed: LogIndex,
+        members: BTreeSet<NodeId>,
+        left: BTreeSet<NodeId>,
+    ) -> Self {
+        let latest = log.configuration();
+        Self {
+            group,
+            committed,
+            left,
+            members,
+            latest: log.configured_at().index,
+            voters: &latest.voters | &latest.voters_outgoing,
+            learners: latest.learners.clone(),
+            placed: latest.placed_members(),
+            directories: latest.directories.clone(),
+            addresses: latest.addresses.clone(),
+        }
+    }
 }
 
 /// Asks the node to send a message. Other threads use this, because they have no access to the transport.

@@ -4,32 +4,48 @@
 //! This module contains no rules of Raft. The node compares no terms, counts no votes and computes no index. It reads
 //! the clock, calls [`Raft::step`], and carries out the effects in their order. Every input passes through
 //! [`RaftNode::step`], and every effect through [`RaftNode::carry_out`].
+//!
+//! Each feature around the core is a [`Part`], whose state only its own file can touch.
+//!
+//! | module | what it is about |
+//! |---|---|
+//! | `parts` | what a part is, and the list of all parts |
+//! | `requests` | writes and reads: served here, or forwarded to the leader |
+//! | `apply`, `versions` | feed the state machine, and agree on the version of its commands |
+//! | `membership` | changes of the members and of the leader, and the addresses of peers |
+//! | `snapshots` | takes, sends and installs snapshots, and frees disk space with them |
+//! | `time` | the timer, the log time, and leases |
+//! | `status`, `shutdown` | what the node reports, and how it stops in order |
+//! | `setup`, `client_side`, `messages`, `connections` | what it shares with its host and its handles |
+//! | `questions` | what members ask each other outside of Raft |
 
-use std::cell::RefCell;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::WeakAddr;
 use actix::prelude::*;
 use litemap::LiteMap;
-use raft_actor_core::{Effect, Effects, GroupId, Input, LogIndex, NodeId, Raft, ReplicationOrder, Term, Time, Upkeep};
+use raft_actor_core::{
+    Effect, Effects, GroupId, Input, InstallSnapshot, LogIndex, Message as RaftMessage, NodeId, Raft, Time,
+};
 
 use crate::busy_poll;
 use crate::callers::Failure;
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope};
-use crate::handle::{JoiningNode, StopReason};
-use crate::log_storage::{LogCache, LogOrders, Persist, StorageFailed};
+use crate::handle::StopReason;
+use crate::log_storage::{LogOrders, Persist, StorageFailed};
 use crate::observer::Observer;
-use crate::replication::{PeerStream, StreamContext, Unreadable};
+use crate::replication::{PeerStream, SnapshotReceived, StreamContext, Unreadable};
 use crate::scheduler::{Persisted, WakeScheduler};
-use crate::state_machine::{Applied, StateMachineStopped};
+use crate::state_machine::Applied;
 
 mod apply;
 mod client_side;
 mod connections;
 mod membership;
 mod messages;
+mod parts;
+mod questions;
 mod requests;
 mod setup;
 mod shutdown;
@@ -38,30 +54,20 @@ mod status;
 mod time;
 mod versions;
 
-use apply::ApplyFeed;
+use membership::{changes, leadership, peers, removal};
+use parts::{Part, Parts, RoleChange};
+use questions::Question;
+use requests::{RequestIds, forwarding, incoming, proposals, reads};
+use snapshots::transfers;
+use time::{lease, log_time};
+
 pub(crate) use client_side::ClientSide;
-use membership::changes::Changes;
-use membership::leadership::Transfers;
-pub(crate) use membership::peers::Peers;
-use membership::removal::Removal;
-use messages::SendEnvelope;
 pub(crate) use messages::{
     GroupStopped, HostSilent, MembersChanged, PeerHungUp, PeerMet, PeerMoved, Received, RemoteClientRequest, StopNode,
     Suffrage,
 };
-use requests::commit_times::CommitTimes;
-use requests::duplicates::RecentForwards;
-use requests::forwarding::Forwarding;
-use requests::new_sessions::NewSessions;
-use requests::pending::PendingRequests;
 pub(crate) use setup::{Machine, NodeSetup};
-use shutdown::Shutdown;
-use snapshots::Snapshots;
-use snapshots::transfers::SnapshotTransfers;
-use time::log_time::LogTime;
-use time::suspension::Suspension;
 pub(crate) use time::timer::{Alarm, Timer, Wake};
-use versions::Versions;
 
 /// A member of a Raft group.
 pub(crate) struct RaftNode {
@@ -69,52 +75,21 @@ pub(crate) struct RaftNode {
     clock: Clock,
     raft: Raft,
     effects: Effects,
-    observer: Option<Arc<dyn Observer>>,
-    context: StreamContext,
-    cache: Rc<RefCell<LogCache>>,
-    storage: LogOrders,
-    machine: Machine,
     completions: Completions,
-    streams: LiteMap<NodeId, PeerStream>,
-    front: ClientSide,
-    requests: PendingRequests,
-    to_leader: Forwarding,
-    changes: Changes,
-    snapshots: Snapshots,
-    snapshot_transfers: SnapshotTransfers,
-    log_time: LogTime,
-    new_sessions: NewSessions,
-    versions: Versions,
-    removal: Removal,
-    transfers: Transfers,
-    /// When a leader whose disk is nearly full next tries to transfer its leadership.
-    transfer_at: Time,
-    /// Set while the node shuts down.
-    shutdown: Option<Shutdown>,
-    recent_forwards: RecentForwards,
-    peers: Peers,
-    upkeep: Upkeep,
-    /// Returns the nodes that wait to be added to the group.
-    joining: Box<dyn Fn() -> Vec<JoiningNode>>,
-    /// The commands that were passed to the core, until the core appends or refuses them within the same step.
-    proposing: Option<requests::Proposing>,
-    commit_times: CommitTimes,
     /// When the last step of the core began.
     stepped_at: Time,
-    feed: ApplyFeed,
+    ids: RequestIds,
+    observer: Option<Arc<dyn Observer>>,
+    context: StreamContext,
+    storage: LogOrders,
+    machine: Machine,
+    streams: LiteMap<NodeId, PeerStream>,
+    client_side: ClientSide,
+    parts: Parts,
+    /// Set when the actor has started, like `address`.
     alarm: Option<Alarm>,
     timer: Timer,
     scheduler: WakeScheduler,
-    /// Whether a committed configuration has removed this node, in this run.
-    was_removed: bool,
-    suspension: Suspension,
-    /// The consensus core numbers each case in which another member has lost entries. This is the number of the last
-    /// case that this node has reported.
-    losses_reported: u64,
-    /// The term that this node leads and the index of its no-op, until the no-op is applied here.
-    unapplied_noop: Option<(Term, LogIndex)>,
-    status_published_at: Time,
-    status_is_stale: bool,
     host: Recipient<GroupStopped>,
     members: Recipient<MembersChanged>,
     address: Option<WeakAddr<Self>>,
@@ -132,61 +107,41 @@ struct Completions {
 }
 
 impl RaftNode {
-    pub(crate) fn new(parts: NodeSetup) -> Self {
-        let (time_ms, version_in_use) = parts.sessions.time_and_version();
-        let log_time = LogTime::new(parts.session_lifetime, parts.raft.applied(), time_ms, parts.clock.now());
-        let suspension = Suspension::new(parts.clock.suspended());
-        let to_leader = Forwarding::new(parts.raft.settings().election_timeout_min() / 2);
-        let NodeSetup { raft, clock, observer, context, storage, machine, front, timer, scheduler, .. } = parts;
-        let NodeSetup { host, members, peers, upkeep, joining, .. } = parts;
-        let versions = Versions::new(front.commands_version_max, version_in_use);
+    pub(crate) fn new(setup: NodeSetup) -> Self {
         Self {
-            group: context.group,
-            clock,
-            feed: ApplyFeed::new(raft.status().applied),
-            raft,
+            parts: Parts::from_setup(&setup),
+            group: setup.context.group,
+            clock: setup.context.clock.clone(),
+            raft: setup.raft,
             effects: Effects::new(),
-            observer,
-            cache: Rc::clone(&context.cache),
-            context,
-            storage,
-            machine,
             completions: Completions::default(),
-            streams: LiteMap::new(),
-            front,
-            requests: PendingRequests::new(parts.run),
-            to_leader,
-            changes: Changes::default(),
-            snapshots: Snapshots::new(parts.snapshot_expansion),
-            snapshot_transfers: SnapshotTransfers::default(),
-            log_time,
-            new_sessions: NewSessions::new(parts.sessions),
-            versions,
-            removal: Removal::default(),
-            transfers: Transfers::default(),
-            transfer_at: Time::ZERO,
-            shutdown: None,
-            recent_forwards: RecentForwards::default(),
-            peers,
-            upkeep,
-            joining,
-            proposing: None,
-            commit_times: CommitTimes::new(parts.commit_times),
             stepped_at: Time::ZERO,
+            ids: RequestIds::new(setup.run),
+            observer: setup.observer,
+            context: setup.context,
+            storage: setup.storage,
+            machine: setup.machine,
+            streams: LiteMap::new(),
+            client_side: setup.client_side,
             alarm: None,
-            timer,
-            scheduler,
-            was_removed: false,
-            suspension,
-            losses_reported: 0,
-            unapplied_noop: None,
-            status_published_at: Time::ZERO,
-            status_is_stale: true,
-            host,
-            members,
+            timer: setup.timer,
+            scheduler: setup.scheduler,
+            host: setup.host,
+            members: setup.members,
             address: None,
             stopped: None,
         }
+    }
+
+    /// Passes a message from another member to the core.
+    fn receive(&mut self, from: NodeId, message: RaftMessage, ctx: &mut Context<Self>) {
+        let now = self.clock.now();
+        self.parts.log_time.count_quiescence(&self.raft, now);
+        // Send the reading first, so that a candidate has it before the vote.
+        log_time::send_reading(self, from, &message, now);
+        self.step(Input::Received { from, message }, ctx);
+        self.parts.log_time.heard_from(from, &self.raft, now);
+        versions::ask(self, from);
     }
 
     /// Passes one input to the core and carries out the effects.
@@ -198,27 +153,68 @@ impl RaftNode {
         if let Some(observer) = &self.observer {
             observer.before(self.group, &self.raft, &input);
         }
-        let heard = self.front.events.before(&self.raft, &input);
+        let heard = self.client_side.events.before(&self.raft, &input);
         let now = self.clock.now();
         self.stepped_at = now;
-        self.count_quiescence(now);
+        self.parts.log_time.count_quiescence(&self.raft, now);
         self.raft.step(now, input, &mut effects);
-        self.publish_lease();
+        lease::publish(self);
         if let Some(observer) = &self.observer {
             observer.after(self.group, &self.raft, effects.as_slice());
         }
         if let Some(before) = heard {
-            self.front.events.after(before, now, &self.raft, effects.as_slice());
+            self.client_side.events.after(before, now, &self.raft, effects.as_slice());
         }
-        self.warn_of_loss(now);
-        self.follow_members(now);
+        status::warn_of_loss(self, now);
+        peers::follow_members(self, now);
         for effect in effects.drain() {
             self.carry_out(effect, ctx);
         }
         self.effects = effects;
         self.drain_completions(ctx);
-        self.resolve_changes();
-        self.transfer_if_being_removed(ctx);
+        changes::resolve(self);
+        leadership::transfer_if_being_removed(self, ctx);
+    }
+
+    /// Passes one effect to the actor or the part that it is meant for.
+    fn carry_out(&mut self, effect: Effect, ctx: &mut Context<Self>) {
+        match effect {
+            Effect::Persist { seq, hard_state, log } => {
+                if let Some(write) = &log {
+                    self.context.cache.borrow_mut().write(write);
+                }
+                let persisted = self.storage.order(Persist { group: self.group, seq, hard_state, log });
+                self.completions.persisted = persisted.or(self.completions.persisted);
+            }
+            Effect::Send { to, message } => {
+                // Ignore a failure: the core sends lost messages again.
+                self.send(to, Body::Raft(message));
+            }
+            Effect::Replicate(order) => self.streams.entry(order.peer).or_default().carry_out(&self.context, order),
+            Effect::Apply { through } => {
+                self.parts.proposals.committed(through, self.stepped_at);
+                self.parts.feed.allow(through);
+                apply::feed_machine(self, ctx);
+            }
+            Effect::TakeSnapshot => snapshots::take(self),
+            Effect::SendSnapshot(order) => transfers::send(self, order),
+            Effect::InstallSnapshot(meta) => snapshots::install(self, meta.position, ctx),
+            Effect::DropSnapshot { position } => snapshots::drop_received(self, position),
+            Effect::Proposed { id: _, outcome } => proposals::answered(self, outcome),
+            Effect::MembershipChange { id: _, outcome } => changes::answered(self, outcome),
+            Effect::Transfer { id, outcome } => leadership::answered(self, id, outcome),
+            Effect::ReadReady { id, index } => {
+                self.parts.pending.confirm(id, self.raft.term(), index);
+                reads::serve_confirmed(self);
+            }
+            Effect::ReadRefused { id, leader: _ } => reads::refused(self, id),
+            Effect::RoleChanged { role, term, leader, noop } => {
+                let change = RoleChange { role, term, leader, noop, now: self.clock.now() };
+                status::announce_role(self, &change);
+                self.parts.on_role_change(&change);
+            }
+            Effect::Halt { violation } => self.stop(StopReason::Broken { violation: violation.into() }, ctx),
+        }
     }
 
     /// Passes the results of effects that were ready at once to the core, until there are no more.
@@ -240,28 +236,21 @@ impl RaftNode {
 
     fn persisted(&mut self, Persisted { seq }: Persisted, ctx: &mut Context<Self>) {
         self.step(Input::Persisted(seq), ctx);
-        self.cache.borrow_mut().shrink(self.raft.durable());
+        self.context.cache.borrow_mut().shrink(self.raft.durable());
     }
 
     fn applied(&mut self, applied: Applied, ctx: &mut Context<Self>) {
-        self.feed.applied(applied.through);
-        self.log_time.applied(applied.through, applied.time_ms, self.clock.now());
-        self.version_applied(applied.version);
-        self.new_sessions.applied(applied.through);
-        self.requests.applied(applied.through);
+        self.parts.on_applied(&applied, self.clock.now());
         self.step(Input::Applied(applied.through), ctx);
-        self.order_snapshot(ctx);
-        self.announce_leadership(applied.through);
-        self.feed_machine(ctx);
-        self.status_is_stale = true;
+        self.continue_after(applied.through, ctx);
     }
 
-    /// Wakes the group if it is quiescent, because there is a request for it. This member then expects heartbeats from
-    /// the leader again.
-    pub(super) fn wake_group(&mut self, ctx: &mut Context<Self>) {
-        if self.raft.rests() {
-            self.step(Input::Stirred, ctx);
-        }
+    /// Continues the work that has waited for the state machine to reach `applied`, by entries or by a snapshot.
+    fn continue_after(&mut self, applied: LogIndex, ctx: &mut Context<Self>) {
+        snapshots::order_for_callers(self, ctx);
+        proposals::announce_leadership(self, applied);
+        apply::feed_machine(self, ctx);
+        self.parts.status.mark_stale();
     }
 
     /// Handles all deadlines that have passed, and sets the alarm for the next one. To be called at the end of every
@@ -276,82 +265,24 @@ impl RaftNode {
         if now >= self.raft.next_deadline() {
             self.step(Input::Deadline, ctx);
         }
-        self.expire_leader_requests(now);
-        self.requests.expire(now);
-        self.resolve_changes();
-        self.changes.expire(now, self.raft.log().configuration());
-        self.snapshots.expire(now);
-        self.transfers.expire(now);
-        self.peers.disconnect_removed(now, &*self.context.outbound);
-        self.transfer_if_full(now, ctx);
-        self.retry_parked(now, ctx);
-        self.run_autopilot(now, ctx);
-        self.raise_version(ctx);
-        self.record_time(now, ctx);
-        self.ask_whether_removed(now);
-        let shut_down_at = self.continue_shutdown(now, ctx);
-        self.publish_status(now);
-        let next = self
-            .raft
-            .next_deadline()
-            .min(self.to_leader.next_deadline())
-            .min(self.requests.earliest_deadline())
-            .min(self.changes.earliest_deadline())
-            .min(self.snapshots.earliest_deadline())
-            .min(self.transfers.earliest_deadline())
-            .min(shut_down_at)
-            .min(self.next_transfer())
-            .min(self.peers.earliest_deadline())
-            .min(self.upkeep.next_look(&self.raft))
-            .min(self.status_due());
+        Parts::expire(self, now);
+        Parts::poll(self, now, ctx);
         if let Some(alarm) = &self.alarm {
-            alarm.set(next);
+            alarm.set(self.raft.next_deadline().min(self.parts.next_deadline(self)));
         }
     }
 
-    fn carry_out(&mut self, effect: Effect, ctx: &mut Context<Self>) {
-        match effect {
-            Effect::Persist { seq, hard_state, log } => {
-                if let Some(write) = &log {
-                    self.cache.borrow_mut().write(write);
-                }
-                let persisted = self.storage.order(Persist { group: self.group, seq, hard_state, log });
-                self.completions.persisted = persisted.or(self.completions.persisted);
-            }
-            Effect::Send { to, message } => {
-                // Ignore a failure: the core sends lost messages again.
-                self.send(to, Body::Raft(message));
-            }
-            Effect::Replicate(order) => self.replicate(order),
-            Effect::Apply { through } => {
-                self.commit_times.committed(through, self.stepped_at);
-                self.feed.allow(through);
-                self.feed_machine(ctx);
-            }
-            Effect::TakeSnapshot => self.take_snapshot(),
-            Effect::SendSnapshot(order) => self.send_snapshot(order),
-            Effect::InstallSnapshot(meta) => self.install_snapshot(meta.position, ctx),
-            Effect::DropSnapshot { position } => self.drop_snapshot(position),
-            Effect::Proposed { id: _, outcome } => self.proposed(outcome),
-            Effect::MembershipChange { id: _, outcome } => self.change_answered(outcome),
-            Effect::Transfer { id, outcome } => self.transfer_answered(id, outcome),
-            Effect::ReadReady { id, index } => {
-                self.requests.confirm(id, self.raft.term(), index);
-                self.serve_reads();
-            }
-            Effect::ReadRefused { id, leader: _ } => self.read_refused(id),
-            Effect::RoleChanged { role, term, leader, noop } => self.role_changed(role, term, leader, noop),
-            Effect::Halt { violation } => self.stop(StopReason::Broken { violation: violation.into() }, ctx),
+    /// Wakes the group if it is quiescent, because there is a request for it. This member then expects heartbeats from
+    /// the leader again.
+    fn wake_group(&mut self, ctx: &mut Context<Self>) {
+        if self.raft.rests() {
+            self.step(Input::Stirred, ctx);
         }
     }
 
     /// Sends a message to another member. Returns false if the message certainly does not arrive.
     fn send(&self, to: NodeId, body: Body) -> bool {
         self.context.outbound.send(Envelope { from: self.context.node, to, group: self.group, body })
-    }
-
-    fn replicate(&mut self, order: ReplicationOrder) {
-        self.streams.entry(order.peer).or_default().carry_out(&self.context, order);
     }
 
     /// Returns the failure for requests that were in progress when the node stopped.
@@ -379,7 +310,6 @@ impl RaftNode {
                 tracing::error!(node = %self.context.node, group = %self.group, %reason, "node stops")
             }
         }
-        self.snapshot_transfers = SnapshotTransfers::default();
         self.answer_all(&reason);
         self.stopped = Some(reason);
         ctx.stop();
@@ -387,12 +317,8 @@ impl RaftNode {
 
     /// Tells all callers, the handles and the host that this member has stopped.
     fn answer_all(&mut self, reason: &StopReason) {
-        self.to_leader.fail_all(reason);
-        self.requests.fail_all(reason);
-        self.changes.fail_all(reason);
-        self.snapshots.fail_all(reason);
-        self.transfers.fail_all(reason);
-        self.front.stopped(reason, self.raft.term(), self.clock.now());
+        self.parts.on_stop(reason);
+        self.client_side.close(reason, self.raft.term(), self.clock.now());
         self.host.do_send(GroupStopped { group: self.group, reason: reason.clone() });
     }
 }
@@ -402,10 +328,10 @@ impl Actor for RaftNode {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.address = Some(ctx.address().downgrade());
-        self.follow_members(self.clock.now());
-        self.report_snapshot_size();
+        peers::follow_members(self, self.clock.now());
+        snapshots::report_size(self);
         self.alarm = Some(self.timer.alarm(ctx.address().recipient()));
-        Self::add_stream(self.front.client_batches(self.scheduler.register()), ctx);
+        Self::add_stream(self.client_side.client_batches(self.scheduler.register()), ctx);
         self.run_timers(ctx);
     }
 }
@@ -425,24 +351,39 @@ impl Handler<Received> for RaftNode {
     fn handle(&mut self, Received { envelope, credit }: Received, ctx: &mut Context<Self>) {
         let Envelope { from, body, .. } = envelope;
         match body {
-            Body::Raft(message) => self.received(from, message, ctx),
-            Body::Forward(forward) => self.forwarded_to_us(from, forward, ctx),
-            Body::ForwardReply(reply) if self.version_told(from, &reply) || self.told_whether_removed(from, &reply) => {
-            }
-            Body::ForwardReply(reply) if self.time_told(from, &reply) => {}
-            Body::ForwardReply(reply) => self.forward_answered(from, reply, ctx),
-            Body::SnapshotReply(reply) => self.snapshot_answered(from, reply),
-            // The host handles pulses, the signs of life between hosts, itself.
+            Body::Raft(message) => self.receive(from, message, ctx),
+            Body::Forward(forward) => incoming::receive(self, from, forward, ctx),
+            Body::ForwardReply(reply) => match Question::answered_by(self, from, reply.id) {
+                Some(Question::Version) => self.parts.versions.receive_answer(from, &reply),
+                Some(Question::Membership) => removal::receive_answer(self, from, &reply),
+                None if reply.id == log_time::READING_ID => log_time::receive_reading(self, from, &reply),
+                None => forwarding::receive_reply(self, from, reply, ctx),
+            },
+            Body::SnapshotReply(reply) => transfers::receive_reply(self, from, reply),
+            // The host handles the keep-alive messages between hosts itself.
             Body::Pulse(_) => {}
             Body::SnapshotChunk(chunk) => {
                 // The sender of the snapshot may send more once its flow control credit is released. So keep the credit
                 // until the chunk is written.
-                self.snapshot_chunk(from, chunk, credit, ctx);
+                transfers::receive_chunk(self, from, chunk, credit, ctx);
                 return self.run_timers(ctx);
             }
         }
         drop(credit);
-        self.status_is_stale = true;
+        self.parts.status.mark_stale();
+        self.run_timers(ctx);
+    }
+}
+
+/// A snapshot travels in chunks. The core gets its `InstallSnapshot` once the file is complete.
+impl Handler<SnapshotReceived> for RaftNode {
+    type Result = ();
+
+    fn handle(&mut self, SnapshotReceived { from, term, round, snapshot }: SnapshotReceived, ctx: &mut Context<Self>) {
+        let message = RaftMessage::InstallSnapshot(InstallSnapshot { term, round, snapshot: snapshot.meta().clone() });
+        snapshots::keep_received(self, snapshot);
+        self.step(Input::Received { from, message }, ctx);
+        self.parts.status.mark_stale();
         self.run_timers(ctx);
     }
 }
@@ -465,31 +406,11 @@ impl Handler<Applied> for RaftNode {
     }
 }
 
-impl Handler<SendEnvelope> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, SendEnvelope(envelope): SendEnvelope, _: &mut Context<Self>) {
-        self.context.outbound.send(envelope);
-    }
-}
-
 impl Handler<Wake> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, _: Wake, ctx: &mut Context<Self>) {
-        self.front.queue.expire(self.clock.now());
-        self.run_timers(ctx);
-    }
-}
-
-impl Handler<Suffrage> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, Suffrage { is_granted, has_joined }: Suffrage, ctx: &mut Context<Self>) {
-        self.raft.set_joined(has_joined);
-        if is_granted {
-            self.step(Input::SuffrageGranted, ctx);
-        }
+        self.client_side.queue.expire(self.clock.now());
         self.run_timers(ctx);
     }
 }
@@ -512,43 +433,7 @@ impl Handler<Unreadable> for RaftNode {
         match unreadable {
             // Stop, so that another member leads. When the node restarts, it repairs its log.
             Unreadable::Log(error) => self.stop(StopReason::Log(Arc::new(error)), ctx),
-            Unreadable::Snapshot { id, error } => self.snapshot_lost(id, &error, ctx),
-        }
-    }
-}
-
-impl Handler<StateMachineStopped> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, stopped: StateMachineStopped, ctx: &mut Context<Self>) {
-        match stopped {
-            StateMachineStopped::Failed(reason) => self.stop(reason, ctx),
-            // The state machine has stopped, but this member's log and its vote are still useful.
-            StateMachineStopped::Poisoned { index, error } => {
-                self.cannot_apply(index, error, ctx);
-                self.run_timers(ctx);
-            }
-        }
-    }
-}
-
-impl Handler<StopNode> for RaftNode {
-    type Result = ();
-
-    fn handle(&mut self, StopNode { reason }: StopNode, ctx: &mut Context<Self>) {
-        match reason {
-            StopReason::ShutDown => self.begin_shutdown(ctx),
-            // The last handle was dropped while the node shuts down in order. Let the shutdown finish, because nothing
-            // waits for the node to stop at once.
-            StopReason::Dropped if self.shutdown.is_some() => {}
-            StopReason::Dropped
-            | StopReason::ApplyPanicked { .. }
-            | StopReason::Log(_)
-            | StopReason::Snapshot(_)
-            | StopReason::Machine(_)
-            | StopReason::Broken { .. }
-            | StopReason::SecondFounding { .. }
-            | StopReason::Lost { .. } => self.stop(reason, ctx),
+            Unreadable::Snapshot { id, error } => snapshots::replace_damaged(self, id, &error, ctx),
         }
     }
 }

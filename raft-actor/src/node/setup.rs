@@ -1,14 +1,14 @@
-//! The parts that the host puts together to start a node.
+//! What the host passes to a new node.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor_core::{Raft, Upkeep};
+use raft_actor_core::{LogIndex, NodeId, Raft, UpkeepRules};
 
-use super::{ClientSide, GroupStopped, MembersChanged, Peers, Timer};
-use crate::clock::Clock;
+use super::{ClientSide, GroupStopped, MembersChanged, Timer};
 use crate::handle::JoiningNode;
 use crate::latency::Histogram;
 use crate::log_storage::LogOrders;
@@ -31,24 +31,28 @@ pub(crate) struct Machine {
 /// Everything that the host passes to a new node.
 pub(crate) struct NodeSetup {
     pub(crate) raft: Raft,
-    pub(crate) clock: Clock,
     pub(crate) observer: Option<Arc<dyn Observer>>,
     pub(crate) context: StreamContext,
     pub(crate) storage: LogOrders,
     pub(crate) machine: Machine,
-    pub(crate) front: ClientSide,
+    pub(crate) client_side: ClientSide,
     pub(crate) timer: Timer,
     pub(crate) scheduler: WakeScheduler,
     pub(crate) host: Recipient<GroupStopped>,
     /// The host's actor, which the node tells when the members change.
     pub(crate) members: Recipient<MembersChanged>,
-    pub(crate) peers: Peers,
+    /// The addresses of other nodes that were given at the start.
+    pub(crate) addresses: BTreeMap<NodeId, String>,
+    /// The index of the last committed configuration that the host has handled in an earlier run.
+    pub(crate) configured: LogIndex,
     /// Where the node records how long commands take to be committed.
     pub(crate) commit_times: Arc<Histogram>,
     /// What the node may change without an operator while it leads.
-    pub(crate) upkeep: Upkeep,
+    pub(crate) upkeep: UpkeepRules,
     /// Returns the nodes that wait to be added to the group.
-    pub(crate) joining: Box<dyn Fn() -> Vec<JoiningNode>>,
+    pub(crate) joining: Rc<dyn Fn() -> Vec<JoiningNode>>,
+    /// The version of commands that the state machine understands.
+    pub(crate) commands_version_max: u32,
     /// The sessions that the state machine has applied.
     pub(crate) sessions: SharedSessions,
     /// How long an unused session is remembered.

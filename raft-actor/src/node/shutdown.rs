@@ -10,12 +10,17 @@
 use actix::prelude::*;
 use raft_actor_core::{Input, ProposalId, Role, Time};
 
-use super::RaftNode;
+use super::parts::Part;
+use super::time::log_time;
+use super::{NodeSetup, RaftNode, StopNode};
 use crate::callers::Failure;
 use crate::handle::StopReason;
 
-/// The state of a shutdown.
-pub(super) struct Shutdown {
+/// The shutdown of a node, once it has begun.
+#[derive(Default)]
+pub(super) struct Shutdown(Option<Progress>);
+
+struct Progress {
     /// The time at which the node stops even if callers still wait.
     until: Time,
     /// The leadership transfer that the node has requested, until the core has answered.
@@ -24,50 +29,86 @@ pub(super) struct Shutdown {
     has_led: bool,
     /// The time at which the node stops, if all callers have been answered.
     done_at: Option<Time>,
+    /// When to check again whether the shutdown is complete.
+    check_at: Time,
 }
 
-impl RaftNode {
-    /// Begins to shut down. The node stops by itself when all callers are answered, or when the time for that is over.
-    pub(super) fn begin_shutdown(&mut self, ctx: &mut Context<Self>) {
-        if self.shutdown.is_some() || self.stopped.is_some() {
-            return;
-        }
-        self.front.queue.close(Failure::ShuttingDown);
-        let until = self.clock.now().after(self.raft.settings().election_timeout_min());
-        let has_led = self.raft.role() == Role::Leader;
-        let id = ProposalId(self.requests.next_id());
-        self.shutdown = Some(Shutdown { until, transfer: has_led.then_some(id), has_led, done_at: None });
-        if has_led {
-            self.record_time(self.clock.now(), ctx);
-            self.step(Input::TransferLeadership { id, to: None }, ctx);
-        }
-        self.run_timers(ctx);
+impl Shutdown {
+    pub(super) fn has_begun(&self) -> bool {
+        self.0.is_some()
     }
 
     /// A leadership transfer has ended, possibly the one that this shutdown has requested.
     pub(super) fn transfer_ended(&mut self, id: ProposalId) {
-        if let Some(shutdown) = &mut self.shutdown {
+        if let Some(shutdown) = &mut self.0 {
             shutdown.transfer.take_if(|own| *own == id);
         }
     }
+}
 
-    /// Stops the node if its shutdown is complete or has timed out. Otherwise returns when to check again.
-    pub(super) fn continue_shutdown(&mut self, now: Time, ctx: &mut Context<Self>) -> Time {
-        let heartbeat = self.raft.settings().heartbeat();
-        let is_done = self.to_leader.is_empty() && self.requests.is_empty();
-        let Some(shutdown) = &mut self.shutdown else { return Time::NEVER };
-        if !is_done || shutdown.transfer.is_some() {
-            shutdown.done_at = None;
+impl Part for Shutdown {
+    fn from_setup(_: &NodeSetup) -> Self {
+        Self::default()
+    }
+
+    fn next_deadline(&self, _: &RaftNode) -> Time {
+        self.0.as_ref().map_or(Time::NEVER, |shutdown| shutdown.check_at)
+    }
+
+    /// Stops the node if its shutdown is complete or has timed out.
+    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
+        let Some(shutdown) = &mut node.parts.shutdown.0 else { return };
+        let heartbeat = node.raft.settings().heartbeat();
+        if node.parts.forwarding.is_empty() && node.parts.pending.is_empty() && shutdown.transfer.is_none() {
+            shutdown.done_at.get_or_insert(if shutdown.has_led { now.after(heartbeat) } else { now });
         } else {
-            let done_at = if shutdown.has_led { now.after(heartbeat) } else { now };
-            shutdown.done_at.get_or_insert(done_at);
+            shutdown.done_at = None;
         }
         let stop_at = shutdown.done_at.unwrap_or(Time::NEVER).min(shutdown.until);
         if now >= stop_at {
-            self.stop(StopReason::ShutDown, ctx);
-            return Time::NEVER;
+            shutdown.check_at = Time::NEVER;
+            return node.stop(StopReason::ShutDown, ctx);
         }
         // The state machine does not report the reads that it answers, so check again after a heartbeat interval.
-        stop_at.min(now.after(heartbeat))
+        shutdown.check_at = stop_at.min(now.after(heartbeat));
+    }
+}
+
+/// Begins to shut down. The node stops by itself when all callers are answered, or when the time for that is over.
+fn begin(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
+    if node.parts.shutdown.has_begun() || node.stopped.is_some() {
+        return;
+    }
+    node.client_side.queue.close(Failure::ShuttingDown);
+    let until = node.clock.now().after(node.raft.settings().election_timeout_min());
+    let has_led = node.raft.role() == Role::Leader;
+    let id = ProposalId(node.ids.next_id());
+    let transfer = has_led.then_some(id);
+    node.parts.shutdown.0 = Some(Progress { until, transfer, has_led, done_at: None, check_at: Time::NEVER });
+    if has_led {
+        log_time::record_if_idle(node, node.clock.now(), ctx);
+        node.step(Input::TransferLeadership { id, to: None }, ctx);
+    }
+    node.run_timers(ctx);
+}
+
+impl Handler<StopNode> for RaftNode {
+    type Result = ();
+
+    fn handle(&mut self, StopNode { reason }: StopNode, ctx: &mut Context<Self>) {
+        match reason {
+            StopReason::ShutDown => begin(self, ctx),
+            // The last handle was dropped while the node shuts down in order. Let the shutdown finish, because nothing
+            // waits for the node to stop at once.
+            StopReason::Dropped if self.parts.shutdown.has_begun() => {}
+            StopReason::Dropped
+            | StopReason::ApplyPanicked { .. }
+            | StopReason::Log(_)
+            | StopReason::Snapshot(_)
+            | StopReason::Machine(_)
+            | StopReason::Broken { .. }
+            | StopReason::SecondFounding { .. }
+            | StopReason::Lost { .. } => self.stop(reason, ctx),
+        }
     }
 }

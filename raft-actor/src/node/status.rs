@@ -4,104 +4,126 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor_core::{Input, LogIndex, NodeId, Role, Term, Time};
+use raft_actor_core::{LogPosition, NodeId, Role, Time};
 
-use super::RaftNode;
-use crate::callers::CANNOT_APPLY_ADVICE as ADVICE;
+use super::parts::{Part, RoleChange};
+use super::{MembersChanged, NodeSetup, RaftNode};
 use crate::events::EventKind;
-use crate::handle::{BecameCandidate, BecameFollower, BecameLeader, CannotApply, ListenFromStatus};
+use crate::handle::{BecameCandidate, BecameFollower, ListenFromStatus, Status};
 
 /// Minimum interval between two updates of a busy node's status.
 const STATUS_EVERY: Duration = Duration::from_millis(10);
 
-impl RaftNode {
-    pub(super) fn role_changed(&mut self, role: Role, term: Term, leader: Option<NodeId>, noop: Option<LogIndex>) {
-        tracing::info!(node = %self.context.node, group = %self.group, %term, ?role, leader = ?leader.map(NodeId::get), "role");
-        if self.raft.is_storage_stuck() {
-            let (node, group) = (self.context.node, self.group);
-            tracing::warn!(%node, %group, "the disk has not confirmed a write for too long: until it does, this node neither leads nor votes");
+/// Decides when the handles get a new status.
+pub(super) struct StatusPublisher {
+    is_stale: bool,
+    published_at: Time,
+    /// The log positions of the configuration in the status, and of the beginning of the log. `None` before the first
+    /// status was published. The beginning matters because a snapshot may bring another founding configuration, in
+    /// which the addresses differ.
+    published_for: Option<(LogPosition, LogPosition)>,
+    /// The core numbers each case in which another member has lost entries. This is the last one that was reported.
+    losses_reported: u64,
+}
+
+impl StatusPublisher {
+    /// Publishes the status within [`STATUS_EVERY`].
+    pub(super) fn mark_stale(&mut self) {
+        self.is_stale = true;
+    }
+
+    /// Publishes the status at the end of this handler.
+    pub(super) fn mark_urgent(&mut self) {
+        (self.is_stale, self.published_at) = (true, Time::ZERO);
+    }
+}
+
+impl Part for StatusPublisher {
+    fn from_setup(_: &NodeSetup) -> Self {
+        Self { is_stale: true, published_at: Time::ZERO, published_for: None, losses_reported: 0 }
+    }
+
+    fn next_deadline(&self, _: &RaftNode) -> Time {
+        if self.is_stale { self.published_at.after(STATUS_EVERY) } else { Time::NEVER }
+    }
+
+    fn poll(node: &mut RaftNode, now: Time, _: &mut Context<RaftNode>) {
+        if now >= node.parts.status.next_deadline(node) {
+            publish(node);
         }
-        self.log_time.leader_changed(noop, self.clock.now());
-        self.commit_times.clear();
-        self.versions.leader_changed();
-        self.unapplied_noop = noop.map(|index| (term, index));
-        self.status_is_stale = true;
-        self.status_published_at = Time::ZERO;
-        match role {
-            // Subscribers learn of a new leader later, when its no-op is applied. Only then can it serve all requests.
-            Role::Leader => {
-                self.new_sessions.becomes_leader();
-                self.transfer_at = Time::ZERO;
+    }
+
+    fn on_role_change(&mut self, _: &RoleChange) {
+        self.mark_urgent();
+    }
+
+    fn on_members_change(&mut self, _: &MembersChanged) {
+        self.mark_urgent();
+    }
+}
+
+/// Logs the node's new role, and tells the subscribers.
+pub(super) fn announce_role(node: &RaftNode, &RoleChange { role, term, leader, .. }: &RoleChange) {
+    let (id, group) = (node.context.node, node.group);
+    tracing::info!(node = %id, %group, %term, ?role, leader = ?leader.map(NodeId::get), "role");
+    if node.raft.is_storage_stuck() {
+        tracing::warn!(node = %id, %group,
+            "the disk has not confirmed a write for too long: until it does, this node neither leads nor votes");
+    }
+    match role {
+        // Subscribers learn of a new leader later, when its no-op is applied. Only then can it serve all requests.
+        Role::Leader => {}
+        Role::Follower | Role::Learner => node.client_side.subscriptions.publish(&BecameFollower { term, leader }),
+        Role::Candidate => node.client_side.subscriptions.publish(&BecameCandidate { term }),
+    }
+}
+
+/// Logs a warning if the last step has shown that a member has lost entries.
+pub(super) fn warn_of_loss(node: &mut RaftNode, now: Time) {
+    let status = &mut node.parts.status;
+    let Some(loss) = node.raft.latest_loss().filter(|loss| loss.number > status.losses_reported) else { return };
+    status.losses_reported = loss.number;
+    status.mark_stale();
+    tracing::warn!(node = %node.context.node, group = %node.group, peer = %loss.member,
+        acknowledged = %loss.acknowledged, holds = %loss.holds,
+        "node {} has lost entries of its log: it had acknowledged entry {} and now holds {} at most. This leader sends \
+         them again; until that is done, node {} neither votes nor counts. Check its disk, and that nothing puts back \
+         older copies of its data directory",
+        loss.member, loss.acknowledged, loss.holds, loss.member);
+    let (acknowledged_index, holds_index) = (loss.acknowledged, loss.holds);
+    let lost = EventKind::EntriesLost { peer: loss.member, acknowledged_index, holds_index };
+    node.client_side.events.tell(node.raft.term(), now, vec![lost]);
+}
+
+/// Publishes the status at once.
+pub(super) fn publish(node: &mut RaftNode) {
+    let RaftNode { raft, parts, client_side, clock, .. } = node;
+    let now = clock.now();
+    (parts.status.is_stale, parts.status.published_at) = (false, now);
+    let positions = Some((raft.log().configured_at(), raft.log().base()));
+    let has_same_members = std::mem::replace(&mut parts.status.published_for, positions) == positions;
+    let versions = (parts.versions.in_use(), parts.versions.own());
+    let refresh = |status: &mut Status| {
+        status.refresh(raft, parts.feed.cannot_apply(), versions.0, now);
+        status.was_removed = parts.removal.is_reported();
+    };
+    let fresh = || {
+        let mut status = Status::new(Arc::clone(&client_side.cluster), &raft.status(), versions, now);
+        refresh(&mut status);
+        status
+    };
+    client_side.status.send_modify(|status| match Arc::get_mut(status) {
+        // Usually no handle holds the last status and the members are the same, so update it in place.
+        Some(status) if has_same_members => {
+            refresh(status);
+            // In debug builds, check the updated status against a newly built one, but only at some steps. At every
+            // step, this would take a tenth of a simulation's time.
+            if cfg!(debug_assertions) && now.as_micros().is_multiple_of(8) {
+                assert_eq!(*status, fresh());
             }
-            Role::Follower | Role::Learner => self.front.follows(&BecameFollower { term, leader }),
-            Role::Candidate => self.front.campaigns(&BecameCandidate { term }),
         }
-        self.stop_sending_snapshots(role);
-        self.leader_changed(leader);
-    }
-
-    /// Tells the subscribers that this node leads, once its no-op is applied here (§8).
-    pub(super) fn announce_leadership(&mut self, applied: LogIndex) {
-        if let Some((term, _)) = self.unapplied_noop.take_if(|(_, noop)| *noop <= applied) {
-            self.front.leads(&BecameLeader { term });
-            // Commands have waited for the no-op.
-            if !self.to_leader.is_empty() {
-                self.retry_after_this_step();
-            }
-        }
-    }
-
-    /// Logs a warning if the last step has shown that a member has lost entries.
-    pub(super) fn warn_of_loss(&mut self, now: Time) {
-        let Some(loss) = self.raft.latest_loss().filter(|loss| loss.number > self.losses_reported) else { return };
-        self.losses_reported = loss.number;
-        self.status_is_stale = true;
-        tracing::warn!(node = %self.context.node, group = %self.group, peer = %loss.member,
-            acknowledged = %loss.acknowledged, holds = %loss.holds,
-            "node {} has lost entries of its log: it had acknowledged entry {} and now holds {} at most. This leader sends \
-             them again; until that is done, node {} neither votes nor counts. Check its disk, and that nothing puts back \
-             older copies of its data directory",
-            loss.member, loss.acknowledged, loss.holds, loss.member);
-        let (acknowledged_index, holds_index) = (loss.acknowledged, loss.holds);
-        let lost = EventKind::EntriesLost { peer: loss.member, acknowledged_index, holds_index };
-        self.front.events.tell(self.raft.term(), now, vec![lost]);
-    }
-
-    /// This build does not understand a committed entry. The node continues as a follower, because its log and its vote
-    /// are still useful.
-    pub(super) fn cannot_apply(&mut self, index: LogIndex, reason: Arc<str>, ctx: &mut Context<Self>) {
-        tracing::error!(node = %self.context.node, group = %self.group, %index, %reason,
-            "this node cannot decode entry {index} and applies nothing any more. It leaves leading to the others. {ADVICE}");
-        let kind = EventKind::CannotApply { index, reason: reason.to_string() };
-        self.front.cannot_apply = Some(CannotApply::new(index, reason));
-        self.front.events.tell(self.raft.term(), self.clock.now(), vec![kind]);
-        self.machine_halted(ctx);
-        self.raft.cannot_apply();
-        self.step(Input::Stirred, ctx);
-        // If no other member can lead, requests that wait for a leader must fail.
-        self.retry_soon();
-        self.publish_status_now();
-    }
-
-    pub(super) fn publish_status(&mut self, now: Time) {
-        if now >= self.status_due() {
-            self.publish_status_now();
-        }
-    }
-
-    pub(super) fn publish_status_now(&mut self) {
-        let now = self.clock.now();
-        self.status_is_stale = false;
-        self.status_published_at = now;
-        self.front.publish_status(&self.raft, now);
-    }
-
-    pub(super) fn status_due(&self) -> Time {
-        if !self.status_is_stale {
-            return Time::NEVER;
-        }
-        self.status_published_at.after(STATUS_EVERY)
-    }
+        Some(_) | None => *status = Arc::new(fresh()),
+    });
 }
 
 /// Returns the status and all events after it. The node does this between two steps of the core. So the status contains
@@ -110,9 +132,9 @@ impl Handler<ListenFromStatus> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, ListenFromStatus { answer }: ListenFromStatus, _: &mut Context<Self>) {
-        let events = self.front.events.listen();
-        self.publish_status_now();
-        let status = Arc::clone(&self.front.status.borrow());
+        let events = self.client_side.events.listen();
+        publish(self);
+        let status = Arc::clone(&self.client_side.status.borrow());
         // The receiver may have been dropped. Ignore the error.
         drop(answer.send((status, events)));
     }

@@ -4,7 +4,7 @@
 //! and if the newer ones applied an existing command in another way, the states would differ. So the group uses a
 //! version only once all members understand it:
 //!
-//! 1. The leader [asks](QUESTION) each other member which version its state machine understands.
+//! 1. The leader [asks](Question::Version) each other member which version its state machine understands.
 //! 2. When it knows that of all members, and the lowest one is later than the version in use, it appends an entry with
 //!    that version. All members use the version from that entry on.
 //!
@@ -17,18 +17,16 @@
 
 use std::time::Duration;
 
-use actix::prelude::*;
-use bytes::Bytes;
+use actix::Context;
 use litemap::LiteMap;
-use raft_actor_core::{Commands, Input, NodeId, ProposalId, Role, Time};
+use raft_actor_core::{GroupId, NodeId, Role, Time};
 
-use super::RaftNode;
-use crate::envelope::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
-use crate::state_machine::command;
-
-/// Asks a member which version its state machine understands. The question has the form of a request for the read
-/// index, which otherwise has no content. Members of builds without versions answer that they do not lead.
-const QUESTION: &[u8] = b"version";
+use super::parts::{Part, RoleChange};
+use super::questions::Question;
+use super::requests::proposals;
+use super::{MembersChanged, NodeSetup, RaftNode};
+use crate::envelope::{Body, ForwardReply};
+use crate::state_machine::{Applied, command};
 
 /// How long the leader waits before it asks a member again that has not answered.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -36,6 +34,8 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// The versions of commands, as this node knows them.
 #[derive(Debug)]
 pub(super) struct Versions {
+    /// This node and its group, for log messages.
+    member: (NodeId, GroupId),
     /// The version that this node's state machine understands.
     own: u32,
     /// The version that the group uses, as far as this node has applied the log.
@@ -59,8 +59,16 @@ enum PeerVersion {
 impl Versions {
     /// `own`: the version of commands that this node's state machine understands. `in_use`: the version that the group
     /// used before this node started.
-    pub(super) fn new(own: u32, in_use: u32) -> Self {
-        Self { own, in_use, appended: 0, others: LiteMap::new(), must_check: true }
+    fn new(member: (NodeId, GroupId), own: u32, in_use: u32) -> Self {
+        Self { member, own, in_use, appended: 0, others: LiteMap::new(), must_check: true }
+    }
+
+    pub(super) fn own(&self) -> u32 {
+        self.own
+    }
+
+    pub(super) fn in_use(&self) -> u32 {
+        self.in_use
     }
 
     /// Returns whether this node understands a later version of commands than the group uses or this leader has
@@ -78,13 +86,18 @@ impl Versions {
         }
     }
 
-    /// Records a member's version of commands, if `reply` answers the request for it. Returns `false` for any other
-    /// reply.
-    fn answered(&mut self, member: NodeId, reply: &ForwardReply) -> bool {
-        match self.others.get(&member) {
-            Some(PeerVersion::Asked { id, .. }) if *id == reply.id => {}
-            Some(_) | None => return false,
-        }
+    /// Returns this node's answer to [`Question::Version`].
+    pub(super) fn answer(&self) -> Vec<u8> {
+        self.own.to_le_bytes().to_vec()
+    }
+
+    /// Returns whether this leader waits for a member's answer to the question with this id.
+    pub(super) fn has_asked(&self, member: NodeId, id: u64) -> bool {
+        matches!(self.others.get(&member), Some(PeerVersion::Asked { id: asked, .. }) if *asked == id)
+    }
+
+    /// Records a member's version of commands.
+    pub(super) fn receive_answer(&mut self, member: NodeId, reply: &ForwardReply) {
         let answer = match reply.outcomes.first() {
             Some(Ok(answer)) => <[u8; 4]>::try_from(&**answer).ok().map(u32::from_le_bytes),
             Some(Err(_)) | None => None,
@@ -92,7 +105,6 @@ impl Versions {
         // Any other answer comes from a build that does not know versions of commands, and counts as version 0.
         self.others.insert(member, PeerVersion::Understands(answer.unwrap_or(0)));
         self.must_check = true;
-        true
     }
 
     /// Returns the version that the group can use from now on, if it is later than the present one. `others`: all
@@ -106,112 +118,105 @@ impl Versions {
         (lowest > self.in_use.max(self.appended)).then_some(lowest)
     }
 
-    /// Forgets a member's version when the connection to it was lost or is new, because it may run another build from
-    /// now on.
-    pub(super) fn forget(&mut self, member: NodeId) {
-        self.others.remove(&member);
-    }
-
     /// Forgets the other members' versions when the group gets another leader, which may be this node, or loses its
     /// leader.
-    pub(super) fn leader_changed(&mut self) {
+    fn leader_changed(&mut self) {
         self.others.clear();
         self.appended = 0;
         self.must_check = true;
     }
 
-    /// Notes that the membership has changed, so that the leader checks again whether it can raise the version.
-    pub(super) fn members_changed(&mut self) {
-        self.must_check = true;
-    }
-
     /// The state machine has applied entries. Returns whether the group uses a later version since then.
-    pub(super) fn applied(&mut self, in_use: u32) -> bool {
+    fn applied(&mut self, in_use: u32) -> bool {
         let has_risen = in_use > self.in_use;
         self.in_use = self.in_use.max(in_use);
         has_risen
     }
 }
 
-impl RaftNode {
-    /// Asks a member which version of commands it understands, if this leader needs to know that. Called when the
-    /// member has just sent a message.
-    pub(super) fn ask_for_version(&mut self, member: NodeId) {
-        if !self.versions.can_upgrade() || self.raft.role() != Role::Leader {
-            return;
-        }
-        let now = self.clock.now();
-        if !self.versions.must_ask(member, now) || !self.raft.log().configuration().is_member(member) {
-            return;
-        }
-        let id = self.requests.next_id();
-        let timeout_ms = u32::try_from(ASK_AGAIN_AFTER.as_millis()).unwrap_or(u32::MAX);
-        let requests = vec![Bytes::from_static(QUESTION)];
-        let question = Forward { id, timeout_ms, kind: ForwardKind::ReadIndex, term: None, requests };
-        if self.send(member, Body::Forward(question)) {
-            self.versions.others.insert(member, PeerVersion::Asked { id, at: now });
-        }
-    }
-
-    /// Tells the leader which version of commands this node understands, if `forward` asks that. Returns `false` for
-    /// any other request.
-    pub(super) fn tell_version(&self, leader: NodeId, forward: &Forward) -> bool {
-        let asks = forward.kind == ForwardKind::ReadIndex && forward.requests.iter().eq([QUESTION]);
-        if asks {
-            let outcomes = vec![Ok::<_, ForwardError>(Bytes::copy_from_slice(&self.versions.own.to_le_bytes()))];
-            self.send(leader, Body::ForwardReply(ForwardReply { id: forward.id, first: 0, outcomes }));
-        }
-        asks
-    }
-
-    /// Handles a member's answer to which version of commands it understands. Returns `false` for any other reply.
-    pub(super) fn version_told(&mut self, member: NodeId, reply: &ForwardReply) -> bool {
-        self.versions.answered(member, reply)
+impl Part for Versions {
+    fn from_setup(setup: &NodeSetup) -> Self {
+        let (_, in_use) = setup.sessions.time_and_version();
+        Self::new((setup.context.node, setup.context.group), setup.commands_version_max, in_use)
     }
 
     /// Appends an entry with a later version, if this node leads and all members understand that version.
-    pub(super) fn raise_version(&mut self, ctx: &mut Context<Self>) {
-        if !self.versions.must_check || self.raft.role() != Role::Leader {
+    fn poll(node: &mut RaftNode, _: Time, ctx: &mut Context<RaftNode>) {
+        if !node.parts.versions.must_check || node.raft.role() != Role::Leader {
             return;
         }
         // Until the leader has applied the entries of its predecessors, it may not know the version in use.
-        let may_append = self.raft.hands_over_to().is_none() && self.disk_full_failure().is_none();
-        if self.unapplied_noop.is_some() || !may_append {
+        if node.parts.proposals.has_unapplied_noop() || !proposals::may_propose_own(node) {
             return;
         }
-        self.versions.must_check = false;
-        if !self.versions.can_upgrade() {
+        node.parts.versions.must_check = false;
+        if !node.parts.versions.can_upgrade() {
             return;
         }
-        let others = self.raft.log().configuration().members().into_iter().filter(|id| *id != self.context.node);
-        let Some(version) = self.versions.next(others) else { return };
-        self.wake_group(ctx);
-        let last = self.raft.log().last();
-        let commands = Commands::from(vec![command::use_version(version).into()]);
-        // No caller waits for the outcome.
-        self.step(Input::Propose { id: ProposalId(0), commands }, ctx);
-        if self.raft.log().last() == last {
-            // The leader has too many entries that are not committed yet. Try again soon.
-            self.versions.must_check = true;
+        let others = node.raft.log().configuration().members().into_iter().filter(|id| *id != node.context.node);
+        let Some(version) = node.parts.versions.next(others) else { return };
+        node.wake_group(ctx);
+        if proposals::propose_own(node, command::use_version(version).into(), ctx) {
+            node.parts.versions.appended = version;
         } else {
-            self.versions.appended = version;
+            // The leader has too many entries that are not committed yet. Try again soon.
+            node.parts.versions.must_check = true;
         }
     }
 
-    /// The state machine has applied entries, and the group uses this version after them.
-    pub(super) fn version_applied(&mut self, in_use: u32) {
-        if self.versions.applied(in_use) {
-            tracing::info!(node = %self.context.node, group = %self.group, version = in_use,
-                "all members understand version {in_use} of the commands, and the group uses it from now on");
-            self.front.commands_version = in_use;
+    fn on_role_change(&mut self, _: &RoleChange) {
+        self.leader_changed();
+    }
+
+    fn on_members_change(&mut self, _: &MembersChanged) {
+        self.must_check = true;
+    }
+
+    fn on_peer_connected(&mut self, peer: NodeId) {
+        self.others.remove(&peer);
+    }
+
+    fn on_peer_lost(&mut self, peer: NodeId) {
+        self.others.remove(&peer);
+    }
+
+    fn on_applied(&mut self, &Applied { version, .. }: &Applied, _: Time) {
+        if self.applied(version) {
+            let (node, group) = self.member;
+            tracing::info!(%node, %group, version,
+                "all members understand version {version} of the commands, and the group uses it from now on");
         }
+    }
+
+    fn on_snapshot_installed(&mut self, applied: &Applied, now: Time) {
+        self.on_applied(applied, now);
+    }
+}
+
+/// Asks a member which version of commands it understands, if this leader needs to know that. Called when the
+/// member has just sent a message.
+pub(super) fn ask(node: &mut RaftNode, member: NodeId) {
+    if !node.parts.versions.can_upgrade() || node.raft.role() != Role::Leader {
+        return;
+    }
+    let now = node.clock.now();
+    if !node.parts.versions.must_ask(member, now) || !node.raft.log().configuration().is_member(member) {
+        return;
+    }
+    let id = node.ids.next_id();
+    if node.send(member, Body::Forward(Question::Version.encode(id, ASK_AGAIN_AFTER))) {
+        node.parts.versions.others.insert(member, PeerVersion::Asked { id, at: now });
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use bytes::Bytes;
 
+    use super::*;
+    use crate::envelope::ForwardError;
+
+    const OWN: (NodeId, GroupId) = (NodeId::new(1), GroupId::new(1));
     const MEMBERS: [u64; 2] = [2, 3];
 
     fn others() -> impl Iterator<Item = NodeId> {
@@ -221,9 +226,9 @@ mod tests {
     fn tell(versions: &mut Versions, member: u64, answer: Result<Vec<u8>, ForwardError>) {
         let member = NodeId::new(member);
         versions.others.insert(member, PeerVersion::Asked { id: 7, at: Time::ZERO });
-        let reply = |id| ForwardReply { id, first: 0, outcomes: vec![answer.clone().map(Bytes::from)] };
-        assert!(!versions.answered(member, &reply(8)), "it answers another question");
-        assert!(versions.answered(member, &reply(7)));
+        assert!(!versions.has_asked(member, 8), "it answers another question");
+        assert!(versions.has_asked(member, 7));
+        versions.receive_answer(member, &ForwardReply { id: 7, first: 0, outcomes: vec![answer.map(Bytes::from)] });
     }
 
     fn understands(versions: &mut Versions, member: u64, version: u32) {
@@ -232,7 +237,7 @@ mod tests {
 
     #[test]
     fn the_group_uses_the_lowest_version_that_all_members_understand() {
-        let mut versions = Versions::new(5, 1);
+        let mut versions = Versions::new(OWN, 5, 1);
         assert_eq!(versions.next(others()), None, "no member has answered");
         understands(&mut versions, 2, 4);
         assert_eq!(versions.next(others()), None, "one has not");
@@ -251,10 +256,10 @@ mod tests {
 
     #[test]
     fn a_member_that_is_away_or_has_come_back_keeps_the_version_as_it_is() {
-        let mut versions = Versions::new(2, 1);
+        let mut versions = Versions::new(OWN, 2, 1);
         understands(&mut versions, 2, 2);
         understands(&mut versions, 3, 2);
-        versions.forget(NodeId::new(3));
+        versions.on_peer_lost(NodeId::new(3));
         assert_eq!(versions.next(others()), None);
         understands(&mut versions, 3, 1);
         assert_eq!(versions.next(others()), None, "it runs an older build now");
@@ -265,7 +270,7 @@ mod tests {
     #[test]
     fn a_build_without_versions_understands_version_0() {
         for answer in [Err(ForwardError::NotLeader { leader: None }), Ok(vec![0; 16]), Ok(Vec::new())] {
-            let mut versions = Versions::new(1, 0);
+            let mut versions = Versions::new(OWN, 1, 0);
             understands(&mut versions, 2, 1);
             tell(&mut versions, 3, answer);
             assert_eq!(versions.next(others()), None);
@@ -275,7 +280,7 @@ mod tests {
 
     #[test]
     fn a_question_is_repeated_after_a_second() {
-        let mut versions = Versions::new(1, 0);
+        let mut versions = Versions::new(OWN, 1, 0);
         let member = NodeId::new(2);
         assert!(versions.must_ask(member, Time::ZERO));
         versions.others.insert(member, PeerVersion::Asked { id: 7, at: Time::ZERO });

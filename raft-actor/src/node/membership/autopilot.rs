@@ -1,56 +1,96 @@
 //! Changes of the members that this node makes without an operator while it leads. The core decides about them.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
-use actix::prelude::*;
-use raft_actor_core::{ChangeOrigin, Membership, NodeId, Time, WaitingServer};
+use actix::Context;
+use raft_actor_core::{
+    ChangeOrigin, Configuration, Membership, MovedServer, NodeId, Raft, Time, Upkeep, WaitingServer,
+};
 
+use super::changes;
+use super::changes::Change;
 use crate::handle::{Asker, JoiningNode, Purpose};
-use crate::node::RaftNode;
-use crate::node::membership::changes::Change;
+use crate::node::parts::Part;
+use crate::node::{NodeSetup, RaftNode};
 
-impl RaftNode {
-    /// Continues the requests that wait for the members' answers. Then asks the core for the next automatic membership
-    /// change, if a check is due, and begins it. No caller waits for the outcome. If the change is refused or lost, a later check repeats it.
-    pub(crate) fn run_autopilot(&mut self, now: Time, ctx: &mut Context<Self>) {
-        self.resolve_checks(now, ctx);
-        self.upkeep.follow(&self.raft);
-        if now < self.upkeep.next_look(&self.raft) {
-            return;
+/// The core's rules for automatic changes, and the hosts that they may add.
+pub(crate) struct AutopilotDriver {
+    upkeep: Upkeep,
+    /// Returns the nodes that wait to be added to the group.
+    joining: Rc<dyn Fn() -> Vec<JoiningNode>>,
+}
+
+impl AutopilotDriver {
+    pub(crate) fn peer_moved(&mut self, server: MovedServer) {
+        self.upkeep.moved(server);
+    }
+
+    /// Records that a peer has this many bytes of a snapshot, and so is catching up.
+    pub(crate) fn snapshot_received(&mut self, peer: NodeId, bytes: u64) {
+        self.upkeep.snapshot_received(peer, bytes);
+    }
+
+    /// Returns the membership to change to, if a check is due and finds something to change.
+    fn next_change(&mut self, raft: &Raft, now: Time) -> Option<Membership> {
+        self.upkeep.follow(raft);
+        if now < self.upkeep.next_look(raft) {
+            return None;
         }
         let is_usable = |node: &JoiningNode| match node.has_other_disk {
-            true => self.raft.log().configuration().voters.contains(&node.node_id),
+            true => raft.log().configuration().voters.contains(&node.node_id),
             false => node.is_reached && !node.address.is_empty(),
         };
         let waiting = (self.joining)().into_iter().filter(is_usable);
         let waiting: Vec<_> = waiting.map(|node| WaitingServer { id: node.node_id, address: node.address }).collect();
-        if let Some(membership) = self.upkeep.look(&self.raft, &waiting, now).filter(|_| !self.is_checking_own_change())
+        self.upkeep.look(raft, &waiting, now)
+    }
+}
+
+impl Part for AutopilotDriver {
+    fn from_setup(setup: &NodeSetup) -> Self {
+        Self { upkeep: Upkeep::new(setup.upkeep), joining: Rc::clone(&setup.joining) }
+    }
+
+    fn next_deadline(&self, node: &RaftNode) -> Time {
+        self.upkeep.next_look(&node.raft)
+    }
+
+    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
+        if let Some(wanted) = node.parts.autopilot.next_change(&node.raft, now)
+            && !node.parts.changes.is_checking_own_change()
         {
-            let configuration = self.raft.log().configuration();
-            let (voters, learners) = (numbers(&membership.voters), numbers(&membership.learners));
-            if membership.voters == *configuration.next_voters()
-                && membership.learners.is_subset(&configuration.learners)
-            {
-                tracing::info!(node = %self.context.node, group = %self.group, addresses = ?membership.addresses,
-                    "records the new addresses of members that have moved");
-            } else {
-                tracing::info!(node = %self.context.node, group = %self.group, ?voters, ?learners,
-                    "changes the members without an operator");
-            }
-            let (instead_of, purpose) = (Some(self.next_membership()), Purpose::Change(ChangeOrigin::Automatic));
-            let deadline = now.after(self.raft.settings().election_timeout_min() * 2);
-            let change = Change { wanted: membership, instead_of, purpose, deadline, asker: Asker::here().0 };
-            self.wake_group(ctx);
-            self.begin_change(Box::new(change), ctx);
+            begin(node, wanted, now, ctx);
         }
     }
 
-    /// Returns the members that the group has once the change in progress, if any, is complete.
-    fn next_membership(&self) -> Membership {
-        let latest = self.raft.log().configuration();
-        let learners = latest.wish.as_ref().map_or(&latest.learners, |wish| &wish.learners);
-        Membership::of_voters(latest.next_voters().iter().copied()).learners(learners.iter().copied())
+    fn on_peer_lost(&mut self, peer: NodeId) {
+        self.upkeep.lost(peer);
     }
+}
+
+/// Begins an automatic change. No caller waits for the outcome. If it is refused or lost, a later check repeats it.
+fn begin(node: &mut RaftNode, wanted: Membership, now: Time, ctx: &mut Context<RaftNode>) {
+    let latest = node.raft.log().configuration();
+    if wanted.voters == *latest.next_voters() && wanted.learners.is_subset(&latest.learners) {
+        tracing::info!(node = %node.context.node, group = %node.group, addresses = ?wanted.addresses,
+            "records the new addresses of members that have moved");
+    } else {
+        let (voters, learners) = (numbers(&wanted.voters), numbers(&wanted.learners));
+        tracing::info!(node = %node.context.node, group = %node.group, ?voters, ?learners,
+            "changes the members without an operator");
+    }
+    let (instead_of, purpose) = (Some(next_membership(latest)), Purpose::Change(ChangeOrigin::Automatic));
+    let deadline = now.after(node.raft.settings().election_timeout_min() * 2);
+    let change = Change { wanted, instead_of, purpose, deadline, asker: Asker::here().0 };
+    node.wake_group(ctx);
+    changes::begin(node, Box::new(change), ctx);
+}
+
+/// Returns the members that the group has once the change in progress, if any, is complete.
+fn next_membership(latest: &Configuration) -> Membership {
+    let learners = latest.wish.as_ref().map_or(&latest.learners, |wish| &wish.learners);
+    Membership::of_voters(latest.next_voters().iter().copied()).learners(learners.iter().copied())
 }
 
 fn numbers(ids: &BTreeSet<NodeId>) -> Vec<u64> {

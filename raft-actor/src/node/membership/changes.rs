@@ -1,22 +1,27 @@
 //! Membership changes that were requested at this node, or forwarded to it.
 //!
-//! A change waits for a leader like other requests ([`to_leader`](crate::node::requests::forwarding)). The leader first checks that
-//! enough voters are present ([`presence`]). Once the change has begun, its first
-//! configuration is in the log, and the term and index of that entry identify the change. Every member that has the
-//! entry can see from its own log how the change proceeds. So the caller learns the outcome even if another node leads
-//! by then.
+//! A change waits for a leader like other requests ([`forwarding`]). The leader holds it until the members have shown
+//! whether they are present, and the core's module `presence` decides what follows from that. Once the change has
+//! begun, its first configuration is in the log, and the term and index of that entry identify the change. Every member
+//! that has the entry can see from its own log how the change proceeds. So the caller learns the outcome even if
+//! another node leads by then.
+
+use std::time::Duration;
 
 use actix::prelude::*;
 use raft_actor_core::{
-    ChangeOrigin, ChangeState, Configuration, Input, LogPosition, Membership, MembershipRefusal, NodeId, PresenceCheck,
-    ProposalId, Term, Time,
+    ChangeOrigin, ChangeState, Configuration, Input, LogPosition, Membership, MembershipRefusal, NodeId, Presence,
+    PresenceCheck, ProposalId, ReadId, Shortfall, Term, Time,
 };
 
+use super::removal;
 use crate::callers::Failure;
 use crate::envelope::{Forward, ForwardError};
 use crate::handle::{Asker, ChangeMembership, MembershipError, Purpose, StopReason, decode_wanted};
-use crate::node::RaftNode;
+use crate::node::parts::Part;
 use crate::node::requests::leader_request::LeaderRequest;
+use crate::node::requests::{forwarding, incoming};
+use crate::node::{NodeSetup, RaftNode, requests, status};
 
 /// Maximum number of changes that a node keeps at a time. More than one can be in progress only if each replaces the
 /// one before it.
@@ -55,7 +60,7 @@ impl Change {
 #[derive(Default)]
 pub(crate) struct Changes {
     /// Requests for which this leader checks which members are present. Nothing of them is in the log.
-    pub(super) checking: Vec<(PresenceCheck, Box<Change>)>,
+    checking: Vec<(PresenceCheck, Box<Change>)>,
     /// The change that was passed to the core, until the core accepts or refuses it within the same step.
     asking: Option<Box<Change>>,
     /// Changes that were forwarded to a leader whose answer will not come, with the term of that leader. The log of the
@@ -63,9 +68,6 @@ pub(crate) struct Changes {
     in_doubt: Vec<(Term, Box<Change>)>,
     /// Changes in progress, with the term and index of the first configuration that each of them has added to the log.
     begun: Vec<(LogPosition, Box<Change>)>,
-    /// The term and index of the configuration that removes this leader, if the leader has already tried to transfer
-    /// its leadership because of that configuration.
-    transferred_for: LogPosition,
 }
 
 impl Changes {
@@ -73,8 +75,18 @@ impl Changes {
         self.checking.len() + self.in_doubt.len() + self.begun.len()
     }
 
-    /// Returns the earliest deadline of the changes.
-    pub(crate) fn earliest_deadline(&self) -> Time {
+    /// Returns whether an automatic change waits for the answers of the members.
+    pub(super) fn is_checking_own_change(&self) -> bool {
+        self.checking.iter().any(|(_, change)| change.purpose == Purpose::Change(ChangeOrigin::Automatic))
+    }
+}
+
+impl Part for Changes {
+    fn from_setup(_: &NodeSetup) -> Self {
+        Self::default()
+    }
+
+    fn next_deadline(&self, _: &RaftNode) -> Time {
         let in_doubt = self.in_doubt.iter().map(|(_, change)| change.deadline);
         let checking = self.checking.iter().map(|(check, change)| check.deadline().min(change.deadline));
         in_doubt
@@ -84,15 +96,35 @@ impl Changes {
             .unwrap_or(Time::NEVER)
     }
 
-    /// Fails the changes whose deadlines have passed. `latest`: the configuration that this node knows.
-    pub(crate) fn expire(&mut self, now: Time, latest: &Configuration) {
-        let in_doubt = self.in_doubt.extract_if(.., |(_, change)| change.deadline <= now).map(|(_, change)| change);
-        let begun = self.begun.extract_if(.., |(_, change)| change.deadline <= now).map(|(_, change)| change);
-        in_doubt.chain(begun).for_each(|change| change.time_out(latest));
+    fn expire(node: &mut RaftNode, now: Time) {
+        resolve(node);
+        let Changes { in_doubt, begun, .. } = &mut node.parts.changes;
+        let in_doubt = in_doubt.extract_if(.., |(_, change)| change.deadline <= now).map(|(_, change)| change);
+        let begun = begun.extract_if(.., |(_, change)| change.deadline <= now).map(|(_, change)| change);
+        in_doubt.chain(begun).for_each(|change| change.time_out(node.raft.log().configuration()));
     }
 
-    /// Fails all changes, because the node stops.
-    pub(crate) fn fail_all(&mut self, reason: &StopReason) {
+    /// Continues the requests whose checks of presence have a result.
+    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
+        for (check, change) in std::mem::take(&mut node.parts.changes.checking) {
+            match node.raft.presence(&check, now) {
+                _ if change.deadline <= now => change.answer(Err(MembershipError::TimedOut { maybe_applied: false })),
+                Some(presence) => {
+                    let undecided = decide(node, change, Some(&presence), ctx);
+                    node.parts.changes.checking.extend(undecided.map(|change| (check, change)));
+                }
+                // This node no longer leads. The next leader makes its own automatic changes.
+                None if change.purpose == Purpose::Change(ChangeOrigin::Automatic) => {}
+                // It has stepped down by itself, because no majority answers. Answer as for a change that is lost.
+                None if node.raft.vote() == Some(node.context.node) => {
+                    change.answer(Err(Failure::NoLeader { leader: None }.into()));
+                }
+                None => requests::dispatch(node, LeaderRequest::Change(change), ctx),
+            }
+        }
+    }
+
+    fn on_stop(&mut self, reason: &StopReason) {
         for (_, change) in self.checking.drain(..) {
             change.answer(Err(MembershipError::NodeStopped { reason: reason.clone(), maybe_applied: false }));
         }
@@ -104,163 +136,197 @@ impl Changes {
     }
 }
 
-impl RaftNode {
-    /// Passes a change to the core, after its check.
-    pub(super) fn request_change(&mut self, change: Box<Change>, origin: ChangeOrigin, ctx: &mut Context<Self>) {
-        let membership = change.wanted.clone();
-        self.raft.set_change_origin(origin);
-        self.changes.asking = Some(change);
-        self.step(Input::ChangeMembership { id: ProposalId(0), membership }, ctx);
-        // The core accepts or refuses a change within the same step. If it has done neither, it has stopped.
-        if let Some(change) = self.changes.asking.take() {
-            change.answer(Err(self.stop_failure().into()));
+/// Accepts a request about the members. Only called on the leader.
+pub(crate) fn begin(node: &mut RaftNode, change: Box<Change>, ctx: &mut Context<RaftNode>) {
+    if let Some(change) = decide(node, change, None, ctx)
+        && let Some(check) = node.raft.begin_presence_check(node.clock.now())
+    {
+        node.parts.changes.checking.push((check, change));
+        // No caller waits for this read. It makes the core ask all members at once.
+        let id = ReadId(node.ids.next_id());
+        node.step(Input::Read { id }, ctx);
+    }
+}
+
+/// Answers a request, or passes it to the core. Returns it if that depends on answers that have not arrived.
+fn decide(
+    node: &mut RaftNode,
+    change: Box<Change>,
+    presence: Option<&Presence>,
+    ctx: &mut Context<RaftNode>,
+) -> Option<Box<Change>> {
+    let (log, commit) = (node.raft.log(), node.raft.commit());
+    let latest = log.configuration();
+    // If the requested change has already happened, the caller has repeated its request. That is a success, not an
+    // outdated request.
+    let is_outdated = |former| !latest.leads_to(former) && !latest.leads_to(&change.wanted);
+    if change.instead_of.as_ref().is_some_and(is_outdated) {
+        change.answer(Err(MembershipError::Outdated {}));
+        return None;
+    }
+    let outcome: Option<Result<(), Shortfall>> = match change.purpose {
+        Purpose::AskToStop(id) => {
+            presence.and_then(|presence| presence.allows_stop(log.configurations_from(commit), id))
+        }
+        Purpose::Change(origin) if !origin.needs_check(latest, &change.wanted.voters) => Some(Ok(())),
+        Purpose::Change(origin) => {
+            presence.and_then(|presence| presence.allows_change(latest, &change.wanted.voters, origin))
+        }
+    };
+    match (outcome, change.purpose) {
+        (None, _) => return Some(change),
+        (Some(Err(shortfall)), _) => change.answer(Err(MembershipError::MajorityAtRisk { shortfall })),
+        (Some(Ok(())), Purpose::Change(origin)) => propose(node, change, origin, ctx),
+        (Some(Ok(())), Purpose::AskToStop(id)) => {
+            let is_member = log.members_from(commit).contains(&id);
+            change.answer(if is_member { Ok(log.configured_at()) } else { Err(MembershipError::Outdated {}) });
         }
     }
+    None
+}
 
-    /// Handles the consensus core's decision to begin or refuse the membership change that was just requested.
-    pub(crate) fn change_answered(&mut self, outcome: Result<LogPosition, MembershipRefusal>) {
-        let Some(change) = self.changes.asking.take() else { return };
-        match outcome {
-            Ok(first) => self.changes.begun.push((first, change)),
-            // The next look decides anew, perhaps at another leader.
-            Err(_) if change.purpose == Purpose::Change(ChangeOrigin::Automatic) => {}
-            // The leader has not committed its no-op yet, or is transferring its leadership. Neither takes long, so try
-            // again soon.
-            Err(MembershipRefusal::NotReady | MembershipRefusal::HandingOver) => {
-                self.park_for_retry(LeaderRequest::Change(change));
+/// Passes a change to the core, after its check.
+fn propose(node: &mut RaftNode, change: Box<Change>, origin: ChangeOrigin, ctx: &mut Context<RaftNode>) {
+    let membership = change.wanted.clone();
+    node.raft.set_change_origin(origin);
+    node.parts.changes.asking = Some(change);
+    node.step(Input::ChangeMembership { id: ProposalId(0), membership }, ctx);
+    // The core accepts or refuses a change within the same step. If it has done neither, it has stopped.
+    if let Some(change) = node.parts.changes.asking.take() {
+        change.answer(Err(node.stop_failure().into()));
+    }
+}
+
+/// Handles the consensus core's decision to begin or refuse the membership change that was just requested.
+pub(crate) fn answered(node: &mut RaftNode, outcome: Result<LogPosition, MembershipRefusal>) {
+    let Some(change) = node.parts.changes.asking.take() else { return };
+    match outcome {
+        Ok(first) => node.parts.changes.begun.push((first, change)),
+        // The autopilot decides again, perhaps at another leader.
+        Err(_) if change.purpose == Purpose::Change(ChangeOrigin::Automatic) => {}
+        // The leader has not committed its no-op yet, or is transferring its leadership. Neither takes long, so try
+        // again soon.
+        Err(MembershipRefusal::NotReady | MembershipRefusal::HandingOver) => {
+            forwarding::park_for_retry(node, LeaderRequest::Change(change));
+        }
+        Err(MembershipRefusal::Invalid(invalid)) => change.answer(Err(invalid.into())),
+        Err(MembershipRefusal::NotLeader { leader }) => change.answer(Err(Failure::NoLeader { leader }.into())),
+        // The group already has the wanted membership, or is changing to it. Wait until that is complete and report
+        // success, so that callers can safely repeat a request.
+        Err(MembershipRefusal::Unchanged | MembershipRefusal::InProgress)
+            if node.raft.log().configuration().leads_to(&change.wanted) =>
+        {
+            node.parts.changes.begun.push((node.raft.log().configured_at(), change));
+        }
+        Err(MembershipRefusal::Unchanged | MembershipRefusal::InProgress) => {
+            change.answer(Err(MembershipError::InProgress {}));
+        }
+        // A later version of the core may have more reasons to refuse a change. None of them means that the change
+        // has begun.
+        Err(_) => change.answer(Err(MembershipError::InProgress {})),
+    }
+}
+
+/// Answers the callers whose changes have ended. To be called after every step.
+pub(crate) fn resolve(node: &mut RaftNode) {
+    resolve_doubted(node);
+    if node.parts.changes.begun.is_empty() {
+        return;
+    }
+    let mut over = Vec::new();
+    for (first, change) in std::mem::take(&mut node.parts.changes.begun) {
+        let outcome = match node.raft.change_state(first, &change.wanted) {
+            ChangeState::UnderWay => {
+                node.parts.changes.begun.push((first, change));
+                continue;
             }
-            Err(MembershipRefusal::Invalid(invalid)) => change.answer(Err(invalid.into())),
-            Err(MembershipRefusal::NotLeader { leader }) => change.answer(Err(Failure::NoLeader { leader }.into())),
-            // The group already has the wanted membership, or is changing to it. Wait until that is complete and report
-            // success, so that callers can safely repeat a request.
-            Err(MembershipRefusal::Unchanged | MembershipRefusal::InProgress)
-                if self.raft.log().configuration().leads_to(&change.wanted) =>
-            {
-                self.changes.begun.push((self.raft.log().configured_at(), change));
-            }
-            Err(MembershipRefusal::Unchanged | MembershipRefusal::InProgress) => {
-                change.answer(Err(MembershipError::InProgress {}));
-            }
-            // A later version of the core may have more reasons to refuse a change. None of them means that the change
-            // has begun.
-            Err(_) => change.answer(Err(MembershipError::InProgress {})),
-        }
-    }
-
-    /// Answers the callers whose changes have ended. To be called after every step.
-    pub(crate) fn resolve_changes(&mut self) {
-        self.resolve_doubted_changes();
-        if self.changes.begun.is_empty() {
-            return;
-        }
-        let mut over = Vec::new();
-        for (first, change) in std::mem::take(&mut self.changes.begun) {
-            let outcome = match self.raft.change_state(first, &change.wanted) {
-                ChangeState::UnderWay => {
-                    self.changes.begun.push((first, change));
-                    continue;
-                }
-                ChangeState::Done(at) => Ok(at),
-                ChangeState::Superseded => Err(MembershipError::Superseded {}),
-                ChangeState::Lost => Err(Failure::NoLeader { leader: self.raft.leader() }.into()),
-                ChangeState::Forgotten => Err(MembershipError::Unknown {}),
-            };
-            over.push((change, outcome));
-        }
-        if !over.is_empty() {
-            // Publish the status before answering, so that the caller finds the new membership in it.
-            self.publish_status_now();
-        }
-        over.into_iter().for_each(|(change, outcome)| change.answer(outcome));
-    }
-
-    /// The leader of `term` will not answer whether it has begun this change. Keeps the change until the log of the
-    /// next leader shows that.
-    pub(crate) fn doubt_change(&mut self, term: Term, change: Box<Change>) {
-        if matches!(change.purpose, Purpose::AskToStop(_)) {
-            return self.park_for_retry(LeaderRequest::Change(change));
-        }
-        if self.is_removed() {
-            // This node was removed, so the next leader will not send its log here.
-            return change.answer(Err(MembershipError::Unknown {}));
-        }
-        self.changes.in_doubt.push((term, change));
-    }
-
-    /// Resolves the forwarded membership changes that a former leader never answered, as soon as an entry of the next
-    /// leader's own term is committed. If such a change is not in this node's log by then, it will never happen.
-    fn resolve_doubted_changes(&mut self) {
-        let (log, term) = (self.raft.log(), self.raft.term());
-        if self.changes.in_doubt.is_empty() || log.term_at(self.raft.commit()) != Some(term) {
-            return;
-        }
-        let (configured_at, configuration) = (log.configured_at(), log.configuration());
-        for (_, change) in self.changes.in_doubt.extract_if(.., |(doubted_in, _)| *doubted_in != term) {
-            if configuration.leads_to(&change.wanted) {
-                self.changes.begun.push((configured_at, change));
-            } else {
-                // Do not send the change again. It may have happened, and a later change may have undone it on purpose.
-                change.answer(Err(MembershipError::Unknown {}));
-            }
-        }
-    }
-
-    /// The leader has not answered this change in time, perhaps because the answer was lost. Watches the change if it
-    /// is in this node's log. Otherwise returns it: it is not sent again, because that could undo another change that
-    /// was made since.
-    pub(crate) fn watch_if_begun(&mut self, change: Box<Change>) -> Option<Box<Change>> {
-        if matches!(change.purpose, Purpose::AskToStop(_)) {
-            self.park_for_retry(LeaderRequest::Change(change));
-            return None;
-        }
-        if !self.raft.log().configuration().leads_to(&change.wanted) {
-            return Some(change);
-        }
-        self.changes.begun.push((self.raft.log().configured_at(), change));
-        None
-    }
-
-    /// Transfers the leadership of a leader that is being removed while it is still a member (dissertation 3.10). So
-    /// the others need not notice its absence first, and it learns the outcome of the requests that it has served. If
-    /// the transfer fails, the leader completes the change by itself.
-    pub(crate) fn transfer_if_being_removed(&mut self, ctx: &mut Context<Self>) {
-        if !self.raft.is_on_its_way_out() {
-            return;
-        }
-        let at = self.raft.log().configured_at();
-        if std::mem::replace(&mut self.changes.transferred_for, at) != at {
-            let id = ProposalId(self.requests.next_id());
-            self.step(Input::TransferLeadership { id, to: None }, ctx);
-        }
-    }
-
-    /// Accepts a change that another node has forwarded.
-    pub(crate) fn change_forwarded_to_us(&mut self, origin: NodeId, forward: Forward, ctx: &mut Context<Self>) {
-        let Some((wanted, instead_of, purpose)) = decode_wanted(&forward.requests) else {
-            return self.refuse_forward(origin, &forward, ForwardError::BadRequest);
+            ChangeState::Done(at) => Ok(at),
+            ChangeState::Superseded => Err(MembershipError::Superseded {}),
+            ChangeState::Lost => Err(Failure::NoLeader { leader: node.raft.leader() }.into()),
+            ChangeState::Forgotten => Err(MembershipError::Unknown {}),
         };
-        let timeout = std::time::Duration::from_millis(u64::from(forward.timeout_ms));
-        let asker = Asker::remote(forward.id, self.outlet(origin));
-        self.accept_change(ChangeMembership { wanted, instead_of, purpose, timeout, asker }, ctx);
+        over.push((change, outcome));
     }
+    if !over.is_empty() {
+        // Publish the status before answering, so that the caller finds the new membership in it.
+        status::publish(node);
+    }
+    over.into_iter().for_each(|(change, outcome)| change.answer(outcome));
+}
 
-    fn accept_change(&mut self, request: ChangeMembership, ctx: &mut Context<Self>) {
-        let ChangeMembership { wanted, instead_of, purpose, timeout, asker } = request;
-        let waiting = self.to_leader.count(|request| matches!(request, LeaderRequest::Change(_)));
-        if waiting + self.changes.len() >= CHANGES_MAX {
-            return asker.answer(Err(MembershipError::InProgress {}));
-        }
-        let deadline = self.clock.now().after(timeout);
-        self.dispatch(LeaderRequest::Change(Box::new(Change { wanted, instead_of, purpose, deadline, asker })), ctx);
+/// The leader of `term` will not answer whether it has begun this change. Keeps the change until the log of the
+/// next leader shows that.
+pub(crate) fn doubt(node: &mut RaftNode, term: Term, change: Box<Change>) {
+    if matches!(change.purpose, Purpose::AskToStop(_)) {
+        return forwarding::park_for_retry(node, LeaderRequest::Change(change));
     }
+    if removal::is_removed(node) {
+        // This node was removed, so the next leader will not send its log here.
+        return change.answer(Err(MembershipError::Unknown {}));
+    }
+    node.parts.changes.in_doubt.push((term, change));
+}
+
+/// Resolves the forwarded membership changes that a former leader never answered, as soon as an entry of the next
+/// leader's own term is committed. If such a change is not in this node's log by then, it will never happen.
+fn resolve_doubted(node: &mut RaftNode) {
+    let (log, term) = (node.raft.log(), node.raft.term());
+    if node.parts.changes.in_doubt.is_empty() || log.term_at(node.raft.commit()) != Some(term) {
+        return;
+    }
+    let (configured_at, configuration) = (log.configured_at(), log.configuration());
+    for (_, change) in node.parts.changes.in_doubt.extract_if(.., |(doubted_in, _)| *doubted_in != term) {
+        if configuration.leads_to(&change.wanted) {
+            node.parts.changes.begun.push((configured_at, change));
+        } else {
+            // Do not send the change again. It may have happened, and a later change may have undone it on purpose.
+            change.answer(Err(MembershipError::Unknown {}));
+        }
+    }
+}
+
+/// The leader has not answered this change in time, perhaps because the answer was lost. Watches the change if it
+/// is in this node's log. Otherwise returns it: it is not sent again, because that could undo another change that
+/// was made since.
+pub(crate) fn watch_if_begun(node: &mut RaftNode, change: Box<Change>) -> Option<Box<Change>> {
+    if matches!(change.purpose, Purpose::AskToStop(_)) {
+        forwarding::park_for_retry(node, LeaderRequest::Change(change));
+        return None;
+    }
+    if !node.raft.log().configuration().leads_to(&change.wanted) {
+        return Some(change);
+    }
+    node.parts.changes.begun.push((node.raft.log().configured_at(), change));
+    None
+}
+
+/// Accepts a change that another node has forwarded.
+pub(crate) fn accept_forwarded(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx: &mut Context<RaftNode>) {
+    let Some((wanted, instead_of, purpose)) = decode_wanted(&forward.requests) else {
+        return incoming::refuse(node, origin, &forward, ForwardError::BadRequest);
+    };
+    let timeout = Duration::from_millis(u64::from(forward.timeout_ms));
+    let asker = Asker::remote(forward.id, incoming::outlet(node, origin));
+    accept(node, ChangeMembership { wanted, instead_of, purpose, timeout, asker }, ctx);
+}
+
+fn accept(node: &mut RaftNode, request: ChangeMembership, ctx: &mut Context<RaftNode>) {
+    let ChangeMembership { wanted, instead_of, purpose, timeout, asker } = request;
+    let waiting = node.parts.forwarding.count(|request| matches!(request, LeaderRequest::Change(_)));
+    if waiting + node.parts.changes.len() >= CHANGES_MAX {
+        return asker.answer(Err(MembershipError::InProgress {}));
+    }
+    let deadline = node.clock.now().after(timeout);
+    let change = Change { wanted, instead_of, purpose, deadline, asker };
+    requests::dispatch(node, LeaderRequest::Change(Box::new(change)), ctx);
 }
 
 impl Handler<ChangeMembership> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, request: ChangeMembership, ctx: &mut Context<Self>) {
-        self.accept_change(request, ctx);
-        self.status_is_stale = true;
+        accept(self, request, ctx);
+        self.parts.status.mark_stale();
         self.run_timers(ctx);
     }
 }

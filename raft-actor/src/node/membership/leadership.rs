@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor_core::{Input, NodeId, ProposalId, Time, TransferOutcome, TransferRefusal};
+use raft_actor_core::{Input, LogPosition, NodeId, ProposalId, Time, TransferOutcome, TransferRefusal};
 
 use crate::callers::Failure;
 use crate::envelope::{Forward, ForwardError};
 use crate::handle::{Asker, Leadership, StopReason, TransferError, TransferLeadership, decode_transfer};
-use crate::node::RaftNode;
+use crate::node::parts::Part;
+use crate::node::requests::incoming;
 use crate::node::requests::leader_request::LeaderRequest;
+use crate::node::{NodeSetup, RaftNode, requests};
 
 /// Maximum number of transfers that a node keeps at a time.
 const TRANSFERS_MAX: usize = 64;
@@ -42,87 +44,109 @@ impl Transfer {
 #[derive(Default)]
 pub(crate) struct Transfers {
     begun: Vec<(ProposalId, Transfer)>,
+    /// The term and index of the configuration that removes this leader, if the leader has already tried to transfer
+    /// its leadership because of that configuration.
+    transferred_for: LogPosition,
 }
 
-impl Transfers {
-    /// Returns the earliest deadline of the transfers.
-    pub(crate) fn earliest_deadline(&self) -> Time {
+impl Part for Transfers {
+    fn from_setup(_: &NodeSetup) -> Self {
+        Self::default()
+    }
+
+    fn next_deadline(&self, _: &RaftNode) -> Time {
         self.begun.iter().map(|(_, transfer)| transfer.deadline).min().unwrap_or(Time::NEVER)
     }
 
-    /// Fails the transfers whose deadlines have passed.
-    pub(crate) fn expire(&mut self, now: Time) {
-        for (_, transfer) in self.begun.extract_if(.., |(_, transfer)| transfer.deadline <= now) {
+    fn expire(node: &mut RaftNode, now: Time) {
+        for (_, transfer) in node.parts.leadership.begun.extract_if(.., |(_, transfer)| transfer.deadline <= now) {
             transfer.answer(Err(TransferError::TimedOut {}));
         }
     }
 
-    /// Fails all transfers, because the node stops.
-    pub(crate) fn fail_all(&mut self, reason: &StopReason) {
+    fn on_stop(&mut self, reason: &StopReason) {
         for (_, transfer) in self.begun.drain(..) {
             transfer.answer(Err(TransferError::NodeStopped { reason: reason.clone() }));
         }
     }
 }
 
-impl RaftNode {
-    /// Begins a leadership transfer. Only called on the leader.
-    pub(crate) fn begin_transfer(&mut self, transfer: Transfer, ctx: &mut Context<Self>) {
-        let (id, to) = (ProposalId(self.requests.next_id()), transfer.to);
-        self.transfers.begun.push((id, transfer));
-        self.step(Input::TransferLeadership { id, to }, ctx);
-    }
+/// Begins a leadership transfer. Only called on the leader.
+pub(crate) fn begin(node: &mut RaftNode, transfer: Transfer, ctx: &mut Context<RaftNode>) {
+    let (id, to) = (ProposalId(node.ids.next_id()), transfer.to);
+    node.parts.leadership.begun.push((id, transfer));
+    node.step(Input::TransferLeadership { id, to }, ctx);
+}
 
-    /// Handles the core's answer to a transfer, which may come long after the request.
-    pub(crate) fn transfer_answered(&mut self, id: ProposalId, outcome: TransferOutcome) {
-        // Requests that had to wait for the leadership transfer can continue, here or at the new leader.
-        self.retry_after_this_step();
-        self.transfer_ended(id);
-        let Some((_, transfer)) = self.transfers.begun.extract_if(.., |(begun, _)| *begun == id).next() else { return };
-        transfer.answer(match outcome {
-            TransferOutcome::Done { leader, term } => Ok(Leadership { leader, term }),
-            TransferOutcome::Superseded { leader, term } => Err(TransferError::Superseded { leader, term }),
-            TransferOutcome::TimedOut => Err(TransferError::TimedOut {}),
-            TransferOutcome::Refused(refusal) => Err(match refusal {
-                TransferRefusal::NotLeader { leader } => TransferError::NoLeader { leader, is_member: true },
-                TransferRefusal::NotVoter { to } => TransferError::NotVoter { to },
-                TransferRefusal::NobodyElse => TransferError::NobodyElse {},
-                TransferRefusal::InProgress { to } => TransferError::InProgress { to },
-                TransferRefusal::CannotApply { to } => TransferError::CannotApply { to },
-                // A later version of the core may have more reasons to refuse a transfer. None of them means that the
-                // transfer has begun.
-                _ => TransferError::TimedOut {},
-            }),
-        });
-    }
+/// Transfers the leadership to any other voter. No caller waits for the outcome.
+pub(crate) fn transfer_to_any(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
+    let id = ProposalId(node.ids.next_id());
+    node.step(Input::TransferLeadership { id, to: None }, ctx);
+}
 
-    /// Accepts a transfer that another node has forwarded.
-    pub(crate) fn transfer_forwarded_to_us(&mut self, origin: NodeId, forward: Forward, ctx: &mut Context<Self>) {
-        let Some(to) = decode_transfer(&forward.requests) else {
-            return self.refuse_forward(origin, &forward, ForwardError::BadRequest);
-        };
-        let timeout = Duration::from_millis(u64::from(forward.timeout_ms));
-        let asker = Asker::remote(forward.id, self.outlet(origin));
-        self.accept_transfer(TransferLeadership { to, timeout, asker }, ctx);
+/// Transfers the leadership of a leader that is being removed while it is still a member (dissertation 3.10). So
+/// the others need not notice its absence first, and it learns the outcome of the requests that it has served. If
+/// the transfer fails, the leader completes the change by itself.
+pub(crate) fn transfer_if_being_removed(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
+    if !node.raft.is_on_its_way_out() {
+        return;
     }
+    let at = node.raft.log().configured_at();
+    if std::mem::replace(&mut node.parts.leadership.transferred_for, at) != at {
+        transfer_to_any(node, ctx);
+    }
+}
 
-    fn accept_transfer(&mut self, request: TransferLeadership, ctx: &mut Context<Self>) {
-        let TransferLeadership { to, timeout, asker } = request;
-        let waiting = self.to_leader.count(|request| matches!(request, LeaderRequest::Transfer(_)));
-        if waiting + self.transfers.begun.len() >= TRANSFERS_MAX {
-            return asker.answer(Err(TransferError::NoLeader { leader: self.raft.leader(), is_member: true }));
-        }
-        let deadline = self.clock.now().after(timeout);
-        self.dispatch(LeaderRequest::Transfer(Transfer { to, deadline, asked: None, asker }), ctx);
+/// Handles the core's answer to a transfer, which may come long after the request.
+pub(crate) fn answered(node: &mut RaftNode, id: ProposalId, outcome: TransferOutcome) {
+    // Requests that had to wait for the leadership transfer can continue, here or at the new leader.
+    node.parts.forwarding.retry_after_this_step();
+    node.parts.shutdown.transfer_ended(id);
+    let begun = &mut node.parts.leadership.begun;
+    let Some((_, transfer)) = begun.extract_if(.., |(begun, _)| *begun == id).next() else { return };
+    transfer.answer(match outcome {
+        TransferOutcome::Done { leader, term } => Ok(Leadership { leader, term }),
+        TransferOutcome::Superseded { leader, term } => Err(TransferError::Superseded { leader, term }),
+        TransferOutcome::TimedOut => Err(TransferError::TimedOut {}),
+        TransferOutcome::Refused(refusal) => Err(match refusal {
+            TransferRefusal::NotLeader { leader } => TransferError::NoLeader { leader, is_member: true },
+            TransferRefusal::NotVoter { to } => TransferError::NotVoter { to },
+            TransferRefusal::NobodyElse => TransferError::NobodyElse {},
+            TransferRefusal::InProgress { to } => TransferError::InProgress { to },
+            TransferRefusal::CannotApply { to } => TransferError::CannotApply { to },
+            // A later version of the core may have more reasons to refuse a transfer. None of them means that the
+            // transfer has begun.
+            _ => TransferError::TimedOut {},
+        }),
+    });
+}
+
+/// Accepts a transfer that another node has forwarded.
+pub(crate) fn accept_forwarded(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx: &mut Context<RaftNode>) {
+    let Some(to) = decode_transfer(&forward.requests) else {
+        return incoming::refuse(node, origin, &forward, ForwardError::BadRequest);
+    };
+    let timeout = Duration::from_millis(u64::from(forward.timeout_ms));
+    let asker = Asker::remote(forward.id, incoming::outlet(node, origin));
+    accept(node, TransferLeadership { to, timeout, asker }, ctx);
+}
+
+fn accept(node: &mut RaftNode, request: TransferLeadership, ctx: &mut Context<RaftNode>) {
+    let TransferLeadership { to, timeout, asker } = request;
+    let waiting = node.parts.forwarding.count(|request| matches!(request, LeaderRequest::Transfer(_)));
+    if waiting + node.parts.leadership.begun.len() >= TRANSFERS_MAX {
+        return asker.answer(Err(TransferError::NoLeader { leader: node.raft.leader(), is_member: true }));
     }
+    let deadline = node.clock.now().after(timeout);
+    requests::dispatch(node, LeaderRequest::Transfer(Transfer { to, deadline, asked: None, asker }), ctx);
 }
 
 impl Handler<TransferLeadership> for RaftNode {
     type Result = ();
 
     fn handle(&mut self, request: TransferLeadership, ctx: &mut Context<Self>) {
-        self.accept_transfer(request, ctx);
-        self.status_is_stale = true;
+        accept(self, request, ctx);
+        self.parts.status.mark_stale();
         self.run_timers(ctx);
     }
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use litemap::LiteMap;
 use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, NodeId, Raft, Time};
 
-use crate::node::{MembersChanged, RaftNode};
+use super::removal;
+use crate::node::parts::Part;
+use crate::node::{MembersChanged, NodeSetup, RaftNode};
 use crate::transport::Outbound;
 
 /// The addresses of the other members.
@@ -29,44 +31,16 @@ pub(crate) struct Peers {
     committed: LogIndex,
 }
 
-impl RaftNode {
-    /// Tells the host and the transport if the members have changed. To be called after every step.
-    pub(crate) fn follow_members(&mut self, now: Time) {
-        if let Some(changed) = self.peers.follow(self.group, &self.raft, now, &*self.context.outbound) {
-            self.streams.retain(|peer, _| !changed.left.contains(peer));
-            self.snapshot_transfers.forget(&changed.left);
-            self.versions.members_changed();
-            self.was_removed |= changed.left.contains(&self.context.node);
-            let is_removed = self.was_removed && self.is_removed();
-            if is_removed {
-                self.fail_unreadable();
-            }
-            let was_removed = self.has_started_removed() || is_removed;
-            self.set_removed(was_removed);
-            // Publish the status before callers are answered, so that they find the new members in it.
-            self.status_is_stale = true;
-            self.status_published_at = Time::ZERO;
-            self.members.do_send(changed);
-        }
-    }
-}
-
 impl Peers {
     /// `operator`: the addresses given at the start. `committed`: the last committed configuration that this host
     /// handled in an earlier run.
-    pub(crate) fn new(operator: BTreeMap<NodeId, String>, committed: LogIndex) -> Self {
+    fn new(operator: BTreeMap<NodeId, String>, committed: LogIndex) -> Self {
         Self { operator, members: BTreeMap::new(), leaving: LiteMap::new(), as_of: None, committed }
     }
 
     /// Handles a new configuration, and returns what has changed. To be called after every step: this is cheap unless
     /// the configuration has changed.
-    pub(crate) fn follow(
-        &mut self,
-        group: GroupId,
-        raft: &Raft,
-        now: Time,
-        outbound: &dyn Outbound,
-    ) -> Option<MembersChanged> {
+    fn follow(&mut self, group: GroupId, raft: &Raft, now: Time, outbound: &dyn Outbound) -> Option<MembersChanged> {
         let (log, commit) = (raft.log(), raft.commit());
         let configured_at = log.configured_at();
         let as_of = Some((configured_at, commit >= configured_at.index));
@@ -85,24 +59,7 @@ impl Peers {
             }
         }
         self.update_addresses(raft.id(), log.configuration(), outbound);
-        let configuration = log.configuration();
-        let (directories, addresses) = (configuration.directories.clone(), configuration.addresses.clone());
-        let (committed, latest) = (self.committed, configured_at.index);
-        let voters = &configuration.voters | &configuration.voters_outgoing;
-        let learners = configuration.learners.clone();
-        let placed = configuration.placed_members();
-        Some(MembersChanged {
-            group,
-            committed,
-            left,
-            members,
-            latest,
-            voters,
-            learners,
-            placed,
-            directories,
-            addresses,
-        })
+        Some(MembersChanged::new(group, log, self.committed, members, left))
     }
 
     /// Returns the members that were removed by configurations committed since the last call. They may have been added
@@ -143,14 +100,37 @@ impl Peers {
     }
 
     /// Closes the connections to members that were removed long enough ago.
-    pub(crate) fn disconnect_removed(&mut self, now: Time, outbound: &dyn Outbound) {
+    fn disconnect_removed(&mut self, now: Time, outbound: &dyn Outbound) {
         self.leaving.iter().filter(|(_, at)| **at <= now).for_each(|(peer, _)| outbound.forget(*peer));
         self.leaving.retain(|_, at| *at > now);
     }
 
-    /// Returns when the next connection to a removed member is to be closed with [`disconnect_removed`](Self::disconnect_removed).
-    pub(crate) fn earliest_deadline(&self) -> Time {
+    fn next_disconnect(&self) -> Time {
         self.leaving.values().copied().min().unwrap_or(Time::NEVER)
+    }
+}
+
+impl Part for Peers {
+    fn from_setup(setup: &NodeSetup) -> Self {
+        Self::new(setup.addresses.clone(), setup.configured)
+    }
+
+    fn next_deadline(&self, _: &RaftNode) -> Time {
+        self.next_disconnect()
+    }
+
+    fn expire(node: &mut RaftNode, now: Time) {
+        node.parts.peers.disconnect_removed(now, &*node.context.outbound);
+    }
+}
+
+/// Tells the other parts, the host and the transport if the members have changed. To be called after every step.
+pub(crate) fn follow_members(node: &mut RaftNode, now: Time) {
+    if let Some(change) = node.parts.peers.follow(node.group, &node.raft, now, &*node.context.outbound) {
+        node.streams.retain(|peer, _| !change.left.contains(peer));
+        node.parts.on_members_change(&change);
+        removal::follow_members(node, &change);
+        node.members.do_send(change);
     }
 }
 
@@ -253,11 +233,11 @@ mod tests {
         assert_eq!((changed.committed, changed.members.len()), (LogIndex::new(2), 2));
         assert_eq!(left(Some(changed)), [3]);
         assert_eq!(transport.take(), ["2 at b", "3 at c"]);
-        let at = peers.earliest_deadline();
+        let at = peers.next_disconnect();
         assert!(at > Time::ZERO && at < Time::NEVER);
         peers.disconnect_removed(at, &transport);
         assert_eq!(transport.take(), ["forget 3"]);
-        assert_eq!(peers.earliest_deadline(), Time::NEVER);
+        assert_eq!(peers.next_disconnect(), Time::NEVER);
     }
 
     #[test]
@@ -271,7 +251,7 @@ mod tests {
                 peers.follow(GROUP, &node(&configurations[..count], count as u64), Time::ZERO, &transport);
             }
             assert_eq!(transport.take(), ["3 at c", "forget 3", "3 at c"]);
-            assert_eq!(peers.earliest_deadline(), Time::NEVER);
+            assert_eq!(peers.next_disconnect(), Time::NEVER);
         }
     }
 

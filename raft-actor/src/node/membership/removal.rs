@@ -1,4 +1,4 @@
-//! Tells a member that was away that it was removed meanwhile.
+//! Finds out whether this node was removed from the group, even while it was away.
 //!
 //! A leader tells a removed member of its removal only for a short time. Later, the other members ignore its requests
 //! for votes (dissertation 4.2.3). So the removed member would look for a leader for ever, and its operator for a
@@ -7,22 +7,22 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use raft_actor_core::{LogIndex, NodeId, Role, Time};
+use actix::Context;
+use raft_actor_core::{LogIndex, NodeId, Raft, Role, Time};
 
-use crate::envelope::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
-use crate::node::RaftNode;
+use crate::envelope::{Body, ForwardReply};
+use crate::node::parts::Part;
+use crate::node::questions::Question;
+use crate::node::requests::reads;
+use crate::node::{MembersChanged, NodeSetup, RaftNode};
 
-/// Content of the request that asks whether its sender is still a member. Like the [question for a
-/// version](crate::node::versions), it is sent as a request for the read index.
-const QUESTION: &[u8] = b"member";
 /// The first byte of the answer to a removed member. The index of the configuration without that member follows (u64).
 const REMOVED: u8 = 1;
 
 /// How long a member without a leader waits before it asks whether it was removed, and before it asks again.
 const ASK_EVERY: Duration = Duration::from_secs(5);
 
-/// Tracks when this node asks the other members whether it was removed.
+/// What this node knows about its own removal, and when it asks the other members about it.
 #[derive(Debug, Default)]
 pub(crate) struct Removal {
     /// The id of the last request that asked whether this node was removed. `None` if this node has had a leader since.
@@ -31,9 +31,22 @@ pub(crate) struct Removal {
     next: Option<Time>,
     /// The last index of the log at the node's start. `None` before the node has looked.
     started_with: Option<LogIndex>,
+    /// Whether a committed configuration has removed this node, in this run.
+    has_left: bool,
+    /// Whether the status says that this node was removed.
+    is_reported: bool,
 }
 
 impl Removal {
+    pub(crate) fn is_reported(&self) -> bool {
+        self.is_reported
+    }
+
+    /// Returns whether this node waits for answers to the question with this id.
+    pub(crate) fn has_asked(&self, id: u64) -> bool {
+        self.asked == Some(id)
+    }
+
     /// Returns whether it is time to ask the other members about a removal. `is_served`: whether this node has a
     /// leader, or another reason not to ask.
     fn must_ask(&mut self, is_served: bool, now: Time) -> bool {
@@ -50,87 +63,110 @@ impl Removal {
     }
 }
 
+impl Part for Removal {
+    fn from_setup(_: &NodeSetup) -> Self {
+        Self::default()
+    }
+
+    /// Asks the other members whether this node is still one of them, if it has had no leader for a while. This needs
+    /// no deadline: a node without a leader wakes often enough, because it tries to be elected.
+    fn poll(node: &mut RaftNode, now: Time, _: &mut Context<RaftNode>) {
+        let own = node.context.node;
+        let is_named = |raft: &Raft| raft.log().configuration().is_member(own);
+        if node.parts.removal.is_reported
+            && !node.parts.removal.has_left
+            && !is_named(&node.raft)
+            && !has_started_removed(node)
+        {
+            set_removed(node, false);
+        }
+        let (raft, removal) = (&node.raft, &mut node.parts.removal);
+        let has_leader = raft.role() == Role::Leader || raft.rests() || raft.hears_leader(now);
+        if !removal.must_ask(has_leader || !is_named(raft) || removal.is_reported, now) {
+            return;
+        }
+        let id = node.ids.next_id();
+        removal.asked = Some(id);
+        for member in raft.log().configuration().members().into_iter().filter(|member| *member != own) {
+            node.send(member, Body::Forward(Question::Membership.encode(id, ASK_EVERY)));
+        }
+    }
+}
+
+/// Returns whether this node was removed from the group. A node that is being added, or has lost its log, is not a
+/// member according to its own log either. But it receives messages from a leader.
+pub(crate) fn is_removed(node: &RaftNode) -> bool {
+    if is_member_in_log(node) {
+        return false;
+    }
+    // The leader sends a removed member the log up to the configuration without it, and no further.
+    let log = node.raft.log();
+    let ends_with_removal = node.parts.removal.has_left && log.last().index == log.configured_at().index;
+    ends_with_removal || !node.raft.hears_leader(node.clock.now())
+}
+
+/// Returns whether the log names this node as a member, or names no members.
+pub(crate) fn is_member_in_log(node: &RaftNode) -> bool {
+    let members = node.raft.log().members_from(node.raft.commit());
+    members.is_empty() || members.contains(&node.context.node)
+}
+
+/// Finds out whether a change of the members has removed this node, or added it again.
+pub(super) fn follow_members(node: &mut RaftNode, change: &MembersChanged) {
+    node.parts.removal.has_left |= change.left.contains(&node.context.node);
+    let is_removed = node.parts.removal.has_left && is_removed(node);
+    if is_removed {
+        reads::fail_unreadable(node);
+    }
+    let was_removed = has_started_removed(node) || is_removed;
+    set_removed(node, was_removed);
+}
+
 /// Returns the index of the configuration without this node, if the answer names one.
 fn removed_by(answer: &[u8]) -> Option<LogIndex> {
     let Some((&REMOVED, index)) = answer.split_first() else { return None };
     <[u8; 8]>::try_from(index).ok().map(|index| LogIndex::new(u64::from_le_bytes(index)))
 }
 
-impl RaftNode {
-    /// Returns whether this node has started with a log whose members do not include it, and has received no entry since.
-    /// A node that restarts while it is being added has such a log, too, but its leader soon sends more.
-    pub(crate) fn has_started_removed(&mut self) -> bool {
-        let log = self.raft.log();
-        let (last, latest) = (log.last().index, log.configuration());
-        *self.removal.started_with.get_or_insert(last) == last
-            && !latest.voters.is_empty()
-            && !latest.is_member(self.context.node)
-            // A damaged log may have lost the entry that added this node.
-            && self.raft.damage().is_none()
-    }
+/// Returns whether this node has started with a log whose members do not include it, and has received no entry since.
+/// A node that restarts while it is being added has such a log, too, but its leader soon sends more.
+fn has_started_removed(node: &mut RaftNode) -> bool {
+    let log = node.raft.log();
+    let (last, latest) = (log.last().index, log.configuration());
+    *node.parts.removal.started_with.get_or_insert(last) == last
+        && !latest.voters.is_empty()
+        && !latest.is_member(node.context.node)
+        // A damaged log may have lost the entry that added this node.
+        && node.raft.damage().is_none()
+}
 
-    /// Asks the other members whether this node is still one of them, if it has had no leader for a while. A node that has
-    /// no leader wakes often enough for this, because it tries to be elected.
-    pub(crate) fn ask_whether_removed(&mut self, now: Time) {
-        let own = self.context.node;
-        let has_leader = self.raft.role() == Role::Leader || self.raft.rests() || self.raft.hears_leader(now);
-        let is_named = self.raft.log().configuration().is_member(own);
-        if self.front.was_removed && !self.was_removed && !is_named && !self.has_started_removed() {
-            self.set_removed(false);
-        }
-        if !self.removal.must_ask(has_leader || !is_named || self.front.was_removed, now) {
-            return;
-        }
-        let id = self.requests.next_id();
-        self.removal.asked = Some(id);
-        let timeout_ms = u32::try_from(ASK_EVERY.as_millis()).unwrap_or(u32::MAX);
-        for member in self.raft.log().configuration().members().into_iter().filter(|member| *member != own) {
-            let requests = vec![Bytes::from_static(QUESTION)];
-            let question = Forward { id, timeout_ms, kind: ForwardKind::ReadIndex, term: None, requests };
-            self.send(member, Body::Forward(question));
-        }
+/// Returns this node's answer to the [`Question::Membership`] of another one.
+pub(crate) fn answer(raft: &Raft, from: NodeId) -> Vec<u8> {
+    let (log, commit) = (raft.log(), raft.commit());
+    // A configuration above the commit index may add the node again, or may be lost.
+    if log.configured_at().index > commit || log.members_from(commit).contains(&from) {
+        return Vec::new();
     }
+    [&[REMOVED][..], &log.configured_at().index.get().to_le_bytes()].concat()
+}
 
-    /// Tells another node whether it is still a member, if `forward` asks that. Returns `false` for any other request.
-    pub(crate) fn tell_whether_removed(&self, other: NodeId, forward: &Forward) -> bool {
-        if forward.kind != ForwardKind::ReadIndex || !forward.requests.iter().eq([QUESTION]) {
-            return false;
-        }
-        let (log, commit) = (self.raft.log(), self.raft.commit());
-        let mut answer = Vec::new();
-        // A configuration above the commit index may add the node again, or may be lost.
-        if log.configured_at().index <= commit && !log.members_from(commit).contains(&other) {
-            answer.push(REMOVED);
-            answer.extend_from_slice(&log.configured_at().index.get().to_le_bytes());
-        }
-        let outcomes = vec![Ok::<_, ForwardError>(Bytes::from(answer))];
-        self.send(other, Body::ForwardReply(ForwardReply { id: forward.id, first: 0, outcomes }));
-        true
+/// Handles another member's answer to whether this node was removed.
+pub(crate) fn receive_answer(node: &mut RaftNode, member: NodeId, reply: &ForwardReply) {
+    let Some(Ok(answer)) = reply.outcomes.first() else { return };
+    // A member that has missed the latest changes may know an older configuration than this node.
+    let is_news = |index| index > node.raft.log().configured_at().index && !node.parts.removal.is_reported;
+    if removed_by(answer).is_some_and(is_news) {
+        set_removed(node, true);
+        tracing::warn!(node = %node.context.node, group = %node.group,
+            "node {member} says that this node was removed from the cluster while it was away. Its data is not used any \
+             more. To let it join again, start it with an empty data directory, and add it");
     }
+}
 
-    /// Handles another member's answer to whether this node was removed. Returns `false` for any other reply.
-    pub(crate) fn told_whether_removed(&mut self, member: NodeId, reply: &ForwardReply) -> bool {
-        if self.removal.asked != Some(reply.id) {
-            return false;
-        }
-        let Some(Ok(answer)) = reply.outcomes.first() else { return true };
-        // A member that has missed the latest changes may know an older configuration than this node.
-        let is_news = |index| index > self.raft.log().configured_at().index && !self.front.was_removed;
-        if removed_by(answer).is_some_and(is_news) {
-            self.set_removed(true);
-            tracing::warn!(node = %self.context.node, group = %self.group,
-                "node {member} says that this node was removed from the cluster while it was away. Its data is not used any \
-                 more. To let it join again, start it with an empty data directory, and add it");
-        }
-        true
-    }
-
-    /// Records for the status whether this node was removed from the group.
-    pub(crate) fn set_removed(&mut self, was_removed: bool) {
-        if std::mem::replace(&mut self.front.was_removed, was_removed) != was_removed {
-            self.status_is_stale = true;
-            self.status_published_at = Time::ZERO;
-        }
+/// Records for the status whether this node was removed from the group.
+fn set_removed(node: &mut RaftNode, was_removed: bool) {
+    if std::mem::replace(&mut node.parts.removal.is_reported, was_removed) != was_removed {
+        node.parts.status.mark_urgent();
     }
 }
 

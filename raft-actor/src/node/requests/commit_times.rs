@@ -10,7 +10,7 @@ use crate::latency::Histogram;
 /// Commands that this leader has appended, until they are committed. There is one item for each batch, so the limits for
 /// commands in progress also bound their number.
 #[derive(Debug)]
-pub(crate) struct CommitTimes {
+pub(super) struct CommitTimes {
     /// The index of the last command of each batch, the number of its commands, and when they were appended.
     appended: VecDeque<(LogIndex, u64, Time)>,
     times: Arc<Histogram>,
@@ -18,17 +18,17 @@ pub(crate) struct CommitTimes {
 
 impl CommitTimes {
     /// Creates a tracker of commit times that records them in the histogram `times`.
-    pub(crate) fn new(times: Arc<Histogram>) -> Self {
+    pub(super) fn new(times: Arc<Histogram>) -> Self {
         Self { appended: VecDeque::new(), times }
     }
 
     /// Adds `count` commands that were appended at `at`. The last of them has the index `last`.
-    pub(crate) fn appended(&mut self, last: LogIndex, count: u64, at: Time) {
+    pub(super) fn appended(&mut self, last: LogIndex, count: u64, at: Time) {
         self.appended.push_back((last, count, at));
     }
 
     /// Records the commands up to index `through`, which are committed now.
-    pub(crate) fn committed(&mut self, through: LogIndex, now: Time) {
+    pub(super) fn committed(&mut self, through: LogIndex, now: Time) {
         while let Some((_, count, at)) = self.appended.front().copied().filter(|(last, ..)| *last <= through) {
             self.appended.pop_front();
             self.times.record(now.since(at), count);
@@ -36,7 +36,7 @@ impl CommitTimes {
     }
 
     /// Forgets all commands, because this node no longer leads. It may not learn when the next leader commits them.
-    pub(crate) fn clear(&mut self) {
+    pub(super) fn clear(&mut self) {
         self.appended.clear();
     }
 }

@@ -18,7 +18,7 @@ use crate::state_machine::{SharedSessions, command};
 
 /// Tracks the client sessions that begin in entries which this leader has proposed and not applied yet.
 #[derive(Debug)]
-pub(crate) struct NewSessions {
+pub(super) struct NewSessions {
     /// The sessions that the state machine has applied.
     sessions: SharedSessions,
     /// The clients that begin a session in the proposal that the core is deciding on.
@@ -38,7 +38,7 @@ pub(crate) struct NewSessions {
 }
 
 impl NewSessions {
-    pub(crate) fn new(sessions: SharedSessions) -> Self {
+    pub(super) fn new(sessions: SharedSessions) -> Self {
         Self {
             sessions,
             proposing: Vec::new(),
@@ -52,21 +52,15 @@ impl NewSessions {
 
     /// This node was elected. Forgets the clients in its proposals of earlier terms: the entries are applied or
     /// overwritten before this leader checks another command.
-    pub(crate) fn becomes_leader(&mut self) {
+    pub(super) fn becomes_leader(&mut self) {
         self.unapplied.clear();
         self.names.clear();
         self.last = LogIndex::ZERO;
     }
 
-    /// Returns the last time stamp that the state machine has applied, in milliseconds of log time, and the version of
-    /// commands that the group uses since then.
-    pub(crate) fn time_and_version(&self) -> (u64, u32) {
-        self.sessions.time_and_version()
-    }
-
     /// Removes the permission to begin a session from a command whose client may have been known before. `is_applying`:
     /// this node still applies committed entries, so it knows all sessions.
-    pub(crate) fn check(&mut self, framed: &mut [u8], time_ms: u64, is_applying: bool) {
+    pub(super) fn check(&mut self, framed: &mut [u8], time_ms: u64, is_applying: bool) {
         let is_first = !std::mem::replace(&mut self.has_session_commands, true);
         let is_current = is_first && self.last <= self.applied;
         let Some(client) = command::begins(framed) else { return };
@@ -82,7 +76,7 @@ impl NewSessions {
 
     /// Records that the core has appended or refused the proposed commands. `last`: their last entry, if they were
     /// appended.
-    pub(crate) fn proposed(&mut self, last: Option<LogIndex>) {
+    pub(super) fn proposed(&mut self, last: Option<LogIndex>) {
         let clients = std::mem::take(&mut self.proposing);
         match last {
             Some(last) if self.has_session_commands => {
@@ -100,7 +94,7 @@ impl NewSessions {
     }
 
     /// All entries through `through` are applied here.
-    pub(crate) fn applied(&mut self, through: LogIndex) {
+    pub(super) fn applied(&mut self, through: LogIndex) {
         self.applied = through;
         while self.unapplied.front().is_some_and(|(last, _)| *last <= through) {
             for client in self.unapplied.pop_front().into_iter().flat_map(|(_, clients)| clients) {

@@ -5,17 +5,18 @@
 //! machine has the entry with that index) or *querying* (the state machine has it). Dropping the callers of a request
 //! answers them, so that none can be forgotten.
 //!
-//! Requests that wait for a leader are in [`to_leader`](crate::node::requests::forwarding).
+//! Requests that wait for a leader are in [`forwarding`](super::forwarding).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use raft_actor_core::{Entries, LogIndex, LogPosition, ReadId, Term, Time};
-use rand::rngs::ChaCha8Rng;
-use rand::{RngExt, SeedableRng};
 
 use crate::callers::{Answers, Failure, Waiting};
 use crate::handle::StopReason;
+use crate::node::parts::Part;
+use crate::node::{NodeSetup, RaftNode};
+use crate::state_machine::Applied;
 
 /// The callers of consecutive commands in this node's log.
 struct Proposed {
@@ -43,7 +44,6 @@ impl Proposed {
 
 /// The requests that this node serves and has not answered yet.
 pub(crate) struct PendingRequests {
-    last_id: u64,
     proposed: VecDeque<Proposed>,
     /// Reads whose read index the core has yet to confirm.
     asked: BTreeMap<ReadId, Waiting>,
@@ -61,12 +61,8 @@ pub(crate) struct PendingRequests {
 }
 
 impl PendingRequests {
-    /// Creates an empty set of requests. `run` seeds the request ids and differs each time the node starts, so that an
-    /// answer to a request from before a restart is not mistaken for the answer to a new one.
-    pub(crate) fn new(run: u64) -> Self {
+    fn new() -> Self {
         Self {
-            // Begin in the lower half of all numbers, so that the ids never run out.
-            last_id: ChaCha8Rng::seed_from_u64(run).random::<u64>() >> 1,
             proposed: VecDeque::new(),
             asked: BTreeMap::new(),
             indexes: BTreeSet::new(),
@@ -75,12 +71,6 @@ impl PendingRequests {
             querying: VecDeque::new(),
             earliest_deadline: Time::NEVER,
         }
-    }
-
-    /// Returns a new id for a request to another node or to the core.
-    pub(crate) fn next_id(&mut self) -> u64 {
-        self.last_id += 1;
-        self.last_id
     }
 
     fn note_deadline(&mut self, waiting: &Waiting) {
@@ -95,7 +85,7 @@ impl PendingRequests {
     }
 
     /// Adds the callers of commands that were appended to the log. `first`: the term and index of the first command.
-    pub(crate) fn propose(&mut self, first: LogPosition, waiting: Waiting) {
+    pub(super) fn propose(&mut self, first: LogPosition, waiting: Waiting) {
         if waiting.is_empty() {
             return;
         }
@@ -104,18 +94,15 @@ impl PendingRequests {
     }
 
     /// Adds reads whose read index the core has to confirm.
-    pub(crate) fn ask(&mut self, waiting: Waiting) -> ReadId {
+    pub(super) fn ask(&mut self, id: ReadId, waiting: Waiting) {
         self.note_deadline(&waiting);
-        let id = ReadId(self.next_id());
         self.asked.insert(id, waiting);
-        id
     }
 
     /// Adds the request of another node for a read index.
-    pub(crate) fn ask_for_index(&mut self, waiting: Waiting) -> ReadId {
-        let id = self.ask(waiting);
+    pub(super) fn ask_for_index(&mut self, id: ReadId, waiting: Waiting) {
+        self.ask(id, waiting);
         self.indexes.insert(id);
-        id
     }
 
     /// The core has confirmed the read index. `term`: the term that this node leads.
@@ -131,30 +118,30 @@ impl PendingRequests {
     }
 
     /// Adds reads that this node answers once all entries through `index` are applied.
-    pub(crate) fn wait_for_index(&mut self, index: LogIndex, waiting: Waiting) {
+    pub(super) fn wait_for_index(&mut self, index: LogIndex, waiting: Waiting) {
         self.note_deadline(&waiting);
         self.confirmed.push((index, waiting));
     }
 
     /// Removes reads that the core cannot confirm.
-    pub(crate) fn refuse(&mut self, id: ReadId) -> Option<Waiting> {
+    pub(super) fn refuse(&mut self, id: ReadId) -> Option<Waiting> {
         self.indexes.remove(&id);
         self.asked.remove(&id)
     }
 
     /// Removes the reads whose read index is after `last`.
-    pub(crate) fn take_unreadable(&mut self, last: LogIndex) -> Vec<Waiting> {
+    pub(super) fn take_unreadable(&mut self, last: LogIndex) -> Vec<Waiting> {
         self.confirmed.extract_if(.., |(index, _)| *index > last).map(|(_, waiting)| waiting).collect()
     }
 
     /// Removes the reads that may be answered once all entries through `sent` are applied.
-    pub(crate) fn take_readable(&mut self, sent: LogIndex) -> Vec<Waiting> {
+    pub(super) fn take_readable(&mut self, sent: LogIndex) -> Vec<Waiting> {
         self.confirmed.extract_if(.., |(index, _)| *index <= sent).map(|(_, waiting)| waiting).collect()
     }
 
     /// Records reads that are now given to the state machine. Returns the handle through which it answers their
     /// callers.
-    pub(crate) fn query(&mut self, mut waiting: Waiting) -> Answers {
+    pub(super) fn query(&mut self, mut waiting: Waiting) -> Answers {
         self.note_deadline(&waiting);
         while self.querying.front().is_some_and(Waiting::is_answered) {
             self.querying.pop_front().into_iter().for_each(Waiting::complete);
@@ -208,35 +195,8 @@ impl PendingRequests {
         }
     }
 
-    /// A snapshot has replaced all entries through this index. The outcome of their commands is unknown.
-    pub(crate) fn skipped(&mut self, through: LogIndex) {
-        for mut proposed in std::mem::take(&mut self.proposed) {
-            proposed.split_below(through.next()).waiting.fail(Failure::Unknown);
-            if !proposed.waiting.is_empty() {
-                self.proposed.push_back(proposed);
-            }
-        }
-    }
-
-    /// Fails all callers, because the node stops.
-    pub(crate) fn fail_all(&mut self, reason: &StopReason) {
-        let untouched = Failure::NodeStopped { reason: reason.clone(), maybe_applied: false };
-        let unknown = Failure::NodeStopped { reason: reason.clone(), maybe_applied: true };
-        self.proposed.drain(..).for_each(|proposed| proposed.waiting.fail(unknown.clone()));
-        self.applying.drain(..).for_each(|(_, waiting)| waiting.fail(unknown.clone()));
-        let asked = std::mem::take(&mut self.asked).into_values();
-        let readers = asked.chain(self.confirmed.drain(..).map(|(_, waiting)| waiting)).chain(self.querying.drain(..));
-        readers.for_each(|waiting| waiting.fail(untouched.clone()));
-        self.earliest_deadline = Time::NEVER;
-    }
-
-    /// Returns when to call [`expire`](Self::expire) next.
-    pub(crate) fn earliest_deadline(&self) -> Time {
-        self.earliest_deadline
-    }
-
     /// Fails the callers whose deadlines have passed.
-    pub(crate) fn expire(&mut self, now: Time) {
+    fn fail_expired(&mut self, now: Time) {
         if now < self.earliest_deadline {
             return;
         }
@@ -259,13 +219,52 @@ impl PendingRequests {
     }
 }
 
+impl Part for PendingRequests {
+    fn from_setup(_: &NodeSetup) -> Self {
+        Self::new()
+    }
+
+    fn next_deadline(&self, _: &RaftNode) -> Time {
+        self.earliest_deadline
+    }
+
+    fn expire(node: &mut RaftNode, now: Time) {
+        node.parts.pending.fail_expired(now);
+    }
+
+    fn on_applied(&mut self, applied: &Applied, _: Time) {
+        self.applied(applied.through);
+    }
+
+    /// The snapshot has replaced entries, so the outcome of their commands is unknown.
+    fn on_snapshot_installed(&mut self, &Applied { through, .. }: &Applied, _: Time) {
+        for mut proposed in std::mem::take(&mut self.proposed) {
+            proposed.split_below(through.next()).waiting.fail(Failure::Unknown);
+            if !proposed.waiting.is_empty() {
+                self.proposed.push_back(proposed);
+            }
+        }
+    }
+
+    fn on_stop(&mut self, reason: &StopReason) {
+        let untouched = Failure::NodeStopped { reason: reason.clone(), maybe_applied: false };
+        let unknown = Failure::NodeStopped { reason: reason.clone(), maybe_applied: true };
+        self.proposed.drain(..).for_each(|proposed| proposed.waiting.fail(unknown.clone()));
+        self.applying.drain(..).for_each(|(_, waiting)| waiting.fail(unknown.clone()));
+        let asked = std::mem::take(&mut self.asked).into_values();
+        let readers = asked.chain(self.confirmed.drain(..).map(|(_, waiting)| waiting)).chain(self.querying.drain(..));
+        readers.for_each(|waiting| waiting.fail(untouched.clone()));
+        self.earliest_deadline = Time::NEVER;
+    }
+}
+
 /// Encodes the answer to a request for a read index: the leader's term, and the index.
 fn encode_read_index(term: Term, index: LogIndex) -> Bytes {
     Bytes::from([term.get().to_le_bytes(), index.get().to_le_bytes()].concat())
 }
 
 /// Decodes what [`encode_read_index`] returned.
-pub(crate) fn decode_read_index(answer: &[u8]) -> Option<(Term, LogIndex)> {
+pub(super) fn decode_read_index(answer: &[u8]) -> Option<(Term, LogIndex)> {
     let (term, index) = answer.split_first_chunk()?;
     let index = index.try_into().ok()?;
     Some((Term::new(u64::from_le_bytes(*term)), LogIndex::new(u64::from_le_bytes(index))))

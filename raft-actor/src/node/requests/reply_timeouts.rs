@@ -11,29 +11,29 @@ const LATENCY_FACTOR: u32 = 4;
 const BACKOFF_FACTOR_MAX: u32 = 8;
 
 #[derive(Debug)]
-pub(crate) struct ReplyTimeouts {
+pub(super) struct ReplyTimeouts {
     shortest: Duration,
     reads: Duration,
     writes: Duration,
 }
 
 impl ReplyTimeouts {
-    pub(crate) fn new(shortest: Duration) -> Self {
+    pub(super) fn new(shortest: Duration) -> Self {
         Self { shortest, reads: shortest, writes: shortest }
     }
 
     /// Returns the timeout of the next request.
-    pub(crate) fn of(&self, is_read: bool) -> Duration {
+    pub(super) fn of(&self, is_read: bool) -> Duration {
         if is_read { self.reads } else { self.writes }
     }
 
     /// Adapts the timeout to `after`, the time that the leader took to answer.
-    pub(crate) fn answered(&mut self, is_read: bool, after: Duration) {
+    pub(super) fn answered(&mut self, is_read: bool, after: Duration) {
         *self.of_mut(is_read) = after.saturating_mul(LATENCY_FACTOR).max(self.shortest);
     }
 
     /// No answer has come in time. Doubles the timeout.
-    pub(crate) fn missed(&mut self, is_read: bool) {
+    pub(super) fn missed(&mut self, is_read: bool) {
         let longest = self.shortest.saturating_mul(BACKOFF_FACTOR_MAX);
         let timeout = self.of_mut(is_read);
         // A slow answer may have set a longer timeout than this limit. Keep it.

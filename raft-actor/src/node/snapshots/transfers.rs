@@ -3,14 +3,14 @@
 //! The node passes chunks and replies to the actors that send and receive snapshots. The core only learns of complete
 //! snapshots ([`SnapshotReceived`](crate::replication::SnapshotReceived)).
 
-use std::collections::BTreeSet;
-
-use actix::prelude::*;
+use actix::{AsyncContext, Context};
 use litemap::LiteMap;
 use raft_actor_core::{NodeId, Role, SnapshotOrder};
 
 use crate::envelope::{Body, SnapshotChunk, SnapshotOutcome, SnapshotReply};
-use crate::node::RaftNode;
+use crate::handle::StopReason;
+use crate::node::parts::{Part, RoleChange};
+use crate::node::{MembersChanged, NodeSetup, RaftNode};
 use crate::replication::{SnapshotReception, SnapshotSending};
 use crate::transport::Credit;
 
@@ -22,67 +22,66 @@ pub(crate) struct SnapshotTransfers {
     reception: Option<SnapshotReception>,
 }
 
-impl SnapshotTransfers {
-    /// Ends the transfers to peers that were removed.
-    pub(crate) fn forget(&mut self, peers: &BTreeSet<NodeId>) {
-        self.sendings.retain(|peer, _| !peers.contains(peer));
+impl Part for SnapshotTransfers {
+    fn from_setup(_: &NodeSetup) -> Self {
+        Self::default()
+    }
+
+    fn on_role_change(&mut self, change: &RoleChange) {
+        if change.role != Role::Leader {
+            self.sendings.clear();
+        }
+    }
+
+    fn on_members_change(&mut self, change: &MembersChanged) {
+        self.sendings.retain(|peer, _| !change.left.contains(peer));
+    }
+
+    fn on_stop(&mut self, _: &StopReason) {
+        *self = Self::default();
     }
 }
 
-impl RaftNode {
-    /// Sends the newest snapshot to a peer, as the core has ordered. This is a new round, so it replaces a transfer to
-    /// that peer that is in progress.
-    pub(crate) fn send_snapshot(&mut self, order: SnapshotOrder) {
-        let Some(file) = self.context.snapshots.newest() else {
-            tracing::warn!(peer = %order.peer, "there is no snapshot to send");
-            return self.context.cannot_send_to(order.peer);
-        };
-        tracing::info!(node = %self.context.node, peer = %order.peer, position = %file.id().position,
-            bytes = file.id().size_bytes, "sends a snapshot");
-        let sending = SnapshotSending::start(self.context.clone(), order, file);
-        self.snapshot_transfers.sendings.insert(order.peer, sending);
-    }
+/// Sends the newest snapshot to a peer, as the core has ordered. This is a new round, so it replaces a transfer to
+/// that peer that is in progress.
+pub(crate) fn send(node: &mut RaftNode, order: SnapshotOrder) {
+    let Some(file) = node.context.snapshots.newest() else {
+        tracing::warn!(peer = %order.peer, "there is no snapshot to send");
+        return node.context.cannot_send_to(order.peer);
+    };
+    tracing::info!(node = %node.context.node, peer = %order.peer, position = %file.id().position,
+        bytes = file.id().size_bytes, "sends a snapshot");
+    let sending = SnapshotSending::start(node.context.clone(), order, file);
+    node.parts.snapshot_transfers.sendings.insert(order.peer, sending);
+}
 
-    /// Ends all transfers to peers if this node does not lead any more.
-    pub(crate) fn stop_sending_snapshots(&mut self, role: Role) {
-        match role {
-            Role::Leader => {}
-            Role::Follower | Role::Learner | Role::Candidate => self.snapshot_transfers.sendings.clear(),
-        }
+pub(crate) fn receive_chunk(
+    node: &mut RaftNode,
+    from: NodeId,
+    chunk: SnapshotChunk,
+    credit: Credit,
+    ctx: &mut Context<RaftNode>,
+) {
+    let SnapshotChunk { term, round, id, .. } = chunk;
+    // The core checks the term of complete snapshots (Figure 13, rule 1). Until then, this check keeps nodes that
+    // do not lead from filling the disk. The leader is known from its heartbeats, which do not wait for snapshots.
+    if (node.raft.leader(), node.raft.term()) != (Some(from), term) {
+        return tracing::debug!(%from, %term, "a chunk of a snapshot from a node that does not lead");
     }
-
-    pub(crate) fn snapshot_chunk(
-        &mut self,
-        from: NodeId,
-        chunk: SnapshotChunk,
-        credit: Credit,
-        ctx: &mut Context<Self>,
-    ) {
-        let SnapshotChunk { term, round, id, .. } = chunk;
-        // The core checks the term of complete snapshots (Figure 13, rule 1). Until then, this check keeps nodes that
-        // do not lead from filling the disk. The leader is known from its heartbeats, which do not wait for snapshots.
-        if (self.raft.leader(), self.raft.term()) != (Some(from), term) {
-            return tracing::debug!(%from, %term, "a piece of a snapshot of somebody who does not lead");
-        }
-        if self.raft.commit() >= id.position.index {
-            let outcome = SnapshotOutcome::Covered;
-            let reply = SnapshotReply { id, round, received: id.size_bytes, outcome };
-            self.send(from, Body::SnapshotReply(reply));
-            return;
-        }
-        let context = &self.context;
-        let reception = self
-            .snapshot_transfers
-            .reception
-            .get_or_insert_with(|| SnapshotReception::start(context.clone(), ctx.address().recipient()));
-        reception.arrived(from, chunk, credit);
+    if node.raft.commit() >= id.position.index {
+        let outcome = SnapshotOutcome::Covered;
+        let reply = SnapshotReply { id, round, received: id.size_bytes, outcome };
+        node.send(from, Body::SnapshotReply(reply));
+        return;
     }
+    let start = || SnapshotReception::start(node.context.clone(), ctx.address().recipient());
+    node.parts.snapshot_transfers.reception.get_or_insert_with(start).arrived(from, chunk, credit);
+}
 
-    pub(crate) fn snapshot_answered(&mut self, from: NodeId, reply: SnapshotReply) {
-        // Replies to a transfer that has ended are ignored.
-        if let Some(sending) = self.snapshot_transfers.sendings.get(&from) {
-            self.upkeep.snapshot_received(from, reply.received);
-            sending.answered(reply);
-        }
+pub(crate) fn receive_reply(node: &mut RaftNode, from: NodeId, reply: SnapshotReply) {
+    // Replies to a transfer that has ended are ignored.
+    if let Some(sending) = node.parts.snapshot_transfers.sendings.get(&from) {
+        node.parts.autopilot.snapshot_received(from, reply.received);
+        sending.answered(reply);
     }
 }

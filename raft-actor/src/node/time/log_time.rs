@@ -5,10 +5,15 @@ use std::time::Duration;
 use actix::Context;
 use bytes::{Buf, Bytes};
 use litemap::LiteMap;
-use raft_actor_core::{ClockReading, Commands, Entries, Input, LogClock, LogIndex, NodeId, ProposalId, Run, Time};
+use raft_actor_core::{
+    ClockReading, Commands, Entries, LogClock, LogIndex, Message as RaftMessage, NodeId, Raft, Run, Time,
+};
 
 use crate::envelope::{Body, ForwardReply};
-use crate::node::RaftNode;
+use crate::node::parts::{Part, RoleChange};
+use crate::node::requests::proposals;
+use crate::node::{NodeSetup, RaftNode};
+use crate::state_machine::Applied;
 use crate::state_machine::command::{self, Stamp};
 
 /// Maximum age of the last time stamp in the log, in milliseconds, when the leader appends commands that have no stamp
@@ -17,12 +22,12 @@ const RESOLUTION_MS: u64 = 10;
 
 /// A reading travels as a reply with this id, which no request has. So builds that know no readings ignore it. Its one
 /// outcome is the time in milliseconds and the index up to which it is valid, both as `u64` in little-endian.
-const READING_ID: u64 = u64::MAX;
+pub(crate) const READING_ID: u64 = u64::MAX;
 
 /// This member's count of the log time, and what it has told the log and other members about it.
 #[derive(Debug)]
 pub(crate) struct LogTime {
-    pub(crate) clock: LogClock,
+    clock: LogClock,
     /// No command that the state machine was given has a higher index.
     last_command: LogIndex,
     /// The last time stamp that this leader has put into the log.
@@ -39,7 +44,7 @@ fn millis(time: Duration) -> u64 {
 impl LogTime {
     /// `lifetime`: how long an unused session is remembered. `applied` and `time_ms`: the last entry that was applied
     /// before the start, and the log time there.
-    pub(crate) fn new(lifetime: Duration, applied: LogIndex, time_ms: u64, now: Time) -> Self {
+    fn new(lifetime: Duration, applied: LogIndex, time_ms: u64, now: Time) -> Self {
         Self {
             clock: LogClock::new(applied, Duration::from_millis(time_ms), now),
             last_command: applied,
@@ -50,15 +55,25 @@ impl LogTime {
     }
 
     /// The group has another leader, or none. `noop`: the index of this member's no-op, if it is the new leader.
-    pub(crate) fn leader_changed(&mut self, noop: Option<LogIndex>, now: Time) {
+    fn leader_changed(&mut self, noop: Option<LogIndex>, now: Time) {
         self.clock.leader_changed(noop, now);
         self.stamped_ms = None;
         self.readings_sent.clear();
     }
 
-    /// A member has connected. It may have restarted, and so needs a reading.
-    pub(crate) fn met(&mut self, member: NodeId) {
-        self.readings_sent.remove(&member);
+    /// Counts the time until now if this member is quiescent. Its leader sends no heartbeats, but the keep-alive
+    /// messages of the leader's host have shown that it is alive.
+    pub(crate) fn count_quiescence(&mut self, raft: &Raft, now: Time) {
+        if raft.rests() {
+            self.clock.leader_is_alive(now);
+        }
+    }
+
+    /// Counts the time until now if the message that the core has just handled came from the leader.
+    pub(crate) fn heard_from(&mut self, member: NodeId, raft: &Raft, now: Time) {
+        if raft.leader() == Some(member) && raft.hears_leader(now) {
+            self.clock.leader_is_alive(now);
+        }
     }
 
     /// The state machine is given these entries.
@@ -74,12 +89,12 @@ impl LogTime {
     }
 
     /// The state machine has applied the log through `through`, and its log time is `time_ms`.
-    pub(crate) fn applied(&mut self, through: LogIndex, time_ms: u64, now: Time) {
+    fn applied(&mut self, through: LogIndex, time_ms: u64, now: Time) {
         self.clock.applied(through, self.last_command.min(through), Duration::from_millis(time_ms), now);
     }
 
     /// The state machine has loaded a snapshot, whose log time is `time_ms`. Any of its entries may be a command.
-    pub(crate) fn installed(&mut self, through: LogIndex, time_ms: u64, now: Time) {
+    fn installed(&mut self, through: LogIndex, time_ms: u64, now: Time) {
         self.last_command = self.last_command.max(through);
         self.applied(through, time_ms, now);
     }
@@ -123,71 +138,66 @@ impl LogTime {
     }
 }
 
-impl RaftNode {
-    /// Passes a message from another member to the core.
-    pub(crate) fn received(&mut self, from: NodeId, message: raft_actor_core::Message, ctx: &mut Context<Self>) {
-        let now = self.clock.now();
-        self.count_quiescence(now);
-        // Send the reading first, so that a candidate has it before the vote.
-        let sent_at = self.log_time.readings_sent.get(&from).copied();
-        if let Some(reading) = self.log_time.clock.reading_for(&message, sent_at, now) {
-            self.send_reading(from, reading, now);
-        }
-        self.step(Input::Received { from, message }, ctx);
-        if self.raft.leader() == Some(from) && self.raft.hears_leader(now) {
-            self.log_time.clock.leader_is_alive(now);
-        }
-        self.ask_for_version(from);
+impl Part for LogTime {
+    fn from_setup(setup: &NodeSetup) -> Self {
+        let (time_ms, _) = setup.sessions.time_and_version();
+        Self::new(setup.session_lifetime, setup.raft.applied(), time_ms, setup.context.clock.now())
     }
 
-    /// Counts the time until now if this member is quiescent. Its leader sends no heartbeats, but the signs of life of
-    /// the leader's host have shown that it is alive.
-    pub(crate) fn count_quiescence(&mut self, now: Time) {
-        if self.raft.rests() {
-            self.log_time.clock.leader_is_alive(now);
-        }
+    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
+        record_if_idle(node, now, ctx);
     }
 
-    fn send_reading(&mut self, to: NodeId, reading: ClockReading, now: Time) {
-        let bytes = [millis(reading.time), reading.valid_through.get()].map(u64::to_le_bytes).concat();
-        let reply = ForwardReply { id: READING_ID, first: 0, outcomes: vec![Ok(Bytes::from(bytes))] };
-        if self.send(to, Body::ForwardReply(reply)) {
-            self.log_time.readings_sent.insert(to, now);
-        }
+    fn on_role_change(&mut self, change: &RoleChange) {
+        self.leader_changed(change.noop, change.now);
     }
 
-    /// Handles another member's reading of the log time. Returns `false` for any other reply.
-    pub(crate) fn time_told(&mut self, from: NodeId, reply: &ForwardReply) -> bool {
-        if reply.id != READING_ID {
-            return false;
-        }
-        let is_member = self.raft.leader() == Some(from) || self.raft.log().configuration().is_member(from);
-        if let Some(Ok(bytes)) = reply.outcomes.first()
-            && let Some(mut bytes) = bytes.get(..16).filter(|_| is_member)
-        {
-            let time = Duration::from_millis(bytes.get_u64_le());
-            let reading = ClockReading { time, valid_through: LogIndex::new(bytes.get_u64_le()) };
-            self.log_time.clock.told(reading, self.clock.now());
-        }
-        true
+    fn on_peer_connected(&mut self, peer: NodeId) {
+        self.readings_sent.remove(&peer);
     }
 
-    /// Appends an entry that only holds the time, if this leader has been idle for long.
-    pub(crate) fn record_time(&mut self, now: Time, ctx: &mut Context<Self>) {
-        if !self.log_time.clock.must_record(self.shutdown.is_some(), now)
-            || self.raft.hands_over_to().is_some()
-            || self.disk_full_failure().is_some()
-        {
-            return;
-        }
-        self.wake_group(ctx);
-        let (stamp, last) = (self.log_time.stamp_at(now), self.raft.log().last());
-        // No caller waits for the outcome.
-        let commands = Commands::from(vec![command::tick(stamp).into()]);
-        self.step(Input::Propose { id: ProposalId(0), commands }, ctx);
-        if self.raft.log().last() != last {
-            self.log_time.clock.recorded(Duration::from_millis(stamp.time_ms));
-        }
+    fn on_applied(&mut self, applied: &Applied, now: Time) {
+        self.applied(applied.through, applied.time_ms, now);
+    }
+
+    fn on_snapshot_installed(&mut self, applied: &Applied, now: Time) {
+        self.installed(applied.through, applied.time_ms, now);
+    }
+}
+
+/// Sends a reading to the member that has sent `message`, if that member needs one.
+pub(crate) fn send_reading(node: &mut RaftNode, to: NodeId, message: &RaftMessage, now: Time) {
+    let sent_at = node.parts.log_time.readings_sent.get(&to).copied();
+    let Some(reading) = node.parts.log_time.clock.reading_for(message, sent_at, now) else { return };
+    let bytes = [millis(reading.time), reading.valid_through.get()].map(u64::to_le_bytes).concat();
+    let reply = ForwardReply { id: READING_ID, first: 0, outcomes: vec![Ok(Bytes::from(bytes))] };
+    if node.send(to, Body::ForwardReply(reply)) {
+        node.parts.log_time.readings_sent.insert(to, now);
+    }
+}
+
+/// Handles another member's reading of the log time.
+pub(crate) fn receive_reading(node: &mut RaftNode, from: NodeId, reply: &ForwardReply) {
+    let is_member = node.raft.leader() == Some(from) || node.raft.log().configuration().is_member(from);
+    if let Some(Ok(bytes)) = reply.outcomes.first()
+        && let Some(mut bytes) = bytes.get(..16).filter(|_| is_member)
+    {
+        let time = Duration::from_millis(bytes.get_u64_le());
+        let reading = ClockReading { time, valid_through: LogIndex::new(bytes.get_u64_le()) };
+        node.parts.log_time.clock.told(reading, node.clock.now());
+    }
+}
+
+/// Appends an entry that only holds the time, if this leader has been idle for long.
+pub(crate) fn record_if_idle(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
+    if !node.parts.log_time.clock.must_record(node.parts.shutdown.has_begun(), now) || !proposals::may_propose_own(node)
+    {
+        return;
+    }
+    node.wake_group(ctx);
+    let stamp = node.parts.log_time.stamp_at(now);
+    if proposals::propose_own(node, command::tick(stamp).into(), ctx) {
+        node.parts.log_time.clock.recorded(Duration::from_millis(stamp.time_ms));
     }
 }
 

@@ -41,7 +41,7 @@ impl Node {
     fn new() -> Self {
         let limits = QueueLimits { requests_max: 100, ..QueueLimits::default() };
         let (queue, face) = Queue::<Words>::new(limits, Clock::start());
-        Self { queue, face, requests: PendingRequests::new(1) }
+        Self { queue, face, requests: PendingRequests::new() }
     }
 
     fn write(&self, timeout: Duration) -> Caller {
@@ -164,9 +164,9 @@ fn positions_of_two_terms_that_overlap_are_told_apart() {
 fn a_caller_whose_deadline_passes_while_its_command_is_in_the_log_learns_that_it_may_be_applied() {
     let mut node = Node::new();
     let mut callers = node.propose(2, 1, 1);
-    node.requests.expire(Time::from_millis(7_200_000));
+    node.requests.fail_expired(Time::from_millis(7_200_000));
     assert_eq!(told(&mut callers), ["unknown", "unknown"]);
-    assert_eq!(node.requests.earliest_deadline(), Time::NEVER);
+    assert_eq!(node.requests.earliest_deadline, Time::NEVER);
     node.apply(1, &[1, 1]);
     assert!(node.room_is_free());
 }
@@ -175,8 +175,8 @@ fn a_caller_whose_deadline_passes_while_its_command_is_in_the_log_learns_that_it
 #[test]
 fn two_runs_of_a_node_name_their_requests_differently() {
     let names = |run| {
-        let mut requests = PendingRequests::new(run);
-        [requests.next_id(), requests.next_id()]
+        let mut ids = crate::node::requests::RequestIds::new(run);
+        [ids.next_id(), ids.next_id()]
     };
     let (one, other) = (names(1), names(2));
     assert_eq!(one[1], one[0] + 1);
@@ -189,7 +189,7 @@ fn all_callers_are_answered_when_the_node_stops() {
     let mut proposed = node.propose(1, 1, 1);
     let mut applying = node.propose(1, 1, 2);
     let answers = node.requests.apply(&entries(1, &[1, 1]));
-    node.requests.fail_all(&StopReason::ShutDown);
+    node.requests.on_stop(&StopReason::ShutDown);
     drop(answers);
     for mut unknown in [proposed.remove(0), applying.remove(0)] {
         assert_eq!(told(std::slice::from_mut(&mut unknown)), ["unknown"]);

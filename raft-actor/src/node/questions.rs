@@ -1,0 +1,78 @@
+//! Questions that any member answers, whether or not it leads.
+//!
+//! A question travels as a request for the read index, which otherwise has no content. So a build that does not know
+//! the question takes no harm: it answers with a read index, or that it does not lead.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_actor_core::NodeId;
+
+use super::RaftNode;
+use super::membership::removal;
+use crate::envelope::{Body, Forward, ForwardKind, ForwardReply};
+
+/// A question of one member to another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Question {
+    /// Which [version of commands](super::versions) does your state machine understand?
+    Version,
+    /// Am I still a member, or was I [removed](super::membership::removal)?
+    Membership,
+}
+
+impl Question {
+    fn bytes(self) -> &'static [u8] {
+        match self {
+            Self::Version => b"version",
+            Self::Membership => b"member",
+        }
+    }
+
+    /// Returns the message that asks this question. The answer will have the same `id`.
+    pub(super) fn encode(self, id: u64, timeout: Duration) -> Forward {
+        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+        let requests = vec![Bytes::from_static(self.bytes())];
+        Forward { id, timeout_ms, kind: ForwardKind::ReadIndex, term: None, requests }
+    }
+
+    /// Returns the question that a message asks. `None` for requests of clients.
+    pub(super) fn decode(forward: &Forward) -> Option<Self> {
+        let (ForwardKind::ReadIndex, [request]) = (forward.kind, &forward.requests[..]) else { return None };
+        [Self::Version, Self::Membership].into_iter().find(|question| question.bytes() == request)
+    }
+
+    /// Sends the answer to the member that has asked, in the message with this `id`.
+    pub(super) fn answer(self, node: &RaftNode, from: NodeId, id: u64) {
+        let answer = match self {
+            Self::Version => node.parts.versions.answer(),
+            Self::Membership => removal::answer(&node.raft, from),
+        };
+        node.send(from, Body::ForwardReply(ForwardReply { id, first: 0, outcomes: vec![Ok(answer.into())] }));
+    }
+
+    /// Returns the open question of this node that a reply with this `id` answers, if any.
+    pub(super) fn answered_by(node: &RaftNode, from: NodeId, id: u64) -> Option<Self> {
+        if node.parts.versions.has_asked(from, id) {
+            Some(Self::Version)
+        } else {
+            node.parts.removal.has_asked(id).then_some(Self::Membership)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn questions_have_their_released_bytes() {
+        for (question, bytes) in [(Question::Version, "version"), (Question::Membership, "member")] {
+            let requests = vec![Bytes::from(bytes)];
+            let forward = Forward { id: 7, timeout_ms: 1_000, kind: ForwardKind::ReadIndex, term: None, requests };
+            assert_eq!(question.encode(7, Duration::from_secs(1)), forward);
+            assert_eq!(Question::decode(&forward), Some(question));
+            assert_eq!(Question::decode(&Forward { kind: ForwardKind::Write, ..forward }), None);
+        }
+    }
+}
