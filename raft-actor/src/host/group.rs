@@ -25,7 +25,7 @@ use crate::handle::{
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogClient};
-use crate::node::{ClientSide, Machine, NodeSetup, RaftNode, StopNode};
+use crate::node::{ClientSide, MachineAddresses, NodeSetup, RaftNode, StopNode};
 use crate::replication::{SnapshotLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{Feedback, MachineParts, SharedSessions, StateMachine, StateMachineActor};
@@ -279,16 +279,19 @@ impl HostActor {
 }
 
 /// Starts the actor of a state machine, on the given thread or on this one.
-fn start_machine(new: Box<dyn FnOnce() -> StateMachineActor + Send>, arbiter: Option<&ArbiterHandle>) -> Machine {
-    let (here, addr) = match arbiter {
+fn start_machine(
+    new: Box<dyn FnOnce() -> StateMachineActor + Send>,
+    arbiter: Option<&ArbiterHandle>,
+) -> MachineAddresses {
+    let (inline, addr) = match arbiter {
         Some(arbiter) => (None, StateMachineActor::start_in_arbiter(arbiter, |_| new())),
         None => {
             let actor = new();
             (actor.here(), actor.start())
         }
     };
-    Machine {
-        here,
+    MachineAddresses {
+        inline,
         apply: addr.clone().recipient(),
         query: addr.clone().recipient(),
         take_snapshot: addr.clone().recipient(),

@@ -17,7 +17,7 @@ use super::pulse::{LostAgain, PulseReceived};
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope, ForwardError};
 use crate::handle::{JoiningNode, StopReason};
-use crate::node::{PeerHungUp, PeerMoved, RaftNode, Received, RemoteClientRequest};
+use crate::node::{PeerExited, PeerMoved, RaftNode, Received, RemoteClientRequest};
 use crate::registry::Registry;
 use crate::replication::PeerUnreachable;
 use crate::transport::{ClientRequest, Credentials, Credit, Hello, Inbound, Refusal};
@@ -334,7 +334,7 @@ impl Inbound for HostInbound {
         if self.newcomers.gone(peer) {
             self.tell_host(ForgetNewcomer(peer));
         }
-        self.groups.values().iter().for_each(|group| group.do_send(PeerHungUp(peer)));
+        self.groups.values().iter().for_each(|group| group.do_send(PeerExited(peer)));
     }
 
     fn asked(&self, request: ClientRequest, credit: Credit) {

@@ -230,9 +230,9 @@ fn send_to_machine(node: &mut RaftNode, entries: Entries) {
     // that other actors on the thread get their turns between two batches.
     let is_final_batch = entries.last_position().is_some_and(|last| node.parts.feed.is_final_batch(last.index));
     node.parts.feed.record_sent(&entries);
-    node.parts.log_time.applies(&entries);
+    node.parts.log_time.note_commands(&entries);
     let apply = Apply { answers: node.parts.pending.apply(&entries), entries };
-    match &node.machine.here {
+    match &node.machine.inline {
         Some(machine) if is_final_batch => {
             node.completions.applied = machine.apply_now(apply).or(node.completions.applied)
         }

@@ -5,7 +5,7 @@ use raft_actor_core::{Input, NodeId};
 
 use super::parts::Part;
 use super::requests::forwarding;
-use super::{HostSilent, PeerHungUp, PeerMet, PeerMoved, RaftNode, Suffrage};
+use super::{HostSilent, PeerExited, PeerMet, PeerMoved, RaftNode, Suffrage};
 use crate::replication::PeerUnreachable;
 
 fn peer_lost(node: &mut RaftNode, peer: NodeId, input: Input, ctx: &mut Context<RaftNode>) {
@@ -23,10 +23,10 @@ impl Handler<PeerUnreachable> for RaftNode {
     }
 }
 
-impl Handler<PeerHungUp> for RaftNode {
+impl Handler<PeerExited> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, PeerHungUp(peer): PeerHungUp, ctx: &mut Context<Self>) {
+    fn handle(&mut self, PeerExited(peer): PeerExited, ctx: &mut Context<Self>) {
         peer_lost(self, peer, Input::HungUp(peer), ctx);
     }
 }

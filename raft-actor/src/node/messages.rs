@@ -31,7 +31,7 @@ pub(crate) struct RemoteClientRequest {
 /// The process of the host with this id has probably ended.
 #[derive(Debug, Clone, Copy, Message)]
 #[rtype(result = "()")]
-pub(crate) struct PeerHungUp(pub(crate) NodeId);
+pub(crate) struct PeerExited(pub(crate) NodeId);
 
 /// The host with this id has been silent for too long, or no longer runs the group.
 #[derive(Debug, Clone, Copy, Message)]

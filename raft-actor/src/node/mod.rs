@@ -63,10 +63,10 @@ use time::{lease, log_time};
 
 pub(crate) use client_side::ClientSide;
 pub(crate) use messages::{
-    GroupStopped, HostSilent, MembersChanged, PeerHungUp, PeerMet, PeerMoved, Received, RemoteClientRequest, StopNode,
+    GroupStopped, HostSilent, MembersChanged, PeerExited, PeerMet, PeerMoved, Received, RemoteClientRequest, StopNode,
     Suffrage,
 };
-pub(crate) use setup::{Machine, NodeSetup};
+pub(crate) use setup::{MachineAddresses, NodeSetup};
 pub(crate) use time::timer::{Alarm, Timer, Wake};
 
 /// A member of a Raft group.
@@ -82,7 +82,7 @@ pub(crate) struct RaftNode {
     observer: Option<Arc<dyn Observer>>,
     context: StreamContext,
     storage: LogOrders,
-    machine: Machine,
+    machine: MachineAddresses,
     streams: LiteMap<NodeId, PeerStream>,
     client_side: ClientSide,
     parts: Parts,
@@ -153,7 +153,7 @@ impl RaftNode {
         if let Some(observer) = &self.observer {
             observer.before(self.group, &self.raft, &input);
         }
-        let heard = self.client_side.events.before(&self.raft, &input);
+        let before = self.client_side.events.before(&self.raft, &input);
         let now = self.clock.now();
         self.stepped_at = now;
         self.parts.log_time.count_quiescence(&self.raft, now);
@@ -162,7 +162,7 @@ impl RaftNode {
         if let Some(observer) = &self.observer {
             observer.after(self.group, &self.raft, effects.as_slice());
         }
-        if let Some(before) = heard {
+        if let Some(before) = before {
             self.client_side.events.after(before, now, &self.raft, effects.as_slice());
         }
         status::warn_of_loss(self, now);

@@ -122,7 +122,7 @@ parts! {
     feed: apply::ApplyFeed,
     changes: membership::changes::Changes,
     snapshots: snapshots::Snapshots,
-    leadership: membership::leadership::Transfers,
+    leadership: membership::leadership::LeadershipTransfers,
     peers: membership::peers::Peers,
     autopilot: membership::autopilot::AutopilotDriver,
     versions: versions::Versions,

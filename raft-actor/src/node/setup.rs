@@ -19,9 +19,9 @@ use crate::state_machine::{Apply, ApplyHere, Query, Restore, SharedSessions, Tak
 
 /// The state machine's actor, without the types that the application defines.
 #[derive(Clone)]
-pub(crate) struct Machine {
+pub(crate) struct MachineAddresses {
     /// Applies entries by a direct call instead of a message, for a fast state machine on the same thread.
-    pub(crate) here: Option<Rc<dyn ApplyHere>>,
+    pub(crate) inline: Option<Rc<dyn ApplyHere>>,
     pub(crate) apply: Recipient<Apply>,
     pub(crate) query: Recipient<Query>,
     pub(crate) take_snapshot: Recipient<TakeSnapshot>,
@@ -34,7 +34,7 @@ pub(crate) struct NodeSetup {
     pub(crate) observer: Option<Arc<dyn Observer>>,
     pub(crate) context: StreamContext,
     pub(crate) storage: LogOrders,
-    pub(crate) machine: Machine,
+    pub(crate) machine: MachineAddresses,
     pub(crate) client_side: ClientSide,
     pub(crate) timer: Timer,
     pub(crate) scheduler: WakeScheduler,

@@ -62,7 +62,7 @@ pub(crate) struct Changes {
     /// Requests for which this leader checks which members are present. Nothing of them is in the log.
     checking: Vec<(PresenceCheck, Box<Change>)>,
     /// The change that was passed to the core, until the core accepts or refuses it within the same step.
-    asking: Option<Box<Change>>,
+    proposing: Option<Box<Change>>,
     /// Changes that were forwarded to a leader whose answer will not come, with the term of that leader. The log of the
     /// next leader shows whether they have begun.
     in_doubt: Vec<(Term, Box<Change>)>,
@@ -130,7 +130,7 @@ impl Part for Changes {
         }
         let in_doubt = self.in_doubt.drain(..).map(|(_, change)| change);
         let begun = self.begun.drain(..).map(|(_, change)| change);
-        for change in self.asking.take().into_iter().chain(in_doubt).chain(begun) {
+        for change in self.proposing.take().into_iter().chain(in_doubt).chain(begun) {
             change.answer(Err(MembershipError::NodeStopped { reason: reason.clone(), maybe_applied: true }));
         }
     }
@@ -189,17 +189,17 @@ fn decide(
 fn propose(node: &mut RaftNode, change: Box<Change>, origin: ChangeOrigin, ctx: &mut Context<RaftNode>) {
     let membership = change.wanted.clone();
     node.raft.set_change_origin(origin);
-    node.parts.changes.asking = Some(change);
+    node.parts.changes.proposing = Some(change);
     node.step(Input::ChangeMembership { id: ProposalId(0), membership }, ctx);
     // The core accepts or refuses a change within the same step. If it has done neither, it has stopped.
-    if let Some(change) = node.parts.changes.asking.take() {
+    if let Some(change) = node.parts.changes.proposing.take() {
         change.answer(Err(node.stop_failure().into()));
     }
 }
 
 /// Handles the consensus core's decision to begin or refuse the membership change that was just requested.
 pub(crate) fn answered(node: &mut RaftNode, outcome: Result<LogPosition, MembershipRefusal>) {
-    let Some(change) = node.parts.changes.asking.take() else { return };
+    let Some(change) = node.parts.changes.proposing.take() else { return };
     match outcome {
         Ok(first) => node.parts.changes.begun.push((first, change)),
         // The autopilot decides again, perhaps at another leader.
@@ -233,7 +233,7 @@ pub(crate) fn resolve(node: &mut RaftNode) {
     if node.parts.changes.begun.is_empty() {
         return;
     }
-    let mut over = Vec::new();
+    let mut ended = Vec::new();
     for (first, change) in std::mem::take(&mut node.parts.changes.begun) {
         let outcome = match node.raft.change_state(first, &change.wanted) {
             ChangeState::UnderWay => {
@@ -245,13 +245,13 @@ pub(crate) fn resolve(node: &mut RaftNode) {
             ChangeState::Lost => Err(Failure::NoLeader { leader: node.raft.leader() }.into()),
             ChangeState::Forgotten => Err(MembershipError::Unknown {}),
         };
-        over.push((change, outcome));
+        ended.push((change, outcome));
     }
-    if !over.is_empty() {
+    if !ended.is_empty() {
         // Publish the status before answering, so that the caller finds the new membership in it.
         status::publish(node);
     }
-    over.into_iter().for_each(|(change, outcome)| change.answer(outcome));
+    ended.into_iter().for_each(|(change, outcome)| change.answer(outcome));
 }
 
 /// The leader of `term` will not answer whether it has begun this change. Keeps the change until the log of the

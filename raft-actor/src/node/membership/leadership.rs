@@ -42,14 +42,14 @@ impl Transfer {
 
 /// The transfers that this node's core has accepted and not answered.
 #[derive(Default)]
-pub(crate) struct Transfers {
+pub(crate) struct LeadershipTransfers {
     begun: Vec<(ProposalId, Transfer)>,
     /// The term and index of the configuration that removes this leader, if the leader has already tried to transfer
     /// its leadership because of that configuration.
     transferred_for: LogPosition,
 }
 
-impl Part for Transfers {
+impl Part for LeadershipTransfers {
     fn from_setup(_: &NodeSetup) -> Self {
         Self::default()
     }

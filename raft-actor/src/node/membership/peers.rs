@@ -26,7 +26,7 @@ pub(crate) struct Peers {
     /// still in flight.
     leaving: LiteMap<NodeId, Time>,
     /// The term and index of the configuration that `members` comes from, and whether it was committed.
-    as_of: Option<(LogPosition, bool)>,
+    followed: Option<(LogPosition, bool)>,
     /// The index of the last committed configuration that was handled, in this run of the node or an earlier one.
     committed: LogIndex,
 }
@@ -35,7 +35,7 @@ impl Peers {
     /// `operator`: the addresses given at the start. `committed`: the last committed configuration that this host
     /// handled in an earlier run.
     fn new(operator: BTreeMap<NodeId, String>, committed: LogIndex) -> Self {
-        Self { operator, members: BTreeMap::new(), leaving: LiteMap::new(), as_of: None, committed }
+        Self { operator, members: BTreeMap::new(), leaving: LiteMap::new(), followed: None, committed }
     }
 
     /// Handles a new configuration, and returns what has changed. To be called after every step: this is cheap unless
@@ -43,14 +43,14 @@ impl Peers {
     fn follow(&mut self, group: GroupId, raft: &Raft, now: Time, outbound: &dyn Outbound) -> Option<MembersChanged> {
         let (log, commit) = (raft.log(), raft.commit());
         let configured_at = log.configured_at();
-        let as_of = Some((configured_at, commit >= configured_at.index));
-        if self.as_of == as_of {
+        let followed = Some((configured_at, commit >= configured_at.index));
+        if self.followed == followed {
             return None;
         }
-        self.as_of = as_of;
+        self.followed = followed;
         // A configuration that is not committed may be overwritten, so the members of the one before it remain members.
         let members = log.members_from(commit);
-        let mut left = self.departures(raft);
+        let mut left = self.removed_since(raft);
         left.extend(self.members.keys().filter(|peer| !members.contains(peer)));
         for peer in &left {
             if self.members.remove(peer).is_some() {
@@ -64,7 +64,7 @@ impl Peers {
 
     /// Returns the members that were removed by configurations committed since the last call. They may have been added
     /// again: this node may learn of both at once.
-    fn departures(&mut self, raft: &Raft) -> BTreeSet<NodeId> {
+    fn removed_since(&mut self, raft: &Raft) -> BTreeSet<NodeId> {
         let log = raft.log();
         let mut left = BTreeSet::new();
         let before = log.configurations(LogIndex::ZERO, self.committed).last();

@@ -47,10 +47,10 @@ impl Removal {
         self.asked == Some(id)
     }
 
-    /// Returns whether it is time to ask the other members about a removal. `is_served`: whether this node has a
+    /// Returns whether it is time to ask the other members about a removal. `is_exempt`: whether this node has a
     /// leader, or another reason not to ask.
-    fn must_ask(&mut self, is_served: bool, now: Time) -> bool {
-        if is_served {
+    fn must_ask(&mut self, is_exempt: bool, now: Time) -> bool {
+        if is_exempt {
             (self.asked, self.next) = (None, None);
             return false;
         }

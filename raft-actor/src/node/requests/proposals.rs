@@ -75,7 +75,7 @@ pub(super) fn propose(node: &mut RaftNode, batch: WriteBatch, ctx: &mut Context<
     if node.raft.hands_over_to().is_some() || must_wait_for_noop(node) {
         return node.parts.forwarding.park(LeaderRequest::Write(batch));
     }
-    let Some(WriteBatch { mut commands, waiting }) = disk_space::refuse_what_does_not_fit(node, batch) else { return };
+    let Some(WriteBatch { mut commands, waiting }) = disk_space::refuse_if_full(node, batch) else { return };
     let (new_sessions, is_applying) = (&mut node.parts.proposals.new_sessions, !node.parts.feed.is_halted());
     let now = node.clock.now();
     node.parts.log_time.stamp(&mut commands, now, |framed, time_ms| {

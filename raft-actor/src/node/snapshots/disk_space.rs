@@ -98,7 +98,7 @@ pub(crate) fn disk_full_failure(node: &RaftNode) -> Option<Failure> {
 
 /// Refuses the commands that there is no space for, and returns the others, if there are any. Commands that make the
 /// state smaller may use the last free space, but no member's reserve.
-pub(crate) fn refuse_what_does_not_fit(node: &RaftNode, batch: WriteBatch) -> Option<WriteBatch> {
+pub(crate) fn refuse_if_full(node: &RaftNode, batch: WriteBatch) -> Option<WriteBatch> {
     let Some(failure) = disk_full_failure(node) else { return Some(batch) };
     let is_low = node.raft.room() == Room::Low && !node.raft.needs_full_followers();
     let WriteBatch { commands, mut waiting } = batch;

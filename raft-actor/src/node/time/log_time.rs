@@ -77,7 +77,7 @@ impl LogTime {
     }
 
     /// The state machine is given these entries.
-    pub(crate) fn applies(&mut self, entries: &Entries) {
+    pub(crate) fn note_commands(&mut self, entries: &Entries) {
         for run in entries.runs() {
             let first = run.first().index;
             if let Run::Commands(_, commands) = run
