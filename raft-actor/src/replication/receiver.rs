@@ -64,7 +64,7 @@ impl Drop for SnapshotReception {
 struct SnapshotReceiver {
     context: StreamContext,
     node: Recipient<SnapshotReceived>,
-    current: Option<Reception>,
+    current: Option<IncomingSnapshot>,
     /// Numbers the snapshots that are received, so that late disk work for an earlier one is recognised.
     serial: u64,
     /// The last snapshot that could not be received, so that the warning is logged only once.
@@ -72,14 +72,14 @@ struct SnapshotReceiver {
 }
 
 /// A snapshot that is being received.
-struct Reception {
+struct IncomingSnapshot {
     serial: u64,
     id: SnapshotId,
     /// The latest leader that has sent chunks of this snapshot, with its term and round.
     from: NodeId,
     term: Term,
     round: Round,
-    stage: Stage,
+    stage: ReceiveStage,
     /// Number of bytes on disk, counted from the beginning of the file.
     written: u64,
     /// Number of snapshot bytes accepted so far: those on disk plus those that wait to be written.
@@ -87,8 +87,8 @@ struct Reception {
     waiting: VecDeque<(u64, Bytes, Credit)>,
 }
 
-/// The stage that a [`Reception`] has reached.
-enum Stage {
+/// The stage that an [`IncomingSnapshot`] has reached.
+enum ReceiveStage {
     /// The receiver is finding out how much of the snapshot file already exists.
     Opening,
     /// The snapshot file is open, and chunks can be written to it.
@@ -102,23 +102,23 @@ enum Stage {
 }
 
 /// How much of an offered snapshot this member already has.
-enum Found {
+enum LocalCopy {
     /// No chunks are needed: this snapshot, or a newer one, is already complete.
     Complete,
     /// The member has only the beginning of the snapshot file, possibly zero bytes.
     Partial(PartialSnapshot),
 }
 
-fn find(store: &SnapshotStore, id: SnapshotId) -> Result<Found, SnapshotError> {
+fn find(store: &SnapshotStore, id: SnapshotId) -> Result<LocalCopy, SnapshotError> {
     // This snapshot or a newer one is installed, or is about to be. Once the state machine has loaded it, the node
     // tells the sender that the snapshot is not needed any more.
     if store.newest().is_some_and(|newest| newest.id().position.index >= id.position.index) {
-        return Ok(Found::Complete);
+        return Ok(LocalCopy::Complete);
     }
     match store.receive(id) {
-        Ok(partial) => Ok(Found::Partial(partial)),
+        Ok(partial) => Ok(LocalCopy::Partial(partial)),
         // The file is already complete. The core has not decided yet whether to install it, or it is being installed.
-        Err(SnapshotError::Over { .. }) => Ok(Found::Complete),
+        Err(SnapshotError::Over { .. }) => Ok(LocalCopy::Complete),
         Err(error) => Err(error),
     }
 }
@@ -144,13 +144,13 @@ impl SnapshotReceiver {
     fn begin(&mut self, from: NodeId, chunk: &SnapshotChunk, ctx: &mut Context<Self>) {
         self.serial += 1;
         let SnapshotChunk { term, round, id, .. } = *chunk;
-        self.current = Some(Reception {
+        self.current = Some(IncomingSnapshot {
             serial: self.serial,
             id,
             from,
             term,
             round,
-            stage: Stage::Opening,
+            stage: ReceiveStage::Opening,
             written: 0,
             accepted: 0,
             waiting: VecDeque::new(),
@@ -160,7 +160,7 @@ impl SnapshotReceiver {
 
     fn open(&mut self, ctx: &mut Context<Self>) {
         let Some(current) = &mut self.current else { return };
-        current.stage = Stage::Opening;
+        current.stage = ReceiveStage::Opening;
         let (store, id) = (self.context.snapshots.clone(), current.id);
         self.run_blocking(ctx, move || find(&store, id), Self::opened);
     }
@@ -184,17 +184,17 @@ impl SnapshotReceiver {
         }));
     }
 
-    fn opened(&mut self, found: Result<Found, SnapshotError>, ctx: &mut Context<Self>) {
+    fn opened(&mut self, found: Result<LocalCopy, SnapshotError>, ctx: &mut Context<Self>) {
         let Some(current) = &mut self.current else { return };
         match found {
-            Ok(Found::Partial(partial)) => {
+            Ok(LocalCopy::Partial(partial)) => {
                 (current.written, current.accepted) = (partial.received(), partial.received());
-                current.stage = Stage::Ready(partial);
+                current.stage = ReceiveStage::Ready(partial);
                 self.report(SnapshotOutcome::Continue);
                 self.write_or_verify(ctx);
             }
-            Ok(Found::Complete) => {
-                current.stage = Stage::Delivered;
+            Ok(LocalCopy::Complete) => {
+                current.stage = ReceiveStage::Delivered;
                 self.report(SnapshotOutcome::Whole);
             }
             Err(error) => self.fail(&error),
@@ -204,14 +204,14 @@ impl SnapshotReceiver {
     /// Writes the waiting chunks, or verifies the file once it is complete.
     fn write_or_verify(&mut self, ctx: &mut Context<Self>) {
         let Some(current) = &mut self.current else { return };
-        let Stage::Ready(mut partial) = std::mem::replace(&mut current.stage, Stage::Writing) else {
+        let ReceiveStage::Ready(mut partial) = std::mem::replace(&mut current.stage, ReceiveStage::Writing) else {
             unreachable!("only what is ready goes on");
         };
         if current.written == current.id.size_bytes {
-            current.stage = Stage::Checking;
+            current.stage = ReceiveStage::Checking;
             self.run_blocking(ctx, move || partial.finish(), Self::checked);
         } else if current.waiting.is_empty() {
-            current.stage = Stage::Ready(partial);
+            current.stage = ReceiveStage::Ready(partial);
         } else {
             let waiting = std::mem::take(&mut current.waiting);
             let write = move || {
@@ -228,7 +228,7 @@ impl SnapshotReceiver {
         match partial {
             Ok(partial) => {
                 current.written = partial.received();
-                current.stage = Stage::Ready(partial);
+                current.stage = ReceiveStage::Ready(partial);
                 self.report(SnapshotOutcome::Continue);
                 self.write_or_verify(ctx);
             }
@@ -240,7 +240,7 @@ impl SnapshotReceiver {
         let Some(current) = &mut self.current else { return };
         match checked {
             Ok(snapshot) => {
-                current.stage = Stage::Delivered;
+                current.stage = ReceiveStage::Delivered;
                 tracing::info!(node = %self.context.node, from = %current.from, position = %current.id.position,
                     bytes = current.id.size_bytes, "received a snapshot");
                 let (from, term, round) = (current.from, current.term, current.round);
@@ -272,7 +272,7 @@ impl Handler<ChunkArrived> for SnapshotReceiver {
             return tracing::debug!(%from, "a chunk reaches beyond its snapshot");
         };
         let Some(current) = self.current.as_mut().filter(|current| current.id == chunk.id) else {
-            let ordered = |current: &Reception| (current.term, current.round) < (chunk.term, chunk.round);
+            let ordered = |current: &IncomingSnapshot| (current.term, current.round) < (chunk.term, chunk.round);
             if self.current.as_ref().is_none_or(ordered) {
                 self.begin(from, &chunk, ctx);
             }
@@ -284,18 +284,22 @@ impl Handler<ChunkArrived> for SnapshotReceiver {
         }
         match &current.stage {
             // Chunks that arrive now are dropped and sent again, because the offset to continue from is not known yet.
-            Stage::Opening => {}
+            ReceiveStage::Opening => {}
             // The core may have dropped the snapshot after it was complete, so check again how much of the file exists.
-            Stage::Delivered if chunk.is_question() => self.open(ctx),
-            Stage::Checking | Stage::Delivered => self.report(SnapshotOutcome::Whole),
-            Stage::Ready(_) | Stage::Writing if chunk.offset > current.accepted => self.report(SnapshotOutcome::Gap),
-            Stage::Ready(_) | Stage::Writing if end <= current.accepted => self.report(SnapshotOutcome::Continue),
-            Stage::Ready(_) => {
+            ReceiveStage::Delivered if chunk.is_question() => self.open(ctx),
+            ReceiveStage::Checking | ReceiveStage::Delivered => self.report(SnapshotOutcome::Whole),
+            ReceiveStage::Ready(_) | ReceiveStage::Writing if chunk.offset > current.accepted => {
+                self.report(SnapshotOutcome::Gap)
+            }
+            ReceiveStage::Ready(_) | ReceiveStage::Writing if end <= current.accepted => {
+                self.report(SnapshotOutcome::Continue)
+            }
+            ReceiveStage::Ready(_) => {
                 current.accepted = end;
                 current.waiting.push_back((chunk.offset, chunk.bytes, credit));
                 self.write_or_verify(ctx);
             }
-            Stage::Writing => {
+            ReceiveStage::Writing => {
                 current.accepted = end;
                 current.waiting.push_back((chunk.offset, chunk.bytes, credit));
             }

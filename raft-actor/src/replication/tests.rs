@@ -27,7 +27,7 @@ fn order(prev: LogPosition, through: LogPosition, round: u64) -> Replicate {
 
 /// What a stream can do with an order: send its entries, or give up on it.
 #[derive(Debug, PartialEq)]
-enum Deed {
+enum StreamOutcome {
     Sent {
         round: u64,
         first: Option<LogPosition>,
@@ -39,16 +39,16 @@ enum Deed {
 }
 
 /// Stands in for the transport of a stream.
-struct Surroundings(channel::UnboundedSender<Deed>);
+struct FakeTransport(channel::UnboundedSender<StreamOutcome>);
 
-impl Outbound for Surroundings {
+impl Outbound for FakeTransport {
     fn send(&self, envelope: Envelope) -> bool {
         let Body::Raft(RaftMessage::AppendEntries(append)) = envelope.body else {
             panic!("a stream sends AppendEntries only");
         };
         let first = append.entries.first_position();
         let last = append.entries.last_position();
-        self.0.send(Deed::Sent { round: append.round.get(), first, last }).is_ok()
+        self.0.send(StreamOutcome::Sent { round: append.round.get(), first, last }).is_ok()
     }
 
     fn set_address(&self, _: NodeId, _: &str) {}
@@ -56,27 +56,27 @@ impl Outbound for Surroundings {
     fn forget(&self, _: NodeId) {}
 }
 
-impl Handler<PeerUnreachable> for Owner {
+impl Handler<PeerUnreachable> for FakeNode {
     type Result = ();
 
     fn handle(&mut self, _: PeerUnreachable, _: &mut Context<Self>) {
-        self.0.send(Deed::Unreachable).expect("the test looks on");
+        self.0.send(StreamOutcome::Unreachable).expect("the test looks on");
     }
 }
 
 /// Stands in for the node that owns the stream.
-struct Owner(channel::UnboundedSender<Deed>);
+struct FakeNode(channel::UnboundedSender<StreamOutcome>);
 
-impl Actor for Owner {
+impl Actor for FakeNode {
     type Context = Context<Self>;
 }
 
-impl Handler<Unreadable> for Owner {
+impl Handler<Unreadable> for FakeNode {
     type Result = ();
 
     fn handle(&mut self, unreadable: Unreadable, _: &mut Context<Self>) {
         let Unreadable::Log(error) = unreadable else { panic!("a stream reads the log only: {unreadable:?}") };
-        self.0.send(Deed::Told(error.to_string())).expect("the test looks on");
+        self.0.send(StreamOutcome::Told(error.to_string())).expect("the test looks on");
     }
 }
 
@@ -90,28 +90,28 @@ impl LogReader for Disk {
     }
 }
 
-struct Bench {
+struct StreamFixture {
     context: StreamContext,
     stream: Addr<ReplicationStream>,
     /// Keeps the fake node running, because an actor lives only as long as its address is held.
-    _owner: Addr<Owner>,
+    _owner: Addr<FakeNode>,
     cache: Rc<RefCell<LogCache>>,
     disk: mpsc::Sender<Result<Entries, LogError>>,
-    deeds: channel::UnboundedReceiver<Deed>,
+    outcomes: channel::UnboundedReceiver<StreamOutcome>,
 }
 
-fn bench() -> Bench {
-    let (done, deeds) = channel::unbounded_channel();
+fn fixture() -> StreamFixture {
+    let (done, outcomes) = channel::unbounded_channel();
     let (disk, held) = mpsc::channel();
     let cache = Rc::new(RefCell::new(LogCache::new(1 << 20)));
-    let owner = Owner(done.clone()).start();
+    let owner = FakeNode(done.clone()).start();
     let context = StreamContext {
         node: NodeId::new(1),
         group: GroupId::new(1),
         cache: Rc::clone(&cache),
         reader: Arc::new(Disk(Mutex::new(held))),
         reader_is_fast: false,
-        outbound: Rc::new(Surroundings(done)),
+        outbound: Rc::new(FakeTransport(done)),
         unreadable: owner.downgrade().recipient(),
         unreachable: owner.downgrade().recipient(),
         snapshots: SnapshotStore::in_memory(GroupId::new(1)),
@@ -119,62 +119,62 @@ fn bench() -> Bench {
         clock: Clock::start(),
     };
     let stream = ReplicationStream::new(context.clone()).start();
-    Bench { stream, _owner: owner, context, cache, disk, deeds }
+    StreamFixture { stream, _owner: owner, context, cache, disk, outcomes }
 }
 
-fn sent(round: u64, first: LogPosition, last: LogPosition) -> Option<Deed> {
-    Some(Deed::Sent { round, first: Some(first), last: Some(last) })
+fn sent(round: u64, first: LogPosition, last: LogPosition) -> Option<StreamOutcome> {
+    Some(StreamOutcome::Sent { round, first: Some(first), last: Some(last) })
 }
 
 #[actix_rt::test]
 async fn one_order_is_one_message_with_exactly_its_entries() {
-    let mut bench = bench();
-    bench.cache.borrow_mut().write(&LogWrite::Append(entries(3, 1..=9)));
-    bench.stream.do_send(order(position(3, 2), position(3, 7), 1));
-    assert_eq!(bench.deeds.recv().await, sent(1, position(3, 3), position(3, 7)));
+    let mut fixture = fixture();
+    fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 1..=9)));
+    fixture.stream.do_send(order(position(3, 2), position(3, 7), 1));
+    assert_eq!(fixture.outcomes.recv().await, sent(1, position(3, 3), position(3, 7)));
 }
 
 /// The log may have been overwritten after the order was given, because this node is no longer leader.
 #[actix_rt::test]
 async fn a_stream_drops_an_order_whose_entries_were_overwritten_in_memory() {
-    let mut bench = bench();
-    bench.cache.borrow_mut().write(&LogWrite::Append(entries(3, 1..=5)));
-    bench.cache.borrow_mut().write(&LogWrite::Replace(entries(4, 4..=6)));
-    bench.disk.send(Ok(entries(4, 4..=6))).expect("the disk is there");
-    bench.stream.do_send(order(position(3, 3), position(3, 5), 1));
-    assert_eq!(bench.deeds.recv().await, Some(Deed::Unreachable));
+    let mut fixture = fixture();
+    fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 1..=5)));
+    fixture.cache.borrow_mut().write(&LogWrite::Replace(entries(4, 4..=6)));
+    fixture.disk.send(Ok(entries(4, 4..=6))).expect("the disk is there");
+    fixture.stream.do_send(order(position(3, 3), position(3, 5), 1));
+    assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Unreachable));
 }
 
 /// The log is overwritten while the read from disk is in progress.
 #[actix_rt::test]
 async fn a_stream_drops_an_order_whose_entries_were_overwritten_on_disk() {
-    let mut bench = bench();
-    bench.stream.do_send(order(position(3, 3), position(3, 5), 1));
-    bench.disk.send(Ok(entries(4, 4..=5))).expect("the disk is there");
-    assert_eq!(bench.deeds.recv().await, Some(Deed::Unreachable));
+    let mut fixture = fixture();
+    fixture.stream.do_send(order(position(3, 3), position(3, 5), 1));
+    fixture.disk.send(Ok(entries(4, 4..=5))).expect("the disk is there");
+    assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Unreachable));
 }
 
 #[actix_rt::test]
 async fn a_stream_drops_an_order_of_which_the_disk_holds_less() {
-    let mut bench = bench();
-    bench.stream.do_send(order(position(3, 3), position(3, 5), 1));
-    bench.disk.send(Ok(entries(3, 4..=4))).expect("the disk is there");
-    assert_eq!(bench.deeds.recv().await, Some(Deed::Unreachable));
+    let mut fixture = fixture();
+    fixture.stream.do_send(order(position(3, 3), position(3, 5), 1));
+    fixture.disk.send(Ok(entries(3, 4..=4))).expect("the disk is there");
+    assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Unreachable));
 }
 
 #[actix_rt::test]
 async fn orders_keep_their_order_behind_a_read_from_disk() {
-    let mut bench = bench();
-    bench.cache.borrow_mut().write(&LogWrite::Append(entries(3, 6..=9)));
-    bench.stream.do_send(order(position(3, 1), position(3, 3), 1));
-    bench.stream.do_send(order(position(3, 3), position(3, 5), 2));
-    bench.stream.do_send(order(position(3, 5), position(3, 9), 3));
+    let mut fixture = fixture();
+    fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 6..=9)));
+    fixture.stream.do_send(order(position(3, 1), position(3, 3), 1));
+    fixture.stream.do_send(order(position(3, 3), position(3, 5), 2));
+    fixture.stream.do_send(order(position(3, 5), position(3, 9), 3));
     for _ in 0..2 {
-        bench.disk.send(Ok(entries(3, 1..=9))).expect("the disk is there");
+        fixture.disk.send(Ok(entries(3, 1..=9))).expect("the disk is there");
     }
-    assert_eq!(bench.deeds.recv().await, sent(1, position(3, 2), position(3, 3)));
-    assert_eq!(bench.deeds.recv().await, sent(2, position(3, 4), position(3, 5)));
-    assert_eq!(bench.deeds.recv().await, sent(3, position(3, 6), position(3, 9)));
+    assert_eq!(fixture.outcomes.recv().await, sent(1, position(3, 2), position(3, 3)));
+    assert_eq!(fixture.outcomes.recv().await, sent(2, position(3, 4), position(3, 5)));
+    assert_eq!(fixture.outcomes.recv().await, sent(3, position(3, 6), position(3, 9)));
 }
 
 /// Reading again would fail in the same way, and a peer that needs these entries would wait for ever for a leader that
@@ -185,39 +185,43 @@ async fn a_record_that_cannot_be_read_is_not_asked_for_again_and_the_node_is_tol
     let failing =
         || LogError::Io { action: "read", path: "7.wal".into(), source: std::io::Error::other("a bad sector") };
     for error in [rotten(), failing()] {
-        let mut bench = bench();
+        let mut fixture = fixture();
         let words = error.to_string();
-        bench.stream.do_send(order(position(3, 1), position(3, 3), 1));
-        bench.disk.send(Err(error)).expect("the disk is there");
-        assert_eq!(bench.deeds.recv().await, Some(Deed::Told(words)));
+        fixture.stream.do_send(order(position(3, 1), position(3, 3), 1));
+        fixture.disk.send(Err(error)).expect("the disk is there");
+        assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Told(words)));
     }
 }
 
 #[actix_rt::test]
 async fn a_log_that_has_stopped_makes_the_peer_unreachable_and_no_more() {
-    let mut bench = bench();
-    bench.stream.do_send(order(position(3, 1), position(3, 3), 1));
-    bench.disk.send(Err(LogError::Stopped)).expect("the disk is there");
-    assert_eq!(bench.deeds.recv().await, Some(Deed::Unreachable));
-    bench.cache.borrow_mut().write(&LogWrite::Append(entries(3, 4..=4)));
-    bench.stream.do_send(order(position(3, 3), position(3, 4), 2));
-    assert_eq!(bench.deeds.recv().await, sent(2, position(3, 4), position(3, 4)));
+    let mut fixture = fixture();
+    fixture.stream.do_send(order(position(3, 1), position(3, 3), 1));
+    fixture.disk.send(Err(LogError::Stopped)).expect("the disk is there");
+    assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Unreachable));
+    fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 4..=4)));
+    fixture.stream.do_send(order(position(3, 3), position(3, 4), 2));
+    assert_eq!(fixture.outcomes.recv().await, sent(2, position(3, 4), position(3, 4)));
 }
 
 #[actix_rt::test]
 async fn what_the_cache_holds_is_sent_with_a_call_unless_it_would_overtake_a_read_from_disk() {
     let Replicate(first) = order(position(3, 5), position(3, 7), 1);
-    let mut bench = bench();
+    let mut fixture = fixture();
     let mut peer = PeerStream::default();
-    bench.cache.borrow_mut().write(&LogWrite::Append(entries(3, 6..=9)));
-    peer.carry_out(&bench.context, first);
-    assert_eq!(bench.deeds.try_recv().ok(), sent(1, position(3, 6), position(3, 7)));
-    peer.carry_out(&bench.context, order(position(3, 1), position(3, 5), 2).0);
-    peer.carry_out(&bench.context, order(position(3, 5), position(3, 9), 3).0);
-    assert!(bench.deeds.try_recv().is_err(), "it waits for the disk");
-    bench.disk.send(Ok(entries(3, 1..=9))).expect("the disk is there");
-    assert_eq!(bench.deeds.recv().await, sent(2, position(3, 2), position(3, 5)));
-    assert_eq!(bench.deeds.recv().await, sent(3, position(3, 6), position(3, 9)));
-    peer.carry_out(&bench.context, order(position(3, 7), position(3, 9), 4).0);
-    assert_eq!(bench.deeds.try_recv().ok(), sent(4, position(3, 8), position(3, 9)), "nothing is left to wait for");
+    fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 6..=9)));
+    peer.carry_out(&fixture.context, first);
+    assert_eq!(fixture.outcomes.try_recv().ok(), sent(1, position(3, 6), position(3, 7)));
+    peer.carry_out(&fixture.context, order(position(3, 1), position(3, 5), 2).0);
+    peer.carry_out(&fixture.context, order(position(3, 5), position(3, 9), 3).0);
+    assert!(fixture.outcomes.try_recv().is_err(), "it waits for the disk");
+    fixture.disk.send(Ok(entries(3, 1..=9))).expect("the disk is there");
+    assert_eq!(fixture.outcomes.recv().await, sent(2, position(3, 2), position(3, 5)));
+    assert_eq!(fixture.outcomes.recv().await, sent(3, position(3, 6), position(3, 9)));
+    peer.carry_out(&fixture.context, order(position(3, 7), position(3, 9), 4).0);
+    assert_eq!(
+        fixture.outcomes.try_recv().ok(),
+        sent(4, position(3, 8), position(3, 9)),
+        "nothing is left to wait for"
+    );
 }

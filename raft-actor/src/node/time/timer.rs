@@ -34,7 +34,7 @@ pub(crate) struct Timer {
 
 struct TimerState {
     clock: Clock,
-    sleepers: RefCell<Sleepers>,
+    alarms: RefCell<AlarmQueue>,
     /// The time until which the timer currently sleeps.
     asleep_until: Cell<Time>,
     /// Wakes the timer because an alarm was set to an earlier time.
@@ -44,15 +44,15 @@ struct TimerState {
 /// The nodes that the timer wakes. A host may have a thousand groups, so the timer does not search all of them for the
 /// ones that are due.
 #[derive(Default)]
-struct Sleepers {
-    by_id: BTreeMap<u64, Sleeper>,
+struct AlarmQueue {
+    by_id: BTreeMap<u64, AlarmEntry>,
     /// The times at which to check an alarm, with its id. If the alarm was moved to a later time or dropped, the timer
     /// finds out when it checks.
     queue: BinaryHeap<Reverse<(Time, u64)>>,
     next_id: u64,
 }
 
-struct Sleeper {
+struct AlarmEntry {
     times: Rc<AlarmTimes>,
     wake: Recipient<Wake>,
 }
@@ -75,7 +75,7 @@ impl Timer {
     pub(crate) fn new(clock: Clock) -> Self {
         let state = TimerState {
             clock,
-            sleepers: RefCell::default(),
+            alarms: RefCell::default(),
             asleep_until: Cell::new(Time::ZERO),
             earlier: Notify::new(),
         };
@@ -85,10 +85,10 @@ impl Timer {
     /// Adds a node, and returns its alarm.
     pub(crate) fn alarm(&self, wake: Recipient<Wake>) -> Alarm {
         let times = Rc::new(AlarmTimes { at: Cell::new(Time::NEVER), queued: Cell::new(Time::NEVER) });
-        let mut sleepers = self.state.sleepers.borrow_mut();
-        let id = sleepers.next_id;
-        sleepers.next_id += 1;
-        sleepers.by_id.insert(id, Sleeper { times: Rc::clone(&times), wake });
+        let mut alarms = self.state.alarms.borrow_mut();
+        let id = alarms.next_id;
+        alarms.next_id += 1;
+        alarms.by_id.insert(id, AlarmEntry { times: Rc::clone(&times), wake });
         Alarm { id, times, state: Rc::clone(&self.state) }
     }
 
@@ -112,17 +112,17 @@ impl Timer {
 
 impl TimerState {
     fn earliest(&self) -> Time {
-        let first = self.sleepers.borrow().queue.peek().map_or(Time::NEVER, |Reverse((at, _))| *at);
+        let first = self.alarms.borrow().queue.peek().map_or(Time::NEVER, |Reverse((at, _))| *at);
         first.min(self.clock.now().after(SLEEP_MAX))
     }
 
     fn wake_due(&self) {
         let now = self.clock.now();
-        let mut sleepers = self.sleepers.borrow_mut();
-        let Sleepers { by_id, queue, .. } = &mut *sleepers;
+        let mut alarms = self.alarms.borrow_mut();
+        let AlarmQueue { by_id, queue, .. } = &mut *alarms;
         while let Some(Reverse((queued, id))) = queue.peek().copied().filter(|Reverse((at, _))| *at <= now) {
             queue.pop();
-            let Some(Sleeper { times, wake }) = by_id.get(&id) else { continue };
+            let Some(AlarmEntry { times, wake }) = by_id.get(&id) else { continue };
             if queued != times.queued.get() {
                 // The alarm was set to an earlier time since, and has another entry in the queue.
                 continue;
@@ -150,7 +150,7 @@ impl Alarm {
             return;
         }
         self.times.queued.set(at);
-        self.state.sleepers.borrow_mut().queue.push(Reverse((at, self.id)));
+        self.state.alarms.borrow_mut().queue.push(Reverse((at, self.id)));
         if at < self.state.asleep_until.get() {
             self.state.asleep_until.set(at);
             self.state.earlier.notify_one();
@@ -160,8 +160,8 @@ impl Alarm {
 
 impl Drop for Alarm {
     fn drop(&mut self) {
-        if let Ok(mut sleepers) = self.state.sleepers.try_borrow_mut() {
-            sleepers.by_id.remove(&self.id);
+        if let Ok(mut alarms) = self.state.alarms.try_borrow_mut() {
+            alarms.by_id.remove(&self.id);
         }
     }
 }
@@ -171,16 +171,16 @@ mod tests {
     use super::*;
 
     /// An actor that records the times at which it was woken, in milliseconds.
-    struct Sleepers {
+    struct WakeRecorder {
         clock: Clock,
         woken: Rc<RefCell<Vec<u64>>>,
     }
 
-    impl Actor for Sleepers {
+    impl Actor for WakeRecorder {
         type Context = Context<Self>;
     }
 
-    impl Handler<Wake> for Sleepers {
+    impl Handler<Wake> for WakeRecorder {
         type Result = ();
 
         fn handle(&mut self, _: Wake, _: &mut Context<Self>) {
@@ -202,7 +202,7 @@ mod tests {
 
     fn sleeper(clock: &Clock, timer: &Timer) -> (Alarm, Rc<RefCell<Vec<u64>>>) {
         let woken = Rc::<RefCell<Vec<u64>>>::default();
-        let addr = Sleepers { clock: clock.clone(), woken: Rc::clone(&woken) }.start();
+        let addr = WakeRecorder { clock: clock.clone(), woken: Rc::clone(&woken) }.start();
         (timer.alarm(addr.recipient()), woken)
     }
 
@@ -257,7 +257,7 @@ mod tests {
                 alarm.set(Time::from_millis(ms));
             }
             alarm.set(Time::from_millis(300));
-            assert_eq!(timer.state.sleepers.borrow().queue.len(), 1);
+            assert_eq!(timer.state.alarms.borrow().queue.len(), 1);
             until(&clock, 2_000).await;
             assert!(matches!(woken.borrow()[..], [300..=302]), "{woken:?}");
         });

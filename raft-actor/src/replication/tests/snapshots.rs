@@ -54,9 +54,9 @@ enum Event {
     Unreadable(SnapshotId, SnapshotError),
 }
 
-struct Wire(channel::UnboundedSender<Event>);
+struct FakeNetwork(channel::UnboundedSender<Event>);
 
-impl Outbound for Wire {
+impl Outbound for FakeNetwork {
     fn send(&self, envelope: Envelope) -> bool {
         self.0.send(Event::Said(envelope)).is_ok()
     }
@@ -66,7 +66,7 @@ impl Outbound for Wire {
     fn forget(&self, _: NodeId) {}
 }
 
-impl Handler<PeerUnreachable> for Owner {
+impl Handler<PeerUnreachable> for FakeNode {
     type Result = ();
 
     fn handle(&mut self, PeerUnreachable(peer): PeerUnreachable, _: &mut Context<Self>) {
@@ -91,13 +91,13 @@ impl Handler<SnapshotReceived> for FollowerNode {
 }
 
 /// Stands in for either node, and receives reports about its disk.
-struct Owner(channel::UnboundedSender<Event>);
+struct FakeNode(channel::UnboundedSender<Event>);
 
-impl Actor for Owner {
+impl Actor for FakeNode {
     type Context = Context<Self>;
 }
 
-impl Handler<Unreadable> for Owner {
+impl Handler<Unreadable> for FakeNode {
     type Result = ();
 
     fn handle(&mut self, unreadable: Unreadable, _: &mut Context<Self>) {
@@ -110,7 +110,7 @@ impl Handler<Unreadable> for Owner {
 struct World {
     happens: channel::UnboundedSender<Event>,
     events: channel::UnboundedReceiver<Event>,
-    owner: Addr<Owner>,
+    owner: Addr<FakeNode>,
     leader_disk: SimDisk,
     leader: SnapshotStore,
     follower_disk: SimDisk,
@@ -127,7 +127,7 @@ struct World {
 
 /// Why [`World::run`] returned.
 #[derive(Debug)]
-enum End {
+enum TransferEnd {
     Received(Box<SnapshotReceived>),
     Unreachable,
     Unreadable(SnapshotId, SnapshotError),
@@ -139,7 +139,7 @@ impl World {
         let (leader_disk, follower_disk) = (SimDisk::new(1), SimDisk::new(2));
         let (leader, follower) = (open(&leader_disk), open(&follower_disk));
         let clock = Clock::start();
-        let owner = Owner(happens.clone()).start();
+        let owner = FakeNode(happens.clone()).start();
         let reception = receive_with(&happens, &follower, &clock, &owner);
         let (in_flight, sent_bytes, questions) = (Vec::new(), 0, 0);
         let sending = None;
@@ -185,7 +185,10 @@ impl World {
 
     /// Runs both nodes until there is an outcome, or until `weather` returns `None`. After every message that is sent,
     /// `weather` gets all messages in flight, newest last, and returns those to deliver now.
-    async fn run(&mut self, mut weather: impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>>) -> Option<End> {
+    async fn run(
+        &mut self,
+        mut weather: impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>>,
+    ) -> Option<TransferEnd> {
         loop {
             match self.events.recv().await.expect("this end is held") {
                 Event::Said(envelope) => {
@@ -197,16 +200,16 @@ impl World {
                     let arriving = weather(&mut self.in_flight)?;
                     arriving.into_iter().for_each(|envelope| self.deliver(envelope));
                 }
-                Event::Received(received) => return Some(End::Received(Box::new(received))),
-                Event::Unreachable => return Some(End::Unreachable),
-                Event::Unreadable(id, error) => return Some(End::Unreadable(id, error)),
+                Event::Received(received) => return Some(TransferEnd::Received(Box::new(received))),
+                Event::Unreachable => return Some(TransferEnd::Unreachable),
+                Event::Unreadable(id, error) => return Some(TransferEnd::Unreadable(id, error)),
             }
         }
     }
 
     async fn received(&mut self, weather: impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>>) -> SnapshotReceived {
         match self.run(weather).await {
-            Some(End::Received(received)) => *received,
+            Some(TransferEnd::Received(received)) => *received,
             end => panic!("{end:?}"),
         }
     }
@@ -225,7 +228,7 @@ fn context(
     happens: &channel::UnboundedSender<Event>,
     store: &SnapshotStore,
     clock: &Clock,
-    owner: &Addr<Owner>,
+    owner: &Addr<FakeNode>,
 ) -> StreamContext {
     StreamContext {
         node,
@@ -234,7 +237,7 @@ fn context(
         reader: Arc::new(Disk(Mutex::new(mpsc::channel().1))),
         // All disk work runs on this thread, as in a simulation.
         reader_is_fast: true,
-        outbound: Rc::new(Wire(happens.clone())),
+        outbound: Rc::new(FakeNetwork(happens.clone())),
         unreadable: owner.downgrade().recipient(),
         unreachable: owner.downgrade().recipient(),
         snapshots: store.clone(),
@@ -247,7 +250,7 @@ fn receive_with(
     happens: &channel::UnboundedSender<Event>,
     store: &SnapshotStore,
     clock: &Clock,
-    owner: &Addr<Owner>,
+    owner: &Addr<FakeNode>,
 ) -> SnapshotReception {
     let node = FollowerNode(happens.clone()).start();
     SnapshotReception::start(context(FOLLOWER, happens, store, clock, owner), node.recipient())
@@ -340,7 +343,7 @@ fn no_more_than_the_window_is_on_its_way_to_a_peer_that_does_not_confirm() {
         let mut arrives =
             |envelope: &Envelope| outcome(envelope).is_none() || !std::mem::replace(&mut has_answered, true);
         let end = world.run(|in_flight| Some(in_flight.drain(..).filter(&mut arrives).collect())).await;
-        assert!(matches!(end, Some(End::Unreachable)));
+        assert!(matches!(end, Some(TransferEnd::Unreachable)));
         assert!(world.sent_bytes <= snapshot_limits().window_bytes, "{} bytes", world.sent_bytes);
     });
 }
@@ -353,7 +356,7 @@ fn a_peer_that_says_nothing_is_asked_and_given_up_in_bounded_time() {
         let begun = world.clock.now();
         world.send(order(5, 7, &file), &file);
         let end = world.run(|_| Some(Vec::new())).await;
-        assert!(matches!(end, Some(End::Unreachable)));
+        assert!(matches!(end, Some(TransferEnd::Unreachable)));
         let silence = world.clock.now().since(begun);
         assert!(
             silence >= snapshot_limits().give_up_after
@@ -495,7 +498,7 @@ fn what_is_not_what_was_announced_is_refused_and_the_sender_gives_up() {
                 Some(arriving)
             })
             .await;
-        assert!(matches!(end, Some(End::Unreachable)), "{end:?}");
+        assert!(matches!(end, Some(TransferEnd::Unreachable)), "{end:?}");
         assert!(outcomes.contains(&(SnapshotOutcome::Failed as u8)));
         // The network had changed the bytes, so the next transfer succeeds.
         world.send(order(5, 8, &file), &file);

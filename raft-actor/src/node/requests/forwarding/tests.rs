@@ -64,22 +64,22 @@ type Answer = Pin<Box<dyn Future<Output = Outcome>>>;
 
 /// A fake network that connects the tested node to the peers that the test plays.
 #[derive(Clone, Default)]
-struct Wire(Arc<Mutex<Peers>>);
+struct FakeNetwork(Arc<Mutex<NetworkState>>);
 
 #[derive(Default)]
-struct Peers {
+struct NetworkState {
     inbound: Option<Arc<dyn Inbound>>,
     sent: Vec<Envelope>,
     are_gone: bool,
 }
 
-impl Wire {
-    fn peers(&self) -> MutexGuard<'_, Peers> {
+impl FakeNetwork {
+    fn peers(&self) -> MutexGuard<'_, NetworkState> {
         self.0.lock().expect("no test panics with it")
     }
 }
 
-impl Transport for Wire {
+impl Transport for FakeNetwork {
     fn start(self: Box<Self>, _: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
         self.peers().inbound = Some(inbound);
         Ok(Rc::new(*self))
@@ -90,7 +90,7 @@ impl Transport for Wire {
     }
 }
 
-impl Outbound for Wire {
+impl Outbound for FakeNetwork {
     fn send(&self, envelope: Envelope) -> bool {
         let mut peers = self.peers();
         if !peers.are_gone {
@@ -106,7 +106,7 @@ impl Outbound for Wire {
 
 struct Follower {
     raft: RaftHandle<Counter>,
-    wire: Wire,
+    wire: FakeNetwork,
     clock: Clock,
 }
 
@@ -114,7 +114,7 @@ struct Follower {
 fn with_follower(test: impl AsyncFnOnce(&Follower)) {
     let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     System::with_tokio_rt(|| paused().expect("a runtime")).block_on(async {
-        let wire = Wire::default();
+        let wire = FakeNetwork::default();
         let settings = Settings { election_timeout_ms_min: 1_000, heartbeat_ms: 100, ..Settings::default() };
         let host = RaftHost::builder()
             .node(NODE)

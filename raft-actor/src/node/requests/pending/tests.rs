@@ -14,9 +14,9 @@ use crate::handle::{ClientQueue, Queue, QueueLimits};
 use crate::state_machine::Writes;
 
 #[derive(Clone, serde::Serialize, serde::Deserialize)]
-struct Words;
+struct NoopMachine;
 
-impl crate::StateMachine for Words {
+impl crate::StateMachine for NoopMachine {
     type Command = String;
     type Response = u64;
     type Query = ();
@@ -32,7 +32,7 @@ type Caller = Pin<Box<dyn Future<Output = Result<u64, WriteError>>>>;
 const HOUR: Duration = Duration::from_secs(3600);
 
 struct Node {
-    queue: Arc<Queue<Words>>,
+    queue: Arc<Queue<NoopMachine>>,
     face: ClientQueue,
     requests: PendingRequests,
 }
@@ -40,7 +40,7 @@ struct Node {
 impl Node {
     fn new() -> Self {
         let limits = QueueLimits { requests_max: 100, ..QueueLimits::default() };
-        let (queue, face) = Queue::<Words>::new(limits, Clock::start());
+        let (queue, face) = Queue::<NoopMachine>::new(limits, Clock::start());
         Self { queue, face, requests: PendingRequests::new() }
     }
 
@@ -68,7 +68,7 @@ impl Node {
                 if answers.is_empty() {
                     break;
                 }
-                answers.answer::<Writes<Words>>(answer);
+                answers.answer::<Writes<NoopMachine>>(answer);
             }
         }
         self.requests.applied(through);

@@ -15,7 +15,7 @@ fn a_snapshot_that_is_not_what_was_written_is_sent_to_nobody_and_the_node_is_tol
             assert!(world.leader_disk.flip_bit(&name, offset, 3));
             world.send(order(5, 7, &file), &file);
             match world.run(calm).await {
-                Some(End::Unreadable(id, error)) => {
+                Some(TransferEnd::Unreadable(id, error)) => {
                     assert_eq!(id, file.id());
                     let words = error.to_string();
                     assert!(words.contains(".snapshot is damaged") && words.contains("in its place"), "{words}");
@@ -24,7 +24,7 @@ fn a_snapshot_that_is_not_what_was_written_is_sent_to_nobody_and_the_node_is_tol
             }
             assert_eq!(world.sent_bytes, 0, "nothing of it leaves");
             let told_at = world.clock.now();
-            assert!(matches!(world.run(calm).await, Some(End::Unreachable)), "the core tries again");
+            assert!(matches!(world.run(calm).await, Some(TransferEnd::Unreachable)), "the core tries again");
             assert!(world.clock.now() > told_at, "not at once: another one has to be taken first");
             // The node takes a new snapshot, which replaces the damaged one.
             let file = write(&world.leader, 9);
@@ -54,10 +54,10 @@ fn a_snapshot_that_rots_while_it_is_sent_is_refused_and_not_sent_again() {
                 calm(in_flight)
             })
             .await;
-        assert!(matches!(end, Some(End::Unreachable)), "the follower has refused it: {end:?}");
+        assert!(matches!(end, Some(TransferEnd::Unreachable)), "the follower has refused it: {end:?}");
         world.send(order(5, 8, &file), &file);
         let end = world.run(calm).await;
-        assert!(matches!(end, Some(End::Unreadable(..))), "{end:?}");
+        assert!(matches!(end, Some(TransferEnd::Unreadable(..))), "{end:?}");
         assert_eq!(world.sent_bytes, 0);
     });
 }
