@@ -19,7 +19,7 @@ pub(crate) struct Received {
     pub(crate) credit: Credit,
 }
 
-/// A client without a node has sent a request to this group.
+/// A remote client has sent a request to this group.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(crate) struct RemoteClientRequest {
@@ -44,7 +44,7 @@ pub(crate) struct HostSilent(pub(crate) NodeId);
 pub(crate) struct Suffrage {
     /// Whether this host's part in the founding of its cluster is complete.
     pub(crate) is_granted: bool,
-    /// Whether this host's data directory has joined the group, and may have replaced that of a first member.
+    /// Whether this host's data directory has joined the group, and may have replaced that of an initial member.
     pub(crate) has_joined: bool,
 }
 
