@@ -260,6 +260,8 @@ impl Gate {
             Some(_) if state.is_pending() || state.identity.incarnation == UNKNOWN => {
                 Self::learn(&mut state, peer, sender)
             }
+            // The sender was admitted in an earlier run, if at all, so nothing is known about its founding.
+            None if state.is_pending() => (false, Orders::default()),
             Some(_) | None => (!state.entry.strangers.contains(&peer), Orders::default()),
         };
         self.is_undecided.store(state.is_undecided(), Ordering::Release);

@@ -155,3 +155,9 @@ fn copy_from_when_a_node_was_alone_stops_for_a_later_voter() {
     let (verdict, orders) = connect(&two, &copy);
     assert_eq!((verdict, orders.stop_for, copy.has_suffrage()), (Err(Refusal::Incarnation), Some(2.into()), false));
 }
+
+#[test]
+fn waiting_host_drops_messages_of_unadmitted_hosts() {
+    let joiner = host(4, 4, BTreeSet::new(), pending());
+    assert!([Sender::Leader, Sender::Candidate].iter().all(|sender| !joiner.takes(1.into(), *sender).0));
+}
