@@ -38,7 +38,8 @@ impl<S: StateMachine> Sim<S> {
             self.groups.iter_mut().for_each(|group| group.is_silent = true);
             return Ok(());
         }
-        let needs_others = self.nodes.len() > 1;
+        // The only voter of a group goes on leading without its links.
+        let needs_others = self.groups.iter().all(|group| group.is_over || self.judge.voters_min(group.id) > 1);
         match self.setup.session_silence_us.filter(|_| needs_others && chance.happens(OUTAGE_PARTS)) {
             Some(lifetime_us) => self.has_an_outage(Duration::from_micros(lifetime_us * 3 / 2)),
             None => Ok(()),

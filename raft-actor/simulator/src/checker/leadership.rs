@@ -74,7 +74,7 @@ impl Knowledge {
         ensure!(
             "the_wiped_do_not_vote",
             id,
-            !elects || self.remembers(id),
+            !elects || self.remembers(id) || self.is_before_its_promotion(id, run, after),
             "n{id}@{} has an empty disk and was not added again, but votes for {:?} as a {:?}; its input is {:?}",
             after.term,
             after.vote,
@@ -123,6 +123,14 @@ impl Knowledge {
         let Some(counted_at) = self.forgetful.get(&id) else { return true };
         let later = self.written.configurations().rev().take_while(|at| at > counted_at);
         later.filter(|at| self.commits.contains(*at)).any(|at| !self.written.configuration(Some(at)).is_voter(id))
+    }
+
+    /// Returns whether a server's log ends before the configuration that made it a voter. A new disk with such a log looks
+    /// like a learner that has missed its promotion, which has to vote. `only_granted_disks_count` checks that no
+    /// candidate counts this vote.
+    fn is_before_its_promotion(&self, id: NodeId, run: &Run, facts: &Facts) -> bool {
+        let latest = run.log.configurations().iter().rev().find(|at| at.index == facts.configured_at);
+        latest.is_some_and(|at| !self.written.configuration(Some(*at)).is_voter(id))
     }
 
     /// Checks that replies from servers outside the latest configuration have no effect, and above all do not raise the
