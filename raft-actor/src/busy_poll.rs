@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_keeps_the_thread_awake() {
+    fn request_keeps_polling_thread_awake() {
         let turns = Arc::<WakeScheduler>::default();
         let mut polling = pin!(busy_poll(Duration::from_secs(3600)));
         assert!(!turn(&turns, polling.as_mut()), "nothing was requested yet");
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn the_thread_sleeps_if_another_one_needs_the_processor() {
+    fn poller_sleeps_if_another_thread_needs_the_cpu() {
         let turns = Arc::<WakeScheduler>::default();
         let mut polling = pin!(poll_with(Duration::from_secs(3600), || false));
         turn(&turns, polling.as_mut());
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn when_the_limit_has_passed_the_thread_sleeps_until_the_next_request() {
+    fn poller_sleeps_after_limit_until_next_request() {
         let turns = Arc::<WakeScheduler>::default();
         let mut polling = pin!(busy_poll(Duration::ZERO));
         for _ in 0..3 {
@@ -284,8 +284,9 @@ mod tests {
         assert_eq!(turns.0.load(Ordering::Relaxed), 3);
     }
 
+    /// After a poller is dropped, the thread sleeps as before, and another poller can begin.
     #[test]
-    fn when_it_is_dropped_the_thread_sleeps_as_before_and_another_one_can_begin() {
+    fn dropped_poller_lets_thread_sleep() {
         let turns = Arc::<WakeScheduler>::default();
         for _ in 0..2 {
             let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
@@ -298,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_one_on_the_same_thread_has_nothing_to_do() {
+    fn second_poller_on_same_thread_is_idle() {
         let turns = Arc::<WakeScheduler>::default();
         let (mut first, mut second) = (pin!(busy_poll(Duration::ZERO)), pin!(busy_poll(Duration::ZERO)));
         assert!(!turn(&turns, first.as_mut()));
@@ -307,8 +308,9 @@ mod tests {
         assert_eq!(turns.0.load(Ordering::Relaxed), 1);
     }
 
+    /// The node is woken when the other tasks have had their turns, or when enough of them have sent a request.
     #[test]
-    fn a_node_is_woken_when_the_tasks_beside_had_their_turns_or_enough_of_them_have_asked() {
+    fn node_wakeup_waits_for_neighbouring_tasks() {
         let (turns, node) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
         let waker = || Waker::from(Arc::clone(&node));
         let woken = || node.0.load(Ordering::Relaxed);
@@ -342,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thread_that_looks_for_work_wakes_its_own_tasks() {
+    fn polling_thread_wakes_its_own_tasks() {
         let (turns, task) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
         assert!(post().is_none(), "nobody would fetch it");
@@ -368,7 +370,7 @@ mod tests {
 
     /// The first runtime does not run meanwhile, so wakers that are left for it would be lost.
     #[test]
-    fn nothing_is_left_for_a_runtime_while_another_one_runs_on_its_thread() {
+    fn wakers_are_not_left_for_inactive_runtime() {
         let runtime = || runtime::Builder::new_current_thread().build().expect("a runtime");
         let (first, second) = (runtime(), runtime());
         let (turns, node) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
@@ -389,7 +391,7 @@ mod tests {
 
     /// A caller may block its thread until it has its answer. Then no task on that thread could wake the caller.
     #[test]
-    fn only_tasks_of_the_same_runtime_are_woken_that_way() {
+    fn poller_wakes_only_tasks_of_its_runtime() {
         let waker = Waker::from(Arc::<WakeScheduler>::default());
         let mut polling = pin!(busy_poll(Duration::from_secs(3600)));
         assert!(polling.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());

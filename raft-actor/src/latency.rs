@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_duration_counts_in_all_buckets_that_are_large_enough() {
+    fn histogram_buckets_are_cumulative() {
         let histogram = Histogram::default();
         histogram.record(Duration::from_micros(100), 1);
         histogram.record(Duration::from_micros(101), 2);

@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_nodes_are_woken_per_round_and_none_is_forgotten() {
+    fn all_nodes_are_woken_a_few_per_round() {
         let scheduler = WakeScheduler::default();
         let host = Arc::<Node>::default();
         let host_waker = Waker::from(Arc::clone(&host));
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[actix_rt::test]
-    async fn a_few_at_a_time_are_told_what_a_sync_made_durable_in_the_order_of_their_writes() {
+    async fn sync_completions_are_paced_in_write_order() {
         let scheduler = WakeScheduler::default();
         let host = Arc::<Node>::default();
         let host_waker = Waker::from(Arc::clone(&host));
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[actix_rt::test]
-    async fn the_log_waits_for_those_in_line_but_for_a_few_rounds_at_most() {
+    async fn log_flush_waits_bounded_rounds_for_queued_nodes() {
         let scheduler = WakeScheduler::default();
         let mut cx = Context::from_waker(Waker::noop());
         let mut queue = pin!(scheduler.clone().run());
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn no_node_waits_when_the_task_that_wakes_them_has_ended() {
+    fn no_node_waits_after_wake_task_ends() {
         let scheduler = WakeScheduler::default();
         let mut queue = Box::pin(scheduler.clone().run());
         assert!(queue.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());

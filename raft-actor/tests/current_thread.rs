@@ -10,7 +10,7 @@ use raft_actor::{Placement, RaftHost};
 use threads::threads;
 
 #[actix_rt::test]
-async fn a_whole_cluster_runs_on_the_callers_thread() {
+async fn whole_cluster_runs_on_the_callers_thread() {
     let before = threads().len();
     let network = LocalNetwork::default();
     let mut nodes = Vec::new();

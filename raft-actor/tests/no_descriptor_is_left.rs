@@ -10,8 +10,9 @@ use raft_actor::RaftHost;
 use raft_actor::transport::LocalNetwork;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+/// The application has opened all the files that it may.
 #[actix_rt::test]
-async fn a_host_whose_application_has_opened_all_files_it_may_goes_on_in_its_next_segments() {
+async fn log_rolls_over_without_free_descriptors() {
     let limit = Rlimit { current: Some(200), ..getrlimit(Resource::Nofile) };
     setrlimit(Resource::Nofile, limit).expect("a lower limit is always allowed");
     let place = tempfile::tempdir().expect("a directory");

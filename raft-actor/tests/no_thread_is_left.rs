@@ -9,7 +9,7 @@ use raft_actor::LocalCluster;
 use threads::threads;
 
 #[tokio::test]
-async fn many_clusters_live_side_by_side_and_leave_no_thread_behind() {
+async fn many_clusters_coexist_and_leak_no_thread() {
     let clusters = futures_util::future::join_all((0..8).map(|_| LocalCluster::<Counter>::start(3))).await;
     let clusters: Vec<_> = clusters.into_iter().map(|cluster| cluster.expect("starts")).collect();
     for (add, cluster) in (1..).zip(&clusters) {

@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_stalls_loses_the_oldest_lines_and_is_told_how_many() {
+    fn stalled_reader_loses_oldest_lines_with_a_count() {
         let (output, allow, heard) = output();
         let lines = output.lines();
         let long = "x".repeat(WAITING_BYTES_MAX / 4);
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_program_waits_for_its_last_lines() {
+    fn exit_flushes_last_lines() {
         let (output, allow, heard) = output();
         (0..100).for_each(|number| output.lines().say(number));
         (0..100).for_each(|_| allow.send(()).expect("it listens"));

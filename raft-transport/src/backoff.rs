@@ -40,8 +40,9 @@ impl Backoff {
 mod tests {
     use super::*;
 
+    /// A wait is never shorter than half of its nominal length.
     #[test]
-    fn waits_double_up_to_the_limit_and_are_never_shorter_than_half() {
+    fn backoff_doubles_up_to_limit_with_jitter() {
         let (min, max) = (Duration::from_millis(20), Duration::from_secs(1));
         let mut backoff = Backoff::new(min, max);
         let mut expected = min;
@@ -57,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_is_none_is_taken_for_a_long_time() {
+    fn maximum_backoff_does_not_overflow() {
         let mut backoff = Backoff::new(Duration::MAX, Duration::MAX);
         assert!((0..3).all(|_| backoff.next() >= LONGEST / 2));
     }

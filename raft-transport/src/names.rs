@@ -116,8 +116,9 @@ mod tests {
         (names, answer_now, asked)
     }
 
+    /// A late answer serves the next attempt.
     #[tokio::test]
-    async fn callers_of_one_name_share_its_look_up_and_a_late_answer_serves_the_next_attempt() {
+    async fn lookups_of_one_name_are_shared() {
         let (names, answer_now, asked) = slow();
         for _ in 0..100 {
             assert!(names.resolve("a:1").now_or_never().is_none(), "it waits, and gives up");
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn neither_a_runtime_nor_a_caller_waits_for_a_name_server_that_does_not_answer() {
+    fn hung_name_server_blocks_no_runtime_or_caller() {
         let (names, answer_never, _) = slow();
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async { assert!(names.resolve("a:1").now_or_never().is_none()) });
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_number_of_look_ups_under_way_is_bounded() {
+    async fn concurrent_lookups_are_bounded() {
         let quick = Names::of(|_| Ok(vec![ADDRESS]));
         for name in 0..2 * LOOKUPS_MAX {
             quick.resolve(&format!("{name}:1")).await.unwrap();
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failed_look_up_is_not_remembered() {
+    async fn failed_lookup_is_not_cached() {
         let asked = AtomicUsize::new(0);
         let names = Names::of(move |_| match asked.fetch_add(1, Ordering::SeqCst) {
             0 => Err(io::Error::new(io::ErrorKind::NotFound, "no such name")),

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn gathered_messages_do_not_fill_the_pipe_and_are_written_when_it_ends() {
+    async fn gathered_messages_are_flushed_when_pipe_ends() {
         let ((pipe, mut there), mut sent, mut received) = (connected(500).await, Vec::new(), Vec::new());
         while sent.len() < 2_000 || pipe.bytes() == 0 {
             pipe.gather(&answer(10, &mut sent)).unwrap();
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn messages_keep_their_order_if_the_kernel_accepts_only_a_part() {
+    async fn partial_writes_keep_message_order() {
         let ((pipe, mut there), mut sent) = (connected(usize::MAX).await, Vec::new());
         for bytes in [10, 16 << 20, 10] {
             pipe.gather(&answer(bytes, &mut sent)).unwrap();

@@ -36,7 +36,7 @@ async fn start_three() -> Hosts {
 }
 
 #[actix_rt::test]
-async fn three_hosts_take_writes_and_reads_on_every_one_of_them() {
+async fn three_hosts_each_take_writes_and_reads() {
     let hosts = start_three().await;
     for (raft, _) in hosts.values() {
         raft.write(1).await.unwrap();
@@ -53,7 +53,7 @@ async fn three_hosts_take_writes_and_reads_on_every_one_of_them() {
 }
 
 #[actix_rt::test]
-async fn the_others_go_on_when_the_leader_is_gone() {
+async fn cluster_survives_leader_loss() {
     let mut hosts = start_three().await;
     hosts[&1].0.write(1).await.unwrap();
     let leader = hosts[&1].0.status().leader_id.expect("it answered a write").get();
@@ -79,7 +79,7 @@ async fn the_others_go_on_when_the_leader_is_gone() {
 /// Addresses are part of the configuration. The founders were started without the address of the new host, and the new
 /// host without theirs.
 #[actix_rt::test]
-async fn a_host_joins_whose_address_is_known_from_the_configuration_only() {
+async fn joiner_is_reached_by_address_in_configuration() {
     let mut hosts = start_three().await;
     let tcp = Tcp::bind("127.0.0.1:0").unwrap();
     let (address, counters) = (tcp.address(), tcp.counters());

@@ -145,8 +145,9 @@ fn peak_mib() -> Option<u64> {
     Some(kib >> 10)
 }
 
+/// The network keeps breaking, and heartbeats go on.
 #[tokio::test]
-async fn a_large_state_arrives_through_a_breaking_network_in_bounded_memory_while_heartbeats_go_on() {
+async fn large_snapshot_transfers_in_bounded_memory() {
     let mib = std::env::var("RAFT_LARGE_SNAPSHOT_MIB").map_or(STATE_MIB, |mib| mib.parse().expect("a number"));
     let transports: Vec<Tcp> = (0..3).map(|_| Tcp::bind("127.0.0.1:0").expect("a port")).collect();
     let addresses: Vec<_> = transports.iter().map(Tcp::local_addr).collect();

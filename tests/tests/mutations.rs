@@ -21,7 +21,7 @@ fn every_mutation_still_applies_exactly_once() {
 }
 
 #[test]
-fn every_mutation_has_a_name_of_its_own_and_says_what_it_breaks() {
+fn every_mutation_has_unique_name_and_description() {
     let list = mutations(&workspace()).expect("the list can be read");
     assert!(list.len() >= 25, "{} mutations", list.len());
     let names: BTreeSet<&str> = list.iter().map(|mutation| mutation.name.as_str()).collect();
@@ -32,7 +32,7 @@ fn every_mutation_has_a_name_of_its_own_and_says_what_it_breaks() {
 }
 
 #[test]
-fn mutations_break_what_is_shipped_and_not_what_judges_it() {
+fn mutations_change_product_code_not_checkers() {
     for mutation in mutations(&workspace()).expect("the list can be read") {
         for file in mutation.replacements.iter().map(|replacement| &replacement.file) {
             let judges = ["/sim_disk/", "/simulator/", "/tests"].iter().any(|part| file.contains(part));

@@ -280,17 +280,17 @@ macro_rules! nobody_hangs {
 }
 
 nobody_hangs! {
-    when_apply_panics: Apply, Panic;
-    when_apply_hangs: Apply, Hang;
-    when_the_state_machines_thread_ends: Apply, StopArbiter;
-    when_a_query_panics: Query, Panic;
-    when_a_query_hangs: Query, Hang;
-    when_the_log_panics_in_write: LogWrite, Panic;
-    when_the_log_panics_in_sync: LogSync, Panic;
-    when_a_write_fails: LogWrite, Fail;
-    when_a_sync_fails: LogSync, Fail;
-    when_a_sync_hangs: LogSync, Hang;
-    when_the_logs_thread_ends: LogSync, StopArbiter;
-    when_a_node_or_stream_panics_while_it_sends: Send, Panic;
-    when_the_nodes_thread_ends: Send, StopSystem;
+    no_caller_hangs_when_apply_panics: Apply, Panic;
+    no_caller_hangs_when_apply_hangs: Apply, Hang;
+    no_caller_hangs_when_machine_thread_ends: Apply, StopArbiter;
+    no_caller_hangs_when_query_panics: Query, Panic;
+    no_caller_hangs_when_query_hangs: Query, Hang;
+    no_caller_hangs_when_log_write_panics: LogWrite, Panic;
+    no_caller_hangs_when_log_sync_panics: LogSync, Panic;
+    no_caller_hangs_when_log_write_fails: LogWrite, Fail;
+    no_caller_hangs_when_log_sync_fails: LogSync, Fail;
+    no_caller_hangs_when_log_sync_hangs: LogSync, Hang;
+    no_caller_hangs_when_log_thread_ends: LogSync, StopArbiter;
+    no_caller_hangs_when_send_panics: Send, Panic;
+    no_caller_hangs_when_node_thread_ends: Send, StopSystem;
 }

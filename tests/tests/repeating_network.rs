@@ -41,7 +41,7 @@ impl Outbound for TwiceOutbound {
 }
 
 #[tokio::test]
-async fn a_forward_that_arrives_twice_is_applied_once() {
+async fn forward_that_arrives_twice_is_applied_once() {
     let network = LocalNetwork::default();
     let mut nodes = Vec::new();
     for node in 1..=3_u64 {

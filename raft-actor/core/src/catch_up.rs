@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_slow_only_in_its_first_round_keeps_up() {
+    fn peer_slow_only_in_first_round_catches_up() {
         let mut rounds = CatchUp::begin(index(1_000), at_ms(0));
         rounds.reached(index(999), index(1_400), at_ms(500), TIMEOUT);
         assert!(!rounds.keeps_up(at_ms(500), TIMEOUT), "the first round has not ended");
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_slower_than_the_log_grows_never_keeps_up() {
+    fn peer_slower_than_log_growth_never_catches_up() {
         let mut rounds = CatchUp::begin(index(10), at_ms(0));
         for round in 1..50 {
             let now = at_ms(round * 100);

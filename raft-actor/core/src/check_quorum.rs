@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_is_dated_no_later_than_it_was_sent() {
+    fn round_timestamp_is_never_later_than_its_send() {
         let mut rounds = rounds();
         let sent: Vec<(Round, Time)> = (0..2000_u64)
             .map(|step| {
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded_however_much_is_sent() {
+    fn memory_for_sent_rounds_is_bounded() {
         let mut rounds = rounds();
         (0..100_000_u64).for_each(|step| {
             rounds.issue(Time::from_micros(1_000_000 + step * 10));

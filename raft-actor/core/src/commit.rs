@@ -40,21 +40,21 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_never_commits_an_older_term_by_counting() {
+    fn older_term_is_not_committed_by_counting() {
         let log = log(&[1, 2, 2, 4]);
         let commit = |replicated| by_counting(&log, Term::new(4), LogIndex::new(replicated), LogIndex::new(1)).get();
         assert_eq!([commit(1), commit(2), commit(3), commit(4), commit(5)], [1, 1, 1, 4, 1]);
     }
 
     #[test]
-    fn a_commit_index_never_falls() {
+    fn commit_index_never_falls() {
         let log = log(&[1, 1, 1]);
         assert_eq!(by_counting(&log, Term::new(1), LogIndex::new(2), LogIndex::new(3)), LogIndex::new(3));
         assert_eq!(by_leader(LogIndex::new(3), LogIndex::new(2), LogIndex::new(2)), LogIndex::new(3));
     }
 
     #[test]
-    fn a_follower_commits_no_further_than_the_message_reached() {
+    fn follower_commit_stops_at_last_entry_of_message() {
         let through = |leader, verified| by_leader(LogIndex::new(1), LogIndex::new(leader), LogIndex::new(verified));
         assert_eq!(through(u64::MAX, 4), LogIndex::new(4));
         assert_eq!(through(2, 4), LogIndex::new(2));

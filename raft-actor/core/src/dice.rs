@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_goes_on_with_the_same_numbers() {
+    fn cloned_rng_yields_same_numbers() {
         let mut dice = Dice::from_seed(7);
         for drawn in 0..100_u32 {
             let mut copy = dice.clone();

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn all_voters_that_were_met_are_recorded_and_missing_ones_are_noticed() {
+    fn voter_disks_are_recorded_or_reported_missing() {
         let mut recorded = configuration([1, 2, 3]);
         assert!(!directories(&[(2, 22), (9, 99)]).record(&mut recorded), "server 3 was not met");
         assert_eq!(recorded.directories, [(id(1), DirectoryId(11)), (id(2), DirectoryId(22))].into());
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recorded_disk_stays_when_another_one_is_met() {
+    fn recorded_disk_is_not_replaced_by_another() {
         let mut recorded = configuration([1, 2]);
         directories(&[(2, 22)]).record(&mut recorded);
         let before = recorded.clone();
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_is_tied_to_no_disk_counts_with_any() {
+    fn unbound_voter_counts_with_any_disk() {
         assert!(!directories(&[(2, 22)]).is_other(id(2), &configuration([1, 2])));
         let mut unknown = configuration([1, 2]);
         assert!(
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_member_counts_and_is_recorded_with_the_disk_to_which_it_is_bound() {
+    fn initial_member_is_recorded_with_its_bound_disk() {
         let (mut directories, mut first) = (directories(&[(2, 23)]), configuration([1, 2]));
         directories.bind(id(2), DirectoryId(22));
         assert!(directories.is_other(id(2), &first));
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_may_have_any_disk_and_is_promoted_with_the_one_that_caught_up() {
+    fn learner_is_promoted_with_disk_that_caught_up() {
         let mut directories = directories(&[(2, 23)]);
         directories.bind(id(2), DirectoryId(22));
         let old = [(id(2), DirectoryId(22))].into();
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_has_joined_never_has_the_vote_of_a_first_member() {
+    fn joined_disk_never_votes_as_initial_member() {
         let (mut directories, mut first) = (directories(&[(2, 22)]), configuration([1, 2]));
         assert!(!directories.has_vote_of_founder(id(1), &first), "it has founded the group");
         directories.has_joined = true;
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn another_disk_is_noticed_once() {
+    fn changed_disk_is_reported_once() {
         let mut directories = directories(&[(2, 22)]);
         assert!(!directories.meet(id(2), DirectoryId(22)));
         assert!(directories.meet(id(2), DirectoryId(23)));

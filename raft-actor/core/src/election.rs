@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn up_to_date_compares_the_last_term_first_and_then_the_length() {
+    fn up_to_date_compares_last_term_then_length() {
         let own = at(2, 5);
         assert!(is_up_to_date(at(3, 1), own), "a later term wins over a longer log");
         assert!(is_up_to_date(at(2, 5), own), "an equal log is up-to-date");
@@ -168,14 +168,15 @@ mod tests {
     }
 
     #[test]
-    fn without_suffrage_there_is_neither_vote_nor_pre_vote() {
+    fn without_suffrage_no_vote_or_pre_vote_is_granted() {
         let mute = Voter { may_vote: false, ..voter() };
         assert!(!grants_vote(&mute, NodeId::from(1), &request(3, at(9, 9))));
         assert!(!grants_pre_vote(&mute, &PreVote { term: Term::new(9), last: at(9, 9) }));
     }
 
+    /// A pre-vote needs a later term, an up-to-date log and a silent leader.
     #[test]
-    fn a_pre_vote_needs_a_later_term_an_up_to_date_log_and_a_silent_leader() {
+    fn pre_vote_needs_term_log_and_silent_leader() {
         let asked = |term, last| PreVote { term: Term::new(term), last };
         assert!(grants_pre_vote(&voter(), &asked(4, at(2, 5))));
         assert!(!grants_pre_vote(&voter(), &asked(3, at(2, 5))), "the sender is one term behind");
@@ -189,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lower_priority_waits_longer_than_every_higher_one_and_never_for_ever() {
+    fn lower_priority_waits_longer_but_not_forever() {
         for seed in 0..200 {
             let deadlines = [3, 2, 1, 0].map(|election_priority| {
                 let settings = Settings { election_timeout_ms_min: 100, election_priority, ..Settings::default() };
@@ -203,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn timeouts_are_spread_over_the_minimum_and_twice_the_minimum() {
+    fn timeouts_spread_from_minimum_to_twice_minimum() {
         let mut timer = timer(7);
         let mut quarters = [0; 4];
         for _ in 0..1000 {
@@ -218,7 +219,7 @@ mod tests {
 
     /// The paper measures elections with timeouts from ranges of different widths (§9.3).
     #[test]
-    fn the_range_of_timeouts_can_be_narrow_wide_or_a_single_value() {
+    fn timeout_range_can_be_narrow_wide_or_fixed() {
         for (max, shortest_us, longest_us) in [
             (0, 100_000, 199_999),
             (100, 100_000, 100_000),
@@ -246,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lower_priority_waits_longer_in_a_wide_range_too() {
+    fn lower_priority_waits_longer_in_a_wide_range_too() {
         for seed in 0..200 {
             let deadlines = [3, 2, 1, 0].map(|election_priority| {
                 let settings = Settings {
@@ -262,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_seed_draws_the_same_timeouts() {
+    fn same_seed_draws_the_same_timeouts() {
         let draw = |seed| timer(seed).deadline();
         assert_eq!(draw(5), draw(5));
         assert_ne!(draw(5), draw(6));

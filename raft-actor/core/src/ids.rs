@@ -261,7 +261,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_position_rules_out_positions_that_cannot_be_in_the_same_log() {
+    fn position_rules_out_incompatible_positions() {
         let at = |term, index| LogPosition::new(Term::new(term), LogIndex::new(index));
         let is_ruled_out = |other| at(3, 5).rules_out(other);
         assert!(!is_ruled_out(at(3, 5)));

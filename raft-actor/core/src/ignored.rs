@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_reason_is_counted_for_itself() {
+    fn ignored_messages_are_counted_per_reason() {
         let mut counts = IgnoredCounts::default();
         for reason in Ignored::ALL {
             counts.add(reason);

@@ -57,7 +57,7 @@ mod tests {
     use crate::testing::{at, configuration, entries};
 
     #[test]
-    fn a_snapshot_is_needed_only_if_the_log_lacks_its_last_entry() {
+    fn snapshot_installs_only_if_log_lacks_its_last_entry() {
         let mut log = Log::new(at(1, 3), configuration([1, 2, 3]));
         log.append(&entries(4, &[1, 2, 2, 3]));
         let need = |term, index| need(&log, LogIndex::new(5), at(term, index));

@@ -29,8 +29,9 @@ pub(crate) fn may_lead(can_apply: bool, waited: Option<Duration>, election_timeo
 mod tests {
     use super::*;
 
+    /// A member that cannot apply the log leads only to help a voter that lacks entries.
     #[test]
-    fn a_member_that_cannot_apply_leads_only_to_help_a_voter_that_lacks_entries() {
+    fn member_unable_to_apply_leads_only_to_replicate() {
         let timeout = Duration::from_millis(200);
         assert!(may_lead(true, None, timeout));
         assert!(!may_lead(false, None, timeout));

@@ -106,8 +106,9 @@ mod tests {
         LeaseReads { election_timeout_ms_min, drift_percent_max }
     }
 
+    /// A lease expires before the promise that it relies on, for all clocks whose drift is within the bound.
     #[test]
-    fn a_lease_expires_before_the_promise_that_it_relies_on_for_all_clocks_within_the_bound() {
+    fn lease_expires_before_follower_promise() {
         for drift_percent_max in [0, 1, 5, 10, 25, 49] {
             let lease_reads = of(1000, drift_percent_max);
             let off = lease_reads.promise() * u32::from(drift_percent_max) / 100;
@@ -128,7 +129,7 @@ mod tests {
 
     /// Checks the figures that docs/guide/READS.md gives.
     #[test]
-    fn ten_percent_are_enough_for_clocks_that_are_slewed_and_one_percent_is_not() {
+    fn slewed_clocks_need_ten_percent_drift_bound() {
         let (chrony, kernel, others) = (0.083_333, 0.1, 0.000_5);
         assert!((excess_ms(1, chrony) - 146.0).abs() < 0.5, "{}", excess_ms(1, chrony));
         assert!(excess_ms(8, chrony) < 0.0 && excess_ms(10, chrony) < -50.0 + 0.5, "{}", excess_ms(10, chrony));
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_make_no_sense_give_no_lease_and_no_endless_promise() {
+    fn invalid_values_give_no_lease_or_endless_promise() {
         assert!(of(1, 0).is_sound() && of(LEASE_TIMEOUT_MS_MAX, LEASE_DRIFT_PERCENT_MAX).is_sound());
         for unsound in [of(0, 10), of(1000, 50), of(LEASE_TIMEOUT_MS_MAX + 1, 10), of(u64::MAX, u8::MAX)] {
             assert!(!unsound.is_sound(), "{unsound:?}");

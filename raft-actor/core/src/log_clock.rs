@@ -199,18 +199,18 @@ mod tests {
     }
 
     #[test]
-    fn log_time_runs_under_every_leader_and_stands_still_without_one() {
+    fn log_time_advances_only_under_a_leader() {
         assert_eq!(first_stamp(&mut follower(), 5, 100), Some(secs(160)));
     }
 
     #[test]
-    fn a_new_leader_continues_from_the_last_command_also_downwards() {
+    fn new_leader_resumes_log_time_from_last_command() {
         assert_eq!(first_stamp(&mut follower(), 6, 101), Some(secs(101)));
         assert_eq!(first_stamp(&mut follower(), 6, 100), Some(secs(100)), "it has the time of the command before");
     }
 
     #[test]
-    fn a_reading_counts_only_if_it_is_valid_for_all_commands() {
+    fn clock_reading_counts_only_if_it_covers_the_log() {
         for (valid_through, stamp) in [(4, 101), (5, 101), (6, 500)] {
             let mut clock = follower();
             clock.told(ClockReading { time: secs(500), valid_through: index(valid_through) }, at(60));
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn only_its_own_clock_moves_the_time_of_a_leader() {
+    fn only_leaders_own_clock_advances_log_time() {
         let mut clock = follower();
         first_stamp(&mut clock, 5, 100);
         clock.applied(index(8), index(8), secs(160), at(65));
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_leader_records_the_time_at_doubling_intervals() {
+    fn idle_leader_records_the_time_at_doubling_intervals() {
         let mut clock = LogClock::new(index(0), secs(0), at(0));
         clock.leader_changed(Some(index(1)), at(0));
         clock.applied(index(1), index(0), secs(0), at(0));

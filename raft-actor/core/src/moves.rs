@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_recorded_only_in_place_of_one_that_does_not_lead_to_the_member_any_more() {
+    fn new_address_is_recorded_only_if_old_one_fails() {
         let (mut moves, members) = (Moves::default(), configuration(1..=3));
         moves.insert(moved(2, "new", &["n2", "older"]));
         moves.insert(moved(3, "proxy", &["another"]));
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_moves_all_the_time_changes_the_log_once_a_minute() {
+    fn address_is_recorded_at_most_once_a_minute() {
         let (mut moves, mut members, mut entries) = (Moves::default(), configuration(1..=3), 0);
         for second in 0..600 {
             let (before, now) = (members.addresses[&id(2)].clone(), format!("place {second}"));
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_is_gone_again_keeps_its_recorded_address() {
+    fn member_gone_again_keeps_recorded_address() {
         let mut moves = Moves::default();
         moves.insert(moved(2, "new", &["n2"]));
         moves.remove(id(2));

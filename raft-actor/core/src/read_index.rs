@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_is_confirmed_only_by_a_round_sent_after_it_arrived() {
+    fn only_a_later_round_confirms_a_read() {
         let mut reads = ReadIndex::default();
         arrive(&mut reads, 1, 4);
         assert_eq!(reads.take_confirmed(Round::new(4)), None, "round 4 was sent before the read arrived");
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_gather_while_a_round_is_under_way() {
+    fn reads_batch_while_a_round_is_in_flight() {
         let mut reads = ReadIndex::default();
         arrive(&mut reads, 1, 4);
         assert!(reads.wants_round(Round::new(4)), "no heartbeat is in flight");
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_does_not_wait_for_a_heartbeat_that_was_sent_anyway() {
+    fn read_does_not_wait_for_heartbeat_in_flight() {
         let mut reads = ReadIndex::default();
         reads.asked(Round::new(5));
         arrive(&mut reads, 1, 6);

@@ -74,7 +74,7 @@ mod tests {
     use crate::{PreVote, RequestVote, Term};
 
     #[test]
-    fn a_vote_is_refused_exactly_when_there_is_a_reason() {
+    fn vote_is_refused_exactly_when_it_has_a_reason() {
         let mut seen = Vec::new();
         for case in 0..(1_u64 << 6) {
             let bit = |n: u32| case >> n & 1 == 1;

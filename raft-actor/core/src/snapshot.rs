@@ -72,8 +72,9 @@ mod tests {
     use super::*;
     use crate::testing::{at, configuration, entries};
 
+    /// The crash comes between the installation of a snapshot and the reset of the log.
     #[test]
-    fn a_crash_between_the_snapshot_and_the_reset_of_the_log_is_not_taken_for_damage() {
+    fn crash_before_log_reset_is_not_damage() {
         let meta = |position| SnapshotMeta {
             position,
             configuration: configuration([1, 2, 3]),

@@ -146,7 +146,7 @@ fn committed(lone: &Lone) -> Vec<LogPosition> {
 }
 
 #[test]
-fn no_message_whatever_it_says_stops_a_server() {
+fn no_message_can_halt_a_server() {
     let mut roles = [0; 3];
     for seed in 0..200 {
         let mut liar = Liar { rng: ChaCha8Rng::seed_from_u64(seed) };
@@ -175,7 +175,7 @@ fn no_message_whatever_it_says_stops_a_server() {
 /// A leader only appends (Figure 3). A leader that replaces entries which it sent in the same term is broken. It must
 /// not make a follower remove entries whose acknowledgement still waits for the disk.
 #[test]
-fn a_leader_that_rewrites_entries_of_its_own_term_is_ignored() {
+fn leader_rewriting_own_entries_is_ignored() {
     let append = |prev: LogPosition, terms: &[u64]| {
         let entries: Vec<Entry> = (prev.index.get() + 1..)
             .zip(terms)
@@ -210,7 +210,7 @@ fn a_leader_that_rewrites_entries_of_its_own_term_is_ignored() {
 /// A server that commits a configuration which no correct leader writes may be useless afterwards. But it does not
 /// halt, and makes nothing worse.
 #[test]
-fn a_strange_configuration_does_not_stop_its_leader() {
+fn odd_configuration_does_not_halt_leader() {
     let mut leaders = 0;
     for seed in 0..500 {
         let mut liar = Liar { rng: ChaCha8Rng::seed_from_u64(seed) };
@@ -232,7 +232,7 @@ fn a_strange_configuration_does_not_stop_its_leader() {
 
 /// A term that no sequence of elections could have reached is not adopted, because no later term would be left.
 #[test]
-fn an_absurd_term_is_not_adopted() {
+fn absurdly_high_term_is_not_adopted() {
     for absurd in [u64::MAX, u64::MAX - 1, 1 << 60] {
         let mut lone = Lone::of(3);
         lone.receive(2, heartbeat(absurd));
@@ -247,7 +247,7 @@ fn an_absurd_term_is_not_adopted() {
 /// A peer that repeats its requests while the receiver's disk is slow costs no memory, because the number of waiting
 /// replies is bounded.
 #[test]
-fn the_number_of_replies_that_wait_for_a_slow_disk_is_bounded() {
+fn replies_waiting_for_slow_disk_are_bounded() {
     let mut lone = Lone::of(3);
     lone.member.disk.held = true;
     for _ in 0..1000 {
@@ -262,7 +262,7 @@ fn the_number_of_replies_that_wait_for_a_slow_disk_is_bounded() {
 }
 
 #[test]
-fn the_highest_term_from_a_hostile_peer_disables_no_member() {
+fn maximum_term_from_peer_disables_no_member() {
     let mut cluster = Setup::of(3).fast().start();
     cluster.elect(1);
     let max = term(u64::MAX);

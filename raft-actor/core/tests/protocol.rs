@@ -45,7 +45,7 @@ fn has(text: &str, item: &str) -> bool {
 }
 
 #[test]
-fn every_place_named_in_the_document_exists() {
+fn protocol_page_names_only_existing_code() {
     let places = places(&document());
     assert!(places.len() > 80, "the document names only {} places", places.len());
     for (file, item) in places {

@@ -59,7 +59,7 @@ fn five_members_survive_random_faults() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_trace() {
+fn same_seed_gives_the_same_trace() {
     let trace = || {
         let mut chaos = Chaos::new(3, 42);
         chaos.rage();
@@ -81,16 +81,16 @@ fn end_in_silence(default: Range<u64>, faults: fn(&mut Chaos), end: fn(&mut Chao
 }
 
 #[test]
-fn a_cluster_becomes_healthy_after_faults_although_nothing_is_written() {
+fn cluster_heals_after_faults_without_writes() {
     end_in_silence(0..40, Chaos::rage, Chaos::idle);
 }
 
 #[test]
-fn a_damaged_member_is_repaired_after_faults_although_nothing_is_written() {
+fn damaged_member_is_repaired_without_writes() {
     end_in_silence(0..60, Chaos::rage_with_damage, Chaos::idle);
 }
 
 #[test]
-fn after_faults_a_member_leads_that_can_apply_the_log() {
+fn leader_after_faults_can_apply_the_log() {
     end_in_silence(40..80, Chaos::rage, Chaos::idle_with_old_builds);
 }

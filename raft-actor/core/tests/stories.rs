@@ -41,7 +41,7 @@ macro_rules! stories {
         )*
 
         #[test]
-        fn every_story_in_the_folder_is_told() {
+        fn every_story_file_has_a_test() {
             let told: BTreeSet<String> = [$(stringify!($name).to_owned()),*].into();
             let files = std::fs::read_dir(folder()).expect("the stories are part of the package");
             let names = files.filter_map(|file| {

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_shows_a_time_when_it_says_that_it_will_and_not_before() {
+    fn clock_reaches_a_time_exactly_when_predicted() {
         for permille in [1, 333, 999, 1000, 1001, 3000] {
             let mut clock = Clock::new();
             clock.set_rate(77, permille);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_set_forward_never_goes_back() {
+    fn clock_that_is_set_forward_never_goes_back() {
         let mut clock = Clock::new();
         let before = clock.read(5_000);
         clock.set_forward(5_000, Time::ZERO);

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_takes_what_no_sync_has_reached() {
+    fn crash_loses_unsynced_writes() {
         let mut disk = Disk::with(DirectoryId(1), Image::default());
         disk.write(WriteSeq::new(1), None, Some(LogWrite::Append(entries(1, &[1, 1]))));
         disk.begin_sync(0, 10);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_purged_is_gone_and_indexes_stay() {
+    fn purge_drops_entries_and_keeps_indexes() {
         let mut disk = Disk::with(DirectoryId(1), Image::default());
         disk.write(WriteSeq::new(1), None, Some(LogWrite::Append(entries(1, &[1, 1, 2, 3]))));
         disk.write(WriteSeq::new(2), None, Some(LogWrite::Purge { through: LogIndex::new(2) }));

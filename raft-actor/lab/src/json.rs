@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_field_is_read_once_and_errors_name_it() {
+    fn json_field_is_read_once_and_named_in_errors() {
         let mut fields = Fields::parse(r#"{"a":1,"b":[[2],[]],"c":-1,"d":{"e":"\u00e4"},"f":1.5}"#).expect("an object");
         assert_eq!(fields.take::<u64>("a"), Ok(1));
         assert_eq!(fields.take::<u64>("a"), Err("\"a\" is missing.".to_owned()));

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_judge_notices_each_thing_that_must_not_happen() {
+    fn safety_checker_catches_each_violation() {
         let (one, two, index) = (NodeId::new(1), NodeId::new(2), LogIndex::new);
         let mut judge = Judge::default();
         judge.leads(one, Term::new(2), &log(&[1, 2]));

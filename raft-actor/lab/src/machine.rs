@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_comes_twice_is_applied_once_and_gets_its_first_answer() {
+    fn duplicate_command_returns_first_response() {
         let mut machine = Machine::new(Configuration::default());
         let first = apply(&mut machine, 1, "a");
         assert_eq!(first, Answer::Written { index: LogIndex::new(1), previous: None });
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_command_is_not_decoded() {
+    fn invalid_command_is_not_decoded() {
         for text in ["", "1.2", "1.2 x", "1 x=2", "a.b x=2", "-1.2 x=1"] {
             assert_eq!(Logged::decode(text.as_bytes()), None, "{text}");
         }

@@ -171,8 +171,9 @@ mod tests {
         network.send(now_us, 1_000, random, (NodeId::new(1), NodeId::new(2)), (message, None))
     }
 
+    /// A message takes at most one and a half times the delay of its link.
     #[test]
-    fn messages_of_a_link_arrive_in_order_within_one_and_a_half_times_its_delay() {
+    fn link_delivers_in_order_with_bounded_delay() {
         let (mut network, mut random) = (Network::default(), Random::new(3));
         let sent: Vec<u64> = (0..200).map(|at| send(&mut network, &mut random, at * 10)).collect();
         let mut arrived = Vec::new();
@@ -186,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_vanishes_half_way() {
+    fn lost_message_vanishes_halfway() {
         let (mut network, mut random) = (Network::default(), Random::new(3));
         let (dropped, cut) = (send(&mut network, &mut random, 0), send(&mut network, &mut random, 0));
         assert!(network.lose(Loss::Dropped, |packet| packet.id == dropped));

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_stay_in_order_and_have_one_value() {
+    fn keys_stay_sorted_and_unique() {
         let mut few = SmallMap::default();
         for key in [5, 1, 3, 5, 9] {
             few.insert(key, key * 10);

@@ -514,7 +514,7 @@ mod tests {
     use super::Faults;
 
     #[test]
-    fn lists_of_faults_are_shown_as_they_can_be_read() {
+    fn fault_lists_print_as_they_parse() {
         for text in [
             "none",
             "all",

@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fast_clock_wakes_its_sleepers_earlier_than_the_world_would() {
+    fn fast_clock_wakes_sleepers_early() {
         let (world, clock) = clock();
         let start = clock.now();
         clock.set_rate(2_000_000);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leap_makes_sleepers_due() {
+    fn clock_jump_makes_sleepers_due() {
         let (world, clock) = clock();
         clock.wake_at(clock.now().after(Duration::from_secs(10)), Waker::noop());
         world.set(1_000);
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_never_goes_back() {
+    fn clock_never_goes_back() {
         let (world, clock) = clock();
         let mut last = clock.now();
         for (at, rate) in [(1_000, 1_500_000), (2_000, 500_000), (2_000, 1_000_000), (9_000, 999_999)] {

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_shown_much_as_in_json() {
+    fn values_print_like_json() {
         let add = Command::Add { job: 5, tags: vec!["a", "b"], at: None };
         assert_eq!(shown(&add), r#"{"Add": {"job": 5, "tags": ["a", "b"], "at": null}}"#);
         assert_eq!(shown(&Command::Take), r#""Take""#);
@@ -162,13 +162,13 @@ mod tests {
     }
 
     #[test]
-    fn long_values_are_cut_and_what_is_none_is_counted() {
+    fn long_values_are_cut_and_invalid_ones_show_size() {
         assert!(shown(&"ä".repeat(1_000)).ends_with(" ..."));
         assert_eq!(readable(&[0xc1, 0, 0]), "3 bytes");
     }
 
     #[test]
-    fn the_first_one_who_responds_is_remembered() {
+    fn first_response_per_index_is_remembered() {
         let mut words = Words::default();
         let index = LogIndex::new(7);
         words.says(1.into(), index, || rmp_serde::to_vec_named(&5).ok());

@@ -52,7 +52,7 @@ fn writer(disk: &Arc<dyn Disk>, replaces: bool) -> Result<BackupWriter, BackupEr
 }
 
 #[test]
-fn a_backup_is_read_back_with_what_it_contains() {
+fn backup_round_trips() {
     for length in [0, 1, 200_000] {
         let disk = SimDisk::new(1).process();
         let bytes = backup(length);
@@ -68,7 +68,7 @@ fn a_backup_is_read_back_with_what_it_contains() {
 }
 
 #[test]
-fn a_byte_that_has_changed_is_found_and_its_place_is_named() {
+fn changed_byte_is_reported_with_its_offset() {
     let (disk, whole) = (SimDisk::new(1).process(), backup(500));
     for at in 0..whole.len() {
         let mut altered = whole.clone();
@@ -88,7 +88,7 @@ fn a_byte_that_has_changed_is_found_and_its_place_is_named() {
 }
 
 #[test]
-fn a_backup_that_is_cut_short_or_longer_is_refused() {
+fn backup_that_is_cut_short_or_longer_is_refused() {
     let (disk, whole) = (SimDisk::new(1).process(), backup(500));
     for length in 0..whole.len() {
         let error = open(disk.as_ref(), &whole[..length]).expect_err("its end is missing");
@@ -100,7 +100,7 @@ fn a_backup_that_is_cut_short_or_longer_is_refused() {
 }
 
 #[test]
-fn a_backup_of_a_newer_build_is_refused_with_the_name_of_that_build() {
+fn backup_of_newer_build_is_refused_by_version() {
     let mut newer = backup(10);
     let end = 16 + u32::from_le_bytes(newer[12..16].try_into().expect("four bytes")) as usize;
     newer[8] = 2;
@@ -110,8 +110,9 @@ fn a_backup_of_a_newer_build_is_refused_with_the_name_of_that_build() {
     assert!(error.contains("written by raft-actor ") && error.contains("use that build"), "{error}");
 }
 
+/// The file gets its name when it is complete, and replaces an existing file only on request.
 #[test]
-fn a_file_gets_its_name_when_it_is_complete_and_replaces_another_only_if_that_is_wanted() {
+fn backup_file_is_renamed_only_when_complete() {
     // The backup is so large that the writer checks parts of it before it is complete.
     let whole = backup(20 << 20);
     let disk = SimDisk::new(1);
@@ -133,7 +134,7 @@ fn a_file_gets_its_name_when_it_is_complete_and_replaces_another_only_if_that_is
 }
 
 #[test]
-fn damage_on_the_way_is_noticed_before_everything_has_arrived() {
+fn damage_in_transit_is_detected_early() {
     let mut altered = backup(40 << 20);
     altered[1 << 20] ^= 1;
     let mut writer = writer(&SimDisk::new(1).process(), false).expect("there is no such file");
@@ -142,7 +143,7 @@ fn damage_on_the_way_is_noticed_before_everything_has_arrived() {
 }
 
 #[test]
-fn only_an_empty_directory_is_filled() {
+fn restore_needs_an_empty_directory() {
     let disk = SimDisk::new(1).process();
     let file = [open(disk.as_ref(), &backup(1000)).expect("it is whole")];
     let restore = |path: &str, node: u64| restore_on(&disk, &file, Path::new(path), &NewCluster::of(node).seed(1));
@@ -162,7 +163,7 @@ fn only_an_empty_directory_is_filled() {
 }
 
 #[test]
-fn the_progress_is_told_while_a_file_is_checked() {
+fn verifying_a_backup_reports_progress() {
     let disk = SimDisk::new(1).process();
     let size_bytes = open(disk.as_ref(), &backup(200_000)).expect("it is whole").info().size_bytes;
     let reached = Arc::new(AtomicU64::new(0));

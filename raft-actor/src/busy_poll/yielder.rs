@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "any moment will do")]
-    fn a_thread_that_lost_a_time_slice_does_not_yield_for_a_while() {
+    fn thread_stops_yielding_after_losing_time_slice() {
         let (mut yielder, start) = (Yielder::default(), Instant::now());
         assert!(yielder.give_way_at(start, || start + LONG / 2));
         assert!(yielder.give_way_at(start + LONG, || start + 2 * LONG));

@@ -129,7 +129,7 @@ fn buffered<T: Value + Clone + Debug + PartialEq>(value: T) -> impl Value + Clon
 // Each test checks many values at once, because each type that is checked takes long to compile.
 
 #[test]
-fn what_plain_messagepack_keeps_is_written_as_released_builds_write_it() {
+fn plain_values_encode_as_in_released_builds() {
     let several = (
         (true, -1_i8, i64::MIN, u64::MAX, 'ß', "text".to_owned(), String::new()),
         (Bytes::from_static(b"\x00\xc1\xff"), vec![0_u8, 200], Vec::<u8>::new(), [1_u16; 20]),
@@ -147,7 +147,7 @@ fn what_plain_messagepack_keeps_is_written_as_released_builds_write_it() {
 }
 
 #[test]
-fn a_some_around_nothing_stays_one_wherever_it_is() {
+fn some_none_and_some_unit_round_trip() {
     let several = (
         (Some(()), Some(Some(None::<u8>)), Newtype(Some(Newtype(Newtype(None::<u8>))))),
         ([Some(None), None, Some(Some(1))], BTreeMap::from([(Some(None), 1), (None, 2), (Some(Some('a')), 3)])),
@@ -162,14 +162,14 @@ fn a_some_around_nothing_stays_one_wherever_it_is() {
 }
 
 #[test]
-fn types_with_a_form_for_people_are_read_back_inside_of_flatten_and_tagged_enums() {
+fn human_readable_types_survive_flatten_and_tags() {
     let address = IpAddr::from([10, 0, 0, 1]);
     lost(buffered(address));
     lost(buffered(BTreeMap::from([(address, (Some(()), Some(SocketAddr::from((address, 7)))))])));
 }
 
 #[test]
-fn numbers_of_128_bits_are_refused_where_serde_does_not_read_them() {
+fn unreadable_128_bit_numbers_are_refused() {
     for error in [
         refused(Flat { id: 7, rest: Pair { first: 1_u128, second: 1 } }),
         refused(Internal::Struct { value: -1_i128 }),
@@ -180,7 +180,7 @@ fn numbers_of_128_bits_are_refused_where_serde_does_not_read_them() {
 }
 
 #[test]
-fn every_bit_of_a_number_that_is_none_stays() {
+fn nan_keeps_every_bit() {
     for bits in [0x7fc0_0001_u32, 0xff80_0001, 0x7fff_ffff] {
         let mut out = Vec::new();
         encode_request(Flat { id: 7, rest: Pair { first: f32::from_bits(bits), second: 1 } }, &mut out).unwrap();
@@ -190,7 +190,7 @@ fn every_bit_of_a_number_that_is_none_stays() {
 
 /// Logs, snapshots and messages contain these bytes, so later builds have to read and write them.
 #[test]
-fn the_bytes_of_other_forms_stay_as_they_are() {
+fn bytes_of_extended_encodings_are_stable() {
     let marked = [0xc1, 1, 0xd5, 0x53, 0, 1];
     assert_eq!(kept(Some(None::<u8>)), marked);
     let flat = Flat { id: 7, rest: Pair { first: IpAddr::from([10, 0, 0, 1]), second: 1 } };
@@ -204,7 +204,7 @@ fn the_bytes_of_other_forms_stay_as_they_are() {
 }
 
 #[test]
-fn an_answer_that_cannot_be_read_back_counts_as_much_as_in_earlier_builds() {
+fn unreadable_answer_keeps_its_released_size() {
     let mut answer = Internal::Struct { value: 1_u128 };
     let encoded = encode_answer(&mut answer);
     let remembered = to_remember(&mut answer, encoded);
@@ -215,7 +215,7 @@ fn an_answer_that_cannot_be_read_back_counts_as_much_as_in_earlier_builds() {
 /// serde chooses an untagged variant by the bytes. So two variants that are equal in plain MessagePack need another
 /// form.
 #[test]
-fn variants_that_only_plain_messagepack_writes_alike_stay_apart() {
+fn ambiguous_variants_stay_distinct() {
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(untagged)]
     enum Which {
@@ -231,7 +231,7 @@ fn variants_that_only_plain_messagepack_writes_alike_stay_apart() {
 
 /// The writer counts a variant with fields as one level, the reader as two.
 #[test]
-fn variants_with_fields_may_be_nested_as_deeply_as_others() {
+fn struct_variants_nest_as_deeply_as_others() {
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     enum Tree {
         Leaf(Option<Option<u8>>),
@@ -291,8 +291,9 @@ fn things() -> impl Strategy<Value = Any> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
+    /// A value keeps the bytes of released builds if those could read it back.
     #[test]
-    fn whatever_can_be_written_is_read_back_and_as_released_builds_wrote_it_if_they_could_read_it(value in things()) {
+    fn any_value_round_trips_and_keeps_released_bytes(value in things()) {
         let released = rmp_serde::to_vec_named(&value).unwrap();
         let was_kept = rmp_serde::from_slice::<Any>(&released).is_ok_and(|read| read == value);
         let mut out = Vec::new();
@@ -311,7 +312,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_a_reader_panic(bytes: Vec<u8>, form in 0..4_u8) {
+    fn arbitrary_bytes_never_panic_the_decoder(bytes: Vec<u8>, form in 0..4_u8) {
         let _ = decode::<Any>(&bytes);
         let _ = decode::<Any>(&[&[NOT_PLAIN, form], &bytes[..]].concat());
         let _ = Fingerprint::new().write_all(&bytes);
@@ -319,7 +320,7 @@ proptest! {
 }
 
 #[test]
-fn bytes_that_are_nested_without_end_are_refused() {
+fn endless_nesting_is_refused() {
     #[derive(Debug, Serialize, Deserialize)]
     enum Formula {
         Not(Box<Formula>),
@@ -338,7 +339,7 @@ fn bytes_that_are_nested_without_end_are_refused() {
 }
 
 #[test]
-fn a_state_is_streamed_whatever_its_size_and_may_come_in_another_order() {
+fn large_state_is_streamed_and_may_be_reordered() {
     #[expect(clippy::disallowed_types, reason = "its order differs from run to run")]
     type Unordered = std::collections::HashMap<Vec<String>, std::collections::HashSet<Option<Option<u32>>>>;
 

@@ -23,7 +23,7 @@ fn heard(events: &mut Events) -> Vec<EventKind> {
 }
 
 #[test]
-fn nothing_is_kept_for_nobody() {
+fn no_events_are_kept_without_listeners() {
     let feed = feed();
     assert!(!feed.is_heard());
     tell(&feed, [applied(1)]);
@@ -38,8 +38,9 @@ fn nothing_is_kept_for_nobody() {
     assert_eq!(heard(&mut feed.listen()), []);
 }
 
+/// A slow listener loses the oldest events and learns how many. A fast listener loses none.
 #[test]
-fn a_slow_listener_loses_the_oldest_and_is_told_how_many_and_a_quick_one_loses_nothing() {
+fn slow_listener_loses_oldest_events_with_a_count() {
     let feed = feed();
     let (mut slow, mut quick) = (feed.listen(), feed.listen());
     let mut all = Vec::new();
@@ -54,7 +55,7 @@ fn a_slow_listener_loses_the_oldest_and_is_told_how_many_and_a_quick_one_loses_n
 }
 
 #[test]
-fn the_end_is_heard_by_those_who_listen_and_nobody_waits_after_it() {
+fn closing_the_feed_ends_all_listeners() {
     let feed = feed();
     let mut early = feed.listen();
     tell(&feed, [applied(1)]);
@@ -70,7 +71,7 @@ fn the_end_is_heard_by_those_who_listen_and_nobody_waits_after_it() {
 }
 
 #[test]
-fn events_are_flat_json_that_begins_with_a_name() {
+fn events_are_flat_json_with_name_first() {
     let json = |kind| {
         let at = Time::from_micros(1_500);
         let event = Event { node: NodeId::from(1), group: GroupId::from(0), term: Term::new(3), at, kind };

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[actix_rt::test]
-    async fn a_disk_that_takes_writes_is_well_and_one_that_refuses_them_is_not() {
+    async fn disk_check_fails_only_if_writes_fail() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let check = check_of(directory.path());
         check.check().await.expect("it takes writes");
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[actix_rt::test]
-    async fn a_disk_that_hangs_holds_one_thread() {
+    async fn hung_disk_blocks_only_one_thread() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let check = check_of(directory.path());
         // Pretend that a check is in progress that never ends.

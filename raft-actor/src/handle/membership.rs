@@ -201,8 +201,9 @@ mod tests {
         check_addresses(&wanted, &known, rule).map_err(|error| error.to_string())
     }
 
+    /// A build without the majority check makes a forced change, and refuses the question whether a node may stop.
     #[test]
-    fn a_build_without_the_check_makes_a_forced_change_and_refuses_the_question_about_a_stop() {
+    fn older_build_forces_change_and_refuses_stop_check() {
         let (wanted, former) =
             (Membership::of_voters([1, 2]).learners([3]).address(3, "c:1"), Membership::of_voters([1]));
         for purpose in [ChangeOrigin::Operator, ChangeOrigin::Forced].map(Purpose::Change) {
@@ -217,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_at_which_nobody_can_be_reached_is_refused() {
+    fn unusable_address_is_refused() {
         let known = [(1, "a:1"), (2, "b:1")];
         let with = |address: &str| checked(&known, Membership::of_voters([1, 2, 3]).address(3, address));
         assert_eq!(with("c:1"), Ok(()));
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_already_does_not_stand_in_the_way_of_another_change() {
+    fn existing_bad_address_blocks_no_other_change() {
         let known = [(1, "a:1"), (2, "a:1"), (3, "nowhere")];
         let again =
             known.iter().fold(Membership::of_voters([1, 2, 3, 4]), |all, (id, address)| all.address(*id, *address));

@@ -379,7 +379,7 @@ mod tests {
     /// If more commands were in progress under one client name than the cluster remembers answers, a retry after a lost
     /// answer would get "expired", although its session is in use.
     #[test]
-    fn no_more_commands_are_under_way_under_one_name_than_answers_are_remembered() {
+    fn in_flight_commands_fit_remembered_responses() {
         let client = Arc::new(client());
         let begin = |at_ms| client.begin(Time::from_millis(at_ms));
         let window = ANSWERS_MAX as u64;

@@ -222,8 +222,9 @@ mod tests {
         is_in_wrong_cluster(state, &members, true, at(seconds))
     }
 
+    /// Nodes that each serve alone report the wrong cluster until the others stop.
     #[test]
-    fn nodes_that_each_serve_alone_are_in_the_wrong_cluster_until_the_others_stop() {
+    fn rival_single_nodes_report_wrong_cluster() {
         for others in [&[2][..], &[2, 3]] {
             let state = apart_from(others, false);
             assert!(is_wrong(&state, &[1], 1));
@@ -233,20 +234,21 @@ mod tests {
     }
 
     #[test]
-    fn old_members_are_reported_and_leave_a_restored_node_ready() {
+    fn old_members_leave_restored_node_ready() {
         let state = apart_from(&[2, 3], true);
         assert_eq!((is_wrong(&state, &[1], 5), state.list(at(5)).len()), (false, 2));
     }
 
+    /// One foreign member leaves the majority ready, and is given as the reason if there is no leader.
     #[test]
-    fn one_foreign_member_leaves_the_majority_ready_and_explains_a_missing_leader() {
+    fn one_foreign_member_leaves_majority_ready() {
         let state = apart_from(&[3], false);
         assert!(!is_wrong(&state, &[1, 2, 3], 5));
         assert!(is_in_wrong_cluster(&state, &[], false, at(5)));
     }
 
     #[test]
-    fn a_host_that_does_not_introduce_itself_becomes_a_rival_unless_its_cluster_has_another_name() {
+    fn unintroduced_host_of_same_cluster_name_is_rival() {
         for (reason, is_rival) in [(OtherHistory, true), (OtherName, false)] {
             let mut state = State::default();
             (0..=3).for_each(|second| note(&mut state.refusing, NodeId::new(2), reason, false, at(second)));
@@ -254,8 +256,9 @@ mod tests {
         }
     }
 
+    /// Hosts that only connect make no node unready, and take bounded memory.
     #[test]
-    fn hosts_that_only_connect_make_no_node_unready_and_take_bounded_memory() {
+    fn bare_connections_leave_node_ready() {
         let mut state = State::default();
         (2..1_000).for_each(|node| note(&mut state.refused, NodeId::new(node), OtherHistory, false, at(0)));
         assert_eq!(state.list(at(5)).len(), HOSTS_MAX);

@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_whose_destruction_was_given_up_is_busy_until_its_node_has_ended() {
+    fn cancelled_destroy_keeps_group_busy_until_stopped() {
         let group = GroupId::new(7);
         let groups = Arc::new(Groups::new(LiteMap::from_iter([(group, GroupState::Closed)])));
         groups.has_started(group);

@@ -351,7 +351,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_of_strangers_makes_one_line_every_few_seconds() {
+    fn flood_of_unknown_senders_is_logged_rarely() {
         let limit = LogLimit::every(LOG_INTERVAL);
         let start = Time::from_millis(1);
         let lines = (0..10_000).filter(|ms| limit.may_log(start.after(Duration::from_millis(*ms)))).count();
@@ -361,7 +361,7 @@ mod tests {
     /// Messages that were sent between the two losses are lost, too. Without another report, their senders would wait
     /// for replies.
     #[test]
-    fn a_second_loss_soon_after_the_first_is_told_when_it_is_time() {
+    fn second_message_loss_is_reported_after_a_delay() {
         let (mut losses, peer, at) = (Losses::default(), NodeId::new(2), Time::from_millis);
         assert_eq!(losses.lost(peer, at(1000)), Tell::Now);
         assert_eq!(losses.lost(peer, at(1030)), Tell::At(at(1050)));

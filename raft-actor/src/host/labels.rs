@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_are_few_and_short_and_safe_to_print() {
+    fn labels_are_limited_and_safe_to_print() {
         assert_eq!(check(&labels(&[("zone", "b"), ("http", "http://10.0.0.7:8101"), ("rack.row", "")])), Ok(()));
         let (name, value) = ("n".repeat(NAME_BYTES_MAX + 1), "v".repeat(VALUE_BYTES_MAX + 1));
         for wrong in
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_labels_of_a_host_count_and_memory_is_bounded() {
+    fn latest_labels_win_and_memory_is_bounded() {
         let known = KnownLabels::new(labels(&[("zone", "a")]));
         let members = || BTreeSet::from([NodeId::new(2)]);
         known.learn(2.into(), &labels(&[("zone", "b")]), members);

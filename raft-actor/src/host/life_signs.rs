@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn where_no_group_may_rest_nothing_is_said() {
+    fn no_keep_alives_without_quiescence() {
         let mut host = LifeSigns::new(7);
         host.follow(&[A, B].into(), Time::ZERO);
         host.serve(&Settings { rest_after_ms: 0, ..settings() }, Time::ZERO);
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn every_heartbeat_each_host_is_told_once() {
+    fn each_host_gets_one_keep_alive_per_heartbeat() {
         let mut host = host();
         host.follow(&[A, B].into(), Time::ZERO);
         for beat in 0..50 {
@@ -193,7 +193,7 @@ mod tests {
     /// The host repeats its report that another host is silent. A single one could come before the group is quiescent,
     /// and would then be ignored.
     #[test]
-    fn a_silent_host_is_named_again_and_again_until_it_speaks() {
+    fn silent_host_is_reported_until_it_responds() {
         let mut host = host();
         let mut named = Vec::new();
         for ms in (0..3000).step_by(100) {
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_was_paused_blames_nobody() {
+    fn paused_host_reports_no_peer_as_silent() {
         let mut host = host();
         host.beat(Time::ZERO).expect("it is time");
         let (_, _, silent) = host.beat(Time::from_millis(60_000)).expect("it is time");
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_stopped_on_a_host_that_is_alive_is_known_from_its_next_pulse() {
+    fn keep_alive_reports_stopped_groups() {
         let mut host = host();
         let mut hear = |run, stops, stopped: &[u64]| host.heard(B, &pulse(run, stops, stopped), Time::ZERO);
         assert_eq!(hear(9, 0, &[]), Lost::All, "it may have led groups in an earlier run");

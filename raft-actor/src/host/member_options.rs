@@ -295,7 +295,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_of_election_timeouts_must_not_end_before_it_begins() {
+    fn inverted_election_timeout_range_is_refused() {
         let check = |election_timeout_ms_max| {
             let settings = Settings { election_timeout_ms_min: 300, election_timeout_ms_max, ..Settings::default() };
             MemberOptions { settings: Some(settings), ..MemberOptions::default() }.for_only_group().check(u64::MAX)
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_takes_from_its_host_what_its_own_options_leave_open() {
+    fn group_inherits_unset_options_from_host() {
         let settings = |election_timeout_ms_min| Settings { election_timeout_ms_min, ..Settings::default() };
         let host = MemberOptions {
             settings: Some(settings(2000)),
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hosts_only_group_is_quiescent_only_if_its_settings_say_so() {
+    fn single_group_quiesces_only_if_configured() {
         assert_eq!(MemberOptions::default().for_only_group().settings.rest_after_ms, 0);
         let settings = Settings { rest_after_ms: 5, ..Settings::default() };
         let options = MemberOptions { settings: Some(settings), ..MemberOptions::default() };

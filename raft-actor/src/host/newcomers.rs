@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_waits_from_its_introduction_until_it_is_a_member_or_ends() {
+    fn join_is_pending_until_host_is_member_or_gone() {
         let newcomers = Newcomers::default();
         assert!(newcomers.admitted(&hello(3, 33), BTreeSet::new()).is_none(), "it waits for nothing");
         for node in [4, 5] {
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_connection_shows_until_the_host_is_reached_again() {
+    fn pending_join_shows_lost_connection() {
         let newcomers = Newcomers::default();
         newcomers.admitted(&hello(4, 4), [GROUP].into());
         newcomers.reached(&hello(4, 4));
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_disk_under_a_members_id_waits_only_while_it_asks_and_the_old_one_is_silent() {
+    fn new_disk_is_pending_only_while_old_one_is_silent() {
         let newcomers = Newcomers::default();
         let waits_at = |seconds: u64| {
             let nodes = newcomers.of(GROUP, Time::from_millis(seconds * 1_000));
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_of_waiting_hosts_is_bounded() {
+    fn pending_joins_are_bounded() {
         let newcomers = Newcomers::default();
         for node in 1..=2 * NEWCOMERS_MAX as u64 {
             newcomers.admitted(&hello(node, node), [GROUP].into());

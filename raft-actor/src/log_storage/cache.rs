@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_spans_pieces_and_ends_where_it_was_told() {
+    fn cache_read_spans_batches_and_stops_at_limit() {
         let mut cache = LogCache::new(1 << 20);
         cache.write(&LogWrite::Append(entries(1, 1..=3)));
         cache.write(&LogWrite::Append(entries(1, 4..=6)));
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn every_entry_is_found_however_far_back_it_is() {
+    fn cache_finds_every_entry() {
         let mut cache = LogCache::new(u64::MAX);
         let lengths = [1, 3, 1, 1, 2, 5, 1, 1, 1, 4, 1];
         let last = lengths.into_iter().fold(0, |last, length| {
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_suffix_is_not_read_as_the_old_one() {
+    fn cache_drops_replaced_suffix() {
         let mut cache = LogCache::new(1 << 20);
         cache.write(&LogWrite::Append(entries(1, 1..=5)));
         cache.write(&LogWrite::Replace(entries(2, 3..=4)));
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_durable_is_dropped() {
+    fn cache_evicts_only_durable_entries() {
         let mut cache = LogCache::new(0);
         cache.write(&LogWrite::Append(entries(1, 1..=2)));
         cache.write(&LogWrite::Append(entries(1, 3..=4)));

@@ -215,12 +215,12 @@ mod tests {
     use crate::log_storage::contract;
 
     #[test]
-    fn the_memory_log_keeps_the_contract() {
+    fn memory_log_keeps_the_contract() {
         contract::check(|_| MemoryLog::new());
     }
 
     #[test]
-    fn a_write_shares_its_entries_instead_of_copying_them() {
+    fn write_shares_its_entries_instead_of_copying_them() {
         let mut log = MemoryLog::new();
         let entries = contract::commands(1, 1..=4);
         let group = GroupId::from(1);
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_memory_log_is_a_wiped_disk() {
+    fn new_memory_log_counts_as_wiped_disk() {
         let group = GroupId::from(1);
         let mut log = MemoryLog::new();
         let append = LogWrite::Append(contract::commands(1, 1..=4));

@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_machine_gets_no_more_than_fits() {
+    fn slow_machine_gets_bounded_backlog() {
         let mut feed = ApplyFeed::new(LogIndex::ZERO);
         feed.allow(LogIndex::new(100));
         let mut handed = 0;
@@ -304,8 +304,9 @@ mod tests {
         assert_eq!(feed.next().map(|next| next.from), Some(LogIndex::new(9)));
     }
 
+    /// Only the last batch that may be applied is applied with a call, and only if it overtakes no other batch.
     #[test]
-    fn only_the_last_of_what_may_be_applied_is_applied_on_the_spot_and_nothing_before_it_is_elsewhere() {
+    fn only_final_batch_is_applied_inline() {
         let mut feed = ApplyFeed::new(LogIndex::ZERO);
         feed.allow(LogIndex::new(2));
         assert!(!feed.is_final_batch(LogIndex::new(1)), "there is more");
@@ -319,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_machine_that_has_stopped_applying_delays_no_caller() {
+    fn halted_machine_delays_no_caller() {
         let mut feed = ApplyFeed::new(LogIndex::ZERO);
         feed.allow(LogIndex::new(100));
         while let Some(next) = feed.next() {
@@ -332,8 +333,9 @@ mod tests {
         assert_eq!(feed.sent(), LogIndex::new(100));
     }
 
+    /// No entries are applied while a snapshot is installed. Then applying continues after the snapshot.
     #[test]
-    fn while_a_snapshot_is_installed_nothing_is_handed_over_and_afterwards_what_follows_it() {
+    fn applying_pauses_during_snapshot_install() {
         let mut feed = ApplyFeed::new(LogIndex::new(4));
         feed.allow(LogIndex::new(6));
         let read = feed.next().expect("5 and 6");
@@ -350,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_overtakes_a_read_from_disk() {
+    fn cached_entries_do_not_overtake_disk_read() {
         let mut feed = ApplyFeed::new(LogIndex::new(4));
         feed.allow(LogIndex::new(6));
         feed.reading();

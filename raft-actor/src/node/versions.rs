@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn the_group_uses_the_lowest_version_that_all_members_understand() {
+    fn group_uses_version_that_all_members_support() {
         let mut versions = Versions::new(OWN, 5, 1);
         assert_eq!(versions.next(others()), None, "no member has answered");
         understands(&mut versions, 2, 4);
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_is_away_or_has_come_back_keeps_the_version_as_it_is() {
+    fn absent_or_returned_member_holds_version_back() {
         let mut versions = Versions::new(OWN, 2, 1);
         understands(&mut versions, 2, 2);
         understands(&mut versions, 3, 2);
@@ -268,7 +268,7 @@ mod tests {
     /// A build that does not know versions of commands answers that it does not lead, or mistakes the question for a
     /// request for the read index.
     #[test]
-    fn a_build_without_versions_understands_version_0() {
+    fn build_without_versions_understands_version_0() {
         for answer in [Err(ForwardError::NotLeader { leader: None }), Ok(vec![0; 16]), Ok(Vec::new())] {
             let mut versions = Versions::new(OWN, 1, 0);
             understands(&mut versions, 2, 1);
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_question_is_repeated_after_a_second() {
+    fn version_request_is_repeated_after_a_second() {
         let mut versions = Versions::new(OWN, 1, 0);
         let member = NodeId::new(2);
         assert!(versions.must_ask(member, Time::ZERO));

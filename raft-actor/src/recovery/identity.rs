@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_that_begins_anew_can_be_told_from_one_that_was_founded() {
+    fn recovered_identity_differs_from_founded_one() {
         assert!(is_founding(founding("demo", b"members"), "demo"));
         for seed in 0..100 {
             let identity = new_beginning(NodeId::new(1), "demo", seed);

@@ -122,8 +122,9 @@ fn learner() -> Configuration {
     configuration
 }
 
+/// The survivor becomes the only member, whatever the membership was.
 #[test]
-fn a_survivor_becomes_the_only_member_whatever_the_membership_was() {
+fn survivor_becomes_only_member() {
     for (configuration, voters) in [(of(1..=3), 3), (of(1..=5), 5), (joint(), 5), (learner(), 3)] {
         let disk = written(&[(1, configuration.clone())]);
         let recovery = recover_now(&disk).expect("it can be recovered");
@@ -136,7 +137,7 @@ fn a_survivor_becomes_the_only_member_whatever_the_membership_was() {
 }
 
 #[test]
-fn the_copy_is_the_data_directory_as_it_was() {
+fn recovery_copies_original_data_directory() {
     let disk = written(&[(1, of(1..=3)), (2, of(1..=3))]);
     snapshot(&disk, 200);
     let before = opened(&disk, DATA);
@@ -148,7 +149,7 @@ fn the_copy_is_the_data_directory_as_it_was() {
 }
 
 #[test]
-fn to_recover_again_changes_nothing() {
+fn recovery_is_idempotent() {
     let disk = written(&[(1, of(1..=3))]);
     recover_now(&disk).expect("it can be recovered");
     let before = opened(&disk, DATA);
@@ -160,7 +161,7 @@ fn to_recover_again_changes_nothing() {
 /// Kills the process in each change that it makes to the disk, and then lets it run again. In between, the node must
 /// not be able to serve with the identity of the old cluster.
 #[test]
-fn a_crash_in_any_step_leaves_a_node_that_does_not_serve_until_it_is_recovered_again() {
+fn interrupted_recovery_blocks_start_until_rerun() {
     for is_damaged in [false, true] {
         let whole = written(&[(1, of(1..=3)), (2, of(1..=3))]);
         snapshot(&whole, 200);
@@ -218,8 +219,9 @@ fn damage(disk: &SimDisk, at: u64) -> PathBuf {
     file
 }
 
+/// A damaged log is kept up to the damage, and other groups lose nothing.
 #[test]
-fn a_damaged_log_is_kept_in_front_of_the_damage_and_other_groups_lose_nothing() {
+fn recovery_keeps_log_before_damage() {
     let disk = written(&[(1, of(1..=3)), (2, of(1..=3))]);
     let file = damage(&disk, 150);
     let found = inspect_on(&disk.fork().process(), DATA).expect("it can be read");
@@ -252,7 +254,7 @@ fn nothing_is_lost_if_a_snapshot_covers_the_damage() {
 
 /// A node that was started on its damaged log has kept only what is in front of the damage, and has set the rest aside.
 #[test]
-fn what_an_earlier_repair_has_set_aside_is_used() {
+fn recovery_uses_data_set_aside_by_repair() {
     let disk = written(&[(1, of(1..=3)), (2, of(1..=3))]);
     damage(&disk, 150);
     drop(Wal::open_on(disk.process(), Path::new(DATA).join("wal"), options()).expect("the log is repaired"));
@@ -264,7 +266,7 @@ fn what_an_earlier_repair_has_set_aside_is_used() {
 }
 
 #[test]
-fn a_damaged_snapshot_is_not_needed_if_the_log_reaches_back() {
+fn damaged_snapshot_is_skipped_if_log_covers_it() {
     let disk = written(&[(1, of(1..=3))]);
     snapshot(&disk, 200);
     let found = inspect_on(&disk.fork().process(), DATA).expect("it can be read");
@@ -280,7 +282,7 @@ fn a_damaged_snapshot_is_not_needed_if_the_log_reaches_back() {
 }
 
 #[test]
-fn a_node_without_data_is_refused_with_what_to_do() {
+fn node_without_data_is_refused_with_advice() {
     let disk = written(&[]);
     let refused =
         |disk: &SimDisk, path: &str| recover_on(&disk.process(), path, 1).expect_err("there is nothing").to_string();
@@ -290,7 +292,7 @@ fn a_node_without_data_is_refused_with_what_to_do() {
 }
 
 #[test]
-fn a_directory_in_use_shows_its_owner_and_is_not_recovered() {
+fn directory_in_use_is_refused_naming_its_owner() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path();
     let mut held = DataDirectory::open(path).expect("a new one");

@@ -127,7 +127,7 @@ fn sent(round: u64, first: LogPosition, last: LogPosition) -> Option<StreamOutco
 }
 
 #[actix_rt::test]
-async fn one_order_is_one_message_with_exactly_its_entries() {
+async fn replication_request_sends_exactly_its_entries() {
     let mut fixture = fixture();
     fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 1..=9)));
     fixture.stream.do_send(order(position(3, 2), position(3, 7), 1));
@@ -136,7 +136,7 @@ async fn one_order_is_one_message_with_exactly_its_entries() {
 
 /// The log may have been overwritten after the order was given, because this node is no longer leader.
 #[actix_rt::test]
-async fn a_stream_drops_an_order_whose_entries_were_overwritten_in_memory() {
+async fn stream_drops_entries_overwritten_in_memory() {
     let mut fixture = fixture();
     fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 1..=5)));
     fixture.cache.borrow_mut().write(&LogWrite::Replace(entries(4, 4..=6)));
@@ -147,7 +147,7 @@ async fn a_stream_drops_an_order_whose_entries_were_overwritten_in_memory() {
 
 /// The log is overwritten while the read from disk is in progress.
 #[actix_rt::test]
-async fn a_stream_drops_an_order_whose_entries_were_overwritten_on_disk() {
+async fn stream_drops_entries_overwritten_on_disk() {
     let mut fixture = fixture();
     fixture.stream.do_send(order(position(3, 3), position(3, 5), 1));
     fixture.disk.send(Ok(entries(4, 4..=5))).expect("the disk is there");
@@ -155,7 +155,7 @@ async fn a_stream_drops_an_order_whose_entries_were_overwritten_on_disk() {
 }
 
 #[actix_rt::test]
-async fn a_stream_drops_an_order_of_which_the_disk_holds_less() {
+async fn stream_drops_request_beyond_log_on_disk() {
     let mut fixture = fixture();
     fixture.stream.do_send(order(position(3, 3), position(3, 5), 1));
     fixture.disk.send(Ok(entries(3, 4..=4))).expect("the disk is there");
@@ -163,7 +163,7 @@ async fn a_stream_drops_an_order_of_which_the_disk_holds_less() {
 }
 
 #[actix_rt::test]
-async fn orders_keep_their_order_behind_a_read_from_disk() {
+async fn sends_stay_in_order_behind_disk_read() {
     let mut fixture = fixture();
     fixture.cache.borrow_mut().write(&LogWrite::Append(entries(3, 6..=9)));
     fixture.stream.do_send(order(position(3, 1), position(3, 3), 1));
@@ -180,7 +180,7 @@ async fn orders_keep_their_order_behind_a_read_from_disk() {
 /// Reading again would fail in the same way, and a peer that needs these entries would wait for ever for a leader that
 /// cannot send them.
 #[actix_rt::test]
-async fn a_record_that_cannot_be_read_is_not_asked_for_again_and_the_node_is_told() {
+async fn unreadable_record_is_reported_and_not_retried() {
     let rotten = || LogError::Damaged { path: "7.wal".into(), offset: 4096, what: "an entry", advice: "Start again" };
     let failing =
         || LogError::Io { action: "read", path: "7.wal".into(), source: std::io::Error::other("a bad sector") };
@@ -194,7 +194,7 @@ async fn a_record_that_cannot_be_read_is_not_asked_for_again_and_the_node_is_tol
 }
 
 #[actix_rt::test]
-async fn a_log_that_has_stopped_makes_the_peer_unreachable_and_no_more() {
+async fn stopped_log_only_marks_peer_unreachable() {
     let mut fixture = fixture();
     fixture.stream.do_send(order(position(3, 1), position(3, 3), 1));
     fixture.disk.send(Err(LogError::Stopped)).expect("the disk is there");
@@ -204,8 +204,9 @@ async fn a_log_that_has_stopped_makes_the_peer_unreachable_and_no_more() {
     assert_eq!(fixture.outcomes.recv().await, sent(2, position(3, 4), position(3, 4)));
 }
 
+/// Cached entries are sent with a call, unless they would overtake a read from disk.
 #[actix_rt::test]
-async fn what_the_cache_holds_is_sent_with_a_call_unless_it_would_overtake_a_read_from_disk() {
+async fn cached_entries_are_sent_inline_and_in_order() {
     let Replicate(first) = order(position(3, 5), position(3, 7), 1);
     let mut fixture = fixture();
     let mut peer = PeerStream::default();

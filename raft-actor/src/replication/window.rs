@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_sent_before_the_peer_says_how_much_it_has() {
+    fn nothing_is_sent_before_peer_reports_offset() {
         let mut window = window(100);
         assert!(window.sendable().is_empty());
         window.acknowledge(30);
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_than_the_window_is_on_its_way() {
+    fn bytes_in_flight_stay_within_window() {
         let mut window = window(100);
         window.acknowledge(0);
         assert_eq!(window.sendable(), 0..40);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_filled_once_however_often_it_is_reported() {
+    fn gap_is_resent_once_despite_repeated_reports() {
         let mut window = window(100);
         window.acknowledge(0);
         window.sent(40);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_lost_what_it_had_is_sent_it_again() {
+    fn chunks_lost_by_peer_are_resent() {
         let mut window = window(100);
         window.acknowledge(80);
         window.sent(100);

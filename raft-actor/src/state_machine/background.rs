@@ -44,21 +44,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_work_runs_on_another_thread_and_its_result_or_panic_comes_back() {
+    fn background_work_returns_result_or_panic() {
         let here = std::thread::current().id();
         assert_ne!(in_background(|| std::thread::current().id()), here);
         assert!(std::panic::catch_unwind(|| in_background(|| panic!("it fails"))).is_err());
     }
 
     #[tokio::test]
-    async fn the_work_can_use_the_runtime_of_its_caller() {
+    async fn background_work_can_use_callers_runtime() {
         let task = in_background(|| tokio::spawn(async { 7 }));
         assert_eq!(task.await.expect("it runs here"), 7);
     }
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn only_the_other_thread_gets_a_lower_priority() {
+    fn only_background_thread_gets_lower_priority() {
         let niceness = || rustix::process::nice(0).expect("Linux tells it");
         let before = niceness();
         assert_eq!(in_background(niceness), (before + NICENESS).min(19));

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_command_is_one_byte_longer_than_the_machines_own() {
+    fn plain_command_has_one_byte_overhead() {
         let mut out = Vec::new();
         begin_plain(&mut out);
         out.extend_from_slice(b"pay");
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_of_a_session_comes_back_with_the_leaders_stamp() {
+    fn session_command_round_trips_with_timestamp() {
         let given = Stamp { time_ms: 1_234_567, lifetime_ms: 3_600_000 };
         let mut stamped = framed();
         stamp(&mut stamped, given);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sign_of_life_is_stamped_and_holds_no_command() {
+    fn keep_alive_is_stamped_and_has_no_command() {
         let mut out = Vec::new();
         keep_alive("till-7", 9, &mut out).unwrap();
         let given = Stamp { time_ms: 1, lifetime_ms: 2 };
@@ -265,7 +265,7 @@ mod tests {
     /// Builds that do not know versions of commands call `parse` for every entry, and stop applying if it returns
     /// `None`.
     #[test]
-    fn an_entry_with_a_version_is_no_command() {
+    fn version_entry_is_not_a_command() {
         let framed = use_version(3);
         assert_eq!(version_in(&framed), Some(3));
         assert_eq!(parse(&framed), None);
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_anywhere_before_the_command_is_none() {
+    fn truncated_header_is_not_a_command() {
         let whole = framed();
         for length in 0..whole.len() - 3 {
             assert_eq!(parse(&whole[..length]), None, "{length} bytes");
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_has_a_name_of_a_bounded_length() {
+    fn client_name_length_is_bounded() {
         let long = "x".repeat(CLIENT_BYTES_MAX + 1);
         for client in ["", &long] {
             assert_eq!(begin_once(&Once { client, ..once() }, &mut Vec::new()), None);
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_cannot_have_the_answer_of_what_it_sends() {
+    fn client_cannot_ack_its_current_command() {
         for (sequence, acknowledged) in [(0, 0), (1, 1), (1, 100)] {
             assert_eq!(begin_once(&Once { sequence, acknowledged, ..once() }, &mut Vec::new()), None);
         }

@@ -251,7 +251,7 @@ fn command(word: &str) -> Bytes {
 }
 
 #[actix_rt::test]
-async fn commands_are_applied_in_order_with_their_position_and_their_callers_answered() {
+async fn commands_are_applied_in_order_and_answered() {
     let bench = start(List::default());
     let callers = ["a", "b", "c"].map(|word| bench.queue.write(item(word), SECOND));
     let waiting = bench.commit(5);
@@ -264,7 +264,7 @@ async fn commands_are_applied_in_order_with_their_position_and_their_callers_ans
 }
 
 #[actix_rt::test]
-async fn a_command_is_applied_as_decoded_from_the_log_also_where_it_was_encoded() {
+async fn origin_also_applies_command_decoded_from_log() {
     let bench = start(List::default());
     let caller = bench.queue.write(item("a"), SECOND);
     let _waiting = bench.commit(1);
@@ -273,7 +273,7 @@ async fn a_command_is_applied_as_decoded_from_the_log_also_where_it_was_encoded(
 }
 
 #[actix_rt::test]
-async fn callers_belong_to_some_of_the_entries_and_the_machine_sees_only_commands() {
+async fn machine_sees_only_commands_of_mixed_entries() {
     let bench = start(List::default());
     let callers = ["c", "d", "f"].map(|word| bench.queue.write(item(word), SECOND));
     let batch = bench.batch().writes.expect("writes");
@@ -318,7 +318,7 @@ async fn entries_that_come_twice_are_applied_once() {
 /// Found by seed 11 of the simulated clusters. A message may still wait for the state machine when its group stops. It
 /// must not be handled then, because the group may already be destroyed, or may run again with another state machine.
 #[actix_rt::test]
-async fn what_waits_for_the_machine_of_a_group_that_has_stopped_is_not_applied() {
+async fn backlog_of_stopped_group_is_not_applied() {
     let bench = start(List::default());
     let caller = bench.queue.write(item("a"), SECOND);
     bench.node.send(End).await.expect("it runs");
@@ -332,15 +332,16 @@ async fn what_waits_for_the_machine_of_a_group_that_has_stopped_is_not_applied()
 }
 
 #[actix_rt::test]
-async fn what_a_machine_on_disk_has_made_durable_is_not_applied_again() {
+async fn disk_machine_does_not_reapply_durable_entries() {
     let bench = start(List { durable: Some(LogIndex::new(2)), ..List::default() });
     let entries = commands(1, vec![command("a"), command("b"), command("c")]);
     bench.machine.do_send(Apply { entries, answers: Vec::new() });
     assert_eq!(bench.ask(0).await.expect("answered").as_deref(), Some("c 3@3"));
 }
 
+/// The error names the index.
 #[actix_rt::test]
-async fn a_panic_in_apply_names_the_index_fails_everybody_and_ends_applying() {
+async fn panic_in_apply_halts_machine_and_fails_callers() {
     let bench = start(List::default());
     let callers = ["a", "panic", "c"].map(|word| bench.queue.write(item(word), SECOND));
     let waiting = bench.commit(4);
@@ -370,7 +371,7 @@ async fn a_panic_in_apply_names_the_index_fails_everybody_and_ends_applying() {
 }
 
 #[actix_rt::test]
-async fn a_committed_command_that_does_not_decode_is_never_skipped() {
+async fn undecodable_committed_command_is_never_skipped() {
     let bench = start(List::default());
     let callers = ["a", "b", "c"].map(|word| bench.queue.write(item(word), SECOND));
     let mut batch = bench.batch().writes.expect("writes");
@@ -395,7 +396,7 @@ async fn a_committed_command_that_does_not_decode_is_never_skipped() {
 }
 
 #[actix_rt::test]
-async fn a_query_sees_all_that_was_applied_before_it_was_sent() {
+async fn query_sees_all_earlier_applied_entries() {
     let bench = start(List::default());
     for n in 0..50 {
         bench.machine.do_send(Apply { entries: commands(n + 1, vec![command("x")]), answers: Vec::new() });
@@ -405,7 +406,7 @@ async fn a_query_sees_all_that_was_applied_before_it_was_sent() {
 }
 
 #[actix_rt::test]
-async fn a_panic_in_query_fails_this_query_alone() {
+async fn panic_in_query_fails_this_query_alone() {
     let bench = start(List::default());
     bench.machine.do_send(Apply { entries: commands(1, vec![command("a")]), answers: Vec::new() });
     assert!(matches!(bench.ask(999).await, Err(ReadError::QueryPanicked {})));
@@ -414,7 +415,7 @@ async fn a_panic_in_query_fails_this_query_alone() {
 }
 
 #[actix_rt::test]
-async fn forwarded_requests_are_answered_in_bytes() {
+async fn forwarded_requests_get_encoded_responses() {
     let bench = start(List::default());
     let (sender, receiver) = std::sync::mpsc::channel();
     let outlet: crate::callers::Outlet = Arc::new(move |reply| drop(sender.send(reply)));
@@ -436,7 +437,7 @@ async fn forwarded_requests_are_answered_in_bytes() {
 }
 
 #[actix_rt::test]
-async fn an_actor_that_is_gone_is_reported_and_leaves_nobody_waiting() {
+async fn lost_actor_is_reported_and_fails_callers() {
     let bench = start(List::default());
     let arbiter = Arbiter::new();
     let parts = parts(&bench.node, LogIndex::ZERO, bench.snapshots.clone());
@@ -455,7 +456,7 @@ async fn an_actor_that_is_gone_is_reported_and_leaves_nobody_waiting() {
 }
 
 #[actix_rt::test]
-async fn the_end_of_the_actor_reaches_the_node() {
+async fn node_learns_of_machine_actor_exit() {
     let Bench { node, machine, .. } = start(List::default());
     drop(machine);
     loop {
@@ -469,7 +470,7 @@ async fn the_end_of_the_actor_reaches_the_node() {
 }
 
 #[test]
-fn a_snapshot_is_of_the_moment_it_was_frozen() {
+fn snapshot_holds_state_at_freeze() {
     let mut state = vec![1_u64, 2];
     let frozen = state.freeze();
     state.push(3);
@@ -480,7 +481,7 @@ fn a_snapshot_is_of_the_moment_it_was_frozen() {
 }
 
 #[test]
-fn a_snapshot_that_cannot_be_read_changes_nothing() {
+fn snapshot_that_cannot_be_read_changes_nothing() {
     let mut state = vec![1_u64, 2];
     let mut file = Vec::new();
     <Vec<u64> as Snapshot>::save(vec![9; 100], &mut file).expect("a Vec takes all");

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[actix_rt::test]
-    async fn a_client_that_reads_gets_every_byte() {
+    async fn client_that_reads_gets_every_byte() {
         for bytes in [10, PIECE_BYTES * 5] {
             let (backup, _) = backup(bytes);
             let size_bytes = backup.info().size_bytes;
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[actix_rt::test]
-    async fn a_client_that_stops_reading_keeps_no_other_from_its_backup() {
+    async fn stalled_client_blocks_no_other_backup() {
         let (backup, turns) = backup(PIECE_BYTES * 5);
         let size_bytes = backup.info().size_bytes;
         let pieces = pieces(backup, Duration::from_millis(1));

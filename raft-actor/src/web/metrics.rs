@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_histogram_has_the_form_that_prometheus_reads() {
+    fn histogram_has_prometheus_format() {
         let mut metrics = Metrics { out: String::new(), labels: "node=\"1\"".to_owned() };
         let up_to = vec![(Duration::from_micros(250), 2), (Duration::from_secs(1), 3)];
         metrics.histogram("x_seconds", "Some time.", &Latency { up_to, count: 4, sum: Duration::from_millis(2_500) });

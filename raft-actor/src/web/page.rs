@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn origins_are_written_as_browsers_do() {
+    fn origins_are_formatted_like_browsers() {
         let origins: Vec<String> = nodes().origins.into_iter().collect();
         assert_eq!(origins, ["http://a:8101", "http://b", "https://tools.example"]);
         assert_eq!(PageOptions::default().allow_origin("null").origins, ["null".to_owned()].into(), "of a file");
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[actix_rt::test]
-    async fn the_page_comes_once_and_may_connect_to_the_nodes_only() {
+    async fn page_is_sent_once_and_connects_only_to_nodes() {
         let app = init_service(App::new().app_data(nodes().actions("raft/chaos")).route("/cluster", page())).await;
         let first = call_service(&app, TestRequest::get().uri("/cluster").to_request()).await;
         let header =

@@ -112,7 +112,7 @@ async fn lead<C: Command>(raft: &RaftHandle<Sum<C>>, id: u64) {
 
 /// Only node 3 runs the new build. If another node led after node 3 had restarted, no write would be answered.
 #[actix_rt::test]
-async fn a_node_that_knows_all_commands_leads_and_writes_through_every_node_succeed() {
+async fn node_that_decodes_all_commands_leads() {
     let servers = Servers::new();
     let first = servers.start::<OldCommand>(1).await;
     let second = servers.start::<OldCommand>(2).await;
@@ -139,7 +139,7 @@ async fn a_node_that_knows_all_commands_leads_and_writes_through_every_node_succ
 }
 
 #[actix_rt::test]
-async fn a_node_that_cannot_read_the_old_log_is_not_handed_the_leadership() {
+async fn node_unable_to_read_log_is_no_transfer_target() {
     let servers = Servers::new();
     let mut first = servers.start::<OldCommand>(1).await;
     let mut second = servers.start::<OldCommand>(2).await;
@@ -165,8 +165,9 @@ async fn a_node_that_cannot_read_the_old_log_is_not_handed_the_leadership() {
     third.shutdown().await;
 }
 
+/// The error does not blame the caller.
 #[actix_rt::test]
-async fn a_command_that_the_leaders_build_does_not_know_is_refused_and_not_blamed_on_the_caller() {
+async fn command_unknown_to_leaders_build_is_refused() {
     let servers = Servers::new();
     let first = servers.start::<OldCommand>(1).await;
     let second = servers.start::<OldCommand>(2).await;

@@ -9,7 +9,7 @@ use crate::counter::Counter;
 /// The new leader's log is shorter. It may take a long time until it reaches the indexes of the lost entries, so the
 /// callers must not have to wait for that.
 #[tokio::test]
-async fn a_deposed_leader_tells_its_callers_and_has_room_for_new_ones() {
+async fn deposed_leader_fails_callers_and_frees_capacity() {
     const ROOM: u64 = 64;
     let limits = QueueLimits { requests_max: ROOM, ..QueueLimits::default() };
     let cluster =

@@ -77,8 +77,9 @@ fn things() -> Vec<Thing> {
     ]
 }
 
+/// Plain MessagePack would lose these values.
 #[tokio::test]
-async fn what_plain_messagepack_loses_is_the_same_on_all_members_and_after_a_restart() {
+async fn tricky_values_survive_replication_and_restart() {
     let builder = LocalCluster::<Shelf<Thing>>::builder(3).durable().snapshot_every(4).log_tail(0);
     let mut cluster = builder.start(Shelf::default).await.expect("starts");
     let things = things();
@@ -118,7 +119,7 @@ async fn what_plain_messagepack_loses_is_the_same_on_all_members_and_after_a_res
 }
 
 #[tokio::test]
-async fn an_answer_that_is_given_again_is_the_first_one() {
+async fn repeated_response_equals_the_first() {
     let cluster = LocalCluster::<Shelf<Option<Option<u8>>>>::start(3).await.expect("starts");
     for id in cluster.ids() {
         let raft = cluster.node(id).with_timeout(PATIENCE);
@@ -230,7 +231,7 @@ async fn is_told_why<S: StateMachine>(raft: &RaftHandle<S>) {
 }
 
 #[tokio::test]
-async fn the_log_is_kept_while_a_snapshot_would_be_read_back_as_another_state_or_not_at_all() {
+async fn log_is_kept_while_snapshot_does_not_round_trip() {
     keeps_its_log(Difference::<Other>::default).await;
     keeps_its_log(Difference::<Missing>::default).await;
     keeps_its_log(ByHand::default).await;
@@ -295,7 +296,7 @@ fn nested(levels: usize) -> Formula {
 }
 
 #[tokio::test]
-async fn a_command_that_is_nested_deeply_is_applied_or_refused_and_no_member_dies_of_it() {
+async fn deeply_nested_command_crashes_no_member() {
     let builder = LocalCluster::<Shelf<Formula>>::builder(3).durable().log_tail(0);
     let mut cluster = builder.start(Shelf::default).await.expect("starts");
     for id in cluster.ids() {

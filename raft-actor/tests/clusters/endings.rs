@@ -119,7 +119,7 @@ async fn let_others_run(thread: &NodeThread) {
 /// A log that is closed cleanly has another record after its last batch of entries. Without that record, later damage
 /// to the batch would look like an incomplete write, although its entries were acknowledged.
 #[actix_rt::test]
-async fn a_log_that_is_busy_when_its_host_shuts_down_is_closed_all_the_same() {
+async fn busy_log_is_closed_at_shutdown() {
     let (thread, place) = (NodeThread::spawn("shared").expect("a thread"), tempfile::tempdir().expect("a directory"));
     let (host, gate) = host(&thread, &place).await;
     let counter = host.create_group(7, Counter::default(), GroupOptions::default()).await.expect("a new group");
@@ -134,8 +134,9 @@ async fn a_log_that_is_busy_when_its_host_shuts_down_is_closed_all_the_same() {
     assert!(gate.is_log_closed.load(Ordering::Acquire));
 }
 
+/// Writes from before the group stopped neither confirm nor overwrite those of the reopened group.
 #[actix_rt::test]
-async fn what_a_group_ordered_before_it_stopped_neither_confirms_nor_overwrites_what_its_next_life_writes() {
+async fn old_writes_do_not_affect_reopened_group() {
     const WRITES: u64 = 40;
     let (thread, place) = (NodeThread::spawn("shared").expect("a thread"), tempfile::tempdir().expect("a directory"));
     let (host, gate) = host(&thread, &place).await;

@@ -18,7 +18,7 @@ async fn until(events: &mut Events, mut is_it: impl FnMut(&Event) -> bool) -> Ve
 }
 
 #[tokio::test]
-async fn a_write_is_heard_on_its_way_through_the_leader_and_a_follower() {
+async fn write_emits_events_on_leader_and_follower() {
     let cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
     let leader = cluster.leader().await;
     leader.write(1).await.expect("a majority runs");
@@ -65,7 +65,7 @@ async fn a_write_is_heard_on_its_way_through_the_leader_and_a_follower() {
 /// A node publishes its status up to ten milliseconds late. If the events began only when the listener asks, those of
 /// the last ten milliseconds would be missing.
 #[tokio::test]
-async fn no_event_is_missing_between_the_status_and_the_first_one() {
+async fn no_event_is_lost_between_status_and_stream() {
     let cluster = LocalCluster::<Counter>::start(1).await.expect("starts");
     let node = cluster.leader().await.clone();
     let load = tokio::spawn({
@@ -95,7 +95,7 @@ async fn no_event_is_missing_between_the_status_and_the_first_one() {
 }
 
 #[tokio::test]
-async fn an_election_a_change_of_the_membership_and_the_end_are_heard() {
+async fn election_membership_and_stop_emit_events() {
     let mut cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
     let old = cluster.leader().await.status().node_id;
     cluster.node(old).write(1).await.expect("a majority runs");
@@ -136,7 +136,7 @@ async fn an_election_a_change_of_the_membership_and_the_end_are_heard() {
 
 /// A late listener begins with the status. Every later event is then either new or already contained in the status.
 #[tokio::test]
-async fn a_listener_learns_who_leads_from_the_status_and_every_change_from_the_events() {
+async fn status_and_events_show_every_leader_change() {
     let cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
     let leader = cluster.leader().await;
     let events = &mut leader.events();

@@ -47,11 +47,11 @@ async fn each_answers_with_all_that_was_written(lease_drift_percent: Option<u8>)
 }
 
 #[actix_rt::test]
-async fn a_follower_answers_itself_and_misses_nothing() {
+async fn follower_read_is_local_and_linearizable() {
     each_answers_with_all_that_was_written(None).await;
 }
 
 #[actix_rt::test]
-async fn a_follower_answers_itself_by_the_leaders_lease() {
+async fn follower_read_uses_leaders_lease() {
     each_answers_with_all_that_was_written(Some(10)).await;
 }

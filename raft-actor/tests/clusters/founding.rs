@@ -28,7 +28,7 @@ async fn start(
 /// A founder may vote once all others have confirmed that they know its data directory. The confirmations from before a
 /// restart are not on its disk, so the others have to confirm it again.
 #[tokio::test]
-async fn a_founder_that_restarts_before_all_have_confirmed_it_still_gets_its_vote() {
+async fn founder_restarted_before_confirmation_gets_vote() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let start = |node| start(&network, place.path(), node, 1..=3);
     let first = start(1).await.expect("starts");
@@ -46,7 +46,7 @@ async fn a_founder_that_restarts_before_all_have_confirmed_it_still_gets_its_vot
 
 /// With other peers, the first entry of this host's log would differ from that of the other founders.
 #[tokio::test]
-async fn a_founder_is_not_started_with_other_peers_before_it_has_its_vote() {
+async fn unconfirmed_founder_refuses_changed_peers() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let host = start(&network, place.path(), 1, 1..=3).await.expect("starts");
     host.shutdown().await;

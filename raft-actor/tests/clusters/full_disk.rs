@@ -35,8 +35,9 @@ fn fill(path: &Path) {
     while file.write_all(&[1; 4096]).is_ok() {}
 }
 
+/// The node takes writes again when there is free space.
 #[tokio::test]
-async fn a_node_on_a_full_disk_refuses_writes_answers_reads_and_goes_on_when_there_is_space() {
+async fn full_disk_refuses_writes_but_serves_reads() {
     let place = tempfile::tempdir().expect("a directory");
     let Some(mounted) = Mounted::new(place.path()) else {
         eprintln!("only root may mount a small disk; tests/tests/scenarios/disks.rs has the same on a simulated one");

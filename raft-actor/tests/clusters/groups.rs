@@ -109,7 +109,7 @@ fn ids(groups: &BTreeMap<GroupId, bool>) -> Vec<(u64, bool)> {
 }
 
 #[actix_rt::test]
-async fn groups_of_different_machines_begin_and_end_at_run_time() {
+async fn groups_are_created_and_destroyed_at_run_time() {
     let hosts = Hosts::start().await;
     let counters = hosts.create::<Counter>(7).await;
     assert_eq!(counters[0].write(5).await.expect("a majority is there"), 5);
@@ -126,7 +126,7 @@ async fn groups_of_different_machines_begin_and_end_at_run_time() {
 }
 
 #[actix_rt::test]
-async fn a_restart_finds_the_groups_and_what_was_in_them() {
+async fn groups_and_their_data_survive_restart() {
     let mut hosts = Hosts::start().await;
     let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<Word>(9).await);
     for round in 1..=20 {
@@ -150,7 +150,7 @@ async fn a_restart_finds_the_groups_and_what_was_in_them() {
 }
 
 #[actix_rt::test]
-async fn a_group_stops_and_is_opened_again_while_its_host_goes_on() {
+async fn group_stops_and_reopens_on_running_host() {
     let hosts = Hosts::start().await;
     let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<Word>(9).await);
     counters[0].write(5).await.expect("a majority is there");
@@ -166,8 +166,9 @@ async fn a_group_stops_and_is_opened_again_while_its_host_goes_on() {
     }
 }
 
+/// Neither messages of other hosts nor restarts revive it.
 #[actix_rt::test]
-async fn a_destroyed_group_stays_destroyed_whatever_others_say_and_after_restarts() {
+async fn destroyed_group_stays_destroyed() {
     let mut hosts = Hosts::start().await;
     let counters = hosts.create::<Counter>(7).await;
     counters[0].write(5).await.expect("a majority is there");
@@ -188,7 +189,7 @@ async fn a_destroyed_group_stays_destroyed_whatever_others_say_and_after_restart
 }
 
 #[actix_rt::test]
-async fn who_leaves_one_group_goes_on_in_another_and_joins_a_third() {
+async fn host_leaves_and_joins_groups_independently() {
     let mut hosts = Hosts::start().await;
     hosts.restart(4).await;
     let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<Word>(9).await);
@@ -205,7 +206,7 @@ async fn who_leaves_one_group_goes_on_in_another_and_joins_a_third() {
 
 /// Switching lease reads on when they are already on adds nothing to the log.
 #[actix_rt::test]
-async fn a_group_has_lease_reads_from_the_beginning_if_its_options_say_so() {
+async fn group_options_enable_lease_reads_from_start() {
     let hosts = Hosts::in_memory().await;
     let lease_reads = LeaseReads { election_timeout_ms_min: 300, drift_percent_max: 10 };
     for (group, drift_percent) in [(7, Some(10)), (9, None)] {
@@ -224,7 +225,7 @@ async fn a_group_has_lease_reads_from_the_beginning_if_its_options_say_so() {
 }
 
 #[actix_rt::test]
-async fn lease_reads_that_nobody_could_keep_begin_no_group() {
+async fn invalid_lease_options_create_no_group() {
     let hosts = Hosts::in_memory().await;
     let options = GroupOptions::default().lease_reads(50);
     let error = hosts.host(1).create_group(7, Counter::default(), options).await.map(|_| ()).expect_err("too much");
@@ -233,7 +234,7 @@ async fn lease_reads_that_nobody_could_keep_begin_no_group() {
 }
 
 #[actix_rt::test]
-async fn a_host_that_is_no_founder_is_told_so() {
+async fn non_initial_member_cannot_found_group() {
     let hosts = Hosts::start().await;
     let options = GroupOptions::default().members([(2, "local:2"), (3, "local:3")]);
     let error = hosts.host(1).create_group(7, Counter::default(), options).await.map(|_| ()).expect_err("not listed");
@@ -242,7 +243,7 @@ async fn a_host_that_is_no_founder_is_told_so() {
 }
 
 #[actix_rt::test]
-async fn a_host_runs_as_long_as_somebody_has_a_handle_of_it_or_of_a_group() {
+async fn host_runs_while_any_handle_exists() {
     let mut hosts = Hosts::start().await;
     let counters = hosts.create::<Counter>(7).await;
     let stopped = hosts.host(1).stopped();
@@ -267,7 +268,7 @@ async fn leader_of<S: StateMachine>(members: &[RaftHandle<S>]) -> u64 {
 }
 
 #[actix_rt::test]
-async fn a_thousand_groups_elect_rest_and_serve() {
+async fn thousand_groups_elect_quiesce_and_serve() {
     let hosts = Hosts::in_memory().await;
     let mut groups = Vec::new();
     for group in 1..=1000 {
@@ -285,7 +286,7 @@ async fn a_thousand_groups_elect_rest_and_serve() {
 }
 
 #[actix_rt::test]
-async fn groups_at_rest_whose_leaders_host_is_lost_elect_and_serve_again() {
+async fn quiescent_groups_fail_over_on_host_loss() {
     let hosts = Hosts::in_memory().await;
     let mut groups = Vec::new();
     for group in 1..=30 {
@@ -306,8 +307,9 @@ async fn groups_at_rest_whose_leaders_host_is_lost_elect_and_serve_again() {
     }
 }
 
+/// A quiescent group elects another leader if its leader stops on a host that keeps running.
 #[actix_rt::test]
-async fn a_group_at_rest_whose_leader_has_stopped_on_a_host_that_lives_elects_another() {
+async fn quiescent_group_replaces_stopped_leader() {
     let hosts = Hosts::in_memory().await;
     let counters = hosts.create::<Counter>(7).await;
     let words = hosts.create::<Word>(9).await;
@@ -348,7 +350,7 @@ impl StateMachine for Slow {
 }
 
 #[actix_rt::test]
-async fn a_machine_that_takes_long_costs_no_group_its_leader() {
+async fn slow_machine_costs_no_group_its_leader() {
     let hosts = Hosts::in_memory().await;
     let (slow, counters) = (hosts.create::<Slow>(7).await, hosts.create::<Counter>(9).await);
     slow[0].write(0).await.expect("a majority is there");
@@ -370,7 +372,7 @@ fn give_up(begun: impl Future) {
 /// If a caller gives up creating or destroying a group, the host must still know correctly whether its log contains the
 /// group.
 #[tokio::test]
-async fn a_group_whose_destruction_or_creation_was_given_up_is_there_or_is_not_and_says_which() {
+async fn cancelled_create_or_destroy_stays_consistent() {
     let hosts = Hosts::start().await;
     let host = hosts.host(1);
     let alone = || GroupOptions::default().members([(1, "local:1")]);

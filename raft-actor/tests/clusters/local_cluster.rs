@@ -53,7 +53,7 @@ fn futures_util_block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 #[tokio::test]
-async fn a_cluster_of_one_serves() {
+async fn single_node_cluster_serves_requests() {
     let cluster = LocalCluster::<Counter>::start(1).await.expect("starts");
     assert_eq!(cluster.node(1).write(7).await.expect("it is the majority"), 7);
     assert_eq!(cluster.node(1).read(()).await.expect("it is the majority"), 7);
@@ -61,7 +61,7 @@ async fn a_cluster_of_one_serves() {
 }
 
 #[tokio::test]
-async fn without_a_majority_nothing_is_promised_and_stale_reads_answer() {
+async fn without_majority_only_stale_reads_succeed() {
     let mut cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
     cluster.node(1).write(5).await.expect("a majority runs");
     assert_eq!(cluster.node(1).read(()).await.expect("a majority runs"), 5);
@@ -80,7 +80,7 @@ async fn without_a_majority_nothing_is_promised_and_stale_reads_answer() {
 }
 
 #[tokio::test]
-async fn another_leads_after_the_leader_was_cut_off() {
+async fn isolated_leader_is_replaced() {
     let cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
     let old = cluster.leader().await.status().node_id;
     cluster.node(old).write(1).await.expect("a majority runs");
@@ -115,7 +115,7 @@ async fn many_clients_are_all_answered() {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_is_there_after_every_node_was_restarted() {
+async fn acked_writes_survive_restart_of_all_nodes() {
     let mut cluster = LocalCluster::<Counter>::builder(3).durable().start(Counter::default).await.expect("starts");
     for expected in 1..=20 {
         assert_eq!(cluster.node(expected % 3 + 1).write(1).await.expect("a majority runs"), expected);
@@ -132,7 +132,7 @@ async fn what_was_acknowledged_is_there_after_every_node_was_restarted() {
 }
 
 #[tokio::test]
-async fn a_node_that_was_away_catches_up() {
+async fn returning_node_catches_up() {
     let mut cluster = LocalCluster::<Counter>::builder(3).durable().start(Counter::default).await.expect("starts");
     cluster.node(1).write(1).await.expect("a majority runs");
     cluster.stop(3).await;
@@ -146,7 +146,7 @@ async fn a_node_that_was_away_catches_up() {
 }
 
 #[tokio::test]
-async fn a_node_stops_with_its_last_handle() {
+async fn node_stops_with_its_last_handle() {
     let network = LocalNetwork::default();
     let host = RaftHost::builder().node(1).in_memory().transport(network.transport(1)).peers([(1, "local:1")]);
     let raft = host.start(Counter::default()).await.expect("starts");
@@ -177,8 +177,9 @@ impl actix::Handler<BecameLeader> for Herald {
     }
 }
 
+/// A late subscriber learns of the current leader at once.
 #[actix_rt::test]
-async fn an_actor_hears_who_leads_late_subscribers_at_once_and_of_the_next_one() {
+async fn subscribed_actor_learns_of_every_leader() {
     use actix::Actor;
     let mut cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
     let first = cluster.leader().await.status();
@@ -198,7 +199,7 @@ async fn an_actor_hears_who_leads_late_subscribers_at_once_and_of_the_next_one()
 /// A busy-polling thread leaves some work until its other tasks have had their turns. While another runtime runs on
 /// this thread, these tasks get no turns.
 #[test]
-fn writes_are_answered_when_a_second_runtime_runs_on_a_thread_that_looks_for_work() {
+fn second_runtime_on_polling_thread_gets_responses() {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let (first, second) = (runtime(), runtime());
     let here = tokio::task::LocalSet::new();

@@ -27,7 +27,7 @@ async fn create(host: &RaftHost, group: u64, options: GroupOptions) -> RaftHandl
 }
 
 #[tokio::test]
-async fn a_single_founder_that_has_lost_its_disk_stops_for_good() {
+async fn wiped_single_founder_stops_permanently() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let founder = || host(&network, place.path(), 1).peers(at([1]));
     let first = start(founder()).await;
@@ -47,7 +47,7 @@ async fn a_single_founder_that_has_lost_its_disk_stops_for_good() {
 }
 
 #[tokio::test]
-async fn a_host_that_has_waited_founds_once_and_then_keeps_its_data() {
+async fn waiting_host_founds_once_and_keeps_data() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let joining = || host(&network, place.path(), 1).join();
     start(joining()).await.shutdown().await;
@@ -60,7 +60,7 @@ async fn a_host_that_has_waited_founds_once_and_then_keeps_its_data() {
 
 /// Group 1 has hosts 1 to 5, and group 2 has hosts 3 to 5. Only host 3 and the lost disk have the write.
 #[tokio::test]
-async fn a_new_disk_that_one_group_has_added_gets_no_vote_in_another() {
+async fn new_disk_votes_only_in_group_that_added_it() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let builder = |id| host(&network, place.path(), id).peers(at(1..=5));
     let (mut hosts, mut one, mut two) = (Vec::new(), Vec::new(), Vec::new());

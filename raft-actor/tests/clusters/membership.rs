@@ -43,7 +43,7 @@ async fn sees(raft: &RaftHandle<Counter>, voters: &[u64], learners: &[u64]) -> A
 }
 
 #[tokio::test]
-async fn a_node_that_joins_gets_the_whole_log_as_a_learner_and_then_a_vote() {
+async fn joiner_catches_up_as_learner_then_votes() {
     let mut cluster = cluster(3).await;
     let before = cluster.node(1).write_many((0..200).map(|_| 1)).await;
     assert!(before.iter().all(Result::is_ok), "a majority runs");
@@ -73,7 +73,7 @@ async fn a_node_that_joins_gets_the_whole_log_as_a_learner_and_then_a_vote() {
 }
 
 #[tokio::test]
-async fn any_node_takes_a_change_and_to_ask_twice_does_no_harm() {
+async fn membership_change_is_idempotent_at_any_node() {
     let mut cluster = cluster(3).await;
     cluster.join(4).await.expect("starts");
     let leader = cluster.leader().await.status().node_id;
@@ -92,7 +92,7 @@ async fn any_node_takes_a_change_and_to_ask_twice_does_no_harm() {
 
 /// Two operators look at the membership, and each adds a node at the same time.
 #[tokio::test]
-async fn a_change_of_what_has_changed_meanwhile_is_refused_at_every_node() {
+async fn change_based_on_stale_membership_is_refused() {
     let mut cluster = cluster(3).await;
     for id in 4..=5 {
         cluster.join(id).await.expect("starts");
@@ -145,7 +145,7 @@ async fn progress(written: &watch::Sender<u64>, more: u64) {
 }
 
 #[tokio::test]
-async fn all_members_are_replaced_while_clients_write_and_nothing_is_lost() {
+async fn replacing_all_members_under_load_loses_nothing() {
     let mut cluster = cluster(3).await;
     for id in 4..=6 {
         cluster.join(id).await.expect("starts");
@@ -181,7 +181,7 @@ async fn all_members_are_replaced_while_clients_write_and_nothing_is_lost() {
 }
 
 #[tokio::test]
-async fn a_leader_removes_itself_and_another_one_leads() {
+async fn leader_removes_itself_and_another_one_leads() {
     let cluster = cluster(3).await;
     let old = cluster.leader().await.status().node_id;
     cluster.node(old).write(1).await.expect("a majority runs");
@@ -202,7 +202,7 @@ async fn a_leader_removes_itself_and_another_one_leads() {
 }
 
 #[tokio::test]
-async fn a_removed_node_runs_on_and_says_that_it_is_out() {
+async fn removed_node_keeps_running_and_reports_removal() {
     let cluster = cluster(3).await;
     let leader = cluster.leader().await.status().node_id;
     let removed = cluster.ids().into_iter().find(|id| *id != leader).expect("there are three");
@@ -219,7 +219,7 @@ async fn a_removed_node_runs_on_and_says_that_it_is_out() {
 
 /// Follows the advice that a node with a wiped disk gives when it is refused.
 #[tokio::test]
-async fn a_wiped_node_is_a_member_again_after_it_was_removed_and_added() {
+async fn wiped_node_rejoins_after_remove_and_add() {
     let place = tempfile::tempdir().expect("a directory");
     let cluster = LocalCluster::<Counter>::builder(3).data_dir(place.path()).start(Counter::default);
     let mut cluster = cluster.await.expect("starts");
@@ -247,7 +247,7 @@ async fn a_wiped_node_is_a_member_again_after_it_was_removed_and_added() {
 /// Nodes 2 and 3 get new disks, one after the other. Node 3 then replays a log whose first configurations name the old
 /// disks of both, and its leader is node 2.
 #[tokio::test]
-async fn two_members_that_get_new_disks_one_after_the_other_both_catch_up() {
+async fn successive_disk_replacements_both_catch_up() {
     let place = tempfile::tempdir().expect("a directory");
     // Small batches, so that the log is sent in many parts. The configurations with the old disks then apply for a
     // while.
@@ -277,7 +277,7 @@ async fn two_members_that_get_new_disks_one_after_the_other_both_catch_up() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_is_refused_with_its_reason_wherever_it_is_asked_for() {
+async fn invalid_change_is_refused_at_any_node() {
     let cluster = cluster(3).await;
     cluster.node(1).write(1).await.expect("a majority runs");
     for id in 1..=3 {
@@ -295,7 +295,7 @@ async fn what_cannot_be_is_refused_with_its_reason_wherever_it_is_asked_for() {
 }
 
 #[tokio::test]
-async fn voters_stay_as_they_are_when_the_new_one_does_not_catch_up_and_the_change_can_be_called_off() {
+async fn stalled_promotion_keeps_voters_and_can_cancel() {
     let cluster = cluster(3).await;
     cluster.node(1).write(1).await.expect("a majority runs");
     let wanted = membership(&[1, 2, 3, 4], &[]); // there is no node 4
@@ -318,7 +318,7 @@ async fn voters_stay_as_they_are_when_the_new_one_does_not_catch_up_and_the_chan
 
 /// The entry of the change is only in the log of the old leader, and the new leader overwrites it.
 #[tokio::test]
-async fn a_change_that_a_deposed_leader_could_not_commit_has_certainly_not_happened() {
+async fn uncommitted_change_of_deposed_leader_fails() {
     let cluster = cluster(3).await;
     let old = cluster.leader().await.status().node_id;
     cluster.node(old).write(1).await.expect("a majority runs");
@@ -335,7 +335,7 @@ async fn a_change_that_a_deposed_leader_could_not_commit_has_certainly_not_happe
 }
 
 #[tokio::test]
-async fn a_change_waits_for_a_leader_and_without_one_says_so() {
+async fn change_waits_for_leader_or_reports_none() {
     let mut cluster = cluster(3).await;
     cluster.node(1).write(1).await.expect("a majority runs");
     cluster.stop(2).await;
@@ -351,7 +351,7 @@ async fn a_change_waits_for_a_leader_and_without_one_says_so() {
 }
 
 #[tokio::test]
-async fn a_cluster_restarts_with_the_members_that_its_log_says() {
+async fn restart_takes_members_from_log() {
     let mut cluster = cluster(3).await;
     for id in [4, 5] {
         cluster.join(id).await.expect("starts");
@@ -378,7 +378,7 @@ async fn a_cluster_restarts_with_the_members_that_its_log_says() {
 }
 
 #[tokio::test]
-async fn whoever_waits_for_a_change_is_told_when_the_node_stops() {
+async fn pending_change_fails_when_node_stops() {
     let cluster = cluster(3).await;
     cluster.node(1).write(1).await.expect("a majority runs");
     let asked = cluster.running().map(|node| patient(node).change_membership(membership(&[1, 2, 3, 4], &[])));
@@ -395,7 +395,7 @@ async fn whoever_waits_for_a_change_is_told_when_the_node_stops() {
 /// A removed node receives no more entries, so it can never answer a linearizable read. After its last known leader has
 /// stopped, it hears of no other one. The deadline is an hour, so the test fails if it has to wait for that.
 #[actix_rt::test]
-async fn a_removed_node_says_at_once_that_it_is_no_member_whatever_it_is_asked() {
+async fn removed_node_refuses_every_request_at_once() {
     let cluster = cluster(3).await;
     cluster.node(1).change_membership(membership(&[1, 2], &[])).await.expect("changed");
     let removed = cluster.node(3).with_timeout(Duration::from_secs(3_600));
@@ -425,7 +425,7 @@ async fn a_removed_node_says_at_once_that_it_is_no_member_whatever_it_is_asked()
 
 /// A removed node does not hear of the next leader. So it must not keep its callers waiting until their deadlines.
 #[actix_rt::test]
-async fn who_was_removed_and_has_lost_its_leader_keeps_nobody_waiting() {
+async fn removed_leaderless_node_fails_waiting_callers() {
     let cluster = cluster(3).await;
     cluster.node(1).change_membership(membership(&[1, 2], &[])).await.expect("changed");
     let removed = cluster.node(3).with_timeout(Duration::from_secs(3_600));

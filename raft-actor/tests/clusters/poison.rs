@@ -49,7 +49,7 @@ fn log_from_a_newer_build() -> MemoryLog {
 /// Makes more requests than the queue has capacity for, and more commands than the state machine gets at a time. So the
 /// test fails if requests still take capacity after they were answered.
 #[tokio::test]
-async fn callers_of_a_node_that_cannot_apply_are_told_so_at_once_and_take_no_room() {
+async fn node_unable_to_apply_fails_callers_at_once() {
     let network = LocalNetwork::default();
     let host = RaftHost::builder()
         .node(1)

@@ -55,7 +55,7 @@ async fn is_whole(cluster: &LocalCluster<Counter>, node: u64) {
 
 /// Each server is repaired without any action of an operator, whether it led or not.
 #[tokio::test]
-async fn a_server_with_a_flipped_bit_in_its_log_comes_back_by_itself() {
+async fn bit_flip_in_log_is_repaired_automatically() {
     let place = tempfile::tempdir().expect("a directory");
     let mut cluster = filled(place.path(), 3).await;
     for node in 1..=3 {
@@ -75,7 +75,7 @@ async fn a_server_with_a_flipped_bit_in_its_log_comes_back_by_itself() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_alone_with_a_damaged_log_refuses_to_start() {
+async fn single_server_refuses_to_start_on_damaged_log() {
     let place = tempfile::tempdir().expect("a directory");
     let mut cluster = filled(place.path(), 1).await;
     cluster.stop(1).await;
@@ -94,7 +94,7 @@ async fn a_server_that_is_alone_with_a_damaged_log_refuses_to_start() {
 /// The leader keeps serving until a follower needs the damaged entry. Then it stops and says why, so that a server with
 /// an intact copy can lead.
 #[tokio::test]
-async fn a_leader_that_meets_damage_stops_and_says_what_to_do_and_is_repaired_by_its_successor() {
+async fn leader_finding_damage_stops_and_is_repaired() {
     let place = tempfile::tempdir().expect("a directory");
     let builder = LocalCluster::<Counter>::builder(3).data_dir(place.path());
     let mut cluster = builder.start(Counter::default).await.expect("starts");

@@ -24,17 +24,17 @@ async fn again_and_again(placement: Placement) {
 }
 
 #[actix_rt::test]
-async fn a_host_on_the_current_thread_can_be_started_again_at_once() {
+async fn host_on_current_thread_restarts_at_once() {
     again_and_again(Placement::current_thread()).await;
 }
 
 #[actix_rt::test]
-async fn a_host_on_a_shared_thread_can_be_started_again_at_once() {
+async fn host_on_shared_thread_restarts_at_once() {
     let thread = NodeThread::spawn("shared").expect("a thread");
     again_and_again(Placement::on_thread(&thread)).await;
 }
 
 #[actix_rt::test]
-async fn a_host_on_its_own_threads_can_be_started_again_at_once() {
+async fn host_on_own_threads_restarts_at_once() {
     again_and_again(Placement::own_threads()).await;
 }

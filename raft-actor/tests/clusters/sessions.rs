@@ -10,7 +10,7 @@ use crate::counter::Counter;
 
 /// Each leader fails while commands are in progress. The sum shows whether a command was applied twice or was lost.
 #[tokio::test]
-async fn commands_of_a_session_are_applied_once_though_leaders_die_with_them_under_way() {
+async fn session_commands_apply_once_across_failovers() {
     let mut cluster = LocalCluster::<Counter>::builder(3).durable().start(Counter::default).await.expect("starts");
     let mut sum = 0;
     for round in 1..=6_u64 {
@@ -30,7 +30,7 @@ async fn commands_of_a_session_are_applied_once_though_leaders_die_with_them_und
 }
 
 #[tokio::test]
-async fn the_same_number_of_a_client_gets_the_first_answer_through_every_node() {
+async fn duplicate_gets_first_response_at_every_node() {
     let cluster = LocalCluster::<Counter>::start(3).await.expect("starts");
     assert_eq!(cluster.node(1).write_once("till-7", 1, 5).await.expect("a majority runs"), 5);
     assert_eq!(cluster.node(1).write_once("till-7", 2, 5).await.expect("a majority runs"), 10);
@@ -46,7 +46,7 @@ async fn the_same_number_of_a_client_gets_the_first_answer_through_every_node() 
 }
 
 #[tokio::test]
-async fn a_session_outlives_a_restart_from_a_snapshot() {
+async fn session_outlives_a_restart_from_a_snapshot() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let start = || {
         RaftHost::builder()
@@ -73,7 +73,7 @@ async fn a_session_outlives_a_restart_from_a_snapshot() {
 }
 
 #[tokio::test]
-async fn a_session_that_is_not_used_is_forgotten_and_says_so() {
+async fn idle_session_expires_with_an_error() {
     // How long the cluster remembers a session without commands. The first command of a session must succeed within
     // half of this time.
     const LIFETIME: Duration = Duration::from_secs(1);
@@ -129,7 +129,7 @@ impl StateMachine for Reports {
 /// The cluster remembers up to 64 MiB of answers. If a client's answer is forgotten because of this limit, the client
 /// gets an error. The cluster cannot know whether the command was applied, so it must not treat it as new.
 #[tokio::test]
-async fn a_client_that_made_room_for_others_gets_an_error_and_its_command_is_not_applied_again() {
+async fn evicted_client_gets_error_and_no_reapply() {
     let mut cluster = LocalCluster::<Reports>::start(3).await.expect("starts");
     let leader = cluster.leader().await.status().node_id;
     let raft = cluster.node(leader).with_timeout(Duration::from_secs(60));

@@ -78,7 +78,7 @@ async fn catches_up(raft: &RaftHandle<Ledger>, through: LogIndex) {
 }
 
 #[tokio::test]
-async fn a_cluster_starts_from_its_snapshots_without_applying_everything_again() {
+async fn restart_from_snapshot_skips_applied_entries() {
     const WRITES: u64 = 3_000;
     let applied = Arc::new(AtomicU64::new(0));
     let counter = Arc::clone(&applied);
@@ -122,8 +122,9 @@ async fn a_cluster_starts_from_its_snapshots_without_applying_everything_again()
     cluster.shutdown().await;
 }
 
+/// The log must be a multiple of the last snapshot's size, also after a restart.
 #[tokio::test]
-async fn a_snapshot_waits_until_the_log_is_a_multiple_of_the_last_one_also_after_a_restart() {
+async fn snapshot_waits_for_log_to_outgrow_last_one() {
     // A snapshot has a few hundred bytes, so the log grows to a few hundred kilobytes.
     let builder = LocalCluster::<Ledger>::builder(1).durable().snapshot_every(10).snapshot_expansion(1_000);
     let mut cluster = builder.start(Ledger::default).await.expect("starts");
@@ -145,7 +146,7 @@ async fn a_snapshot_waits_until_the_log_is_a_multiple_of_the_last_one_also_after
 
 #[tokio::test]
 #[expect(clippy::disallowed_methods, reason = "the test's own deadline")]
-async fn the_disk_holds_what_counts_and_a_few_segments() {
+async fn snapshots_keep_disk_usage_bounded() {
     let place = tempfile::tempdir().expect("a directory");
     let builder = LocalCluster::<Ledger>::builder(1).data_dir(place.path()).snapshot_every(500).log_tail(100);
     let cluster = builder.start(Ledger::default).await.expect("starts");
@@ -177,8 +178,9 @@ fn size(directory: &Path) -> (u64, usize) {
     (sizes.iter().sum(), sizes.len())
 }
 
+/// If no entry was applied since the last one, the caller gets that snapshot again.
 #[tokio::test]
-async fn whoever_asks_gets_a_snapshot_of_everything_applied_and_the_same_again_if_nothing_was() {
+async fn requested_snapshot_covers_all_applied_entries() {
     let cluster = LocalCluster::<Ledger>::builder(1).start(Ledger::default).await.expect("starts");
     let node = cluster.node(1);
     write(node, 0..10, 1).await;
@@ -198,7 +200,7 @@ async fn whoever_asks_gets_a_snapshot_of_everything_applied_and_the_same_again_i
 }
 
 #[tokio::test]
-async fn a_machine_that_cannot_be_saved_serves_on_and_whoever_asked_is_told_why() {
+async fn failed_snapshot_is_reported_and_node_serves() {
     let machine = || Ledger { cannot_save: true, ..Ledger::default() };
     let cluster = LocalCluster::<Ledger>::builder(1).snapshot_every(10).start(machine).await.expect("starts");
     let node = cluster.node(1);
@@ -213,7 +215,7 @@ async fn a_machine_that_cannot_be_saved_serves_on_and_whoever_asked_is_told_why(
 }
 
 #[tokio::test]
-async fn a_snapshot_that_is_damaged_or_gone_is_refused_by_name() {
+async fn damaged_or_missing_snapshot_is_refused_by_name() {
     let place = tempfile::tempdir().expect("a directory");
     let builder = LocalCluster::<Ledger>::builder(1).data_dir(place.path()).log_tail(0);
     let mut cluster = builder.start(Ledger::default).await.expect("starts");
@@ -302,19 +304,19 @@ async fn catches_up_by_snapshot(durable: bool) {
 }
 
 #[tokio::test]
-async fn a_member_that_was_away_for_too_long_gets_a_snapshot_and_keeps_it() {
+async fn long_absent_member_gets_and_keeps_snapshot() {
     catches_up_by_snapshot(true).await;
 }
 
 #[tokio::test]
-async fn a_member_that_joins_gets_a_snapshot_also_where_nothing_is_kept_on_disk() {
+async fn joiner_gets_snapshot_in_memory_only_cluster() {
     catches_up_by_snapshot(false).await;
 }
 
 /// The log has been purged, and nothing was applied since the snapshot. So a new snapshot can only come from the
 /// running state machine.
 #[tokio::test]
-async fn a_leader_whose_snapshot_is_damaged_takes_another_one_and_sends_that() {
+async fn leader_retakes_damaged_snapshot_and_sends_it() {
     let place = tempfile::tempdir().expect("a directory");
     let settings = Settings { log_tail_bytes_max: 0, ..Settings::default() };
     let builder = LocalCluster::<Ledger>::builder(3).settings(settings).data_dir(place.path()).log_tail(0);
@@ -425,7 +427,7 @@ fn end_after(time: Duration, loads: Arc<Loads>) {
 
 /// A host that is restarted at once must not find the old state machine still using its files.
 #[tokio::test]
-async fn a_node_is_not_down_while_its_state_machine_still_loads_a_snapshot() {
+async fn shutdown_waits_for_snapshot_load() {
     let (loads, exists) = <(Arc<Loads>, Arc<()>)>::default();
     let (mut cluster, _) = one_loads(&loads, &exists).await;
     let before = Arc::strong_count(&exists);
@@ -437,7 +439,7 @@ async fn a_node_is_not_down_while_its_state_machine_still_loads_a_snapshot() {
 }
 
 #[tokio::test]
-async fn whoever_asks_for_a_snapshot_while_one_is_loaded_gets_no_older_one() {
+async fn snapshot_requested_during_load_is_not_older() {
     let (loads, exists) = <(Arc<Loads>, Arc<()>)>::default();
     let (cluster, covered) = one_loads(&loads, &exists).await;
     end_after(Duration::from_millis(100), loads);

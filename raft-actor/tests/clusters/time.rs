@@ -26,7 +26,7 @@ impl StateMachine for Times {
 }
 
 #[actix_rt::test]
-async fn all_members_see_the_same_time_and_it_never_goes_back() {
+async fn members_see_same_monotonic_log_time() {
     let cluster = LocalCluster::<Times>::start(3).await.expect("a cluster");
     let raft = cluster.node(1);
     let begin = raft.write(()).await.expect("a majority runs");

@@ -43,7 +43,7 @@ impl Load {
 }
 
 #[actix_rt::test]
-async fn leadership_goes_round_under_load_and_no_write_fails() {
+async fn leadership_rotates_under_load_without_failures() {
     let cluster = LocalCluster::<Counter>::start(3).await.unwrap();
     cluster.leader().await;
     let load = Load::on((1..=3).map(|id| cluster.node(id).clone()));
@@ -60,7 +60,7 @@ async fn leadership_goes_round_under_load_and_no_write_fails() {
 }
 
 #[actix_rt::test]
-async fn a_leader_that_is_shut_down_hands_over_first_and_no_write_fails() {
+async fn leader_shutdown_hands_over_without_failures() {
     let cluster = LocalCluster::<Counter>::start(3).await.unwrap();
     let leader = cluster.leader().await.status().node_id;
     let term = cluster.node(leader.get()).status().term;
@@ -82,7 +82,7 @@ async fn a_leader_that_is_shut_down_hands_over_first_and_no_write_fails() {
 }
 
 #[actix_rt::test]
-async fn who_cannot_lead_is_named_to_whoever_asked_at_any_node() {
+async fn invalid_transfer_target_is_refused_at_any_node() {
     let cluster = LocalCluster::<Counter>::start(3).await.unwrap();
     cluster.leader().await;
     for id in 1..=3 {
@@ -97,7 +97,7 @@ async fn who_cannot_lead_is_named_to_whoever_asked_at_any_node() {
 }
 
 #[actix_rt::test]
-async fn a_target_that_is_down_leaves_the_leader_in_office_and_no_write_fails() {
+async fn transfer_to_dead_target_keeps_leader_and_writes() {
     let cluster = LocalCluster::<Counter>::start(3).await.unwrap();
     let leader = cluster.leader().await.status().node_id;
     let (down, up) = match leader.get() {
@@ -114,7 +114,7 @@ async fn a_target_that_is_down_leaves_the_leader_in_office_and_no_write_fails() 
 }
 
 #[actix_rt::test]
-async fn without_a_leader_the_wish_waits_for_one_until_its_deadline() {
+async fn transfer_waits_for_leader_until_deadline() {
     let cluster = LocalCluster::<Counter>::start(3).await.unwrap();
     cluster.leader().await;
     cluster.node(2).shutdown().await;

@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_noisy_neighbour_does_not_make_the_disk_slow() {
+    fn noisy_neighbour_does_not_skew_disk_benchmark() {
         let (quiet, noisy) = (Duration::from_micros(100), Duration::from_millis(4));
         let mut times = vec![noisy; 4 * BLOCK];
         times[BLOCK..3 * BLOCK].fill(quiet);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_of_appends_comes_to_an_end_for_any_number_of_nodes() {
+    fn quorum_appends_finish_for_any_node_count() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         for nodes in [1, 2, 3] {
             assert_eq!(quorum_appends(directory.path(), nodes, 20).expect("the directory takes files").len(), 20);

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_happened_during_the_run_counts() {
+    fn only_events_during_the_run_count() {
         let before = [vec![seen(1, 0), seen(1, 900), seen(1, 10)]];
         let after = [vec![seen(1, 0), seen(1, 900), seen(1, 110)]];
         let heartbeats = Heartbeats::between(&before, &after, 1000);
@@ -78,8 +78,9 @@ mod tests {
         assert!(!heartbeats.is_irregular());
     }
 
+    /// A silence is long from half an election timeout on.
     #[test]
-    fn an_election_in_any_group_or_half_an_election_timeout_of_silence_is_irregular() {
+    fn election_or_long_silence_is_irregular() {
         let calm = [vec![seen(1, 0)], vec![seen(4, 0)]];
         let elected = Heartbeats::between(&calm, &[vec![seen(1, 0)], vec![seen(6, 0)]], 1000);
         assert_eq!(elected.elections, 2);

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_as_long_as_it_says_and_wherever_it_is_cut_more_is_waited_for() {
+    fn response_is_read_up_to_content_length() {
         let answer = b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\nx: y\r\n\r\n";
         for end in 0..answer.len() {
             assert_eq!(Head::parse(&answer[..end]).expect("a part of an answer"), None, "{end}");
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_answer_or_has_no_length_is_refused() {
+    fn invalid_or_lengthless_response_is_refused() {
         assert!(Head::parse(b"SSH-2.0\r\n\r\n").is_err());
         assert!(Head::parse(b"HTTP/1.1 200 OK\r\n\r\n").is_err());
         let endless = [b"HTTP/1.1 200 OK\r\nx: ".as_slice(), &[b'a'; HEAD_BYTES_MAX]].concat();
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_is_used_again_and_a_failure_is_not_taken_for_an_answer() {
+    async fn connection_is_reused_and_failures_are_errors() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let client = HttpClient::new(&listener.local_addr().expect("it is bound").to_string());
         let serve = async {

@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_write_to_one_key_after_the_other_and_what_is_read_was_written_first() {
+    fn clients_cycle_keys_and_read_only_written_ones() {
         let keys = Keys::default();
         assert_eq!([keys.next(), keys.clone().next()], [Keys::READ, "key-00001"]);
     }

@@ -415,19 +415,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_consistent() {
+    fn command_line_definition_is_valid() {
         RaftBench::command().debug_assert();
     }
 
     #[test]
-    fn clients_are_a_list_and_none_of_them_is_zero() {
+    fn client_counts_are_a_list_without_zero() {
         let options = RaftBench::try_parse_from(["raft-bench", "--clients", "1,64,4096"]).expect("three numbers");
         assert_eq!(options.clients, [1, 64, 4096]);
         assert!(RaftBench::try_parse_from(["raft-bench", "--clients", "1,0"]).is_err());
     }
 
     #[test]
-    fn there_is_a_row_for_each_combination() {
+    fn each_option_combination_gets_a_row() {
         let arguments = ["raft-bench", "--nodes", "1,3", "--payload", "16,256", "--reads", "0,50"];
         let all = RaftBench::try_parse_from(arguments).expect("valid").combinations();
         let all = all.iter().map(|one| (one.nodes(), one.payload(), one.reads())).collect::<Vec<_>>();
@@ -435,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_is_a_number_or_a_share() {
+    fn rate_parses_as_number_or_share() {
         assert_eq!("50000".parse(), Ok(Rate::PerSecond(50_000.0)));
         assert_eq!("70%".parse(), Ok(Rate::PercentOfPeak(70.0)));
         for refused in ["", "%", "0", "-1", "many", "inf", "nan%"] {
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn every_client_has_room_in_the_queue() {
+    fn queue_has_capacity_for_every_client() {
         let options = RaftBench::try_parse_from(["raft-bench", "--clients", "100000", "--payload", "4096"]);
         let limits = options.expect("valid").queue_limits();
         assert!(limits.requests_max >= 100_000);
@@ -452,13 +452,13 @@ mod tests {
     }
 
     #[test]
-    fn every_write_of_a_batch_has_room_in_the_queue() {
+    fn queue_has_capacity_for_every_batched_write() {
         let options = RaftBench::try_parse_from(["raft-bench", "--clients", "4096", "--batch", "1000"]).expect("valid");
         assert!(options.queue_limits().requests_max >= 4096 * 1000);
     }
 
     #[test]
-    fn a_comparison_leaves_the_clients_a_thread_of_their_own_unless_told_otherwise() {
+    fn comparison_gives_clients_own_thread_by_default() {
         let threads = |arguments: &[&str]| RaftBench::try_parse_from(arguments).expect("valid").threads();
         assert_eq!(threads(&["raft-bench"]), Threads::One);
         assert_eq!(threads(&["raft-bench", "--peer", "openraft"]), Threads::Nodes);
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn a_comparison_of_processes_goes_through_the_client_and_through_http() {
+    fn process_comparison_uses_remote_client_and_http() {
         let through = |arguments: &[&str]| RaftBench::try_parse_from(arguments).expect("valid").through();
         assert_eq!(through(&["raft-bench", "--threads", "processes"]), [Through::Client]);
         assert_eq!(through(&["raft-bench", "--peer", "etcd"]), [Through::Client, Through::Http]);
@@ -476,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_consist_of_writes_and_peers_have_neither_groups_nor_failovers() {
+    fn unsupported_batch_and_peer_options_are_refused() {
         for refused in [
             ["--batch", "4", "--reads", "50"],
             ["--peer", "openraft", "--groups", "4"],

@@ -120,13 +120,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_peak_is_read_in_kib() {
+    fn peak_memory_is_read_in_kib() {
         assert_eq!(peak_in("VmPeak:\t  900 kB\nVmHWM:\t  12 kB\nVmRSS:\t 11 kB\n"), Some(12 * 1024));
         assert_eq!(peak_in(""), None);
     }
 
     #[test]
-    fn processor_time_is_found_behind_any_name() {
+    fn cpu_time_is_parsed_after_any_process_name() {
         let stat = "7 (a ) b) S 1 7 7 0 -1 4194304 100 0 0 0 250 50 0 0 20 0 1 0 100 0 0";
         assert_eq!(cpu_ticks_in(stat), Some(300));
         assert_eq!(cpu_ticks_in(""), None);

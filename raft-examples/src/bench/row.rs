@@ -288,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_has_what_was_promised_to_those_who_read_it() {
+    fn row_has_all_documented_fields() {
         let row = serde_json::to_value(row_for_tests(1000.0)).expect("a row is numbers and names");
         let expected = serde_json::json!({
             "system": "raft-actor", "store": "memory", "transport": "local", "clients": 64, "payload_bytes": 16,
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn the_run_with_the_median_throughput_stands_for_all() {
+    fn median_throughput_run_is_reported() {
         let runs = [30.0, 10.0, 20.0].map(row_for_tests);
         let row = Row::median_of(runs.to_vec());
         assert_eq!((row.ops_per_s, row.ops_per_s_min, row.ops_per_s_max, row.runs), (20.0, 10.0, 30.0, 3));

@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_comes_to_what_the_log_writes_for_it() {
+    fn batch_size_matches_bytes_written_by_log() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let options = options(directory.path());
         let mut source = Source::new(options.payload);
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_appended_is_opened_again() {
+    fn appended_entries_survive_reopen() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let row = open(directory.path(), &options(directory.path())).expect("the directory takes files");
         assert!(row.disk_bytes >= 1000 * 72, "{row:?}");

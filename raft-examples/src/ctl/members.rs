@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_added_joins_those_that_are_there_or_on_their_way() {
+    fn add_keeps_current_and_pending_members() {
         let more = with(&status(), &peer("5=b:5"), false).expect("one more");
         let seen = json!({ "voters": [1, 2, 3], "learners": [4] });
         let wanted = json!({ "voters": [1, 2, 3, 5], "learners": [4], "peers": { "5": "b:5" }, "instead_of": seen });
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_is_promoted_by_adding_it_and_a_voter_demoted_by_adding_it_as_a_learner() {
+    fn add_promotes_learner_or_demotes_voter() {
         let promoted = with(&status(), &peer("4=a:4"), false).expect("a voter");
         assert_eq!((&promoted["voters"], &promoted["learners"]), (&json!([1, 2, 3, 4]), &json!([])));
         let demoted = with(&status(), &peer("3=a:3"), true).expect("a learner");
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_is_added_again_is_told_from_a_new_one() {
+    fn readded_member_is_distinguished_from_new_one() {
         assert!(holds(&status(), &peer("3=a:3"), false) && holds(&status(), &peer("4=A:4"), true));
         assert!(!holds(&status(), &peer("3=a:9"), false), "it moves");
         assert!(!holds(&status(), &peer("3=a:3"), true), "it loses its vote");
@@ -240,13 +240,13 @@ mod tests {
     }
 
     #[test]
-    fn two_members_do_not_get_one_address() {
+    fn two_members_cannot_share_an_address() {
         let taken = with(&status(), &peer("5=A:3"), false);
         assert!(matches!(taken, Err(Failure::AddressInUse { id: 5, other: 3, .. })), "{taken:?}");
     }
 
     #[test]
-    fn nodes_that_wait_are_known_only_to_members() {
+    fn only_members_know_pending_joins() {
         let mut status = status();
         status["joining"] = json!([{ "node_id": 5, "address": "b:5", "is_reached": true, "has_other_disk": false }]);
         let newcomer = Newcomer { id: 5, address: "b:5".to_owned(), is_reached: true, has_other_disk: false };
@@ -260,13 +260,13 @@ mod tests {
     /// A node that waits to join knows no members. The request would create a cluster that only consists of the new
     /// node.
     #[test]
-    fn nobody_is_added_to_a_membership_that_the_node_does_not_know() {
+    fn add_is_refused_if_membership_is_unknown() {
         let joining = json!({ "node_id": 4, "voters": [], "learners": [], "changing_to": null });
         assert!(matches!(with(&joining, &peer("4=a:4"), false), Err(Failure::KnowsNobody(_))));
     }
 
     #[test]
-    fn only_a_member_is_removed_and_never_the_last_voter() {
+    fn remove_refuses_non_member_and_last_voter() {
         let fewer = without(&status(), 4).expect("a learner");
         assert_eq!((&fewer["voters"], &fewer["learners"]), (&json!([1, 2, 3]), &json!([])));
         assert_eq!(fewer["instead_of"], json!({ "voters": [1, 2, 3], "learners": [4] }));
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn members_are_listed_with_what_they_become() {
+    fn member_list_shows_target_roles() {
         let becomes =
             |status: &Value| list(status).iter().map(|member| (member.id, member.becomes)).collect::<Vec<_>>();
         assert_eq!(becomes(&status()), [(1, None), (2, None), (3, None), (4, None)]);

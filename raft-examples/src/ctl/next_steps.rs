@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn names_with_spaces_are_quoted_and_http_ports_are_guessed_from_the_manual() {
+    fn printed_commands_quote_names_and_guess_ports() {
         assert_eq!([word("shop"), word("d 1"), word("it's")], ["shop", "'d 1'", r"'it'\''s'"]);
         assert_eq!([http_of("[::1]:7102"), http_of("db:65000")], ["[::1]:8102", "HOST:PORT"]);
     }

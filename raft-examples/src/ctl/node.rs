@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_found_without_http_and_with_a_slash_at_the_end() {
+    fn node_url_accepts_no_scheme_and_trailing_slash() {
         for text in ["http://localhost:8101", "localhost:8101", "http://localhost:8101/", " HTTP://localhost:8101"] {
             assert_eq!(base(text), Some(("http://localhost:8101".to_owned(), "localhost".to_owned())), "{text}");
         }
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_to_this_machine_go_through_no_proxy() {
+    fn local_requests_bypass_proxy() {
         for host in ["localhost", "127.0.0.1", "127.1.2.3", "::1"] {
             assert!(is_loopback(host), "{host}");
         }
@@ -230,7 +230,7 @@ mod tests {
     /// A command may send several requests. If each had the whole timeout, the command could take three times as long
     /// as the user allowed.
     #[test]
-    fn the_requests_of_a_command_share_its_time() {
+    fn requests_of_a_command_share_its_timeout() {
         let mut node = Node::new("http://127.0.0.1:8101", Duration::from_secs(60), Reach::default()).expect("a node");
         // Pretend that the earlier requests have used all the time.
         node.give_up_at = Instant::now();

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_says_how_much_is_done() {
+    fn progress_line_shows_completed_share() {
         let progress = Progress::new("saved", 2_000_000, false);
         assert_eq!(progress.line(500_000), "#####...............  25 %  500.0 kB of 2.0 MB saved");
         assert_eq!([size(999), size(1_234), size(73_400_000_000)], ["999 bytes", "1.2 kB", "73.4 GB"]);

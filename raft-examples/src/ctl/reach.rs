@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_a_single_word() {
+    fn token_is_a_single_word() {
         let header = |text: &str| header("file", text).ok().map(|header| header.as_bytes().to_owned());
         assert_eq!(header("abc\n"), Some(b"Bearer abc".to_vec()));
         assert_eq!(["", " \n", "write sha256:12 shop", "a\nb"].map(header), [const { None }; 4]);

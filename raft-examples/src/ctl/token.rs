@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_token_is_added_to_those_that_are_there() {
+    fn new_token_is_appended_to_existing_ones() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("tokens");
         let make = |name: &str| add(&Token { role: Role::Write, name: name.to_owned(), tokens: path.clone() });

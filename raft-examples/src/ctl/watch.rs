@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_is_a_line_that_a_person_can_read() {
+    fn event_prints_as_one_readable_line() {
         let event = json!({ "event": "message_sent", "node": 1, "group": 0, "term": 3, "at_us": 12_345_678, "from": 1,
             "to": 2, "message": { "kind": "request_vote", "term": 3, "last": { "term": 2, "index": 4 } } });
         assert_eq!(line(&event), "   12.345678 n1@3 message_sent from=1 kind=request_vote last=4@2 term=3 to=2",);

@@ -179,7 +179,7 @@ mod present {
         use crate::ctl::{RaftCtl, cert};
 
         #[test]
-        fn a_changed_certificate_is_used_if_its_key_belongs_to_it() {
+        fn certificate_reloads_if_its_key_matches() {
             let dir = tempfile::tempdir().expect("a temporary directory");
             let create = |args: &str| {
                 let line = format!("raftctl cert {args} --dir {}", dir.path().display());

@@ -139,12 +139,12 @@ mod tests {
     }
 
     #[test]
-    fn a_node_tells_others_the_address_that_its_own_peer_option_gives() {
+    fn node_advertises_its_own_peer_address() {
         assert_eq!(address_told(&["1=a.example:7101", "2=b.example:7102"]), "b.example:7102");
     }
 
     #[test]
-    fn a_node_that_is_not_on_its_own_list_tells_where_it_listens() {
+    fn unlisted_node_advertises_listen_address() {
         let told = address_told(&[]);
         assert!(told.starts_with("127.0.0.1:") && !told.ends_with(":0"), "{told}");
     }

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn put_and_delete_tell_what_was_there() {
+    fn put_and_delete_return_previous_value() {
         let mut kv = Kv::default();
         let put = |value: &str| Command::Put { key: "x".into(), value: value.into() };
         assert_eq!(kv.change(1, put("a")), Outcome::Done { index: 1, previous: None });
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn compare_and_swap_changes_only_what_is_as_expected() {
+    fn compare_and_swap_needs_expected_value() {
         let mut kv = Kv::default();
         let cas = |expect: Option<&str>, value: &str| Command::CompareAndSwap {
             key: "x".into(),

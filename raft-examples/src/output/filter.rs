@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_level_remains_until_the_next_one_and_a_mistyped_one_changes_nothing() {
+    fn log_level_persists_and_typo_changes_nothing() {
         let (filter, _layer) = filter();
         let changed = filter.set(" info,raft_actor=debug ", None).expect("a level");
         assert_eq!((changed.level.as_str(), changed.left), ("info,raft_actor=debug", None));
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[actix_rt::test]
-    async fn a_level_for_a_time_ends_by_itself() {
+    async fn temporary_log_level_expires() {
         let (filter, _layer) = filter();
         filter.set("trace", Some(Duration::from_secs(3600))).expect("a level");
         let shorter = filter.set("debug", Some(Duration::from_millis(1))).expect("a level");

@@ -24,8 +24,9 @@ fn args_in(cluster: &Cluster, at: usize, data_dir: &Path, joins: bool) -> Vec<St
     args
 }
 
+/// The new cluster refuses the members of the old one.
 #[test]
-fn a_cluster_begins_again_with_a_backup_made_under_writes_and_refuses_its_old_members() {
+fn backup_under_load_restores_a_new_cluster() {
     let mut cluster = Cluster::start(3);
     cluster.settled();
     let place = cluster.dir.path().to_owned();
@@ -102,8 +103,9 @@ fn in_shell(place: &Path, line: &str) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
+/// The restored cluster continues above the old indexes.
 #[test]
-fn a_backup_goes_through_pipes_is_checked_and_continues_above_the_old_indexes() {
+fn piped_backup_verifies_and_restores() {
     let cluster = Cluster::start(1);
     cluster.write_until_accepted("x", "1");
     let (place, node) = (cluster.dir.path(), cluster.clients[0].base());
@@ -122,8 +124,9 @@ fn a_backup_goes_through_pipes_is_checked_and_continues_above_the_old_indexes() 
     assert!(cut.contains("is damaged at byte"), "{cut}");
 }
 
+/// One backup finds no leader, and another one is interrupted.
 #[test]
-fn a_backup_without_a_leader_says_so_and_an_interrupted_one_leaves_no_file() {
+fn failed_backup_is_reported_and_leaves_no_file() {
     let mut cluster = Cluster::start(3);
     cluster.settled();
     cluster.nodes[1..].iter_mut().for_each(Process::kill);
@@ -142,7 +145,7 @@ fn a_backup_without_a_leader_says_so_and_an_interrupted_one_leaves_no_file() {
 
 /// Every build restores the backups of all earlier ones. A client of that time may still repeat its last write.
 #[test]
-fn a_backup_of_a_released_build_is_restored_with_its_sessions() {
+fn released_backup_restores_with_sessions() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/1.backup");
     let mut cluster = Cluster::start(1);
     assert!(cluster.nodes[0].terminate().success());

@@ -27,7 +27,7 @@ fn limit_open_files(node: &Process) {
 /// A node refuses HTTP clients before it runs out of file descriptors, because its log, the other nodes, and people who
 /// look for the cause need some as well.
 #[test]
-fn a_node_whose_clients_take_all_file_descriptors_refuses_further_ones_and_serves_on() {
+fn node_out_of_descriptors_refuses_new_clients() {
     let mut cluster = Cluster::start(3);
     let at = cluster.settled();
     limit_open_files(&cluster.nodes[at]);
@@ -55,7 +55,7 @@ fn a_node_whose_clients_take_all_file_descriptors_refuses_further_ones_and_serve
 /// The client asks for many large values before it reads the first one. They do not fit into the buffers of the
 /// operating system, so the node has to wait for the client.
 #[test]
-fn several_large_answers_on_one_connection_arrive_whole_and_in_order() {
+fn large_responses_arrive_complete_and_in_order() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 1);
     let values: Vec<String> = ('a'..='l').map(|letter| letter.to_string().repeat(1 << 20)).collect();

@@ -12,8 +12,9 @@ fn leader_kills() -> usize {
     std::env::var("RAFT_KV_LEADER_KILLS").map_or(4, |kills| kills.parse().expect("a number"))
 }
 
+/// First the leaders are killed, and then all nodes.
 #[test]
-fn nothing_acknowledged_is_lost_when_leaders_and_then_all_nodes_are_killed_under_load() {
+fn kill_9_under_load_loses_no_acked_write() {
     let mut cluster = Cluster::start(3);
     let load = Workload::start(&cluster.clients, 4);
     load.progress();
@@ -81,7 +82,7 @@ fn read(client: &Client, key: &str) -> Option<String> {
 }
 
 #[test]
-fn after_sigterm_the_exit_is_clean_and_a_restart_has_the_data() {
+fn sigterm_exits_cleanly_and_keeps_data() {
     let mut cluster = Cluster::start(3);
     cluster.write_until_accepted("x", "3");
     for node in &mut cluster.nodes {
@@ -97,7 +98,7 @@ fn after_sigterm_the_exit_is_clean_and_a_restart_has_the_data() {
 }
 
 #[test]
-fn a_leader_that_was_paused_answers_no_read_from_the_past() {
+fn paused_leader_serves_no_stale_read() {
     let mut cluster = Cluster::start(3);
     for round in 1..=3 {
         cluster.write_until_accepted("x", &format!("before {round}"));
@@ -124,7 +125,7 @@ fn a_leader_that_was_paused_answers_no_read_from_the_past() {
 }
 
 #[test]
-fn a_founding_that_is_killed_at_any_moment_can_be_resumed() {
+fn killed_founding_can_be_resumed() {
     for round in 0..6 {
         let mut cluster = Cluster::spawn(3);
         // Kill the nodes at another moment in each round, from before the first file exists until after the first

@@ -49,7 +49,7 @@ fn dev_serves_through_every_node_and_keeps_its_data() {
 }
 
 #[test]
-fn dev_refuses_another_number_of_nodes_over_the_same_data() {
+fn dev_refuses_changed_node_count_on_same_data() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let (mut process, _) = start(&dir, &ports, 1);
     assert!(process.terminate().success());

@@ -26,7 +26,7 @@ fn refused(cluster: &Cluster, args: Vec<String>) -> String {
 }
 
 #[test]
-fn a_wiped_directory_under_a_known_id_gets_no_vote_and_says_so() {
+fn wiped_directory_under_known_id_gets_no_vote() {
     let mut cluster = Cluster::start(3);
     cluster.write_until_accepted("x", "3");
     cluster.settled();
@@ -52,7 +52,7 @@ fn a_wiped_directory_under_a_known_id_gets_no_vote_and_says_so() {
 }
 
 #[test]
-fn a_second_process_on_the_same_directory_is_refused() {
+fn second_process_on_the_same_directory_is_refused() {
     let mut cluster = Cluster::start(1);
     let ports = Ports::reserve();
     let args = with(cluster.args(0), "--listen", &ports.raft(0));
@@ -63,7 +63,7 @@ fn a_second_process_on_the_same_directory_is_refused() {
 }
 
 #[test]
-fn a_port_in_use_is_said_before_anything_is_touched() {
+fn port_in_use_is_reported_before_any_write() {
     let cluster = Cluster::start(1);
     let ports = Ports::reserve();
     let fresh = with(cluster.args(0), "--data-dir", &cluster.dir.path().join("fresh").display().to_string());
@@ -77,7 +77,7 @@ fn a_port_in_use_is_said_before_anything_is_touched() {
 }
 
 #[test]
-fn a_directory_of_another_node_or_cluster_is_refused() {
+fn directory_of_another_node_or_cluster_is_refused() {
     let mut cluster = Cluster::start(1);
     cluster.nodes[0].terminate();
     let printed = refused(&cluster, with(cluster.args(0), "--cluster", "other"));
@@ -89,7 +89,7 @@ fn a_directory_of_another_node_or_cluster_is_refused() {
 }
 
 #[test]
-fn a_file_in_place_of_the_directory_is_refused() {
+fn file_in_place_of_the_directory_is_refused() {
     let cluster = Cluster::start(1);
     let file = cluster.dir.path().join("file");
     fs::write(&file, "not a directory").expect("the temporary directory");
@@ -101,7 +101,7 @@ fn a_file_in_place_of_the_directory_is_refused() {
 }
 
 #[test]
-fn damage_in_the_middle_of_the_log_is_refused_with_file_and_advice() {
+fn mid_log_damage_is_refused_with_file_and_advice() {
     let mut cluster = Cluster::start(1);
     let value = "damage-me-".repeat(100);
     for turn in 0..20 {

@@ -40,21 +40,21 @@ fn run(name: &str, args: &[String]) -> String {
 }
 
 #[test]
-fn the_counter_counts_on_when_its_leader_is_gone() {
+fn counter_example_survives_leader_loss() {
     let printed = run("counter", &[]);
     assert!(printed.contains("node 3 says 1000"), "{printed}");
     assert!(printed.contains("counting: 1001"), "{printed}");
 }
 
 #[test]
-fn the_embedded_worker_moves_with_the_leadership() {
+fn embedded_worker_moves_with_the_leadership() {
     let printed = run("embedded_actor", &[]);
     assert!(printed.matches("I go to work").count() >= 2, "{printed}");
     assert!(printed.contains("the journal: ["), "{printed}");
 }
 
 #[test]
-fn a_machine_in_a_database_is_given_nothing_again_when_it_is_restarted() {
+fn database_example_reapplies_nothing_on_restart() {
     let printed = run("on_disk", &[]);
     assert!(printed.contains("it holds Some(1100), with 0 deposits applied again"), "{printed}");
     assert!(printed.contains("asks again: it came to 1100"), "{printed}");
@@ -62,7 +62,7 @@ fn a_machine_in_a_database_is_given_nothing_again_when_it_is_restarted() {
 }
 
 #[test]
-fn a_simulation_finds_a_planted_bug_and_nothing_when_it_is_mended() {
+fn simulation_example_finds_only_planted_bug() {
     let printed = run("simulate", &[]);
     let verdict = printed.lines().find(|line| line.contains("apply must depend on the state and the command alone"));
     assert!(verdict.is_some_and(|verdict| verdict.contains("responded")), "{printed}");
@@ -70,7 +70,7 @@ fn a_simulation_finds_a_planted_bug_and_nothing_when_it_is_mended() {
 }
 
 #[test]
-fn a_service_without_a_node_counts_in_a_cluster_of_processes() {
+fn remote_client_example_counts_across_processes() {
     let cluster = Cluster::start(3);
     // One address is enough, because that node tells the client the others.
     let printed = run("remote_client", &["test".to_owned(), cluster.raft_address(1)]);
@@ -79,7 +79,7 @@ fn a_service_without_a_node_counts_in_a_cluster_of_processes() {
 }
 
 #[test]
-fn the_chat_shows_every_line_at_every_node() {
+fn chat_shows_every_line_at_every_node() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let addresses = [0, 1, 2].map(|at| ports.raft(at));
     let args = |id: usize| [vec![id.to_string()], addresses.to_vec()].concat();
@@ -97,7 +97,7 @@ fn the_chat_shows_every_line_at_every_node() {
 }
 
 #[test]
-fn a_seat_is_reserved_once_through_any_node_of_the_web_service() {
+fn web_example_reserves_each_seat_once() {
     seats_are_reserved_once(&program("web_service"));
 }
 

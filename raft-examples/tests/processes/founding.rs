@@ -14,8 +14,9 @@ fn is_unready_as(node: &Client, error: &str) -> Option<()> {
     (answer.status == 503 && answer.json()["error"] == error).then_some(())
 }
 
+/// The same command on an empty directory serves nothing.
 #[test]
-fn init_founds_once_and_the_same_command_on_an_empty_directory_serves_nothing() {
+fn init_founds_only_once() {
     let (dir, ports) = (tempfile::tempdir().expect("a temporary directory"), Ports::reserve());
     let all = [0, 1, 2].map(|at| ports.raft(at)).join(",");
     let data_dir = |at: usize| dir.path().join(format!("data-{at}"));
@@ -57,7 +58,7 @@ fn init_founds_once_and_the_same_command_on_an_empty_directory_serves_nothing() 
 }
 
 #[test]
-fn a_removed_node_says_so_after_a_restart() {
+fn removed_node_reports_removal_after_restart() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.settled();
     let at = (leader + 1) % 3;
@@ -69,7 +70,7 @@ fn a_removed_node_says_so_after_a_restart() {
 }
 
 #[test]
-fn nodes_that_each_restore_the_same_backup_are_not_ready() {
+fn separately_restored_nodes_are_not_ready() {
     let mut cluster = Cluster::start(3);
     cluster.write_until_accepted("x", "1");
     let (file, node) = (cluster.dir.path().join("backup").display().to_string(), cluster.clients[0].clone());

@@ -12,7 +12,7 @@ fn ask(node: &Client, method: &str, path: &str, body: &str) -> Answer {
 }
 
 #[test]
-fn the_http_surface_is_as_documented() {
+fn http_surface_is_as_documented() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 1);
     let node = &nodes[0];

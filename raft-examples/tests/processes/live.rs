@@ -61,8 +61,9 @@ fn choose(tab: &mut Tab, label: &str) {
     eventually("the page shows the button", || tab.get::<bool>(&click).then_some(()));
 }
 
+/// The picture equals the status of the nodes while a user stops them on the page.
 #[test]
-fn the_picture_equals_what_the_nodes_report_while_people_stop_them_on_the_page() {
+fn live_picture_matches_node_status() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 3);
     let Some(mut tab) = Tab::navigate(nodes[1].base(), 1280, 800) else { return };
@@ -89,7 +90,7 @@ fn the_picture_equals_what_the_nodes_report_while_people_stop_them_on_the_page()
 }
 
 #[test]
-fn a_recording_of_a_simulated_run_is_played_to_its_end_and_back() {
+fn simulation_recording_plays_forward_and_back() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 1);
     let Some(mut tab) = Tab::navigate(nodes[0].base(), 1280, 800) else { return };

@@ -4,7 +4,7 @@ use crate::client::{Client, eventually};
 use crate::cluster::Cluster;
 
 #[test]
-fn without_a_majority_only_stale_reads_and_the_status_are_served() {
+fn minority_serves_only_stale_reads_and_status() {
     let mut cluster = Cluster::start(3);
     cluster.write_until_accepted("x", "before");
     let leader = cluster.settled();
@@ -42,7 +42,7 @@ fn without_a_majority_only_stale_reads_and_the_status_are_served() {
 }
 
 #[test]
-fn a_new_cluster_that_lacks_a_first_member_says_which() {
+fn new_cluster_names_missing_initial_member() {
     let mut cluster = Cluster::spawn_without_the_last(3);
     let node = cluster.clients[0].clone();
     let waits = || node.status().ok().filter(|status| status["waiting_for"] == serde_json::json!([3]));

@@ -28,7 +28,7 @@ fn change(node: &Client, wanted: Value) {
 }
 
 #[test]
-fn a_cluster_grows_by_the_nodes_that_wait_if_its_members_allow_it() {
+fn cluster_adds_pending_nodes_if_allowed() {
     let mut cluster = Cluster::start_with(1, &["--auto", "--label", "zone=a"]);
     cluster.write_until_accepted("x", "3");
     cluster.join(2);
@@ -41,7 +41,7 @@ fn a_cluster_grows_by_the_nodes_that_wait_if_its_members_allow_it() {
 
 /// The `--peer` options of the others still name the old address.
 #[test]
-fn the_new_address_of_a_member_that_has_moved_gets_into_the_log_by_itself() {
+fn moved_members_address_is_recorded_in_log() {
     let mut cluster = Cluster::start(3);
     let at = (cluster.settled() + 1) % 3;
     let (old, ports) = (cluster.raft_address(at), Ports::reserve());
@@ -56,7 +56,7 @@ fn the_new_address_of_a_member_that_has_moved_gets_into_the_log_by_itself() {
 }
 
 #[test]
-fn all_members_are_replaced_while_clients_write_and_no_write_fails() {
+fn replacing_all_members_fails_no_write() {
     let mut cluster = Cluster::start_with(3, &["--snapshot-every", "100"]);
     let load = Writers::start(&cluster.clients, 8, write);
     eventually("the founders let go of the beginning of their logs", || {

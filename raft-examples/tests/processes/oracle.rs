@@ -115,7 +115,7 @@ mod proof {
 
     #[test]
     #[should_panic(expected = "is lost")]
-    fn a_lost_write_is_noticed() {
+    fn lost_write_is_noticed() {
         let mut oracle = Oracle::default();
         oracle.put("k", answer(200, r#"{"index":2,"previous":null}"#));
         oracle.check_read("k", None);
@@ -123,19 +123,19 @@ mod proof {
 
     #[test]
     #[should_panic(expected = "applied twice")]
-    fn a_write_applied_twice_is_noticed() {
+    fn write_applied_twice_is_noticed() {
         Oracle::default().put("k", answer(200, r#"{"index":2,"previous":"k"}"#));
     }
 
     #[test]
     #[should_panic(expected = "applied twice")]
-    fn a_swap_refused_by_itself_is_noticed() {
+    fn swap_conflicting_with_itself_is_noticed() {
         Oracle::default().swap("1 k", answer(409, r#"{"current":"1 k"}"#));
     }
 
     #[test]
     #[should_panic(expected = "with index 2")]
-    fn two_writes_in_one_place_are_noticed() {
+    fn two_writes_at_one_index_are_noticed() {
         let mut oracle = Oracle::default();
         oracle.put("a", answer(200, r#"{"index":2,"previous":null}"#));
         oracle.put("b", answer(200, r#"{"index":2,"previous":null}"#));
@@ -143,7 +143,7 @@ mod proof {
 
     #[test]
     #[should_panic(expected = "maybe_applied: false, and is there")]
-    fn a_refused_write_that_is_there_is_noticed() {
+    fn applied_refused_write_is_noticed() {
         let mut oracle = Oracle::default();
         oracle.put("k", answer(503, r#"{"error":"timeout","maybe_applied":false}"#));
         oracle.check_read("k", Some("k"));
@@ -151,7 +151,7 @@ mod proof {
 
     #[test]
     #[should_panic(expected = "3 swaps happened")]
-    fn a_swap_too_many_is_noticed() {
+    fn extra_swap_is_noticed() {
         let mut oracle = Oracle::default();
         oracle.swap("1 a", answer(200, r#"{"index":2}"#));
         oracle.swap("2 b", answer(503, r#"{"error":"timeout","maybe_applied":true}"#));
@@ -159,7 +159,7 @@ mod proof {
     }
 
     #[test]
-    fn the_unknown_may_be_there_or_not() {
+    fn unknown_write_may_or_may_not_be_applied() {
         let mut oracle = Oracle::default();
         oracle.put("k", Err(NoAnswer::Unknown));
         oracle.put("gone", Err(NoAnswer::NotSent));

@@ -26,7 +26,7 @@ fn start_with_pipes(cluster: &mut Cluster, are_full: bool) -> Vec<PipeReader> {
 }
 
 #[test]
-fn nodes_elect_and_serve_after_the_readers_of_their_output_have_exited() {
+fn nodes_serve_after_output_reader_exits() {
     let mut cluster = Cluster::start(3);
     let readers = start_with_pipes(&mut cluster, false);
     cluster.write_until_accepted("x", "before");
@@ -40,7 +40,7 @@ fn nodes_elect_and_serve_after_the_readers_of_their_output_have_exited() {
 }
 
 #[test]
-fn nodes_elect_serve_and_stop_while_the_readers_of_their_output_stall() {
+fn nodes_serve_and_stop_while_output_reader_stalls() {
     let mut cluster = Cluster::start(3);
     let mut readers = start_with_pipes(&mut cluster, true);
     cluster.write_until_accepted("x", "stalled");

@@ -38,7 +38,7 @@ fn cargo(directory: &Path, args: &[&str]) -> Command {
 }
 
 #[test]
-fn an_application_that_is_built_from_the_packages_does_the_main_job() {
+fn application_built_from_packages_works() {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package is a folder of the workspace");
     let place = TempDir::new().expect("a temporary directory");
     let manifest = format!(

@@ -38,7 +38,7 @@ fn leader_among(nodes: &[Client], ids: &[u64], term: u64) -> u64 {
 }
 
 #[test]
-fn every_node_of_dev_serves_the_page_and_names_the_others() {
+fn every_dev_node_serves_page_and_lists_peers() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 3);
     for node in &nodes {
@@ -62,7 +62,7 @@ fn every_node_of_dev_serves_the_page_and_names_the_others() {
 }
 
 #[test]
-fn people_stop_pause_and_cut_off_nodes_of_dev_and_the_others_go_on() {
+fn page_can_stop_pause_and_isolate_dev_nodes() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let (mut process, nodes) = dev::start(&dir, &ports, 3);
     let mut leader = leader_among(&nodes, &[1, 2, 3], 0);
@@ -98,7 +98,7 @@ fn people_stop_pause_and_cut_off_nodes_of_dev_and_the_others_go_on() {
 }
 
 #[test]
-fn elsewhere_the_page_only_shows() {
+fn page_is_read_only_without_allow_chaos() {
     let cluster = Cluster::start(1);
     let node = &cluster.clients[0];
     assert_eq!(node.send("GET", "/", b"").expect("an answer").status, 200);
@@ -112,7 +112,7 @@ fn elsewhere_the_page_only_shows() {
 }
 
 #[test]
-fn a_node_that_allows_it_listens_to_its_own_page_only() {
+fn chaos_is_accepted_only_from_own_page() {
     let cluster = Cluster::start_with(1, &["--allow-chaos", "--http-peer", "1=http://node-1:8101"]);
     let node = &cluster.clients[0];
     let own = node.base().strip_prefix("http://").expect("a plain address");
@@ -140,7 +140,7 @@ fn lines(file: &Path) -> Vec<Value> {
 }
 
 #[test]
-fn a_recording_has_the_events_of_all_nodes_and_ends_with_ctrl_c() {
+fn recording_covers_all_nodes_and_ends_on_ctrl_c() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 3);
     let file = dir.path().join("incident.jsonl");

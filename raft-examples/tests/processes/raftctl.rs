@@ -68,7 +68,7 @@ fn roles(members: &[Value]) -> Vec<(u64, &str)> {
 }
 
 #[test]
-fn members_are_added_demoted_and_removed_and_leadership_moves() {
+fn raftctl_changes_members_and_leader() {
     let mut cluster = Cluster::start(3);
     cluster.settled();
     let address = cluster.join(1).remove(0);
@@ -117,8 +117,9 @@ fn members_are_added_demoted_and_removed_and_leadership_moves() {
     assert!(stranger.contains("raftctl members"), "{stranger}");
 }
 
+/// Adding a member again reports that it is there already.
 #[test]
-fn members_are_shown_without_a_leader_and_one_that_is_added_again_is_said_to_be_there() {
+fn members_are_listed_without_a_leader() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.settled();
     let (first, address) = (cluster.clients[leader].clone(), cluster.raft_address(leader));
@@ -138,7 +139,7 @@ fn members_are_shown_without_a_leader_and_one_that_is_added_again_is_said_to_be_
 }
 
 #[test]
-fn a_reader_that_has_seen_enough_is_no_failure() {
+fn closed_stdout_is_not_a_failure() {
     let cluster = Cluster::start(1);
     for args in [["status"], ["members"]] {
         let mut child = start(&cluster.clients[0], &args);
@@ -149,7 +150,7 @@ fn a_reader_that_has_seen_enough_is_no_failure() {
 }
 
 #[test]
-fn whoever_watches_is_shown_what_happens_until_the_node_stops() {
+fn watch_prints_events_until_node_stops() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.settled();
     let node = cluster.clients[leader].clone();
@@ -176,7 +177,7 @@ fn whoever_watches_is_shown_what_happens_until_the_node_stops() {
 }
 
 #[test]
-fn what_is_wrong_is_said_with_what_to_do() {
+fn errors_come_with_advice() {
     let cluster = Cluster::start(1);
     let node = &cluster.clients[0];
     eventually("it leads", || (node.status().ok()?["role"] == "leader").then_some(()));
@@ -196,7 +197,7 @@ fn what_is_wrong_is_said_with_what_to_do() {
 
 /// The follower is paused, so no connection breaks, and the leader has heard from it a moment ago.
 #[test]
-fn a_voter_that_the_majority_needs_is_neither_stopped_nor_removed_without_force() {
+fn needed_voter_is_stopped_or_removed_only_by_force() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.settled();
     let (healthy, silent) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -6,8 +6,9 @@ use crate::client::eventually;
 use crate::cluster::Cluster;
 use crate::raftctl::{done, objects, refused};
 
+/// New members join, and an old one is refused.
 #[test]
-fn one_of_three_recovers_and_serves_new_members_join_and_an_old_one_is_refused() {
+fn single_survivor_recovers_and_regrows_cluster() {
     let mut cluster = Cluster::start(3);
     cluster.write_until_accepted("x", "before");
     cluster.settled();

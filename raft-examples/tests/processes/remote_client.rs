@@ -51,7 +51,7 @@ fn count_all(addresses: Vec<String>, stop: &Arc<AtomicBool>, counted: &Arc<Atomi
 }
 
 #[test]
-fn a_remote_client_counts_exactly_while_leaders_are_killed() {
+fn remote_client_counts_exactly_across_leader_kills() {
     let mut cluster = Cluster::start(3);
     let addresses = (0..3).map(|at| cluster.raft_address(at)).collect();
     let (stop, counted) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));

@@ -45,7 +45,7 @@ pub(crate) fn restart(cluster: &mut Cluster, load: &Writers, at: usize, args: Ve
 }
 
 #[test]
-fn a_rolling_restart_under_load_shows_no_failed_write() {
+fn rolling_restart_under_load_shows_no_failed_write() {
     let mut cluster = Cluster::start(3);
     let load = Writers::start(&cluster.clients, 4, write);
     load.progress();

@@ -32,7 +32,7 @@ async fn write(addresses: &[String], tls: Option<Tls>) -> Result<(), String> {
 }
 
 #[test]
-fn a_running_cluster_changes_to_tls_node_by_node_and_no_write_fails() {
+fn rolling_switch_to_tls_fails_no_write() {
     let mut cluster = Cluster::start(3);
     let dir: PathBuf = cluster.dir.path().join("certs");
     cert(&dir, "ca");

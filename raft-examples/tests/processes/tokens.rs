@@ -17,7 +17,7 @@ fn raftctl(args: &[&str], token_file: Option<&Path>) -> Output {
 }
 
 #[test]
-fn a_node_that_is_configured_by_a_file_asks_programs_and_people_for_a_token() {
+fn node_configured_by_file_requires_token() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let file = |name: &str| dir.path().join(name);
     let tokens = file("tokens");
@@ -70,7 +70,7 @@ fn a_node_that_is_configured_by_a_file_asks_programs_and_people_for_a_token() {
 }
 
 #[test]
-fn over_https_a_certificate_takes_the_place_of_a_token() {
+fn client_certificate_replaces_token_over_https() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
     let file = |name: &str| dir.path().join(name).display().to_string();
     for args in ["ca", "node 1 --cluster demo", "client ada --cluster demo"] {

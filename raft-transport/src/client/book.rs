@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_take_turns() {
+    fn addresses_are_tried_round_robin() {
         let mut book = AddressBook::new(vec!["a".to_owned(), "b".to_owned()]);
         let turns: Vec<_> = (0..3).filter_map(|_| book.next()).collect();
         assert_eq!(turns, ["a", "b", "a"]);
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_hopeless_before_every_address_was_refused_for_good() {
+    fn client_gives_up_only_when_all_addresses_refuse() {
         let mut book = AddressBook::new(vec!["a".to_owned(), "b".to_owned()]);
         let refused = || AttemptError::Refused(Refusal::Cluster { ours: "other".to_owned() });
         book.failed("a", Instant::now(), refused());

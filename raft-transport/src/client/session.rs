@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_says_up_to_where_answers_need_not_be_remembered() {
+    fn command_acks_received_responses() {
         let mut session = Session::new();
         let numbers: Vec<Number> = (0..3).map(|_| session.number(0).unwrap()).collect();
         assert_eq!(acknowledged(&session, &numbers[2]), (3, 0, true));
@@ -199,7 +199,7 @@ mod tests {
     /// The first command fails without an answer, so the cluster may not know the session. If a later command could not
     /// open the session, the cluster would report that it has expired, although it never began.
     #[test]
-    fn a_session_whose_first_commands_failed_may_still_be_opened_by_a_later_one() {
+    fn later_command_opens_session_after_failures() {
         let mut session = Session::new();
         let first = session.number(0).unwrap();
         session.done(&first, None);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_commands_have_numbers_than_answers_are_remembered() {
+    fn numbered_commands_fit_remembered_responses() {
         let mut session = Session::new();
         let numbers: Vec<Number> = std::iter::from_fn(|| session.number(0)).take(5_000).collect();
         assert_eq!(numbers.len() as u64, SESSION_WINDOW);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_of_a_session_that_is_over_are_not_sent_in_the_next_one() {
+    fn expired_sessions_commands_are_not_sent_in_next() {
         let mut session = Session::new();
         let old = session.number(0).unwrap();
         let name = Arc::clone(&session.name);
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_session_gives_signs_of_life_as_often_as_its_lifetime_wants() {
+    fn idle_session_sends_keep_alives_by_lifetime() {
         let mut session = Session::new();
         let start = Instant::now();
         assert_eq!(session.sign_due(), None, "the cluster does not know it");

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quarter_of_the_descriptors_is_for_the_node_and_never_more_than_it_needs() {
+    fn node_reserves_at_most_a_quarter_of_descriptors() {
         assert_eq!(supply_within(256, 191), Supply::Ample);
         assert_eq!(supply_within(256, 192), Supply::Scarce);
         assert_eq!(supply_within(256, 223), Supply::Scarce);
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn a_descriptor_beyond_a_limit_that_was_lowered_is_one_too_many() {
+    fn descriptor_above_lowered_limit_means_exhausted() {
         assert_eq!(supply_within(256, 1000), Supply::Exhausted);
     }
 }

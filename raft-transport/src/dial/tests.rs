@@ -30,7 +30,7 @@ fn listener() -> (TcpListener, SocketAddr) {
 }
 
 #[tokio::test]
-async fn a_name_whose_first_address_is_dead_is_reached_at_the_second() {
+async fn dial_falls_back_to_second_address() {
     let (_listener, alive) = listener();
     let dialer = dialer(vec![BLACK_HOLE, alive]);
     let (place, opened) = dialer.dial(["node:1".to_owned()], LONG).next().await.expect("an answer");
@@ -39,7 +39,7 @@ async fn a_name_whose_first_address_is_dead_is_reached_at_the_second() {
 }
 
 #[tokio::test]
-async fn every_address_that_fails_is_named_once_with_the_reason() {
+async fn every_address_that_fails_is_named_once_with_reason() {
     let (listener, gone) = listener();
     drop(listener);
     let dialer = dialer(vec![BLACK_HOLE, gone]);
@@ -59,7 +59,7 @@ async fn every_address_that_fails_is_named_once_with_the_reason() {
 }
 
 #[test]
-fn both_versions_of_ip_take_turns() {
+fn ipv4_and_ipv6_alternate() {
     let v4 = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let v6 = |port| SocketAddr::from((Ipv6Addr::LOCALHOST, port));
     assert_eq!(by_turns(vec![v6(1), v6(2), v6(3), v4(4)]), [v6(1), v4(4), v6(2), v6(3)]);

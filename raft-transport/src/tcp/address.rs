@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn one_place_is_one_address_however_it_is_written() {
+    fn equivalent_addresses_are_normalized() {
         for (one, other) in [
             ("localhost:7101", "127.0.0.1:7101"),
             ("DB-1.Local:7101", "db-1.local:7101"),
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused_with_what_is_wrong() {
+    fn invalid_address_is_refused_with_reason() {
         for (text, says) in [
             ("http://10.0.0.1:7101", "is a URL"),
             ("10.0.0.1", "lacks a port"),
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_peers_is_refused_if_two_of_them_are_one() {
+    fn peer_list_with_duplicates_is_refused() {
         let list = |peers: &[(u64, &str)]| {
             let peers = peers.iter().map(|(id, text)| (NodeId::from(*id), (*text).to_owned()));
             check(NodeId::from(1), &peers.collect())

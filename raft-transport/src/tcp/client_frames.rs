@@ -212,8 +212,9 @@ mod tests {
         client.write_all(&vec![7; bytes]).await.unwrap();
     }
 
+    /// Every client that keeps sending gets its frame through.
     #[tokio::test]
-    async fn unfinished_frames_of_all_clients_share_one_budget_and_all_that_go_on_get_through() {
+    async fn partial_client_frames_share_one_budget() {
         let budget = Budget::new(FRAME, Duration::from_secs(600));
         let mut clients: Vec<_> = (0..50).map(|_| frames(&budget)).collect();
         for (client, frames) in &mut clients {
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_that_is_slow_with_a_large_frame_is_hung_up_on_when_others_wait() {
+    async fn slow_client_is_disconnected_when_others_wait() {
         let budget = Budget::new(FRAME, Duration::ZERO);
         let ((mut slow, mut from_slow), (mut quick, mut from_quick)) = (frames(&budget), frames(&budget));
         send(&mut slow, FRAME - 1).await;

@@ -283,7 +283,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_count_has_its_own_place() {
+    fn every_counter_has_its_own_index() {
         for (place, count) in Count::EVERY.into_iter().enumerate() {
             assert_eq!(count as usize, place, "{count:?}");
         }

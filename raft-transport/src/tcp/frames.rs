@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_for_a_frame_grows_with_what_has_arrived_and_not_with_what_is_announced() {
+    fn frame_buffer_grows_with_received_bytes_only() {
         let (announced, mut frames) = (32 << 20, Frames::new(32 << 20));
         let mut buffer = BytesMut::from(&u32::to_be_bytes(announced)[..]);
         loop {
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_cut_where_they_end_and_refused_by_their_length() {
+    fn frames_are_split_and_refused_by_length() {
         let mut frames = Frames::new(3);
         let mut buffer = BytesMut::from(&[0, 0, 0, 2, 8, 9, 0, 0, 0, 0, 0, 0, 0, 4][..]);
         assert_eq!(frames.decode(&mut buffer).unwrap().unwrap(), [8, 9][..]);

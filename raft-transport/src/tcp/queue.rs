@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_that_wait_for_the_connection_are_kept_when_it_opens() {
+    fn queued_messages_survive_connection_open() {
         let mut queue = open();
         queue.push(&message(1), &defaults()).unwrap();
         assert!(!queue.set_open(true));
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_and_being_written_together_stay_within_the_bytes() {
+    fn queued_and_in_flight_bytes_share_the_limit() {
         let mut queue = open();
         let limits = limits(10_000, 1000);
         while queue.push(&message(1000), &limits).is_ok() {}
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_messages_is_bounded_too() {
+    fn queued_message_count_is_bounded() {
         let mut queue = open();
         let limits = limits(usize::MAX, 3);
         for _ in 0..3 {
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn one_message_alone_may_exceed_the_queue_but_not_the_frame() {
+    fn one_message_alone_may_exceed_queue_but_not_frame() {
         let mut queue = open();
         let limits = limits(100, 10);
         queue.push(&message(5000), &limits).unwrap();

@@ -65,8 +65,9 @@ pub(crate) fn prepare(stream: &TcpStream, stall_timeout: Duration) -> io::Result
 mod tests {
     use super::*;
 
+    /// A program that is being started has a copy of the listener.
     #[test]
-    fn a_port_is_free_again_although_a_program_being_started_has_a_copy_of_its_listener() {
+    fn port_is_free_despite_forked_child() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         // This copy of the listener simulates the descriptor that a child process holds between fork and exec.

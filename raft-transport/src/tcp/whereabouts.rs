@@ -243,8 +243,9 @@ pub(super) fn warn(peer: NodeId, failures: &Failures) {
 mod tests {
     use super::*;
 
+    /// Neither the operator's list nor the log has precedence.
     #[test]
-    fn neither_the_operator_nor_the_log_wins_and_the_latest_word_comes_first() {
+    fn latest_address_is_tried_first() {
         let mut peer = Whereabouts::default();
         assert!(peer.tell("log:1") && peer.tell("operator:1"));
         assert_eq!(peer.promising(), ["operator:1", "log:1"]);
@@ -254,8 +255,9 @@ mod tests {
         assert_eq!(peer.promising().len(), TOLD_MAX);
     }
 
+    /// The address that a peer announces counts if the peer has moved, and must not bypass a proxy.
     #[test]
-    fn what_a_peer_says_of_its_address_counts_if_it_has_moved_and_leads_around_no_proxy() {
+    fn announced_address_counts_only_after_a_move() {
         let (mut peer, proxy) = (Whereabouts::default(), "127.0.0.1:1");
         peer.tell(proxy);
         assert_eq!(peer.announce("itself:1".to_owned(), true), Announced::First);
@@ -269,8 +271,9 @@ mod tests {
         assert_eq!(peer.last_resort().as_deref(), Some("a-guess:1"));
     }
 
+    /// Addresses from other members are tried last, and displace no other address.
     #[test]
-    fn addresses_from_other_members_are_tried_last_and_displace_no_other() {
+    fn second_hand_addresses_are_tried_last() {
         let mut peer = Whereabouts::default();
         peer.tell("old:1");
         ["old:1", "0.0.0.0:1", "new:1", "new:1"].into_iter().for_each(|address| peer.hear(address));
@@ -280,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_announces_nothing_that_others_cannot_use() {
+    fn unusable_addresses_are_not_announced() {
         let from = IpAddr::from([10, 0, 0, 7]);
         let is_at = |address, port| announced(address, port, from).map(|(address, _)| address);
         assert_eq!(is_at("db7.example:7101", Some(1)).as_deref(), Some("db7.example:7101"));
@@ -292,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moved_peer_stays_findable_by_the_name_that_it_has_told() {
+    fn moved_peer_is_found_by_announced_name() {
         let mut peer = Whereabouts::default();
         peer.tell("old:1");
         assert_eq!(peer.announce("new:1".to_owned(), true), Announced::First);
@@ -314,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn the_host_may_learn_of_a_move_after_the_peer_was_found_and_the_connection_stays() {
+    fn late_news_of_a_move_keeps_the_connection() {
         let mut peer = Whereabouts::default();
         peer.tell("10.0.0.7:1");
         peer.announce("10.0.0.8:1".to_owned(), true);
@@ -325,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unreachable_peer_is_worth_a_warning_now_and_then() {
+    fn unreachable_peer_warning_is_rate_limited() {
         let (mut peer, start) = (Whereabouts::default(), Instant::now());
         let mut warnings = |from: u64, to: u64| -> Vec<u64> {
             (from..to).filter(|second| peer.is_unreachable(start + Duration::from_secs(*second))).collect()

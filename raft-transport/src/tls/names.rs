@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_all_clusters_survive_the_way_into_a_certificate_and_back() {
+    fn cluster_names_round_trip_through_certificate() {
         for cluster in ["demo", "Orders, EU/1 %", "größer", "a..b~c_d-e"] {
             for name in [CertificateName::node(cluster, 3), CertificateName::client(cluster, "till 7/β")] {
                 let uri = name.to_string();
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_holds_for_its_node_and_its_cluster_only() {
+    fn name_is_valid_only_for_its_node_and_cluster() {
         let name = |uri: &str| uri.parse::<CertificateName>().unwrap();
         let (third, any) = (name("raft:demo/node/3"), name("raft:node/3"));
         assert!(third.is_node("demo", 3.into()) && any.is_node("demo", 3.into()) && any.is_node("other", 3.into()));
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn other_uris_are_no_names() {
+    fn foreign_uris_are_not_node_names() {
         let strange = [
             "",
             "raft:",

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_sides_name_the_same_reason() {
+    fn both_sides_report_same_tls_failure() {
         let told = |error: CertificateError| {
             let here = TlsProblem::of(&io::Error::new(io::ErrorKind::InvalidData, Error::from(error.clone())));
             (here, TlsProblem::of_library(&Error::AlertReceived(AlertDescription::from(error))))

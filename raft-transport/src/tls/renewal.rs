@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_is_worth_a_warning_a_day_from_two_weeks_before_its_end() {
+    fn expiry_warning_is_daily_for_last_two_weeks() {
         let (mut watch, end) = (Watch::default(), SystemTime::UNIX_EPOCH + 100 * WARN_BEFORE);
         let mut warnings = |from: u32, to: u32| {
             (from..to)
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn files_that_cannot_be_used_are_worth_a_warning_if_they_stay_so() {
+    fn persistently_unusable_files_cause_warning() {
         let mut watch = Watch::default();
         let mut warns = |error: Option<&'static str>| {
             watch.is_troubled(&error.map_or(Ok(false), |wanted| Err(TlsError::Malformed { path: "f".into(), wanted })))

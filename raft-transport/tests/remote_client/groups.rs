@@ -48,7 +48,7 @@ impl Hosts {
 }
 
 #[tokio::test]
-async fn clients_reach_the_group_that_they_name_and_no_other() {
+async fn client_reaches_only_its_named_group() {
     let hosts = Hosts::with([7, 9]).await;
     let patience = Duration::from_secs(60);
     let (seven, nine) = (hosts.client(7, patience).await, hosts.client(9, patience).await);

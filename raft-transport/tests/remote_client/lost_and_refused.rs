@@ -32,7 +32,7 @@ fn play_alone<T: Send + 'static>(script: fn(&FakeNode, Line) -> T) -> (String, J
 }
 
 #[tokio::test]
-async fn a_command_whose_answer_was_lost_is_asked_again_under_the_same_number() {
+async fn lost_response_is_retried_with_same_sequence() {
     let (address, node) = play_alone(|node, mut line| {
         let first = line.asked();
         drop(line);
@@ -49,8 +49,9 @@ async fn a_command_whose_answer_was_lost_is_asked_again_under_the_same_number() 
     assert_eq!((flags, sequence, acknowledged, name.len()), (1, 1, 0, 32));
 }
 
+/// Without a session, a lost response is an unknown outcome, and the command is not sent again.
 #[tokio::test]
-async fn without_a_session_a_lost_answer_is_an_unknown_outcome_and_nothing_is_sent_again() {
+async fn lost_response_without_session_is_not_retried() {
     let (address, node) = play_alone(|node, mut line| {
         let lost = line.asked();
         assert_eq!(lost.requests[0][0], 0, "a plain command");
@@ -69,7 +70,7 @@ async fn without_a_session_a_lost_answer_is_an_unknown_outcome_and_nothing_is_se
 }
 
 #[tokio::test]
-async fn a_client_goes_where_the_leader_is_said_to_be() {
+async fn client_follows_leader_hint() {
     let (follower, leader) = (FakeNode::new(1), FakeNode::new(2));
     let address = follower.address();
     let nodes = play(move || {
@@ -90,7 +91,7 @@ async fn a_client_goes_where_the_leader_is_said_to_be() {
 }
 
 #[tokio::test]
-async fn a_leader_that_hangs_with_its_connections_open_is_left_for_another_node() {
+async fn client_leaves_hung_leader_for_another_node() {
     let (hanging, other) = (FakeNode::new(1), FakeNode::new(2));
     let addresses = [hanging.address(), other.address()];
     let nodes = play(move || {
@@ -108,7 +109,7 @@ async fn a_leader_that_hangs_with_its_connections_open_is_left_for_another_node(
 }
 
 #[tokio::test]
-async fn nodes_that_point_at_each_other_are_not_asked_without_a_pause() {
+async fn redirect_loop_backs_off() {
     let (a, b) = (FakeNode::new(1), FakeNode::new(2));
     let addresses = [a.address(), b.address()];
     let nodes = play(move || {
@@ -135,7 +136,7 @@ async fn nodes_that_point_at_each_other_are_not_asked_without_a_pause() {
 }
 
 #[tokio::test]
-async fn an_expired_session_is_an_error_and_the_next_command_begins_another_one() {
+async fn expired_session_fails_once_then_reopens() {
     let (address, node) = play_alone(|_, mut line| {
         let known = line.asked();
         line.answer(&known, Ok(1));
@@ -158,7 +159,7 @@ async fn an_expired_session_is_an_error_and_the_next_command_begins_another_one(
 }
 
 #[tokio::test]
-async fn an_idle_session_gives_a_sign_of_life() {
+async fn idle_session_sends_keep_alive() {
     let (address, node) = play_alone(|_, mut line| {
         let write = line.asked();
         line.answer(&write, Ok(1));
@@ -176,7 +177,7 @@ async fn an_idle_session_gives_a_sign_of_life() {
 }
 
 #[tokio::test]
-async fn what_is_not_answered_in_time_may_have_been_applied() {
+async fn timeout_reports_maybe_applied() {
     let (address, node) = play_alone(|_, mut line| {
         line.asked();
         line.left();
@@ -190,7 +191,7 @@ async fn what_is_not_answered_in_time_may_have_been_applied() {
 }
 
 #[tokio::test]
-async fn a_node_that_never_answers_the_introduction_does_not_keep_a_client_from_the_others() {
+async fn hung_handshake_does_not_block_other_nodes() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let node = FakeNode::new(1);
     let silent_address = silent.local_addr().unwrap().to_string();
@@ -207,7 +208,7 @@ async fn a_node_that_never_answers_the_introduction_does_not_keep_a_client_from_
 }
 
 #[tokio::test]
-async fn a_client_takes_no_more_than_it_may_hold() {
+async fn client_refuses_requests_over_capacity() {
     let (address, node) = play_alone(|_, mut line| {
         let first = line.asked();
         let second = line.asked();
@@ -224,7 +225,7 @@ async fn a_client_takes_no_more_than_it_may_hold() {
 }
 
 #[test]
-fn a_client_whose_runtime_is_gone_says_so_and_leaves_nobody_waiting() {
+fn client_without_runtime_fails_all_callers() {
     let (address, node) = play_alone(|_, mut line| {
         line.asked();
         line.left();
@@ -244,7 +245,7 @@ fn a_client_whose_runtime_is_gone_says_so_and_leaves_nobody_waiting() {
 
 /// Users set `Duration::MAX` for "no deadline". Adding that to the current time would panic.
 #[tokio::test]
-async fn a_client_without_any_deadline_is_served() {
+async fn client_without_any_deadline_is_served() {
     let (address, node) = play_alone(|_, mut line| {
         for answer in [7, 8] {
             let asked = line.asked();

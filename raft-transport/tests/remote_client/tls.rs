@@ -12,7 +12,7 @@ use super::machine::Sum;
 
 /// A client with a certificate meets nodes without TLS while a cluster in use changes to TLS.
 #[tokio::test]
-async fn a_client_uses_nodes_without_tls_only_if_it_is_told_to() {
+async fn client_uses_plaintext_only_if_configured() {
     let hosts = Hosts::start("prefers").await;
     let certificate = Ca::new().issue(&Wanted { name: "raft:sum/client/billing", days: 1 });
     let client = || -> ClientBuilder<Sum> { RemoteClient::builder("sum", hosts.addresses.values().cloned()) };

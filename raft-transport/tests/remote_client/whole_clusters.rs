@@ -14,7 +14,7 @@ use super::machine::Sum;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[tokio::test]
-async fn whichever_node_is_known_the_leader_is_found_and_followed() {
+async fn client_finds_and_follows_leader_from_any_node() {
     let hosts = Hosts::start("any").await;
     let mut written = 0;
     for address in hosts.addresses.values() {
@@ -32,7 +32,7 @@ async fn whichever_node_is_known_the_leader_is_found_and_followed() {
 }
 
 #[tokio::test]
-async fn thousands_of_commands_are_under_way_at_once_and_each_gets_its_own_answer() {
+async fn thousands_of_pipelined_commands_are_answered() {
     let hosts = Hosts::start("many").await;
     let client = hosts.client().await.with_timeout(PATIENCE);
     // A session may not have that many commands in progress. The client sends the rest later, and the caller does not
@@ -89,7 +89,7 @@ impl Writers {
 }
 
 #[tokio::test]
-async fn commands_are_applied_once_when_leaders_die_and_all_are_answered() {
+async fn commands_apply_once_across_leader_deaths() {
     let mut hosts = Hosts::start("leaders").await;
     let client = hosts.client().await.with_timeout(PATIENCE);
     let mut writers = Writers::start(&client, 16);
@@ -109,8 +109,9 @@ async fn commands_are_applied_once_when_leaders_die_and_all_are_answered() {
     hosts.end().await;
 }
 
+/// Commands that it sends meanwhile are applied once.
 #[tokio::test]
-async fn a_client_outlives_a_restart_of_all_nodes_and_what_it_wrote_meanwhile_is_applied_once() {
+async fn client_survives_restart_of_all_nodes() {
     let mut hosts = Hosts::start("all").await;
     let client = hosts.client().await.with_timeout(PATIENCE);
     assert_eq!(client.write(1).await.unwrap(), 1);
@@ -132,7 +133,7 @@ async fn a_client_outlives_a_restart_of_all_nodes_and_what_it_wrote_meanwhile_is
 }
 
 #[tokio::test]
-async fn a_client_of_another_cluster_is_told_so_at_once() {
+async fn client_of_another_cluster_is_refused_at_once() {
     let hosts = Hosts::start("other").await;
     let refused = RemoteClient::<Sum>::connect("product", hosts.addresses.values().cloned()).await.unwrap_err();
     assert_eq!(refused.attempts().len(), 3);

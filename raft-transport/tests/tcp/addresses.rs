@@ -15,7 +15,7 @@ fn deserted() -> String {
 /// The operator's list and the log may both be outdated. The host finds the right address, in whichever order it gets
 /// them.
 #[test]
-fn a_peer_is_found_if_any_of_its_addresses_is_right() {
+fn peer_is_found_if_any_of_its_addresses_is_right() {
     let (a, b, stranger) = (Node::start(1), Node::start(2), Node::start(3));
     let addresses = [b.address.clone(), deserted(), stranger.address.clone()];
     for first in 0..addresses.len() {
@@ -29,7 +29,7 @@ fn a_peer_is_found_if_any_of_its_addresses_is_right() {
 }
 
 #[test]
-fn a_member_that_comes_back_at_another_address_is_followed_there_although_the_host_knows_the_old_one() {
+fn moved_member_is_followed_despite_old_address() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.connect(&b);
     b.connect(&a);
@@ -45,7 +45,7 @@ fn a_member_that_comes_back_at_another_address_is_followed_there_although_the_ho
 /// A member counts as moved only if it has left its old address. Otherwise a false claim could replace an address that
 /// works.
 #[test]
-fn a_member_has_moved_only_if_it_is_not_at_its_old_address_any_more() {
+fn member_has_moved_only_if_old_address_fails() {
     let (a, b) = (Node::start(1), Node::start(2));
     let old = b.address.clone();
     a.connect(&b);
@@ -67,7 +67,7 @@ fn a_member_has_moved_only_if_it_is_not_at_its_old_address_any_more() {
 }
 
 #[test]
-fn a_host_finds_all_members_through_the_address_of_any_one() {
+fn host_finds_all_members_via_any_one_address() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.connect(&b);
     let tcp = Tcp::bind("127.0.0.1:0").unwrap().options(options());
@@ -82,7 +82,7 @@ fn a_host_finds_all_members_through_the_address_of_any_one() {
 
 /// When a machine is gone, nothing reports that its connections are broken.
 #[test]
-fn the_connection_to_the_old_address_of_a_member_is_not_waited_for() {
+fn dial_to_old_address_does_not_delay_new_one() {
     let (a, old) = (Node::start(1), TcpListener::bind("127.0.0.1:0").unwrap());
     let says_it_is_at = |address: &str| {
         let mut greeting = greeting(7, a.id);
@@ -115,8 +115,9 @@ struct Listens {
     port: Option<u16>,
 }
 
+/// A host that listens on all interfaces announces no address.
 #[test]
-fn a_host_on_all_interfaces_announces_no_address_and_is_found_at_the_machine_that_it_connects_from() {
+fn wildcard_listener_is_found_by_source_address() {
     let b = Node::start_on(Tcp::bind("0.0.0.0:0").unwrap().options(options()), hello(2));
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     b.set_address(node(7), &listener.local_addr().unwrap().to_string());
@@ -131,7 +132,7 @@ fn a_host_on_all_interfaces_announces_no_address_and_is_found_at_the_machine_tha
 }
 
 #[test]
-fn what_the_operator_says_of_a_host_is_what_it_announces() {
+fn host_announces_its_configured_address() {
     let tcp = Tcp::bind("0.0.0.0:0").unwrap().advertise("raft.example:7101").options(options());
     let b = Node::start_on(tcp, hello(2));
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

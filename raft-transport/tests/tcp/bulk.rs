@@ -50,7 +50,7 @@ fn with_seven(options: TcpOptions) -> (Node, TcpListener, Raw) {
 }
 
 #[test]
-fn pieces_of_snapshots_have_a_connection_of_their_own_which_the_first_opens() {
+fn snapshot_chunks_use_separate_connection() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.connect(&b);
     assert_eq!(a.count(Count::BulkConnected), 0);
@@ -66,7 +66,7 @@ fn pieces_of_snapshots_have_a_connection_of_their_own_which_the_first_opens() {
 }
 
 #[test]
-fn answers_take_the_way_of_the_heartbeats() {
+fn snapshot_replies_use_heartbeat_connection() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.connect(&b);
     let reply = SnapshotReply { id: id(), round: Round::new(1), received: 5, outcome: SnapshotOutcome::Continue };
@@ -78,7 +78,7 @@ fn answers_take_the_way_of_the_heartbeats() {
 
 /// Scenario: the transfer of a snapshot must not delay heartbeats, however slowly its receiver reads.
 #[test]
-fn a_peer_that_reads_no_snapshots_gets_every_heartbeat_and_costs_bounded_memory() {
+fn stalled_snapshot_blocks_no_heartbeat() {
     let options = TcpOptions {
         bulk_queue_bytes_max: 1 << 20,
         stall_timeout: 100 * PATIENCE,
@@ -104,7 +104,7 @@ fn a_peer_that_reads_no_snapshots_gets_every_heartbeat_and_costs_bounded_memory(
 }
 
 #[test]
-fn a_host_that_is_slow_with_snapshots_holds_only_them_back() {
+fn slow_snapshot_receiver_delays_only_snapshots() {
     const CREDIT_BYTES: u32 = 4 * CHUNK_BYTES as u32;
     let a = Node::start_with(hello(1), options());
     let slow = Node::start_with(hello(2), TcpOptions { credit_bytes: CREDIT_BYTES, ..options() });
@@ -129,7 +129,7 @@ fn a_host_that_is_slow_with_snapshots_holds_only_them_back() {
 /// Scenario: the receiver of a snapshot no longer reads its connection. The connection is closed, and the next part of
 /// the snapshot opens a new one.
 #[test]
-fn a_stalled_connection_is_given_up_and_the_next_piece_opens_another() {
+fn stalled_bulk_connection_is_replaced() {
     let options = TcpOptions { bulk_queue_bytes_max: 16 << 20, stall_timeout: Duration::from_millis(300), ..options() };
     let (a, listener, mut raft) = with_seven(options);
     a.send(chunk(&a, node(7), 0));
@@ -150,7 +150,7 @@ fn a_stalled_connection_is_given_up_and_the_next_piece_opens_another() {
 }
 
 #[test]
-fn a_connection_without_anything_to_send_is_closed_and_opened_again_when_needed() {
+fn idle_bulk_connection_closes_and_reopens() {
     let options = TcpOptions { bulk_idle_timeout: Duration::from_millis(50), ..options() };
     let (a, b) = (Node::start_with(hello(1), options), Node::start(2));
     a.connect(&b);
@@ -165,7 +165,7 @@ fn a_connection_without_anything_to_send_is_closed_and_opened_again_when_needed(
 }
 
 #[test]
-fn a_snapshot_for_a_peer_that_does_not_answer_is_dropped_in_bounded_time() {
+fn snapshot_for_silent_peer_is_dropped_in_time() {
     let options = TcpOptions { handshake_timeout: Duration::from_millis(200), ..options() };
     let (a, _listener, mut raft) = with_seven(options);
     // The kernel accepts the connection, but no answer ever comes.

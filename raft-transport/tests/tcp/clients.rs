@@ -62,7 +62,7 @@ fn answered(raw: &mut Raw) -> (u64, usize) {
 }
 
 #[test]
-fn a_client_is_let_in_told_where_the_members_are_and_answered_on_its_own_connection() {
+fn client_gets_member_addresses_and_replies() {
     let (host, peer) = (Node::start(1), Node::start(2));
     host.connect(&peer);
     let (mut client, welcome) = admitted(&host);
@@ -77,7 +77,7 @@ fn a_client_is_let_in_told_where_the_members_are_and_answered_on_its_own_connect
 }
 
 #[test]
-fn a_client_of_another_cluster_is_refused_with_the_name_of_ours() {
+fn foreign_client_is_refused_with_cluster_name() {
     let host = Node::start(1);
     let other = ClientGreeting { cluster: "other".to_owned(), ..greeting() };
     assert_eq!(refused(&other, &host), Refusal::Cluster { ours: "test".to_owned() });
@@ -86,7 +86,7 @@ fn a_client_of_another_cluster_is_refused_with_the_name_of_ours() {
 }
 
 #[test]
-fn no_more_clients_are_let_in_than_may_be_and_others_take_the_place_of_those_who_leave() {
+fn client_limit_holds_and_slots_are_reused() {
     let host = Node::start_with(hello(1), TcpOptions { client_connections_max: 2, ..options() });
     let (first, _) = admitted(&host);
     let (_second, _) = admitted(&host);
@@ -98,7 +98,7 @@ fn no_more_clients_are_let_in_than_may_be_and_others_take_the_place_of_those_who
 }
 
 #[test]
-fn a_client_cannot_say_what_only_hosts_say() {
+fn client_cannot_send_host_messages() {
     let pair = Pair::start(options());
     for from in [NOBODY, pair.friend.id] {
         let (mut client, _) = admitted(&pair.target);
@@ -112,7 +112,7 @@ fn a_client_cannot_say_what_only_hosts_say() {
 /// A client does not read its answers. The host accepts only a limited number of its requests, and finally closes its
 /// connection.
 #[test]
-fn a_client_that_reads_no_answers_is_hung_up_on_and_hurts_nobody() {
+fn client_that_never_reads_is_disconnected() {
     let slow = TcpOptions { client_queue_bytes_max: 1 << 20, stall_timeout: Duration::from_millis(500), ..options() };
     let pair = Pair::start(slow);
     let (mut client, _) = admitted(&pair.target);

@@ -26,7 +26,7 @@ fn two_hosts_exchange_messages_in_order() {
 }
 
 #[test]
-fn a_host_answers_one_that_it_was_not_told_about() {
+fn host_replies_to_unconfigured_peer() {
     let (leader, joining) = (Node::start(1), Node::start(2));
     leader.connect(&joining);
     leader.send(message(leader.id, joining.id, 1));
@@ -38,7 +38,7 @@ fn a_host_answers_one_that_it_was_not_told_about() {
 }
 
 #[test]
-fn a_peer_that_was_forgotten_and_connects_again_is_answered() {
+fn forgotten_peer_is_answered_after_reconnect() {
     let (leader, removed) = (Node::start(1), Node::start(2));
     leader.connect(&removed);
     removed.connect(&leader);
@@ -56,7 +56,7 @@ fn a_peer_that_was_forgotten_and_connects_again_is_answered() {
 }
 
 #[test]
-fn a_message_that_has_waited_for_a_connection_in_vain_is_reported_once() {
+fn undeliverable_queued_message_is_reported_once() {
     let a = Node::start(1);
     // Nobody listens at the address that node 7 sends.
     let _raw = Raw::admitted(7, &a);
@@ -70,7 +70,7 @@ fn a_message_that_has_waited_for_a_connection_in_vain_is_reported_once() {
 }
 
 #[test]
-fn a_message_without_a_way_is_dropped_and_reported() {
+fn message_without_route_is_dropped_and_reported() {
     let a = Node::start(1);
     a.send(message(a.id, node(2), 1));
     a.lost(node(2));
@@ -78,7 +78,7 @@ fn a_message_without_a_way_is_dropped_and_reported() {
 }
 
 #[test]
-fn a_broken_connection_is_reported_without_a_message_to_notice_it() {
+fn broken_idle_connection_is_reported() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.connect(&b);
     drop(b);
@@ -87,7 +87,7 @@ fn a_broken_connection_is_reported_without_a_message_to_notice_it() {
 }
 
 #[test]
-fn a_peer_that_restarts_on_its_port_is_found_again() {
+fn peer_that_restarts_on_its_port_is_found_again() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.connect(&b);
     let address = b.address.clone();
@@ -101,7 +101,7 @@ fn a_peer_that_restarts_on_its_port_is_found_again() {
 }
 
 #[test]
-fn a_peer_that_connects_is_connected_to_without_waiting_for_the_next_attempt() {
+fn incoming_connection_skips_reconnect_backoff() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let a = Node::start_with(hello(1), TcpOptions { reconnect_delay_max: 100 * PATIENCE, ..options() });
     a.set_address(node(7), &listener.local_addr().unwrap().to_string());
@@ -118,7 +118,7 @@ fn a_peer_that_connects_is_connected_to_without_waiting_for_the_next_attempt() {
 }
 
 #[test]
-fn a_peer_that_moves_and_says_so_itself_is_followed() {
+fn peer_announcing_its_move_is_followed() {
     let (a, old, new) =
         (Node::start(1), TcpListener::bind("127.0.0.1:0").unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     for listener in [&old, &new] {
@@ -138,7 +138,7 @@ fn a_peer_that_moves_and_says_so_itself_is_followed() {
 }
 
 #[test]
-fn a_peer_that_moves_is_followed() {
+fn peer_that_moves_is_followed() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.connect(&b);
     let moved = Node::start(2);
@@ -149,7 +149,7 @@ fn a_peer_that_moves_is_followed() {
 }
 
 #[test]
-fn a_forgotten_peer_is_disconnected_both_ways() {
+fn forgotten_peer_is_disconnected_both_ways() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.connect(&b);
     b.connect(&a);
@@ -160,7 +160,7 @@ fn a_forgotten_peer_is_disconnected_both_ways() {
 }
 
 #[test]
-fn a_newer_connection_of_a_peer_replaces_the_older() {
+fn newer_connection_of_a_peer_replaces_the_older() {
     let a = Node::start(1);
     let mut first = Raw::admitted(9, &a);
     let mut second = Raw::admitted(9, &a);
@@ -171,7 +171,7 @@ fn a_newer_connection_of_a_peer_replaces_the_older() {
 }
 
 #[test]
-fn the_lanes_of_a_peer_live_side_by_side() {
+fn lanes_of_a_peer_coexist() {
     let a = Node::start(1);
     let mut raft = Raw::admitted(9, &a);
     let mut bulk = Raw::connect(&a);
@@ -185,7 +185,7 @@ fn the_lanes_of_a_peer_live_side_by_side() {
 }
 
 #[test]
-fn dropping_the_transport_frees_its_port_and_closes_its_connections() {
+fn dropping_transport_frees_port_and_connections() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.connect(&b);
     b.connect(&a);
@@ -209,7 +209,7 @@ fn connections_made_before_the_start_are_served() {
 }
 
 #[test]
-fn an_advertised_address_is_the_one_that_others_hear() {
+fn peers_learn_the_advertised_address() {
     let tcp = Tcp::bind("127.0.0.1:0").unwrap().advertise("raft.example:7101");
     assert_eq!(raft_actor::transport::Transport::address(&tcp), "raft.example:7101");
 }

@@ -11,7 +11,7 @@ use crate::support::*;
 
 /// Scenario: a message from another cluster, or from a previous cluster at the same address, must not be accepted.
 #[test]
-fn hosts_of_another_cluster_or_of_an_old_incarnation_are_refused() {
+fn other_cluster_or_old_incarnation_is_refused() {
     let a = Node::start(1);
     let mut other = hello(2);
     other.cluster = "other".to_owned();
@@ -34,7 +34,7 @@ fn hosts_of_another_cluster_or_of_an_old_incarnation_are_refused() {
 }
 
 #[test]
-fn whoever_looks_for_another_node_is_told_whom_it_found() {
+fn dialing_wrong_node_reports_its_node_id() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.set_address(node(3), &b.address);
     assert_eq!(a.refused_by(node(3)), Refusal::Target { ours: b.id });
@@ -45,14 +45,14 @@ fn whoever_looks_for_another_node_is_told_whom_it_found() {
 }
 
 #[test]
-fn nobody_else_can_be_us() {
+fn peer_with_our_node_id_is_refused() {
     let a = Node::start(1);
     assert_eq!(Raw::refused(&greeting(1, a.id), &a), Refusal::Identity { node: a.id });
     assert_eq!(a.count(Count::RefusedIdentity), 1);
 }
 
 #[test]
-fn builds_without_a_common_version_say_so_even_if_they_do_not_understand_the_rest() {
+fn peer_without_common_version_is_refused() {
     #[derive(Serialize)]
     struct FromTheFuture {
         magic: &'static str,
@@ -75,7 +75,7 @@ fn builds_without_a_common_version_say_so_even_if_they_do_not_understand_the_res
 
 /// A listener gives these invalid answers to a handshake. The host must not accept any of them as a Welcome.
 #[test]
-fn a_host_that_answers_nonsense_is_no_peer_and_is_tried_again() {
+fn invalid_handshake_reply_is_retried() {
     let (a, friend) = (Node::start_with(hello(1), impatient()), Node::start(2));
     a.connect(&friend);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -125,7 +125,7 @@ fn a_host_that_answers_nonsense_is_no_peer_and_is_tried_again() {
 }
 
 #[test]
-fn the_time_for_a_handshake_is_not_extended_by_single_bytes() {
+fn trickled_bytes_do_not_extend_handshake_timeout() {
     let pair = Pair::start(impatient());
     let mut slow = Raw::connect(&pair.target);
     // This is a valid handshake, but so long that it cannot be complete in time at this speed.

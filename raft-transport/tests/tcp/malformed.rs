@@ -68,7 +68,7 @@ fn frames_of_impossible_lengths_close_the_connection() {
 }
 
 #[test]
-fn a_frame_of_exactly_the_limit_is_taken_and_one_more_byte_is_not() {
+fn frame_limit_is_exact() {
     let target = Node::start_with(hello(1), small_frames());
     let mut raw = Raw::admitted(9, &target);
     let overhead = frame(&bulky(node(9), target.id, 1, 30_000)).len() - 30_000 - 4;
@@ -83,7 +83,7 @@ fn a_frame_of_exactly_the_limit_is_taken_and_one_more_byte_is_not() {
 }
 
 #[test]
-fn a_frame_cut_at_any_byte_is_not_heard() {
+fn truncated_frame_is_not_delivered() {
     let pair = Pair::start(options());
     let whole = frame(&append(&pair.target, 3, 4));
     for end in 0..whole.len() {
@@ -96,7 +96,7 @@ fn a_frame_cut_at_any_byte_is_not_heard() {
 }
 
 #[test]
-fn a_frame_with_any_byte_changed_closes_the_connection() {
+fn frame_with_any_byte_changed_closes_the_connection() {
     let pair = Pair::start(small_frames());
     let whole = frame(&append(&pair.target, 3, 4));
     for at in 0..whole.len() {
@@ -112,7 +112,7 @@ fn a_frame_with_any_byte_changed_closes_the_connection() {
 }
 
 #[test]
-fn a_frame_of_a_future_version_closes_the_connection() {
+fn frame_of_a_future_version_closes_the_connection() {
     let pair = Pair::start(options());
     let mut raw = Raw::admitted(9, &pair.target);
     raw.write(&forged(2, 16, &(), &[]));
@@ -122,7 +122,7 @@ fn a_frame_of_a_future_version_closes_the_connection() {
 }
 
 #[test]
-fn whole_messages_that_make_no_sense_are_ignored_and_the_next_is_heard() {
+fn invalid_message_is_skipped_and_next_delivered() {
     #[derive(Serialize)]
     struct Header<M> {
         from: u64,
@@ -173,7 +173,7 @@ fn whole_messages_that_make_no_sense_are_ignored_and_the_next_is_heard() {
 }
 
 #[test]
-fn numbers_at_the_end_of_their_range_are_passed_on_for_the_core_to_judge() {
+fn extreme_numbers_are_passed_to_the_core() {
     let target = Node::start(1);
     let mut raw = Raw::admitted(9, &target);
     for (term, index) in [(u64::MAX, 0), (0, u64::MAX - 1), (u64::MAX, u64::MAX)] {
@@ -183,7 +183,7 @@ fn numbers_at_the_end_of_their_range_are_passed_on_for_the_core_to_judge() {
 }
 
 #[test]
-fn nobody_speaks_for_another_or_to_another() {
+fn misaddressed_message_closes_the_connection() {
     let pair = Pair::start(options());
     let (us, friend) = (pair.target.id, pair.friend.id);
     let misaddressed = [message(friend, us, 1), message(us, us, 1), message(node(9), friend, 1)];
@@ -197,7 +197,7 @@ fn nobody_speaks_for_another_or_to_another() {
 }
 
 #[test]
-fn noise_from_a_peer_hurts_nobody_else() {
+fn noisy_peer_does_not_affect_others() {
     let pair = Pair::start(small_frames());
     proptest!(ProptestConfig::with_cases(100), |(noise in proptest::collection::vec(any::<u8>(), 0..2000))| {
         let mut raw = Raw::admitted(9, &pair.target);

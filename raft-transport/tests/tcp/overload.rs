@@ -26,7 +26,7 @@ fn listener() -> (TcpListener, String) {
 }
 
 #[test]
-fn a_reader_that_never_reads_is_bounded_and_then_disconnected() {
+fn peer_that_never_reads_is_disconnected() {
     let options = TcpOptions { queue_bytes_max: 1 << 20, stall_timeout: Duration::from_millis(500), ..options() };
     let (a, friend) = (Node::start_with(hello(1), options), Node::start(2));
     a.connect(&friend);
@@ -51,7 +51,7 @@ fn a_reader_that_never_reads_is_bounded_and_then_disconnected() {
 
 /// Scenario: a peer to which all packets are lost must not delay the heartbeats of other peers.
 #[test]
-fn a_black_hole_delays_nobody_else() {
+fn black_holed_peer_does_not_delay_others() {
     let options = TcpOptions { handshake_timeout: 100 * PATIENCE, connect_timeout: 100 * PATIENCE, ..options() };
     let (a, friend) = (Node::start_with(hello(1), options), Node::start(2));
     a.connect(&friend);
@@ -72,7 +72,7 @@ fn a_black_hole_delays_nobody_else() {
 }
 
 #[test]
-fn a_message_too_large_for_a_frame_is_dropped_and_the_next_one_sent() {
+fn oversized_message_is_dropped_and_next_is_sent() {
     let options = TcpOptions { frame_bytes_max: 1000, ..options() };
     let (a, b) = (Node::start_with(hello(1), options), Node::start(2));
     a.connect(&b);
@@ -86,7 +86,7 @@ fn a_message_too_large_for_a_frame_is_dropped_and_the_next_one_sent() {
 const CREDIT_BYTES: u32 = 100_000;
 
 #[test]
-fn a_host_that_is_behind_holds_its_peers_back() {
+fn slow_host_applies_backpressure() {
     let sender = Node::start_with(hello(1), TcpOptions { queue_bytes_max: 1 << 20, ..options() });
     let slow = Node::start_with(hello(2), TcpOptions { credit_bytes: CREDIT_BYTES, ..options() });
     slow.hold_credit();
@@ -109,7 +109,7 @@ fn a_host_that_is_behind_holds_its_peers_back() {
 }
 
 #[test]
-fn who_reconnects_gets_no_second_credit() {
+fn reconnecting_grants_no_extra_credit() {
     let pair = Pair::start(TcpOptions { credit_bytes: CREDIT_BYTES, ..options() });
     pair.target.hold_credit();
     let whole = frame(&bulky(node(9), pair.target.id, 1, 30_000));
@@ -128,7 +128,7 @@ fn who_reconnects_gets_no_second_credit() {
 }
 
 #[test]
-fn a_frame_larger_than_the_whole_credit_still_gets_through() {
+fn frame_larger_than_whole_credit_still_gets_through() {
     let target = Node::start_with(hello(1), TcpOptions { credit_bytes: 1000, ..options() });
     let mut raw = Raw::admitted(9, &target);
     for mark_sent in 0..3 {
@@ -139,7 +139,7 @@ fn a_frame_larger_than_the_whole_credit_still_gets_through() {
 
 /// An entry without a command takes one byte in a frame and fifty in memory.
 #[test]
-fn many_tiny_entries_cost_the_credit_that_they_take_in_memory() {
+fn tiny_entries_cost_their_memory_in_credit() {
     let pair = Pair::start(TcpOptions { credit_bytes: CREDIT_BYTES, ..options() });
     pair.target.hold_credit();
     let noops =

@@ -6,7 +6,7 @@ use raft_transport::{Count, TcpOptions};
 use crate::support::*;
 
 #[test]
-fn silent_connections_by_the_hundred_do_not_keep_a_peer_out() {
+fn silent_connections_do_not_lock_out_peers() {
     let options = TcpOptions { handshakes_max: 8, handshake_timeout: 100 * PATIENCE, ..options() };
     let pair = Pair::start(options);
     let mut silent: Vec<Raw> = (0..300).map(|_| Raw::connect(&pair.target)).collect();
@@ -21,7 +21,7 @@ fn silent_connections_by_the_hundred_do_not_keep_a_peer_out() {
 }
 
 #[test]
-fn other_protocols_are_turned_away() {
+fn other_protocols_are_refused() {
     let pair = Pair::start(options());
     let mut noise = Vec::new();
     let mut state = 0x2545_f491_4f6c_dd1d_u64;
@@ -49,7 +49,7 @@ fn other_protocols_are_turned_away() {
 }
 
 #[test]
-fn a_handshake_of_any_impossible_length_is_turned_away() {
+fn handshake_of_invalid_length_is_refused() {
     let pair = Pair::start(options());
     for (sent, length) in (1..).zip([0_u32, 1, 9, 4097, 1 << 30, u32::MAX]) {
         let mut raw = Raw::connect(&pair.target);
@@ -62,7 +62,7 @@ fn a_handshake_of_any_impossible_length_is_turned_away() {
 }
 
 #[test]
-fn a_handshake_cut_at_any_byte_or_changed_in_any_byte_lets_nobody_in() {
+fn truncated_or_corrupt_handshake_is_refused() {
     let pair = Pair::start(options());
     let whole = handshake_frame(GREETING, &greeting(9, pair.target.id));
     for end in 0..whole.len() {
@@ -83,7 +83,7 @@ fn a_handshake_cut_at_any_byte_or_changed_in_any_byte_lets_nobody_in() {
 }
 
 #[test]
-fn a_handshake_with_another_magic_kind_or_lane_is_turned_away() {
+fn wrong_magic_kind_or_lane_is_refused() {
     let pair = Pair::start(options());
     let greeting = greeting(9, pair.target.id);
     let cases = [
@@ -102,7 +102,7 @@ fn a_handshake_with_another_magic_kind_or_lane_is_turned_away() {
 }
 
 #[test]
-fn messages_before_the_handshake_are_not_heard() {
+fn messages_before_handshake_are_not_delivered() {
     let pair = Pair::start(options());
     let mut raw = Raw::connect(&pair.target);
     raw.try_write(&frame(&message(node(9), pair.target.id, 1)));
@@ -111,7 +111,7 @@ fn messages_before_the_handshake_are_not_heard() {
 }
 
 #[test]
-fn peers_beyond_the_limit_are_closed_until_there_is_room() {
+fn peers_over_limit_are_closed_until_slot_frees() {
     let pair = Pair::start(TcpOptions { connections_max: 3, ..options() });
     let first = Raw::admitted(11, &pair.target);
     let _second = Raw::admitted(12, &pair.target);

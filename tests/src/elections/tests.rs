@@ -18,13 +18,13 @@ fn ms(value: Option<Duration>) -> u128 {
 
 /// "... leader election consistently took longer than 10 seconds in our tests due to many split votes."
 #[test]
-fn without_randomness_votes_are_split_for_more_than_ten_seconds() {
+fn fixed_timeouts_split_votes_for_over_ten_seconds() {
     assert_eq!(measured((150, 150), Variant::Paper).elected_within(Duration::from_secs(10)), 0);
 }
 
 /// "Adding just 5ms of randomness helps significantly, resulting in a median downtime of 287ms."
 #[test]
-fn five_milliseconds_of_randomness_are_enough_to_elect() {
+fn five_ms_of_timeout_jitter_suffice_to_elect() {
     let summary = measured((150, 155), Variant::Paper);
     assert!((200..400).contains(&ms(summary.percentile(50))), "median {} ms", ms(summary.percentile(50)));
     assert_eq!(summary.elected(), summary.trials());
@@ -32,7 +32,7 @@ fn five_milliseconds_of_randomness_are_enough_to_elect() {
 
 /// "... with 50ms of randomness the worst-case completion time (over 1000 trials) was 513ms."
 #[test]
-fn fifty_milliseconds_of_randomness_bound_the_worst_case() {
+fn fifty_ms_of_timeout_jitter_bound_worst_case() {
     assert!(ms(measured((150, 200), Variant::Paper).percentile(100)) < 600);
 }
 
@@ -48,13 +48,13 @@ fn short_timeouts_replace_a_leader_soon() {
 /// With pre-vote, servers that cannot be elected learn that before they vote for themselves, so their votes remain for
 /// the others.
 #[test]
-fn with_pre_vote_even_equal_timeouts_elect() {
+fn pre_vote_elects_even_with_equal_timeouts() {
     let summary = measured((150, 150), Variant::PreVote);
     assert!(ms(summary.percentile(50)) < 200 && ms(summary.percentile(100)) < 1000);
 }
 
 #[test]
-fn a_leader_that_is_known_to_have_hung_up_is_replaced_long_before_any_timeout() {
+fn closed_connection_replaces_leader_before_timeout() {
     assert!(ms(measured((150, 300), Variant::HungUp).percentile(50)) < 50);
     assert!(ms(measured((150, 300), Variant::PreVote).percentile(50)) > 150);
 }
@@ -67,13 +67,13 @@ fn printed(arguments: &[&str]) -> String {
 }
 
 #[test]
-fn the_same_seed_prints_the_same_and_another_one_does_not() {
+fn output_depends_on_the_seed_alone() {
     assert_eq!(printed(&["--seed", "5"]), printed(&["--seed", "5"]));
     assert_ne!(printed(&["--seed", "5"]), printed(&["--seed", "6"]));
 }
 
 #[test]
-fn json_is_a_line_for_each_range_by_each_rules() {
+fn json_has_one_line_per_range_and_rule_set() {
     let rows: Vec<serde_json::Value> =
         printed(&["--json"]).lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     assert_eq!(rows.len(), 10 * Variant::ALL.len());
@@ -84,7 +84,7 @@ fn json_is_a_line_for_each_range_by_each_rules() {
 
 #[cfg(feature = "plot")]
 #[test]
-fn the_pictures_name_what_they_show() {
+fn plots_are_labelled() {
     let directory = tempfile::tempdir().expect("a directory");
     printed(&["--plot", directory.path().to_str().expect("text")]);
     for (name, label) in [("randomness", "150-155 ms"), ("timeouts", "12-24 ms"), ("rules", "hung-up")] {

@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_from_the_past_is_noticed() {
+    fn stale_read_is_noticed() {
         let mut history = History::default();
         put(&mut history, 1, (10, 20), 7);
         let get = history.called(2, 1, Action::Get, 21);
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_at_the_same_time_may_have_any_order() {
+    fn concurrent_writes_may_have_any_order() {
         let mut history = History::default();
         put(&mut history, 1, (10, 20), 7);
         put(&mut history, 2, (15, 30), 5);

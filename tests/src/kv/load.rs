@@ -313,7 +313,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_mean_what_the_contract_says() {
+    fn responses_map_to_documented_outcomes() {
         let swap = Action::Cas { expect: Some(1), value: 2 };
         let done = |told| Some(Outcome::Done(told));
         let changed = |previous| done(Told::Changed { index: Some(3), previous });

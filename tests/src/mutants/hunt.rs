@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_seed_that_failed_counts() {
+    fn first_failing_seed_is_reported() {
         let out = r#"{"violation":{"seed":7}}
 {"seeds":8,"violations":[{"seed":7,"invariant":"b","what":"."},{"seed":3,"invariant":"a","what":"."}]}"#;
         let found = judge(out).expect("a summary").expect("a violation");
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_dies_or_says_nothing_has_caught_nothing() {
+    fn crashed_or_silent_program_catches_no_mutant() {
         for out in ["", "thread panicked", r#"{"seeds":8}"#, r#"{"violations":[{"seed":1}]}"#] {
             assert!(judge(out).is_err(), "{out}");
         }

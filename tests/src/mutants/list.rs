@@ -236,7 +236,7 @@ flags --nodes 5
 ";
 
     #[test]
-    fn a_mutation_has_a_name_a_sentence_flags_and_replacements() {
+    fn mutation_parses_name_text_flags_and_replacements() {
         let list = parse("list", LIST).expect("it is well formed");
         let [mutation] = &list[..] else { panic!("{list:?}") };
         assert_eq!(mutation.name, "adds_instead");
@@ -247,7 +247,7 @@ flags --nodes 5
     }
 
     #[test]
-    fn lines_are_replaced_where_they_stand_once_whatever_their_indentation() {
+    fn unique_lines_are_replaced_ignoring_indentation() {
         let list = parse("list", LIST).expect("it is well formed");
         let replacement = &list[0].replacements[0];
         let once = "fn f() {\n        a - b\n    }\nfn g() {}\n";
@@ -258,7 +258,7 @@ flags --nodes 5
     }
 
     #[test]
-    fn a_line_without_a_place_is_refused_with_its_number() {
+    fn misplaced_line_is_refused_with_its_number() {
         for (list, line) in [("== a\n- b\n", 2), ("== a\n@@ f\n- b\n+ c\n- d\n", 5), ("== a\n@@ f\nwords\n", 3)] {
             let error = parse("list", list).expect_err(list).to_string();
             assert!(error.contains(&format!("line {line}")), "{error}");

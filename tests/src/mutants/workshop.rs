@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_changed_is_as_it_was_when_something_else_is() {
+    fn next_mutation_reverts_the_previous_one() {
         let place = tempfile::tempdir().expect("a directory");
         let workspace = super::super::workspace();
         let mut workshop = Workshop::open(&workspace, Some(place.path().to_owned())).expect("a copy");

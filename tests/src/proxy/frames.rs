@@ -61,7 +61,7 @@ mod tests {
     const STREAM: [u8; 20] = [0, 0, 0, 1, 9, 0, 0, 0, 2, 9, 9, 0, 0, 0, 5, 9, 9, 9, 9, 9];
 
     #[test]
-    fn a_cut_lies_within_a_frame_however_the_stream_comes_in_pieces() {
+    fn cut_falls_inside_frame_for_any_chunking() {
         for (cut, expected) in [((0, 1), 1), ((0, 4), 4), ((0, 100), 4), ((1, 3), 8), ((1, 5), 10), ((2, 6), 17)] {
             let (frames, bytes) = cut;
             for piece in 1..=STREAM.len() {
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_counted_from_when_the_cut_was_asked_for() {
+    fn frames_are_counted_from_cut_request() {
         let mut frames = Frames::default();
         assert_eq!(frames.follow(&STREAM[..7], None, 0), None);
         assert_eq!(frames.complete, 1);

@@ -62,7 +62,7 @@ fn is_reset(stream: &mut TcpStream) {
 }
 
 #[test]
-fn in_fair_weather_bytes_and_the_end_travel_both_ways() {
+fn healthy_link_carries_bytes_and_eof_both_ways() {
     let line = Line::new();
     let (mut client, mut server) = line.pair();
     arrives(&mut client, &mut server, b"there");
@@ -77,7 +77,7 @@ fn in_fair_weather_bytes_and_the_end_travel_both_ways() {
 }
 
 #[test]
-fn a_black_hole_swallows_and_a_connection_that_lost_bytes_is_broken_afterwards() {
+fn black_hole_drops_bytes_then_breaks_connection() {
     let line = Line::new();
     let (mut client, mut server) = line.pair();
     arrives(&mut client, &mut server, b"before");
@@ -96,7 +96,7 @@ fn a_black_hole_swallows_and_a_connection_that_lost_bytes_is_broken_afterwards()
 }
 
 #[test]
-fn a_line_open_one_way_carries_that_way_only_and_hides_the_end() {
+fn one_way_link_carries_one_way_and_hides_eof() {
     let line = Line::new();
     let (mut client, mut server) = line.pair();
     line.link.set(Weather { back: Flow::Swallow, ..Weather::default() });
@@ -110,7 +110,7 @@ fn a_line_open_one_way_carries_that_way_only_and_hides_the_end() {
 }
 
 #[test]
-fn what_was_held_arrives_when_the_line_is_back() {
+fn held_bytes_arrive_when_link_resumes() {
     let line = Line::new();
     let (mut client, mut server) = line.pair();
     line.link.set(Weather::both(Flow::Hold));
@@ -126,7 +126,7 @@ fn what_was_held_arrives_when_the_line_is_back() {
 }
 
 #[test]
-fn a_reset_is_one_at_both_ends() {
+fn reset_reaches_both_ends() {
     let line = Line::new();
     let (mut client, mut server) = line.pair();
     arrives(&mut client, &mut server, b"x");
@@ -139,7 +139,7 @@ fn a_reset_is_one_at_both_ends() {
 }
 
 #[test]
-fn an_abandoned_end_hears_nothing_until_the_link_is_reset() {
+fn half_open_end_sees_nothing_until_reset() {
     let line = Line::new();
     let (mut client, mut server) = line.pair();
     arrives(&mut client, &mut server, b"x");
@@ -159,7 +159,7 @@ fn an_abandoned_end_hears_nothing_until_the_link_is_reset() {
 }
 
 #[test]
-fn a_cut_falls_into_the_frame_that_was_asked_for() {
+fn cut_falls_into_requested_frame() {
     let line = Line::new();
     line.link.set(Weather::cut(1, 6));
     let (mut client, mut server) = line.pair();
@@ -173,7 +173,7 @@ fn a_cut_falls_into_the_frame_that_was_asked_for() {
 }
 
 #[test]
-fn who_is_refused_gets_in_at_the_same_port_later() {
+fn refusing_port_accepts_again_later() {
     let line = Line::new();
     let (mut client, mut server) = line.pair();
     for round in 1..=3 {
@@ -192,7 +192,7 @@ fn who_is_refused_gets_in_at_the_same_port_later() {
 }
 
 #[test]
-fn slow_and_long_lines_lose_nothing() {
+fn slow_and_delayed_links_lose_nothing() {
     let line = Line::new();
     let (mut client, mut server) = line.pair();
     let text: Vec<u8> = (0..200).collect();
@@ -210,7 +210,7 @@ fn slow_and_long_lines_lose_nothing() {
 }
 
 #[test]
-fn who_asks_for_a_target_that_is_gone_is_reset() {
+fn connection_to_missing_target_is_reset() {
     let proxies = Proxies::start().unwrap();
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let link = proxies.link(nobody).unwrap();
@@ -220,7 +220,7 @@ fn who_asks_for_a_target_that_is_gone_is_reset() {
 }
 
 #[test]
-fn a_mesh_has_a_link_for_every_ordered_pair() {
+fn mesh_has_a_link_for_every_ordered_pair() {
     let listeners: Vec<TcpListener> = (0..3).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     let targets: Vec<SocketAddr> = listeners.iter().map(|listener| listener.local_addr().unwrap()).collect();
     let mesh = Mesh::start(&targets).unwrap();

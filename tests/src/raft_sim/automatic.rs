@@ -300,7 +300,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clusters_without_an_operator_get_their_members_back() {
+    fn clusters_restore_members_without_operator() {
         let mut seen = raft_simulator::Situations::default();
         for seed in 0..30 {
             seen.add(&run(seed, false).unwrap_or_else(|failure| panic!("{failure}")).situations);

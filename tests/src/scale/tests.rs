@@ -19,7 +19,7 @@ fn trips() -> RoundTrips {
 }
 
 #[test]
-fn the_measured_times_can_be_read_and_those_of_both_directions_are_close() {
+fn round_trip_table_parses_and_is_near_symmetric() {
     let trips = RoundTrips::of_cloud();
     assert_eq!(trips.places().len(), 12);
     assert_eq!(trips.between(trips.place("virginia").unwrap(), trips.place("dublin").unwrap()), 74.0);
@@ -28,7 +28,7 @@ fn the_measured_times_can_be_read_and_those_of_both_directions_are_close() {
 }
 
 #[test]
-fn an_invalid_table_is_refused_with_the_line() {
+fn invalid_table_is_refused_with_the_line() {
     for (table, said) in [
         ("", "first line should be from,PLACE"),
         ("from,a,b\na,0,1", "times from only 1"),
@@ -45,7 +45,7 @@ fn an_invalid_table_is_refused_with_the_line() {
 }
 
 #[test]
-fn a_write_takes_the_clients_way_to_the_leader_and_the_leaders_to_the_member_that_completes_a_majority() {
+fn write_latency_is_client_trip_plus_quorum_trip() {
     let trips = trips();
     let members = vec![0, 1, 2];
     let deployment = Deployment { trips: &trips, members: members.clone(), leader: 0 };
@@ -61,7 +61,7 @@ fn a_write_takes_the_clients_way_to_the_leader_and_the_leaders_to_the_member_tha
 }
 
 #[test]
-fn members_that_are_far_apart_take_as_long_as_the_formula_says() {
+fn latency_of_distant_members_matches_formula() {
     let trips = trips();
     let deployment = Deployment { trips: &trips, members: vec![0, 1, 3], leader: 1 };
     let simulated = simulate(&deployment, 1).unwrap_or_else(|failure| panic!("{failure}"));
@@ -76,7 +76,7 @@ fn members_that_are_far_apart_take_as_long_as_the_formula_says() {
 }
 
 #[test]
-fn groups_send_and_sync_as_much_as_the_formula_says() {
+fn group_messages_and_syncs_match_formula() {
     let fleet = Fleet { hosts: 3, groups: 8, members: 3, busy: 8, writes_per_s: 2.0 };
     let measured = measure(&fleet, 1).unwrap_or_else(|failure| panic!("{failure}"));
     let idle = Fleet { busy: 0, ..fleet };
@@ -90,7 +90,7 @@ fn groups_send_and_sync_as_much_as_the_formula_says() {
 }
 
 #[test]
-fn the_command_line_is_consistent() {
+fn command_line_definition_is_valid() {
     Options::command().debug_assert();
     Options::try_parse_from(["raft-scale", "regions", "--members", "a,b", "--members", "c", "--json"]).unwrap();
 }

@@ -91,7 +91,7 @@ async fn start_new<S: StateMachine>(disk: &Arc<dyn Disk>, machine: S) -> Result<
 }
 
 #[actix_rt::test]
-async fn a_backup_made_under_load_is_the_state_at_one_moment_after_the_request() {
+async fn backup_under_load_is_consistent_and_current() {
     let cluster = LocalCluster::<Bank>::start(3).await.expect("starts");
     // The checksum of the bank's history after each transfer, as the clients were told.
     let told = Rc::new(RefCell::new(BTreeMap::from([(0, 0)])));
@@ -137,7 +137,7 @@ async fn a_backup_made_under_load_is_the_state_at_one_moment_after_the_request()
 }
 
 #[actix_rt::test]
-async fn a_node_makes_one_backup_at_a_time_and_says_so_at_once() {
+async fn concurrent_backup_is_refused_at_once() {
     let cluster = LocalCluster::<Bank>::start(1).await.expect("starts");
     let node = cluster.node(1).admin();
     let first = node.backup().await.expect("it is the only one");
@@ -150,7 +150,7 @@ async fn a_node_makes_one_backup_at_a_time_and_says_so_at_once() {
 
 /// If nothing is written, the newest snapshot may be old, and its file may have been damaged since.
 #[actix_rt::test]
-async fn a_snapshot_that_was_damaged_is_taken_again_for_the_backup() {
+async fn damaged_snapshot_is_retaken_for_backup() {
     let (disk, mut till) = (SimDisk::new(1), Till::default());
     let raft = start(&disk).await.expect("starts");
     for _ in 0..5 {
@@ -167,7 +167,7 @@ async fn a_snapshot_that_was_damaged_is_taken_again_for_the_backup() {
 }
 
 #[actix_rt::test]
-async fn a_crash_in_any_step_of_a_restore_leaves_nothing_that_a_node_would_start_with() {
+async fn interrupted_restore_leaves_no_startable_data() {
     let cluster = LocalCluster::<Bank>::start(1).await.expect("starts");
     cluster.node(1).write((0, 1, 700)).await.expect("it leads");
     let original = SimDisk::new(1);
@@ -210,7 +210,7 @@ async fn a_crash_in_any_step_of_a_restore_leaves_nothing_that_a_node_would_start
 }
 
 #[actix_rt::test]
-async fn a_state_of_another_application_is_refused_with_words() {
+async fn backup_of_another_application_is_refused() {
     let cluster = LocalCluster::<Bank>::start(1).await.expect("starts");
     let disk = SimDisk::new(1);
     let process = disk.process();
@@ -224,7 +224,7 @@ async fn a_state_of_another_application_is_refused_with_words() {
 
 /// The sessions of clients are part of the backup, so each repeated write gets its first response.
 #[actix_rt::test]
-async fn a_machine_on_disk_is_restored_with_its_sessions_and_an_old_database_beside_it_is_refused() {
+async fn disk_machine_is_restored_with_its_sessions() {
     let (old, new, mut till) = (SimDisk::new(1), SimDisk::new(2), Till::default());
     let raft = start(&old).await.expect("starts");
     for _ in 0..30 {
@@ -250,7 +250,7 @@ async fn a_machine_on_disk_is_restored_with_its_sessions_and_an_old_database_bes
 
 /// The same backup twice, a newer one, and the older one again, each a second after the last restore.
 #[actix_rt::test]
-async fn indexes_and_terms_never_fall_whichever_backup_is_restored() {
+async fn restore_never_lowers_indexes_or_terms() {
     let (older, newer) = (SimDisk::new(1).process(), SimDisk::new(2).process());
     let (first, mut till) = (SimDisk::new(3), Till::default());
     let raft = start(&first).await.expect("starts");
@@ -287,7 +287,7 @@ async fn indexes_and_terms_never_fall_whichever_backup_is_restored() {
 
 /// The log of a restored node has no configuration. Only the snapshot says that there is no other voter.
 #[actix_rt::test]
-async fn a_restored_node_that_is_still_alone_refuses_its_damaged_log() {
+async fn restored_single_node_refuses_damaged_log() {
     let cluster = LocalCluster::<Bank>::start(1).await.expect("starts");
     let disk = SimDisk::new(1);
     back_up(&cluster.node(1).admin(), disk.process().as_ref()).await;

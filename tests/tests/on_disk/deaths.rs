@@ -41,7 +41,7 @@ async fn survives(seed: u64, keep: Option<Keep>, strikes: impl Fn(&SimDisk)) -> 
 }
 
 #[actix_rt::test]
-async fn a_death_in_any_change_of_the_disk_loses_nothing_and_applies_nothing_twice() {
+async fn crash_at_any_disk_change_applies_exactly_once() {
     for keep in KEEPS {
         let mut changes = 0;
         while !survives(u64::from(changes), keep, |disk| disk.kill_process_after(changes)).await {
@@ -54,7 +54,7 @@ async fn a_death_in_any_change_of_the_disk_loses_nothing_and_applies_nothing_twi
 }
 
 #[actix_rt::test]
-async fn a_sync_that_fails_stops_the_host_and_loses_nothing_that_was_answered() {
+async fn failed_sync_stops_host_and_keeps_acked_writes() {
     for keep in KEEPS {
         for syncs in (0..40).step_by(3) {
             survives(u64::from(syncs), keep, |disk| disk.fail_sync_after(syncs)).await;
@@ -63,7 +63,7 @@ async fn a_sync_that_fails_stops_the_host_and_loses_nothing_that_was_answered() 
 }
 
 #[actix_rt::test]
-async fn a_disk_that_is_full_stops_the_host_and_loses_nothing_that_was_answered() {
+async fn full_disk_stops_host_and_keeps_acked_writes() {
     for keep in KEEPS {
         for room in (0..6_000).step_by(379) {
             survives(room, keep, |disk| disk.set_room(Some(room))).await;

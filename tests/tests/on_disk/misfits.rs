@@ -58,7 +58,7 @@ async fn refusal(disk: &SimDisk) -> StartError {
 }
 
 #[actix_rt::test]
-async fn a_machine_that_is_ahead_of_the_log_is_refused_with_what_to_do() {
+async fn machine_ahead_of_log_is_refused_with_advice() {
     let (disk, mut till) = (SimDisk::new(1), Till::default());
     live(&disk, &mut till, 3).await;
     let backup = disk.fork();
@@ -70,7 +70,7 @@ async fn a_machine_that_is_ahead_of_the_log_is_refused_with_what_to_do() {
 }
 
 #[actix_rt::test]
-async fn a_machine_that_is_behind_the_log_gets_the_snapshot_that_fills_the_gap() {
+async fn machine_behind_log_loads_snapshot() {
     let (disk, mut till) = (SimDisk::new(1), Till::default());
     live(&disk, &mut till, 3).await;
     let backup = machine_of(&disk);
@@ -89,7 +89,7 @@ async fn a_machine_that_is_behind_the_log_gets_the_snapshot_that_fills_the_gap()
 }
 
 #[actix_rt::test]
-async fn a_machine_that_is_behind_the_log_is_refused_without_such_a_snapshot() {
+async fn machine_behind_log_without_snapshot_is_refused() {
     let (disk, mut till) = (SimDisk::new(1), Till::default());
     live(&disk, &mut till, 3).await;
     let backup = machine_of(&disk);
@@ -108,7 +108,7 @@ async fn a_machine_that_is_behind_the_log_is_refused_without_such_a_snapshot() {
 }
 
 #[actix_rt::test]
-async fn a_machine_of_another_history_is_refused_by_name() {
+async fn machine_of_another_history_is_refused_by_name() {
     let (disk, mut till) = (SimDisk::new(1), Till::default());
     live(&disk, &mut till, 3).await;
     // Create a different log. Each start leads to an election, so its entries have other terms at the same indexes.
@@ -123,7 +123,7 @@ async fn a_machine_of_another_history_is_refused_by_name() {
 }
 
 #[actix_rt::test]
-async fn a_machine_of_another_group_is_refused_by_name() {
+async fn machine_of_another_group_is_refused_by_name() {
     let disk = SimDisk::new(1);
     let process = disk.process();
     let host = RaftHost::builder()
@@ -150,7 +150,7 @@ async fn a_machine_of_another_group_is_refused_by_name() {
 }
 
 #[actix_rt::test]
-async fn a_machine_whose_disk_cannot_be_read_is_refused_with_what_the_disk_says() {
+async fn unreadable_machine_is_refused_with_disk_error() {
     let (disk, mut till) = (SimDisk::new(1), Till::default());
     live(&disk, &mut till, 3).await;
     let process = disk.process();

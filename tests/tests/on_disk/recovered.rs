@@ -38,7 +38,7 @@ fn damage_entry(disk: &SimDisk, text: &[u8], skipped: usize) -> PathBuf {
 }
 
 #[actix_rt::test]
-async fn a_machine_on_disk_keeps_what_its_damaged_log_has_lost() {
+async fn disk_machine_keeps_entries_lost_from_log() {
     let (disk, mut till) = (SimDisk::new(1), Till::default());
     let raft = start(&disk).await.expect("starts");
     raft.read(Get(0)).await.expect("it leads");
@@ -71,7 +71,7 @@ async fn a_machine_on_disk_keeps_what_its_damaged_log_has_lost() {
 /// The recovery appends a configuration. If the log has lost a single entry, the configuration gets the index of that
 /// entry. Members that join must not get the log from its beginning, because the entry is missing there.
 #[actix_rt::test]
-async fn the_log_continues_after_the_state_that_it_cannot_rebuild() {
+async fn log_continues_after_recovered_state() {
     for writes in 1..4 {
         let (disk, mut till) = (SimDisk::new(1), Till::default());
         let raft = start(&disk).await.expect("starts");

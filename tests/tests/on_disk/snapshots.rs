@@ -11,7 +11,7 @@ use raft_tests::register::{Command, DiskRegister};
 use crate::bank::{Handle, Till, host, kill, start};
 
 #[actix_rt::test]
-async fn the_log_is_cut_only_behind_what_the_machine_has_made_durable() {
+async fn log_is_purged_only_up_to_durable_state() {
     let (disk, mut till) = (SimDisk::new(1), Till::default());
     let raft = start(&disk).await.expect("starts");
     for _ in 0..50 {
@@ -40,7 +40,7 @@ async fn start_in(network: &LocalNetwork, node: u64, disk: &SimDisk) -> Result<H
 }
 
 #[actix_rt::test]
-async fn a_member_that_was_away_gets_a_snapshot_into_its_machine_and_keeps_it() {
+async fn returning_member_stores_snapshot_in_machine() {
     let network = LocalNetwork::default();
     let disks = [1, 2, 3].map(SimDisk::new);
     let mut till = Till::default();

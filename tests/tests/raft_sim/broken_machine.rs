@@ -40,7 +40,7 @@ fn program(arguments: &[&str]) -> (String, bool) {
 }
 
 #[test]
-fn a_machine_that_forgets_is_caught_and_its_run_is_shrunk_and_replayed() {
+fn forgetful_machine_is_caught_shrunk_and_replayed() {
     let (text, is_well) = program(&["--seeds", "1..21", "--virtual-seconds", "20", "--faults", "crash,net"]);
     assert!(!is_well, "{text}");
     assert!(text.contains(" fails: workload at ") && text.contains("is not linearizable"), "{text}");
@@ -61,7 +61,7 @@ fn a_machine_that_forgets_is_caught_and_its_run_is_shrunk_and_replayed() {
 }
 
 #[test]
-fn failures_are_objects_for_programs() {
+fn failures_are_printed_as_json() {
     let arguments = ["--seeds", "1..21", "--virtual-seconds", "20", "--faults", "crash,net", "--json"];
     let (text, is_well) = program(&[&arguments[..], &["--failures-max", "1", "--no-shrink", "--jobs", "1"]].concat());
     assert!(!is_well, "{text}");
@@ -81,7 +81,7 @@ fn failures_are_objects_for_programs() {
 }
 
 #[test]
-fn a_fault_that_is_not_planned_cannot_be_chosen() {
+fn unplanned_fault_cannot_be_selected() {
     let (text, is_well) = program(&["--seed", "1", "--only-faults", "0,99999"]);
     assert!(!is_well && text.starts_with("there is no fault 99999: "), "{text}");
 }

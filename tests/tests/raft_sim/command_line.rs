@@ -24,7 +24,7 @@ fn summary(arguments: &[&str]) -> Value {
 }
 
 #[test]
-fn a_range_ends_with_a_summary_of_what_happened_in_it() {
+fn seed_range_ends_with_summary() {
     let summary = summary(&["--seeds", "0..6", "--virtual-seconds", "5", "--faults", "net,crash", "--json"]);
     assert_eq!(summary["seeds"], 6);
     assert!(summary["virtual_seconds"].as_f64() >= Some(30.0), "{summary}");
@@ -38,13 +38,13 @@ fn a_range_ends_with_a_summary_of_what_happened_in_it() {
 }
 
 #[test]
-fn the_same_seeds_give_the_same_runs_however_many_are_made_at_a_time() {
+fn runs_do_not_depend_on_parallelism() {
     let seeds = ["--seeds", "3..9", "--virtual-seconds", "3", "--json", "--jobs"];
     assert_eq!(summary(&[&seeds[..], &["1"]].concat()), summary(&[&seeds[..], &["3"]].concat()));
 }
 
 #[test]
-fn one_seed_is_shown_to_people() {
+fn single_seed_prints_readable_report() {
     let output = raft_sim(&["--seed", "1", "--virtual-seconds", "2"]);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let lines = lines(&output);
@@ -53,7 +53,7 @@ fn one_seed_is_shown_to_people() {
 }
 
 #[test]
-fn a_recording_has_what_the_nodes_tell_and_does_not_change_the_run() {
+fn recording_has_node_events_and_keeps_run_equal() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let file = dir.path().join("run.jsonl");
     let run = ["--seed", "1", "--virtual-seconds", "2", "--faults", "crash", "--nodes", "3", "--groups", "1", "--json"];
@@ -72,14 +72,14 @@ fn a_recording_has_what_the_nodes_tell_and_does_not_change_the_run() {
 }
 
 #[test]
-fn a_trace_tells_a_run_event_by_event() {
+fn trace_prints_every_event() {
     let lines = lines(&raft_sim(&["--seed", "1", "--virtual-seconds", "2", "--trace"]));
     assert!(lines.iter().any(|line| line.contains("candidate => leader")), "{lines:?}");
     assert!(lines.iter().any(|line| line.contains("AppendEntries")), "{lines:?}");
 }
 
 #[test]
-fn a_command_line_that_makes_no_sense_is_answered_with_what_to_do() {
+fn invalid_command_line_gives_advice() {
     for (arguments, advice) in [
         (&["--seeds", "9..3"][..], "say A..B with A below B"),
         (&["--seeds", "7"], "say A..B with A below B"),

@@ -13,23 +13,24 @@ fn hold_and_meet(faults: &str, groups: &str, situations: &[&str]) {
 }
 
 #[test]
-fn the_first_node_of_a_grown_cluster_stops_when_it_founds_a_second_one() {
+fn founder_of_grown_cluster_stops_on_refounding() {
     hold_and_meet("all,growth,new_disks", "1", &["grown_from_one_node", "second_founder_stopped"]);
 }
 
 #[test]
-fn a_new_disk_counts_only_in_the_groups_that_have_added_it() {
+fn new_disk_counts_only_in_groups_that_have_added_it() {
     let situations = ["group_on_some_hosts", "new_disk_in_only_some_groups", "groups_created_again"];
     hold_and_meet("net,crash,different_hosts,new_disks", "3", &situations);
 }
 
 #[test]
-fn volumes_of_an_earlier_cluster_of_the_same_name_stay_out() {
+fn volumes_of_earlier_same_name_cluster_are_refused() {
     hold_and_meet("all,second_founding", "1", &["old_volume_added", "new_disk_got_its_votes"]);
 }
 
+/// Restored and recovered clusters survive the return of old members and the loss of disks.
 #[test]
-fn restored_and_recovered_clusters_outlive_their_old_members_and_lost_disks() {
+fn restored_clusters_outlive_old_members_and_disks() {
     let after = ["old_member_reached_new_cluster", "disk_lost_after_restore_or_recovery"];
     hold_and_meet("all,restore,new_disks", "1", &["restored_amid_faults", after[0], after[1]]);
     hold_and_meet("all,early_recovery,new_disks", "1", &["recovered_amid_faults", after[0], after[1]]);

@@ -26,7 +26,7 @@ pub(crate) fn held(seeds: Range<u64>, arguments: &[&str]) -> Option<Value> {
 }
 
 #[test]
-fn two_hundred_seeds_hold() {
+fn two_hundred_seeds_pass() {
     let Some(summary) = held(0..200, &["--virtual-seconds", "20"]) else { return };
     // A fault that did not occur proves nothing.
     for (kind, count) in summary["faults"].as_object().expect("an object") {
@@ -37,7 +37,7 @@ fn two_hundred_seeds_hold() {
 }
 
 #[test]
-fn seeds_of_machines_on_disk_hold() {
+fn seeds_with_disk_machines_pass() {
     // Disks are rarely wiped, but these seeds include such a case.
     let Some(summary) = held(50..90, &["--virtual-seconds", "20", "--on-disk"]) else { return };
     for kind in ["crash", "power_loss", "sync_failure", "disk_full", "bit_flip", "wiped_disk"] {
@@ -50,7 +50,7 @@ fn seeds_of_machines_on_disk_hold() {
 }
 
 #[test]
-fn seeds_of_several_groups_hold() {
+fn seeds_with_several_groups_pass() {
     let Some(summary) = held(0..30, &["--virtual-seconds", "20", "--groups", "3", "--clients", "3"]) else { return };
     let groups = &summary["groups"];
     assert_eq!(groups["runs_with_several"], summary["seeds"]);
@@ -60,7 +60,7 @@ fn seeds_of_several_groups_hold() {
 }
 
 #[test]
-fn seeds_in_which_work_takes_no_time_hold() {
+fn seeds_with_instant_work_pass() {
     let Some(summary) = held(0..30, &["--virtual-seconds", "20", "--no-time", "true"]) else { return };
     for kind in ["crash", "power_loss", "sync_failure", "disk_full"] {
         assert!(summary["faults"][kind].as_u64() >= Some(1), "{kind}: {summary}");
@@ -71,20 +71,20 @@ fn seeds_in_which_work_takes_no_time_hold() {
 
 /// A check in the simulator ensures that no voter is replaced while it answers.
 #[test]
-fn seeds_in_which_leaders_replace_voters_that_are_gone_hold() {
+fn seeds_with_automatic_replacement_pass() {
     let Some(summary) = held(0..30, &["--virtual-seconds", "40", "--replace"]) else { return };
     assert!(summary["faults"]["membership_change"].as_u64() >= Some(10), "{summary}");
 }
 
 #[test]
-fn clusters_that_lose_more_than_they_can_bear_come_to_a_standstill_and_say_nothing_wrong() {
+fn clusters_losing_majority_stall_safely() {
     let Some(summary) = held(0..30, &["--virtual-seconds", "20", "--faults", "all,lost"]) else { return };
     assert!(summary["unbearable_losses"].as_u64() >= Some(20), "{summary}");
     assert!(summary["standstills"].as_u64() >= Some(5), "{summary}");
 }
 
 #[test]
-fn clusters_that_are_recovered_from_one_server_go_on_with_what_it_had() {
+fn clusters_recovered_from_one_server_keep_its_data() {
     // When this test was written, the state machine of seed 52104 had applied more than its damaged log had left.
     let Some(summary) = held(52100..52120, &["--virtual-seconds", "20", "--faults", "all,recovery", "--on-disk"])
     else {

@@ -105,32 +105,33 @@ async fn groups_go_on(disks: &Disks, expected: &mut Expected) {
 }
 
 #[actix_rt::test]
-async fn a_cluster_of_a_released_build_goes_on_with_its_log_members_and_sessions() {
+async fn released_cluster_keeps_log_members_and_sessions() {
     released_data_goes_on(Scenario::Members).await;
 }
 
+/// Groups of a released build continue after a kill, with state machines in memory and on disk.
 #[actix_rt::test]
-async fn groups_of_a_released_build_go_on_after_a_kill_in_memory_and_on_disk() {
+async fn released_groups_resume_after_kill() {
     released_data_goes_on(Scenario::Groups).await;
 }
 
 #[actix_rt::test]
-async fn a_cluster_that_a_released_build_has_grown_from_one_node_goes_on_with_a_replaced_disk() {
+async fn released_grown_cluster_survives_replaced_disk() {
     released_data_goes_on(Scenario::Grown).await;
 }
 
 #[actix_rt::test]
-async fn a_cluster_that_a_released_build_has_restored_goes_on_beside_an_old_member() {
+async fn released_restored_cluster_runs_beside_old_member() {
     released_data_goes_on(Scenario::Restored).await;
 }
 
 #[actix_rt::test]
-async fn a_cluster_that_a_released_build_has_recovered_goes_on_beside_an_old_member() {
+async fn released_recovered_cluster_runs_beside_old_member() {
     released_data_goes_on(Scenario::Recovered).await;
 }
 
 #[actix_rt::test]
-async fn a_backup_of_a_released_build_is_restored_with_its_values_and_sessions() {
+async fn released_backup_restores_values_and_sessions() {
     for (disks, mut expected) in read(Scenario::Restored) {
         let members = Members::start_grown(&Disks::from([(1, restore_backup(&disks[&3]))])).await;
         let told = expected.told.get_mut(&IN_BACKUP).expect("the content of the backup");
@@ -144,7 +145,7 @@ async fn a_backup_of_a_released_build_is_restored_with_its_values_and_sessions()
 /// A group writes version 2 of snapshots, and version 3 of the records of a state machine on disk, only since it uses a
 /// version of its commands. So a build is among the released ones whose groups do that.
 #[test]
-fn released_builds_have_written_each_version_of_snapshots_and_records() {
+fn fixtures_cover_every_snapshot_and_record_version() {
     let (mut snapshots, mut records) = (BTreeSet::new(), BTreeSet::new());
     for disk in read(Scenario::Groups).flat_map(|(disks, _)| disks.into_values()) {
         let version = |bytes: &[u8]| bytes.strip_prefix(b"raft-sn\n").map(|rest| rest[0]);
@@ -158,7 +159,7 @@ fn released_builds_have_written_each_version_of_snapshots_and_records() {
 /// Later builds are tested with packed copies of the data directories that this build writes. So packing must not lose
 /// anything.
 #[actix_rt::test]
-async fn what_this_build_writes_can_be_packed_for_later_ones() {
+async fn current_data_can_be_packed_as_fixture() {
     for scenario in Scenario::ALL {
         let (disks, expected) = scenario.write().await;
         go_on(scenario, unpack(&pack(&disks)), expected).await;

@@ -35,7 +35,7 @@ fn frames_of_a_released_build_are_understood() {
 
 /// A released build may ignore new messages or refuse them. The messages that it knows must not change.
 #[test]
-fn messages_that_a_released_build_knows_travel_as_the_same_bytes() {
+fn released_messages_keep_their_bytes() {
     let messages = messages();
     for (name, digits) in recorded() {
         let (_, message) = messages.iter().find(|(known, _)| *known == name).expect("names never change");
@@ -44,7 +44,7 @@ fn messages_that_a_released_build_knows_travel_as_the_same_bytes() {
 }
 
 #[actix_rt::test]
-async fn a_joining_host_of_a_released_build_is_welcomed_and_its_labels_are_known() {
+async fn released_joiner_is_admitted_with_its_labels() {
     for file in files("greeting.bin") {
         let (raft, address) = greeted_host().await;
         let mut connection = TcpStream::connect(address).await.expect("it listens");

@@ -99,7 +99,7 @@ fn drawing_of_actors_matches_front_page() {
 }
 
 #[test]
-fn the_program_of_the_readme_has_at_most_forty_lines() {
+fn readme_program_has_at_most_forty_lines() {
     let text = read("README.md");
     let program: Vec<&str> = text
         .lines()
@@ -112,7 +112,7 @@ fn the_program_of_the_readme_has_at_most_forty_lines() {
 }
 
 #[test]
-fn the_examples_are_short_and_say_how_to_run_them() {
+fn examples_are_short_and_have_run_instructions() {
     for source in sources("raft-examples/examples") {
         let name = source.path.rsplit('/').next().and_then(|file| file.strip_suffix(".rs")).expect("a Rust file");
         let command = format!("cargo run -p raft-examples --example {name}");
@@ -123,7 +123,7 @@ fn the_examples_are_short_and_say_how_to_run_them() {
 }
 
 #[test]
-fn the_readme_names_the_two_commands_that_work_on_a_fresh_machine() {
+fn readme_names_the_two_first_commands() {
     let text = read("README.md");
     for command in ["cargo run --release -p raft-examples", "cargo test --workspace"] {
         assert!(text.contains(command), "README.md lacks: {command}");
@@ -141,7 +141,7 @@ fn metrics_in(text: &str) -> BTreeSet<&str> {
 }
 
 #[test]
-fn every_metric_of_the_dashboard_and_the_alerts_exists_and_is_documented() {
+fn dashboard_and_alert_metrics_are_documented() {
     let code: Vec<_> = ["raft-actor", "raft-examples"].into_iter().flat_map(sources).collect();
     let page = read("docs/reference/METRICS.md");
     for file in ["docs/deploy/grafana.json", "docs/deploy/alerts.yml"] {

@@ -24,7 +24,7 @@ fn none(found: Vec<String>, rule: &str) {
 }
 
 #[test]
-fn consensus_touches_no_runtime_file_socket_clock_or_thread() {
+fn consensus_uses_no_io_clock_or_threads() {
     let words = [
         "actix",
         "actix_rt",
@@ -58,7 +58,7 @@ fn consensus_is_deterministic() {
 }
 
 #[test]
-fn consensus_depends_on_nothing_that_could_do_io() {
+fn consensus_has_no_io_dependencies() {
     let allowed = ["bytes", "serde", "thiserror", "rand"];
     let foreign: Vec<String> = manifest_keys("raft-actor/core/Cargo.toml", "dependencies")
         .into_iter()
@@ -68,7 +68,7 @@ fn consensus_depends_on_nothing_that_could_do_io() {
 }
 
 #[test]
-fn the_framework_does_not_depend_on_its_transports() {
+fn framework_does_not_depend_on_its_transports() {
     let dependencies = manifest_keys("raft-actor/Cargo.toml", "dependencies");
     assert!(dependencies.contains(&"raft-actor-core".to_owned()), "{dependencies:?}");
     assert!(!dependencies.contains(&"raft-transport".to_owned()), "raft-transport depends on raft-actor, never back");
@@ -107,7 +107,7 @@ fn modules_use_only_lower_modules() {
 const OF_A_THREAD: [&str; 2] = ["raft-actor/src/encoding.rs", "raft-actor/src/busy_poll.rs"];
 
 #[test]
-fn nothing_is_a_static() {
+fn no_static_variables_exist() {
     let mut found = Vec::new();
     for folder in CRATES {
         found.extend(offences(folder, &["static mut", "thread_local!", "lazy_static!", "OnceLock", "LazyLock"]));
@@ -126,7 +126,7 @@ fn nothing_is_a_static() {
 }
 
 #[test]
-fn the_node_decides_nothing() {
+fn node_contains_no_raft_rules() {
     let words = [
         "term <",
         "term >",
@@ -160,7 +160,7 @@ fn state_machines_know_no_wall_clock_and_no_network() {
 }
 
 #[test]
-fn transports_queue_nothing_without_bound() {
+fn transports_have_no_unbounded_queues() {
     let words = ["unbounded_channel", "UnboundedSender", "unbounded", "mpsc::channel::<", "std::sync::mpsc"];
     none(
         offences("raft-transport/src", &words),
@@ -175,7 +175,7 @@ fn transports_do_not_look_into_bodies() {
 }
 
 #[test]
-fn what_judges_the_log_does_not_share_its_code() {
+fn log_checker_shares_no_code_with_log() {
     let words = ["Wal", "WalOptions", "LogStorage", "LogReader", "RecoveredGroup", "GroupWrite"];
     none(
         offences("raft-actor/simulator/src/durable", &words),
@@ -184,7 +184,7 @@ fn what_judges_the_log_does_not_share_its_code() {
 }
 
 #[test]
-fn examples_use_the_public_face_only() {
+fn examples_use_only_public_api() {
     let mut found = offences("raft-examples/src", &["consensus::", "raft_actor_core"]);
     found.extend(offences("raft-examples/examples", &["consensus::", "raft_actor_core"]));
     none(found, "if an example needs an internal item, a user would need it as well");
@@ -210,7 +210,7 @@ fn no_test_is_ignored_or_left_empty() {
 }
 
 #[test]
-fn every_crate_forbids_unsafe_and_wants_docs() {
+fn every_crate_forbids_unsafe_and_requires_docs() {
     for root in CRATES.into_iter().filter(|root| root.ends_with("/src")) {
         let text = read(&format!("{root}/lib.rs"));
         assert!(text.contains("#![forbid(unsafe_code)]"), "{root}/lib.rs does not forbid unsafe code");
@@ -219,7 +219,7 @@ fn every_crate_forbids_unsafe_and_wants_docs() {
 }
 
 #[test]
-fn a_file_can_be_read_in_a_sitting() {
+fn no_file_exceeds_600_lines() {
     let long: Vec<String> = CRATES
         .into_iter()
         .chain(["raft-examples/tests", "raft-examples/examples", "raft-transport/tests"])

@@ -129,7 +129,7 @@ pub(crate) fn manifest_keys(path: &str, section: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_scanner_finds_whole_words_outside_of_comments_and_tests() {
+fn scanner_finds_words_outside_comments_and_tests() {
     let text = "let a = std::fs::read(b); // tokio\nlet tokio_like = \"http://x\"; let c = 1; // std::net\n\
                 #[cfg(test)]\nmod tests {\n    use tokio;\n}\n";
     let source = Source { path: "x/src/a.rs".into(), text: text.into() };

@@ -14,7 +14,7 @@ use crate::support::{
 /// A leader that steps down does not remove its entries, and does not fail their callers (CCF #5674). The next leader
 /// may have the entries and commit them.
 #[test]
-fn a_write_that_outlives_its_leaders_office_is_acknowledged_by_it_all_the_same() {
+fn deposed_leader_acks_write_that_survived() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         // Server 2 receives the entry. Its acknowledgement does not reach server 1.
@@ -40,7 +40,7 @@ fn a_write_that_outlives_its_leaders_office_is_acknowledged_by_it_all_the_same()
 /// A leader that is cut off appends entries, and the next leader replaces them. So the commands in them were not
 /// applied, and never will be.
 #[test]
-fn writes_that_were_overwritten_after_a_step_down_are_acknowledged_to_nobody() {
+fn overwritten_writes_are_never_acked() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.isolate(1);
@@ -63,7 +63,7 @@ fn writes_that_were_overwritten_after_a_step_down_are_acknowledged_to_nobody() {
 /// Without a session, a retry is indistinguishable from a second command. So the first attempt must not be reported as
 /// failed if it may have been applied. The client decides whether to retry, and then the command may be applied twice.
 #[test]
-fn a_write_whose_leader_died_before_it_answered_is_unknown_and_trying_again_can_apply_it_twice() {
+fn retry_of_unknown_write_can_apply_it_twice() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.intercept(|sent| {
@@ -85,7 +85,7 @@ fn a_write_whose_leader_died_before_it_answered_is_unknown_and_trying_again_can_
 
 /// A follower forwards a write, and the network delivers it twice. It must not be applied twice.
 #[test]
-fn a_forwarded_write_that_the_network_repeats_is_applied_once() {
+fn duplicated_forward_is_applied_once() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.intercept(|sent| {
@@ -106,7 +106,7 @@ fn a_forwarded_write_that_the_network_repeats_is_applied_once() {
 /// time. It was sent to the leader of an earlier term, and the restarted server does not remember that it was this
 /// leader.
 #[test]
-fn a_forwarded_write_that_comes_again_after_its_leader_was_started_anew_is_applied_once() {
+fn forward_repeated_after_restart_is_applied_once() {
     play(3, |sim| {
         let ticket = forwarded_and_applied_unanswered(sim)?;
         sim.crash_in_silence(1);
@@ -124,7 +124,7 @@ fn a_forwarded_write_that_comes_again_after_its_leader_was_started_anew_is_appli
 /// A forwarded write was applied, but its answer was lost. A copy of the write then reaches the former leader, which
 /// has restarted and knows only that it does not lead. The answer "not appended, try again" would be wrong.
 #[test]
-fn who_was_started_anew_does_not_send_a_forwarded_write_back_as_not_appended() {
+fn restarted_leader_never_claims_not_appended() {
     play(3, |sim| {
         let ticket = forwarded_and_applied_unanswered(sim)?;
         sim.crash_in_silence(1);
@@ -164,7 +164,7 @@ fn forwarded_and_applied_unanswered(sim: &mut Script) -> Result<Ticket, Violatio
 /// A follower forwards a write, and the answer is lost on the way back. The client must not be told that the write has
 /// failed.
 #[test]
-fn a_forwarded_write_whose_answer_is_lost_is_unknown() {
+fn forward_with_lost_reply_is_unknown() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.intercept(|sent| {
@@ -182,7 +182,7 @@ fn a_forwarded_write_whose_answer_is_lost_is_unknown() {
 
 /// The write was never sent to a server that could apply it, so the client is told that it certainly failed.
 #[test]
-fn a_write_that_was_never_appended_is_certainly_not_applied() {
+fn unappended_write_is_certainly_not_applied() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.crash(1);
@@ -202,7 +202,7 @@ fn a_write_that_was_never_appended_is_certainly_not_applied() {
 /// A connection breaks in one direction for one message. The client gets its answer well before its deadline of two
 /// seconds. A write without a session may have been applied, so it is not repeated.
 #[test]
-fn one_lost_answer_of_the_leader_costs_no_request_that_may_be_sent_again() {
+fn lost_reply_fails_no_retryable_request() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         write(sim, 2, "before")?;

@@ -11,7 +11,7 @@ use crate::support::{Script, all_agree, begin_write, is_applied, ms, play, read,
 /// A leader with a stuck disk could still send heartbeats. If it kept the leadership, no write would ever succeed (etcd
 /// #13527, hashicorp/raft #503).
 #[test]
-fn a_leader_whose_disk_does_not_answer_makes_room_for_another_one() {
+fn leader_with_stuck_disk_is_replaced() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.slow_disk(1, Duration::from_secs(3_600));
@@ -43,7 +43,7 @@ fn followers_with_slow_disks_keep_their_leader() {
 /// A sync stalls during the faults and continues only after their end. If another server is down, the only majority has
 /// to wait for this sync. The check after the faults must tolerate that.
 #[test]
-fn the_recovery_waits_for_a_sync_that_stalled_when_the_faults_ended() {
+fn recovery_waits_for_stalled_sync() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.slow_disk(3, Duration::from_secs(20));
@@ -57,7 +57,7 @@ fn the_recovery_waits_for_a_sync_that_stalled_when_the_faults_ended() {
 /// A server that is shutting down when the faults end is still running. When it stops, it disturbs the other servers
 /// for a moment. The check after the faults must tolerate that.
 #[test]
-fn the_recovery_waits_for_a_server_that_shuts_down_when_the_faults_end() {
+fn recovery_waits_for_server_shutting_down() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.slow_disk(2, ms(150));
@@ -72,7 +72,7 @@ fn the_recovery_waits_for_a_server_that_shuts_down_when_the_faults_end() {
 /// The disk becomes full in the middle of a record (etcd #2819). The incomplete record is ignored, and earlier ones are
 /// not lost.
 #[test]
-fn a_disk_that_is_full_in_the_middle_of_a_record_loses_that_record_only() {
+fn disk_full_mid_record_loses_only_that_record() {
     play(1, |sim| {
         sim.await_leader()?;
         all_agree(sim)?;
@@ -102,7 +102,7 @@ fn a_disk_that_is_full_in_the_middle_of_a_record_loses_that_record_only() {
 /// Every disk is full. The cluster refuses commands, but still elects leaders and answers reads. It notices by itself
 /// when there is space again.
 #[test]
-fn a_cluster_on_full_disks_answers_reads_elects_and_writes_again_when_there_is_space() {
+fn cluster_on_full_disks_reads_elects_and_recovers() {
     play(3, |sim| {
         (1..=3).for_each(|node| sim.size_disk(node, Some(4 << 20)));
         settle_under(sim, 1)?;
@@ -130,7 +130,7 @@ fn a_cluster_on_full_disks_answers_reads_elects_and_writes_again_when_there_is_s
 
 /// Only the leader's disk is full. Another server takes over, and the former leader catches up when it has space again.
 #[test]
-fn a_leader_on_a_full_disk_hands_over_and_no_write_fails() {
+fn leader_on_full_disk_hands_over_and_no_write_fails() {
     play(3, |sim| {
         sim.size_disk(1, Some(4 << 20));
         settle_under(sim, 1)?;
@@ -149,7 +149,7 @@ fn a_leader_on_a_full_disk_hands_over_and_no_write_fails() {
 /// Records at the end of the log that a power loss has damaged were never acknowledged. The log continues after the
 /// last intact record.
 #[test]
-fn a_tail_that_a_power_loss_tore_is_cut_and_the_server_goes_on() {
+fn torn_tail_is_cut_and_server_continues() {
     play(1, |sim| {
         sim.await_leader()?;
         all_agree(sim)?;
@@ -177,7 +177,7 @@ fn a_tail_that_a_power_loss_tore_is_cut_and_the_server_goes_on() {
 /// server's vote, its peers cannot repair it. The server refuses to start and names the position of the damage, and the
 /// others continue.
 #[test]
-fn a_server_whose_vote_may_be_lost_refuses_to_start_and_says_where() {
+fn server_with_possibly_lost_vote_refuses_to_start() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         for number in 0..3 {
@@ -201,7 +201,7 @@ fn a_server_whose_vote_may_be_lost_refuses_to_start_and_says_where() {
 
 /// The leader restores the entries of a damaged follower without any action by an operator.
 #[test]
-fn a_follower_whose_log_is_damaged_comes_back_by_itself() {
+fn damaged_follower_is_repaired_automatically() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         write_much(sim)?;
@@ -222,7 +222,7 @@ fn a_follower_whose_log_is_damaged_comes_back_by_itself() {
 
 /// A leader restarts with a damaged log, and so loses the leadership. The next leader restores the entries.
 #[test]
-fn a_leader_whose_log_is_damaged_is_repaired_by_its_successor() {
+fn damaged_leader_is_repaired_by_successor() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         write_much(sim)?;
@@ -239,7 +239,7 @@ fn a_leader_whose_log_is_damaged_is_repaired_by_its_successor() {
 /// Servers 1 and 3 have the last entry. Then server 1 stops, and the log of server 3 is damaged. If server 3 could
 /// vote, server 2 could lead without that entry.
 #[test]
-fn a_damaged_server_elects_nobody_until_it_is_whole() {
+fn damaged_server_does_not_vote_until_repaired() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         write_much(sim)?;
@@ -269,7 +269,7 @@ fn a_damaged_server_elects_nobody_until_it_is_whole() {
 /// A server returns with the same id and an empty disk (etcd #3504). It has forgotten its votes and its
 /// acknowledgements, so its vote must not count.
 #[test]
-fn a_server_that_comes_back_with_an_empty_disk_gets_no_vote() {
+fn server_returning_with_empty_disk_gets_no_vote() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.isolate(2);
@@ -298,7 +298,7 @@ fn a_server_that_comes_back_with_an_empty_disk_gets_no_vote() {
 /// the acknowledgement. That is safe: the server has no vote with its empty disk, and all other servers that can be
 /// elected have the entry.
 #[test]
-fn what_a_server_acknowledged_before_its_disk_was_wiped_counts() {
+fn ack_from_before_wipe_still_counts() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.cut(1, 2);

@@ -17,7 +17,7 @@ fn on_disk(sim: &Script, id: u64) -> LogIndex {
 
 /// A single server is a majority, but only once its own disk has confirmed the entry (etcd #14370).
 #[test]
-fn a_server_alone_acknowledges_nothing_that_a_power_loss_can_take() {
+fn single_server_acks_survive_power_loss() {
     play(1, |sim| {
         sim.await_leader()?;
         all_agree(sim)?;
@@ -43,7 +43,7 @@ fn a_server_alone_acknowledges_nothing_that_a_power_loss_can_take() {
 
 /// A follower's acknowledgement counts towards a majority, so the entry must be on its disk (tikv #994).
 #[test]
-fn a_follower_acknowledges_nothing_that_a_power_loss_can_take() {
+fn follower_acks_survive_power_loss() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.isolate(3);
@@ -72,7 +72,7 @@ fn a_follower_acknowledges_nothing_that_a_power_loss_can_take() {
 /// The ABA problem (etcd-io/raft #8): a write is overwritten while it is being synced. The end of that sync must not
 /// confirm the entries that have replaced it.
 #[test]
-fn the_sync_of_what_was_overwritten_confirms_nothing_of_what_took_its_place() {
+fn sync_of_overwritten_entries_confirms_no_others() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         let before = sim.seen(1).expect("it runs").last;
@@ -116,7 +116,7 @@ fn the_sync_of_what_was_overwritten_confirms_nothing_of_what_took_its_place() {
 /// After kill -9, the page cache still contains data that never reached the disk. A restarted server must not rely on
 /// that data.
 #[test]
-fn what_a_server_reads_when_it_starts_is_on_its_disk_before_it_speaks_of_it() {
+fn restarted_server_syncs_page_cache_before_acking() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.isolate(3);
@@ -136,7 +136,7 @@ fn what_a_server_reads_when_it_starts_is_on_its_disk_before_it_speaks_of_it() {
 
 /// After a failed sync, the page cache marks its pages as clean (fsyncgate). So a later successful sync proves nothing.
 #[test]
-fn a_sync_that_fails_once_stops_the_server_and_acknowledges_nothing() {
+fn failed_sync_stops_server_without_ack() {
     play(1, |sim| {
         sim.await_leader()?;
         all_agree(sim)?;
@@ -162,7 +162,7 @@ fn a_sync_that_fails_once_stops_the_server_and_acknowledges_nothing() {
 
 /// If a sync fails in a cluster, the other servers continue, and the failed server catches up.
 #[test]
-fn a_leader_whose_sync_fails_is_replaced_and_nothing_acknowledged_is_lost() {
+fn leader_with_failed_sync_is_replaced_without_loss() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         write(sim, 1, "before")?;

@@ -11,7 +11,7 @@ use crate::support::{
 /// Servers must update stable storage before they respond (Figure 2). Two candidates in the same term request the vote
 /// of one server. Its machine crashes in between, and returns with the content of its disk.
 #[test]
-fn no_vote_is_heard_of_before_no_power_loss_can_take_it_back_and_none_is_given_twice() {
+fn vote_survives_power_loss_and_is_given_once() {
     play(5, |sim| {
         settle_under(sim, 1)?;
         sim.crash(1);
@@ -54,7 +54,7 @@ fn no_vote_is_heard_of_before_no_power_loss_can_take_it_back_and_none_is_given_t
 
 /// §5.4.1: the log with the later last term wins, and the length counts only if these terms are equal.
 #[test]
-fn a_longer_log_of_an_older_term_is_not_elected() {
+fn longer_log_of_an_older_term_is_not_elected() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.isolate(1);
@@ -82,7 +82,7 @@ fn a_longer_log_of_an_older_term_is_not_elected() {
 /// The server with the best log must be elected, even if candidates that cannot win have reached higher terms (etcd
 /// #8243).
 #[test]
-fn the_better_log_is_elected_though_its_term_is_the_lowest() {
+fn better_log_is_elected_despite_lowest_term() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.isolate(1);
@@ -107,7 +107,7 @@ fn the_better_log_is_elected_though_its_term_is_the_lowest() {
 /// Two servers cannot reach each other, but the third one reaches both (Cloudflare, November 2020). The leader and the
 /// term must stay.
 #[test]
-fn a_bridge_to_a_server_that_does_not_hear_the_leader_costs_no_term() {
+fn partial_partition_causes_no_election() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         let term = sim.seen(1).expect("it runs").term;
@@ -130,7 +130,7 @@ fn a_bridge_to_a_server_that_does_not_hear_the_leader_costs_no_term() {
 
 /// If only one server can reach a majority, that server must become the leader, whichever servers campaign most often.
 #[test]
-fn the_only_one_who_hears_a_majority_comes_to_lead() {
+fn only_server_hearing_a_majority_is_elected() {
     play(5, |sim| {
         settle_under(sim, 1)?;
         let hub = 3;
@@ -152,7 +152,7 @@ fn the_only_one_who_hears_a_majority_comes_to_lead() {
 /// A server that was cut off for long begins with a pre-vote, so it disturbs no other server when it returns
 /// (dissertation 9.6).
 #[test]
-fn a_server_that_was_cut_off_for_long_comes_back_without_an_election() {
+fn long_isolated_server_returns_without_election() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         let term = sim.seen(1).expect("it runs").term;
@@ -168,7 +168,7 @@ fn a_server_that_was_cut_off_for_long_comes_back_without_an_election() {
 
 /// Two servers request the same votes at the same time. The loser must not prevent the winner from leading.
 #[test]
-fn of_two_who_ask_at_once_one_leads_and_the_other_follows() {
+fn simultaneous_candidates_yield_one_leader() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.crash(1);

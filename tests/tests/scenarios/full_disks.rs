@@ -87,8 +87,9 @@ fn has_room(sim: &Script, node: u64, room: Room) -> bool {
     sim.status(node).is_some_and(|status| status.disk_room == room)
 }
 
+/// Overwriting one value never fills a disk, and an idle node takes no snapshots.
 #[test]
-fn overwriting_one_value_never_fills_a_disk_and_an_idle_node_takes_no_snapshots() {
+fn overwriting_one_value_never_fills_disk() {
     for segments in [&[6][..], &[6, 6, 6], &[1_000, 4, 5]] {
         play(segments, 1, |sim| {
             overwrite(sim, 1_000)?;
@@ -103,7 +104,7 @@ fn overwriting_one_value_never_fills_a_disk_and_an_idle_node_takes_no_snapshots(
 }
 
 #[test]
-fn a_large_disk_causes_no_snapshot() {
+fn large_disk_causes_no_snapshot() {
     assert_eq!(play(&[100], 1, |sim| overwrite(sim, 1_000)).situations.snapshot_taken, 0);
 }
 
@@ -114,7 +115,7 @@ fn idle_groups_keep_no_space_from_a_busy_one() {
 }
 
 #[test]
-fn groups_that_fill_a_disk_together_free_it_together() {
+fn groups_sharing_full_disk_free_it_together() {
     play(&[4], 20, |sim| {
         (0..1_000).try_for_each(|number: u64| {
             sim.speak_of(number % 20 + 1);
@@ -127,7 +128,7 @@ fn groups_that_fill_a_disk_together_free_it_together() {
 
 /// Not a byte is free, so the snapshot fits only into the reserve.
 #[test]
-fn a_disk_that_another_program_has_filled_is_freed_by_a_snapshot_also_after_a_restart() {
+fn externally_filled_disk_is_freed_by_snapshot() {
     for restarts in [false, true] {
         play(&[1_000, 1_000, 1_000], 1, |sim| {
             overwrite(sim, 300)?;
@@ -147,7 +148,7 @@ fn a_disk_that_another_program_has_filled_is_freed_by_a_snapshot_also_after_a_re
 }
 
 #[test]
-fn a_state_that_has_outgrown_its_disks_can_be_deleted() {
+fn state_that_has_outgrown_its_disks_can_be_deleted() {
     play(&[8, 8, 8], 1, |sim| {
         // A snapshot that hardly fits lets writes fail while it is written, so go on after a pause.
         while is_written(sim, 1, Edit::Add(thousand()))? {
@@ -168,7 +169,7 @@ fn a_state_that_has_outgrown_its_disks_can_be_deleted() {
 
 /// The leader has space, so only its followers can tell it to stop taking commands.
 #[test]
-fn a_leader_with_full_followers_refuses_commands_and_its_successor_answers_reads() {
+fn full_follower_disks_block_writes_but_not_reads() {
     play(&[1_000, 1_000, 1_000], 1, |sim| {
         let leader = sim.await_leader()?.get();
         (1..=3).filter(|node| *node != leader).for_each(|node| sim.size_disk(node, Some(0)));
@@ -185,7 +186,7 @@ fn a_leader_with_full_followers_refuses_commands_and_its_successor_answers_reads
 }
 
 #[tokio::test]
-async fn a_backup_needs_no_space_on_the_disk() {
+async fn backup_needs_no_space_on_the_disk() {
     let disk = SimDisk::new(0);
     disk.set_quota(Some(100 * SEGMENT));
     let builder = RaftHost::builder().node(1).disk(disk.process()).data_dir("/data").log_segment_bytes(SEGMENT);

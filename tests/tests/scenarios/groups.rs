@@ -33,7 +33,7 @@ fn leader_and_other(sim: &mut Script) -> Result<(u64, NodeId), raft_simulator::V
 
 /// When a group gives up sending a snapshot, that must not make the peer unreachable for the other groups of the host.
 #[test]
-fn what_one_group_cannot_send_wakes_no_other() {
+fn send_failure_in_one_group_wakes_no_other() {
     play_groups(|sim| {
         sim.speak_of(SECOND);
         let (leader, other) = leader_and_other(sim)?;
@@ -67,7 +67,7 @@ fn what_one_group_cannot_send_wakes_no_other() {
 }
 
 #[test]
-fn a_destroyed_group_is_revived_neither_by_late_messages_nor_by_a_restart() {
+fn late_messages_and_restart_revive_no_group() {
     play_groups(|sim| {
         sim.speak_of(SECOND);
         let (leader, other) = leader_and_other(sim)?;
@@ -89,7 +89,7 @@ fn a_destroyed_group_is_revived_neither_by_late_messages_nor_by_a_restart() {
 }
 
 #[test]
-fn a_group_that_begins_while_the_hosts_run_serves_and_changes_no_other() {
+fn group_created_at_run_time_affects_no_other() {
     play_groups(|sim| {
         let leader = sim.await_leader()?.get();
         write(sim, leader, "before")?;
@@ -104,7 +104,7 @@ fn a_group_that_begins_while_the_hosts_run_serves_and_changes_no_other() {
 }
 
 #[test]
-fn a_group_at_rest_whose_leader_stops_on_a_host_that_lives_has_another() {
+fn quiescent_group_fails_over_on_live_host() {
     play_groups(|sim| {
         let leader = sim.await_leader()?;
         sim.run_for(ms(3_000))?;

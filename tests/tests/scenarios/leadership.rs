@@ -4,7 +4,7 @@ use crate::support::{TIMEOUT, begin_write, is_applied, ms, play, read, settle_un
 
 /// A rolling restart. The other servers do not need an election timeout to notice that the leader has stopped.
 #[test]
-fn a_leader_that_is_asked_to_stop_leaves_no_gap_and_no_write_behind() {
+fn graceful_leader_stop_loses_no_time_or_write() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         let term = sim.seen(1).expect("it runs").term;
@@ -23,7 +23,7 @@ fn a_leader_that_is_asked_to_stop_leaves_no_gap_and_no_write_behind() {
 
 /// The operating system closes the connections of a process that ends.
 #[test]
-fn a_leader_whose_process_dies_is_replaced_before_anybodys_election_timeout() {
+fn dead_leader_is_replaced_before_election_timeout() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.crash(1);
@@ -37,7 +37,7 @@ fn a_leader_whose_process_dies_is_replaced_before_anybodys_election_timeout() {
 /// The leader runs, and a majority can reach it. A lost connection alone must not lead to another term (dissertation
 /// 4.2.3).
 #[test]
-fn connections_that_are_closed_between_two_of_three_cost_nobody_its_office() {
+fn closed_connection_between_two_deposes_no_leader() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         let term = sim.seen(1).expect("it runs").term;
@@ -54,7 +54,7 @@ fn connections_that_are_closed_between_two_of_three_cost_nobody_its_office() {
 /// A leader accepts no commands while it transfers the leadership. If the transfer fails, it accepts them again after
 /// an election timeout at the latest. Until then they wait.
 #[test]
-fn a_transfer_to_a_server_that_is_cut_off_ends_in_time_and_the_leader_goes_on() {
+fn transfer_to_isolated_server_times_out() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.cut(1, 3);
@@ -75,7 +75,7 @@ fn a_transfer_to_a_server_that_is_cut_off_ends_in_time_and_the_leader_goes_on() 
 /// The leadership is to be transferred to a server that lacks entries. The leader first waits until that server has
 /// them.
 #[test]
-fn a_server_that_lags_is_brought_level_before_it_is_told_to_lead() {
+fn transfer_target_catches_up_before_timeout_now() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.cut(1, 3);

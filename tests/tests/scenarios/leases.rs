@@ -40,7 +40,7 @@ fn others(leader: u64) -> [u64; 2] {
 /// A leader that is cut off answers reads while its lease lasts. After that, another server could be elected, so it
 /// contacts the others and gets no reply.
 #[test]
-fn a_leader_that_is_cut_off_answers_by_its_lease_and_no_longer() {
+fn isolated_leader_reads_only_during_lease() {
     play_on(&with_leases(), |sim| {
         let leader = begin(sim)?;
         sim.run_for(ms(100))?;
@@ -63,7 +63,7 @@ fn a_leader_that_is_cut_off_answers_by_its_lease_and_no_longer() {
 
 /// A leader that was paused must not rely on its expired lease when it continues (etcd #20418).
 #[test]
-fn a_leader_that_stood_still_answers_nothing_by_a_lease_that_is_over() {
+fn paused_leader_does_not_use_expired_lease() {
     play_on(&with_leases(), |sim| {
         let leader = begin(sim)?;
         sim.pause(leader);
@@ -86,7 +86,7 @@ fn a_leader_that_stood_still_answers_nothing_by_a_lease_that_is_over() {
 /// While the leader's thread is paused, a client's thread reads the view of the state that the leader has published.
 /// The client's thread notices by itself that the lease has ended.
 #[test]
-fn a_view_answers_lease_reads_while_the_lease_lasts_and_no_longer() {
+fn view_serves_lease_reads_only_during_lease() {
     play_on(&with_leases(), |sim| {
         // The simulator lets a server publish read views only after every other start. Server 1 does so after its
         // first.
@@ -111,7 +111,7 @@ fn a_view_answers_lease_reads_while_the_lease_lasts_and_no_longer() {
 /// A follower that hears the leader has promised to elect no other server for a while. It must keep this promise after
 /// a restart, and refuse its vote to a server that does not hear the leader.
 #[test]
-fn a_restarted_server_does_not_make_a_lease_wrong() {
+fn restarted_server_does_not_break_lease() {
     play_on(&with_leases(), |sim| {
         let leader = begin(sim)?;
         let [bound, cut_off] = others(leader);
@@ -142,7 +142,7 @@ fn is_timeout_now(sent: &Envelope) -> bool {
 /// A transfer fails, and the leader continues. Then TimeoutNow arrives late. Its receiver is elected at once, although
 /// all servers have heard the leader.
 #[test]
-fn a_late_timeout_now_does_not_make_a_lease_wrong() {
+fn late_timeout_now_does_not_break_lease() {
     play_on(&with_leases(), |sim| {
         let leader = begin(sim)?;
         let [target, _] = others(leader);
@@ -176,7 +176,7 @@ fn a_late_timeout_now_does_not_make_a_lease_wrong() {
 /// vote for another server. The checker uses true time, so it detects that at the first vote, long before a client
 /// reads old data.
 #[test]
-fn beyond_the_bound_of_clocks_a_lease_is_wrong_and_the_checker_says_so() {
+fn excess_clock_drift_breaks_lease_and_is_caught() {
     let script = |sim: &mut Script| -> Played {
         settle_under(sim, 1)?;
         write(sim, 1, "old")?;
@@ -201,7 +201,7 @@ fn beyond_the_bound_of_clocks_a_lease_is_wrong_and_the_checker_says_so() {
 
 /// Lease reads are switched on while clients read. From then on, a leader that is cut off answers by its lease.
 #[test]
-fn lease_reads_are_switched_on_in_a_cluster_that_runs() {
+fn lease_reads_can_be_enabled_at_run_time() {
     use raft_actor::{LeaseChange, LeaseReads, Membership};
     play_on(&SimCluster::of(3).settings(settings()), |sim| {
         elect(sim, 1)?;

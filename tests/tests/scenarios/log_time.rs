@@ -57,7 +57,7 @@ fn restart_all(sim: &mut Sim<Watch>) {
 }
 
 #[test]
-fn a_rolling_restart_keeps_the_idle_time() {
+fn rolling_restart_keeps_the_idle_time() {
     loses_at_most(3, ms(3_000), |sim| {
         sim.ids().into_iter().try_for_each(|id| {
             sim.crash(id);
@@ -68,7 +68,7 @@ fn a_rolling_restart_keeps_the_idle_time() {
 }
 
 #[test]
-fn a_restart_of_all_members_keeps_the_recorded_idle_time() {
+fn restart_of_all_members_keeps_recorded_idle_time() {
     loses_at_most(3, ms(60_000), |sim| {
         restart_all(sim);
         Ok(())
@@ -76,7 +76,7 @@ fn a_restart_of_all_members_keeps_the_recorded_idle_time() {
 }
 
 #[test]
-fn a_single_member_records_the_idle_time_when_it_shuts_down() {
+fn single_member_records_idle_time_when_it_shuts_down() {
     loses_at_most(1, ms(2_000), |sim| {
         sim.shut_down(1);
         sim.expect("it has stopped", |sim| !sim.is_up(1))
@@ -85,7 +85,7 @@ fn a_single_member_records_the_idle_time_when_it_shuts_down() {
 
 /// The follower has counted the whole idle time, and the last leader only the recorded part.
 #[test]
-fn log_time_does_not_jump_when_a_leader_that_has_lost_time_dies() {
+fn log_time_does_not_jump_after_slow_leader_dies() {
     loses_at_most(3, ms(60_000), |sim| {
         let leader = sim.await_leader()?;
         let (follower, restarted) = (leader.get() % 3 + 1, [leader.get(), (leader.get() + 1) % 3 + 1]);

@@ -30,7 +30,7 @@ fn voters_at(sim: &Script, node: u64) -> Vec<u64> {
 /// A bug in Raft's membership changes that was found in 2015: two disjoint majorities are possible if a new leader
 /// changes the membership before it knows which configuration is committed.
 #[test]
-fn a_new_leader_changes_no_membership_before_an_entry_of_its_own_term_is_committed() {
+fn new_leader_commits_own_entry_before_any_change() {
     play_on(&cluster(4, 1), |sim| {
         settle_under(sim, 1)?;
         // The first leader appends a configuration with server 5, and no other server receives it.
@@ -62,7 +62,7 @@ fn a_new_leader_changes_no_membership_before_an_entry_of_its_own_term_is_committ
 /// A configuration is in force as soon as it is in the log (etcd #7625), so the former single voter no longer decides
 /// alone.
 #[test]
-fn a_configuration_counts_from_when_it_is_appended() {
+fn configuration_takes_effect_on_append() {
     play_on(&cluster(1, 1), |sim| {
         sim.await_leader()?;
         all_agree(sim)?;
@@ -89,7 +89,7 @@ fn a_configuration_counts_from_when_it_is_appended() {
 
 /// If a configuration is truncated from the log, the previous one is in force again, also after each restart.
 #[test]
-fn a_configuration_that_was_overwritten_does_not_come_back_with_a_restart() {
+fn overwritten_configuration_stays_gone_on_restart() {
     play_on(&cluster(3, 2), |sim| {
         settle_under(sim, 1)?;
         sim.isolate(1);
@@ -118,7 +118,7 @@ fn a_configuration_that_was_overwritten_does_not_come_back_with_a_restart() {
 
 /// A server that was removed and does not know it campaigns for ever (hashicorp/raft #524).
 #[test]
-fn a_server_that_was_removed_without_hearing_so_costs_no_term() {
+fn unaware_removed_server_causes_no_election() {
     play_on(&cluster(4, 0), |sim| {
         settle_under(sim, 1)?;
         sim.isolate(4);
@@ -142,7 +142,7 @@ fn a_server_that_was_removed_without_hearing_so_costs_no_term() {
 
 /// A learner that has become a voter without knowing it is needed for a majority, so it must not refuse to vote.
 #[test]
-fn a_server_that_takes_itself_for_a_learner_votes_when_it_is_asked() {
+fn server_believing_itself_learner_still_votes() {
     play_on(&cluster(3, 1), |sim| {
         settle_under(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
@@ -182,7 +182,7 @@ fn a_server_that_takes_itself_for_a_learner_votes_when_it_is_asked() {
 
 /// A majority must not depend on a server that has nothing of the log yet.
 #[test]
-fn a_server_that_has_not_caught_up_is_needed_by_nobody() {
+fn majority_never_depends_on_lagging_joiner() {
     play_on(&cluster(3, 1), |sim| {
         settle_under(sim, 1)?;
         write(sim, 1, "before")?;
@@ -207,7 +207,7 @@ fn a_server_that_has_not_caught_up_is_needed_by_nobody() {
 /// Two leaders of different terms each change the membership. The first change is lost, and all members agree on the
 /// second.
 #[test]
-fn of_two_memberships_that_two_leaders_began_one_comes_to_be_everywhere() {
+fn competing_membership_changes_converge_on_one() {
     play_on(&cluster(3, 2), |sim| {
         settle_under(sim, 1)?;
         sim.cut(1, 2);
@@ -246,7 +246,7 @@ fn all_agree_of(sim: &mut Script, ids: &[u64]) -> crate::support::Played {
 /// A server that was removed and added again has to introduce itself again. Otherwise the others do not record its
 /// disk, and it could return with another one and vote.
 #[test]
-fn a_server_that_was_added_again_is_known_by_its_disk() {
+fn server_that_was_added_again_is_known_by_its_disk() {
     play_on(&cluster(4, 0), |sim| {
         settle_under(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]));
@@ -267,7 +267,7 @@ fn a_server_that_was_added_again_is_known_by_its_disk() {
 
 /// A process that dies while it records a peer must end at once, even if it needs its disk for nothing else.
 #[test]
-fn a_server_that_dies_while_it_records_a_peer_is_dead_and_comes_back() {
+fn crash_while_recording_peer_is_recoverable() {
     play_on(&cluster(3, 1), |sim| {
         // Server 3 learns that server 4 is a member, but does not connect to it. So server 3 does not know the disk of
         // server 4, because the configuration does not contain the disk of a learner.
@@ -291,7 +291,7 @@ fn a_server_that_dies_while_it_records_a_peer_is_dead_and_comes_back() {
 /// A new server whose disk is emptied before it is a member has lost no vote or acknowledgement that counted. With its
 /// second disk it is a normal member, and the check after the faults must accept it as leader.
 #[test]
-fn a_newcomer_whose_disk_was_emptied_before_it_was_added_may_lead() {
+fn joiner_wiped_before_being_added_may_lead() {
     play_on(&cluster(3, 1), |sim| {
         sim.wipe(4);
         sim.start(4);
@@ -309,7 +309,7 @@ fn a_newcomer_whose_disk_was_emptied_before_it_was_added_may_lead() {
 /// The network delivers a forwarded membership change once more, after the leader has carried it out and restarted.
 /// Meanwhile the change was undone.
 #[test]
-fn a_forwarded_change_that_comes_again_after_its_leader_restarted_is_not_made_again() {
+fn change_repeated_after_restart_is_made_once() {
     play_on(&cluster(3, 1), |sim| {
         settle_under(sim, 1)?;
         sim.intercept(|sent| if matches!(sent.body, Body::Forward(_)) { Transit::Copied } else { Transit::Arrives });

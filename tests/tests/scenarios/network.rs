@@ -9,7 +9,7 @@ use crate::support::{
 
 /// All messages to one peer are lost without notice. The other servers are not affected.
 #[test]
-fn a_link_that_swallows_everything_delays_nobody_else() {
+fn black_holed_link_does_not_delay_others() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         let term = sim.seen(1).expect("it runs").term;
@@ -34,7 +34,7 @@ fn a_link_that_swallows_everything_delays_nobody_else() {
 /// A server of another cluster was started with the addresses of this one. It is told the reason of the refusal, and
 /// has no effect here.
 #[test]
-fn a_server_of_another_cluster_is_not_heard_and_told_why() {
+fn server_of_other_cluster_is_refused_with_reason() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         write(sim, 1, "ours")?;
@@ -61,7 +61,7 @@ fn a_server_of_another_cluster_is_not_heard_and_told_why() {
 /// Messages may arrive after their sender has crashed and restarted. They count for their own term, not for the
 /// sender's current state.
 #[test]
-fn what_a_leader_of_the_past_has_sent_changes_nothing_when_it_comes() {
+fn late_messages_of_old_leader_change_nothing() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.intercept(|sent| {

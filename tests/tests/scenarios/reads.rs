@@ -7,7 +7,7 @@ use crate::support::{TIMEOUT, all_agree, answer, append, elect, ms, play, read, 
 
 /// §8: a leader does not know what is committed before an entry of its own term is committed (tikv #9239).
 #[test]
-fn a_new_leader_answers_no_read_before_its_own_no_op_is_committed() {
+fn new_leader_serves_no_read_before_no_op_commits() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         // Servers 2 and 3 have the entry, but only server 1 knows that it is committed.
@@ -42,7 +42,7 @@ fn a_new_leader_answers_no_read_before_its_own_no_op_is_committed() {
 
 /// A leader that was paused (SIGSTOP, or a long pause of its machine) does not know that there is a new leader.
 #[test]
-fn a_leader_that_stood_still_answers_no_read_from_its_own_memory() {
+fn paused_leader_answers_no_read_locally() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         write(sim, 1, "old")?;
@@ -70,7 +70,7 @@ fn a_leader_that_stood_still_answers_no_read_from_its_own_memory() {
 
 /// A leader that is cut off cannot know whether it still leads, so it must not answer.
 #[test]
-fn a_leader_that_is_cut_off_answers_no_linearizable_read() {
+fn isolated_leader_answers_no_linearizable_read() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         write(sim, 1, "old")?;

@@ -40,7 +40,7 @@ fn remove_the_only_follower(sim: &mut Script) -> Played {
 /// A removed server still follows the leader that sends to it, but it does not count towards a quorum (dissertation
 /// 6.2).
 #[test]
-fn who_was_removed_keeps_no_leader_in_office() {
+fn removed_member_does_not_count_for_check_quorum() {
     play_on(&cluster(3, 1), |sim| {
         remove_the_only_follower(sim)?;
         for other in [2, 3] {
@@ -54,7 +54,7 @@ fn who_was_removed_keeps_no_leader_in_office() {
 /// The removed server has heard of a later leader, and its replies contain the later term. They must not depose the
 /// current leader (dissertation 4.2.3).
 #[test]
-fn the_term_of_who_was_removed_ends_no_office() {
+fn removed_members_term_deposes_no_leader() {
     play_on(&cluster(3, 1), |sim| {
         remove_the_only_follower(sim)?;
         let term = sim.seen(1).expect("it runs").term;
@@ -73,7 +73,7 @@ fn the_term_of_who_was_removed_ends_no_office() {
 
 /// The notice that tells a server of its removal may be lost, so it must be repeated.
 #[test]
-fn a_farewell_that_is_lost_is_said_again() {
+fn lost_removal_notice_is_resent() {
     play_on(&cluster(4, 0), |sim| {
         settle_under(sim, 1)?;
         // The removal appends two entries: the joint configuration, and then the configuration without server 4.
@@ -93,7 +93,7 @@ fn a_farewell_that_is_lost_is_said_again() {
 
 /// The leader crashes before it can notify the removed servers.
 #[test]
-fn the_next_leader_takes_leave_of_who_was_removed() {
+fn next_leader_sends_removal_notice() {
     play_on(&cluster(5, 0), |sim| {
         settle_under(sim, 1)?;
         let removed_by = last(sim, 1).plus(2);
@@ -120,7 +120,7 @@ fn the_next_leader_takes_leave_of_who_was_removed() {
 /// Two election timeouts after a removal, the other hosts close their connections to the removed server. It can still
 /// forward writes to the leader, whose answer then has to open a connection.
 #[test]
-fn a_write_that_a_removed_server_forwards_is_answered() {
+fn write_that_a_removed_server_forwards_is_answered() {
     play_on(&cluster(4, 0), |sim| {
         settle_under(sim, 1)?;
         let removed_by = last(sim, 1).plus(2);

@@ -21,7 +21,7 @@ fn run(seed: u64) -> Report {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_run() {
+fn same_seed_gives_the_same_run() {
     let run_all = || (0..50).map(run).collect::<Vec<Report>>();
     let elsewhere = thread::spawn(run_all);
     let reports = run_all();

@@ -34,7 +34,7 @@ fn is_wiped(sim: &Script, from: u64, to: u64) -> bool {
 /// 2. Server 3 returns with an empty disk. It is the first disk of server 3 that server 2 meets.
 /// 3. If server 2 counted this disk, servers 2 and 3 would commit entries that the leader of the later term lacks.
 #[test]
-fn a_leader_that_never_met_the_old_disk_does_not_count_the_new_one() {
+fn new_leader_does_not_count_replaced_disk() {
     // With a long election timeout, server 2 keeps the leadership long enough while the clocks of the others jump.
     let patient = Settings { election_timeout_ms_min: 3000, ..settings() };
     let cluster: SimCluster<Journal> = SimCluster::of(2).joiners(1).settings(patient);
@@ -82,7 +82,7 @@ fn a_leader_that_never_met_the_old_disk_does_not_count_the_new_one() {
 /// server. The next leader has never met the old disk, and accepts the new one. From then on, the new disk counts for
 /// all members.
 #[test]
-fn a_joiner_that_is_wiped_before_it_counts_gets_its_vote_with_the_disk_that_caught_up() {
+fn wiped_joiner_votes_with_disk_that_caught_up() {
     let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
     play_on(&cluster, |sim| {
         cut_both(sim, 2, 4);
@@ -119,7 +119,7 @@ fn a_joiner_that_is_wiped_before_it_counts_gets_its_vote_with_the_disk_that_caug
 /// Server 3 has returned with an empty disk, which is not accepted. The leader still relies on what server 3 reported
 /// with its old disk. So it tells server 3 to campaign, which has no effect.
 #[test]
-fn a_leader_that_is_to_hand_over_to_a_server_with_an_empty_disk_leads_on() {
+fn transfer_to_wiped_server_keeps_the_leader() {
     play_on(&SimCluster::of(3).settings(settings()), |sim| {
         settle_under(sim, 1)?;
         write(sim, 1, "which 3 has on its disk")?;

@@ -10,7 +10,7 @@ use crate::support::{
 
 /// Figure 8: an entry of an older term is on a majority, but that does not commit it (§5.4.2).
 #[test]
-fn an_entry_of_an_older_term_on_a_majority_can_still_be_overwritten() {
+fn older_term_entry_on_majority_can_be_overwritten() {
     // With one entry in each message, an old entry can arrive without the one that would commit it.
     let one_by_one = Settings { append_batch_bytes_max: 1, ..settings() };
     play_on(&SimCluster::of(5).settings(one_by_one), |sim| {
@@ -75,7 +75,7 @@ fn an_entry_of_an_older_term_on_a_majority_can_still_be_overwritten() {
 
 /// §5.3: only an entry that conflicts is a reason to truncate the log.
 #[test]
-fn an_append_entries_that_comes_once_more_and_late_truncates_nothing() {
+fn late_duplicate_append_truncates_nothing() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.intercept(
@@ -106,7 +106,7 @@ fn an_append_entries_that_comes_once_more_and_late_truncates_nothing() {
 
 /// The commit index never decreases, whatever the order in which acknowledgements arrive.
 #[test]
-fn acknowledgements_in_the_wrong_order_commit_what_they_acknowledge_and_nothing_falls() {
+fn reordered_acks_commit_monotonically() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.isolate(3);
@@ -137,7 +137,7 @@ fn acknowledgements_in_the_wrong_order_commit_what_they_acknowledge_and_nothing_
 /// A leader decides to send entries to a follower. Before they are read from the log, it steps down, and the next
 /// leader overwrites them. Now there are other entries at these indexes, which must not be sent with the old term.
 #[test]
-fn entries_of_a_later_leader_are_never_sent_under_an_older_term() {
+fn later_entries_are_never_sent_under_older_term() {
     let one_by_one = Settings { inflight_appends_max: 1, ..settings() };
     play_on(&SimCluster::of(3).settings(one_by_one), |sim| {
         settle_under(sim, 1)?;
@@ -173,7 +173,7 @@ fn entries_of_a_later_leader_are_never_sent_under_an_older_term() {
 
 /// A follower that does not answer gets as many messages as the window allows, and then only heartbeats.
 #[test]
-fn a_follower_that_stands_still_makes_nobody_hold_more_than_the_window() {
+fn paused_follower_costs_at_most_one_window() {
     let narrow = Settings { inflight_appends_max: 4, append_batch_bytes_max: 1_000, ..settings() };
     play_on(&SimCluster::of(3).settings(narrow), |sim| {
         settle_under(sim, 1)?;
@@ -192,7 +192,7 @@ fn a_follower_that_stands_still_makes_nobody_hold_more_than_the_window() {
 
 /// Without a majority, nothing is committed. The requests of clients must not fill the leader's memory.
 #[test]
-fn a_leader_that_commits_nothing_takes_in_no_more_than_it_may_hold() {
+fn stalled_leader_bounds_uncommitted_entries() {
     let tight = Settings { uncommitted_bytes_max: 10_000, ..settings() };
     play_on(&SimCluster::of(3).settings(tight), |sim| {
         settle_under(sim, 1)?;
@@ -221,7 +221,7 @@ fn a_leader_that_commits_nothing_takes_in_no_more_than_it_may_hold() {
 
 /// A server that lacks committed entries must not be elected while the leader is cut off from it.
 #[test]
-fn a_follower_whose_log_is_behind_is_not_elected() {
+fn follower_whose_log_is_behind_is_not_elected() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.isolate(3);

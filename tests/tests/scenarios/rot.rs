@@ -36,7 +36,7 @@ fn has_all_of(sim: &Script, node: u64, other: u64) -> bool {
 
 /// The server never reads the damaged record, so it continues. Its next process finds the damage.
 #[test]
-fn a_record_that_rots_under_a_server_is_found_when_it_starts_again_and_given_back() {
+fn bit_rot_is_found_at_restart_and_repaired() {
     play_on(&cluster(3), |sim| {
         settle_under(sim, 1)?;
         write_much(sim)?;
@@ -56,7 +56,7 @@ fn a_record_that_rots_under_a_server_is_found_when_it_starts_again_and_given_bac
 /// When a group is created, its checks must not read old parts of the log again. They would report the damaged record
 /// of another group as an error of the server.
 #[test]
-fn a_group_that_begins_where_a_log_has_rotted_is_judged_by_what_stood_there() {
+fn new_group_is_not_blamed_for_earlier_bit_rot() {
     play_on(&cluster(3).groups(2), |sim| {
         settle_under(sim, 1)?;
         write_much(sim)?;
@@ -79,7 +79,7 @@ fn a_group_that_begins_where_a_log_has_rotted_is_judged_by_what_stood_there() {
 /// A follower that lags gets entries from the leader's disk. If the leader cannot read them, it reports the position,
 /// the damage and what to do, and stops. Another server takes over, and repairs it when it restarts.
 #[test]
-fn a_leader_that_cannot_read_what_it_has_to_send_makes_room_for_another_one() {
+fn leader_with_unreadable_log_is_replaced() {
     play_on(&cluster(3), |sim| {
         settle_under(sim, 1)?;
         sim.isolate(3);
@@ -113,7 +113,7 @@ fn a_leader_that_cannot_read_what_it_has_to_send_makes_room_for_another_one() {
 
 /// A single voter has no other member that could repair it or take over. Its message must say so.
 #[test]
-fn a_leader_without_other_voters_that_meets_damage_says_that_only_a_backup_helps() {
+fn sole_voter_with_damage_advises_backup() {
     play_on(&cluster(1).joiners(1), |sim| {
         sim.await_leader()?;
         write_much(sim)?;
@@ -145,7 +145,7 @@ fn a_leader_without_other_voters_that_meets_damage_says_that_only_a_backup_helps
 /// in memory is intact, so it takes a new snapshot to replace the damaged one. The new one covers the same entries if
 /// no more were written.
 #[test]
-fn a_leader_whose_snapshot_has_rotted_sends_it_to_nobody_and_takes_another_one() {
+fn corrupt_snapshot_is_retaken_instead_of_sent() {
     for writes_more in [false, true] {
         let report = play_on(&with_snapshots(3), |sim| {
             settle_under(sim, 1)?;
@@ -178,7 +178,7 @@ fn a_leader_whose_snapshot_has_rotted_sends_it_to_nobody_and_takes_another_one()
 /// If the new snapshot cannot be written, the leader tries again. Meanwhile it serves clients, and the follower that
 /// lags waits.
 #[test]
-fn a_leader_whose_snapshot_has_rotted_and_whose_disk_is_full_sends_one_when_there_is_room() {
+fn corrupt_snapshot_is_retaken_when_space_returns() {
     play_on(&with_snapshots(3), |sim| {
         settle_under(sim, 1)?;
         sim.isolate(3);
@@ -201,7 +201,7 @@ fn a_leader_whose_snapshot_has_rotted_and_whose_disk_is_full_sends_one_when_ther
 /// A snapshot is damaged while its server is down. The server does not load it, reports the position and what to do,
 /// and does not start again by itself. The others continue.
 #[test]
-fn a_snapshot_that_has_rotted_is_refused_at_the_start_with_what_to_do() {
+fn corrupt_snapshot_is_refused_at_start_with_advice() {
     play_on(&with_snapshots(3), |sim| {
         settle_under(sim, 1)?;
         for number in 0..15 {

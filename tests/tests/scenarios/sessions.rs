@@ -13,7 +13,7 @@ fn number(sequence: u64, acknowledged: u64) -> Sequence<'static> {
 
 /// The leader crashes before it answers, and the next leader has the command. Repeating the command is safe (§8).
 #[test]
-fn a_command_whose_leader_died_is_tried_again_elsewhere_and_happens_once() {
+fn command_retried_after_leader_death_applies_once() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.intercept(|sent| {
@@ -39,7 +39,7 @@ fn a_command_whose_leader_died_is_tried_again_elsewhere_and_happens_once() {
 /// The first attempt of a command is in a leader's log. The second one finds no leader, which does not mean that the
 /// command has failed.
 #[test]
-fn a_command_whose_first_try_may_have_happened_does_not_fail_for_want_of_a_leader() {
+fn maybe_applied_command_never_fails_as_no_leader() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.intercept(|sent| {
@@ -82,7 +82,7 @@ fn a_command_whose_first_try_may_have_happened_does_not_fail_for_want_of_a_leade
 
 /// The network delivers a copy after the client has confirmed the answer. The copy must not count as a new command.
 #[test]
-fn a_copy_that_comes_after_its_answer_was_acknowledged_is_not_applied() {
+fn duplicate_after_ack_is_not_applied() {
     play(3, |sim| {
         settle_under(sim, 1)?;
         sim.intercept(|sent| {
@@ -106,7 +106,7 @@ fn a_copy_that_comes_after_its_answer_was_acknowledged_is_not_applied() {
 
 /// Snapshots contain the answers to clients, also for members that load them.
 #[test]
-fn a_command_that_is_tried_again_at_one_who_loaded_a_snapshot_happens_once() {
+fn retry_after_snapshot_install_applies_once() {
     let settings =
         raft_actor::Settings { snapshot_entries: 10, log_tail_entries: 0, log_tail_bytes_max: 0, ..settings() };
     play_on(&SimCluster::of(3).settings(settings), |sim| {
@@ -127,7 +127,7 @@ fn a_command_that_is_tried_again_at_one_who_loaded_a_snapshot_happens_once() {
 
 /// A session's lifetime is measured by the time recorded in the log, which stops while there is no leader.
 #[test]
-fn a_session_outlives_an_outage_that_is_longer_than_its_lifetime() {
+fn session_survives_outage_longer_than_lifetime() {
     let lifetime = ms(2_000);
     let cluster = SimCluster::of(3).settings(settings()).session_lifetime(lifetime);
     play_on(&cluster, |sim| {

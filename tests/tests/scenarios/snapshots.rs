@@ -37,7 +37,7 @@ fn catches_up(sim: &mut Script, node: u64, with: u64) -> Played {
 /// The follower's entries after the end of the snapshot belong to another history (hashicorp/raft #697; Figure 13, rule
 /// 7).
 #[test]
-fn a_snapshot_leaves_nothing_of_a_conflicting_log_that_is_longer() {
+fn snapshot_discards_longer_conflicting_log() {
     let report = play_on(&cluster(3, 0), |sim| {
         settle_under(sim, 1)?;
         write_many(sim, 1, 3)?;
@@ -61,7 +61,7 @@ fn a_snapshot_leaves_nothing_of_a_conflicting_log_that_is_longer() {
 /// The server is killed at every change to the disk while it takes a snapshot, by the end of its process and by a power
 /// loss (redisraft #654).
 #[test]
-fn whoever_dies_in_the_middle_of_a_snapshot_comes_back_with_a_whole_one() {
+fn crash_while_snapshotting_leaves_valid_snapshot() {
     for changes in 0..40 {
         play_on(&cluster(1, 0), |sim| {
             sim.await_leader()?;
@@ -87,7 +87,7 @@ fn whoever_dies_in_the_middle_of_a_snapshot_comes_back_with_a_whole_one() {
 }
 
 #[test]
-fn a_joiner_catches_up_by_snapshot() {
+fn joiner_catches_up_by_snapshot() {
     let report = play_on(&cluster(3, 1), |sim| {
         settle_under(sim, 1)?;
         write_many(sim, 1, 35)?;
@@ -104,7 +104,7 @@ fn a_joiner_catches_up_by_snapshot() {
 
 /// The server is first removed, so that its forgotten promises no longer count, and then added like a new one.
 #[test]
-fn a_wiped_server_comes_back_by_snapshot() {
+fn wiped_server_catches_up_by_snapshot() {
     let report = play_on(&cluster(4, 0), |sim| {
         let of = |voters: &[u64]| {
             let members = Membership::of_voters(voters.iter().copied());
@@ -127,7 +127,7 @@ fn a_wiped_server_comes_back_by_snapshot() {
 
 /// Parts of the snapshot are lost. Those that have arrived are not sent again.
 #[test]
-fn a_transfer_goes_on_while_pieces_are_lost() {
+fn snapshot_transfer_survives_lost_chunks() {
     let report = play_on(&cluster(3, 0), |sim| {
         settle_under(sim, 1)?;
         sim.isolate(3);
@@ -147,7 +147,7 @@ fn a_transfer_goes_on_while_pieces_are_lost() {
 /// The server is killed at every change to the disk while it receives and installs a snapshot and then resets the log,
 /// by the end of its process and by a power loss.
 #[test]
-fn whoever_dies_while_it_receives_or_installs_a_snapshot_comes_back_and_gets_it_whole() {
+fn crash_during_snapshot_install_is_recoverable() {
     let mut deaths = 0;
     for changes in 0..24 {
         let report = play_on(&cluster(3, 0), |sim| {
@@ -176,7 +176,7 @@ fn whoever_dies_while_it_receives_or_installs_a_snapshot_comes_back_and_gets_it_
 
 /// All parts are lost for so long that the leader gives up and starts again, more than once (canonical/raft #174).
 #[test]
-fn a_transfer_that_comes_to_nothing_costs_neither_an_election_nor_a_write() {
+fn failed_snapshot_transfer_costs_no_term_or_write() {
     play_on(&cluster(3, 0), |sim| {
         settle_under(sim, 1)?;
         sim.isolate(3);

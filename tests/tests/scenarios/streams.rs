@@ -70,7 +70,7 @@ fn has_all(sim: &mut Script, lines: usize) -> Played {
 }
 
 #[test]
-fn a_follower_behind_the_purge_gets_a_snapshot_however_badly_it_travels() {
+fn follower_gets_snapshot_over_bad_network() {
     play_on(&purging(), |sim| {
         let lines = leave_behind(sim)?;
         let mut turn = 0;
@@ -97,7 +97,7 @@ fn a_follower_behind_the_purge_gets_a_snapshot_however_badly_it_travels() {
 }
 
 #[test]
-fn a_follower_that_crashes_while_it_receives_a_snapshot_goes_on_with_it() {
+fn crashed_follower_resumes_snapshot_transfer() {
     play_on(&purging(), |sim| {
         let lines = leave_behind(sim)?;
         send_half(sim)?;
@@ -109,7 +109,7 @@ fn a_follower_that_crashes_while_it_receives_a_snapshot_goes_on_with_it() {
 }
 
 #[test]
-fn a_new_leader_goes_on_with_the_snapshot_that_the_old_one_began_to_send() {
+fn new_leader_resumes_snapshot_transfer() {
     play_on(&purging(), |sim| {
         let lines = leave_behind(sim)?;
         send_half(sim)?;

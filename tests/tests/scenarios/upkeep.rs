@@ -11,7 +11,7 @@ fn voters(sim: &Script) -> Vec<u64> {
 }
 
 #[test]
-fn a_cluster_of_one_grows_by_the_servers_that_wait() {
+fn single_node_cluster_adds_pending_servers() {
     let cluster: SimCluster<Journal> = SimCluster::of(1).joiners(2).settings(settings());
     play_on(&cluster.add_nodes(true), |sim| {
         sim.await_leader()?;
@@ -26,7 +26,7 @@ fn a_cluster_of_one_grows_by_the_servers_that_wait() {
 }
 
 #[test]
-fn a_server_that_was_removed_is_not_added_again_although_it_runs() {
+fn removed_running_server_is_not_readded() {
     let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
     play_on(&cluster.add_nodes(true), |sim| {
         sim.expect("server 4 is a voter", |sim| voters(sim) == [1, 2, 3, 4])?;
@@ -41,7 +41,7 @@ fn a_server_that_was_removed_is_not_added_again_although_it_runs() {
 /// A server that loses its disk has forgotten its votes. So it must be removed before it can join again with the same
 /// id and its new disk.
 #[test]
-fn a_member_whose_disk_was_replaced_comes_back_without_an_operator() {
+fn member_with_replaced_disk_rejoins_automatically() {
     let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
     play_on(&cluster.add_nodes(true), |sim| {
         sim.expect("server 4 is a voter", |sim| voters(sim) == [1, 2, 3, 4])?;
@@ -59,7 +59,7 @@ fn a_member_whose_disk_was_replaced_comes_back_without_an_operator() {
 }
 
 #[test]
-fn a_server_that_waits_takes_the_place_of_a_voter_that_is_gone() {
+fn pending_server_replaces_dead_voter() {
     let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(2).settings(settings());
     play_on(&cluster.replace_after(ms(30_000)), |sim| {
         sim.await_leader()?;

@@ -34,7 +34,7 @@ fn replace(sim: &mut Script, id: u64, version: u32) -> Played {
 
 /// The simulator's checker also verifies that all members see the same version at each command.
 #[test]
-fn a_version_is_used_as_soon_as_the_last_member_understands_it() {
+fn version_is_used_once_all_members_support_it() {
     play(3, |sim| {
         begin_with_version_1(sim)?;
         for id in [3, 2, 1] {
@@ -52,7 +52,7 @@ fn a_version_is_used_as_soon_as_the_last_member_understands_it() {
 /// A member that is away prevents a newer version of commands, because it could come back with an older build, which
 /// would stop applying entries.
 #[test]
-fn a_member_that_is_away_keeps_the_version_as_it_is() {
+fn absent_member_holds_version_back() {
     play(3, |sim| {
         begin_with_version_1(sim)?;
         sim.crash(3);
@@ -71,7 +71,7 @@ fn a_member_that_is_away_keeps_the_version_as_it_is() {
 /// A member whose build is too old for the group's version stops applying, because it would apply later commands
 /// differently from the others. As a follower it is still useful.
 #[test]
-fn a_member_that_goes_back_applies_nothing_from_the_version_on_until_it_is_upgraded_again() {
+fn downgraded_member_stops_applying_until_upgraded() {
     play(3, |sim| {
         write_under_version_1(sim)?;
         replace(sim, 3, 0)?;

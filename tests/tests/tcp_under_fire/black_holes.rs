@@ -6,7 +6,7 @@ use raft_transport::Count;
 use crate::cluster::{BRISK, CALM, Cluster, Reign, eventually, options};
 
 #[tokio::test]
-async fn a_follower_in_a_black_hole_troubles_nobody_and_catches_up() {
+async fn black_holed_follower_is_harmless_and_catches_up() {
     let cluster = Cluster::start(CALM, options()).await;
     let reign = cluster.reign().await;
     let [lost, friend] = Cluster::followers(reign.leader);
@@ -29,14 +29,14 @@ async fn a_follower_in_a_black_hole_troubles_nobody_and_catches_up() {
 }
 
 #[tokio::test]
-async fn a_leader_in_a_black_hole_is_replaced_and_acknowledges_nothing_meanwhile() {
+async fn black_holed_leader_is_replaced_and_acks_nothing() {
     let cluster = Cluster::start(BRISK, options()).await;
     the_leader_is_replaced(&cluster, Flow::Swallow, Flow::Swallow).await;
     cluster.check().await;
 }
 
 #[tokio::test]
-async fn a_leader_that_is_heard_by_nobody_is_replaced() {
+async fn leader_unable_to_send_is_replaced() {
     let cluster = Cluster::start(BRISK, options()).await;
     the_leader_is_replaced(&cluster, Flow::Swallow, Flow::Pass).await;
     cluster.check().await;
@@ -45,7 +45,7 @@ async fn a_leader_that_is_heard_by_nobody_is_replaced() {
 /// The leader's messages arrive, but it gets no replies. Without the quorum check, it would lead for ever and commit
 /// nothing.
 #[tokio::test]
-async fn a_leader_that_hears_nobody_is_replaced() {
+async fn leader_unable_to_receive_is_replaced() {
     let cluster = Cluster::start(BRISK, options()).await;
     the_leader_is_replaced(&cluster, Flow::Pass, Flow::Swallow).await;
     cluster.check().await;
@@ -74,7 +74,7 @@ async fn the_leader_is_replaced(cluster: &Cluster, from_it: Flow, to_it: Flow) {
 
 /// Two of three nodes cannot communicate, but both can communicate with the third. The leader must keep the leadership.
 #[tokio::test]
-async fn a_black_hole_between_two_of_three_deposes_nobody() {
+async fn black_hole_between_two_deposes_no_leader() {
     let cluster = Cluster::start(CALM, options()).await;
     let reign = cluster.reign().await;
     let [lost, bridge] = Cluster::followers(reign.leader);
@@ -91,7 +91,7 @@ async fn a_black_hole_between_two_of_three_deposes_nobody() {
 }
 
 #[tokio::test]
-async fn a_port_that_refuses_costs_attempts_and_nothing_else() {
+async fn refusing_port_costs_only_connection_attempts() {
     let cluster = Cluster::start(CALM, options()).await;
     let reign = cluster.reign().await;
     let [refusing, friend] = Cluster::followers(reign.leader);

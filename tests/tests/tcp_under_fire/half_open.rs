@@ -8,7 +8,7 @@ use crate::cluster::{CALM, Cluster, eventually, options};
 /// The link drops what the leader sends. This is as if the follower's machine had lost power and returned. The leader's
 /// kernel still accepts the data.
 #[tokio::test]
-async fn a_leader_that_writes_into_a_half_open_line_serves_the_others_and_mends_it() {
+async fn leader_serves_and_heals_half_open_connection() {
     let cluster = Cluster::start(CALM, options()).await;
     let reign = cluster.reign().await;
     let [cut_off, friend] = Cluster::followers(reign.leader);
@@ -34,7 +34,7 @@ async fn a_leader_that_writes_into_a_half_open_line_serves_the_others_and_mends_
 
 /// The leader's messages arrive, but its peer's answers do not.
 #[tokio::test]
-async fn a_handshake_whose_answer_is_lost_is_tried_again_and_troubles_nobody_else() {
+async fn handshake_with_lost_reply_is_retried() {
     let cluster = Cluster::start(CALM, options()).await;
     let reign = cluster.reign().await;
     let [deaf_to, friend] = Cluster::followers(reign.leader);
@@ -57,7 +57,7 @@ async fn a_handshake_whose_answer_is_lost_is_tried_again_and_troubles_nobody_els
 /// The peer's end of the connection is closed, and the notice of that was lost. So the other end stays open without a
 /// peer.
 #[tokio::test]
-async fn who_comes_back_over_a_new_connection_takes_the_place_of_the_old_one() {
+async fn new_connection_replaces_half_open_one() {
     let cluster = Cluster::start(CALM, options()).await;
     let reign = cluster.reign().await;
     let [follower, friend] = Cluster::followers(reign.leader);

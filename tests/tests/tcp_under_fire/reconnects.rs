@@ -14,7 +14,7 @@ const RECONNECTS: u64 = 2_000;
 const TURNS_BETWEEN_COMMITS: usize = 30;
 
 #[tokio::test]
-async fn thousands_of_reconnects_under_load_leave_nothing_behind() {
+async fn thousands_of_reconnects_leak_nothing() {
     let quick = TcpOptions { reconnect_delay_max: Duration::from_millis(2), ..options() };
     let cluster = Cluster::start(CALM, quick).await;
     let reign = cluster.reign().await;
@@ -61,7 +61,7 @@ async fn thousands_of_reconnects_under_load_leave_nothing_behind() {
 /// leader's process has ended, so the followers would campaign at once. They do not, because the leader's lease relies
 /// on their waiting.
 #[tokio::test]
-async fn a_storm_of_refused_attempts_ends_when_the_ports_are_back() {
+async fn storm_of_refused_attempts_ends_when_ports_are_back() {
     let cluster = Cluster::found(CALM, options(), Some(10)).await;
     let reign = cluster.reign().await;
     for round in 1..=5 {

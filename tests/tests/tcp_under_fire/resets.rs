@@ -9,7 +9,7 @@ use crate::cluster::{CALM, Cluster, eventually, options};
 
 /// Cuts connections at all kinds of positions: within the length, the head, the header and the entries of a frame.
 #[tokio::test]
-async fn connections_cut_in_the_middle_of_frames_under_load_lose_nothing() {
+async fn connections_cut_mid_frame_lose_nothing() {
     let cluster = Cluster::start(CALM, options()).await;
     let reign = cluster.reign().await;
     let stop = AtomicBool::new(false);
@@ -34,7 +34,7 @@ async fn connections_cut_in_the_middle_of_frames_under_load_lose_nothing() {
 }
 
 #[tokio::test]
-async fn handshakes_cut_in_the_middle_are_counted_and_tried_again() {
+async fn cut_handshakes_are_counted_and_retried() {
     let cluster = Cluster::start(CALM, options()).await;
     let reign = cluster.reign().await;
     let [cut_off, friend] = Cluster::followers(reign.leader);
@@ -53,7 +53,7 @@ async fn handshakes_cut_in_the_middle_are_counted_and_tried_again() {
 }
 
 #[tokio::test]
-async fn all_lines_reset_at_once_again_and_again_elect_nobody() {
+async fn repeated_resets_of_all_links_cause_no_election() {
     let cluster = Cluster::start(CALM, options()).await;
     let reign = cluster.reign().await;
     let stop = AtomicBool::new(false);

@@ -15,8 +15,9 @@ const LINES: usize = 1024;
 /// a leader may send.
 const OVERHEAD_BYTES: u64 = 128 << 10;
 
+/// A follower that reads slowly slows down no other member, and costs one window of memory.
 #[tokio::test]
-async fn a_follower_that_reads_slowly_slows_nobody_down_and_costs_one_window_of_memory() {
+async fn slow_reader_costs_only_one_window_of_memory() {
     let cluster = Cluster::start(CALM, options()).await;
     let reign = cluster.reign().await;
     let [slow, friend] = Cluster::followers(reign.leader);
@@ -39,7 +40,7 @@ async fn a_follower_that_reads_slowly_slows_nobody_down_and_costs_one_window_of_
 /// Here, Raft's window is larger than the transport's queue. The queue drops messages and reports that, and Raft sends
 /// them again.
 #[tokio::test]
-async fn a_queue_that_is_full_drops_and_says_so() {
+async fn full_queue_drops_and_reports_messages() {
     let queue_bytes_max = 128 << 10;
     let large_window = Settings { inflight_appends_max: 1_000, inflight_bytes_max: 64 << 20, ..CALM };
     let cluster = Cluster::start(large_window, TcpOptions { queue_bytes_max, ..options() }).await;
@@ -59,7 +60,7 @@ async fn a_queue_that_is_full_drops_and_says_so() {
 }
 
 #[tokio::test]
-async fn a_follower_that_reads_nothing_is_given_up_and_tried_again() {
+async fn non_reading_follower_is_dropped_and_retried() {
     let stall_timeout = Duration::from_millis(500);
     let cluster = Cluster::start(CALM, TcpOptions { stall_timeout, ..options() }).await;
     let reign = cluster.reign().await;
@@ -78,7 +79,7 @@ async fn a_follower_that_reads_nothing_is_given_up_and_tried_again() {
 
 /// Messages that take long to arrive are not lost. The connections stay open, and there is no election.
 #[tokio::test]
-async fn long_lines_are_no_broken_lines() {
+async fn high_latency_breaks_no_connection() {
     let cluster = Cluster::start(CALM, options()).await;
     let reign = cluster.reign().await;
     cluster.mesh.set(|_, _| Weather::both(Flow::Delay(Duration::from_millis(40))));

@@ -28,7 +28,7 @@ fn accepted(change: Change, verified: u64) -> Fit {
 const NONE: LogIndex = LogIndex::ZERO;
 
 #[test]
-fn entries_follow_on_without_gaps_or_falling_terms() {
+fn entries_have_no_gaps_or_falling_terms() {
     let check = |prev, list: Entries| is_well_formed(&message(3, prev, list));
     assert!(check(at(1, 4), entries(5, &[1, 2, 3])));
     assert!(check(at(0, 0), Entries::new()));
@@ -53,12 +53,12 @@ fn entries_that_continue_the_log_are_appended() {
 }
 
 #[test]
-fn a_missing_prev_is_refused_with_our_last_entry_as_a_hint() {
+fn missing_prev_entry_is_refused_with_hint() {
     assert_eq!(fit(&log(&[1, 1]), NONE, at(1, 9), Entries::new()), Fit::Refused { hint: at(1, 2) });
 }
 
 #[test]
-fn a_hint_skips_every_entry_of_a_term_later_than_prevs() {
+fn conflict_hint_skips_terms_later_than_prev() {
     let fits = fit(&log(&[1, 1, 1, 2, 2, 2, 3, 3, 3]), NONE, at(1, 8), Entries::new());
     assert_eq!(fits, Fit::Refused { hint: at(1, 3) });
 }
@@ -80,19 +80,19 @@ fn entries_are_removed_only_on_a_real_conflict() {
 }
 
 #[test]
-fn a_conflict_replaces_from_the_first_entry_that_differs() {
+fn conflict_replaces_from_first_differing_entry() {
     let fits = fit(&log(&[1, 1, 2, 2]), LogIndex::new(2), at(1, 1), entries(2, &[1, 3, 3, 3]));
     assert_eq!(fits, accepted(Change::Replace(entries(3, &[3, 3, 3])), 5));
 }
 
 #[test]
-fn entries_that_overlap_the_log_are_appended_only_from_its_end_on() {
+fn overlapping_entries_append_only_new_suffix() {
     let fits = fit(&log(&[1, 1]), NONE, at(1, 1), entries(2, &[1, 1, 2]));
     assert_eq!(fits, accepted(Change::Append(entries(3, &[1, 2])), 4));
 }
 
 #[test]
-fn nothing_committed_is_ever_replaced() {
+fn committed_entries_are_never_replaced() {
     let ours = log(&[1, 1, 2, 2]);
     let commit = LogIndex::new(3);
     assert_eq!(fit(&ours, commit, at(1, 2), entries(3, &[3])), Fit::ConflictsWithCommitted);

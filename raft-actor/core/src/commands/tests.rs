@@ -19,7 +19,7 @@ fn lists() -> impl Strategy<Value = Vec<Vec<u8>>> {
 
 proptest! {
     #[test]
-    fn commands_are_cut_and_joined_as_a_plain_list_is(list in lists(), cut in 0..31_usize) {
+    fn commands_split_and_join_like_a_vec(list in lists(), cut in 0..31_usize) {
         let commands: Commands = list.iter().cloned().map(Bytes::from).collect();
         prop_assert_eq!(plain(&commands), list.clone());
         prop_assert_eq!((commands.len(), commands.is_empty()), (list.len(), list.is_empty()));
@@ -35,7 +35,7 @@ proptest! {
     }
 
     #[test]
-    fn what_they_count_for_is_what_their_entries_do(list in lists(), cut in 0..31_usize) {
+    fn command_sizes_equal_entry_sizes(list in lists(), cut in 0..31_usize) {
         let commands: Commands = list.iter().cloned().map(Bytes::from).collect();
         let later = commands.clone().split_off(cut.min(list.len()));
         for run in &later.runs {
@@ -49,7 +49,7 @@ proptest! {
 }
 
 #[test]
-fn small_commands_share_a_piece_of_memory_and_large_ones_keep_their_own() {
+fn only_small_commands_share_a_buffer() {
     let large = Bytes::from(vec![7; CommandPacker::COPIED_BYTES_MAX + 1]);
     let small = || Bytes::from_static(b"small");
     let commands: Commands = [small(), small(), large.clone(), small()].into_iter().collect();
@@ -58,7 +58,7 @@ fn small_commands_share_a_piece_of_memory_and_large_ones_keep_their_own() {
 }
 
 #[test]
-fn a_packer_continues_its_block_and_moves_no_command() {
+fn packer_appends_without_moving_commands() {
     let mut packer = CommandPacker::default();
     assert!(packer.is_empty());
     packer.copy(b"one");
@@ -74,7 +74,7 @@ fn a_packer_continues_its_block_and_moves_no_command() {
 }
 
 #[test]
-fn a_change_does_not_reach_the_copies_of_others() {
+fn changing_commands_leaves_clones_untouched() {
     let mut commands: Commands = ["a1", "b1", "a2", "c1"].into_iter().map(Bytes::from).collect();
     let kept = commands.clone();
     let mut part = commands.split_off(1);

@@ -20,7 +20,7 @@ fn snapshot(index: u64) -> SnapshotMeta {
 }
 
 #[test]
-fn a_snapshot_is_due_by_entries_or_by_bytes_or_never() {
+fn snapshot_is_due_by_entry_count_or_bytes() {
     let log = log(0, 100);
     let due = |entries, bytes, applied| {
         let settings = settings(|s| (s.snapshot_entries, s.snapshot_bytes) = (entries, bytes));
@@ -34,8 +34,9 @@ fn a_snapshot_is_due_by_entries_or_by_bytes_or_never() {
     assert!(due(50, 20 * ENTRY_BYTES, 30), "one of the two limits is enough");
 }
 
+/// A postponed snapshot needs both its number of entries and their size. The limit in bytes is never postponed.
 #[test]
-fn a_postponed_snapshot_needs_its_entries_and_their_size_or_the_limit_in_bytes() {
+fn postponed_snapshot_waits_for_enough_log_bytes() {
     let log = log(0, 100);
     let due = |entries, bytes, applied| {
         let settings = settings(|s| (s.snapshot_entries, s.snapshot_bytes) = (entries, bytes));
@@ -49,7 +50,7 @@ fn a_postponed_snapshot_needs_its_entries_and_their_size_or_the_limit_in_bytes()
 }
 
 #[test]
-fn a_snapshot_that_is_overdue_does_not_count_as_postponed() {
+fn overdue_snapshot_is_not_postponed() {
     let mut compaction = Compaction { counted_bytes_min: 40 * ENTRY_BYTES, ..Compaction::new(Some(snapshot(10))) };
     compaction.failed(LogIndex::new(45));
     let postponed = |bytes, applied| {
@@ -60,7 +61,7 @@ fn a_snapshot_that_is_overdue_does_not_count_as_postponed() {
 }
 
 #[test]
-fn one_snapshot_is_taken_at_a_time_and_one_that_failed_is_not_repeated_at_once() {
+fn snapshots_are_serial_and_back_off_on_failure() {
     let (log, settings) = (log(0, 100), settings(|s| s.snapshot_entries = 20));
     let mut compaction = Compaction::new(None);
     let due = |compaction: &Compaction, applied| compaction.is_due(&settings, &log, LogIndex::new(applied));
@@ -77,7 +78,7 @@ fn one_snapshot_is_taken_at_a_time_and_one_that_failed_is_not_repeated_at_once()
 }
 
 #[test]
-fn a_tail_stays_behind_the_snapshot() {
+fn compaction_keeps_a_tail_of_the_log() {
     let log = log(5, 95);
     let through = |tail, needed: Option<u64>, bytes| {
         let settings = settings(|s| (s.log_tail_entries, s.log_tail_bytes_max) = (tail, bytes));

@@ -27,7 +27,7 @@ fn in_pieces(lengths: &[usize]) -> Entries {
 
 proptest! {
     #[test]
-    fn ranges_and_cuts_do_what_they_do_to_a_plain_list(
+    fn entries_slice_and_split_like_a_vec(
         lengths in proptest::collection::vec(0..5_usize, 0..6), from in 5..40_u64, through in 5..40_u64
     ) {
         let mut all = in_pieces(&lengths);
@@ -47,7 +47,7 @@ proptest! {
 }
 
 #[test]
-fn a_slice_shares_its_piece() {
+fn slice_of_entries_shares_its_buffer() {
     let all = in_pieces(&[4]);
     let part = all.range(LogIndex::new(11), LogIndex::new(12));
     let places = |entries: &Entries| entries.iter().map(|entry| command(&entry).as_ptr()).collect::<Vec<_>>();
@@ -55,7 +55,7 @@ fn a_slice_shares_its_piece() {
 }
 
 #[test]
-fn only_commands_that_follow_on_in_one_term_lie_beside_each_other() {
+fn run_holds_consecutive_commands_of_one_term() {
     let command = |term, index| Entry { position: at(term, index), payload: Payload::Command("x".into()) };
     let all = [noop(1, 1), command(1, 2), command(1, 3), command(2, 4), noop(2, 5), command(2, 6), command(2, 8)];
     let entries: Entries = all.iter().cloned().collect();
@@ -66,7 +66,7 @@ fn only_commands_that_follow_on_in_one_term_lie_beside_each_other() {
 }
 
 #[test]
-fn entries_are_equal_however_they_are_cut() {
+fn equality_of_entries_ignores_run_boundaries() {
     assert_eq!(in_pieces(&[1, 2, 3]), in_pieces(&[6]));
     assert_ne!(in_pieces(&[1, 2]), in_pieces(&[6]));
 }

@@ -29,7 +29,7 @@ fn facts() -> Facts {
 }
 
 #[test]
-fn a_sound_state_passes_and_each_broken_one_is_named() {
+fn each_broken_invariant_is_named() {
     assert_eq!(check_state(&facts()), Ok(()));
     type Break = fn(&mut Facts);
     let breaks: [(Break, &str); 11] = [
@@ -55,7 +55,7 @@ fn a_sound_state_passes_and_each_broken_one_is_named() {
 }
 
 #[test]
-fn a_message_that_promises_more_than_is_durable_is_a_violation() {
+fn reply_ahead_of_durable_state_is_a_violation() {
     let send = |message| [Effect::Send { to: id(2), message }];
     let reply = |durable| AppendEntriesReply {
         term: Term::new(2),
@@ -76,7 +76,7 @@ fn a_message_that_promises_more_than_is_durable_is_a_violation() {
 }
 
 #[test]
-fn a_violation_halts_the_member_with_the_values_and_for_good() {
+fn violation_halts_member_and_reports_values() {
     let mut raft = Raft::new(Start { applied: LogIndex::new(7), ..start(1, [1, 2, 3], &[1, 1]) });
     let effects = step(&mut raft, Time::from_millis(900), Input::Deadline);
     let [Effect::Halt { violation }] = &effects[..] else { panic!("{effects:?}") };
@@ -87,7 +87,7 @@ fn a_violation_halts_the_member_with_the_values_and_for_good() {
 }
 
 #[test]
-fn a_storage_or_state_machine_that_confirms_too_much_halts_the_member() {
+fn overconfirming_storage_or_machine_halts_member() {
     for input in [Input::Persisted(WriteSeq::new(1)), Input::Applied(LogIndex::new(1))] {
         let mut raft = Raft::new(start(1, [1, 2, 3], &[1, 1]));
         let effects = step(&mut raft, Time::ZERO, input);

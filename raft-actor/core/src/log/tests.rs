@@ -26,7 +26,7 @@ fn steps() -> impl Strategy<Value = Vec<(u64, u8)>> {
 
 proptest! {
     #[test]
-    fn a_log_answers_as_a_plain_list_does(
+    fn log_behaves_like_a_vec(
         base in 0..5_u64, steps in steps(), cut in 0..45_u64, purge in 0..45_u64,
         probe in 0..50_u64, term in 0..20_u64, bytes_max in 0..3000_u64
     ) {
@@ -81,7 +81,7 @@ fn with_configurations() -> Log {
 }
 
 #[test]
-fn a_configuration_counts_when_appended_and_is_rolled_back_when_truncated() {
+fn configuration_follows_append_and_truncation() {
     let mut log = with_configurations();
     assert_eq!(log.configuration_entry(), (LogIndex::new(2), &configuration([2, 3, 4])));
     log.truncate_after(LogIndex::new(1));
@@ -89,7 +89,7 @@ fn a_configuration_counts_when_appended_and_is_rolled_back_when_truncated() {
 }
 
 #[test]
-fn a_member_whose_removal_is_not_known_to_be_committed_may_still_be_a_voter() {
+fn member_may_be_voter_until_removal_commits() {
     let log = with_configurations();
     assert!(log.may_be_voter(id(1), LogIndex::new(1)), "the removal can be rolled back");
     assert!(!log.may_be_voter(id(1), LogIndex::new(2)), "the removal is committed");
@@ -98,12 +98,12 @@ fn a_member_whose_removal_is_not_known_to_be_committed_may_still_be_a_voter() {
 
 #[test]
 #[should_panic(expected = "a log has no gaps")]
-fn a_gap_is_our_own_mistake() {
+fn appending_with_a_gap_panics() {
     with_configurations().append(&entries(9, &[1]));
 }
 
 #[test]
-fn purging_keeps_the_configuration_in_force_and_where_it_stands() {
+fn purge_keeps_configuration_and_its_position() {
     let mut log = with_configurations();
     log.append(&entries(4, &[1, 1]));
     log.purge(LogIndex::new(4));
@@ -120,7 +120,7 @@ fn purging_keeps_the_configuration_in_force_and_where_it_stands() {
 }
 
 #[test]
-fn a_log_that_was_purged_equals_one_that_began_there() {
+fn purged_log_equals_log_that_began_there() {
     let mut log = Log::new(LogPosition::ZERO, configuration([1]));
     log.append(&entries(1, &[1, 2, 2, 2, 3]));
     log.purge(LogIndex::new(3));

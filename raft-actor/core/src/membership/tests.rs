@@ -13,7 +13,7 @@ fn enter(current: &Configuration, wanted: Membership) -> Result<Configuration, M
 }
 
 #[test]
-fn other_voters_are_reached_through_a_joint_configuration() {
+fn voter_change_goes_through_joint_configuration() {
     let joint = enter(&configuration([1, 2, 3]), membership(&[3, 4], &[5])).expect("a valid change");
     assert!(joint.is_joint());
     assert_eq!(joint.voters, [id(3), id(4)].into());
@@ -28,7 +28,7 @@ fn other_voters_are_reached_through_a_joint_configuration() {
 }
 
 #[test]
-fn learners_and_addresses_change_with_one_entry() {
+fn learner_and_address_changes_need_one_entry() {
     let current = configuration([1, 2, 3]);
     let with_learner = enter(&current, membership(&[1, 2, 3], &[4])).expect("a valid change");
     assert!(!with_learner.is_joint());
@@ -41,7 +41,7 @@ fn learners_and_addresses_change_with_one_entry() {
 }
 
 #[test]
-fn a_voter_that_becomes_a_learner_counts_among_the_old_voters_until_the_end() {
+fn demoted_voter_counts_in_old_set_while_joint() {
     let joint = enter(&configuration([1, 2, 3]), membership(&[1, 2], &[3])).expect("a valid change");
     assert!(joint.is_voter(id(3)) && joint.learners.contains(&id(3)));
     let last = leave(&joint).expect("a sound configuration");
@@ -49,7 +49,7 @@ fn a_voter_that_becomes_a_learner_counts_among_the_old_voters_until_the_end() {
 }
 
 #[test]
-fn an_invalid_membership_is_refused_with_its_reason() {
+fn invalid_membership_is_refused_with_its_reason() {
     let current = configuration([1, 2, 3]);
     let refused = |wanted| enter(&current, wanted).expect_err("refused");
     let invalid = MembershipRefusal::Invalid;
@@ -64,14 +64,14 @@ fn an_invalid_membership_is_refused_with_its_reason() {
 }
 
 #[test]
-fn addresses_of_servers_that_are_not_members_are_ignored() {
+fn addresses_of_non_members_are_ignored() {
     let mut wanted = membership(&[1, 2, 3], &[]);
     wanted.addresses.insert(id(9), "n9".to_owned());
     assert_eq!(enter(&configuration([1, 2, 3]), wanted), Err(MembershipRefusal::Unchanged));
 }
 
 #[test]
-fn future_voters_that_lag_behind_are_learners_first() {
+fn lagging_future_voters_are_learners_first() {
     let current = configuration([1, 2, 3]);
     let waiting = super::enter(&current, membership(&[1, 4], &[3, 5]), &Directories::default(), |_| false)
         .expect("a valid change");
@@ -89,7 +89,7 @@ fn future_voters_that_lag_behind_are_learners_first() {
 }
 
 #[test]
-fn a_wish_can_be_withdrawn_or_replaced() {
+fn target_membership_can_be_withdrawn_or_replaced() {
     let waiting = super::enter(&configuration([1, 2]), membership(&[1, 2, 3], &[]), &Directories::default(), |_| false)
         .expect("a valid change");
     let again = super::enter(&waiting, membership(&[1, 2, 3], &[]), &Directories::default(), |_| false);
@@ -150,7 +150,7 @@ mod change_state {
     }
 
     #[test]
-    fn a_change_is_done_when_its_settled_configuration_is_committed() {
+    fn change_is_done_when_final_configuration_commits() {
         let [waiting, joint, last] = way();
         let log = log(&[(1, Some(&waiting)), (1, None), (2, Some(&joint)), (3, Some(&last)), (3, None)]);
         let states: Vec<_> = (1..=6).map(|commit| state(&log, commit, at(2, 1))).collect();
@@ -168,7 +168,7 @@ mod change_state {
     }
 
     #[test]
-    fn a_change_whose_position_was_overwritten_is_lost() {
+    fn change_whose_position_was_overwritten_is_lost() {
         let [waiting, ..] = way();
         let overwritten = log(&[(3, None), (3, None)]);
         assert_eq!(state(&overwritten, 1, at(2, 2)), ChangeState::UnderWay, "the configuration may still be committed");
@@ -179,7 +179,7 @@ mod change_state {
     }
 
     #[test]
-    fn a_change_that_gave_way_to_another_is_superseded_and_does_not_revive() {
+    fn superseded_change_does_not_revive() {
         let [waiting, ..] = way();
         let withdrawn = super::super::enter(&waiting, membership(&[1, 2, 3], &[]), &Directories::default(), |_| false)
             .expect("a valid change");
@@ -190,14 +190,14 @@ mod change_state {
     }
 
     #[test]
-    fn a_change_before_the_beginning_of_the_log_is_forgotten() {
+    fn change_before_log_start_is_forgotten() {
         let log = Log::new(at(10, 2), configuration([1, 4]));
         assert_eq!(state(&log, 10, at(5, 2)), ChangeState::Forgotten);
         assert_eq!(state(&log, 10, at(10, 2)), ChangeState::Done(at(10, 2)));
     }
 
     #[test]
-    fn another_address_is_another_membership() {
+    fn changed_address_is_a_different_membership() {
         let mut wanted = membership(&[1, 2, 3], &[]);
         assert!(configuration([1, 2, 3]).leads_to(&wanted));
         wanted.addresses.insert(id(9), "n9".to_owned());

@@ -38,7 +38,7 @@ fn matched(message: &Effect) -> (u64, u64) {
 }
 
 #[test]
-fn a_vote_is_durable_before_it_is_sent() {
+fn vote_is_durable_before_reply() {
     let mut outbox = outbox();
     outbox.set_hard_state(vote(1, 2));
     assert!(effects_of(|effects| outbox.send(id(2), granted(1), effects)).is_empty());
@@ -50,7 +50,7 @@ fn a_vote_is_durable_before_it_is_sent() {
 }
 
 #[test]
-fn term_and_vote_travel_with_the_log_if_that_changes_too() {
+fn hard_state_and_entries_share_one_write() {
     let mut outbox = outbox();
     outbox.set_hard_state(vote(2, 2));
     let append = LogWrite::Append(entries(5, &[2]));
@@ -62,7 +62,7 @@ fn term_and_vote_travel_with_the_log_if_that_changes_too() {
 }
 
 #[test]
-fn an_acknowledgement_waits_for_its_entries_and_a_heartbeats_reply_does_not() {
+fn ack_waits_for_disk_but_heartbeat_reply_does_not() {
     let mut outbox = outbox();
     write(&mut outbox, LogWrite::Append(entries(5, &[1, 1])));
     assert!(effects_of(|effects| outbox.acknowledge(id(2), Round::new(1), LogIndex::new(6), effects)).is_empty());
@@ -82,7 +82,7 @@ fn durable_entries_are_acknowledged_at_once() {
 }
 
 #[test]
-fn acknowledgements_that_become_due_together_become_one() {
+fn acks_due_together_are_merged() {
     let mut outbox = outbox();
     for (round, index) in [(1, 5), (2, 6), (3, 7)] {
         write(&mut outbox, LogWrite::Append(entries(index, &[1])));
@@ -93,8 +93,9 @@ fn acknowledgements_that_become_due_together_become_one() {
     assert_eq!(confirm(&mut outbox, 3).iter().map(matched).collect::<Vec<_>>(), [(3, 7)]);
 }
 
+/// A late confirmation of a write does not count for the entries that replaced it.
 #[test]
-fn a_late_confirmation_does_not_count_for_entries_that_replaced_the_write() {
+fn late_confirmation_skips_overwritten_entries() {
     let mut outbox = outbox();
     write(&mut outbox, LogWrite::Append(entries(5, &[1, 1, 1])));
     // A new leader overwrites entries 6 and 7. So this member writes index 6 twice, once for each leader.
@@ -149,7 +150,7 @@ fn confirming_one_write_confirms_all_before_it() {
 }
 
 #[test]
-fn a_confirmation_of_a_write_that_was_never_ordered_is_an_error() {
+fn confirming_unknown_write_is_an_error() {
     let mut effects = Effects::new();
     let never = NeverOrdered { ordered: WriteSeq::ZERO };
     assert_eq!(outbox().confirm(WriteSeq::new(1), &mut effects), Err(never));

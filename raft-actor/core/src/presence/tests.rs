@@ -16,7 +16,7 @@ fn allows(presence: &Presence, from: &[u64], to: &[u64], origin: ChangeOrigin) -
 }
 
 #[test]
-fn a_healthy_voter_stays_while_another_one_is_absent_for_any_reason() {
+fn healthy_voter_stays_while_another_is_absent() {
     for absence in [Silent, Damaged, Full, Behind] {
         let presence = found(&[(3, absence)]);
         assert_eq!(allows(&presence, &[1, 2, 3], &[1, 3], Operator), Some(false), "{absence:?}");
@@ -29,14 +29,15 @@ fn a_healthy_voter_stays_while_another_one_is_absent_for_any_reason() {
 }
 
 #[test]
-fn a_refusal_waits_for_late_answers_and_a_permission_does_not() {
+fn only_refusal_of_change_waits_for_late_replies() {
     let presence = Presence { is_over: false, ..found(&[(3, Silent)]) };
     assert_eq!(allows(&presence, &[1, 2, 3], &[1, 3], Operator), None);
     assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2], Operator), Some(true));
 }
 
+/// A future voter counts for an operator's change, unless it is silent and would get its vote at once.
 #[test]
-fn a_future_voter_counts_for_an_operator_unless_it_is_silent_and_would_get_its_vote_at_once() {
+fn silent_future_voter_counts_only_for_operator() {
     let mut presence = found(&[(3, Silent), (4, Silent)]);
     assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2, 3, 4], Operator), Some(true), "it is checked again");
     assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2, 3, 4], Automatic), Some(false));
@@ -46,7 +47,7 @@ fn a_future_voter_counts_for_an_operator_unless_it_is_silent_and_would_get_its_v
 }
 
 #[test]
-fn an_operator_changes_the_members_of_a_group_whose_majority_is_full() {
+fn operator_can_change_members_despite_full_disks() {
     let presence = found(&[(2, Full), (3, Full)]);
     assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2, 3, 4], Operator), Some(true));
     assert_eq!(allows(&presence, &[1, 2, 3], &[1, 2], Operator), Some(true));
@@ -55,7 +56,7 @@ fn an_operator_changes_the_members_of_a_group_whose_majority_is_full() {
 }
 
 #[test]
-fn a_stop_needs_a_majority_of_both_sets_of_a_joint_configuration() {
+fn stop_needs_both_majorities_while_joint() {
     let joint = Configuration { voters_outgoing: configuration(1..=3).voters, ..configuration([1, 2, 4]) };
     let outcome = found(&[(3, Silent)]).allows_stop([&joint], id(2)).expect("decided");
     let reason = outcome.expect_err("the old voters need node 2").to_string();

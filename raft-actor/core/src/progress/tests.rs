@@ -71,7 +71,7 @@ impl Peer {
 }
 
 #[test]
-fn a_probe_is_one_message_at_a_time() {
+fn probing_sends_one_message_at_a_time() {
     let mut peer = Peer::of(&[1, 1]);
     peer.append(1);
     assert_eq!(peer.send(), Some((2, 3)));
@@ -82,7 +82,7 @@ fn a_probe_is_one_message_at_a_time() {
 }
 
 #[test]
-fn a_refusal_leads_to_the_end_of_the_hinted_term() {
+fn refusal_backs_up_to_end_of_hinted_term() {
     let mut peer = Peer::of(&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6]);
     peer.append(1);
     assert_eq!(peer.send(), Some((10, 11)));
@@ -91,7 +91,7 @@ fn a_refusal_leads_to_the_end_of_the_hinted_term() {
 }
 
 #[test]
-fn the_refusals_of_one_window_count_once() {
+fn refusals_of_one_window_count_once() {
     let mut peer = Peer::streaming(&[1]);
     for _ in 0..2 {
         peer.append(1);
@@ -104,7 +104,7 @@ fn the_refusals_of_one_window_count_once() {
 }
 
 #[test]
-fn late_old_and_repeated_answers_never_move_the_match_back() {
+fn stale_replies_never_lower_match_index() {
     let mut peer = Peer::streaming(&[1, 1, 1]);
     assert!(!peer.acknowledge(4, 1), "a repeated reply");
     assert!(!peer.acknowledge(1, 1), "an older reply");
@@ -112,8 +112,9 @@ fn late_old_and_repeated_answers_never_move_the_match_back() {
     assert_eq!(peer.progress.matched(), LogIndex::new(4));
 }
 
+/// Nothing is sent while the window is full. The next free slot covers all entries that wait.
 #[test]
-fn with_the_window_full_nothing_is_ordered_and_a_free_slot_covers_all_that_waits() {
+fn full_window_defers_entries_to_one_later_send() {
     let mut peer = Peer::streaming(&[1]);
     let mut sent = 0;
     for _ in 0..20 {
@@ -127,7 +128,7 @@ fn with_the_window_full_nothing_is_ordered_and_a_free_slot_covers_all_that_waits
 }
 
 #[test]
-fn the_window_is_limited_in_bytes() {
+fn window_is_limited_in_bytes() {
     let mut peer = Peer::streaming(&[1]);
     peer.settings.append_batch_bytes_max = 48;
     peer.settings.inflight_bytes_max = 60;
@@ -135,8 +136,9 @@ fn the_window_is_limited_in_bytes() {
     assert_eq!((peer.send(), peer.send(), peer.send()), (Some((2, 4)), Some((4, 6)), None));
 }
 
+/// Two messages may always be in flight. Further ones are paced.
 #[test]
-fn beyond_two_messages_are_spread_over_the_round_trip() {
+fn sends_are_paced_over_the_round_trip() {
     let mut peer = Peer::streaming(&[1]);
     // With a round trip of 8 ms and a window of four, one message may be sent every 2 ms.
     peer.append(1);
@@ -154,7 +156,7 @@ fn beyond_two_messages_are_spread_over_the_round_trip() {
 }
 
 #[test]
-fn the_leader_asks_for_overdue_entries_once_per_heartbeat() {
+fn overdue_entries_are_probed_once_per_heartbeat() {
     let mut peer = Peer::streaming(&[1]);
     peer.append(1);
     peer.send();
@@ -169,7 +171,7 @@ fn the_leader_asks_for_overdue_entries_once_per_heartbeat() {
 }
 
 #[test]
-fn a_peer_that_confirms_the_entries_in_flight_only_has_a_slow_disk() {
+fn peer_with_slow_disk_is_not_sent_entries_again() {
     let mut peer = Peer::of(&[1, 1]);
     peer.append(1);
     peer.send();
@@ -182,7 +184,7 @@ fn a_peer_that_confirms_the_entries_in_flight_only_has_a_slow_disk() {
 }
 
 #[test]
-fn an_unreachable_peer_is_left_alone_until_it_is_heard_from() {
+fn unreachable_peer_is_paused_until_it_replies() {
     let mut peer = Peer::streaming(&[1]);
     peer.append(2);
     peer.send();
@@ -193,7 +195,7 @@ fn an_unreachable_peer_is_left_alone_until_it_is_heard_from() {
 }
 
 #[test]
-fn a_peer_that_needs_purged_entries_waits_for_a_snapshot() {
+fn peer_behind_purge_waits_for_snapshot() {
     let mut peer = Peer::of(&[]);
     peer.log = Log::new(at(3, 50), Configuration::default());
     peer.log.append(&entries(51, &[3, 3]));
@@ -231,7 +233,7 @@ fn send_snapshot(peer: &mut Peer, covered: u64) -> u64 {
 }
 
 #[test]
-fn entries_under_way_may_be_purged_and_arrive_all_the_same() {
+fn purging_in_flight_entries_does_not_lose_them() {
     let mut peer = left_behind();
     assert!(!wants_snapshot(&mut peer), "the purged entries are already in flight");
     assert!(peer.acknowledge(6, peer.last_round.get()));
@@ -239,7 +241,7 @@ fn entries_under_way_may_be_purged_and_arrive_all_the_same() {
 }
 
 #[test]
-fn a_peer_that_needs_purged_entries_is_sent_one_snapshot() {
+fn peer_behind_purge_is_sent_one_snapshot() {
     let mut peer = left_behind();
     peer.progress.unreachable(peer.last_round);
     assert!(!wants_snapshot(&mut peer), "the peer is unreachable");
@@ -255,7 +257,7 @@ fn a_peer_that_needs_purged_entries_is_sent_one_snapshot() {
 }
 
 #[test]
-fn a_snapshot_that_does_not_arrive_is_sent_again() {
+fn snapshot_that_does_not_arrive_is_sent_again() {
     let mut peer = left_behind();
     peer.progress.unreachable(peer.last_round);
     peer.acknowledge(3, 1);
@@ -267,7 +269,7 @@ fn a_snapshot_that_does_not_arrive_is_sent_again() {
 }
 
 #[test]
-fn a_peer_that_installed_an_older_snapshot_is_sent_ours_again() {
+fn peer_with_older_snapshot_gets_the_newest() {
     let mut peer = left_behind();
     peer.progress.unreachable(peer.last_round);
     peer.acknowledge(3, 1);
@@ -280,7 +282,7 @@ fn a_peer_that_installed_an_older_snapshot_is_sent_ours_again() {
 }
 
 #[test]
-fn a_peer_whose_snapshot_was_overtaken_by_the_purge_is_sent_the_next_one() {
+fn peer_overtaken_by_purge_gets_next_snapshot() {
     let mut peer = left_behind();
     peer.progress.unreachable(peer.last_round);
     peer.acknowledge(3, 1);

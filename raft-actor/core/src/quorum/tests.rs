@@ -31,13 +31,13 @@ fn voters() -> impl Strategy<Value = Vec<u64>> {
 
 proptest! {
     #[test]
-    fn reached_agrees_with_a_plain_count(set in voters(), values in proptest::collection::vec(0..6_u64, 10)) {
+    fn quorum_value_agrees_with_naive_count(set in voters(), values in proptest::collection::vec(0..6_u64, 10)) {
         let reached = quorum(&set, &[]).reached(|id| LogIndex::new(value_of(&values, id.get())));
         prop_assert_eq!(reached, Some(LogIndex::new(reached_by_counting(&set, &values))));
     }
 
     #[test]
-    fn joint_sets_both_have_to_reach_a_value(
+    fn joint_quorum_needs_both_sets(
         new in voters(), old in voters(), values in proptest::collection::vec(0..6_u64, 10)
     ) {
         let reached = quorum(&new, &old).reached(|id| value_of(&values, id.get()));
@@ -46,7 +46,7 @@ proptest! {
     }
 
     #[test]
-    fn votes_agree_with_a_plain_count(
+    fn vote_result_agrees_with_naive_count(
         new in voters(), old in proptest::option::of(voters()), votes in proptest::collection::vec(0..3_u8, 10)
     ) {
         let vote = |id: u64| match votes[usize::try_from(id).expect("small")] { 0 => None, 1 => Some(true), _ => Some(false) };
@@ -65,13 +65,13 @@ proptest! {
 }
 
 #[test]
-fn large_sets_are_counted_as_small_ones_are() {
+fn large_voter_sets_count_like_small_ones() {
     let set: Vec<u64> = (0..33).collect();
     assert_eq!(quorum(&set, &[]).reached(NodeId::get), Some(16), "17 of 33 have 16 or more");
 }
 
 #[test]
-fn without_voters_nothing_is_reached_and_every_vote_is_lost() {
+fn empty_voter_set_has_no_quorum() {
     let nobody = quorum(&[], &[]);
     assert_eq!(nobody.reached(NodeId::get), None);
     assert_eq!(nobody.vote_result(|_| Some(true)), VoteResult::Lost);
@@ -79,7 +79,7 @@ fn without_voters_nothing_is_reached_and_every_vote_is_lost() {
 }
 
 #[test]
-fn a_voter_of_both_sets_is_listed_once() {
+fn voter_of_both_sets_is_listed_once() {
     let listed: Vec<u64> = quorum(&[1, 2], &[2, 3]).voters().map(NodeId::get).collect();
     assert_eq!(listed, [1, 2, 3]);
 }

@@ -7,7 +7,7 @@ use crate::testing::*;
 use crate::*;
 
 #[test]
-fn without_suffrage_a_member_waits_until_it_is_granted() {
+fn member_waits_until_suffrage_is_granted() {
     let mut raft = Raft::new(Start { suffrage: false, ..start(1, [1], &[]) });
     assert!(step(&mut raft, Time::from_millis(500), Input::Deadline).is_empty());
     assert_eq!(raft.role(), Role::Follower);
@@ -18,7 +18,7 @@ fn without_suffrage_a_member_waits_until_it_is_granted() {
 }
 
 #[test]
-fn a_joiner_without_a_configuration_never_campaigns_nor_votes() {
+fn unconfigured_joiner_never_campaigns_or_votes() {
     let mut raft = Raft::new(start(4, [], &[]));
     assert_eq!(raft.role(), Role::Learner);
     for round in 1..10 {

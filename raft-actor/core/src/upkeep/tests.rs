@@ -37,8 +37,9 @@ fn voters_after(upkeep: &Upkeep, voters: &[u64], newcomers: &[u64]) -> Option<BT
     change.map(|membership| membership.voters)
 }
 
+/// A server that waits is added unless the voters need each other for a majority.
 #[test]
-fn a_server_that_waits_is_added_unless_the_voters_need_each_other() {
+fn pending_server_is_added_only_when_safe() {
     let all_present = upkeep(ADDS, &[]);
     assert_eq!(voters_after(&all_present, &[1], &[2, 3]), Some(ids(&[1, 2])), "one at a time");
     assert_eq!(voters_after(&all_present, &[1, 2, 3], &[4]), Some(ids(&[1, 2, 3, 4])));
@@ -52,7 +53,7 @@ fn a_server_that_waits_is_added_unless_the_voters_need_each_other() {
 }
 
 #[test]
-fn a_server_that_waits_takes_the_place_of_the_voter_that_is_gone_for_longest() {
+fn pending_server_replaces_longest_absent_voter() {
     let gone = upkeep(REPLACES, &[(2, MINUTE), (3, 2 * MINUTE), (4, MINUTE / 2)]);
     assert_eq!(voters_after(&gone, &[1, 2, 3, 5, 6], &[7]), Some(ids(&[1, 2, 5, 6, 7])));
     assert_eq!(voters_after(&gone, &[1, 4, 5], &[7]), None, "server 4 may come back");
@@ -61,7 +62,7 @@ fn a_server_that_waits_takes_the_place_of_the_voter_that_is_gone_for_longest() {
 }
 
 #[test]
-fn a_member_with_a_new_disk_is_removed_first_and_added_after_that() {
+fn member_with_new_disk_is_removed_then_added() {
     assert_eq!(voters_after(&upkeep(ADDS, &[(3, MINUTE)]), &[1, 2, 3], &[3]), Some(ids(&[1, 2])));
     assert_eq!(voters_after(&upkeep(ADDS, &[]), &[1, 2], &[3]), Some(ids(&[1, 2, 3])));
     assert_eq!(voters_after(&upkeep(ADDS, &[]), &[1, 2, 3], &[3]), None, "the member with the old disk still answers");
@@ -69,7 +70,7 @@ fn a_member_with_a_new_disk_is_removed_first_and_added_after_that() {
 }
 
 #[test]
-fn full_and_damaged_voters_do_not_count_as_present() {
+fn full_or_damaged_disk_makes_voter_count_as_absent() {
     for absence in [Absence::Full, Absence::Damaged] {
         let mut upkeep = upkeep(ADDS, &[]);
         upkeep.presence.absent.insert(id(3), absence);
@@ -78,7 +79,7 @@ fn full_and_damaged_voters_do_not_count_as_present() {
 }
 
 #[test]
-fn a_replaced_disk_gets_its_old_role_back() {
+fn replaced_disk_gets_its_old_role_back() {
     let with_learner = Configuration { learners: ids(&[4]), ..configuration([1, 2, 3]) };
     assert_eq!(upkeep(ADDS, &[(4, MINUTE)]).change(&with_learner, &waiting([4])), None, "a learner keeps its place");
     let after_removal = Upkeep { former_voters: ids(&[9]), ..upkeep(ADDS, &[]) };
@@ -88,7 +89,7 @@ fn a_replaced_disk_gets_its_old_role_back() {
 }
 
 #[test]
-fn a_dead_voter_is_replaced_before_a_server_is_added() {
+fn dead_voter_is_replaced_before_a_server_is_added() {
     assert_eq!(voters_after(&upkeep(BOTH, &[(5, MINUTE / 2)]), &[1, 2, 3, 4, 5], &[6]), None, "it may be needed");
     let mut gone = upkeep(BOTH, &[(3, MINUTE)]);
     assert_eq!(revised(&mut gone, &chosen(&[1, 2, 3, 4]), &[]), Some((ids(&[1, 2, 4]), ids(&[]))));
@@ -118,7 +119,7 @@ fn stall(upkeep: &mut Upkeep, time: Duration) {
 }
 
 #[test]
-fn a_server_that_answers_without_progress_is_dropped_and_tried_again_after_others() {
+fn stalled_joiner_is_dropped_and_retried_last() {
     let (mut upkeep, addition) = (upkeep(ADDS, &[]), chosen(&[1, 2, 3, 4]));
     stall(&mut upkeep, PATIENCE_MIN / 2);
     assert_eq!(revised(&mut upkeep, &addition, &[]), None);
@@ -132,7 +133,7 @@ fn a_server_that_answers_without_progress_is_dropped_and_tried_again_after_other
 }
 
 #[test]
-fn only_a_new_record_is_progress() {
+fn only_a_new_high_mark_counts_as_progress() {
     let mut attempts = Attempts::default();
     let mut stalled_after = |missing, snapshot_bytes| {
         attempts.measure([(id(4), missing)].into_iter(), LOOK_EVERY);
@@ -143,8 +144,9 @@ fn only_a_new_record_is_progress() {
     assert_eq!(seen.map(|(missing, bytes)| stalled_after(missing, bytes)), [0, 0, 0, 1, 2, 0, 1, 2]);
 }
 
+/// An operator's change may stall for five minutes, unless a voter has to be replaced.
 #[test]
-fn an_operators_change_has_five_minutes_unless_a_voter_has_to_be_replaced() {
+fn operator_change_gets_five_minutes() {
     let (mut upkeep, addition) = (upkeep(REPLACES, &[(3, MINUTE)]), requested(&[1, 2, 3, 4, 5]));
     stall(&mut upkeep, MINUTE);
     assert_eq!(revised(&mut upkeep, &addition, &[]), None);
@@ -153,8 +155,9 @@ fn an_operators_change_has_five_minutes_unless_a_voter_has_to_be_replaced() {
     assert_eq!(revised(&mut upkeep, &requested(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
 }
 
+/// An automatic replacement ends when the voter returns, but an operator's replacement continues.
 #[test]
-fn an_automatic_replacement_ends_when_the_voter_returns_and_an_operators_goes_on() {
+fn returning_voter_cancels_automatic_replacement() {
     assert_eq!(revised(&mut upkeep(REPLACES, &[(3, MINUTE)]), &chosen(&[1, 2, 4]), &[]), None);
     assert_eq!(revised(&mut upkeep(REPLACES, &[]), &chosen(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
     assert_eq!(revised(&mut upkeep(REPLACES, &[]), &requested(&[1, 2, 4]), &[]), None);

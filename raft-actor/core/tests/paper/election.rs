@@ -7,7 +7,7 @@ use crate::support::{Cluster, Lone, Setup, at, node, term};
 
 /// §5.2, 5: "When servers start up, they begin as followers."
 #[test]
-fn a_server_starts_as_a_follower() {
+fn server_starts_as_a_follower() {
     for count in [1, 3, 5] {
         let mut lone = Lone::with(&Setup::of(count).term(1, 4));
         assert_eq!((lone.status().role, lone.status().term), (Role::Follower, term(4)));
@@ -18,7 +18,7 @@ fn a_server_starts_as_a_follower() {
 
 /// §5.2, 6: "Leaders send periodic heartbeats (AppendEntries RPCs that carry no log entries) to all followers."
 #[test]
-fn a_leader_sends_empty_append_entries_to_all_followers_when_idle() {
+fn idle_leader_sends_heartbeats_to_all_followers() {
     let setup = Setup::of(5);
     let mut leader = Lone::with(&setup);
     leader.become_candidate();
@@ -62,7 +62,7 @@ fn assert_campaigns(lone: &mut Lone, in_term: u64) {
 /// §5.2, 7: "To begin an election, a follower increments its current term and transitions to candidate
 /// state. It then votes for itself and issues RequestVote RPCs in parallel to each of the other servers."
 #[test]
-fn a_follower_that_hears_nothing_campaigns_in_the_next_term() {
+fn follower_campaigns_in_next_term_on_timeout() {
     let mut lone = Lone::of(5);
     lone.become_candidate();
     assert_campaigns(&mut lone, 1);
@@ -70,7 +70,7 @@ fn a_follower_that_hears_nothing_campaigns_in_the_next_term() {
 
 /// §5.2, 8: "Each candidate will time out and start a new election by incrementing its term."
 #[test]
-fn a_candidate_that_neither_wins_nor_loses_campaigns_again() {
+fn candidate_campaigns_again_after_split_vote() {
     let mut lone = Lone::of(5);
     for in_term in 1..=3 {
         lone.become_candidate();
@@ -80,7 +80,7 @@ fn a_candidate_that_neither_wins_nor_loses_campaigns_again() {
 
 /// §5.2, 9: "A candidate wins an election if it receives votes from a majority of the servers in the full cluster."
 #[test]
-fn a_candidate_wins_with_a_majority_of_the_whole_cluster() {
+fn candidate_wins_with_majority_of_whole_cluster() {
     // Each row: the size of the cluster, the votes that others granted and denied, and the candidate's role afterwards.
     let table = [
         (1, 0, 0, Role::Leader),
@@ -121,7 +121,7 @@ fn a_candidate_wins_with_a_majority_of_the_whole_cluster() {
 
 /// §5.2, 9: a voter's vote counts once, and the vote of a server outside the configuration never.
 #[test]
-fn repeated_votes_and_votes_of_other_servers_do_not_count() {
+fn duplicate_and_non_voter_votes_do_not_count() {
     let mut lone = Lone::of(5);
     lone.become_candidate();
     for from in [2, 2, 2, 77] {
@@ -132,7 +132,7 @@ fn repeated_votes_and_votes_of_other_servers_do_not_count() {
 
 /// §5.2, 9: in a cluster, a candidate that reaches all servers wins its first election.
 #[test]
-fn an_election_that_reaches_all_servers_takes_one_round() {
+fn election_without_losses_takes_one_round() {
     for size in [1, 2, 3, 5, 7] {
         let mut cluster = Cluster::of(size);
         cluster.elect(1);
@@ -146,7 +146,7 @@ fn an_election_that_reaches_all_servers_takes_one_round() {
 
 /// §5.2, 10: "Each server will vote for at most one candidate in a given term, on a first-come-first-served basis."
 #[test]
-fn a_server_votes_for_at_most_one_candidate_in_a_term() {
+fn server_votes_for_one_candidate_per_term() {
     for (first, second, granted) in [(2, 2, true), (3, 3, true), (2, 3, false), (3, 2, false)] {
         let mut lone = Lone::of(3);
         lone.receive(first, request_vote(1, at(0, 0)));
@@ -160,7 +160,7 @@ fn a_server_votes_for_at_most_one_candidate_in_a_term() {
 
 /// §5.2, 10: the vote survives a crash. Otherwise the server could vote twice in a term.
 #[test]
-fn a_vote_is_remembered_across_a_restart() {
+fn vote_is_remembered_across_a_restart() {
     let mut lone = Lone::of(3);
     lone.receive(2, request_vote(1, at(0, 0)));
     lone.member.crash();
@@ -173,7 +173,7 @@ fn a_vote_is_remembered_across_a_restart() {
 /// §5.2, 11: "If the leader's term is at least as large as the candidate's current term, then the
 /// candidate recognizes the leader as legitimate and returns to follower state."
 #[test]
-fn a_candidate_recognizes_a_leader_of_its_term_or_a_later_one() {
+fn candidate_yields_to_leader_of_same_or_later_term() {
     for leader_term in [1, 2] {
         for message in [heartbeat(leader_term), append(leader_term, at(0, 0), vec![], 0)] {
             let mut lone = Lone::of(3);

@@ -34,7 +34,7 @@ fn assert_spread(timeouts: &[Duration]) {
 
 /// §5.2, 12: "Election timeouts are chosen randomly from a fixed interval", here for followers.
 #[test]
-fn the_timeouts_of_followers_are_spread_over_the_minimum_and_twice_the_minimum() {
+fn follower_timeouts_are_randomized() {
     let timeouts: Vec<Duration> = (0..1000)
         .map(|seed| {
             let lone = Lone::with(&setup(3, seed));
@@ -46,7 +46,7 @@ fn the_timeouts_of_followers_are_spread_over_the_minimum_and_twice_the_minimum()
 
 /// §5.2, 13: "Each candidate restarts its randomized election timeout at the start of an election."
 #[test]
-fn the_timeouts_of_candidates_are_spread_over_the_minimum_and_twice_the_minimum() {
+fn candidate_timeouts_are_randomized() {
     let timeouts: Vec<Duration> = (0..1000)
         .map(|seed| {
             let mut lone = Lone::with(&setup(3, seed));

@@ -34,7 +34,7 @@ fn settled_leader(setup: &Setup, count: u64) -> Lone {
 /// parallel to each of the other servers", with "the index and term of the entry in its log that
 /// immediately precedes the new entries".
 #[test]
-fn a_proposal_is_appended_given_to_the_storage_and_sent_behind_the_entry_before_it() {
+fn proposal_is_appended_persisted_and_replicated() {
     let mut leader = settled_leader(&Setup::of(3), 3);
     propose(&mut leader, &["x", "y"]);
     let effects = leader.effects();
@@ -61,7 +61,7 @@ fn a_proposal_is_appended_given_to_the_storage_and_sent_behind_the_entry_before_
 /// §5.3, 17: "When the entry has been safely replicated, the leader applies the entry to its state machine",
 /// and "it includes that index in future AppendEntries RPCs so that the other servers eventually find out".
 #[test]
-fn a_replicated_entry_is_applied_and_the_commit_index_travels() {
+fn replicated_entry_is_applied_and_commit_spreads() {
     let mut leader = settled_leader(&Setup::of(3), 3);
     propose(&mut leader, &["x"]);
     let (_, sent) = leader.sent_appends().remove(0);
@@ -77,7 +77,7 @@ fn a_replicated_entry_is_applied_and_the_commit_index_travels() {
 /// §5.3, 18: "A log entry is committed once the leader that created the entry has replicated it on a majority of the
 /// servers". The leader itself counts, but only once the entry is on its own disk (dissertation 10.2.1).
 #[test]
-fn an_entry_is_committed_exactly_when_a_majority_has_it() {
+fn entry_is_committed_exactly_when_a_majority_has_it() {
     for size in [1, 3, 5, 7] {
         for acknowledged in 0..size {
             for own_disk in [true, false] {
@@ -102,7 +102,7 @@ fn an_entry_is_committed_exactly_when_a_majority_has_it() {
 /// §5.3, 18: an acknowledgement counts once. One from a server outside the configuration, or for an earlier entry, does
 /// not count at all.
 #[test]
-fn repeated_acknowledgements_and_those_of_other_servers_do_not_count() {
+fn duplicate_and_non_voter_acks_do_not_count() {
     let mut leader = settled_leader(&Setup::of(5), 5);
     propose(&mut leader, &["x"]);
     let (_, append) = leader.sent_appends().remove(0);
@@ -145,7 +145,7 @@ fn follow(leader: &mut Lone, from: u64) {
 
 /// §5.3, 19: a leader also commits an entry of a former leader that only one server held, here in a cluster.
 #[test]
-fn entries_of_former_leaders_are_applied_everywhere_in_order() {
+fn former_leaders_entries_are_applied_in_order() {
     let mut cluster =
         Setup::of(3).log(1, log_of_terms(&[1, 2])).log(2, log_of_terms(&[1])).log(3, log_of_terms(&[1])).start();
     cluster.elect(1);

@@ -8,7 +8,7 @@ use crate::support::{Cluster, Lone, Setup, at, entry, index, log_of_terms, node,
 /// §5.3, 20: "Once a follower learns that a log entry is committed, it applies the entry to its local
 /// state machine (in log order)."
 #[test]
-fn a_follower_applies_committed_entries_in_order() {
+fn follower_applies_committed_entries_in_order() {
     for (entries, commit) in [(1, 1), (2, 1), (2, 2), (4, 3), (4, 4)] {
         let mut lone = Lone::of(3);
         let sent: Vec<_> = (1..=entries).map(|i| entry(i, 1)).collect();
@@ -22,7 +22,7 @@ fn a_follower_applies_committed_entries_in_order() {
 
 /// Figure 2, AppendEntries rule 5: the commit index is "min(leaderCommit, index of last new entry)".
 #[test]
-fn a_follower_commits_no_further_than_the_message_verified() {
+fn follower_commits_only_verified_entries() {
     let mut lone = Lone::with(&Setup::of(3).log(1, log_of_terms(&[1, 1, 1])).term(1, 2));
     lone.receive(2, append(2, at(1, 1), vec![], 3));
     assert_eq!(lone.status().commit, index(1), "entries 2 and 3 may be another leader's");
@@ -41,7 +41,7 @@ fn answer_to(lone: &mut Lone, message: Message) -> AppendEntriesReply {
 /// §5.3, 21: "If the follower does not find an entry in its log with the same index and term, then it
 /// refuses the new entries", here with a hint that lets the leader skip whole terms.
 #[test]
-fn a_follower_that_lacks_the_previous_entry_refuses_with_a_hint() {
+fn follower_without_prev_entry_refuses_with_hint() {
     // Each row: the terms of the follower's log, the `prev` that it receives, and the hint in its refusal. The hint is
     // the last entry that can still match, or `None` if the log contains `prev`, so that nothing is refused.
     let table: [(&[u64], LogPosition, Option<LogPosition>); 10] = [
@@ -73,7 +73,7 @@ fn a_follower_that_lacks_the_previous_entry_refuses_with_a_hint() {
 /// §5.3, 22: "If an existing entry conflicts with a new one (same index but different terms), delete the
 /// existing entry and all that follow it. Append any new entries not already in the log."
 #[test]
-fn conflicting_entries_are_deleted_with_all_that_follow_and_new_ones_written() {
+fn conflicting_suffix_is_replaced() {
     use LogWrite::{Append, Replace};
     // The follower's log has entries of terms 1 and 2. Each row: the `prev` and the entries that it receives, the terms
     // of its log afterwards, and the write that it orders.
@@ -112,7 +112,7 @@ const FOLLOWERS: [(&str, &[u64]); 6] = [
 /// §5.3, 23: "The leader handles inconsistencies by forcing the followers' logs to duplicate its own";
 /// and "the protocol can be optimized to reduce the number of rejected AppendEntries".
 #[test]
-fn all_logs_of_figure_7_are_brought_into_line_in_few_round_trips() {
+fn all_figure_7_logs_converge_in_few_round_trips() {
     for (name, log) in FOLLOWERS {
         // A third server, with an empty log, grants its vote.
         let setup = Setup::of(3).log(1, log_of_terms(LEADER)).term(1, 7).log(2, log_of_terms(log)).term(2, 7);
@@ -130,7 +130,7 @@ fn all_logs_of_figure_7_are_brought_into_line_in_few_round_trips() {
 
 /// §5.3, 23: if a log differs in hundreds of entries, the leader skips whole terms and needs few round trips.
 #[test]
-fn a_follower_with_a_long_divergent_log_catches_up_in_few_round_trips() {
+fn long_divergent_log_converges_in_few_round_trips() {
     let common = 50;
     let own = |from: u64| {
         let mut log = vec![1; common];

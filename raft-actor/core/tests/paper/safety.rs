@@ -7,7 +7,7 @@ use crate::support::{Lone, Setup, at, entry, index, log_of_terms, node, term};
 
 /// §5.4.1, 24: "The RequestVote RPC includes information about the candidate's log."
 #[test]
-fn a_request_for_votes_carries_the_last_index_and_term() {
+fn request_vote_carries_last_index_and_term() {
     for (log, last) in [(vec![entry(1, 1)], at(1, 1)), (vec![entry(1, 1), entry(2, 2)], at(2, 2))] {
         let mut lone = Lone::of(3);
         let own = last.term.get();
@@ -28,7 +28,7 @@ fn a_request_for_votes_carries_the_last_index_and_term() {
 /// §5.4.1, 25: "The voter denies its vote if its own log is more up-to-date than that of the candidate": the later last
 /// term wins, and the longer log among equal terms.
 #[test]
-fn a_vote_is_denied_to_a_candidate_whose_log_is_less_up_to_date() {
+fn vote_is_denied_to_less_up_to_date_log() {
     let table: [(&[u64], _, _); 9] = [
         (&[1], at(1, 1), true),
         (&[1], at(2, 1), true),
@@ -57,7 +57,7 @@ fn a_vote_is_denied_to_a_candidate_whose_log_is_less_up_to_date() {
 
 /// §5.4.2, 26: "Only log entries from the leader's current term are committed by counting replicas."
 #[test]
-fn a_leader_never_commits_an_older_term_by_counting() {
+fn older_term_is_not_committed_by_counting() {
     for (acknowledged, committed) in [(1, 0), (2, 0), (3, 3)] {
         let mut leader = Lone::with(&Setup::of(3).log(1, log_of_terms(&[1, 2])));
         leader.become_candidate();

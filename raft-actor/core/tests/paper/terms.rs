@@ -27,7 +27,7 @@ fn assert_follows_in(lone: &Lone, in_term: u64, message: &Message) {
 
 /// §5.1, 1: "If one server's current term is smaller than the other's, then it updates its current term."
 #[test]
-fn a_follower_adopts_a_larger_term_from_any_message() {
+fn follower_adopts_a_larger_term_from_any_message() {
     for message in telling_of(5).into_iter().chain([request_vote(5, at(0, 0))]) {
         let mut lone = Lone::of(3);
         lone.receive(2, message.clone());
@@ -37,7 +37,7 @@ fn a_follower_adopts_a_larger_term_from_any_message() {
 
 /// §5.1, 2: "If a candidate discovers that its term is out of date, it reverts to follower state."
 #[test]
-fn a_candidate_that_hears_of_a_larger_term_becomes_a_follower() {
+fn candidate_steps_down_on_larger_term() {
     for message in telling_of(5).into_iter().chain([request_vote(5, at(0, 0))]) {
         let mut lone = Lone::of(3);
         lone.become_candidate();
@@ -50,7 +50,7 @@ fn a_candidate_that_hears_of_a_larger_term_becomes_a_follower() {
 /// §5.1, 3: a leader that discovers a later term reverts to follower state, too. (A RequestVote alone has no effect
 /// while the leader is in contact with its quorum, dissertation 4.2.3.)
 #[test]
-fn a_leader_that_hears_of_a_larger_term_becomes_a_follower() {
+fn leader_steps_down_on_larger_term() {
     for message in telling_of(5) {
         let mut lone = Lone::leader(&Setup::of(3), 3);
         lone.receive(2, message.clone());
@@ -74,7 +74,7 @@ fn pre_votes_do_not_change_the_term() {
 
 /// §5.1, 4: "If a server receives a request with a stale term number, it rejects the request."
 #[test]
-fn a_request_with_a_stale_term_is_refused_and_told_the_newer_one() {
+fn stale_term_request_is_refused_with_newer_term() {
     let setup = Setup::of(3).log(1, log_of_terms(&[1, 2])).term(1, 6);
     let follower = || Lone::with(&setup);
     let candidate = || {

@@ -7,7 +7,7 @@ use crate::led_by_the_first;
 use crate::support::{Setup, node};
 
 #[test]
-fn a_leader_that_cannot_apply_hands_over_to_a_member_that_can() {
+fn leader_unable_to_apply_transfers_leadership() {
     let mut cluster = led_by_the_first(3);
     cluster.cannot_apply(2);
     cluster.cannot_apply(1);
@@ -18,7 +18,7 @@ fn a_leader_that_cannot_apply_hands_over_to_a_member_that_can() {
 }
 
 #[test]
-fn a_member_that_cannot_apply_does_not_campaign_when_the_leader_dies() {
+fn member_unable_to_apply_does_not_campaign() {
     let mut cluster = led_by_the_first(3);
     cluster.cannot_apply(2);
     for _ in 0..5 {
@@ -35,7 +35,7 @@ fn a_member_that_cannot_apply_does_not_campaign_when_the_leader_dies() {
 }
 
 #[test]
-fn leadership_is_not_handed_to_a_member_that_cannot_apply() {
+fn member_unable_to_apply_is_no_transfer_target() {
     let mut cluster = led_by_the_first(3);
     cluster.cannot_apply(2);
     let named = cluster.transfer(1, Some(2));
@@ -49,7 +49,7 @@ fn leadership_is_not_handed_to_a_member_that_cannot_apply() {
 }
 
 #[test]
-fn a_member_that_cannot_apply_votes_and_acknowledges() {
+fn member_unable_to_apply_votes_and_acks() {
     let mut cluster = led_by_the_first(3);
     cluster.cannot_apply(2);
     cluster.crash(1);
@@ -62,7 +62,7 @@ fn a_member_that_cannot_apply_votes_and_acknowledges() {
 }
 
 #[test]
-fn if_no_member_can_apply_there_is_no_leader() {
+fn no_leader_if_no_member_can_apply() {
     let mut cluster = led_by_the_first(3);
     let term = cluster.term(1);
     (1..=3).for_each(|n| cluster.cannot_apply(n));
@@ -77,7 +77,7 @@ fn if_no_member_can_apply_there_is_no_leader() {
 }
 
 #[test]
-fn a_member_that_is_alone_and_cannot_apply_does_not_lead() {
+fn single_member_unable_to_apply_does_not_lead() {
     let mut cluster = led_by_the_first(1);
     cluster.cannot_apply(1);
     cluster.run(10_000);
@@ -87,7 +87,7 @@ fn a_member_that_is_alone_and_cannot_apply_does_not_lead() {
 /// n3 can apply the log but lacks entries. n1 and n2 must refuse it their votes. If neither of them campaigned, the
 /// group would never have a leader.
 #[test]
-fn members_that_cannot_apply_bring_the_one_that_can_up_to_date() {
+fn members_unable_to_apply_catch_up_the_able_one() {
     let mut cluster = led_by_the_first(3);
     cluster.partition(&[3]);
     cluster.propose(1, "c");
@@ -103,7 +103,7 @@ fn members_that_cannot_apply_bring_the_one_that_can_up_to_date() {
 }
 
 #[test]
-fn a_leader_that_gives_up_its_leadership_takes_no_commands() {
+fn resigning_leader_takes_no_commands() {
     let mut cluster = led_by_the_first(3);
     cluster.partition(&[1]);
     cluster.cannot_apply(1);
@@ -115,7 +115,7 @@ fn a_leader_that_gives_up_its_leadership_takes_no_commands() {
 /// n1 is damaged, so it may not campaign. n2 and n3 cannot apply the log, so they campaign only if a voter that can
 /// apply it asks for votes. So n1 has to ask, although it cannot win.
 #[test]
-fn a_damaged_member_is_repaired_although_only_it_can_apply() {
+fn damaged_member_is_repaired_if_only_it_can_apply() {
     let mut cluster = led_by_the_first(3);
     cluster.cannot_apply(2);
     cluster.cannot_apply(3);
@@ -130,7 +130,7 @@ fn a_damaged_member_is_repaired_although_only_it_can_apply() {
 /// A leader hands over only to a voter that is probably alive, but in a quiescent group no member has answered for a
 /// long time.
 #[test]
-fn a_quiescent_leader_that_cannot_apply_hands_over_as_well() {
+fn quiescent_leader_unable_to_apply_hands_over() {
     let cluster = Setup::of(3).settings(|settings| {
         settings.rest_after_ms = 200;
         settings.rest_ms_max = 30_000;

@@ -7,7 +7,7 @@ use crate::support::{Cluster, Lone, Setup, at, index, log_of_terms, node, term};
 /// Figure 8 (e); logcabin #44: once an entry of the leader's own term is on a majority, all entries before it are
 /// committed, and the server with the conflicting entry of term 3 can never be elected again.
 #[test]
-fn an_old_entry_is_committed_only_together_with_one_of_the_leaders_term() {
+fn old_entry_commits_only_with_current_term_entry() {
     // Figure 8 (c): n1 led term 2 and n5 term 3; n1 leads again and has replicated 2@2 to n3.
     let mut cluster = Setup::of(5)
         .settings(|settings| {
@@ -51,7 +51,7 @@ fn an_old_entry_is_committed_only_together_with_one_of_the_leaders_term() {
 
 /// openraft #1802: acknowledgements that arrive out of order move the commit index forwards only.
 #[test]
-fn acknowledgements_out_of_order_never_move_the_commit_index_back() {
+fn reordered_acks_never_lower_commit_index() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.partition(&[3]);
@@ -75,7 +75,7 @@ fn acknowledgements_out_of_order_never_move_the_commit_index_back() {
 /// Similar to etcd #7625: if the leader's commit index lies beyond a follower's log, the follower applies only the
 /// entries that it holds.
 #[test]
-fn a_commit_index_beyond_the_log_waits_for_the_entries() {
+fn commit_index_beyond_the_log_waits_for_the_entries() {
     let mut lone = Lone::of(3);
     lone.receive(2, crate::support::lone::append(1, at(0, 0), log_of_terms(&[1]), u64::MAX));
     assert_eq!(lone.status().commit, index(1));
@@ -86,7 +86,7 @@ fn a_commit_index_beyond_the_log_waits_for_the_entries() {
 /// CCF #5674: a leader that steps down keeps its uncommitted entries. A majority may hold them, and the next leader may
 /// commit them, so removing them could lose committed entries.
 #[test]
-fn a_leader_that_steps_down_keeps_its_uncommitted_entries() {
+fn deposed_leader_keeps_uncommitted_entries() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.propose(1, "x");
@@ -113,7 +113,7 @@ fn a_leader_that_steps_down_keeps_its_uncommitted_entries() {
 /// Figure 2: a leader that learns of a later term stops at once. Its uncommitted entries are neither reported as
 /// committed nor removed until the new leader decides.
 #[test]
-fn a_leader_that_is_overruled_commits_nothing_more() {
+fn deposed_leader_commits_nothing_more() {
     let mut leader = Lone::leader(&Setup::of(3), 3);
     leader.input(Input::Propose { id: raft_actor_core::ProposalId(1), commands: vec!["x".into()].into() });
     let appends = leader.sent_appends();
@@ -133,7 +133,7 @@ fn a_leader_that_is_overruled_commits_nothing_more() {
 /// A commit index that arrives outside AppendEntries takes effect immediately for the entries known to match the
 /// leader's, and for the rest as they arrive.
 #[test]
-fn a_leaders_commit_index_counts_as_far_as_the_logs_are_equal() {
+fn leader_commit_counts_only_where_logs_match() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.propose(1, "x");

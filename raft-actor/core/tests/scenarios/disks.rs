@@ -23,7 +23,7 @@ fn voters(cluster: &Cluster, n: u64) -> Vec<NodeId> {
 }
 
 #[test]
-fn a_configuration_that_gives_a_vote_records_the_disks_of_all_voters() {
+fn promotion_records_disks_of_all_voters() {
     let mut cluster = cluster(4);
     assert_eq!(disks(&cluster, 1), [], "the disks of the founders are not recorded");
     cluster.change_membership(1, &[1, 2, 3], &[4]);
@@ -46,7 +46,7 @@ fn a_configuration_that_gives_a_vote_records_the_disks_of_all_voters() {
 /// n3 voted in a later term and then lost its disk. The old leader n2 knows nothing of that term, and had never heard
 /// from n3 before. If n2 counted entries on n3's new disk, the leader of the later term could lack them.
 #[test]
-fn a_leader_that_never_met_the_old_disk_does_not_count_the_new_one() {
+fn new_leader_does_not_count_replaced_disk() {
     let mut cluster = cluster(3);
     cluster.network.cut(node(3), node(2));
     cluster.change_membership(1, &[1, 2, 3], &[]);
@@ -94,7 +94,7 @@ fn a_leader_that_never_met_the_old_disk_does_not_count_the_new_one() {
 /// n3 starts with a copy of its log on another disk. It finds its old disk in the configuration, so it neither votes
 /// nor campaigns.
 #[test]
-fn a_server_that_finds_another_disk_under_its_id_neither_votes_nor_campaigns() {
+fn server_on_unrecorded_disk_abstains() {
     let mut cluster = cluster(3);
     cluster.change_membership(1, &[1, 2, 3], &[]);
     cluster.run(300);
@@ -119,7 +119,7 @@ fn a_server_that_finds_another_disk_under_its_id_neither_votes_nor_campaigns() {
 }
 
 #[test]
-fn removed_and_added_again_it_is_a_voter_with_its_new_disk() {
+fn readded_server_votes_with_its_new_disk() {
     let mut cluster = cluster(4);
     cluster.change_membership(1, &[1, 2, 3, 4], &[]);
     cluster.run(300);
@@ -145,7 +145,7 @@ fn removed_and_added_again_it_is_a_voter_with_its_new_disk() {
 /// A future voter that loses its disk also loses the entries that it has acknowledged. So it gets its vote only when
 /// the new disk holds all entries.
 #[test]
-fn a_joiner_that_is_wiped_while_it_catches_up_begins_from_the_start() {
+fn wiped_joiner_restarts_its_catch_up() {
     let mut cluster = cluster(3);
     cluster.propose_all(1, &["a", "b", "c"]);
     cluster.run(100);
@@ -180,7 +180,7 @@ fn a_joiner_that_is_wiped_while_it_catches_up_begins_from_the_start() {
 /// The leader that promoted n4 with its first disk could not commit that configuration. The next leader promotes n4
 /// with its second disk.
 #[test]
-fn a_recorded_disk_is_rolled_back_with_its_configuration() {
+fn recorded_disk_rolls_back_with_configuration() {
     let mut cluster = Setup::of(3).joining(4).disks().start();
     cluster.elect(1);
     cluster.run(200);
@@ -217,7 +217,7 @@ fn a_recorded_disk_is_rolled_back_with_its_configuration() {
 /// The configuration that gives n4 a vote must record the disks of all voters. So the leader must have been in contact
 /// with every voter before, not only with a majority.
 #[test]
-fn no_server_gets_a_vote_before_the_leader_has_met_all_voters() {
+fn promotion_waits_until_all_voter_disks_are_known() {
     let mut cluster = Setup::of(3).joining(4).disks().start();
     cluster.crash(3);
     cluster.elect(1);
@@ -236,7 +236,7 @@ fn no_server_gets_a_vote_before_the_leader_has_met_all_voters() {
 }
 
 #[test]
-fn the_disks_come_with_a_snapshot() {
+fn snapshot_carries_recorded_disks() {
     let mut cluster =
         Setup::of(3).settings(|settings| (settings.snapshot_entries, settings.log_tail_entries) = (5, 0)).joining(4);
     cluster = cluster.disks();

@@ -16,7 +16,7 @@ fn matches(lone: &mut Lone) -> Vec<u64> {
 
 /// etcd #14370: a single server commits and applies only entries that its own disk holds.
 #[test]
-fn a_single_server_acknowledges_nothing_before_it_is_durable() {
+fn single_server_acks_only_durable_entries() {
     let mut cluster = Cluster::of(1);
     cluster.elect(1);
     cluster.member_mut(1).disk.held = true;
@@ -32,7 +32,7 @@ fn a_single_server_acknowledges_nothing_before_it_is_durable() {
 /// etcd #14370: a single server does not lead before its vote for itself is durable. Otherwise a crash could let it
 /// lead a term twice.
 #[test]
-fn a_single_server_does_not_lead_before_its_own_vote_is_durable() {
+fn single_server_leads_only_after_durable_vote() {
     let mut lone = Lone::of(1);
     lone.member.disk.held = true;
     lone.deadline();
@@ -43,7 +43,7 @@ fn a_single_server_does_not_lead_before_its_own_vote_is_durable() {
 
 /// tikv #994: a follower acknowledges entries only when they are durable.
 #[test]
-fn a_follower_acknowledges_nothing_before_it_is_durable() {
+fn follower_acks_only_durable_entries() {
     let mut follower = Lone::of(3);
     follower.receive(2, heartbeat(1));
     follower.forget();
@@ -61,7 +61,7 @@ fn a_follower_acknowledges_nothing_before_it_is_durable() {
 
 /// §5.2, Figure 2: a vote is durable before it is sent to the candidate.
 #[test]
-fn a_vote_is_durable_before_it_is_sent() {
+fn vote_is_durable_before_reply() {
     let mut voter = Lone::of(3);
     voter.member.disk.held = true;
     voter.receive(2, request_vote(1, at(0, 0)));
@@ -74,7 +74,7 @@ fn a_vote_is_durable_before_it_is_sent() {
 
 /// A candidate asks for votes only when its own vote is durable, because its request *is* a vote for itself.
 #[test]
-fn a_candidate_asks_for_votes_only_when_its_own_is_durable() {
+fn candidate_requests_votes_after_own_is_durable() {
     let mut lone = Lone::of(3);
     lone.member.disk.held = true;
     lone.become_candidate();
@@ -86,7 +86,7 @@ fn a_candidate_asks_for_votes_only_when_its_own_is_durable() {
 
 /// canonical/raft #196: answering a PreVote changes neither the term nor the vote.
 #[test]
-fn a_pre_vote_does_not_clear_the_vote() {
+fn pre_vote_does_not_clear_the_vote() {
     let mut voter = Lone::of(3);
     voter.receive(2, request_vote(1, at(0, 0)));
     voter.receive(3, pre_vote(2, at(0, 0)));
@@ -101,7 +101,7 @@ fn a_pre_vote_does_not_clear_the_vote() {
 
 /// etcd-io/raft #8: if a write was replaced, its confirmation does not count for the entries that replaced it.
 #[test]
-fn a_stale_persisted_does_not_count_for_entries_that_replaced_the_write() {
+fn stale_persisted_skips_overwritten_entries() {
     let mut follower = Lone::of(3);
     follower.receive(2, heartbeat(1));
     follower.forget();
@@ -121,7 +121,7 @@ fn a_stale_persisted_does_not_count_for_entries_that_replaced_the_write() {
 /// Entries are replaced and then written again, while all these writes wait for the disk. They are durable only when
 /// the last write is confirmed.
 #[test]
-fn entries_that_were_replaced_and_came_back_are_durable_only_with_the_last_write() {
+fn rewritten_entries_are_durable_with_last_write() {
     let mut follower = Lone::with(&Setup::of(3).log(1, log_of_terms(&[1])));
     follower.member.disk.held = true;
     follower.receive(2, append(2, at(1, 1), vec![entry(2, 2)], 0));
@@ -138,7 +138,7 @@ fn entries_that_were_replaced_and_came_back_are_durable_only_with_the_last_write
 
 /// A leader counts its own copy only when its own disk has confirmed it.
 #[test]
-fn a_leader_counts_itself_only_when_its_own_disk_has_confirmed() {
+fn leader_counts_itself_only_when_durable() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.partition(&[3]);
@@ -152,7 +152,7 @@ fn a_leader_counts_itself_only_when_its_own_disk_has_confirmed() {
 
 /// hashicorp #503, etcd #13527: a leader whose disk hangs steps down, and the others elect a new one.
 #[test]
-fn a_leader_whose_disk_hangs_is_replaced() {
+fn leader_whose_disk_hangs_is_replaced() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.member_mut(1).disk.held = true;
@@ -175,7 +175,7 @@ fn a_leader_whose_disk_hangs_is_replaced() {
 
 /// async-raft #76: a slow disk is not a stuck one. Slow disks of followers do not depose the leader.
 #[test]
-fn a_followers_slow_disk_does_not_depose_the_leader() {
+fn slow_follower_disk_does_not_depose_leader() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.member_mut(2).disk.held = true;
@@ -195,7 +195,7 @@ fn a_followers_slow_disk_does_not_depose_the_leader() {
 
 /// A proposal is answered at once with its position. That does not mean that it is committed.
 #[test]
-fn a_proposal_is_answered_at_once_with_its_position() {
+fn proposal_is_answered_at_once_with_its_position() {
     let mut leader = Lone::leader(&Setup::of(3), 3);
     leader.member.disk.held = true;
     leader.input(Input::Propose { id: ProposalId(7), commands: vec!["x".into()].into() });
@@ -204,8 +204,9 @@ fn a_proposal_is_answered_at_once_with_its_position() {
     assert_eq!(leader.status().commit, index(0));
 }
 
+/// A leader with a stuck disk steps down, and neither campaigns nor votes until the disk answers.
 #[test]
-fn a_leader_with_a_stuck_disk_steps_down_and_neither_campaigns_nor_votes_until_it_clears() {
+fn leader_with_stuck_disk_steps_down_and_abstains() {
     let mut cluster = Setup::of(3).fast().start();
     cluster.elect(1);
     cluster.member_mut(1).disk.held = true;

@@ -11,7 +11,7 @@ use crate::support::{Cluster, Lone, Setup, at, index, log_of_terms, node, term};
 /// etcd #8243: a server with the better log but a lower term and a server with a higher term but a worse log must not
 /// block each other's pre-votes for ever. So a refusal carries the higher term.
 #[test]
-fn a_server_with_a_lower_term_and_the_better_log_can_still_be_elected() {
+fn better_log_wins_despite_lower_term() {
     let setup = Setup::of(3).log(1, log_of_terms(&[1, 1, 1])).log(2, log_of_terms(&[1])).term(2, 8);
     let mut cluster = setup.start();
     cluster.crash(3);
@@ -23,7 +23,7 @@ fn a_server_with_a_lower_term_and_the_better_log_can_still_be_elected() {
 
 /// Dissertation 9.6: a server that was isolated for long comes back without increasing any server's term.
 #[test]
-fn a_server_that_comes_back_does_not_disturb_the_cluster() {
+fn returning_server_does_not_disrupt_cluster() {
     for members in [3, 5] {
         let mut cluster = Cluster::of(members);
         cluster.elect(1);
@@ -44,7 +44,7 @@ fn a_server_that_comes_back_does_not_disturb_the_cluster() {
 /// A follower reports the longest time that it has waited between two heartbeats. Times in which no heartbeat was due
 /// do not count.
 #[test]
-fn a_follower_remembers_how_long_its_leader_was_silent() {
+fn follower_remembers_how_long_its_leader_was_silent() {
     let ms = Duration::from_millis;
     let mut follower = Lone::of(3);
     follower.now = Time::from_millis(400);
@@ -66,7 +66,7 @@ fn a_follower_remembers_how_long_its_leader_was_silent() {
 
 /// Dissertation 4.2.3, hashicorp #524: a follower that hears from a leader ignores a RequestVote, its term included.
 #[test]
-fn a_request_for_votes_is_ignored_while_a_leader_is_heard() {
+fn request_vote_is_ignored_while_leader_is_live() {
     let mut follower = Lone::of(3);
     follower.receive(2, append(1, at(0, 0), vec![], 0));
     follower.forget();
@@ -86,7 +86,7 @@ fn a_request_for_votes_is_ignored_while_a_leader_is_heard() {
 /// Cloudflare, November 2020: n1 leads and cannot reach n3, but both reach n2. Nothing changes, because n2 hears its
 /// leader and refuses n3.
 #[test]
-fn a_bridge_between_the_leader_and_a_cut_off_server_keeps_the_leader() {
+fn partial_partition_keeps_the_leader() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.cut_both(1, 3);
@@ -102,7 +102,7 @@ fn a_bridge_between_the_leader_and_a_cut_off_server_keeps_the_leader() {
 /// The same outage with five servers: only n3 reaches all others, and the leader n1 reaches only n3. The leader has
 /// lost its quorum and must notice that, so that n3, the only server that can win, is elected and stays the leader.
 #[test]
-fn the_only_server_that_reaches_a_majority_becomes_the_leader() {
+fn only_server_reaching_a_majority_is_elected() {
     let mut cluster = Cluster::of(5);
     cluster.elect(1);
     for a in 1..=5 {
@@ -126,7 +126,7 @@ fn the_only_server_that_reaches_a_majority_becomes_the_leader() {
 
 /// One direction of a link fails: the leader's messages arrive, but not its follower's replies.
 #[test]
-fn a_follower_that_cannot_answer_does_not_disturb() {
+fn follower_unable_to_reply_does_not_disrupt() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.network.cut(node(3), node(1));
@@ -144,7 +144,7 @@ fn a_follower_that_cannot_answer_does_not_disturb() {
 
 /// A leader whose messages do not reach a majority steps down, although it receives theirs.
 #[test]
-fn a_leader_that_reaches_no_other_member_is_replaced() {
+fn leader_that_reaches_no_other_member_is_replaced() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.network.cut(node(1), node(2));
@@ -158,7 +158,7 @@ fn a_leader_that_reaches_no_other_member_is_replaced() {
 /// The leader counts contact from the time when it sent a message, not from when the reply arrived. A delayed reply
 /// proves nothing about the present, and must not extend the leadership of a leader that the others have replaced.
 #[test]
-fn a_delayed_reply_does_not_extend_the_leadership() {
+fn delayed_reply_does_not_extend_the_leadership() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.deadline(1);
@@ -192,7 +192,7 @@ fn votes_of_an_earlier_term_do_not_count() {
 /// Dissertation 4.2.2: a learner grants its vote when asked. It may not know yet that it is a voter, and its vote may
 /// be needed.
 #[test]
-fn a_learner_that_is_asked_to_vote_votes() {
+fn learner_votes_when_asked() {
     let mut configuration = crate::support::voters(3);
     configuration.voters.remove(&node(1));
     configuration.learners.insert(node(1));
@@ -206,7 +206,7 @@ fn a_learner_that_is_asked_to_vote_votes() {
 
 /// A server without the right to vote neither votes nor campaigns, but replicates.
 #[test]
-fn a_server_without_suffrage_neither_votes_nor_campaigns_but_replicates() {
+fn server_without_suffrage_only_replicates() {
     let mut cluster = Setup::of(3).without_suffrage(3).start();
     cluster.pass(10_000, false);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Follower, term(0)));
@@ -220,7 +220,7 @@ fn a_server_without_suffrage_neither_votes_nor_campaigns_but_replicates() {
 /// If a candidate wins its pre-vote after its disk has stopped responding, it does not begin an election, because it
 /// could not lead.
 #[test]
-fn a_pre_vote_that_is_won_when_the_disk_is_stuck_begins_no_election() {
+fn pre_vote_won_with_stuck_disk_starts_no_election() {
     let campaign = |waits_too_long: bool| {
         let mut lone = Lone::with(&Setup::of(3).settings(|settings| settings.storage_stall_ms_max = Some(60_000)));
         lone.member.disk.held = true;
@@ -242,7 +242,7 @@ fn a_pre_vote_that_is_won_when_the_disk_is_stuck_begins_no_election() {
 }
 
 #[test]
-fn a_leader_cut_off_from_its_quorum_steps_down_and_follows_its_successor() {
+fn isolated_leader_steps_down_and_follows_successor() {
     let mut cluster = Setup::of(3).fast().start();
     cluster.elect(1);
     cluster.partition(&[1]);
@@ -261,7 +261,7 @@ fn a_leader_cut_off_from_its_quorum_steps_down_and_follows_its_successor() {
 }
 
 #[test]
-fn a_single_member_elects_itself_at_once_and_commits_alone() {
+fn single_member_elects_itself_and_commits_alone() {
     let mut cluster = Cluster::of(1);
     assert_eq!(cluster.member(1).next_deadline(), Time::ZERO);
     cluster.run(1);

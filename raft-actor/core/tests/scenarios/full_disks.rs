@@ -13,8 +13,9 @@ fn sent_entries(cluster: &Cluster, to: u64) -> usize {
     cluster.trace.iter().filter(has_entries).count()
 }
 
+/// Members without free space are asked again later.
 #[test]
-fn leadership_goes_to_a_member_with_space_and_each_one_is_asked_again_later() {
+fn leadership_goes_to_member_with_free_space() {
     let mut cluster = led_by_the_first(3);
     cluster.set_room(2, Room::Low);
     let first = cluster.transfer(1, None);
@@ -34,7 +35,7 @@ fn leadership_goes_to_a_member_with_space_and_each_one_is_asked_again_later() {
 }
 
 #[test]
-fn a_follower_without_space_keeps_following_and_catches_up_when_it_has_some() {
+fn follower_catches_up_when_disk_space_returns() {
     let mut cluster = led_by_the_first(3);
     let stored = cluster.log(3).len();
     cluster.set_room(3, Room::Full);
@@ -53,7 +54,7 @@ fn a_follower_without_space_keeps_following_and_catches_up_when_it_has_some() {
 /// A new leader's no-op and a membership change contain no commands, so members with full disks still store them. An
 /// operator may need both to replace a member with a full disk.
 #[test]
-fn members_without_space_elect_a_leader_and_change_the_membership() {
+fn full_disks_still_allow_elections_and_changes() {
     let mut cluster = led_by_the_first(3);
     (1..=3).for_each(|n| cluster.set_room(n, Room::Full));
     cluster.crash(1);
@@ -74,7 +75,7 @@ fn has_committed_all(cluster: &Cluster, n: u64) -> bool {
 
 /// More commands are on their way than fit into the leader's window, so the followers never see the configuration.
 #[test]
-fn commands_that_full_followers_have_ignored_block_no_change_of_the_membership() {
+fn full_follower_disks_block_no_membership_change() {
     let mut cluster = led_by_the_first(3);
     (2..=3).for_each(|n| cluster.set_room(n, Room::Full));
     for _ in 0..30 {
@@ -88,7 +89,7 @@ fn commands_that_full_followers_have_ignored_block_no_change_of_the_membership()
 }
 
 #[test]
-fn a_command_that_full_followers_have_ignored_blocks_no_reads_after_an_election() {
+fn full_follower_disks_block_no_read_after_election() {
     let mut cluster = led_by_the_first(3);
     (2..=3).for_each(|n| cluster.set_room(n, Room::Full));
     cluster.propose(1, "on its way");
@@ -103,7 +104,7 @@ fn a_command_that_full_followers_have_ignored_blocks_no_reads_after_an_election(
 
 /// The commands that the full follower lacks are committed, so only the leader knows that it is needed now.
 #[test]
-fn a_full_follower_catches_up_when_the_others_are_no_majority_any_more() {
+fn full_disk_follower_catches_up_if_quorum_needs_it() {
     for dead in [1, 2] {
         let mut cluster = led_by_the_first(3);
         cluster.set_room(3, Room::Full);
@@ -128,7 +129,7 @@ fn a_full_follower_catches_up_when_the_others_are_no_majority_any_more() {
 }
 
 #[test]
-fn a_full_follower_stores_no_more_commands_than_its_allowance() {
+fn full_disk_follower_stays_within_its_allowance() {
     let mut cluster = Setup::of(3).settings(|settings| settings.uncommitted_bytes_max = 1_000).start();
     cluster.elect(1);
     cluster.run(300);

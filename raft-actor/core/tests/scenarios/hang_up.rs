@@ -29,8 +29,9 @@ fn leads(cluster: &Cluster, n: u64) -> bool {
     cluster.leaders().contains(&n)
 }
 
+/// A leader whose process ends is replaced within a tenth of the election timeout.
 #[test]
-fn a_leader_whose_process_ends_is_replaced_within_a_tenth_of_the_timeout() {
+fn closed_connection_speeds_up_leader_failover() {
     let mut cluster = led_by_1(None);
     end(&mut cluster, 1);
     cluster.run(10);
@@ -62,7 +63,7 @@ fn followers_that_lose_their_leader_campaign_in_turns() {
 
 /// A follower that lost only its own connection to the leader cannot disturb the others (dissertation 4.2.3).
 #[test]
-fn a_follower_that_alone_lost_its_leader_does_not_disturb_the_cluster() {
+fn one_disconnected_follower_does_not_disrupt() {
     let mut cluster = led_by_1(None);
     let term = cluster.raft(1).term();
     for _ in 0..20 {
@@ -74,7 +75,7 @@ fn a_follower_that_alone_lost_its_leader_does_not_disturb_the_cluster() {
 }
 
 #[test]
-fn the_end_of_another_followers_process_is_no_reason_to_campaign() {
+fn follower_exit_starts_no_election() {
     let mut cluster = led_by_1(None);
     cluster.delivered.clear();
     hang_up(&mut cluster, 2, 3);
@@ -86,7 +87,7 @@ fn the_end_of_another_followers_process_is_no_reason_to_campaign() {
 /// Only the connection may have failed, and the leader may still answer reads by its lease, relying on this member's
 /// promise (dissertation 6.4.1).
 #[test]
-fn a_lease_promise_outlives_the_connection() {
+fn lease_promise_outlives_the_connection() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 100, drift_percent_max: 10 };
     let mut cluster = led_by_1(Some(lease_reads));
     let heard = cluster.now;
@@ -100,7 +101,7 @@ fn a_lease_promise_outlives_the_connection() {
 }
 
 #[test]
-fn a_member_with_a_lower_priority_still_waits_longer() {
+fn member_with_a_lower_priority_still_waits_longer() {
     let mut cluster = led_by_1(None);
     cluster.crash(3);
     cluster.member_mut(3).settings.election_priority = 1;

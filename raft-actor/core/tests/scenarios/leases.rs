@@ -8,7 +8,7 @@ use crate::support::{Lone, Setup, index, node, voters};
 /// Because of leases, a member that has heard a leader elects no other one for a time that the configuration sets, even
 /// if its own timeouts are shorter.
 #[test]
-fn a_member_whose_own_timeouts_are_shorter_keeps_its_lease_promise() {
+fn lease_promise_outlasts_shorter_own_timeouts() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 5000, drift_percent_max: 10 };
     let mut cluster = Setup::of(3).configuration(voters(3).with_lease_reads(lease_reads)).start();
     cluster.run(20_000);
@@ -24,7 +24,7 @@ fn a_member_whose_own_timeouts_are_shorter_keeps_its_lease_promise() {
 
 /// The configuration also determines the length of the lease, not the leader's own settings.
 #[test]
-fn a_lease_is_as_long_as_the_configuration_says() {
+fn lease_length_comes_from_configuration() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 500, drift_percent_max: 20 };
     let mut cluster = Setup::of(3).configuration(voters(3).with_lease_reads(lease_reads)).start();
     cluster.elect(1);
@@ -39,7 +39,7 @@ fn a_lease_is_as_long_as_the_configuration_says() {
 
 /// If the configuration does not allow leases, a read by lease is handled like any other.
 #[test]
-fn without_lease_reads_a_majority_is_asked() {
+fn reads_ask_a_majority_without_leases() {
     let mut leader = Lone::leader(&Setup::of(3), 3);
     leader.input(Input::ReadByLease { id: ReadId(1) });
     assert!(!leader.sent_appends().is_empty(), "it asks");
@@ -50,7 +50,7 @@ fn without_lease_reads_a_majority_is_asked() {
 /// A restarted member does not know whether it had heard a leader. Even if all members restart, the cluster elects a
 /// leader later.
 #[test]
-fn a_cluster_that_was_restarted_elects_a_leader_after_the_leases_that_may_have_been() {
+fn restarted_cluster_waits_out_possible_leases() {
     let mut cluster = Setup::of(3).lease_reads(10).start();
     cluster.elect(1);
     for n in 1..=3 {
@@ -68,7 +68,7 @@ fn a_cluster_that_was_restarted_elects_a_leader_after_the_leases_that_may_have_b
 
 /// A member that answers heartbeats does not count for a lease until it durably holds the leader's first entry.
 #[test]
-fn an_echo_without_the_leaders_first_entry_gives_no_lease() {
+fn ack_without_leaders_first_entry_gives_no_lease() {
     let mut cluster = Setup::of(3).lease_reads(10).start();
     cluster.elect(1);
     cluster.crash(3);

@@ -30,7 +30,7 @@ fn put_back(cluster: &mut Cluster, copy: &Image) {
 }
 
 #[test]
-fn a_follower_with_an_older_copy_of_its_disk_gets_back_what_it_lost() {
+fn follower_with_stale_disk_copy_regains_entries() {
     let (mut cluster, copy) = with_copy();
     put_back(&mut cluster, &copy);
     cluster.run(1_000);
@@ -44,7 +44,7 @@ fn a_follower_with_an_older_copy_of_its_disk_gets_back_what_it_lost() {
 }
 
 #[test]
-fn a_follower_whose_log_was_truncated_recovers_all_lost_entries() {
+fn truncated_follower_regains_all_entries() {
     for left in 0..5 {
         let (mut cluster, _) = with_copy();
         let mut cut = cluster.member(3).disk.durable().clone();
@@ -59,7 +59,7 @@ fn a_follower_whose_log_was_truncated_recovers_all_lost_entries() {
 /// The follower had acknowledged the lost entries. Until it has recovered them, it elects no leader, and its log counts
 /// towards no majority.
 #[test]
-fn a_follower_that_learns_of_its_loss_marks_itself_and_elects_no_leader() {
+fn follower_aware_of_loss_is_marked_and_abstains() {
     let (mut cluster, copy) = with_copy();
     cluster.crash(2);
     cluster.propose(1, "e");
@@ -82,7 +82,7 @@ fn a_follower_that_learns_of_its_loss_marks_itself_and_elects_no_leader() {
 /// The leader has told the damaged follower the last entry that it may have acknowledged. The follower votes only for a
 /// candidate that holds the log up to there.
 #[test]
-fn a_follower_that_is_being_repaired_elects_members_that_hold_what_it_lost() {
+fn follower_in_repair_votes_only_for_complete_logs() {
     for (old_leader_is_back, successor) in [(true, 1), (false, 2)] {
         let (mut cluster, copy) = with_copy();
         put_back(&mut cluster, &copy);
@@ -102,7 +102,7 @@ fn a_follower_that_is_being_repaired_elects_members_that_hold_what_it_lost() {
 }
 
 #[test]
-fn each_loss_under_one_leader_is_noticed_and_made_good() {
+fn repeated_losses_under_one_leader_are_repaired() {
     let (mut cluster, copy) = with_copy();
     for command in ["e", "f", "g"] {
         put_back(&mut cluster, &copy);
@@ -116,7 +116,7 @@ fn each_loss_under_one_leader_is_noticed_and_made_good() {
 }
 
 #[test]
-fn the_leader_says_who_has_lost_which_entries() {
+fn leader_reports_lost_entries_per_follower() {
     let (mut cluster, copy) = with_copy();
     let acknowledged = cluster.status(3).last.index;
     put_back(&mut cluster, &copy);
@@ -127,7 +127,7 @@ fn the_leader_says_who_has_lost_which_entries() {
 
 /// The copy of the disk was made during an earlier repair, so it already marks the log as damaged.
 #[test]
-fn a_marked_copy_that_lacks_more_than_the_leader_knows_is_repaired_too() {
+fn loss_beyond_leaders_knowledge_is_repaired() {
     let (mut cluster, _) = with_copy();
     cluster.crash(3);
     cluster.damage(3, 1);
@@ -145,7 +145,7 @@ fn a_marked_copy_that_lacks_more_than_the_leader_knows_is_repaired_too() {
 
 /// The leader purges the entries that its snapshot covers, so the follower needs the snapshot.
 #[test]
-fn a_follower_that_lost_purged_entries_gets_a_snapshot() {
+fn follower_that_lost_purged_entries_gets_a_snapshot() {
     let setup = Setup::of(3).settings(|settings| {
         settings.snapshot_entries = 2;
         settings.log_tail_entries = 0;
@@ -178,7 +178,7 @@ fn told(damage: u64) -> (Lone, Vec<(u64, Message)>) {
 }
 
 #[test]
-fn the_mark_is_durable_before_the_follower_answers() {
+fn damage_mark_is_durable_before_reply() {
     let (mut lone, sent) = told(7);
     assert!(matches!(sent.as_slice(), [(2, Message::AppendEntriesReply(reply))] if reply.damage == Some(DamageId(7))));
     assert_eq!(lone.member.disk.durable().hard_state.damage, Some(DamageId(7)));
@@ -218,7 +218,7 @@ fn refusal(term: Term, round: Round) -> Message {
 }
 
 #[test]
-fn a_late_refusal_from_before_the_match_is_no_loss() {
+fn late_refusal_is_not_taken_for_lost_entries() {
     let (mut lone, term, round) = leader_of_a_level_follower();
     lone.receive(2, refusal(term, round));
     assert_eq!(lone.status().peers[&2.into()].matched, index(3));
@@ -228,7 +228,7 @@ fn a_late_refusal_from_before_the_match_is_no_loss() {
 /// A follower of an older build ignores the leader's message that it has lost entries, so it never marks its log as
 /// damaged.
 #[test]
-fn a_follower_of_an_older_build_gets_its_entries_back_as_well() {
+fn older_build_follower_regains_its_entries() {
     let (mut lone, term, _) = leader_of_a_level_follower();
     lone.forget();
     lone.deadline();

@@ -38,7 +38,7 @@ fn assert_settled(cluster: &Cluster, on: &[u64], voters: &[u64]) {
 
 /// The cluster grows from 3 to 5 servers and shrinks to 3, and serves requests all the time.
 #[test]
-fn a_cluster_grows_and_shrinks_while_it_serves() {
+fn cluster_grows_and_shrinks_while_it_serves() {
     let mut cluster = cluster(5);
     cluster.change_membership(1, &[1, 2, 3, 4, 5], &[]);
     cluster.propose(1, "x");
@@ -65,7 +65,7 @@ fn a_cluster_grows_and_shrinks_while_it_serves() {
 /// raft-dev, July 2015: no membership change before an entry of the leader's own term is committed. The story
 /// `ongaros_single_server_bug` shows why.
 #[test]
-fn a_change_waits_for_an_entry_of_the_leaders_own_term() {
+fn membership_change_waits_for_current_term_entry() {
     let mut leader = Lone::leader(&Setup::of(3), 3);
     let change = |leader: &mut Lone| {
         leader.forget();
@@ -85,7 +85,7 @@ fn a_change_waits_for_an_entry_of_the_leaders_own_term() {
 }
 
 #[test]
-fn a_change_is_refused_with_its_reason() {
+fn refused_membership_change_gives_its_reason() {
     let mut cluster = cluster(4);
     let invalid = MembershipRefusal::Invalid;
     let not_leader = MembershipRefusal::NotLeader { leader: Some(node(1)) };
@@ -107,7 +107,7 @@ fn a_change_is_refused_with_its_reason() {
 /// etcd #7625: a configuration takes effect when it is appended, not when it is applied. So commits, elections, reads
 /// and check-quorum need both majorities at once.
 #[test]
-fn a_configuration_counts_when_it_is_appended() {
+fn configuration_takes_effect_when_appended() {
     let mut cluster = cluster(5);
     cluster.change_membership(1, &[1, 2, 3], &[4, 5]);
     cluster.run(200);
@@ -133,7 +133,7 @@ fn a_configuration_counts_when_it_is_appended() {
 
 /// The new majority alone decides nothing either, because the old one may have elected another leader.
 #[test]
-fn the_new_majority_alone_decides_nothing_while_joint() {
+fn new_majority_alone_decides_nothing_while_joint() {
     let mut cluster = cluster(5);
     cluster.change_membership(1, &[1, 2, 3], &[4, 5]);
     cluster.run(200);
@@ -156,7 +156,7 @@ fn the_new_majority_alone_decides_nothing_while_joint() {
 
 /// A truncated configuration is rolled back, even on a server that it had promoted, and across a restart.
 #[test]
-fn a_truncated_configuration_rolls_back_across_a_restart() {
+fn truncated_configuration_rolls_back_across_restart() {
     let mut cluster = cluster(4);
     cluster.change_membership(1, &[1, 2, 3], &[4]);
     cluster.run(200);
@@ -181,7 +181,7 @@ fn a_truncated_configuration_rolls_back_across_a_restart() {
 /// hashicorp #524, dissertation 4.2.3: a removed server does not learn of its removal and campaigns, and the members
 /// ignore it.
 #[test]
-fn a_removed_server_does_not_disturb_the_cluster() {
+fn removed_server_does_not_disrupt_cluster() {
     let mut cluster = cluster(3);
     cluster.partition(&[3]);
     cluster.change_membership(1, &[1, 2], &[]);
@@ -206,7 +206,7 @@ fn a_removed_server_does_not_disturb_the_cluster() {
 
 /// A removed server that can be reached learns of its removal and does not campaign. Safety does not depend on that.
 #[test]
-fn a_removed_server_learns_of_its_removal_and_does_not_campaign() {
+fn removed_server_is_notified_and_stays_passive() {
     let mut cluster = cluster(4);
     cluster.change_membership(1, &[1, 2, 3], &[4]);
     cluster.run(200);
@@ -225,7 +225,7 @@ fn a_removed_server_learns_of_its_removal_and_does_not_campaign() {
 /// The leader tells a removed server of its removal with every heartbeat, because a message may be lost. It does so
 /// even if reads cause all heartbeats, and stops when the server has acknowledged its removal.
 #[test]
-fn a_lost_removal_notice_is_repeated_until_it_is_acknowledged() {
+fn removal_notice_is_repeated_until_acked() {
     let mut cluster = cluster(3);
     cluster.change_membership(1, &[1, 2], &[]);
     cluster.deliver_round();
@@ -251,7 +251,7 @@ fn a_lost_removal_notice_is_repeated_until_it_is_acknowledged() {
 
 /// The removed server holds all entries and replies, but does not count towards any majority.
 #[test]
-fn a_removed_member_that_is_still_notified_does_not_count() {
+fn removed_member_being_notified_does_not_count() {
     let mut cluster = cluster(3);
     cluster.change_membership(1, &[1, 2], &[]);
     cluster.deliver_round();
@@ -271,7 +271,7 @@ fn a_removed_member_that_is_still_notified_does_not_count() {
 /// A leader crashes before any member knows that its change is committed. The next leader cannot know which members
 /// were notified.
 #[test]
-fn the_next_leader_notifies_removed_members_that_its_predecessor_did_not() {
+fn next_leader_notifies_removed_members() {
     let mut cluster = Setup::of(5).start();
     cluster.elect(1);
     cluster.run(200);
@@ -291,7 +291,7 @@ fn the_next_leader_notifies_removed_members_that_its_predecessor_did_not() {
 /// The leader handles the acknowledgements of a removed member. But it ignores the member's term, like that of any
 /// server outside the configuration (dissertation 4.2.3).
 #[test]
-fn the_term_of_a_removed_member_does_not_count() {
+fn term_of_a_removed_member_does_not_count() {
     let mut cluster = cluster(3);
     cluster.change_membership(1, &[1, 2], &[]);
     cluster.deliver_round();
@@ -307,7 +307,7 @@ fn the_term_of_a_removed_member_does_not_count() {
 /// Dissertation 4.2.2: a server whose latest configuration does not include it may still be needed until that
 /// configuration is committed. It campaigns without counting its own vote, wins, commits its removal and steps down.
 #[test]
-fn a_server_whose_removal_is_not_committed_still_campaigns_and_does_not_count_itself() {
+fn server_campaigns_until_its_removal_commits() {
     let mut cluster = cluster(3);
     cluster.change_membership(1, &[2, 3], &[]);
     cluster.deliver_round();
@@ -336,7 +336,7 @@ fn a_server_whose_removal_is_not_committed_still_campaigns_and_does_not_count_it
 /// A leader that is not in the new configuration does not count itself, and leads until that configuration is
 /// committed.
 #[test]
-fn a_removed_leader_does_not_count_itself_and_leads_until_its_removal_is_committed() {
+fn removed_leader_leads_until_removal_commits() {
     let mut cluster = cluster(3);
     cluster.change_membership(1, &[2, 3], &[]);
     cluster.deliver_round();
@@ -362,7 +362,7 @@ fn a_removed_leader_does_not_count_itself_and_leads_until_its_removal_is_committ
 /// can win the votes of others. It has a vote in neither set of that joint configuration. Once the joint configuration
 /// is committed, it steps down, even during a leadership transfer, and the other members continue the change.
 #[test]
-fn a_leader_outside_of_a_committed_joint_configuration_steps_down_even_while_it_hands_over() {
+fn removed_leader_steps_down_even_during_transfer() {
     let of = |ns: &[u64]| Configuration::of_voters(ns.iter().map(|n| (node(*n), format!("n{n}"))));
     let configured = |index: u64, configuration: Configuration| {
         let payload = Payload::Configuration(Box::new(configuration));
@@ -383,7 +383,7 @@ fn a_leader_outside_of_a_committed_joint_configuration_steps_down_even_while_it_
 
 /// Dissertation 4.2.2: a learner that was promoted without knowing it grants its vote when asked.
 #[test]
-fn a_promoted_learner_that_does_not_know_it_votes() {
+fn unaware_promoted_learner_votes() {
     let mut cluster = cluster(4);
     cluster.change_membership(1, &[1, 2, 3], &[4]);
     cluster.run(200);
@@ -401,7 +401,7 @@ fn a_promoted_learner_that_does_not_know_it_votes() {
 
 /// A learner never campaigns, however long it hears from no leader.
 #[test]
-fn a_learner_is_never_elected() {
+fn learner_is_never_elected() {
     let mut cluster = cluster(4);
     cluster.change_membership(1, &[1, 2, 3], &[4]);
     cluster.run(200);
@@ -416,7 +416,7 @@ fn a_learner_is_never_elected() {
 
 /// A leader that becomes a learner steps down, and stays a member.
 #[test]
-fn a_leader_that_becomes_a_learner_steps_down_and_follows() {
+fn demoted_leader_steps_down_and_follows() {
     let mut cluster = cluster(3);
     cluster.change_membership(1, &[2, 3], &[1]);
     cluster.run(5000);
@@ -430,7 +430,7 @@ fn a_leader_that_becomes_a_learner_steps_down_and_follows() {
 
 /// A future voter that never answers blocks only its own promotion, and that can be cancelled (dissertation 4.2.1).
 #[test]
-fn a_server_that_never_answers_blocks_only_its_own_promotion() {
+fn silent_server_blocks_only_its_own_promotion() {
     let mut cluster = cluster(5);
     cluster.crash(4);
     cluster.crash(5);
@@ -453,7 +453,7 @@ fn a_server_that_never_answers_blocks_only_its_own_promotion() {
 
 /// A future voter is promoted once it has caught up, not before.
 #[test]
-fn a_learner_is_promoted_when_it_has_caught_up() {
+fn learner_is_promoted_when_it_has_caught_up() {
     let setup = Setup::of(3).joining(4).settings(|settings| {
         settings.append_batch_bytes_max = 100;
         settings.inflight_bytes_max = 100;
@@ -477,7 +477,7 @@ fn a_learner_is_promoted_when_it_has_caught_up() {
 /// A reply that a server sent before it was removed and added again does not count for the new member, because it may
 /// have another disk now.
 #[test]
-fn an_answer_from_before_the_removal_does_not_count_after_it() {
+fn reply_from_before_removal_does_not_count() {
     let mut cluster = cluster(3);
     cluster.change_membership(1, &[1, 2, 3], &[]);
     cluster.propose(1, "x");
@@ -499,7 +499,7 @@ fn an_answer_from_before_the_removal_does_not_count_after_it() {
 
 /// Votes count in both sets of a joint configuration (§6).
 #[test]
-fn a_candidate_needs_a_majority_of_both_sets() {
+fn joint_candidate_needs_both_majorities() {
     let mut configuration = voters(5);
     configuration.voters = [node(1), node(2)].into();
     configuration.voters_outgoing = [node(1), node(3), node(4), node(5)].into();

@@ -7,7 +7,7 @@ use crate::support::{Cluster, Setup, node};
 /// n3 is to be replaced by n4, which is down. n2 dies in silence just before n4 starts, so the leader has heard from it
 /// a moment ago.
 #[test]
-fn a_waiting_change_does_not_become_joint_after_a_voter_that_it_needs_has_died() {
+fn change_does_not_go_joint_after_needed_voter_dies() {
     let mut cluster: Cluster = Setup::of(3).joining(4).start();
     cluster.member_mut(1).check_presence();
     cluster.elect(1);

@@ -48,7 +48,7 @@ fn silent(cluster: &mut Cluster, n: u64, host: u64) {
 }
 
 #[test]
-fn a_quiescent_group_is_silent_and_keeps_its_leader() {
+fn quiescent_group_is_silent_and_keeps_its_leader() {
     let mut cluster = at_rest();
     let before = cluster.raft(1).term();
     cluster.run(REST_MS_MAX / 2);
@@ -64,7 +64,7 @@ fn a_quiescent_group_is_silent_and_keeps_its_leader() {
 }
 
 #[test]
-fn a_quiescent_leader_does_not_count_as_silent() {
+fn quiescent_leader_does_not_count_as_silent() {
     let mut cluster = at_rest();
     cluster.run(REST_MS_MAX * 3);
     cluster.propose(1, "x");
@@ -75,7 +75,7 @@ fn a_quiescent_leader_does_not_count_as_silent() {
 }
 
 #[test]
-fn without_the_setting_no_member_becomes_quiescent() {
+fn quiescence_needs_its_setting() {
     let mut cluster = Setup::of(3).fast().start();
     cluster.elect(1);
     cluster.run(5000);
@@ -85,7 +85,7 @@ fn without_the_setting_no_member_becomes_quiescent() {
 }
 
 #[test]
-fn a_command_wakes_a_quiescent_group_and_is_committed() {
+fn command_wakes_a_quiescent_group_and_is_committed() {
     let mut cluster = at_rest();
     cluster.run(3000);
     cluster.propose(1, "x");
@@ -99,7 +99,7 @@ fn a_command_wakes_a_quiescent_group_and_is_committed() {
 }
 
 #[test]
-fn a_read_in_a_quiescent_group_asks_a_quorum() {
+fn read_in_a_quiescent_group_asks_a_quorum() {
     let mut cluster = at_rest();
     cluster.run(3000);
     cluster.partition(&[1]);
@@ -112,7 +112,7 @@ fn a_read_in_a_quiescent_group_asks_a_quorum() {
 }
 
 #[test]
-fn a_quiescent_follower_campaigns_when_the_leaders_host_falls_silent() {
+fn quiescent_follower_campaigns_on_silent_host() {
     let mut cluster = at_rest();
     cluster.run(3000);
     cluster.partition(&[1]);
@@ -123,7 +123,7 @@ fn a_quiescent_follower_campaigns_when_the_leaders_host_falls_silent() {
 }
 
 #[test]
-fn a_quiescent_leader_that_is_cut_off_steps_down_when_other_hosts_fall_silent() {
+fn isolated_quiescent_leader_steps_down() {
     let mut cluster = at_rest();
     cluster.partition(&[1]);
     cluster.run(3000);
@@ -136,7 +136,7 @@ fn a_quiescent_leader_that_is_cut_off_steps_down_when_other_hosts_fall_silent() 
 /// The leader does not notice that one follower cannot reach another, so it has no reason to send a heartbeat. A
 /// follower that stopped being quiescent would wait for one in vain, and then campaign.
 #[test]
-fn a_quiescent_follower_that_cannot_reach_another_one_stays_quiescent() {
+fn unreachable_follower_wakes_no_other_follower() {
     for input in [Input::Unreachable(node(3)), Input::HungUp(node(3))] {
         let mut cluster = at_rest();
         cluster.input(node(2), input);
@@ -159,7 +159,7 @@ fn a_quiescent_follower_that_cannot_reach_another_one_stays_quiescent() {
 /// The removed server asks for votes, but its requests may not reach the leader. Followers that stopped being quiescent
 /// because of them would wait for the leader's heartbeats in vain, and then campaign.
 #[test]
-fn a_removed_server_that_missed_its_removal_does_not_wake_a_quiescent_member() {
+fn unaware_removed_server_wakes_no_member() {
     let mut cluster = at_rest();
     cluster.run(3000);
     let (before, behind) = (cluster.term(1), at(1, 1));
@@ -175,7 +175,7 @@ fn a_removed_server_that_missed_its_removal_does_not_wake_a_quiescent_member() {
 
 /// The sender's configuration may be a later one, whose leader is gone (dissertation 4.1).
 #[test]
-fn a_server_that_could_be_elected_wakes_a_quiescent_member() {
+fn electable_server_wakes_quiescent_member() {
     let mut cluster = at_rest();
     let last = cluster.raft(2).log().last();
     cluster.receive(2, 4, pre_vote(9, last));
@@ -185,7 +185,7 @@ fn a_server_that_could_be_elected_wakes_a_quiescent_member() {
 /// No report may ever tell the followers that the leader is gone: its host may be alive while the group on it has
 /// stopped.
 #[test]
-fn no_follower_stays_quiescent_for_ever_without_its_leader() {
+fn leaderless_follower_does_not_stay_quiescent() {
     let mut cluster = at_rest();
     cluster.partition(&[1]);
     cluster.run(REST_MS_MAX * 2 + 500);
@@ -193,7 +193,7 @@ fn no_follower_stays_quiescent_for_ever_without_its_leader() {
 }
 
 #[test]
-fn a_false_alarm_costs_no_more_than_an_election() {
+fn false_host_alarm_costs_at_most_an_election() {
     let mut cluster = at_rest();
     silent(&mut cluster, 2, 1);
     silent(&mut cluster, 3, 1);
@@ -203,7 +203,7 @@ fn a_false_alarm_costs_no_more_than_an_election() {
 }
 
 #[test]
-fn a_member_that_restarts_finds_the_leader_and_does_not_depose_it() {
+fn restarted_member_does_not_depose_leader() {
     let mut cluster = at_rest();
     cluster.run(3000);
     let term = cluster.raft(1).term();
@@ -214,7 +214,7 @@ fn a_member_that_restarts_finds_the_leader_and_does_not_depose_it() {
 }
 
 #[test]
-fn a_group_with_a_member_that_lags_or_is_away_is_not_quiescent() {
+fn lagging_or_absent_member_prevents_quiescence() {
     let mut cluster = at_rest();
     cluster.partition(&[3]);
     cluster.propose(1, "x");
@@ -228,7 +228,7 @@ fn a_group_with_a_member_that_lags_or_is_away_is_not_quiescent() {
 /// Reports about hosts do not change when a member last heard its leader. Leases rely on that time, because the member
 /// does not help to elect another leader for a while after it (dissertation 6.4.1).
 #[test]
-fn the_silence_of_a_host_does_not_make_a_member_forget_that_it_heard_the_leader() {
+fn host_silence_does_not_reset_leader_contact() {
     let mut cluster = at_rest();
     cluster.input(node(1), Input::Stirred);
     cluster.run(90);
@@ -242,7 +242,7 @@ fn the_silence_of_a_host_does_not_make_a_member_forget_that_it_heard_the_leader(
 }
 
 #[test]
-fn a_single_member_becomes_quiescent_too() {
+fn single_member_becomes_quiescent_too() {
     let mut cluster = Setup::of(1).fast().settings(|settings| settings.rest_after_ms = 50).start();
     cluster.run(200);
     assert!(cluster.raft(1).rests());
@@ -259,7 +259,7 @@ fn reads_by_lease(cluster: &mut Cluster) -> bool {
 /// A quiescent leader sends no heartbeats, so no quorum renews its lease, even if the other hosts are alive
 /// (dissertation 6.4.1).
 #[test]
-fn a_lease_expires_in_a_quiescent_group_and_the_next_read_wakes_it() {
+fn read_after_expired_lease_wakes_quiescent_group() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 150, drift_percent_max: 10 };
     let mut cluster = at_rest_with(Some(lease_reads), 0);
     cluster.run(u64::try_from(lease_reads.promise().as_millis()).expect("a short time"));
@@ -275,7 +275,7 @@ fn a_lease_expires_in_a_quiescent_group_and_the_next_read_wakes_it() {
 /// Because of leases, a member that has heard a leader elects no other one for a time that the configuration sets. Here
 /// it is longer than the members' own timeouts.
 #[test]
-fn no_other_leader_is_elected_while_a_quiescent_leader_may_have_a_lease() {
+fn no_election_during_quiescent_leaders_lease() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 150, drift_percent_max: 0 };
     for seed in 0..50 {
         let mut cluster = at_rest_with(Some(lease_reads), seed);
@@ -300,7 +300,7 @@ fn no_other_leader_is_elected_while_a_quiescent_leader_may_have_a_lease() {
 /// If the leader's host restarts quickly, the report of its silence may come right after the follower has heard the
 /// leader.
 #[test]
-fn a_follower_that_has_just_heard_the_leader_waits_a_whole_timeout() {
+fn follower_waits_full_timeout_after_leader_contact() {
     for seed in 0..50 {
         let mut cluster = at_rest_with(None, seed);
         cluster.input(node(1), Input::Stirred);

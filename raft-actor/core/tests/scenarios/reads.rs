@@ -8,7 +8,7 @@ use crate::support::{Cluster, Lone, Setup, index, log_of_terms, node};
 /// tikv #9239: a new leader does not know which entries are committed, so it serves no read before its own no-op is
 /// committed.
 #[test]
-fn no_read_is_served_before_the_leaders_own_no_op_is_committed() {
+fn no_read_is_served_before_no_op_commits() {
     let mut cluster = Setup::of(3).log(1, log_of_terms(&[1, 1])).log(2, log_of_terms(&[1, 1])).start();
     cluster.deadline(1);
     for _ in 0..4 {
@@ -32,7 +32,7 @@ fn no_read_is_served_before_the_leaders_own_no_op_is_committed() {
 
 /// A reply to a heartbeat that was sent before the read arrived does not confirm the read.
 #[test]
-fn an_echo_of_an_earlier_round_does_not_confirm_a_read() {
+fn earlier_round_does_not_confirm_read() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.deadline(1);
@@ -49,7 +49,7 @@ fn an_echo_of_an_earlier_round_does_not_confirm_a_read() {
 
 /// A leader that was replaced without noticing serves no stale read.
 #[test]
-fn a_leader_that_was_overruled_refuses_its_reads() {
+fn deposed_leader_refuses_its_reads() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.partition(&[1]);
@@ -72,7 +72,7 @@ fn a_leader_that_was_overruled_refuses_its_reads() {
 
 /// Reads that wait at the same time are confirmed by the same heartbeat.
 #[test]
-fn reads_that_wait_together_share_a_round() {
+fn concurrent_reads_share_a_round() {
     let mut leader = Lone::leader(&Setup::of(3), 3);
     for read in 0..100 {
         leader.input(Input::Read { id: ReadId(read) });
@@ -84,7 +84,7 @@ fn reads_that_wait_together_share_a_round() {
 }
 
 #[test]
-fn a_read_is_refused_when_its_leader_steps_down() {
+fn read_is_refused_when_its_leader_steps_down() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.partition(&[1]);

@@ -20,7 +20,7 @@ fn damaged() -> Cluster {
 }
 
 #[test]
-fn a_damaged_member_gets_everything_back_and_can_be_elected_again() {
+fn repaired_member_has_all_entries_and_can_lead() {
     let mut cluster = damaged();
     cluster.restart(3);
     assert!(cluster.is_damaged(3));
@@ -36,7 +36,7 @@ fn a_damaged_member_gets_everything_back_and_can_be_elected_again() {
 
 /// The entry was on n1 and on n3's damaged disk. n2 never had it, and must not win with n3's vote.
 #[test]
-fn a_damaged_member_does_not_elect_a_candidate_that_its_lost_log_would_have_refused() {
+fn damaged_member_does_not_elect_stale_candidate() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.partition(&[2]);
@@ -58,7 +58,7 @@ fn a_damaged_member_does_not_elect_a_candidate_that_its_lost_log_would_have_refu
 }
 
 #[test]
-fn a_damaged_member_does_not_campaign_with_the_longest_log() {
+fn damaged_member_does_not_campaign_with_longest_log() {
     let mut member = Setup::of(3).log(1, log_of_terms(&[1, 1, 1])).member(1);
     member.disk.damage(index(3));
     let mut lone = Lone::started(member);
@@ -74,7 +74,7 @@ fn a_damaged_member_does_not_campaign_with_the_longest_log() {
 }
 
 #[test]
-fn a_damaged_member_grants_neither_vote_nor_pre_vote() {
+fn damaged_member_grants_neither_vote_nor_pre_vote() {
     let mut lone = lone_damaged();
     lone.deadline();
     lone.forget();
@@ -88,7 +88,7 @@ fn a_damaged_member_grants_neither_vote_nor_pre_vote() {
 /// The entries that a damaged member has recovered are correct, but it may have acknowledged more. So its log counts
 /// towards no majority yet.
 #[test]
-fn a_damaged_member_helps_to_commit_nothing_before_it_is_repaired() {
+fn damaged_member_is_in_no_commit_quorum() {
     let mut cluster = damaged();
     cluster.crash(2);
     cluster.restart(3);
@@ -105,7 +105,7 @@ fn a_damaged_member_helps_to_commit_nothing_before_it_is_repaired() {
 }
 
 #[test]
-fn a_crash_in_the_middle_of_a_repair_does_not_forget_it() {
+fn repair_resumes_after_crash() {
     let mut cluster = damaged();
     cluster.restart(3);
     cluster.member_mut(3).disk.held = true;
@@ -123,7 +123,7 @@ fn a_crash_in_the_middle_of_a_repair_does_not_forget_it() {
 }
 
 #[test]
-fn a_log_that_is_damaged_twice_under_one_leader_is_repaired_twice() {
+fn log_damaged_twice_is_repaired_twice() {
     let mut cluster = damaged();
     for command in ["d", "e", "f"] {
         cluster.restart(3);
@@ -141,7 +141,7 @@ fn a_log_that_is_damaged_twice_under_one_leader_is_repaired_twice() {
 /// n1 leads while both other members are damaged. They still answer its heartbeats, so n1 keeps its leadership and
 /// repairs both.
 #[test]
-fn a_leader_repairs_a_majority() {
+fn leader_repairs_damaged_majority() {
     let mut cluster = damaged();
     cluster.crash(2);
     cluster.damage(2, 2);
@@ -154,7 +154,7 @@ fn a_leader_repairs_a_majority() {
 }
 
 #[test]
-fn if_all_members_are_damaged_there_is_no_leader() {
+fn no_leader_if_all_members_are_damaged() {
     let mut cluster = damaged();
     cluster.crash(1);
     cluster.crash(2);
@@ -170,7 +170,7 @@ fn if_all_members_are_damaged_there_is_no_leader() {
 /// A damaged leader restarts as a follower. The entries that were committed with its own copy are safe on the other
 /// members.
 #[test]
-fn a_damaged_leader_is_repaired_by_its_successor() {
+fn damaged_leader_is_repaired_by_its_successor() {
     let mut cluster = damaged();
     cluster.restart(3);
     cluster.run(500);
@@ -205,7 +205,7 @@ fn is_whole(lone: &Lone) -> bool {
 }
 
 #[test]
-fn a_target_is_reached_only_by_a_log_that_equals_the_leaders() {
+fn repair_target_needs_log_equal_to_leaders() {
     let mut lone = lone_damaged();
     lone.receive(2, target(1, 1, 2));
     assert!(!is_whole(&lone), "one entry is missing");
@@ -214,7 +214,7 @@ fn a_target_is_reached_only_by_a_log_that_equals_the_leaders() {
 }
 
 #[test]
-fn the_target_of_an_earlier_damage_counts_for_nothing() {
+fn repair_target_of_earlier_damage_is_ignored() {
     let mut lone = lone_damaged();
     lone.receive(2, append(1, at(0, 0), vec![entry(1, 1)], 0));
     lone.receive(2, target(1, 7, 1));
@@ -224,7 +224,7 @@ fn the_target_of_an_earlier_damage_counts_for_nothing() {
 }
 
 #[test]
-fn the_target_of_one_leader_is_not_reached_with_the_entries_of_another() {
+fn repair_target_ignores_other_leaders_entries() {
     let mut lone = lone_damaged();
     lone.receive(2, target(1, 1, 2));
     lone.receive(3, append(2, at(1, 1), vec![entry(2, 2)], 0));
@@ -236,7 +236,7 @@ fn the_target_of_one_leader_is_not_reached_with_the_entries_of_another() {
 /// A damaged member may hold as many entries as the leader asks for, but some may differ from the leader's. So only
 /// entries that are known to match count.
 #[test]
-fn a_target_is_not_reached_by_entries_that_are_not_known_to_match_the_leaders() {
+fn repair_target_ignores_unverified_entries() {
     let mut member = Setup::of(3).log(1, log_of_terms(&[1, 1, 1])).member(1);
     member.disk.damage(index(2));
     let mut lone = Lone::started(member);
@@ -249,7 +249,7 @@ fn a_target_is_not_reached_by_entries_that_are_not_known_to_match_the_leaders() 
 /// A crash can interrupt a write, so that its term, vote and flag for a damaged log are durable, but its entries are
 /// not.
 #[test]
-fn the_mark_is_not_removed_by_the_write_that_brings_the_last_entries() {
+fn damage_mark_outlasts_write_of_last_entries() {
     let mut lone = lone_damaged();
     lone.receive(2, target(1, 1, 2));
     lone.forget();
@@ -295,7 +295,7 @@ impl LeaderOfThree {
 }
 
 #[test]
-fn entries_of_a_damaged_member_do_not_count_until_it_is_repaired() {
+fn damaged_members_entries_count_only_after_repair() {
     let mut leader = LeaderOfThree::new();
     let round = leader.heartbeat();
     leader.hears(round, 0, Some(1));
@@ -310,7 +310,7 @@ fn entries_of_a_damaged_member_do_not_count_until_it_is_repaired() {
 /// A late reply reports a loss of entries that is already repaired. If it began another repair, the leader would
 /// require entries that the member never had, and the member would mark its log as damaged again.
 #[test]
-fn a_late_reply_from_before_the_end_of_a_repair_begins_no_other() {
+fn late_reply_starts_no_second_repair() {
     let mut leader = LeaderOfThree::new();
     let round = leader.heartbeat();
     leader.hears(round, 0, Some(1));
@@ -324,7 +324,7 @@ fn a_late_reply_from_before_the_end_of_a_repair_begins_no_other() {
 }
 
 #[test]
-fn a_late_reply_from_before_the_damage_completes_no_repair() {
+fn reply_from_before_damage_completes_no_repair() {
     let mut leader = LeaderOfThree::new();
     let before = leader.heartbeat();
     let after = leader.heartbeat();

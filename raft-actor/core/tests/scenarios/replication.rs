@@ -9,7 +9,7 @@ use crate::support::{Cluster, Lone, Packet, Setup, at, entry, index, log_of_term
 /// §5.3, "if an existing entry conflicts": a late, repeated AppendEntries may cover fewer entries than the log holds.
 /// It must not truncate the later ones, especially not committed ones.
 #[test]
-fn a_late_duplicate_does_not_truncate_committed_entries() {
+fn late_duplicate_does_not_truncate_committed_entries() {
     let mut follower = Lone::of(3);
     follower.receive(2, append(1, at(0, 0), log_of_terms(&[1, 1, 1]), 3));
     follower.forget();
@@ -25,7 +25,7 @@ fn a_late_duplicate_does_not_truncate_committed_entries() {
 
 /// Leader Completeness (§5.4): no correct leader contradicts a committed entry, so such a message is ignored.
 #[test]
-fn a_message_that_contradicts_committed_entries_changes_nothing() {
+fn contradicting_committed_entries_changes_nothing() {
     let mut follower = Lone::of(3);
     follower.receive(2, append(1, at(0, 0), log_of_terms(&[1, 1, 1]), 3));
     follower.forget();
@@ -38,7 +38,7 @@ fn a_message_that_contradicts_committed_entries_changes_nothing() {
 /// stepped down, and the entries may be overwritten. The order names the last one with its term, so the sender notices
 /// that and sends nothing.
 #[test]
-fn an_order_carried_out_after_the_log_was_overwritten_is_void() {
+fn send_of_overwritten_entries_is_dropped() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.member_mut(1).streams_held = true;
@@ -61,7 +61,7 @@ fn an_order_carried_out_after_the_log_was_overwritten_is_void() {
 
 /// Without replies a leader sends only as much as its window allows, however many commands are proposed.
 #[test]
-fn the_window_bounds_the_messages_in_flight() {
+fn window_bounds_the_messages_in_flight() {
     let setup = Setup::of(3).settings(|settings| settings.inflight_appends_max = 3);
     let mut cluster = setup.start();
     cluster.elect(1);
@@ -113,7 +113,7 @@ fn entries_sent(cluster: &mut Cluster, to: u64, millis: u64) -> usize {
 /// A server that was down when the leader was elected is first asked where its log ends. The leader does not send it
 /// the whole log, even if the connection was reported broken meanwhile.
 #[test]
-fn a_server_that_was_unreachable_is_sent_only_the_entries_that_it_lacks() {
+fn reconnected_server_gets_only_missing_entries() {
     for reported in [false, true] {
         let mut cluster = Setup::of(3)
             .log(1, log_of_terms(&[1; 1000]))
@@ -139,7 +139,7 @@ fn a_server_that_was_unreachable_is_sent_only_the_entries_that_it_lacks() {
 /// The leader takes a snapshot after each entry and keeps no entries that it covers. A follower that replies and lags a
 /// little still needs only entries.
 #[test]
-fn a_follower_that_answers_and_lags_is_sent_no_snapshot() {
+fn lagging_live_follower_gets_no_snapshot() {
     let setup = Setup::of(3).settings(|settings| {
         settings.snapshot_entries = 1;
         settings.log_tail_entries = 0;
@@ -161,7 +161,7 @@ fn a_follower_that_answers_and_lags_is_sent_no_snapshot() {
 }
 
 #[test]
-fn heartbeats_claim_no_more_than_what_is_known_to_match() {
+fn heartbeat_claims_no_more_than_match_index() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.partition(&[2]);
@@ -178,7 +178,7 @@ fn heartbeats_claim_no_more_than_what_is_known_to_match() {
 }
 
 #[test]
-fn above_the_limit_of_uncommitted_bytes_a_leader_refuses_proposals() {
+fn leader_refuses_proposals_over_uncommitted_limit() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.partition(&[1]);

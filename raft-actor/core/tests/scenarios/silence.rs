@@ -9,7 +9,7 @@ use crate::support::{Cluster, Lone, Setup, at, index, log_of_terms};
 
 /// n3 has recovered and acknowledged all lost entries, but crashes while its disk still marks the log as damaged.
 #[test]
-fn a_member_that_crashes_at_the_end_of_its_repair_is_repaired_without_writes() {
+fn crash_at_end_of_repair_heals_without_writes() {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.propose_all(1, &["a", "b", "c"]);
@@ -41,7 +41,7 @@ fn a_member_that_crashes_at_the_end_of_its_repair_is_repaired_without_writes() {
 
 /// The leader's snapshot covers its whole log, and all entries are purged.
 #[test]
-fn a_damaged_member_gets_the_snapshot_that_it_needs_without_writes() {
+fn damaged_member_gets_snapshot_without_writes() {
     let setup = Setup::of(3).settings(|settings| {
         settings.snapshot_entries = 1;
         settings.log_tail_entries = 0;
@@ -65,7 +65,7 @@ fn a_damaged_member_gets_the_snapshot_that_it_needs_without_writes() {
 /// The group is quiescent, so its leader rarely sends heartbeats. It notices the damage because the connection to the
 /// server breaks.
 #[test]
-fn a_damaged_member_of_a_quiescent_group_is_repaired() {
+fn damaged_member_of_a_quiescent_group_is_repaired() {
     let setup = Setup::of(3).settings(|settings| {
         settings.rest_after_ms = 200;
         settings.rest_ms_max = 60_000;
@@ -87,7 +87,7 @@ fn a_damaged_member_of_a_quiescent_group_is_repaired() {
 /// A late reply about votes must not wake a quiescent follower: it would wait for its quiescent leader, and then
 /// campaign against it.
 #[test]
-fn a_late_answer_about_votes_wakes_no_follower() {
+fn late_vote_reply_wakes_no_follower() {
     let setup = Setup::of(3).settings(|settings| {
         settings.rest_after_ms = 200;
         settings.rest_ms_max = 60_000;
@@ -111,7 +111,7 @@ fn a_late_answer_about_votes_wakes_no_follower() {
 /// n1 led before and leads again. n2 answers a message of the earlier leadership with "your term is stale". This reply
 /// reports a damage, but does not tell which entries n2 holds.
 #[test]
-fn a_reply_to_an_earlier_leadership_does_not_tell_which_entries_a_damaged_member_holds() {
+fn earlier_term_reply_is_ignored_for_repair() {
     let mut lone = Lone::leader(&Setup::of(3).log(1, log_of_terms(&[1, 1, 1])), 3);
     let term = lone.status().term;
     let answer = |round, outcome| {

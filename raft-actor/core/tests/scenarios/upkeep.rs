@@ -24,7 +24,7 @@ fn look_for(cluster: &mut Cluster, upkeep: &mut Upkeep, seconds: u64) -> Option<
 }
 
 #[test]
-fn absence_is_measured_while_the_leader_runs_and_ends_with_an_answer() {
+fn absence_counts_only_while_leader_runs() {
     let (mut cluster, mut upkeep) = (Setup::of(3).fast().start(), replacing_after(8000));
     cluster.elect(1);
     assert_eq!(upkeep.next_look(cluster.raft(2)), Time::NEVER, "it does not lead");
@@ -49,7 +49,7 @@ fn absence_is_measured_while_the_leader_runs_and_ends_with_an_answer() {
 }
 
 #[test]
-fn a_new_leader_waits_until_it_knows_which_voters_answer() {
+fn new_leader_waits_to_learn_which_voters_answer() {
     let adding = || Upkeep::new(UpkeepRules { adds_servers: true, replaces_after: None });
     let mut cluster = Setup::of(3).fast().start();
     cluster.partition(&[3]);

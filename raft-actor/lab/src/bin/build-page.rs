@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_committed_page_is_made_of_the_files_beside_it() {
+    fn committed_page_matches_its_sources() {
         let committed = fs::read_to_string(folder().join(RESULT)).expect("it is committed");
         let (_, lab) = committed.rsplit_once("\">").expect("the lab is the last thing that stands in it");
         let (lab, _) = lab.split_once("</script>").expect("and ends");

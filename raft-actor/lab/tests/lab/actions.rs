@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::support::{Asked, of_kind};
 
 #[test]
-fn a_stopped_server_forgets_what_was_not_durable_and_resumes_from_its_disk() {
+fn stopped_server_resumes_from_durable_state() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "disk_delay", "server": 2, "us": 1_000_000}));
     lab.act(json!({"act": "request"}));
@@ -26,7 +26,7 @@ fn a_stopped_server_forgets_what_was_not_durable_and_resumes_from_its_disk() {
 }
 
 #[test]
-fn a_restarted_leader_is_a_follower_in_its_old_term() {
+fn restarted_leader_is_a_follower_in_its_old_term() {
     let mut lab = Asked::led_by_1(5);
     lab.act(json!({"act": "restart", "server": 1}));
     let server = lab.server(1);
@@ -34,7 +34,7 @@ fn a_restarted_leader_is_a_follower_in_its_old_term() {
 }
 
 #[test]
-fn a_timeout_is_of_no_use_while_the_others_hear_their_leader() {
+fn forced_timeout_fails_while_leader_is_live() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "time_out", "server": 2}));
     assert_eq!((&lab.server(2)["role"], &lab.server(2)["pre_vote"]), (&json!("candidate"), &json!(true)));
@@ -66,7 +66,7 @@ fn timers_can_be_spread_and_aligned() {
 }
 
 #[test]
-fn a_server_that_lost_its_disk_has_no_vote_until_it_is_removed_and_added_again() {
+fn wiped_server_has_no_vote_until_readded() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "request"}));
     lab.pass_ms(100);
@@ -90,7 +90,7 @@ fn a_server_that_lost_its_disk_has_no_vote_until_it_is_removed_and_added_again()
 }
 
 #[test]
-fn a_process_that_hangs_is_replaced_and_hears_of_it_when_it_goes_on() {
+fn paused_leader_is_replaced_and_steps_down() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "pause", "server": 1}));
     assert_eq!(lab.refuse(json!({"act": "pause", "server": 1})), "S1 hangs.");
@@ -102,7 +102,7 @@ fn a_process_that_hangs_is_replaced_and_hears_of_it_when_it_goes_on() {
 }
 
 #[test]
-fn a_client_writes_and_reads_what_was_written() {
+fn client_reads_its_own_write() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "request", "command": {"set": ["colour", "red"]}, "client": 4}));
     lab.pass_ms(100);
@@ -120,8 +120,9 @@ fn a_client_writes_and_reads_what_was_written() {
     assert_eq!(lab.refuse(json!({"act": "request", "client": 99})), "Clients have the numbers 1 to 20.");
 }
 
+/// A client that asks a given server gets its refusal. Other clients find the leader.
 #[test]
-fn a_client_that_asks_a_certain_server_gets_its_refusal_and_others_find_the_leader() {
+fn only_unpinned_client_follows_redirect() {
     let mut lab = Asked::led_by_1(3);
     let events = lab.act(json!({"act": "request", "server": 2}));
     assert_eq!(of_kind(&events, "client_answer")[0]["error"], "S2 does not lead. S1 does.");
@@ -136,7 +137,7 @@ fn a_client_that_asks_a_certain_server_gets_its_refusal_and_others_find_the_lead
 }
 
 #[test]
-fn a_dropped_message_does_not_arrive() {
+fn dropped_message_does_not_arrive() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "request"}));
     let view = lab.view();
@@ -154,7 +155,7 @@ fn a_dropped_message_does_not_arrive() {
 }
 
 #[test]
-fn with_every_message_lost_nobody_is_elected() {
+fn total_message_loss_elects_no_leader() {
     let mut lab = Asked::with(1, 3);
     lab.act(json!({"act": "loss", "permille": 1000}));
     let events = lab.pass_ms(2_000);
@@ -164,7 +165,7 @@ fn with_every_message_lost_nobody_is_elected() {
 }
 
 #[test]
-fn a_link_is_cut_and_healed_in_one_direction() {
+fn link_is_cut_and_healed_in_one_direction() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "cut", "from": 1, "to": 3}));
     assert_eq!(lab.view()["links"], json!([{"from": 1, "to": 3, "cut": true, "delay_us": 10_000}]));
@@ -179,7 +180,7 @@ fn a_link_is_cut_and_healed_in_one_direction() {
 }
 
 #[test]
-fn a_partition_stops_commits_in_the_minority_until_it_is_healed() {
+fn partition_stops_minority_commits_until_healed() {
     let mut lab = Asked::led_by_1(5);
     lab.act(json!({"act": "partition", "groups": [[1, 2], [3, 4, 5]]}));
     assert_eq!(lab.view()["links"].as_array().map(Vec::len), Some(12));
@@ -195,7 +196,7 @@ fn a_partition_stops_commits_in_the_minority_until_it_is_healed() {
 }
 
 #[test]
-fn slow_links_and_disks_take_their_time() {
+fn slow_links_and_disks_add_delay() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "link_delay", "from": 1, "to": 2, "us": 60_000}));
     lab.act(json!({"act": "disk_delay", "server": 3, "us": 70_000}));
@@ -214,7 +215,7 @@ fn slow_links_and_disks_take_their_time() {
 }
 
 #[test]
-fn a_fast_clock_campaigns_early() {
+fn fast_clock_campaigns_early() {
     let mut lab = Asked::with(1, 3);
     lab.act(json!({"act": "clock_rate", "server": 3, "permille": 5000}));
     lab.pass_ms(100);
@@ -224,7 +225,7 @@ fn a_fast_clock_campaigns_early() {
 }
 
 #[test]
-fn members_are_exchanged_and_learners_have_no_vote() {
+fn members_are_replaced_and_learners_have_no_vote() {
     let mut lab = Asked::led_by_1(3);
     let events = lab.act(json!({"act": "membership", "voters": [1, 2, 4], "learners": [5]}));
     assert_eq!(of_kind(&events, "started").len(), 2);
@@ -241,7 +242,7 @@ fn members_are_exchanged_and_learners_have_no_vote() {
 }
 
 #[test]
-fn an_added_server_gets_a_vote() {
+fn added_server_gets_a_vote() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "add_server"}));
     lab.pass_ms(600);
@@ -249,7 +250,7 @@ fn an_added_server_gets_a_vote() {
 }
 
 #[test]
-fn leadership_is_handed_over() {
+fn leadership_is_transferred() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "transfer", "to": 3}));
     let events = lab.pass_ms(200);
@@ -261,7 +262,7 @@ fn leadership_is_handed_over() {
 }
 
 #[test]
-fn a_server_takes_a_snapshot_and_sends_it_to_one_that_needs_it() {
+fn snapshot_is_taken_and_sent_to_lagging_server() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "settings", "log_tail_entries": 0, "snapshot_entries": 0}));
     for server in 1..=3 {
@@ -286,7 +287,7 @@ fn a_server_takes_a_snapshot_and_sends_it_to_one_that_needs_it() {
 }
 
 #[test]
-fn busy_clients_ask_by_themselves_until_they_are_told_not_to() {
+fn busy_clients_send_requests_until_stopped() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "clients", "count": 3, "every_us": 100_000}));
     let events = lab.pass_ms(1_000);
@@ -298,7 +299,7 @@ fn busy_clients_ask_by_themselves_until_they_are_told_not_to() {
 }
 
 #[test]
-fn settings_change_and_those_of_servers_when_they_start() {
+fn server_settings_apply_at_next_start() {
     let mut lab = Asked::led_by_1(3);
     lab.act(json!({"act": "settings", "election_ms_min": 1000, "election_ms_max": 1001, "one_way_us": 500}));
     assert_eq!(lab.view()["settings"]["heartbeat_ms"], 50, "what is not named stays");

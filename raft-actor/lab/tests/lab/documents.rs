@@ -32,7 +32,7 @@ fn tables(text: &str) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
-fn events_have_the_names_and_fields_of_production_and_those_that_the_lab_adds() {
+fn lab_events_match_production_names_and_fields() {
     let mut known = tables(&read("../../docs/reference/EVENTS.md"));
     for (name, fields) in tables(&read("src/events.rs")) {
         known.entry(name).or_default().extend(fields);
@@ -63,7 +63,7 @@ fn events_have_the_names_and_fields_of_production_and_those_that_the_lab_adds() 
 }
 
 #[test]
-fn the_page_about_the_lab_names_every_request_action_and_setting() {
+fn lab_page_lists_requests_actions_and_settings() {
     let page = read("../../docs/internals/LAB.md");
     let actions = quoted(&page);
     for line in read("src/actions.rs").lines().filter(|line| line.contains(" = \"") && line.contains("\" {")) {
@@ -87,7 +87,7 @@ fn the_page_about_the_lab_names_every_request_action_and_setting() {
 /// Only the core implements the rules of Raft, so these files must not deal with votes and terms. The safety checker,
 /// the scenes and the views may do that, because they only look at the result.
 #[test]
-fn the_lab_decides_nothing_about_raft() {
+fn lab_contains_no_raft_rules() {
     for file in ["actions", "clients", "disk", "machine", "network", "server", "steps", "timeline", "world"] {
         let text = read(&format!("src/{file}.rs"));
         let code = text.lines().map(|line| line.split("//").next().unwrap_or(""));

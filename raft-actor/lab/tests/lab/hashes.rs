@@ -15,7 +15,7 @@ use crate::support::Asked;
 
 /// Each line of the file contains a hash, the number of events, the time up to which they happen, and the run.
 #[test]
-fn the_events_of_these_runs_are_known() {
+fn event_hashes_of_recorded_runs_are_unchanged() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/hashes.txt");
     let known = std::fs::read_to_string(&path).expect("the file is part of the package");
     let mut now = String::new();

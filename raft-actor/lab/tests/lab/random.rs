@@ -47,7 +47,7 @@ impl Random {
 }
 
 #[test]
-fn the_judge_finds_nothing_in_hundreds_of_stormy_runs() {
+fn random_runs_break_no_safety_rule() {
     let mut committed = 0;
     for seed in 0..300 {
         let mut random = Random(seed);
@@ -69,7 +69,7 @@ fn the_judge_finds_nothing_in_hundreds_of_stormy_runs() {
 }
 
 #[test]
-fn a_vote_is_refused_with_a_reason_and_granted_without() {
+fn only_refused_votes_have_a_reason() {
     let mut refused = 0;
     for seed in 0..40 {
         let mut random = Random(seed);

@@ -11,7 +11,7 @@ fn names() -> Vec<String> {
 }
 
 #[test]
-fn every_scene_keeps_its_promise() {
+fn every_scene_reaches_its_outcome() {
     let mut broken = Vec::new();
     for name in names() {
         for seed in 0..25 {
@@ -31,7 +31,7 @@ fn every_scene_keeps_its_promise() {
 
 /// The pictures of the tour rely on these logs and terms.
 #[test]
-fn scenes_show_what_their_titles_say() {
+fn scenes_match_their_titles() {
     let at = |name: &str, moment: &str| {
         let mut lab = Asked::with(1, 5);
         let answer = lab.ask(&json!({"do": "act", "action": {"act": "scene", "name": name}}));
@@ -60,7 +60,7 @@ fn scenes_show_what_their_titles_say() {
 }
 
 #[test]
-fn whoever_acts_takes_the_scene_over() {
+fn user_action_cancels_scene_script() {
     let mut lab = Asked::with(1, 5);
     let answer = lab.ask(&json!({"do": "act", "action": {"act": "scene", "name": "leader_loss"}}));
     lab.ask(&json!({"do": "seek", "to_us": answer["scene"]["begins_us"]}));

@@ -24,7 +24,7 @@ fn view_at(lab: &mut Asked, to_us: u64) -> Value {
 }
 
 #[test]
-fn a_run_loaded_again_has_the_same_events() {
+fn reloaded_run_has_same_events() {
     let hash = |lab: &mut Asked| lab.ask(&json!({"do": "hash", "to_us": 6_000_000}));
     let mut lab = Asked::of(&eventful());
     let first = hash(&mut lab);
@@ -40,7 +40,7 @@ fn a_run_loaded_again_has_the_same_events() {
 }
 
 #[test]
-fn going_back_and_forth_shows_the_same_moments() {
+fn seeking_back_and_forth_shows_same_states() {
     let mut lab = Asked::of(&eventful());
     let times = [0, 1, 299_999, 300_000, 1_999_999, 2_000_000, 2_000_001, 3_333_333, 4_000_000, 5_900_000];
     let views: Vec<Value> = times.iter().map(|at_us| view_at(&mut lab, *at_us)).collect();
@@ -55,7 +55,7 @@ fn going_back_and_forth_shows_the_same_moments() {
 }
 
 #[test]
-fn the_events_before_a_moment_can_be_had_again() {
+fn earlier_events_can_be_fetched_again() {
     let mut lab = Asked::of(&eventful());
     lab.ask(&json!({"do": "advance", "to_us": 3_000_000}));
     let told = lab.ask(&json!({"do": "advance", "to_us": 3_200_000}))["events"].take();
@@ -69,7 +69,7 @@ fn the_events_before_a_moment_can_be_had_again() {
 }
 
 #[test]
-fn an_action_in_the_past_forgets_the_future() {
+fn action_in_the_past_discards_later_events() {
     let mut lab = Asked::of(&eventful());
     lab.ask(&json!({"do": "seek", "to_us": 6_000_000}));
     lab.ask(&json!({"do": "seek", "to_us": 1_600_000}));
@@ -86,7 +86,7 @@ fn an_action_in_the_past_forgets_the_future() {
 }
 
 #[test]
-fn each_step_leads_to_the_next_moment_at_which_something_happens() {
+fn step_advances_to_next_event() {
     let mut lab = Asked::with(5, 3);
     let mut last_us = 0;
     for _ in 0..200 {
@@ -98,7 +98,7 @@ fn each_step_leads_to_the_next_moment_at_which_something_happens() {
 }
 
 #[test]
-fn a_run_that_cannot_be_is_refused_with_a_reason_and_the_old_one_goes_on() {
+fn invalid_run_is_refused_and_old_one_continues() {
     let mut lab = Asked::with(1, 3);
     lab.pass_ms(100);
     for (run, reason) in [
@@ -122,7 +122,7 @@ fn a_run_that_cannot_be_is_refused_with_a_reason_and_the_old_one_goes_on() {
 }
 
 #[test]
-fn a_long_run_ends_after_an_hour_and_can_be_left_at_any_time() {
+fn run_ends_after_an_hour_and_can_be_left_early() {
     let mut lab = Asked::with(1, 1);
     let end = lab.ask(&json!({"do": "seek", "to_us": u64::MAX}));
     assert_eq!(end["now_us"], 3_600_000_000_u64);

@@ -33,7 +33,7 @@ fn assert_soon(tab: &mut Tab, expression: &str) {
 }
 
 #[test]
-fn the_buttons_of_a_server_do_what_they_say() {
+fn server_buttons_match_their_labels() {
     let Some(mut tab) = started() else { return };
     tab.click("[data-node='1'] .disc");
     let steps = [
@@ -62,7 +62,7 @@ fn the_buttons_of_a_server_do_what_they_say() {
 }
 
 #[test]
-fn the_panels_of_the_bar_do_what_they_say() {
+fn toolbar_panels_match_their_labels() {
     let Some(mut tab) = started() else { return };
     // The panel of the clients: write a value.
     tab.click("[popovertarget=clients]");
@@ -104,7 +104,7 @@ fn the_panels_of_the_bar_do_what_they_say() {
 }
 
 #[test]
-fn a_partition_drawn_with_the_mouse_stops_commits_in_the_minority() {
+fn mouse_drawn_partition_stops_minority_commits() {
     let Some(mut tab) = started() else { return };
     // Draw a line that separates the leader and one of its neighbours from the other three servers.
     let (from, to): ((f64, f64), (f64, f64)) = tab.get(
@@ -143,7 +143,7 @@ fn a_partition_drawn_with_the_mouse_stops_commits_in_the_minority() {
 }
 
 #[test]
-fn keys_do_what_they_do_in_raftscope() {
+fn keyboard_shortcuts_match_raftscope() {
     let Some(mut tab) = started() else { return };
     let steps = [
         ("c", "view().clients.some((client) => client.waiting)"),
@@ -165,7 +165,7 @@ fn keys_do_what_they_do_in_raftscope() {
 }
 
 #[test]
-fn a_run_opens_elsewhere_from_its_link() {
+fn shared_link_opens_same_run() {
     let Some(mut tab) = started() else { return };
     let _: bool = tab.get("Boolean(raft.player.act({act: 'stop', server: leader().node_id}))");
     tab.seek(900_000);

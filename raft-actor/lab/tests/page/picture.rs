@@ -29,7 +29,7 @@ fn call(lab: &mut Lab, request: &Value) -> Value {
 }
 
 #[test]
-fn the_picture_equals_what_the_servers_report_at_the_same_event() {
+fn picture_matches_server_status() {
     let Some(mut tab) = Tab::open("") else { return };
     let actions = json!([
         [300_000, { "act": "clients", "count": 2, "every_us": 40_000 }],
@@ -66,7 +66,7 @@ fn the_picture_equals_what_the_servers_report_at_the_same_event() {
 }
 
 #[test]
-fn the_first_election_that_visitors_see_is_a_plain_one() {
+fn first_election_shown_has_no_complications() {
     let Some(mut tab) = Tab::open("") else { return };
     tab.seek(400_000);
     let told: Vec<String> =
@@ -76,7 +76,7 @@ fn the_first_election_that_visitors_see_is_a_plain_one() {
 }
 
 #[test]
-fn the_browser_computes_the_events_that_the_native_lab_computes() {
+fn browser_and_native_lab_compute_same_events() {
     let Some(mut tab) = Tab::open("") else { return };
     // The tests of the native lab use the same table. Each line contains a hash, the number of events, the time, and
     // the run.

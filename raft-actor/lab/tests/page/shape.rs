@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::tab::Tab;
 
 #[test]
-fn nothing_is_cut_off_in_a_frame_on_a_phone_or_on_a_wide_screen() {
+fn layout_fits_frame_phone_and_wide_screen() {
     for (width, height) in [(800, 580), (360, 640), (1440, 900)] {
         let Some(mut tab) = Tab::open_with("", width, height) else { return };
         for servers in [1, 5, 9] {
@@ -25,7 +25,7 @@ fn nothing_is_cut_off_in_a_frame_on_a_phone_or_on_a_wide_screen() {
 }
 
 #[test]
-fn everything_that_can_be_used_has_a_name() {
+fn every_control_has_an_accessible_name() {
     let Some(mut tab) = Tab::open("") else { return };
     tab.seek(500_000);
     tab.click("[data-node='1'] .disc");

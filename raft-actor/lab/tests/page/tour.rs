@@ -142,7 +142,7 @@ fn go_on_until(tab: &mut Tab, claim: &str) {
 }
 
 #[test]
-fn each_step_of_the_tour_shows_what_its_text_says() {
+fn each_tour_step_matches_its_text() {
     // Use the size of the frame in which raft.github.io shows RaftScope, another visualization of Raft.
     let Some(mut tab) = Tab::open_with("#tour=consensus", 800, 580) else { return };
     for (chapter, claims) in CLAIMS {
@@ -187,7 +187,7 @@ enum Do {
 }
 
 #[test]
-fn each_task_of_the_tour_can_be_solved_and_is_not_solved_before() {
+fn each_tour_task_starts_unsolved_and_is_solvable() {
     use Do::{Button, Click, CutOffS1, Menu, Until, Wait};
     let stop = |id| Menu(id, "Stop");
     let solutions = [
@@ -285,7 +285,7 @@ fn each_task_of_the_tour_can_be_solved_and_is_not_solved_before() {
 
 /// During a partition, both sides have an entry 3. The sentences must not say that all five servers have the same one.
 #[test]
-fn sentences_tell_entries_of_different_terms_apart() {
+fn captions_distinguish_entries_by_term() {
     let Some(mut tab) = Tab::open("#tour=partition.5") else { return };
     tab.draw();
     let story: String = tab.get("document.querySelector('#story').textContent");
@@ -295,7 +295,7 @@ fn sentences_tell_entries_of_different_terms_apart() {
 }
 
 #[test]
-fn the_reader_can_take_over_at_any_step_and_go_on_with_the_tour() {
+fn tour_can_be_interrupted_and_resumed() {
     let Some(mut tab) = Tab::open("#tour=replication.4") else { return };
     tab.draw();
     let before = tab.call(&json!({ "do": "view" }));

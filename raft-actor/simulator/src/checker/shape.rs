@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shape_knows_what_is_at_each_index() {
+    fn log_shape_gives_entry_at_each_index() {
         let shape = shape(&[1, 1, 3, 3, 4]);
         let held: Vec<_> = (0..7).map(|index| shape.position_at(LogIndex::new(index))).collect();
         let wanted = [at(0, 0), at(1, 1), at(2, 1), at(3, 3), at(4, 3), at(5, 4)];
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_truncated_shape_is_what_it_was_before() {
+    fn truncation_restores_earlier_log_shape() {
         let mut longer = shape(&[1, 1, 3]);
         longer.push(at(4, 3), true);
         longer.push(at(5, 4), true);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_purged_shape_keeps_what_is_above() {
+    fn purged_log_shape_keeps_later_entries() {
         let mut shape = shape(&[1, 1, 3, 3, 4]);
         shape.purge_through(LogIndex::new(3));
         assert_eq!(shape.position_at(LogIndex::new(2)), None);

@@ -48,7 +48,7 @@ fn flipped_under_a_dirty_page() -> (SimDisk, DiskReaders) {
 /// The process dies. The next process finds the original content in the page cache and syncs it, so the damage is gone.
 /// The reader must read this disk again, instead of relying on what it knew before.
 #[test]
-fn a_flipped_bit_that_a_dirty_page_has_healed_is_over_when_the_server_starts() {
+fn bit_flip_healed_by_dirty_page_is_gone_at_start() {
     let (disk, mut readers) = flipped_under_a_dirty_page();
     disk.kill_process();
     let mut wal = open(&disk);
@@ -70,7 +70,7 @@ fn a_flipped_bit_that_a_dirty_page_has_healed_is_over_when_the_server_starts() {
 /// A power loss also erases the page cache, so the damage remains. A server that starts as if nothing had happened is
 /// detected.
 #[test]
-fn a_flipped_bit_that_nothing_has_healed_is_seen_when_the_server_starts() {
+fn unhealed_bit_flip_is_seen_at_start() {
     let (disk, mut readers) = flipped_under_a_dirty_page();
     disk.crash_machine_keeping(raft_actor::log_storage::sim_disk::Keep::Nothing);
     assert!(readers.look_again(NODE).is_err());

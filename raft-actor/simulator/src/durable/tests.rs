@@ -237,7 +237,7 @@ impl Run {
 /// After each sync, crash and opening, the reader finds the same as the log itself, whether it follows the changes or
 /// starts at the beginning.
 #[test]
-fn the_reader_and_the_log_agree_on_what_is_durable() {
+fn reader_and_log_agree_on_durable_state() {
     let mut all = Seen::default();
     for seed in 0..10 {
         let mut run = Run::new(seed);
@@ -280,7 +280,7 @@ fn written(seed: u64) -> (SimDisk, Wal) {
 }
 
 #[test]
-fn damage_in_an_earlier_batch_is_refused_by_the_reader_and_by_the_log() {
+fn reader_and_log_refuse_damage_in_earlier_batch() {
     let (disk, _wal) = written(3);
     let mut reader = DurableReader::new(disk.clone(), DIRECTORY);
     reader.reread().unwrap();
@@ -299,7 +299,7 @@ fn damage_in_an_earlier_batch_is_refused_by_the_reader_and_by_the_log() {
 }
 
 #[test]
-fn damage_in_the_last_batch_is_a_torn_tail_to_both() {
+fn reader_and_log_treat_last_batch_damage_as_torn() {
     let (disk, _wal) = written(4);
     let mut reader = DurableReader::new(disk.clone(), DIRECTORY);
     reader.reread().unwrap();
@@ -315,7 +315,7 @@ fn damage_in_the_last_batch_is_a_torn_tail_to_both() {
 }
 
 #[test]
-fn a_missing_segment_is_noticed() {
+fn missing_segment_is_noticed() {
     let disk = SimDisk::new(0);
     let mut wal = open(&disk).unwrap();
     for index in 1..200 {
@@ -339,7 +339,7 @@ fn a_missing_segment_is_noticed() {
 }
 
 #[test]
-fn a_checker_is_told_from_where_on_the_log_changed() {
+fn reader_reports_first_changed_index() {
     let disk = SimDisk::new(1);
     let mut wal = open(&disk).unwrap();
     let mut reader = DurableReader::new(disk, DIRECTORY);

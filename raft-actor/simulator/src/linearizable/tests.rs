@@ -53,41 +53,41 @@ fn refused(history: &[Operation]) -> Vec<Operation> {
 }
 
 #[test]
-fn a_lost_write_is_refused() {
+fn lost_write_is_caught() {
     refused(&[put(1, 10, 20, 5, None), get(2, 30, 40, None)]);
 }
 
 #[test]
-fn a_stale_read_is_refused() {
+fn stale_read_is_caught() {
     let history = [put(1, 10, 20, 5, None), put(1, 30, 40, 6, Some(5)), get(2, 50, 60, Some(5))];
     refused(&history);
 }
 
 #[test]
-fn a_read_that_overlaps_a_write_may_find_either_value() {
+fn read_that_overlaps_a_write_may_find_either_value() {
     accepted(&[put(1, 10, 20, 5, None), put(1, 30, 60, 6, Some(5)), get(2, 40, 50, Some(5)), get(3, 40, 50, Some(6))]);
 }
 
 #[test]
-fn reads_that_go_back_are_refused_even_while_the_write_is_running() {
+fn read_going_back_during_write_is_caught() {
     refused(&[put(1, 10, 100, 5, None), get(2, 20, 30, Some(5)), get(3, 40, 50, None)]);
 }
 
 #[test]
-fn a_phantom_value_is_refused() {
+fn phantom_value_is_caught() {
     let history = [put(1, 10, 20, 5, None), get(2, 30, 40, Some(99))];
     assert_eq!(refused(&history), [history[1]]);
 }
 
 #[test]
-fn a_value_that_certainly_was_not_written_is_a_phantom() {
+fn value_of_failed_write_is_a_phantom() {
     let failed = operation(1, 10, 20, Action::Put(5), Outcome::Failed);
     accepted(&[failed, get(2, 30, 40, None)]);
     refused(&[failed, get(2, 30, 40, Some(5))]);
 }
 
 #[test]
-fn an_unknown_write_may_happen_late_or_never() {
+fn unknown_write_may_happen_late_or_never() {
     let write = unknown(1, 10, Action::Put(5));
     accepted(&[write, get(2, 30, 40, None), get(2, 50, 60, Some(5)), put(3, 70, 80, 6, Some(5))]);
     accepted(&[write, get(2, 30, 40, None), put(3, 70, 80, 6, None)]);
@@ -97,19 +97,19 @@ fn an_unknown_write_may_happen_late_or_never() {
 }
 
 #[test]
-fn an_unknown_write_that_happens_twice_is_refused() {
+fn unknown_write_that_happens_twice_is_caught() {
     let write = unknown(1, 10, Action::Put(5));
     let history = [write, get(2, 20, 30, Some(5)), put(2, 40, 50, 6, Some(5)), get(2, 60, 70, Some(5))];
     assert_eq!(refused(&history).len(), 4 - 1, "the first read does not matter");
 }
 
 #[test]
-fn an_unknown_write_does_not_happen_before_it_was_called() {
+fn unknown_write_does_not_happen_before_it_was_called() {
     refused(&[get(2, 20, 30, Some(5)), unknown(1, 40, Action::Put(5))]);
 }
 
 #[test]
-fn unknown_swaps_and_deletes_explain_what_only_they_can_have_done() {
+fn unknown_swaps_and_deletes_explain_only_own_effects() {
     let first = put(1, 10, 20, 5, None);
     accepted(&[first, unknown(2, 30, cas(Some(5), 6)), unknown(3, 40, cas(Some(6), 7)), get(1, 50, 60, Some(7))]);
     refused(&[first, unknown(2, 30, cas(Some(4), 6)), get(1, 50, 60, Some(6))]);
@@ -124,7 +124,7 @@ fn unknown_swaps_and_deletes_explain_what_only_they_can_have_done() {
 }
 
 #[test]
-fn an_answer_that_no_state_explains_is_refused() {
+fn answer_that_no_state_explains_is_caught() {
     let mismatch = Outcome::Done(Answer::Mismatch { current: Some(5) });
     refused(&[put(1, 10, 20, 5, None), operation(2, 30, 40, cas(Some(5), 6), mismatch)]);
     let changed = Outcome::Done(Answer::Changed { index: None, previous: Some(4) });
@@ -133,7 +133,7 @@ fn an_answer_that_no_state_explains_is_refused() {
 }
 
 #[test]
-fn writes_take_effect_in_the_order_of_their_places_in_the_log() {
+fn writes_take_effect_in_log_order() {
     accepted(&[put_at(3, 10, 50, 5, None), put_at(4, 20, 40, 6, Some(5))]);
     refused(&[put_at(4, 10, 50, 5, None), put_at(3, 20, 40, 6, Some(5))]);
     let delete = |at, index| {
@@ -146,14 +146,14 @@ fn writes_take_effect_in_the_order_of_their_places_in_the_log() {
 }
 
 #[test]
-fn keys_do_not_explain_each_other() {
+fn keys_are_checked_independently() {
     let other = Operation { key: 2, ..put(1, 10, 20, 5, None) };
     accepted(&[other, get(2, 30, 40, None)]);
     refused(&[other, get(2, 30, 40, Some(5))]);
 }
 
 #[test]
-fn a_counterexample_names_only_what_matters_and_reads_like_a_story() {
+fn counterexample_is_minimal_and_readable() {
     let mut history = vec![];
     for at in 0..20 {
         history.push(put(at, 100 * at, 100 * at + 50, at, at.checked_sub(1)));
@@ -170,7 +170,7 @@ fn a_counterexample_names_only_what_matters_and_reads_like_a_story() {
 }
 
 #[test]
-fn a_search_that_is_too_long_says_so() {
+fn overlong_search_is_reported() {
     let mut history: Vec<Operation> = (0..40).map(|value| unknown(value, value, Action::Put(value))).collect();
     history.extend((0..40).map(|value| get(100, 1_000 + value * 10, 1_001 + value * 10, Some(value))));
     accepted(&history);
@@ -179,7 +179,7 @@ fn a_search_that_is_too_long_says_so() {
 }
 
 #[test]
-fn what_was_known_earlier_of_a_good_history_is_good_as_well() {
+fn prefix_of_linearizable_history_is_accepted() {
     let history = register::history(&mut StdRng::seed_from_u64(7), Mix { operations: 120, ..Mix::HARD });
     for end in (0..history.last().unwrap().called_us).step_by(97) {
         accepted(&until(&history, end));
@@ -190,14 +190,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn what_a_register_answered_is_accepted(seed: u64, hard: bool, unique: bool) {
+    fn history_of_real_register_is_accepted(seed: u64, hard: bool, unique: bool) {
         let mix = Mix { values: if unique { None } else { Some(4) }, ..if hard { Mix::HARD } else { Mix::EASY } };
         let history = register::history(&mut StdRng::seed_from_u64(seed), mix);
         prop_assert_eq!(check(&history), Ok(()));
     }
 
     #[test]
-    fn an_older_value_after_a_newer_one_was_read_is_refused(seed: u64) {
+    fn older_value_read_after_newer_is_caught(seed: u64) {
         let mut rng = StdRng::seed_from_u64(seed);
         let mut history = register::history(&mut rng, Mix::HARD);
         let reads = history.iter().enumerate().filter_map(|(at, operation)| match operation.outcome {
@@ -217,7 +217,7 @@ proptest! {
     }
 
     #[test]
-    fn a_value_that_nobody_wrote_is_refused(seed: u64) {
+    fn value_never_written_is_caught(seed: u64) {
         let mut rng = StdRng::seed_from_u64(seed);
         let mut history = register::history(&mut rng, Mix::HARD);
         let at = rng.random_range(0..history.len());
@@ -232,7 +232,7 @@ proptest! {
     }
 
     #[test]
-    fn an_acknowledged_write_that_everybody_forgot_is_refused(seed: u64) {
+    fn forgotten_acked_write_is_caught(seed: u64) {
         // The register never got the write, but its client was told that it was done.
         let mut rng = StdRng::seed_from_u64(seed);
         let mut history = register::history(&mut rng, Mix { unknown_percent: 0, ..Mix::HARD });
@@ -251,7 +251,7 @@ proptest! {
     }
 
     #[test]
-    fn the_search_agrees_with_trying_every_order(seed: u64) {
+    fn search_agrees_with_brute_force(seed: u64) {
         let history = every_order::small_history(&mut StdRng::seed_from_u64(seed));
         let expected = every_order::explains(&history);
         let verdict = decide(&history, &mut { STEPS_MAX });

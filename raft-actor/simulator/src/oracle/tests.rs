@@ -72,14 +72,14 @@ fn breaks(invariant: &str, verdict: Verdict) {
 }
 
 #[test]
-fn an_acknowledged_write_that_nobody_applied_is_refused() {
+fn acked_write_never_applied_is_caught() {
     let mut story = Story::default();
     let write = story.calls(Kind::Write);
     breaks("acknowledged_is_applied", story.returns(write, done(3)));
 }
 
 #[test]
-fn an_acknowledged_write_that_stands_elsewhere_is_refused() {
+fn acked_write_at_other_index_is_caught() {
     let mut story = Story::default();
     let (one, two) = (story.calls(Kind::Write), story.calls(Kind::Write));
     story.applies(3, one).unwrap();
@@ -88,7 +88,7 @@ fn an_acknowledged_write_that_stands_elsewhere_is_refused() {
 }
 
 #[test]
-fn an_acknowledged_write_that_is_replaced_is_refused() {
+fn overwritten_acked_write_is_caught() {
     let mut story = Story::default();
     story.writes(3);
     let other = story.calls(Kind::Write);
@@ -96,7 +96,7 @@ fn an_acknowledged_write_that_is_replaced_is_refused() {
 }
 
 #[test]
-fn an_acknowledged_write_that_a_node_goes_on_without_is_refused() {
+fn acked_write_skipped_by_a_node_is_caught() {
     let mut story = Story::default();
     story.writes(3);
     let other = story.calls(Kind::Write);
@@ -104,7 +104,7 @@ fn an_acknowledged_write_that_a_node_goes_on_without_is_refused() {
 }
 
 #[test]
-fn an_acknowledged_write_that_a_node_lacks_in_the_end_is_refused() {
+fn acked_write_missing_at_the_end_is_caught() {
     let mut story = Story::default();
     story.writes(3);
     story.writes(5);
@@ -113,7 +113,7 @@ fn an_acknowledged_write_that_a_node_lacks_in_the_end_is_refused() {
 }
 
 #[test]
-fn a_write_that_nobody_sent_is_refused() {
+fn write_never_sent_is_caught() {
     let mut story = Story::default();
     breaks("no_phantom_write", story.applies(3, 99));
     let read = story.calls(Kind::Read);
@@ -121,7 +121,7 @@ fn a_write_that_nobody_sent_is_refused() {
 }
 
 #[test]
-fn a_write_that_is_applied_twice_is_refused() {
+fn write_that_is_applied_twice_is_caught() {
     let mut story = Story::default();
     let write = story.writes(3);
     breaks("applied_once", story.applies(4, write));
@@ -132,7 +132,7 @@ fn a_write_that_is_applied_twice_is_refused() {
 }
 
 #[test]
-fn a_write_that_had_certainly_failed_is_not_applied() {
+fn applying_a_failed_write_is_caught() {
     let mut story = Story::default();
     let write = story.calls(Kind::Write);
     story.returns(write, Fate::Failed).unwrap();
@@ -143,7 +143,7 @@ fn a_write_that_had_certainly_failed_is_not_applied() {
 }
 
 #[test]
-fn a_write_that_overtakes_an_earlier_one_in_the_log_is_refused() {
+fn write_overtaking_earlier_one_is_caught() {
     let mut story = Story::default();
     story.writes(5);
     let later = story.calls(Kind::Write);
@@ -157,7 +157,7 @@ fn a_write_that_overtakes_an_earlier_one_in_the_log_is_refused() {
 }
 
 #[test]
-fn a_node_that_applies_upon_another_state_is_refused() {
+fn apply_on_diverged_state_is_caught() {
     let mut story = Story::default();
     let first = story.writes(3);
     let second = story.writes(5);
@@ -168,7 +168,7 @@ fn a_node_that_applies_upon_another_state_is_refused() {
 }
 
 #[test]
-fn nodes_that_respond_differently_are_refused() {
+fn nodes_that_respond_differently_are_caught() {
     let mut story = Story::default();
     let write = story.writes(3);
     story.oracle.applied(node(2), LogIndex::ZERO, at(3), write, 0).unwrap();
@@ -176,7 +176,7 @@ fn nodes_that_respond_differently_are_refused() {
 }
 
 #[test]
-fn a_client_that_is_told_another_response_is_refused() {
+fn wrong_response_to_client_is_caught() {
     let mut story = Story::default();
     let write = story.calls(Kind::Write);
     story.applies(3, write).unwrap();
@@ -184,7 +184,7 @@ fn a_client_that_is_told_another_response_is_refused() {
 }
 
 #[test]
-fn a_linearizable_read_sees_what_was_acknowledged_before_it_was_called() {
+fn linearizable_read_sees_earlier_acked_writes() {
     let mut story = Story::default();
     let early = story.calls(Kind::Read);
     story.writes(3);
@@ -194,7 +194,7 @@ fn a_linearizable_read_sees_what_was_acknowledged_before_it_was_called() {
 }
 
 #[test]
-fn a_linearizable_read_sees_what_an_earlier_one_saw() {
+fn linearizable_reads_never_go_back() {
     let mut story = Story::default();
     let write = story.calls(Kind::Write);
     story.applies(3, write).unwrap();
@@ -205,15 +205,16 @@ fn a_linearizable_read_sees_what_an_earlier_one_saw() {
 }
 
 #[test]
-fn a_read_from_the_future_or_from_no_state_is_refused() {
+fn read_of_future_or_invented_state_is_caught() {
     let mut story = Story::default();
     story.writes(3);
     breaks("reads_see_a_state", story.reads(Kind::Read, 4));
     breaks("reads_see_a_state", story.reads(Kind::LocalRead(node(1)), 2));
 }
 
+/// Local reads may be stale, but never go back as long as their node runs.
 #[test]
-fn local_reads_may_be_stale_and_go_forward_as_long_as_their_node_runs() {
+fn local_reads_may_be_stale_but_are_monotonic() {
     let mut story = Story::default();
     story.writes(3);
     story.writes(4);
@@ -230,7 +231,7 @@ fn local_reads_may_be_stale_and_go_forward_as_long_as_their_node_runs() {
 }
 
 #[test]
-fn a_violation_says_who_asked_for_what_and_when() {
+fn violation_names_client_request_and_time() {
     let mut story = Story::default();
     story.writes(3);
     let violation = story.reads(Kind::Read, 0).unwrap_err().to_string();
@@ -242,7 +243,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn what_an_honest_cluster_tells_is_accepted(seed: u64) {
+    fn correct_cluster_is_accepted(seed: u64) {
         let events = run(&mut StdRng::seed_from_u64(seed), 400);
         let mut oracle = Oracle::default();
         for event in &events {
@@ -252,7 +253,7 @@ proptest! {
     }
 
     #[test]
-    fn one_lie_in_an_honest_run_is_refused_where_it_is_told(seed: u64) {
+    fn single_wrong_response_is_caught_at_once(seed: u64) {
         let mut rng = StdRng::seed_from_u64(seed);
         let events = run(&mut rng, 400);
         let lies = events.iter().enumerate().filter_map(|(place, event)| event.lie(&mut rng).map(|lie| (place, lie)));

@@ -65,7 +65,7 @@ impl Story {
 }
 
 #[test]
-fn responses_and_answers_of_an_honest_machine_are_accepted() {
+fn correct_machine_is_accepted() {
     let mut story = Story::new();
     story.reads(10, 2, 30, 760).unwrap();
     story.reads(11, 3, 10, 150).unwrap();
@@ -74,20 +74,20 @@ fn responses_and_answers_of_an_honest_machine_are_accepted() {
 }
 
 #[test]
-fn a_response_that_the_log_does_not_explain_is_refused() {
+fn response_that_the_log_does_not_explain_is_caught() {
     let violation = Story::new().applies(4, 1, 419).unwrap_err();
     assert_eq!(violation.invariant, "response_of_a_replay", "{violation}");
     assert!(violation.what.contains("request 4 at 40@1"), "{violation}");
 }
 
 #[test]
-fn an_answer_from_another_state_than_it_claims_is_refused() {
+fn answer_from_wrong_state_is_caught() {
     let mut story = Story::new();
     assert_eq!(story.reads(10, 1, 30, 170).unwrap_err().invariant, "answer_of_a_replay");
 }
 
 #[test]
-fn an_answer_from_the_past_is_compared_in_the_end() {
+fn answer_from_past_state_is_checked_at_the_end() {
     for (answer, holds) in [(170, true), (380, false)] {
         let mut story = Story::new();
         story.reads(10, 1, 20, answer).unwrap();
@@ -96,7 +96,7 @@ fn an_answer_from_the_past_is_compared_in_the_end() {
 }
 
 #[test]
-fn what_was_never_answered_can_still_be_applied_if_it_may_happen() {
+fn unanswered_command_may_still_be_applied() {
     let mut story = Story::new();
     story.calls(4, Request::Write(1));
     story.oracle.returned(4, 40, Fate::Unknown).unwrap();
@@ -110,7 +110,7 @@ fn what_was_never_answered_can_still_be_applied_if_it_may_happen() {
 }
 
 #[test]
-fn a_command_whose_client_was_told_that_it_failed_ends_the_replay_without_a_panic() {
+fn applied_failed_command_ends_replay_cleanly() {
     let mut story = Story::new();
     story.calls(4, Request::Write(1));
     let position = LogPosition::new(Term::new(1), LogIndex::new(40));
@@ -140,7 +140,7 @@ impl StateMachine for Durable {
 }
 
 #[test]
-fn a_machine_that_comes_with_a_state_is_not_replayed() {
+fn machine_with_initial_state_is_not_replayed() {
     let mut replay = Replay::new(|| Durable);
     let mut oracle = Oracle::default();
     oracle.called(1, 1, Kind::Write);
@@ -175,7 +175,7 @@ impl StateMachine for Moody {
 }
 
 #[test]
-fn a_machine_whose_answers_depend_on_more_than_its_state_is_found_in_a_simulation() {
+fn nondeterministic_machine_is_caught() {
     // A restarted process counts from 0 again. The state machine of the replay never restarts.
     let faults = Faults::of([FaultKind::Crash, FaultKind::RestartStorm]);
     let cluster = SimCluster::<Moody>::of(3).faults(faults).lasting(Duration::from_secs(20));
@@ -217,7 +217,7 @@ impl StateMachine for Sly {
 }
 
 #[test]
-fn states_that_differ_and_never_show_it_are_found_in_the_shortest_run() {
+fn hidden_state_divergence_is_caught_in_short_run() {
     let cluster = SimCluster::<Sly>::of(3).faults(Faults::none()).lasting(Duration::from_secs(1));
     let failure = cluster.run(1, |_: usize, _: &mut Chance| Request::Write(1)).unwrap_err();
     assert_eq!(failure.violation.invariant, "equal_states", "{failure}");

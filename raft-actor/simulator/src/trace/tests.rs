@@ -21,7 +21,7 @@ fn pre_vote(term: u64) -> Envelope {
 }
 
 #[test]
-fn events_read_as_in_the_golden_scripts_with_the_time_before_them() {
+fn trace_prints_events_like_golden_scripts() {
     let mut trace = Trace::keeping(10);
     trace.step(at(12_345_678), moment(Role::Candidate, 3, 4), moment(Role::Leader, 3, 4), &[role_changed()]);
     trace.travels(at(12_345_700), Travel::IsLost, &pre_vote(4));
@@ -43,7 +43,7 @@ fn events_read_as_in_the_golden_scripts_with_the_time_before_them() {
 }
 
 #[test]
-fn only_the_latest_events_are_kept_and_all_count_for_the_hash() {
+fn trace_keeps_latest_events_and_hashes_all() {
     let run = |kept_max, second| {
         let mut trace = Trace::keeping(kept_max);
         trace.travels(at(1), Travel::Leaves, &pre_vote(4));

@@ -89,7 +89,7 @@ fn forged_append(prev: LogPosition, count: u32, payload: &[u8]) -> Result<Envelo
 }
 
 #[test]
-fn a_frame_cut_at_any_byte_is_an_error() {
+fn frame_cut_at_any_byte_is_an_error() {
     let frame = encoded(&sample());
     for end in 0..frame.len() - LENGTH_BYTES {
         assert!(decode(&body(&frame)[..end]).is_err(), "cut at {end}");
@@ -97,7 +97,7 @@ fn a_frame_cut_at_any_byte_is_an_error() {
 }
 
 #[test]
-fn a_frame_with_any_bit_flipped_is_an_error() {
+fn frame_with_any_bit_flipped_is_an_error() {
     let frame = encoded(&sample());
     let mut bytes = body(&frame).to_vec();
     for bit in 0..bytes.len() * 8 {
@@ -108,8 +108,9 @@ fn a_frame_with_any_bit_flipped_is_an_error() {
     assert_eq!(decode(&bytes).unwrap(), sample());
 }
 
+/// A changed byte under a correct checksum causes neither a panic nor a gap between entries.
 #[test]
-fn a_changed_byte_under_a_correct_checksum_never_panics_and_never_makes_a_gap() {
+fn changed_byte_with_valid_checksum_is_harmless() {
     let frame = encoded(&sample());
     let original = body(&frame)[..frame.len() - LENGTH_BYTES - 4].to_vec();
     for at in 0..original.len() {
@@ -134,7 +135,7 @@ fn assert_consecutive(append: &AppendEntries) {
 }
 
 #[test]
-fn counts_out_of_thin_air_are_refused_before_anything_is_allocated() {
+fn bogus_counts_are_refused_before_allocation() {
     for count in [1, 2, ITEMS_MAX, ITEMS_MAX + 1, u32::MAX] {
         let error = forged_append(LogPosition::ZERO, count, &[]).unwrap_err();
         assert!(matches!(error, DecodeError::Payload(_)), "{count}: {error}");
@@ -161,7 +162,7 @@ fn numbers_of_more_than_64_bits_are_refused() {
 }
 
 #[test]
-fn terms_and_indexes_at_the_end_of_the_range_cannot_wrap() {
+fn maximum_terms_and_indexes_cannot_wrap() {
     let last_index = LogPosition::new(Term::new(1), LogIndex::new(u64::MAX));
     forged_append(last_index, 1, &[0, 1, 1]).unwrap_err();
     forged_append(last_index, 0, &[]).unwrap();
@@ -172,7 +173,7 @@ fn terms_and_indexes_at_the_end_of_the_range_cannot_wrap() {
 }
 
 #[test]
-fn payloads_that_mean_nothing_are_refused() {
+fn meaningless_payloads_are_refused() {
     let cases: [(&str, u32, &[u8]); 6] = [
         ("bytes are left over", 1, &[0, 1, 1, 7]),
         ("a run of no entries", 1, &[0, 0, 0]),
@@ -187,7 +188,7 @@ fn payloads_that_mean_nothing_are_refused() {
 }
 
 #[test]
-fn an_unknown_kind_and_a_future_version_are_told_apart_from_damage() {
+fn unknown_kind_and_version_differ_from_damage() {
     let unknown = forged(99, &(), &[]);
     assert!(matches!(decode(body(&unknown)), Err(DecodeError::UnknownKind { kind: 99 })));
     let mut future = body(&encoded(&sample())).to_vec();
@@ -217,7 +218,7 @@ fn header_fields_of_a_later_build_are_skipped() {
 
 /// Logs and snapshots encode a configuration in the same way, so this test covers them as well.
 #[test]
-fn a_configuration_of_an_earlier_build_records_no_directories_and_that_build_skips_ours() {
+fn configuration_is_compatible_with_earlier_build() {
     #[derive(Serialize, Deserialize)]
     struct Earlier {
         voters: BTreeSet<NodeId>,
@@ -233,7 +234,7 @@ fn a_configuration_of_an_earlier_build_records_no_directories_and_that_build_ski
 }
 
 #[test]
-fn headers_that_nest_without_end_do_not_exhaust_the_stack() {
+fn endless_header_nesting_does_not_overflow_stack() {
     // A map with one unknown field, which holds deeply nested arrays.
     let header = [&[0x81, 0xa1, b'x'][..], &[0x91; 1 << 20]].concat();
     let mut bytes = vec![VERSION, Kind::PreVote.byte()];
@@ -244,7 +245,7 @@ fn headers_that_nest_without_end_do_not_exhaust_the_stack() {
 }
 
 #[test]
-fn a_reason_of_a_later_build_counts_as_unknown() {
+fn reason_of_a_later_build_counts_as_unknown() {
     let body = ForwardReplyHeader { id: 1, first: 0, count: 1 };
     let header = Header { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(3), body };
     let mut payload = rmp_serde::to_vec_named("QuotaExceeded").unwrap();
@@ -255,7 +256,7 @@ fn a_reason_of_a_later_build_counts_as_unknown() {
 }
 
 #[test]
-fn a_frame_that_would_be_too_large_leaves_the_buffer_as_it_was() {
+fn oversized_frame_leaves_buffer_unchanged() {
     let frame = encoded(&sample());
     let exactly = u32::try_from(body(&frame).len()).unwrap();
     let mut out = b"before".to_vec();
@@ -285,7 +286,7 @@ fn entries_with_a_gap_or_a_falling_term_are_not_sent() {
 }
 
 #[test]
-fn entries_share_one_copy_that_is_not_the_read_buffer() {
+fn decoded_entries_do_not_pin_read_buffer() {
     let frame = encoded(&append_entries(
         LogPosition::ZERO,
         vec![entry(1, 1, command(b"first")), entry(1, 2, command(b"second"))],
@@ -415,7 +416,7 @@ fn any_envelope() -> impl Strategy<Value = Envelope> {
 
 proptest! {
     #[test]
-    fn what_is_encoded_is_decoded_again(envelope in any_envelope()) {
+    fn envelopes_round_trip(envelope in any_envelope()) {
         prop_assert_eq!(decode(body(&encoded(&envelope))).unwrap(), envelope);
     }
 
@@ -425,7 +426,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_payloads_under_a_correct_header_never_panic(count in 0..40_u32, payload in vec(any::<u8>(), 0..100)) {
+    fn arbitrary_payloads_never_panic(count in 0..40_u32, payload in vec(any::<u8>(), 0..100)) {
         if let Ok(Envelope { body: Body::Raft(Message::AppendEntries(append)), .. }) =
             forged_append(LogPosition::ZERO, count, &payload)
         {

@@ -58,7 +58,7 @@ fn follower(term: u64) -> BecameFollower {
 }
 
 #[actix_rt::test]
-async fn a_subscriber_hears_what_it_asked_for_in_order_and_nothing_else() {
+async fn subscriber_gets_only_its_events_in_order() {
     let (subscriptions, heard) = (Subscriptions::default(), Heard::default());
     let listener = Listener(heard.clone()).start();
     subscriptions.subscribe::<BecameLeader>(listener.clone().into());
@@ -76,7 +76,7 @@ async fn a_subscriber_hears_what_it_asked_for_in_order_and_nothing_else() {
 }
 
 #[actix_rt::test]
-async fn a_late_subscriber_hears_at_once_how_things_stand() {
+async fn late_subscriber_gets_current_state_at_once() {
     let subscriptions = Subscriptions::default();
     let listener = Listener(Heard::default()).start();
     subscriptions.subscribe::<BecameLeader>(listener.clone().into());
@@ -89,8 +89,9 @@ async fn a_late_subscriber_hears_at_once_how_things_stand() {
     assert_eq!(late.send(Count).await.expect("it listens"), 1);
 }
 
+/// A subscription does not keep its actor alive.
 #[actix_rt::test]
-async fn a_subscription_does_not_keep_an_actor_alive_and_goes_with_it() {
+async fn subscription_ends_with_its_actor() {
     let (subscriptions, heard) = (Subscriptions::default(), Heard::default());
     let listener = Listener(heard.clone()).start();
     let weak = listener.downgrade();

@@ -22,7 +22,7 @@ fn forward(kind: ForwardKind, requests: Vec<Bytes>) -> Forward {
 }
 
 #[test]
-fn the_origin_decodes_each_answer_into_its_callers_slot() {
+fn origin_decodes_each_response_for_its_caller() {
     let (queue, node) = words();
     let callers = queue.words(100);
     let mut waiting = node.writes().waiting;
@@ -37,7 +37,7 @@ fn the_origin_decodes_each_answer_into_its_callers_slot() {
 }
 
 #[test]
-fn what_was_certainly_not_appended_comes_back_to_be_tried_again() {
+fn unappended_command_is_returned_for_retry() {
     let (queue, node) = words();
     let mut callers = queue.words(7);
     let mut waiting = node.writes().waiting;
@@ -83,7 +83,7 @@ fn repeated_and_impossible_replies_do_nothing() {
 }
 
 #[test]
-fn an_answer_that_cannot_be_decoded_is_an_unknown_outcome() {
+fn undecodable_response_is_an_unknown_outcome() {
     let (queue, node) = words();
     let caller = queue.word("a");
     node.writes().waiting.answer_encoded(0, vec![Ok(Bytes::from_static(b"\xc1nonsense"))]);
@@ -91,7 +91,7 @@ fn an_answer_that_cannot_be_decoded_is_an_unknown_outcome() {
 }
 
 #[test]
-fn the_room_comes_back_with_the_answers_of_another_node() {
+fn forwarded_responses_free_queue_capacity() {
     let (queue, node) = limited(2, 1 << 20);
     let _callers = queue.words(2);
     let mut waiting = node.writes().waiting;
@@ -104,7 +104,7 @@ fn the_room_comes_back_with_the_answers_of_another_node() {
 }
 
 #[test]
-fn the_leader_answers_remote_callers_by_number_whoever_settles_them() {
+fn leader_answers_remote_callers_by_number() {
     let (outlet, replies) = outlet();
     let mut waiting = Waiting::remote(9, 0, far(), vec![Bytes::new(); 6], outlet);
     let mut first = waiting.split_to(2);
@@ -132,7 +132,7 @@ fn the_leader_answers_remote_callers_by_number_whoever_settles_them() {
 
 /// A message with a hundred large answers would exceed the transport's limit, and none of them would arrive.
 #[test]
-fn large_answers_for_another_node_do_not_travel_in_one_message() {
+fn large_responses_are_split_across_messages() {
     let (outlet, replies) = outlet();
     let mut waiting = Waiting::remote(9, 0, far(), vec![Bytes::new(); 10], outlet);
     let mut answers = waiting.answers();
@@ -144,7 +144,7 @@ fn large_answers_for_another_node_do_not_travel_in_one_message() {
 }
 
 #[test]
-fn answers_that_come_after_the_deadline_are_not_sent_twice() {
+fn responses_after_deadline_are_not_sent_twice() {
     let (outlet, replies) = outlet();
     let mut waiting = Waiting::remote(9, 0, Time::from_millis(1), vec![Bytes::new(); 2], outlet);
     let mut answers = waiting.answers();
@@ -155,7 +155,7 @@ fn answers_that_come_after_the_deadline_are_not_sent_twice() {
 }
 
 #[test]
-fn a_forwarded_query_is_decoded_at_the_leader_and_nonsense_is_refused() {
+fn leader_decodes_or_refuses_forwarded_query() {
     let (_queue, node) = words();
     let (outlet, replies) = outlet();
     let requests = vec![encoded(5_u64), Bytes::from_static(b"\xc1"), encoded(6_u64)];
@@ -176,7 +176,7 @@ fn a_forwarded_query_is_decoded_at_the_leader_and_nonsense_is_refused() {
 }
 
 #[test]
-fn the_leader_takes_only_forwarded_bytes_that_are_commands() {
+fn leader_refuses_forwarded_non_commands() {
     let (_queue, node) = words();
     let (outlet, replies) = outlet();
     let nonsense = Bytes::from_static(b"\xc1");
@@ -205,7 +205,7 @@ fn the_leader_takes_only_forwarded_bytes_that_are_commands() {
 /// cluster would regard the answers to later commands as already forgotten. The limit on the number of remembered
 /// answers would then never remove an answer of this client.
 #[test]
-fn a_client_that_acknowledges_what_it_has_yet_to_send_is_refused() {
+fn client_acking_unsent_command_is_refused() {
     let (_queue, node) = words();
     let (outlet, replies) = outlet();
     let framed = |sequence: u64| {
@@ -224,7 +224,7 @@ fn a_client_that_acknowledges_what_it_has_yet_to_send_is_refused() {
 }
 
 #[test]
-fn forwarded_requests_take_room_like_any_other() {
+fn forwarded_requests_use_queue_capacity() {
     let (queue, node) = limited(2, 1 << 20);
     let (outlet, replies) = outlet();
     let too_many = forward(ForwardKind::Write, vec![plain(&"a"); 3]);
@@ -238,7 +238,7 @@ fn forwarded_requests_take_room_like_any_other() {
 }
 
 #[test]
-fn a_closed_queue_takes_no_forwarded_requests() {
+fn closed_queue_takes_no_forwarded_requests() {
     let (_queue, node) = words();
     node.close(Failure::ShuttingDown);
     let (outlet, replies) = outlet();
@@ -248,7 +248,7 @@ fn a_closed_queue_takes_no_forwarded_requests() {
 }
 
 #[test]
-fn a_read_whose_leader_lost_track_of_it_is_a_timeout() {
+fn read_lost_by_leader_times_out() {
     let (queue, node) = words();
     let reader = queue.read(7, Consistency::Linearizable, SECOND);
     node.reads().answer_encoded(0, vec![Err(ForwardError::Unknown)]);

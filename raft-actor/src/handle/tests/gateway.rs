@@ -17,7 +17,7 @@ async fn batch(node: &ClientQueue) -> crate::handle::ClientBatch {
 }
 
 #[actix_rt::test]
-async fn a_message_to_the_gateway_is_answered_like_a_call_of_the_handle() {
+async fn gateway_answers_like_the_handle() {
     let (gateway, _queue, node) = gateway();
     let request = gateway.send(Write("word".to_owned()));
     let node = async {
@@ -30,7 +30,7 @@ async fn a_message_to_the_gateway_is_answered_like_a_call_of_the_handle() {
 }
 
 #[actix_rt::test]
-async fn a_query_to_the_gateway_is_linearizable() {
+async fn query_to_the_gateway_is_linearizable() {
     let (gateway, _queue, node) = gateway();
     let request = gateway.send(Read(3));
     let node = async {
@@ -44,7 +44,7 @@ async fn a_query_to_the_gateway_is_linearizable() {
 }
 
 #[actix_rt::test]
-async fn a_refused_message_is_answered_at_once() {
+async fn refused_message_is_answered_at_once() {
     let (gateway, _queue, node) = gateway();
     node.close(Failure::ShuttingDown);
     let write = gateway.send(Write("late".to_owned())).await.expect("the gateway runs");
@@ -54,7 +54,7 @@ async fn a_refused_message_is_answered_at_once() {
 }
 
 #[actix_rt::test]
-async fn a_node_that_is_gone_leaves_no_sender_waiting() {
+async fn stopped_node_fails_gateway_senders() {
     let (gateway, _queue, node) = gateway();
     let (write, read) = (gateway.send(Write("word".to_owned())), gateway.send(Read(1)));
     let gone = async { drop(batch(&node).await) };
@@ -64,7 +64,7 @@ async fn a_node_that_is_gone_leaves_no_sender_waiting() {
 }
 
 #[actix_rt::test]
-async fn a_command_sent_without_waiting_is_written_all_the_same() {
+async fn fire_and_forget_command_is_written() {
     let (gateway, _queue, node) = gateway();
     gateway.do_send(Write("word".to_owned()));
     gateway.do_send(Read(1));
@@ -93,7 +93,7 @@ impl crate::StateMachine for Explosive {
 }
 
 #[actix_rt::test]
-async fn a_command_that_panics_while_it_is_encoded_leaves_the_gateway_to_the_others() {
+async fn gateway_survives_panic_in_encoding() {
     let (queue, node) = Queue::<Explosive>::new(crate::handle::QueueLimits::default(), crate::clock::Clock::start());
     let gateway = Gateway::new(queue).start();
     assert!(gateway.send(Write(Explosive)).await.is_err(), "told that there will be no answer");

@@ -19,7 +19,7 @@ use crate::state_machine::views::Consistency;
 use crate::{ApplyContext, StateMachine};
 
 #[test]
-fn a_write_is_in_the_queue_before_its_future_is_polled() {
+fn write_is_in_the_queue_before_its_future_is_polled() {
     let (queue, node) = words();
     drop(queue.word("never polled"));
     let batch = node.writes();
@@ -38,7 +38,7 @@ fn every_caller_gets_its_own_answer() {
 }
 
 #[test]
-fn small_and_large_commands_come_out_as_they_went_in_and_in_order() {
+fn commands_of_any_size_keep_bytes_and_order() {
     let (queue, node) = words();
     let sizes = [0, 1, 4090, 4096, 5, 100_000, 7, 4097, 3, 0];
     let mut seen = Vec::new();
@@ -60,7 +60,7 @@ fn small_and_large_commands_come_out_as_they_went_in_and_in_order() {
 }
 
 #[test]
-fn many_commands_at_once_are_lined_up_as_one_after_the_other_would_be() {
+fn batch_enqueue_equals_single_enqueues() {
     let (queue, node) = limited(1000, 1 << 20);
     let mut sizes = [5; 200];
     (sizes[3], sizes[70], sizes[100]) = (5_000, 100_000, 2 << 20);
@@ -81,7 +81,7 @@ fn many_commands_at_once_are_lined_up_as_one_after_the_other_would_be() {
 }
 
 #[test]
-fn what_comes_behind_the_end_of_an_iterator_is_not_written() {
+fn items_after_iterator_end_are_not_written() {
     let (queue, node) = words();
     let commands = ["a", "", "b"].into_iter().map_while(|word| (!word.is_empty()).then(|| word.to_owned()));
     assert_eq!(queue.write_many(commands, SECOND).len(), 1);
@@ -89,7 +89,7 @@ fn what_comes_behind_the_end_of_an_iterator_is_not_written() {
 }
 
 #[test]
-fn only_the_push_that_ends_the_emptiness_wakes_the_node() {
+fn only_push_into_empty_queue_wakes_node() {
     let (queue, node) = words();
     let wakes = Arc::new(Wakes::default());
     let waker = Waker::from(Arc::clone(&wakes));
@@ -106,8 +106,9 @@ fn only_the_push_that_ends_the_emptiness_wakes_the_node() {
     assert_eq!(wakes.count(), 2);
 }
 
+/// After it has taken a batch, the node either learns that there is more or is woken by the next request.
 #[test]
-fn whoever_has_taken_a_batch_learns_whether_there_is_more_or_is_woken_by_the_next() {
+fn node_sees_more_requests_or_is_woken() {
     let (queue, node) = words();
     let wakes = Arc::new(Wakes::default());
     let waker = Waker::from(Arc::clone(&wakes));
@@ -126,7 +127,7 @@ fn whoever_has_taken_a_batch_learns_whether_there_is_more_or_is_woken_by_the_nex
 }
 
 #[test]
-fn writes_reads_and_local_reads_come_in_lines_of_their_own() {
+fn writes_reads_and_local_reads_queue_separately() {
     let (queue, node) = words();
     let (_a, _b) = (queue.word("a"), queue.read(1, Consistency::Linearizable, SECOND));
     let (_c, _d) = (queue.read(2, Consistency::Local, SECOND), queue.read(3, Consistency::Local, SECOND));
@@ -138,7 +139,7 @@ fn writes_reads_and_local_reads_come_in_lines_of_their_own() {
 }
 
 #[test]
-fn a_full_queue_refuses_at_once_and_has_room_again_when_the_node_is_done() {
+fn full_queue_refuses_until_requests_complete() {
     let (queue, node) = limited(3, 1 << 20);
     let callers = queue.words(3);
     assert!(matches!(error(queue.word("too many")), WriteError::Overloaded {}));
@@ -155,7 +156,7 @@ fn a_full_queue_refuses_at_once_and_has_room_again_when_the_node_is_done() {
 }
 
 #[test]
-fn room_is_also_counted_in_bytes_and_given_back_for_exactly_those_who_left() {
+fn queue_capacity_is_also_counted_in_bytes() {
     let word = "x".repeat(97); // 100 bytes when encoded
     let (queue, node) = limited(1000, 1000);
     let _callers: Vec<_> = (0..10).map(|_| queue.word(&word)).collect();
@@ -169,7 +170,7 @@ fn room_is_also_counted_in_bytes_and_given_back_for_exactly_those_who_left() {
 }
 
 #[test]
-fn a_command_larger_than_the_queue_is_told_its_size() {
+fn command_larger_than_queue_reports_its_size() {
     let (queue, _node) = limited(10, 1000);
     let error = error(queue.word(&"x".repeat(2000)));
     assert!(matches!(error, WriteError::TooLarge { bytes: 2004, bytes_max: 1000 }), "{error}");
@@ -178,7 +179,7 @@ fn a_command_larger_than_the_queue_is_told_its_size() {
 
 /// The transport could not send an oversized command. It would be sent again and again, and would block all later ones.
 #[test]
-fn a_command_too_large_to_be_replicated_is_refused_at_the_edge_and_when_it_was_forwarded() {
+fn oversized_command_is_refused_even_if_forwarded() {
     let (queue, node) = words();
     let word = "x".repeat(8 << 20);
     let refused = error(queue.word(&word));
@@ -191,7 +192,7 @@ fn a_command_too_large_to_be_replicated_is_refused_at_the_edge_and_when_it_was_f
 }
 
 #[test]
-fn closing_fails_those_in_line_and_refuses_all_later_ones() {
+fn closing_fails_queued_and_later_requests() {
     let (queue, node) = words();
     let (caller, reader) = (queue.word("in line"), queue.read(0, Consistency::Linearizable, SECOND));
     node.close(Failure::ShuttingDown);
@@ -212,7 +213,7 @@ fn closing_wakes_the_node_so_that_its_stream_ends() {
 }
 
 #[test]
-fn what_the_node_already_has_survives_the_closing() {
+fn requests_already_taken_survive_closing() {
     let (queue, node) = words();
     let caller = queue.word("taken");
     let batch = node.writes();
@@ -222,7 +223,7 @@ fn what_the_node_already_has_survives_the_closing() {
 }
 
 #[test]
-fn a_node_that_is_gone_leaves_nobody_in_line() {
+fn stopped_node_fails_all_queued_requests() {
     let (queue, node) = words();
     let caller = queue.word("in line");
     drop(node);
@@ -232,7 +233,7 @@ fn a_node_that_is_gone_leaves_nobody_in_line() {
 }
 
 #[test]
-fn a_deadline_in_line_takes_the_command_out_and_the_others_keep_their_order() {
+fn expired_command_leaves_queue_order_intact() {
     let (queue, node) = limited(5, 1 << 20);
     let timeouts = [0, 7200, 0, 0, 7200].map(Duration::from_secs);
     let words = ["a", "b", "c", "d", "e"];
@@ -254,7 +255,7 @@ fn a_deadline_in_line_takes_the_command_out_and_the_others_keep_their_order() {
 }
 
 #[test]
-fn reads_whose_deadline_passed_in_line_are_gone() {
+fn expired_reads_leave_the_queue() {
     let (queue, node) = words();
     let expired = queue.read(0, Consistency::Linearizable, Duration::ZERO);
     let local = queue.read(1, Consistency::Local, Duration::ZERO);
@@ -265,7 +266,7 @@ fn reads_whose_deadline_passed_in_line_are_gone() {
 }
 
 #[test]
-fn one_poll_hands_out_a_limited_batch_and_the_next_one_the_rest() {
+fn each_poll_returns_a_limited_batch() {
     let (queue, node) = words();
     let callers = queue.words(20_000);
     let first = node.writes();
@@ -280,7 +281,7 @@ fn one_poll_hands_out_a_limited_batch_and_the_next_one_the_rest() {
 }
 
 #[test]
-fn a_batch_is_limited_in_bytes_but_never_empty() {
+fn batch_is_limited_in_bytes_but_never_empty() {
     let limits = QueueLimits { command_bytes_max: 16 << 20, ..QueueLimits::default() };
     let (queue, node) = Queue::<Words>::new(limits, Clock::start());
     let large = "x".repeat(5 << 20);
@@ -314,7 +315,7 @@ impl StateMachine for OneWay {
 }
 
 #[test]
-fn a_command_that_could_not_be_decoded_again_never_reaches_the_log() {
+fn undecodable_command_never_reaches_log() {
     let (queue, node) = Queue::<OneWay>::new(QueueLimits::default(), Clock::start());
     let refused = now(queue.write(OneWay { value: 0 }, SECOND));
     assert!(matches!(refused, Err(WriteError::BadRequest { reason: Some(_) })));
@@ -341,7 +342,7 @@ fn encoding_runs_outside_the_lock() {
 }
 
 #[test]
-fn whoever_waits_for_ever_has_a_deadline_all_the_same() {
+fn maximum_timeout_still_has_a_deadline() {
     let (queue, node) = words();
     let mut caller = queue.write(String::new(), Duration::MAX);
     let waiting = node.writes().waiting;

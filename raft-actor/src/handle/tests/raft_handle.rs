@@ -179,7 +179,7 @@ pub(super) fn handle() -> RaftHandle<Words> {
 }
 
 #[test]
-fn handles_and_their_futures_may_go_to_any_thread() {
+fn handles_and_their_futures_are_send() {
     fn shared<T: Send + Sync + Unpin + 'static>() {}
     fn sent<T: Send + Unpin + 'static>() {}
     fn sent_value<T: Send + 'static>(_: &T) {}
@@ -201,7 +201,7 @@ fn handles_and_their_futures_may_go_to_any_thread() {
 }
 
 #[actix_rt::test]
-async fn requests_go_into_the_queue_at_the_call() {
+async fn requests_are_enqueued_at_the_call() {
     let Parts { raft, node, .. } = parts();
     let (write, read, local) = (raft.write("a".to_owned()), raft.read(0), raft.read_local(0));
     let batch = node.batch().expect("they are in line");
@@ -211,7 +211,7 @@ async fn requests_go_into_the_queue_at_the_call() {
 }
 
 #[actix_rt::test]
-async fn many_writes_have_outcomes_of_their_own_in_the_order_given() {
+async fn batch_of_writes_has_ordered_outcomes() {
     let Parts { raft, node, .. } = parts();
     let writes = raft.write_many(["a", "b", "c", "d"].map(str::to_owned));
     let mut waiting = node.writes().waiting;
@@ -224,7 +224,7 @@ async fn many_writes_have_outcomes_of_their_own_in_the_order_given() {
 }
 
 #[actix_rt::test]
-async fn a_handle_with_another_deadline_is_the_same_node() {
+async fn handle_with_other_deadline_uses_same_node() {
     let Parts { raft, node, .. } = parts();
     let _default = raft.write("five seconds".to_owned());
     let default = node.writes().waiting.earliest_deadline();
@@ -236,7 +236,7 @@ async fn a_handle_with_another_deadline_is_the_same_node() {
 }
 
 #[actix_rt::test]
-async fn the_status_is_the_latest_published_and_can_be_waited_for() {
+async fn status_is_latest_and_can_be_awaited() {
     let Parts { raft, status: sender, stopped, .. } = parts();
     assert_eq!(raft.status().role, Role::Follower);
     let mut watch = raft.watch();
@@ -250,7 +250,7 @@ async fn the_status_is_the_latest_published_and_can_be_waited_for() {
 }
 
 #[test]
-fn the_status_serializes_as_the_json_of_the_status_page() {
+fn status_serializes_like_status_page() {
     let json = crate::encoding::encode_to_bytes(&*status(Role::Leader)).expect("encodes");
     #[derive(Debug, PartialEq, serde::Deserialize)]
     struct Page {
@@ -301,7 +301,7 @@ fn the_status_serializes_as_the_json_of_the_status_page() {
 }
 
 #[actix_rt::test]
-async fn whoever_waits_for_the_end_learns_the_reason() {
+async fn waiting_for_stop_returns_the_reason() {
     let Parts { raft, stopped, .. } = parts();
     let (before, after) = (raft.stopped(), raft.stopped());
     stopped.send_replace(Some(StopReason::ShutDown));
@@ -312,14 +312,14 @@ async fn whoever_waits_for_the_end_learns_the_reason() {
 }
 
 #[actix_rt::test]
-async fn a_node_that_vanishes_without_a_word_counts_as_lost() {
+async fn node_vanishing_silently_counts_as_lost() {
     let Parts { raft, stopped, .. } = parts();
     drop(stopped);
     assert!(matches!(raft.stopped().await, StopReason::Lost { part: "node" }));
 }
 
 #[actix_rt::test]
-async fn the_host_stops_with_the_last_handle_and_is_not_held_by_those_who_wait() {
+async fn host_stops_with_last_handle_despite_waiters() {
     let Parts { raft, drops, shutdowns, stopped, .. } = parts();
     let (clone, admin, waiting, shutdown) = (raft.clone(), raft.admin(), raft.stopped(), raft.shutdown());
     assert_eq!(shutdowns.load(Ordering::SeqCst), 1, "begun at the call");
@@ -334,7 +334,7 @@ async fn the_host_stops_with_the_last_handle_and_is_not_held_by_those_who_wait()
 }
 
 #[actix_rt::test]
-async fn whoever_asked_for_other_members_learns_why_nobody_answered() {
+async fn unanswered_membership_change_gets_a_reason() {
     let Parts { raft, stopped, deaf, .. } = parts();
     let asked = raft.change_membership(Membership::of_voters([1, 2]));
     let reason = || StopReason::Broken { violation: "x".into() };

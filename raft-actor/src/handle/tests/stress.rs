@@ -93,8 +93,9 @@ fn answer_somehow(Task { mut part, mut answers, writes }: Task, rng: &mut StdRng
     }
 }
 
+/// Every caller gets exactly one outcome, and then the queue has its full capacity again.
 #[test]
-fn every_caller_gets_exactly_one_outcome_and_all_room_comes_back() {
+fn every_caller_gets_exactly_one_outcome() {
     for seed in 0..8 {
         let limits = QueueLimits { requests_max: CLIENTS * BURST - 20, bytes_max: 1 << 20, ..QueueLimits::default() };
         let (queue, node) = crate::handle::Queue::<Words>::new(limits, crate::clock::Clock::start());
@@ -166,7 +167,7 @@ fn client_round(queue: &crate::handle::Queue<Words>, outcomes: &AtomicU64, rng: 
 }
 
 #[test]
-fn closing_in_the_middle_of_a_rush_leaves_nobody_behind() {
+fn closing_under_load_answers_every_caller() {
     for seed in 0..20 {
         let (queue, node) = words();
         let started = AtomicU64::new(0);

@@ -18,7 +18,7 @@ use crate::state_machine::views::Consistency;
 use crate::{ApplyContext, StateMachine};
 
 #[test]
-fn dropping_it_tells_everybody_that_the_write_may_have_been_applied() {
+fn dropped_batch_reports_maybe_applied() {
     let (queue, node) = words();
     let callers = queue.words(200);
     drop(node.writes());
@@ -29,7 +29,7 @@ fn dropping_it_tells_everybody_that_the_write_may_have_been_applied() {
 }
 
 #[test]
-fn failing_it_tells_everybody_why() {
+fn failed_batch_gives_every_caller_the_reason() {
     let (queue, node) = words();
     let callers = queue.words(3);
     node.writes().waiting.fail(Failure::NoLeader { leader: Some(2.into()) });
@@ -41,7 +41,7 @@ fn failing_it_tells_everybody_why() {
 }
 
 #[test]
-fn the_first_outcome_wins() {
+fn first_outcome_wins() {
     let (queue, node) = words();
     let callers = queue.words(3);
     let mut waiting = node.writes().waiting;
@@ -56,7 +56,7 @@ fn the_first_outcome_wins() {
 }
 
 #[test]
-fn splitting_keeps_the_order_across_pages_and_drains() {
+fn split_of_waiting_callers_keeps_their_order() {
     let (queue, node) = words();
     let mut callers = queue.words(100);
     let mut waiting = node.writes().waiting;
@@ -77,7 +77,7 @@ fn splitting_keeps_the_order_across_pages_and_drains() {
 }
 
 #[test]
-fn expiring_fails_those_whose_time_has_come_and_keeps_all_places() {
+fn expiry_fails_only_due_callers_and_keeps_slots() {
     let (queue, node) = words();
     let timeouts = [0, 7200, 0, 7200].map(Duration::from_secs);
     let callers = timeouts.map(|timeout| queue.write(String::new(), timeout));
@@ -93,7 +93,7 @@ fn expiring_fails_those_whose_time_has_come_and_keeps_all_places() {
 }
 
 #[test]
-fn a_deadline_never_comes_too_late_and_passes_when_all_have_been_answered() {
+fn earliest_deadline_is_never_late() {
     let (queue, node) = words();
     let _callers = queue.words(2);
     let mut waiting = node.writes().waiting;
@@ -107,7 +107,7 @@ fn a_deadline_never_comes_too_late_and_passes_when_all_have_been_answered() {
 }
 
 #[test]
-fn the_room_comes_back_as_soon_as_all_are_answered_and_only_once() {
+fn capacity_returns_once_when_all_are_answered() {
     let (queue, node) = limited(2, 1 << 20);
     let _callers = queue.words(2);
     let mut waiting = node.writes().waiting;
@@ -124,7 +124,7 @@ fn the_room_comes_back_as_soon_as_all_are_answered_and_only_once() {
 }
 
 #[test]
-fn a_node_that_lets_go_first_gives_the_room_back_too() {
+fn capacity_returns_when_node_drops_batch_first() {
     let (queue, node) = limited(2, 1 << 20);
     let _callers = queue.words(2);
     let mut waiting = node.writes().waiting;
@@ -136,7 +136,7 @@ fn a_node_that_lets_go_first_gives_the_room_back_too() {
 }
 
 #[test]
-fn answers_that_are_dropped_leave_nobody_waiting() {
+fn dropped_answers_fail_their_callers() {
     let (queue, node) = words();
     let callers = queue.words(3);
     let mut waiting = node.writes().waiting;
@@ -149,7 +149,7 @@ fn answers_that_are_dropped_leave_nobody_waiting() {
 }
 
 #[test]
-fn a_caller_is_woken_when_its_outcome_is_there_and_by_its_latest_waker() {
+fn caller_is_woken_through_its_latest_waker() {
     let (queue, node) = words();
     let mut caller = queue.word("a");
     let (old, new) = (Arc::new(Wakes::default()), Arc::new(Wakes::default()));
@@ -163,7 +163,7 @@ fn a_caller_is_woken_when_its_outcome_is_there_and_by_its_latest_waker() {
 }
 
 #[test]
-fn a_query_is_answered_from_the_slot_it_waits_in() {
+fn query_is_answered_from_the_slot_it_waits_in() {
     let (queue, node) = words();
     let reader = queue.read(42, Consistency::Linearizable, SECOND);
     let mut waiting = node.reads();
@@ -174,7 +174,7 @@ fn a_query_is_answered_from_the_slot_it_waits_in() {
 }
 
 #[test]
-fn a_query_that_nobody_waits_for_is_not_asked() {
+fn abandoned_query_is_not_run() {
     let (queue, node) = words();
     drop(queue.read(1, Consistency::Linearizable, SECOND));
     let expired = queue.read(2, Consistency::Linearizable, Duration::ZERO);
@@ -231,7 +231,7 @@ impl StateMachine for Counted {
 }
 
 #[test]
-fn queries_and_answers_that_nobody_fetches_are_dropped_at_once() {
+fn abandoned_queries_and_answers_are_freed_at_once() {
     let (queue, node) = Queue::<Counted>::new(QueueLimits::default(), Clock::start());
     let mut kept = queue.read(Tracked::new(), Consistency::Local, SECOND); // keeps the page of all slots alive
     let fetched_never = queue.read(Tracked::new(), Consistency::Local, SECOND);

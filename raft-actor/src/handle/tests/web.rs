@@ -23,7 +23,7 @@ fn answer_of(error: &impl ResponseError) -> (StatusCode, Value) {
 }
 
 #[test]
-fn what_cannot_be_served_now_is_a_503_that_says_whether_it_may_have_been_applied() {
+fn unavailable_is_503_with_maybe_applied() {
     let stopped = |maybe_applied| Failure::NodeStopped { reason: StopReason::ShutDown, maybe_applied };
     let timed_out = |maybe_applied| Failure::TimedOut { maybe_applied };
     let cases = [
@@ -52,7 +52,7 @@ fn what_cannot_be_served_now_is_a_503_that_says_whether_it_may_have_been_applied
 }
 
 #[test]
-fn a_full_disk_is_a_503_that_says_how_much_is_free() {
+fn full_disk_is_503_with_free_space() {
     let error = WriteError::from(Failure::DiskFull { free_bytes: Some(17 << 20) });
     let (status, body) = answer_of(&error);
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
@@ -61,7 +61,7 @@ fn a_full_disk_is_a_503_that_says_how_much_is_free() {
 }
 
 #[test]
-fn what_is_the_callers_fault_is_not_a_503() {
+fn caller_errors_are_not_503() {
     assert_eq!(answer_of(&WriteError::from(Failure::BadRequest)).0, StatusCode::BAD_REQUEST);
     let large = Failure::TooLarge { bytes: 2, bytes_max: 1 };
     assert_eq!(answer_of(&WriteError::from(large)).0, StatusCode::PAYLOAD_TOO_LARGE);
@@ -69,7 +69,7 @@ fn what_is_the_callers_fault_is_not_a_503() {
 }
 
 #[actix_rt::test]
-async fn the_handle_is_an_extractor_from_either_kind_of_application_data() {
+async fn handle_is_extracted_from_either_app_data_kind() {
     let raft = super::raft_handle::handle();
     for request in [
         TestRequest::default().app_data(raft.clone()).to_http_request(),
@@ -80,7 +80,7 @@ async fn the_handle_is_an_extractor_from_either_kind_of_application_data() {
 }
 
 #[actix_rt::test]
-async fn a_forgotten_app_data_is_an_error_that_names_it() {
+async fn missing_app_data_is_named_in_error() {
     let request = TestRequest::default().to_http_request();
     let error = RaftHandle::<Words>::extract(&request).await.expect_err("nobody put it there");
     assert!(error.to_string().contains("app_data"));

@@ -83,7 +83,7 @@ fn gate_in(path: &std::path::Path) -> Gate {
 }
 
 #[test]
-fn a_directory_gets_a_vote_when_all_other_founders_have_confirmed_it() {
+fn founder_votes_after_all_others_confirm_it() {
     let gate = gate();
     assert!(!gate.is_confirmed_by(&hello(2, 22)));
     assert_eq!(gate.waiting_for(), [3]);
@@ -97,7 +97,7 @@ fn a_directory_gets_a_vote_when_all_other_founders_have_confirmed_it() {
 
 /// A known node connects again with the same id and an empty disk.
 #[test]
-fn a_wiped_disk_is_refused_and_its_confirmation_does_not_count() {
+fn wiped_disk_is_refused_and_confirms_nothing() {
     let gate = gate();
     gate.judge(&hello(2, 22), &NOTHING).expect("the first time");
     gate.judge(&hello(2, 22), &NOTHING).expect("again");
@@ -110,7 +110,7 @@ fn a_wiped_disk_is_refused_and_its_confirmation_does_not_count() {
 }
 
 #[test]
-fn strangers_are_refused_with_the_reason() {
+fn foreign_hosts_are_refused_with_reason() {
     let gate = gate();
     let other = |change: fn(&mut Hello)| {
         let mut hello = hello(2, 22);
@@ -124,13 +124,13 @@ fn strangers_are_refused_with_the_reason() {
 }
 
 #[test]
-fn one_who_joins_and_does_not_know_the_founding_yet_is_let_in() {
+fn joiner_without_founding_is_admitted() {
     let joining = Hello { incarnation: Incarnation::default(), ..hello(4, 44) };
     assert_eq!(gate().judge(&joining, &NOTHING), Ok(()));
 }
 
 #[test]
-fn a_host_says_what_it_waits_for_until_it_has_a_log() {
+fn host_without_log_reports_its_wait_reason() {
     let gate = gate();
     gate.follow(&recorded(0, &[], &[]));
     assert_eq!(gate.presents(), Credentials { joining: [GROUP].into(), ..NOTHING });
@@ -139,7 +139,7 @@ fn a_host_says_what_it_waits_for_until_it_has_a_log() {
 }
 
 #[test]
-fn other_members_make_another_founding() {
+fn different_initial_members_give_other_founding() {
     assert_ne!(incarnation(CLUSTER, &founders(3), None), incarnation(CLUSTER, &founders(4), None));
     assert_ne!(incarnation(CLUSTER, &founders(3), None), incarnation("d", &founders(3), None));
     let lease_reads = |drift_percent_max| Some(LeaseReads { election_timeout_ms_min: 1000, drift_percent_max });
@@ -149,7 +149,7 @@ fn other_members_make_another_founding() {
 }
 
 #[test]
-fn memory_of_peers_is_bounded_and_known_ones_still_get_in() {
+fn peer_table_is_bounded_and_admits_known_peers() {
     let gate = gate();
     for node in 2..2 + PEERS_MAX as u64 {
         gate.judge(&hello(node, node), &NOTHING).expect("there is room");
@@ -159,7 +159,7 @@ fn memory_of_peers_is_bounded_and_known_ones_still_get_in() {
 }
 
 #[test]
-fn what_was_admitted_and_confirmed_is_remembered_over_a_restart() {
+fn admissions_and_confirmations_survive_restart() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     gate.judge(&hello(2, 22), &NOTHING).expect("the first time");
@@ -175,7 +175,7 @@ fn what_was_admitted_and_confirmed_is_remembered_over_a_restart() {
 }
 
 #[test]
-fn a_confirmation_that_could_not_be_recorded_is_tried_again() {
+fn unrecorded_confirmation_is_retried() {
     let place = tempfile::tempdir().expect("a directory");
     let path = place.path().join("data");
     let gate = gate_in(&path);
@@ -191,7 +191,7 @@ fn a_confirmation_that_could_not_be_recorded_is_tried_again() {
 }
 
 #[test]
-fn a_closed_gate_gives_its_directory_back() {
+fn closed_gate_releases_its_directory() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     assert!(matches!(DataDirectory::open(place.path()), Err(LogError::Locked { .. })));
@@ -218,7 +218,7 @@ fn members(committed: u64, left: &[u64], members: &[u64]) -> MembersChanged {
 
 /// If a node returns with a wiped disk, the error message advises the operator to remove it and to add it again.
 #[test]
-fn a_wiped_node_that_was_removed_and_added_again_is_let_in_and_then_pinned_to_its_new_disk() {
+fn readded_wiped_node_is_bound_to_new_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     gate.follow(&members(1, &[], &[1, 2, 3]));
@@ -241,7 +241,7 @@ fn a_wiped_node_that_was_removed_and_added_again_is_let_in_and_then_pinned_to_it
 }
 
 #[test]
-fn a_member_that_left_and_came_back_at_once_is_recorded_anew_when_it_introduces_itself() {
+fn quickly_readded_member_is_recorded_again() {
     let gate = gate();
     gate.follow(&members(1, &[], &[1, 2, 3]));
     gate.judge(&hello(3, 33), &NOTHING).expect("a member");
@@ -254,7 +254,7 @@ fn a_member_that_left_and_came_back_at_once_is_recorded_anew_when_it_introduces_
 /// to introduce itself again. Otherwise the other group would never learn its directory, and could not add voters any
 /// more.
 #[test]
-fn who_has_left_its_groups_and_is_a_member_of_another_introduces_itself_again() {
+fn host_changing_groups_introduces_itself_again() {
     let gate = gate();
     let other = MembersChanged { group: GroupId::new(2), ..members(3, &[], &[1, 2, 3]) };
     gate.follow(&members(1, &[], &[1, 2, 3]));
@@ -268,7 +268,7 @@ fn who_has_left_its_groups_and_is_a_member_of_another_introduces_itself_again() 
 }
 
 #[test]
-fn who_leaves_one_group_and_stays_in_another_is_still_known() {
+fn host_remaining_in_one_group_stays_known() {
     let gate = gate();
     let other = |left: &[u64], of: &[u64]| MembersChanged { group: GroupId::new(2), ..members(3, left, of) };
     gate.follow(&members(1, &[], &[1, 2, 3]));
@@ -292,7 +292,7 @@ fn recorded(committed: u64, of: &[u64], directories: &[(u64, u64)]) -> MembersCh
 /// A member was seen with two disks. A host that has met the wrong one, or neither, learns the right one from the
 /// configuration.
 #[test]
-fn what_a_configuration_records_wins_over_what_was_met() {
+fn recorded_disk_wins_over_observed_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     gate.follow(&members(1, &[], &[1, 2, 3, 4]));
@@ -314,7 +314,7 @@ fn what_a_configuration_records_wins_over_what_was_met() {
 }
 
 #[test]
-fn a_group_is_told_who_is_there_and_not_who_should_be() {
+fn group_gets_observed_disks_not_recorded_ones() {
     let gate = gate();
     gate.follow(&members(1, &[], &[1, 2, 3]));
     gate.judge(&hello(3, 34), &NOTHING).expect("whichever comes first");
@@ -328,7 +328,7 @@ fn a_group_is_told_who_is_there_and_not_who_should_be() {
 
 /// A founder may vote once all others have confirmed its directory. It then knows the directories of all founders.
 #[test]
-fn who_has_confirmed_us_is_met() {
+fn confirming_founder_counts_as_met() {
     let gate = gate();
     gate.is_confirmed_by(&hello(2, 22));
     assert!(gate.is_confirmed_by(&hello(3, 33)));
@@ -344,7 +344,7 @@ fn shows(index: u64) -> Credentials {
 /// While this host was away, or before it joined, another member's disk was replaced, and that member was removed and
 /// added again.
 #[test]
-fn a_log_that_is_behind_keeps_no_member_out_that_has_got_another_disk_since() {
+fn stale_log_does_not_block_member_with_new_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     let old = |index| recorded(index, &[1, 2, 3], &[(2, 22), (3, 33)]);
@@ -361,7 +361,7 @@ fn a_log_that_is_behind_keeps_no_member_out_that_has_got_another_disk_since() {
 }
 
 #[test]
-fn a_host_that_joins_replays_old_configurations_and_keeps_its_leader() {
+fn joiner_keeps_leader_while_replaying_old_members() {
     let gate = gate();
     gate.judge(&hello(2, 23), &shows(9)).expect("nothing is known yet");
     for index in 1..9 {
@@ -398,7 +398,7 @@ fn joined(path: &std::path::Path) -> Gate {
 
 /// Both the recovered cluster and a member of the old one connect to a new host.
 #[test]
-fn a_host_that_joins_takes_entries_of_one_history_only() {
+fn joiner_accepts_entries_of_one_history_only() {
     let directory = tempfile::tempdir().expect("a directory");
     let gate = joined(directory.path());
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
@@ -418,7 +418,7 @@ fn a_host_that_joins_takes_entries_of_one_history_only() {
 
 /// Builds of version 0.1.1 and earlier never tell a host that joins to which incarnation it belongs.
 #[test]
-fn a_recovered_cluster_refuses_hosts_with_entries_of_an_unknown_history() {
+fn recovered_cluster_refuses_unknown_history() {
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
     let identity = Identity::new(recovered.node, CLUSTER, RECOVERED, recovered.directory);
     let gate = Gate::new(recovered, BTreeSet::new(), (identity, Origin::default()), None);

@@ -46,7 +46,7 @@ fn is_founded_once(opened: &OpenedHost) -> bool {
 }
 
 #[test]
-fn a_crash_before_the_log_is_begun_leaves_the_founding_to_the_next_start() {
+fn founding_resumes_after_crash_before_log() {
     let place = tempfile::tempdir().expect("a directory");
     let identity = identity_only(place.path());
     let opened = open_in(place.path()).expect("opens");
@@ -55,7 +55,7 @@ fn a_crash_before_the_log_is_begun_leaves_the_founding_to_the_next_start() {
 }
 
 #[test]
-fn a_crash_before_the_first_entry_is_written_leaves_the_founding_to_the_next_start() {
+fn founding_resumes_after_crash_before_first_entry() {
     let place = tempfile::tempdir().expect("a directory");
     identity_only(place.path());
     drop(
@@ -66,7 +66,7 @@ fn a_crash_before_the_first_entry_is_written_leaves_the_founding_to_the_next_sta
 }
 
 #[test]
-fn a_crash_before_the_log_is_noted_founds_nothing_twice() {
+fn crash_before_log_is_recorded_founds_only_once() {
     let place = tempfile::tempdir().expect("a directory");
     let mut identity = identity_only(place.path());
     drop(open_in(place.path()).expect("opens"));
@@ -84,7 +84,7 @@ fn a_crash_before_the_log_is_noted_founds_nothing_twice() {
 }
 
 #[test]
-fn a_log_that_is_gone_later_is_not_founded_anew() {
+fn lost_log_is_not_founded_again() {
     let place = tempfile::tempdir().expect("a directory");
     drop(open_in(place.path()).expect("opens"));
     std::fs::remove_dir_all(place.path().join("wal")).expect("removes");
@@ -92,7 +92,7 @@ fn a_log_that_is_gone_later_is_not_founded_anew() {
 }
 
 #[test]
-fn a_directory_of_another_node_or_cluster_is_refused() {
+fn directory_of_another_node_or_cluster_is_refused() {
     let place = tempfile::tempdir().expect("a directory");
     drop(open_in(place.path()).expect("opens"));
     assert!(open_with(builder(place.path()).node(2)).is_err());
@@ -101,7 +101,7 @@ fn a_directory_of_another_node_or_cluster_is_refused() {
 }
 
 #[test]
-fn who_joins_has_an_empty_log_and_stays_a_joiner() {
+fn joiner_has_empty_log_and_stays_a_joiner() {
     let place = tempfile::tempdir().expect("a directory");
     for _ in 0..2 {
         let opened = open_with(builder(place.path()).join()).expect("opens");

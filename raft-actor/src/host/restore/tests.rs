@@ -38,8 +38,9 @@ fn with_entries(path: &Path) {
     opened.storage.sync().expect("a disk that works");
 }
 
+/// A crash has come between the installation of a snapshot and the reset of the log.
 #[test]
-fn a_log_that_a_crash_kept_from_being_reset_to_an_installed_snapshot_is_reset_at_the_start() {
+fn interrupted_log_reset_completes_at_start() {
     for lacking in [at(2, 9), at(3, 5)] {
         let place = tempfile::tempdir().expect("a directory");
         with_entries(place.path());
@@ -52,7 +53,7 @@ fn a_log_that_a_crash_kept_from_being_reset_to_an_installed_snapshot_is_reset_at
 }
 
 #[test]
-fn a_log_that_holds_the_last_entry_of_the_snapshot_stays_as_it_is() {
+fn log_containing_snapshots_last_entry_is_kept() {
     let place = tempfile::tempdir().expect("a directory");
     with_entries(place.path());
     keep(place.path(), at(2, 4));
@@ -65,7 +66,7 @@ fn a_log_that_holds_the_last_entry_of_the_snapshot_stays_as_it_is() {
 }
 
 #[test]
-fn a_log_that_begins_above_the_snapshot_is_refused() {
+fn log_that_begins_above_the_snapshot_is_refused() {
     let place = tempfile::tempdir().expect("a directory");
     with_entries(place.path());
     keep(place.path(), at(2, 9));
@@ -81,7 +82,7 @@ fn a_log_that_begins_above_the_snapshot_is_refused() {
 }
 
 #[test]
-fn what_a_machine_covers_is_told_from_snapshot_and_log() {
+fn applied_state_metadata_comes_from_snapshot_and_log() {
     let mut log = Log::new(at(1, 3), Configuration::default());
     let mut push = |position, configuration: Option<&[u64]>| {
         let payload = configuration.map_or(Payload::Noop, |ids| Payload::Configuration(Box::new(members(ids))));

@@ -95,7 +95,7 @@ fn builder(network: &LocalNetwork, place: &Path, placement: &Placement) -> HostB
 }
 
 #[actix_rt::test]
-async fn directory_and_address_are_free_after_a_start_that_fails() {
+async fn failed_start_frees_directory_and_address() {
     let thread = NodeThread::spawn("shared").expect("a thread");
     for placement in [Placement::own_threads(), Placement::on_thread(&thread), Placement::current_thread()] {
         let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
@@ -113,7 +113,7 @@ async fn directory_and_address_are_free_after_a_start_that_fails() {
 /// If the data directory were released before the state machine has ended, the next start could load a second state
 /// machine that works on the same files.
 #[actix_rt::test]
-async fn a_start_that_is_given_up_keeps_its_directory_until_the_state_machine_has_ended() {
+async fn cancelled_start_holds_lock_until_machine_ends() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let start = |machine| builder(&network, place.path(), &Placement::own_threads()).start(machine);
     let (slow, mut is_reading, go_on) = slow();
@@ -133,7 +133,7 @@ async fn a_start_that_is_given_up_keeps_its_directory_until_the_state_machine_ha
 }
 
 #[actix_rt::test]
-async fn a_host_that_is_shut_down_while_it_opens_a_group_waits_for_the_state_machine() {
+async fn shutdown_during_group_open_waits_for_machine() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let thread = NodeThread::spawn("shared").expect("a thread");
     let host = builder(&network, place.path(), &Placement::on_thread(&thread)).start_host().await.expect("starts");

@@ -95,7 +95,7 @@ impl LogStorage for RefusesOnce {
 }
 
 #[actix_rt::test]
-async fn a_log_that_has_refused_a_call_confirms_nothing_any_more() {
+async fn failed_log_confirms_no_further_writes() {
     let storage = RefusesOnce { log: MemoryLog::new(), has_refused: false };
     let (_, orders) = LogStorageActor::new(Box::new(storage), Clock::start(), LogShare::default()).start_here();
     let order = |seq| {
@@ -107,7 +107,7 @@ async fn a_log_that_has_refused_a_call_confirms_nothing_any_more() {
 }
 
 #[actix_rt::test]
-async fn a_log_that_needs_no_disk_is_written_with_a_call_and_others_are_not() {
+async fn only_diskless_log_is_written_synchronously() {
     let seq = WriteSeq::new(1);
     let hard_state = HardState { term: Term::new(4), vote: None, damage: None };
     let write = || Persist { group: 1.into(), seq, hard_state: Some(hard_state), log: None };
@@ -122,7 +122,7 @@ async fn a_log_that_needs_no_disk_is_written_with_a_call_and_others_are_not() {
 }
 
 #[actix_rt::test]
-async fn an_order_that_overtakes_the_news_of_its_group_is_carried_out() {
+async fn write_before_group_registration_is_executed() {
     let share = LogShare::default();
     let calls = Arc::<Mutex<Vec<&'static str>>>::default();
     let log = Noting { log: MemoryLog::new(), calls: Arc::clone(&calls) };
@@ -140,7 +140,7 @@ async fn an_order_that_overtakes_the_news_of_its_group_is_carried_out() {
 }
 
 #[test]
-fn what_can_wait_does_not_come_between_writes() {
+fn background_work_does_not_delay_writes() {
     let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     actix_rt::System::with_tokio_rt(move || paused().expect("a runtime")).block_on(async {
         let clock = Clock::start();
@@ -187,7 +187,7 @@ impl TimeSource for Watched {
 }
 
 #[actix_rt::test]
-async fn a_log_on_a_thread_of_its_own_waits_for_those_who_come_a_little_late() {
+async fn log_thread_waits_briefly_to_batch_writes() {
     let (watched, share, arbiter) = (Arc::<Watched>::default(), LogShare::default(), Arbiter::new());
     let clock = Clock::of(watched.clone());
     let log = LogStorageActor::start_alone(&arbiter.handle(), Box::new(MemoryLog::new()), clock, share.clone());

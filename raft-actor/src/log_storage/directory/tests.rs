@@ -26,7 +26,7 @@ fn origin() -> Origin {
 }
 
 #[test]
-fn an_identity_is_found_again() {
+fn identity_survives_reopen() {
     let directory = temporary();
     let path = directory.path().join("a/b/data");
     let mut data = DataDirectory::open(&path).unwrap();
@@ -42,7 +42,7 @@ fn an_identity_is_found_again() {
 }
 
 #[test]
-fn a_second_owner_is_kept_out_until_the_first_is_gone() {
+fn directory_lock_excludes_second_owner() {
     let directory = temporary();
     let first = DataDirectory::open(directory.path()).unwrap();
     let error = DataDirectory::open(directory.path()).unwrap_err();
@@ -52,7 +52,7 @@ fn a_second_owner_is_kept_out_until_the_first_is_gone() {
 }
 
 #[test]
-fn a_directory_of_another_node_or_cluster_is_refused() {
+fn directory_of_another_node_or_cluster_is_refused() {
     let directory = temporary();
     let mut data = DataDirectory::open(directory.path()).unwrap();
     data.store(&identity(1)).unwrap();
@@ -68,7 +68,7 @@ fn a_directory_of_another_node_or_cluster_is_refused() {
 }
 
 #[test]
-fn every_flipped_bit_and_every_cut_of_an_identity_is_refused() {
+fn flipped_or_truncated_identity_is_refused() {
     let path = Path::new("identity");
     let whole = identity::encode(&identity(1), &origin());
     assert_eq!(identity::decode(path, &whole).unwrap(), (identity(1), origin()));
@@ -85,7 +85,7 @@ fn every_flipped_bit_and_every_cut_of_an_identity_is_refused() {
 }
 
 #[test]
-fn an_identity_of_a_newer_build_is_refused() {
+fn identity_of_a_newer_build_is_refused() {
     let directory = temporary();
     let mut data = DataDirectory::open(directory.path()).unwrap();
     data.store(&identity(1)).unwrap();
@@ -101,7 +101,7 @@ fn an_identity_of_a_newer_build_is_refused() {
 }
 
 #[test]
-fn an_unfinished_identity_does_not_count_and_is_removed() {
+fn unfinished_identity_is_ignored_and_removed() {
     let directory = temporary();
     let leftover = directory.path().join(disk::temporary_name(IDENTITY_FILE));
     fs::write(&leftover, b"half of an ident").unwrap();
@@ -111,7 +111,7 @@ fn an_unfinished_identity_does_not_count_and_is_removed() {
 }
 
 #[test]
-fn a_log_without_an_identity_is_not_a_first_start() {
+fn log_without_an_identity_is_not_a_first_start() {
     let directory = temporary();
     let wal = directory.path().join(WAL_DIRECTORY);
     fs::create_dir(&wal).unwrap();
@@ -122,7 +122,7 @@ fn a_log_without_an_identity_is_not_a_first_start() {
 }
 
 #[test]
-fn a_file_instead_of_a_directory_is_refused() {
+fn file_instead_of_a_directory_is_refused() {
     let directory = temporary();
     let file = directory.path().join("file");
     fs::write(&file, b"x").unwrap();
@@ -134,7 +134,7 @@ fn a_file_instead_of_a_directory_is_refused() {
 }
 
 #[test]
-fn a_directory_never_forgets_that_it_has_a_log() {
+fn directory_never_forgets_that_it_has_a_log() {
     let directory = temporary();
     let mut data = DataDirectory::open(directory.path()).unwrap();
     data.store(&Identity { has_log: true, ..identity(1) }).unwrap();
@@ -145,7 +145,7 @@ fn a_directory_never_forgets_that_it_has_a_log() {
 /// Kills the process in every step of storing an identity: write, sync, rename, and sync of the directory. Then the
 /// machine crashes as well, or keeps running.
 #[test]
-fn a_crash_leaves_the_old_or_the_new_identity_and_what_was_found_once_stays() {
+fn identity_update_is_atomic_across_crashes() {
     let new = Identity { confirmed: true, ..identity(1) };
     for changes in 0..6 {
         for kept in [None, Some(0), Some(1), Some(2), Some(u64::MAX)] {

@@ -50,8 +50,9 @@ mod tests {
     use super::*;
     use crate::log_storage::sim_disk::SimDisk;
 
+    /// A file is durable except for its last megabyte, and a failed sync is not forgotten.
     #[test]
-    fn a_file_is_durable_but_for_its_last_megabyte_and_a_failure_is_not_forgotten() {
+    fn file_is_synced_every_megabyte() {
         let (disk, path, piece) = (SimDisk::new(1), Path::new("/data/large"), vec![7; SYNC_EVERY_BYTES / 4]);
         let process = disk.process();
         process.create_directory(Path::new("/data")).unwrap();

@@ -226,8 +226,9 @@ mod tests {
         lock_file(file, File::try_lock, || false).expect("it can be locked")
     }
 
+    /// A program that is being started has a copy of the lock's file descriptor.
     #[test]
-    fn a_lock_that_is_dropped_is_free_although_a_program_being_started_has_a_copy_of_the_file() {
+    fn dropped_lock_is_free_despite_forked_child() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("lock");
         let lock = RealLock(File::create(&path).expect("a file"));
@@ -240,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_that_is_released_within_a_moment_is_waited_for() {
+    fn briefly_held_lock_is_waited_for() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("lock");
         let mut held = lock_now(&path);

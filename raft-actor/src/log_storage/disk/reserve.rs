@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_a_descriptor_gets_one_of_the_reserve_which_is_filled_again_later() {
+    fn descriptor_reserve_is_used_and_refilled() {
         let reserve = Reserve::default();
         reserve.refill();
         let open = || if reserve.kept().len() == RESERVED { Err(none_left()) } else { Ok(reserve.kept().len()) };
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn the_descriptor_of_a_closed_file_fills_the_reserve_and_nothing_else_gets_it() {
+    fn closed_file_refills_descriptor_reserve_first() {
         let reserve = Reserve::default();
         reserve.refill();
         drop(reserve.take_one());
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_reserve_it_waits_for_others_to_close_something_and_not_for_ever() {
+    fn empty_descriptor_reserve_waits_a_bounded_time() {
         let reserve = Reserve::default();
         let (mut attempts, mut pauses) = (0, 0);
         let open = || {
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn other_errors_are_not_tried_again() {
+    fn other_errors_are_not_retried() {
         let mut attempts = 0;
         let open = || {
             attempts += 1;

@@ -19,13 +19,13 @@ fn chosen(disk: DiskSpace, groups: &[GroupSpace]) -> Vec<u64> {
 }
 
 #[test]
-fn a_snapshot_begins_while_the_largest_possible_one_still_fits() {
+fn snapshot_starts_while_largest_size_still_fits() {
     assert_eq!(chosen(disk(Room::Enough, 1_428), &[group(1, 300, 1_000)]), [0; 0]);
     assert_eq!(chosen(disk(Room::Enough, 1_427), &[group(1, 300, 1_000)]), [1]);
 }
 
 #[test]
-fn no_snapshot_is_taken_for_a_small_gain_or_without_the_space_for_it() {
+fn no_snapshot_for_small_gain_or_without_space() {
     assert_eq!(chosen(disk(Room::Low, 10), &[group(1, 15, 1)]), [0; 0]);
     assert_eq!(chosen(disk(Room::Low, 10), &[group(1, 16, 1)]), [1]);
     assert_eq!(chosen(disk(Room::Enough, 1_100), &[group(1, 60, 1_000)]), [0; 0], "much work for little log");
@@ -34,7 +34,7 @@ fn no_snapshot_is_taken_for_a_small_gain_or_without_the_space_for_it() {
 }
 
 #[test]
-fn groups_take_turns_by_the_size_of_their_logs_as_far_as_the_space_allows() {
+fn groups_snapshot_by_log_size_as_space_allows() {
     let groups = [group(1, 5, 0), group(2, 12, 0), group(3, 1, 900), group(4, 10, 0), group(5, 9, 0)];
     assert_eq!(chosen(disk(Room::Enough, 120), &groups), [2, 4], "the rest is no gain");
     assert_eq!(chosen(disk(Room::Low, 20), &groups), [2]);
@@ -42,8 +42,9 @@ fn groups_take_turns_by_the_size_of_their_logs_as_far_as_the_space_allows() {
     assert_eq!(plan.tail_bytes_max, 2, "all tails together are no reason for another round");
 }
 
+/// A snapshot that does not fit gets the reserve once, and is then tried only rarely.
 #[test]
-fn a_snapshot_that_does_not_fit_gets_the_reserve_once_and_is_then_tried_rarely() {
+fn oversized_snapshot_gets_reserve_once() {
     let (mut relief, low) = (Relief::default(), disk(Room::Low, 10));
     let failed = [GroupSpace { attempt: Attempt::Failed, ..group(1, 300, 0) }];
     let mut attempts = Vec::new();
@@ -56,7 +57,7 @@ fn a_snapshot_that_does_not_fit_gets_the_reserve_once_and_is_then_tried_rarely()
 }
 
 #[test]
-fn the_reserve_is_lent_until_the_snapshot_ends_or_its_group_stops() {
+fn reserve_is_lent_until_snapshot_or_group_ends() {
     let (mut relief, low) = (Relief::default(), disk(Room::Low, 10));
     let with = |attempt| [GroupSpace { attempt, ..group(1, 300, 0) }];
     relief.plan(at(0), &low, &with(Attempt::Succeeded));

@@ -38,7 +38,7 @@ fn letters(content: &[u8]) -> String {
 }
 
 #[test]
-fn a_crash_of_the_machine_leaves_any_subset_of_the_sectors_that_were_not_synced() {
+fn power_loss_keeps_any_subset_of_unsynced_sectors() {
     let outcomes: BTreeSet<String> = (0..200)
         .map(|seed| {
             let disk = SimDisk::new(seed);
@@ -57,7 +57,7 @@ fn a_crash_of_the_machine_leaves_any_subset_of_the_sectors_that_were_not_synced(
 }
 
 #[test]
-fn a_sector_that_is_lost_before_one_that_is_kept_reads_as_zeros() {
+fn lost_sector_before_kept_one_reads_as_zeros() {
     let disk = SimDisk::new(0);
     let file = durable_file(&*process(&disk));
     file.write_at(&[b'b'; 2 * SECTOR], 3 * SECTOR as u64).unwrap();
@@ -67,7 +67,7 @@ fn a_sector_that_is_lost_before_one_that_is_kept_reads_as_zeros() {
 }
 
 #[test]
-fn the_same_seed_loses_the_same() {
+fn same_seed_loses_same_sectors() {
     let run = || {
         let disk = SimDisk::new(5);
         (0..20)
@@ -83,7 +83,7 @@ fn the_same_seed_loses_the_same() {
 }
 
 #[test]
-fn the_end_of_a_process_loses_nothing() {
+fn process_exit_loses_no_data() {
     let disk = SimDisk::new(0);
     durable_file(&*process(&disk)).write_at(b"b", 0).unwrap();
     disk.kill_process();
@@ -92,7 +92,7 @@ fn the_end_of_a_process_loses_nothing() {
 }
 
 #[test]
-fn a_dead_process_reaches_nothing_and_frees_nobody_elses_lock() {
+fn dead_process_cannot_write_or_free_others_locks() {
     let disk = SimDisk::new(0);
     let old = process(&disk);
     let file = durable_file(&*old);
@@ -120,7 +120,7 @@ fn a_dead_process_reaches_nothing_and_frees_nobody_elses_lock() {
 }
 
 #[test]
-fn a_process_can_die_in_the_middle_of_a_write() {
+fn process_can_die_in_the_middle_of_a_write() {
     let disk = SimDisk::new(0);
     let file = durable_file(&*process(&disk));
     disk.kill_process_after(1);
@@ -131,7 +131,7 @@ fn a_process_can_die_in_the_middle_of_a_write() {
 }
 
 #[test]
-fn what_a_failed_sync_took_for_clean_never_reaches_the_disk_unless_it_is_written_again() {
+fn failed_sync_drops_dirty_pages_until_rewritten() {
     let disk = SimDisk::new(0);
     let file = durable_file(&*process(&disk));
     file.write_at(&[b'b'; 2 * SECTOR], 0).unwrap();
@@ -148,7 +148,7 @@ fn what_a_failed_sync_took_for_clean_never_reaches_the_disk_unless_it_is_written
 }
 
 #[test]
-fn a_full_disk_writes_what_fits_and_says_so() {
+fn full_disk_writes_partially_and_fails() {
     let disk = SimDisk::new(0);
     let file = durable_file(&*process(&disk));
     disk.set_room(Some(3));
@@ -162,7 +162,7 @@ fn a_full_disk_writes_what_fits_and_says_so() {
 }
 
 #[test]
-fn a_read_fails_once() {
+fn injected_read_error_happens_once() {
     let disk = SimDisk::new(0);
     let file = durable_file(&*process(&disk));
     disk.fail_next_read();
@@ -173,7 +173,7 @@ fn a_read_fails_once() {
 }
 
 #[test]
-fn a_flipped_bit_is_seen_on_the_disk_and_in_the_page_cache() {
+fn flipped_bit_is_seen_on_disk_and_in_page_cache() {
     let disk = SimDisk::new(0);
     let file = durable_file(&*process(&disk));
     file.write_at(b"b", SECTOR as u64).unwrap();
@@ -187,7 +187,7 @@ fn a_flipped_bit_is_seen_on_the_disk_and_in_the_page_cache() {
 }
 
 #[test]
-fn changes_of_names_are_lost_from_the_last_one_on() {
+fn crash_keeps_a_prefix_of_directory_changes() {
     let found: BTreeSet<Vec<PathBuf>> = (0..4)
         .map(|kept| {
             let disk = SimDisk::new(0);
@@ -207,7 +207,7 @@ fn changes_of_names_are_lost_from_the_last_one_on() {
 }
 
 #[test]
-fn a_directory_is_synced_for_itself() {
+fn each_directory_needs_its_own_sync() {
     let disk = SimDisk::new(0);
     let process = process(&disk);
     process.create_directory(Path::new("/d/below")).unwrap();
@@ -224,7 +224,7 @@ fn a_directory_is_synced_for_itself() {
 }
 
 #[test]
-fn a_file_is_freed_when_nobody_can_reach_it_any_more() {
+fn unlinked_file_is_freed_with_last_handle() {
     let disk = SimDisk::new(0);
     let process = process(&disk);
     let file = durable_file(&*process);
@@ -238,7 +238,7 @@ fn a_file_is_freed_when_nobody_can_reach_it_any_more() {
 }
 
 #[test]
-fn a_reader_is_told_what_became_durable_and_nothing_else() {
+fn reader_sees_only_durable_changes() {
     let disk = SimDisk::new(0);
     let process = process(&disk);
     let file = durable_file(&*process);

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn the_transport_is_told_every_address_and_the_most_promising_last() {
+    fn transport_gets_all_addresses_best_last() {
         let transport = RecordingTransport::default();
         let mut peers = Peers::new([(NodeId::from(2), "flag".to_owned())].into(), LogIndex::ZERO);
         let first = of(&[(1, "a"), (2, "log"), (3, "c")]);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_member_is_forgotten_a_little_after_its_removal_is_committed() {
+    fn removed_member_is_forgotten_soon_after_commit() {
         let transport = RecordingTransport::default();
         let mut peers = Peers::new(BTreeMap::new(), LogIndex::ZERO);
         let configurations = [of(&[(1, "a"), (2, "b"), (3, "c")]), of(&[(1, "a"), (2, "b")])];
@@ -240,8 +240,9 @@ mod tests {
         assert_eq!(peers.next_disconnect(), Time::NEVER);
     }
 
+    /// A member that was removed and added again is met again, even if the node learns of both at once.
     #[test]
-    fn a_member_that_was_removed_and_added_again_is_met_again_even_if_both_are_learned_at_once() {
+    fn readded_member_is_met_again() {
         let with = of(&[(1, "a"), (3, "c")]);
         let configurations = [with.clone(), of(&[(1, "a")]), with];
         for steps in [vec![1, 2, 3], vec![1, 3]] {

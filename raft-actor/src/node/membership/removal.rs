@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_asks_every_five_seconds_while_it_has_no_leader() {
+    fn leaderless_member_checks_removal_periodically() {
         let mut removal = Removal::default();
         let mut asked = |served: fn(u64) -> bool| -> Vec<u64> {
             (0..20).filter(|second| removal.must_ask(served(*second), Time::from_millis(second * 1_000))).collect()
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_complete_answer_says_that_a_node_was_removed() {
+    fn only_complete_reply_confirms_removal() {
         assert_eq!(removed_by(&[1, 7, 0, 0, 0, 0, 0, 0, 0]), Some(LogIndex::new(7)));
         // An empty answer, a truncated one, and the read index that an older build answers with.
         for other in [&[][..], &[1], &[0; 9], &[1; 16]] {

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_command_counts_once_when_its_whole_batch_is_committed() {
+    fn commit_latency_counts_each_command_once() {
         let mut times = CommitTimes::new(Arc::default());
         times.appended(LogIndex::new(3), 3, Time::from_millis(10));
         times.appended(LogIndex::new(5), 2, Time::from_millis(20));

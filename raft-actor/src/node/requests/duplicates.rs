@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_forward_is_new_once_for_each_origin_and_in_any_order() {
+    fn duplicate_forward_is_detected_per_origin() {
         let mut seen = RecentForwards::default();
         let (a, b) = (NodeId::from(1), NodeId::from(2));
         assert!([5, 7, 6].into_iter().all(|id| seen.is_new(a, id)));
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_bounded() {
+    fn duplicate_filter_is_bounded() {
         let mut seen = RecentForwards::default();
         assert!((0..10_000).all(|id| seen.is_new(NodeId::from(1), id)));
         assert_eq!(seen.of.values().map(VecDeque::len).sum::<usize>(), REMEMBERED_MAX);

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_begins_once_however_often_its_command_comes_before_the_first_is_applied() {
+    fn duplicate_first_command_opens_one_session() {
         let mut leader = Leader::new();
         assert!(leader.lets_begin("a", 0));
         assert!(!leader.lets_begin("a", 0), "in the same proposal");
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_whose_first_command_was_not_appended_may_begin_with_the_next() {
+    fn next_command_opens_session_if_first_failed() {
         let mut leader = Leader::new();
         assert!(leader.lets_begin("a", 0));
         leader.new_sessions.proposed(None);
@@ -161,8 +161,9 @@ mod tests {
         assert!(leader.lets_begin("a", 0));
     }
 
+    /// A command in flight may have prolonged the session.
     #[test]
-    fn a_client_whose_lifetime_is_over_begins_again_unless_a_command_under_way_may_have_prolonged_it() {
+    fn expired_client_reopens_unless_possibly_renewed() {
         let mut leader = Leader::new();
         leader.applies("a", 0, 1);
         assert!(leader.lets_begin("b", 11));

@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_leader_is_given_time_and_a_quick_one_is_not_waited_for() {
+    fn reply_timeout_adapts_to_leader_speed() {
         let ms = Duration::from_millis;
         let mut timeout = ReplyTimeouts::new(ms(500));
         timeout.missed(false);

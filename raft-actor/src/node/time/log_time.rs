@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn log_time_goes_on_from_what_was_applied_as_the_leaders_clock_does() {
+    fn log_time_advances_with_leaders_clock() {
         let mut time = LogTime::new(Duration::from_millis(500), LogIndex::ZERO, 0, at_ms(1_000));
         time.installed(LogIndex::new(5), 70_000, at_ms(2_000));
         time.leader_changed(Some(LogIndex::new(6)), at_ms(9_000));
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_command_sees_a_time_that_is_at_most_ten_milliseconds_old() {
+    fn plain_command_time_is_at_most_10_ms_old() {
         let mut time = leader();
         assert_eq!(tick(&mut time, at_ms(3)), Some(3));
         assert_eq!(tick(&mut time, at_ms(12)), None);
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_of_a_session_tells_the_time_itself() {
+    fn session_command_carries_its_own_timestamp() {
         let mut time = leader();
         let mut commands = Commands::from(vec![of_session().into(), plain().into()]);
         assert!(!time.tick(&mut commands, at_ms(30)));

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn after_a_suspension_there_is_no_lease_until_all_earlier_rounds_are_too_old() {
+    fn no_lease_after_suspension_until_rounds_expire() {
         let at_ms = |ms: u64| Time::from_micros(ms * 1_000);
         let (lease, hour) = (Duration::from_millis(800), Duration::from_secs(3_600));
         let mut suspension = Suspension::new(hour);
@@ -81,7 +81,7 @@ mod tests {
     /// Moves the computer's clocks, the node's checks and its rounds of messages through suspensions at any moment, and
     /// compares the published end of the lease with the true one.
     #[test]
-    fn a_suspension_at_any_moment_only_lets_the_published_lease_end_earlier() {
+    fn suspension_only_shortens_published_lease() {
         let (lease, step) = (Duration::from_millis(80), Duration::from_millis(10));
         for suspended_at in 0..60_u32 {
             for lasts in [Duration::from_micros(500), Duration::from_millis(30), Duration::from_secs(60)] {

@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_can_be_moved_in_both_directions_while_the_timer_sleeps() {
+    fn alarm_can_move_both_ways_while_timer_sleeps() {
         with_timer(|clock, timer| async move {
             let (alarm, woken) = sleeper(&clock, &timer);
             alarm.set(Time::from_millis(500));
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn alarms_that_were_never_set_or_are_dropped_wake_no_node() {
+    fn unset_or_dropped_alarms_wake_no_node() {
         with_timer(|clock, timer| async move {
             let (_never, never_woken) = sleeper(&clock, &timer);
             let (gone, gone_woken) = sleeper(&clock, &timer);
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alarm_that_is_moved_again_and_again_takes_no_more_memory_and_wakes_once() {
+    fn often_moved_alarm_is_bounded_and_fires_once() {
         with_timer(|clock, timer| async move {
             let (alarm, woken) = sleeper(&clock, &timer);
             for ms in (100..1_000).chain((200..1_000).rev()) {
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_has_passed_wakes_at_once() {
+    fn past_alarm_fires_at_once() {
         with_timer(|clock, timer| async move {
             let (alarm, woken) = sleeper(&clock, &timer);
             until(&clock, 40).await;

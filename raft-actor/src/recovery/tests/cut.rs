@@ -23,8 +23,9 @@ fn open(disk: &SimDisk) -> Result<Wal, LogError> {
     Wal::open_on(disk.process(), Path::new(DATA).join("wal"), options())
 }
 
+/// The first node of a grown cluster waits for repair, and its voters are still known.
 #[test]
-fn the_first_node_of_a_grown_cluster_waits_for_repair_and_its_voters_are_still_known() {
+fn founder_of_grown_cluster_waits_for_repair() {
     let disk = changed(&[of([1]), of(1..=3)]);
     damage(&disk, 150);
     let cut = open(&disk).expect("it has peers").recover(2.into()).expect("a group");
@@ -43,8 +44,9 @@ fn the_first_node_of_a_grown_cluster_waits_for_repair_and_its_voters_are_still_k
     assert!(recover_now(&disk).expect("it can be recovered").groups[0].may_have_lost_more);
 }
 
+/// The lost entry is the configuration that added its peers.
 #[test]
-fn a_node_waits_for_repair_if_the_configuration_that_added_its_peers_is_what_is_lost() {
+fn node_waits_for_repair_of_lost_configuration() {
     let disk = written(&[(2, of([1]))]);
     let large = WalOptions { segment_bytes: 1 << 20, ..options() };
     let mut wal = Wal::open_on(disk.process(), Path::new(DATA).join("wal"), large).expect("it is intact");
@@ -62,7 +64,7 @@ fn a_node_waits_for_repair_if_the_configuration_that_added_its_peers_is_what_is_
 }
 
 #[test]
-fn only_the_only_voter_is_refused_and_not_its_learner() {
+fn damaged_sole_voter_is_refused_but_learner_is_not() {
     let with_learner = |voter: u64, learner: u64| {
         let mut configuration = of([voter]);
         configuration.learners.insert(learner.into());

@@ -178,8 +178,9 @@ fn check(disk: &SimDisk, pasts: &BTreeMap<u64, Past>, is_end_hit: bool, case: &s
     }
 }
 
+/// The recovered log has existed before, and each loss is reported.
 #[test]
-fn whatever_sectors_are_lost_a_log_that_existed_is_recovered_and_each_loss_is_named() {
+fn any_sector_loss_recovers_a_real_log() {
     let mut seen = Seen::default();
     for seed in 0..SEEDS {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
@@ -208,7 +209,7 @@ fn whatever_sectors_are_lost_a_log_that_existed_is_recovered_and_each_loss_is_na
 }
 
 #[test]
-fn a_log_whose_last_sector_is_lost_ends_abruptly() {
+fn lost_last_sector_is_reported_as_abrupt_end() {
     let disk = written(&[(1, of(1..=3))]);
     let found = inspect_on(&disk.process(), DATA).expect("it can be read");
     let last = found.segments.last().expect("there is one");

@@ -292,7 +292,7 @@ fn outcome(envelope: &Envelope) -> Option<SnapshotOutcome> {
 }
 
 #[test]
-fn a_snapshot_arrives_as_it_was_with_the_office_of_its_sender() {
+fn snapshot_arrives_intact_with_senders_term() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -304,8 +304,9 @@ fn a_snapshot_arrives_as_it_was_with_the_office_of_its_sender() {
     });
 }
 
+/// The network loses, duplicates, delays and reorders messages.
 #[test]
-fn a_snapshot_survives_a_network_that_loses_doubles_delays_and_reorders() {
+fn snapshot_survives_unreliable_network() {
     for seed in 0..100 {
         virtually(async {
             let mut chance = ChaCha8Rng::seed_from_u64(seed);
@@ -333,7 +334,7 @@ fn a_snapshot_survives_a_network_that_loses_doubles_delays_and_reorders() {
 }
 
 #[test]
-fn no_more_than_the_window_is_on_its_way_to_a_peer_that_does_not_confirm() {
+fn unacked_chunks_stay_within_window() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -349,7 +350,7 @@ fn no_more_than_the_window_is_on_its_way_to_a_peer_that_does_not_confirm() {
 }
 
 #[test]
-fn a_peer_that_says_nothing_is_asked_and_given_up_in_bounded_time() {
+fn silent_peer_is_probed_and_given_up() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -369,7 +370,7 @@ fn a_peer_that_says_nothing_is_asked_and_given_up_in_bounded_time() {
 }
 
 #[test]
-fn after_a_broken_connection_the_next_sending_goes_on_where_the_last_one_stopped() {
+fn transfer_resumes_after_broken_connection() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -389,7 +390,7 @@ fn after_a_broken_connection_the_next_sending_goes_on_where_the_last_one_stopped
 
 /// The sender gets no notice when the network is back. It continues because it asks again after a period of silence.
 #[test]
-fn a_sending_goes_on_by_itself_when_the_network_is_back() {
+fn transfer_resumes_when_network_returns() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -403,7 +404,7 @@ fn a_sending_goes_on_by_itself_when_the_network_is_back() {
 }
 
 #[test]
-fn after_a_restart_of_the_receiver_what_is_on_its_disk_is_not_sent_again() {
+fn restarted_receiver_keeps_chunks_on_disk() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -419,7 +420,7 @@ fn after_a_restart_of_the_receiver_what_is_on_its_disk_is_not_sent_again() {
 
 /// The sender gets no notice of the restart. The follower replies that the chunks do not continue its file.
 #[test]
-fn a_restart_of_the_receiver_in_the_middle_does_not_end_a_sending() {
+fn transfer_survives_receiver_restart() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -432,7 +433,7 @@ fn a_restart_of_the_receiver_in_the_middle_does_not_end_a_sending() {
 }
 
 #[test]
-fn a_new_leader_with_the_same_file_goes_on_with_it() {
+fn new_leader_resumes_transfer_of_same_file() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -449,8 +450,9 @@ fn a_new_leader_with_the_same_file_goes_on_with_it() {
     });
 }
 
+/// Late chunks of the old file do not count.
 #[test]
-fn a_new_leader_with_another_file_begins_anew_and_late_chunks_of_the_old_one_do_not_count() {
+fn new_leader_with_other_file_restarts_transfer() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -477,7 +479,7 @@ fn a_new_leader_with_another_file_begins_anew_and_late_chunks_of_the_old_one_do_
 }
 
 #[test]
-fn what_is_not_what_was_announced_is_refused_and_the_sender_gives_up() {
+fn mismatching_snapshot_is_refused_and_given_up() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -509,7 +511,7 @@ fn what_is_not_what_was_announced_is_refused_and_the_sender_gives_up() {
 
 /// The sender keeps asking after the complete file has arrived, because the core may still drop it.
 #[test]
-fn what_the_core_dropped_is_sent_again_and_what_it_keeps_is_not() {
+fn snapshot_is_resent_only_if_core_dropped_it() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -541,7 +543,7 @@ fn what_the_core_dropped_is_sent_again_and_what_it_keeps_is_not() {
 }
 
 #[test]
-fn a_peer_that_needs_nothing_ends_the_sending() {
+fn up_to_date_peer_ends_transfer() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
@@ -562,7 +564,7 @@ fn a_peer_that_needs_nothing_ends_the_sending() {
 
 /// Malformed messages from other nodes must do no harm.
 #[test]
-fn answers_and_chunks_that_make_no_sense_are_ignored() {
+fn invalid_replies_and_chunks_are_ignored() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);

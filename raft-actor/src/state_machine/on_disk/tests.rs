@@ -124,7 +124,7 @@ impl Whole {
 }
 
 #[test]
-fn a_batch_without_sessions_costs_one_small_record() {
+fn batch_without_sessions_costs_one_small_record() {
     let mut whole = Whole::new();
     whole.commit(2).expect("it works");
     assert_eq!(whole.keeper.written, 2, "the members as well, once");
@@ -137,7 +137,7 @@ fn a_batch_without_sessions_costs_one_small_record() {
 }
 
 #[test]
-fn a_batch_that_changes_nothing_is_none() {
+fn empty_batch_is_not_committed() {
     let mut whole = Whole::new();
     whole.commit(2).expect("it works");
     whole.keeper.fails = Some("asked to");
@@ -145,7 +145,7 @@ fn a_batch_that_changes_nothing_is_none() {
 }
 
 #[test]
-fn a_command_of_a_session_stores_itself_and_not_all_that_is_remembered() {
+fn session_command_stores_only_its_own_record() {
     let mut whole = Whole::new();
     for client in 0..100 {
         whole.once(&format!("c{client}"), 1, 0, 0);
@@ -158,7 +158,7 @@ fn a_command_of_a_session_stores_itself_and_not_all_that_is_remembered() {
 }
 
 #[test]
-fn what_is_stored_is_always_what_is_remembered() {
+fn stored_sessions_always_match_memory() {
     let mut whole = Whole::new();
     // In random order, clients open sessions, get answers, acknowledge them, repeat commands and are forgotten, and the
     // members change.
@@ -193,7 +193,7 @@ fn what_is_stored_is_always_what_is_remembered() {
 }
 
 #[test]
-fn the_longest_name_of_a_client_is_stored() {
+fn longest_name_of_a_client_is_stored() {
     let mut whole = Whole::new();
     whole.once(&"x".repeat(CLIENT_BYTES_MAX), u64::MAX, 0, 0);
     whole.commit(2).expect("it works");
@@ -208,7 +208,7 @@ fn refusal(whole: &Whole, damage: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) 
 }
 
 #[test]
-fn records_that_are_not_those_that_were_stored_are_refused_and_never_a_panic() {
+fn altered_records_are_refused_without_panic() {
     let mut whole = Whole::new();
     whole.once("a", 1, 0, 5);
     whole.once("b", 1, 0, 5);
@@ -236,7 +236,7 @@ fn records_that_are_not_those_that_were_stored_are_refused_and_never_a_panic() {
 
 /// Builds that do not know evicted clients can open the records as long as there are none.
 #[test]
-fn clients_that_made_room_are_stored_under_a_new_version_and_only_then() {
+fn only_evictions_raise_record_version() {
     let mut whole = Whole::new();
     whole.once("a", 1, 0, 5);
     whole.commit(2).expect("it works");
@@ -284,7 +284,7 @@ fn records_of_version_2_are_read() {
 /// A build that does not know versions of commands refuses these records, because it would apply later commands in
 /// another way.
 #[test]
-fn the_version_of_commands_comes_back_after_a_restart_and_has_records_of_version_3() {
+fn command_version_survives_restart() {
     let mut whole = Whole::new();
     whole.once("a", 1, 0, 5);
     whole.commit(2).expect("it works");
@@ -300,7 +300,7 @@ fn the_version_of_commands_comes_back_after_a_restart_and_has_records_of_version
 }
 
 #[test]
-fn records_of_a_later_version_or_of_another_group_are_refused_by_name() {
+fn records_of_later_version_or_other_group_fail() {
     let mut whole = Whole::new();
     whole.commit(2).expect("it works");
     let later = refusal(&whole, |records| {
@@ -316,7 +316,7 @@ fn records_of_a_later_version_or_of_another_group_are_refused_by_name() {
 }
 
 #[test]
-fn a_machine_that_fails_or_panics_says_what_it_was_asked() {
+fn machine_failure_names_the_operation() {
     for (fails, said) in [("no room", "no room"), ("panic", "it panicked: asked to")] {
         let mut whole = Whole::new();
         whole.keeper.fails = Some(fails);

@@ -24,7 +24,7 @@ fn answer(sequence: u64) -> Bytes {
 }
 
 #[test]
-fn what_comes_again_gets_the_first_answer() {
+fn duplicate_gets_first_response() {
     let mut sessions = Sessions::default();
     apply(&mut sessions, "a", 1, 1, 0);
     assert_eq!(ask(&mut sessions, "a", 1, 1, 10), Seen::Answered(answer(1)));
@@ -32,7 +32,7 @@ fn what_comes_again_gets_the_first_answer() {
 }
 
 #[test]
-fn pipelined_commands_are_each_remembered_in_whichever_order_they_come() {
+fn pipelined_commands_are_remembered_in_any_order() {
     let mut sessions = Sessions::default();
     for sequence in [3, 1, 4, 2] {
         apply(&mut sessions, "a", sequence, 1, 0);
@@ -43,7 +43,7 @@ fn pipelined_commands_are_each_remembered_in_whichever_order_they_come() {
 }
 
 #[test]
-fn what_the_client_has_is_forgotten_and_not_applied_again() {
+fn acked_command_is_forgotten_and_not_reapplied() {
     let mut sessions = Sessions::default();
     apply(&mut sessions, "a", 1, 1, 0);
     apply(&mut sessions, "a", 2, 1, 0);
@@ -54,7 +54,7 @@ fn what_the_client_has_is_forgotten_and_not_applied_again() {
 }
 
 #[test]
-fn a_client_is_forgotten_when_its_lifetime_of_log_time_is_over_and_told_so() {
+fn session_expires_by_log_time() {
     let mut sessions = Sessions::default();
     apply(&mut sessions, "a", 1, 1, 0);
     apply(&mut sessions, "b", 1, 1, u64::from(LIFETIME_MS));
@@ -66,7 +66,7 @@ fn a_client_is_forgotten_when_its_lifetime_of_log_time_is_over_and_told_so() {
 }
 
 #[test]
-fn a_sign_of_life_keeps_a_client_and_its_answers_for_another_lifetime() {
+fn keep_alive_renews_session_and_its_responses() {
     let mut sessions = Sessions::default();
     apply(&mut sessions, "a", 1, 1, 0);
     apply(&mut sessions, "a", 2, 1, 0);
@@ -89,7 +89,7 @@ fn log_time_never_falls() {
 }
 
 #[test]
-fn what_is_remembered_of_a_client_is_bounded() {
+fn responses_per_client_are_bounded() {
     let mut sessions = Sessions::default();
     let count = ANSWERS_MAX as u64 + 10;
     for sequence in 1..=count {
@@ -101,7 +101,7 @@ fn what_is_remembered_of_a_client_is_bounded() {
 }
 
 #[test]
-fn the_number_of_clients_is_bounded_and_the_most_idle_one_makes_room() {
+fn client_limit_evicts_longest_idle_client() {
     let mut sessions = Sessions::default();
     let mut begin = |client: &str, time_ms| {
         let once = Once { client, sequence: 1, acknowledged: 0, may_open: true };
@@ -116,7 +116,7 @@ fn the_number_of_clients_is_bounded_and_the_most_idle_one_makes_room() {
 }
 
 #[test]
-fn the_bytes_of_all_answers_are_bounded() {
+fn total_response_bytes_are_bounded() {
     let mut sessions = Sessions::default();
     for number in 0..10_u64 {
         let client = format!("c{number}");
@@ -138,7 +138,7 @@ fn apply_unconfirmed(sessions: &mut Sessions, sequences: impl IntoIterator<Item 
 }
 
 #[test]
-fn one_client_loses_its_oldest_answers_to_the_limit_and_no_command_is_applied_again() {
+fn dropping_oldest_responses_reapplies_nothing() {
     let mut sessions = Sessions::default();
     sessions.note_changes();
     let mut stored = BTreeMap::new();
@@ -156,7 +156,7 @@ fn one_client_loses_its_oldest_answers_to_the_limit_and_no_command_is_applied_ag
 
 /// Earlier builds keep all answers of one client, and apply the same log.
 #[test]
-fn emptied_answers_change_neither_what_is_applied_nor_which_client_is_evicted() {
+fn emptied_responses_affect_no_apply_or_eviction() {
     let mut sessions = Sessions::default();
     apply_unconfirmed(&mut sessions, 2..=20);
     assert_eq!(ask(&mut sessions, "a", 1, 1, 0), Seen::New, "a delayed command");
@@ -165,7 +165,7 @@ fn emptied_answers_change_neither_what_is_applied_nor_which_client_is_evicted() 
 }
 
 #[test]
-fn a_snapshot_carries_all_of_it() {
+fn snapshot_carries_all_sessions() {
     let mut sessions = Sessions::default();
     apply(&mut sessions, "a", 1, 1, 7);
     apply(&mut sessions, "a", 2, 2, 8);
@@ -191,7 +191,7 @@ fn apply_large(sessions: &mut Sessions, client: &str, time_ms: u64, bytes: usize
 
 /// The first command of an evicted client may have been applied, so a repetition of it must not count as new.
 #[test]
-fn a_client_that_made_room_may_not_begin_again_before_its_lifetime_is_over() {
+fn evicted_client_cannot_reopen_within_lifetime() {
     let mut sessions = Sessions::default();
     let lifetime_ms = u64::from(LIFETIME_MS);
     apply(&mut sessions, "a", 1, 1, 0);
@@ -213,7 +213,7 @@ fn a_client_that_made_room_may_not_begin_again_before_its_lifetime_is_over() {
 /// Once no more evicted clients can be recorded, no client may open a session. An evicted client could otherwise count
 /// as new.
 #[test]
-fn no_client_begins_when_no_more_can_be_remembered_of_those_that_made_room() {
+fn full_eviction_list_refuses_new_clients() {
     let mut evicted = Evicted::default();
     for number in 0.. {
         if evicted.is_full() {
@@ -225,8 +225,9 @@ fn no_client_begins_when_no_more_can_be_remembered_of_those_that_made_room() {
     assert!(!sessions.may_begin("new", 0, true));
 }
 
+/// A snapshot carries the evicted clients. A snapshot without any has the bytes of earlier builds.
 #[test]
-fn a_snapshot_carries_those_that_made_room_and_one_without_any_is_as_earlier_builds_write_it() {
+fn snapshot_carries_evicted_clients() {
     let saved = |sessions: &Sessions| {
         let mut saved = Vec::new();
         sessions.save(&mut saved).unwrap();

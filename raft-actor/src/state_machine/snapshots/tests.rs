@@ -54,7 +54,7 @@ fn names(disk: &dyn Disk) -> Vec<String> {
 }
 
 #[test]
-fn what_was_written_is_found_again_with_what_it_covers() {
+fn snapshot_and_metadata_survive_reopen() {
     let disk = SimDisk::new(1);
     for (index, length) in [(7, 0), (8, 1), (9, 64 << 10), (10, 300_000)] {
         let store = open(&disk).unwrap();
@@ -66,8 +66,9 @@ fn what_was_written_is_found_again_with_what_it_covers() {
     }
 }
 
+/// Only the newest snapshot stays in the directory.
 #[test]
-fn only_the_newest_stays_and_what_is_held_can_be_read_to_its_end() {
+fn replaced_snapshot_stays_readable_while_held() {
     let disk = SimDisk::new(1);
     let process = disk.process();
     let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
@@ -83,7 +84,7 @@ fn only_the_newest_stays_and_what_is_held_can_be_read_to_its_end() {
 }
 
 #[test]
-fn two_of_the_same_position_replace_each_other() {
+fn snapshot_replaces_one_at_same_position() {
     let disk = SimDisk::new(1);
     let process = disk.process();
     let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
@@ -96,7 +97,7 @@ fn two_of_the_same_position_replace_each_other() {
 }
 
 #[test]
-fn a_state_that_cannot_be_saved_leaves_nothing_behind() {
+fn failed_save_leaves_no_file() {
     let disk = SimDisk::new(1);
     let process = disk.process();
     let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
@@ -114,7 +115,7 @@ fn a_state_that_cannot_be_saved_leaves_nothing_behind() {
 }
 
 #[test]
-fn the_store_of_a_host_that_keeps_nothing_does_the_same() {
+fn in_memory_store_behaves_like_disk_store() {
     let store = SnapshotStore::in_memory(GROUP);
     let held = write(&store, 5, 100_000).unwrap();
     write(&store, 6, 10).unwrap();
@@ -128,7 +129,7 @@ fn the_store_of_a_host_that_keeps_nothing_does_the_same() {
 }
 
 #[test]
-fn whoever_still_writes_or_receives_when_the_store_is_closed_touches_no_name() {
+fn closed_store_renames_and_removes_no_file() {
     let disk = SimDisk::new(1);
     let process = disk.process();
     let store = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();

@@ -46,7 +46,7 @@ impl Bench {
 }
 
 #[actix_rt::test]
-async fn a_snapshot_covers_what_was_applied_when_it_was_ordered_and_knows_the_members() {
+async fn snapshot_has_state_and_members_at_request() {
     let bench = start(List::default());
     let members = Configuration::of_voters([(1.into(), "a"), (2.into(), "b")]);
     let configuration = entry(1, Payload::Configuration(Box::new(members.clone())));
@@ -66,7 +66,7 @@ async fn a_snapshot_covers_what_was_applied_when_it_was_ordered_and_knows_the_me
 }
 
 #[actix_rt::test]
-async fn a_machine_goes_on_behind_the_snapshot_that_it_loaded() {
+async fn machine_resumes_after_loaded_snapshot() {
     let other = start(List::default());
     other.apply(1, &["a", "b", "c"]);
     let file = other.took().await;
@@ -85,7 +85,7 @@ async fn a_machine_goes_on_behind_the_snapshot_that_it_loaded() {
 }
 
 #[actix_rt::test]
-async fn a_machine_that_could_not_decode_a_command_goes_on_with_a_snapshot_behind_it() {
+async fn snapshot_gets_machine_past_undecodable_command() {
     let other = start(List::default());
     other.apply(1, &["a", "b"]);
     let file = other.took().await;
@@ -99,7 +99,7 @@ async fn a_machine_that_could_not_decode_a_command_goes_on_with_a_snapshot_behin
 }
 
 #[actix_rt::test]
-async fn a_machine_that_cannot_freeze_or_save_has_no_snapshot_and_goes_on() {
+async fn machine_continues_after_failed_freeze_or_save() {
     for (n, word) in ["no freeze", "no save", "bad save"].into_iter().enumerate() {
         let bench = start(List::default());
         bench.apply(1, &[word]);
@@ -114,7 +114,7 @@ async fn a_machine_that_cannot_freeze_or_save_has_no_snapshot_and_goes_on() {
 }
 
 #[actix_rt::test]
-async fn a_machine_that_cannot_load_a_snapshot_stops_its_group() {
+async fn machine_that_cannot_load_snapshot_stops_its_group() {
     let other = start(List::default());
     other.apply(1, &["no load"]);
     let file = other.took().await;
@@ -127,7 +127,7 @@ async fn a_machine_that_cannot_load_a_snapshot_stops_its_group() {
 }
 
 #[actix_rt::test]
-async fn a_machine_that_panicked_gives_no_snapshot_of_what_is_half_changed() {
+async fn panicked_machine_takes_no_snapshot() {
     let bench = start(List::default());
     bench.apply(1, &["panic"]);
     bench.machine.do_send(TakeSnapshot::ForLog);
@@ -137,7 +137,7 @@ async fn a_machine_that_panicked_gives_no_snapshot_of_what_is_half_changed() {
 
 /// A build that does not know versions of commands refuses the file because of its format version.
 #[test]
-fn a_snapshot_of_a_group_that_uses_a_later_version_of_its_commands_is_refused_with_what_to_do() {
+fn snapshot_of_later_command_version_is_refused() {
     let snapshots = SnapshotStore::in_memory(GroupId::new(1));
     let position = LogPosition::new(Term::new(3), LogIndex::new(7));
     let meta = SnapshotMeta { position, configuration: Configuration::default(), configured_at: LogPosition::ZERO };

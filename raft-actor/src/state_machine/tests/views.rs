@@ -33,7 +33,7 @@ fn look(queue: &Queue<List>, index: usize) -> Option<Result<Option<String>, Read
 }
 
 #[actix_rt::test]
-async fn a_stale_read_is_answered_from_the_latest_view_without_the_node() {
+async fn stale_read_uses_latest_view_without_node() {
     let bench = start_with_views();
     assert!(matches!(bench.look(0), Some(Ok(None))), "the machine had a view before its first command");
     bench.has_applied(1, &["a", "b"]).await;
@@ -52,7 +52,7 @@ impl Wake for ReadsWhenWoken {
 }
 
 #[actix_rt::test]
-async fn a_view_contains_a_command_before_its_caller_is_answered() {
+async fn view_contains_command_before_its_response() {
     let bench = start_with_views();
     let reader = Arc::new(ReadsWhenWoken(Arc::clone(&bench.queue), Mutex::default()));
     let mut callers = ["a", "b"].map(|word| bench.queue.write(item(word), SECOND));
@@ -89,7 +89,7 @@ fn is_pending(read: &mut Pending<Reads<List>>) -> bool {
 }
 
 #[actix_rt::test]
-async fn a_linearizable_read_uses_the_view_after_its_round_even_if_the_node_begins_to_shut_down() {
+async fn confirmed_read_uses_view_during_shutdown() {
     let bench = start_with_views();
     bench.has_applied(1, &["a"]).await;
     let read = bench.confirmed_read().await;
@@ -98,7 +98,7 @@ async fn a_linearizable_read_uses_the_view_after_its_round_even_if_the_node_begi
 }
 
 #[actix_rt::test]
-async fn confirmed_reads_have_their_answers_after_the_actor_has_ended() {
+async fn confirmed_reads_are_answered_after_actor_exit() {
     let bench = start_with_views();
     bench.has_applied(1, &["a"]).await;
     let mut reads = Vec::new();
@@ -116,7 +116,7 @@ async fn confirmed_reads_have_their_answers_after_the_actor_has_ended() {
 }
 
 #[actix_rt::test]
-async fn a_confirmed_read_whose_view_was_withdrawn_needs_no_second_round() {
+async fn withdrawn_view_costs_no_second_round() {
     let bench = start_with_views();
     bench.has_applied(1, &["a"]).await;
     let read = bench.confirmed_read().await;
@@ -126,14 +126,14 @@ async fn a_confirmed_read_whose_view_was_withdrawn_needs_no_second_round() {
 }
 
 #[actix_rt::test]
-async fn a_panic_in_a_view_fails_this_query_alone() {
+async fn panic_in_a_view_fails_this_query_alone() {
     let bench = start_with_views();
     assert!(matches!(bench.look(999), Some(Err(ReadError::QueryPanicked {}))));
     assert!(matches!(bench.look(0), Some(Ok(None))));
 }
 
 #[actix_rt::test]
-async fn without_a_view_of_its_state_the_machine_answers_itself() {
+async fn machine_without_view_answers_queries_itself() {
     let bench = start_with_views();
     bench.has_applied(1, &["no view"]).await;
     assert!(bench.look(0).is_none(), "the last view is older than the state");
@@ -141,7 +141,7 @@ async fn without_a_view_of_its_state_the_machine_answers_itself() {
 }
 
 #[actix_rt::test]
-async fn views_end_while_nobody_reads_and_begin_again_with_the_next_read() {
+async fn views_pause_without_readers_and_resume_on_read() {
     let bench = start_with_views();
     for index in 1..=300 {
         bench.has_applied(index, &["a"]).await;
@@ -155,7 +155,7 @@ async fn views_end_while_nobody_reads_and_begin_again_with_the_next_read() {
 }
 
 #[actix_rt::test]
-async fn a_machine_that_applies_nothing_any_more_has_no_view() {
+async fn halted_machine_has_no_view() {
     let bench = start_with_views();
     let callers = ["a", "panic"].map(|word| bench.queue.write(item(word), SECOND));
     let _waiting = bench.commit(1);
@@ -167,14 +167,14 @@ async fn a_machine_that_applies_nothing_any_more_has_no_view() {
 }
 
 #[actix_rt::test]
-async fn a_node_that_refuses_requests_refuses_reads_from_views() {
+async fn node_refusing_requests_also_refuses_view_reads() {
     let bench = start_with_views();
     bench.clients.close(Failure::ShuttingDown);
     assert!(matches!(bench.look(0), Some(Err(ReadError::ShuttingDown { .. }))));
 }
 
 #[actix_rt::test]
-async fn the_end_of_the_actor_withdraws_its_view() {
+async fn actor_exit_withdraws_its_view() {
     let Bench { queue, clients: _clients, machine, .. } = start_with_views();
     drop(machine);
     while look(&queue, 0).is_some() {

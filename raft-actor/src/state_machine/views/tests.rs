@@ -43,7 +43,7 @@ fn lease() -> (SharedLease, Arc<Hands>, Clock) {
 }
 
 #[test]
-fn a_view_answers_lease_reads_until_the_lease_ends() {
+fn view_answers_lease_reads_until_the_lease_ends() {
     let (lease, hands, clock) = lease();
     let covers = |lease: &SharedLease| lease.covers(LogIndex::new(5), &clock);
     hands.now.store(799, Ordering::Relaxed);
@@ -59,7 +59,7 @@ fn a_view_answers_lease_reads_until_the_lease_ends() {
 /// A follower may have answered a read of an entry as soon as that is committed. So an older view is stale, even at the
 /// leader.
 #[test]
-fn a_view_that_lacks_a_committed_entry_answers_no_lease_read() {
+fn view_behind_commit_answers_no_lease_read() {
     let (lease, _, clock) = lease();
     assert!(!lease.covers(LogIndex::new(4), &clock));
     assert!(lease.covers(LogIndex::new(6), &clock), "other entries may have been committed since");
@@ -68,7 +68,7 @@ fn a_view_that_lacks_a_committed_entry_answers_no_lease_read() {
 }
 
 #[test]
-fn a_lease_from_before_a_suspension_does_not_count() {
+fn lease_from_before_a_suspension_does_not_count() {
     let (lease, hands, clock) = lease();
     hands.suspended.store(3_600_000, Ordering::Relaxed);
     assert!(!lease.covers(LogIndex::new(5), &clock));

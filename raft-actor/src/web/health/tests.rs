@@ -57,7 +57,7 @@ async fn health(raft: &RaftHandle<Sum>, timeout_ms: u64) -> [(u16, Value); 2] {
 }
 
 #[actix_rt::test]
-async fn a_node_that_runs_is_live_and_ready_and_after_its_shutdown_neither() {
+async fn node_is_live_and_ready_until_shutdown() {
     let raft = builder().in_memory().peers([(1, "local:1")]).start(Sum::default()).await.expect("it starts");
     let [live, ready] = health(&raft, 60_000).await;
     assert_eq!((live.0, ready.0), (200, 200), "{ready:?}");
@@ -68,7 +68,7 @@ async fn a_node_that_runs_is_live_and_ready_and_after_its_shutdown_neither() {
 }
 
 #[actix_rt::test]
-async fn a_node_without_a_leader_is_live_but_not_ready() {
+async fn node_without_a_leader_is_live_but_not_ready() {
     let mut cluster = LocalCluster::<Sum>::start(2).await.expect("it starts");
     cluster.leader().await;
     cluster.stop(2).await;
@@ -77,7 +77,7 @@ async fn a_node_without_a_leader_is_live_but_not_ready() {
 }
 
 #[actix_rt::test]
-async fn a_node_that_waits_to_join_says_how_to_add_it() {
+async fn joining_node_explains_how_to_add_it() {
     let raft = builder().in_memory().join().start(Sum::default()).await.expect("it starts");
     let [live, ready] = health(&raft, 50).await;
     assert_eq!((live.0, ready.0), (200, 503));
@@ -86,7 +86,7 @@ async fn a_node_that_waits_to_join_says_how_to_add_it() {
 }
 
 #[actix_rt::test]
-async fn a_node_that_has_not_applied_what_is_committed_is_not_ready() {
+async fn node_behind_commit_index_is_not_ready() {
     let go_on = Arc::new(Barrier::new(2));
     let machine = Sum { sum: 0, go_on: Some(Arc::clone(&go_on)) };
     let raft = builder().in_memory().peers([(1, "local:1")]).start(machine).await.expect("it starts");
@@ -151,7 +151,7 @@ impl Disk for HangingDisk {
 }
 
 #[actix_rt::test]
-async fn a_node_on_a_disk_that_hangs_is_live_but_not_ready() {
+async fn node_on_a_disk_that_hangs_is_live_but_not_ready() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let builder = builder().data_dir(directory.path()).disk(Arc::new(HangingDisk(RealDisk)));
     let raft = builder.peers([(1, "local:1")]).start(Sum::default()).await.expect("it starts");
@@ -162,7 +162,7 @@ async fn a_node_on_a_disk_that_hangs_is_live_but_not_ready() {
 }
 
 #[actix_rt::test]
-async fn a_node_with_a_damaged_log_or_a_full_disk_is_not_ready() {
+async fn node_with_damaged_log_or_full_disk_is_not_ready() {
     let raft = builder().in_memory().peers([(1, "local:1")]).start(Sum::default()).await.expect("it starts");
     let healthy = || Status::clone(&raft.status());
     let error = |status: &Status| trouble(status).map(|(error, _)| error);

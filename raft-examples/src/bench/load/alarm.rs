@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn nobody_wakes_early_and_an_alarm_can_be_set_again() {
+    async fn alarm_never_fires_early_and_can_be_reset() {
         let alarm = Alarm::new().expect("one alarm");
         for wait_us in [1, 100, 3_000, 100] {
             let time = Instant::now() + Duration::from_micros(wait_us);

@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_due_at_equal_distances_and_none_at_the_end() {
+    fn open_loop_requests_are_evenly_spaced() {
         let start = Instant::now();
         let schedule = Schedule { start, end: start + Duration::from_secs(2), rate: 4.0 };
         assert_eq!(schedule.count(), 8);

@@ -44,7 +44,7 @@ async fn run_against(target: &Slow, clients: usize, arguments: &[&str]) -> LoadR
 }
 
 #[tokio::test]
-async fn an_open_loop_counts_the_time_since_a_request_was_due() {
+async fn open_loop_counts_the_time_since_a_request_was_due() {
     let target = Slow::default();
     // An answer takes 20 ms, so the only client can send 50 requests per second, and not 200.
     let result = run_against(&target, 1, &["--rate", "200"]).await;
@@ -57,7 +57,7 @@ async fn an_open_loop_counts_the_time_since_a_request_was_due() {
 }
 
 #[tokio::test]
-async fn an_open_loop_that_the_system_keeps_up_with_sends_all_that_was_due() {
+async fn open_loop_sends_all_due_requests() {
     let result = run_against(&Slow::default(), 1000, &["--rate", "500"]).await;
     let pace = result.pace.expect("it was an open loop");
     assert_eq!((pace.late, pace.missed), (0, 0));
@@ -65,7 +65,7 @@ async fn an_open_loop_that_the_system_keeps_up_with_sends_all_that_was_due() {
 }
 
 #[tokio::test]
-async fn a_run_of_so_many_entries_ends_after_them_and_its_parts_are_the_whole() {
+async fn entry_limit_ends_run_and_parts_add_up() {
     let target = Slow::default();
     // Two clients together send 100 requests per second, so 150 requests take longer than the first part, which is a
     // second.

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_write_that_openraft_answers_was_applied_by_its_leader() {
+    async fn openraft_answers_only_applied_writes() {
         let cluster = Cluster::start(3).await.expect("three nodes start");
         let (leader, data) = (cluster.leader(), Data(Bytes::from_static(b"some data")));
         for _ in 0..10 {
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_same_clients_run_against_openraft_wherever_it_is_placed() {
+    async fn clients_run_against_every_openraft_placement() {
         for placement in [Placement::Workers(1), Placement::Workers(2), Placement::WithClients] {
             let options = options(&["--seconds", "1", "--batch", "3"]);
             let run = run(&options, 8, placement);

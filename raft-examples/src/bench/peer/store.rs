@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn openraft_finds_nothing_wrong_with_its_log_and_state_machine() {
+    async fn store_passes_openraft_test_suite() {
         Suite::test_all(Empty).await.expect("its own tests of stores hold");
     }
 }

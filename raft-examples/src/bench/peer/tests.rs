@@ -15,7 +15,7 @@ fn each_run_is_compared_with_the_run_of_the_same_turn() {
 }
 
 #[test]
-fn a_ratio_is_a_row_with_min_median_and_max() {
+fn ratio_row_has_min_median_and_max() {
     let ratio = RatioRow::of("raft-actor/openraft", &rows(&[300.0]), &rows(&[200.0]));
     let json = serde_json::to_value(ratio).expect("a row is numbers and names");
     assert_eq!(json["system"], "ratio");
@@ -25,7 +25,7 @@ fn a_ratio_is_a_row_with_min_median_and_max() {
 }
 
 #[test]
-fn the_best_of_the_other_systems_placements_counts_and_the_median_says_which_that_is() {
+fn best_peer_placement_is_chosen_by_median() {
     let lucky_once = rows(&[10.0, 10.0, 1000.0]);
     let good = rows(&[90.0, 100.0, 110.0]);
     let (chosen, tried) = best(vec![lucky_once, good, rows(&[50.0, 50.0, 50.0])]);
@@ -34,7 +34,7 @@ fn the_best_of_the_other_systems_placements_counts_and_the_median_says_which_tha
 }
 
 #[test]
-fn the_other_system_may_live_with_its_clients_where_this_one_does() {
+fn peer_shares_client_thread_only_if_we_do() {
     assert!(Placement::all(Threads::One).contains(&Placement::WithClients));
     assert!(!Placement::all(Threads::Nodes).contains(&Placement::WithClients));
     for threads in [Threads::One, Threads::Nodes, Threads::Separate] {
@@ -50,7 +50,7 @@ fn options(arguments: &[&str]) -> RaftBench {
 
 #[cfg(not(feature = "openraft"))]
 #[tokio::test]
-async fn a_build_without_the_other_system_says_how_to_get_one_with_it() {
+async fn build_without_peer_support_gives_advice() {
     let compared = compare(&options(&[]), Peer::Openraft, &mut Report::new(true)).await;
     let refused = compared.expect_err("it is not built in").to_string();
     assert!(refused.contains("cargo build --profile full -p raft-examples --features openraft"), "{refused}");
@@ -58,7 +58,7 @@ async fn a_build_without_the_other_system_says_how_to_get_one_with_it() {
 
 #[cfg(feature = "openraft")]
 #[tokio::test]
-async fn what_both_systems_cannot_do_is_refused() {
+async fn unsupported_comparisons_are_refused() {
     for arguments in [["--store", "wal"], ["--transport", "tcp"]] {
         let refused =
             compare(&options(&arguments), Peer::Openraft, &mut Report::new(true)).await.expect_err("openraft has none");

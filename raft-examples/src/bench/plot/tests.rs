@@ -23,7 +23,7 @@ fn comparison() -> String {
 }
 
 #[test]
-fn a_comparison_is_a_series_for_each_system_wherever_the_other_one_was_placed() {
+fn comparison_plots_one_series_per_system() {
     let chart = Chart::of(&comparison(), Axis::Clients).expect("rows of throughput");
     assert_eq!(chart.series.iter().map(|series| series.label.as_str()).collect::<Vec<_>>(), ["raft-actor", "openraft"]);
     assert_eq!(chart.conditions, "in memory, local, 3 nodes, 16 bytes, threads: nodes");
@@ -32,7 +32,7 @@ fn a_comparison_is_a_series_for_each_system_wherever_the_other_one_was_placed() 
 }
 
 #[test]
-fn what_differs_between_rows_tells_series_apart() {
+fn series_are_labelled_by_differing_fields() {
     let rows = [serde_json::json!({"threads": "one"}), serde_json::json!({"threads": "nodes", "batch": 4})];
     let chart =
         Chart::of(&rows.iter().map(line).collect::<Vec<_>>().join("\n"), Axis::Clients).expect("rows of throughput");
@@ -42,7 +42,7 @@ fn what_differs_between_rows_tells_series_apart() {
 }
 
 #[test]
-fn what_rows_are_drawn_against_tells_no_series_apart_and_all_else_does() {
+fn axis_field_does_not_split_series() {
     let rows = [(1, 64), (3, 64), (1, 256), (3, 256)];
     let rows = rows.map(|(nodes, clients)| line(&serde_json::json!({"nodes": nodes, "clients": clients})));
     let part = line(&serde_json::json!({"nodes": 1, "until_s": 1.0}));
@@ -54,14 +54,14 @@ fn what_rows_are_drawn_against_tells_no_series_apart_and_all_else_does() {
 }
 
 #[test]
-fn no_reads_at_all_have_a_place_on_the_axis_of_reads() {
+fn zero_reads_appear_on_the_reads_axis() {
     let rows = [0, 50, 100].map(|reads| line(&serde_json::json!({"reads": reads})));
     let chart = Chart::of(&rows.join("\n"), Axis::Reads).expect("rows of throughput");
     assert!(picture::throughput(&chart).expect("it can be drawn").contains("\n50\n"));
 }
 
 #[test]
-fn what_is_no_row_is_refused_with_its_line() {
+fn invalid_row_is_refused_with_line_number() {
     let refused =
         Chart::of(&format!("{}\nno json", line(&serde_json::json!({}))), Axis::Clients).expect_err("the second line");
     assert!(refused.contains("line 2"), "{refused}");
@@ -70,7 +70,7 @@ fn what_is_no_row_is_refused_with_its_line() {
 }
 
 #[test]
-fn each_file_becomes_a_picture_of_throughput_and_one_of_latencies() {
+fn each_file_gives_throughput_and_latency_plots() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let file = directory.path().join("rows.jsonl");
     fs::write(&file, comparison()).expect("the directory takes files");

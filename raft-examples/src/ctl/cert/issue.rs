@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn three_commands_create_what_a_cluster_and_its_clients_need() {
+    fn three_commands_create_all_certificates() {
         let dir = tempfile::tempdir().expect("a directory");
         let dir = dir.path().join("certs");
         assert!(run(&dir, "node 1 --cluster demo").err().expect("no CA").contains("raftctl cert ca"));
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_overwritten_and_a_strange_name_is_refused() {
+    fn existing_files_and_invalid_names_are_refused() {
         let dir = tempfile::tempdir().expect("a directory");
         run(dir.path(), "ca").expect("a CA");
         run(dir.path(), "node 1 --cluster demo").expect("a certificate");

@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_or_a_certificate_gives_a_role() {
+    fn token_or_certificate_grants_a_role() {
         let list = list();
         let role = |token: &str| list.holder_of_token(token).map(|holder| (holder.name.as_str(), holder.role));
         assert_eq!(role("r-token"), Some(("grafana", Role::Read)));
@@ -197,14 +197,14 @@ mod tests {
 
     /// The hash is the one of `printf %s abc | sha256sum`, so that a token needs no program of ours.
     #[test]
-    fn the_file_has_the_usual_hash_and_not_the_token() {
+    fn token_file_stores_hash_not_token() {
         let line = AccessList::line(Role::Write, "abc", "shop");
         let hash = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
         assert_eq!(line, format!("write      sha256:{hash} shop"));
     }
 
     #[test]
-    fn a_line_that_is_wrong_is_named_without_the_token() {
+    fn invalid_line_is_reported_without_token() {
         let good = AccessList::line(Role::Write, "secret", "shop");
         for (line, says) in [
             ("write secret shop".to_owned(), "not the token itself"),

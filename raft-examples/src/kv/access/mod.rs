@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_changed_file_counts_and_a_broken_one_changes_nothing() {
+    fn access_file_reloads_unless_broken() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("tokens");
         let write = |text: &str| fs::write(&path, text).expect("a temporary directory");

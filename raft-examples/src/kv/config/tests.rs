@@ -41,7 +41,7 @@ fn origin(start: &Start, name: &str) -> String {
 }
 
 #[test]
-fn the_command_line_wins_over_the_environment_and_that_over_the_file() {
+fn flags_override_environment_and_that_the_file() {
     let variables = [("RAFT_KV_ID", "2"), ("RAFT_KV_CLUSTER", "true"), ("HOME", "/")];
     let start = read(FILE, &variables, "node --cluster typed").expect("it is valid");
     assert_eq!(origin(&start, "cluster"), "command line");
@@ -55,7 +55,7 @@ fn the_command_line_wins_over_the_environment_and_that_over_the_file() {
 }
 
 #[test]
-fn lists_and_switches_are_what_they_are_on_a_command_line() {
+fn lists_and_switches_parse_as_on_command_line() {
     let rest = FILE.split("[peer]").next().expect("the first part");
     for peers in [r#"peer = ["1=a:1", "2=b:1"]"#, r#"peer = "1=a:1,2=b:1""#, r#"peer = { 1 = "a:1", 2 = "b:1" }"#] {
         let node = node(read(&format!("{rest}\n{peers}\nlease-reads = true"), &[], "node").expect(peers));
@@ -71,7 +71,7 @@ fn lists_and_switches_are_what_they_are_on_a_command_line() {
 }
 
 #[test]
-fn an_error_says_where_the_value_is_and_what_is_allowed() {
+fn error_names_source_and_allowed_values() {
     for (file, variables, says) in [
         ("id = 0", &[] as &[_], "raft.toml, line 1: invalid value '0' for '--id <ID>': 0 is not in 1.."),
         ("", &[("RAFT_KV_ELECTION_PRIORITY", "9")], "variable RAFT_KV_ELECTION_PRIORITY: invalid value '9' for"),
@@ -94,7 +94,7 @@ fn an_error_says_where_the_value_is_and_what_is_allowed() {
 }
 
 #[test]
-fn options_that_contradict_each_other_are_named_with_their_places() {
+fn conflicting_options_are_named_with_sources() {
     let error = read(FILE, &[("RAFT_KV_ELECTION_TIMEOUT_MS", "60")], "node").expect_err("the heartbeat is too slow");
     assert!(error.contains("has to be at most half of"), "{error}");
     assert!(error.contains("\n--heartbeat-ms comes from: raft.toml, line 7\n"), "{error}");
@@ -105,14 +105,14 @@ fn options_that_contradict_each_other_are_named_with_their_places() {
 
 /// Tests and containers have variables with the same beginning. Kubernetes sets some for a service named `raft-kv`.
 #[test]
-fn variables_that_resemble_no_option_are_only_shown() {
+fn unknown_variables_are_only_reported() {
     let others = [("RAFT_KV_PORT", "tcp://10.0.0.1:8101"), ("RAFT_KV_NODES", "5"), ("RAFT_KV_IMAGE", "x")];
     let start = read(FILE, &others, "node").expect("it is valid");
     assert_eq!(start.unknown_variables, ["RAFT_KV_IMAGE", "RAFT_KV_PORT"]);
 }
 
 #[test]
-fn without_a_file_nothing_changes() {
+fn config_file_is_optional() {
     let start = |line: &str| Start::read(line.split(' ').map(OsString::from), []);
     assert!(matches!(start("raft-kv --nodes 5").expect("dev").command, Command::Dev(dev) if dev.nodes == 5));
     for line in ["raft-kv node --help", "raft-kv --version", "raft-kv node --id x", "raft-kv node --id 1"] {
@@ -122,7 +122,7 @@ fn without_a_file_nothing_changes() {
 }
 
 #[test]
-fn a_check_shows_every_option_with_its_value_and_place() {
+fn check_shows_each_option_with_value_and_source() {
     let start = read(FILE, &[], "node --check --json").expect("it is valid");
     assert!(start.is_check());
     let objects = start.overview();
@@ -137,7 +137,7 @@ fn a_check_shows_every_option_with_its_value_and_place() {
 }
 
 #[test]
-fn a_number_of_entries_between_snapshots_is_exact_if_the_operator_has_chosen_it() {
+fn explicit_snapshot_interval_is_exact() {
     let snapshots = |args: &str, variable: Option<&str>| {
         let variables = variable.map(|value| ("RAFT_KV_SNAPSHOT_EVERY".into(), value.into()));
         Start::read(args.split(' ').map(Into::into), variables).expect("it is valid").snapshots()

@@ -120,7 +120,7 @@ mod tests {
     use crate::kv::access::AccessList;
 
     #[test]
-    fn what_is_not_known_to_be_harmless_needs_an_administrator() {
+    fn unknown_routes_need_administrator() {
         let (read, write, administer) = (Some(Role::Read), Some(Role::Write), Some(Role::Administer));
         for (method, path, role) in [
             (Method::GET, "/", None),
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[actix_rt::test]
-    async fn a_request_without_the_role_is_refused_with_the_reason() {
+    async fn request_without_role_is_refused_with_reason() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("tokens");
         let lines = [AccessList::line(Role::Read, "r", "grafana"), AccessList::line(Role::Administer, "a", "ada")];

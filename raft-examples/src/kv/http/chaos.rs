@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_nodes_own_pages_may_act() {
+    fn chaos_accepts_only_nodes_own_origins() {
         let page = PageOptions::default().node(1, "http://db-1:8101");
         let check = |headers: &[(&'static str, &'static str)]| {
             let request = headers.iter().fold(TestRequest::post(), |request, header| request.insert_header(*header));

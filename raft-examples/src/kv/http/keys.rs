@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[actix_rt::test]
-    async fn an_application_keeps_its_own_routes_below_kv() {
+    async fn application_keeps_its_own_routes_below_kv() {
         use actix_web::{App, test};
         let own = web::resource(["/kv", "/kv/{key}/history"]).to(HttpResponse::NoContent);
         let app = test::init_service(App::new().configure(super::super::routes).service(own)).await;
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_stands_for_a_key_or_its_swap_or_nothing() {
+    fn path_maps_to_key_swap_or_nothing() {
         for (path, place) in [
             ("/x", Some(Place::Key)),
             ("/cas", Some(Place::Key)),

@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_what_was_percent_encoded() {
+    fn key_is_percent_decoded() {
         assert_eq!(key_of("/kv/x"), Ok("x".into()));
         assert_eq!(key_of("/kv/a%2Fb%20c/cas"), Ok("a/b c".into()));
         assert_eq!(key_of("/kv/%C3%A4"), Ok("ä".into()));
@@ -247,14 +247,15 @@ mod tests {
     }
 
     #[test]
-    fn a_key_may_have_just_so_many_bytes() {
+    fn key_length_is_limited() {
         let path = |bytes: usize| format!("/kv/{}", "k".repeat(bytes));
         assert!(key_of(&path(KEY_BYTES_MAX)).is_ok());
         assert_eq!(key_of(&path(KEY_BYTES_MAX + 1)), Err(Problem::KeyTooLong { bytes: KEY_BYTES_MAX + 1 }));
     }
 
+    /// An unknown consistency is refused.
     #[test]
-    fn the_default_is_linearizable_and_what_is_unknown_is_refused() {
+    fn consistency_defaults_to_linearizable() {
         assert_eq!(consistency_of(None), Ok(Consistency::Linearizable));
         assert_eq!(consistency_of(Some("Stale")), Ok(Consistency::Stale));
         assert_eq!(consistency_of(Some("lease")), Ok(Consistency::Lease));

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[actix_rt::test]
-    async fn answers_to_writes_are_json_with_the_previous_or_the_present_value() {
+    async fn write_response_has_previous_or_current_value() {
         let some = |value: &str| Some(value.into());
         for (outcome, status, text) in [
             (Outcome::Done { index: 7, previous: None }, 200, r#"{"index":7,"previous":null}"#),

@@ -23,14 +23,14 @@ fn dev(args: &str) -> Result<Dev, String> {
 const REST: &str = "--cluster c --data-dir d --listen 127.0.0.1:7101 --http 127.0.0.1:8101";
 
 #[test]
-fn without_a_subcommand_it_is_dev() {
+fn default_subcommand_is_dev() {
     assert_eq!(dev("").unwrap().nodes, 3);
     assert_eq!(dev("--nodes 5").unwrap().nodes, 5);
     assert_eq!(dev("dev --nodes 1").unwrap().members().len(), 1);
 }
 
 #[test]
-fn the_help_shows_an_example() {
+fn help_shows_an_example() {
     for args in ["--help", "dev --help", "node --help"] {
         let help = RaftKv::try_parse_from(format!("raft-kv {args}").split_whitespace()).unwrap_err().to_string();
         assert!(help.contains("Example"), "{help}");
@@ -38,7 +38,7 @@ fn the_help_shows_an_example() {
 }
 
 #[test]
-fn a_complete_node_line_is_accepted() {
+fn complete_node_command_line_is_accepted() {
     let node = node(&format!("--id 1 {REST} --peer 1=127.0.0.1:7101 --peer 2=db-2.local:7102")).unwrap();
     assert_eq!(node.peers[1], Peer { id: 2, address: "db-2.local:7102".into() });
     assert_eq!((node.timing.election_timeout_ms, node.timing.heartbeat_ms), (1000, 100));
@@ -47,7 +47,7 @@ fn a_complete_node_line_is_accepted() {
 /// Like etcd, one option can contain the whole list. If the list were read as one entry, each node would found a
 /// cluster of its own.
 #[test]
-fn a_list_in_one_peer_option_is_that_list() {
+fn one_peer_option_accepts_a_list() {
     let apart = node(&format!("--id 1 {REST} --peer 1=a:7101 --peer 2=b:7102 --peer 3=c:7103")).unwrap();
     for list in ["1=a:7101,2=b:7102,3=c:7103", "1 = a:7101, 2 = b:7102, 3 = c:7103"] {
         let line = format!("raft-kv node --id 1 {REST} --peer");
@@ -58,7 +58,7 @@ fn a_list_in_one_peer_option_is_that_list() {
 }
 
 #[test]
-fn names_and_units_are_understood() {
+fn option_names_and_units_are_parsed() {
     let node = node(
         "--id 1 --cluster c --data-dir d --listen localhost:7101 --http localhost:8101 --peer 1=localhost:7101 \
          --election-timeout-ms 2s --heartbeat-ms 200ms",
@@ -69,7 +69,7 @@ fn names_and_units_are_understood() {
 }
 
 #[test]
-fn a_node_that_joins_needs_no_peers() {
+fn node_that_joins_needs_no_peers() {
     let joins = |line: &str| node(&format!("--id 4 {line}")).expect(line).joining.join;
     assert_eq!(joins(&format!("--join {REST}")), Some(vec![]));
     let seeds = vec!["a:7101".to_owned(), "b:7102".to_owned()];
@@ -80,7 +80,7 @@ fn a_node_that_joins_needs_no_peers() {
 }
 
 #[test]
-fn what_is_wrong_with_a_node_line_is_said() {
+fn invalid_node_command_line_is_explained() {
     let peers = "--peer 1=127.0.0.1:7101 --peer 2=127.0.0.1:7102";
     for (line, says) in [
         (format!("--id 1 {REST}"), "--peer 1=HOST:PORT"),
@@ -125,7 +125,7 @@ fn what_is_wrong_with_a_node_line_is_said() {
 }
 
 #[test]
-fn ports_that_cannot_be_are_refused() {
+fn invalid_ports_are_refused() {
     assert!(dev("--http-base 65535").unwrap_err().contains("leaves no room"));
     assert!(dev("--http-base 7103").unwrap_err().contains("overlap"));
     assert!(dev("--raft-base 0").unwrap_err().contains("0 is not in 1.."));

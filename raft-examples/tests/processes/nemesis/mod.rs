@@ -30,8 +30,9 @@ const NODES: usize = 5;
 /// Number of combinations of two faults in each round.
 const DOUBLE_STRIKES: usize = 6;
 
+/// The faults strike nodes, connections and disks.
 #[test]
-fn what_clients_were_told_is_linearizable_whatever_strikes_nodes_lines_and_disks() {
+fn history_is_linearizable_under_all_faults() {
     let seed = setting("RAFT_KV_NEMESIS_SEED").unwrap_or_else(rand::random);
     let at_least = Duration::from_secs(setting("RAFT_KV_NEMESIS_SECONDS").unwrap_or(0));
     println!("RAFT_KV_NEMESIS_SEED={seed}");

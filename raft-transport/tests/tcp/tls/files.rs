@@ -18,7 +18,7 @@ fn wanted(days: i64) -> Wanted<'static> {
 }
 
 #[test]
-fn a_node_with_an_expired_certificate_gets_in_with_a_new_one_without_a_restart() {
+fn expired_certificate_is_renewed_without_restart() {
     let ca = Ca::new();
     let certificate = ca.issue(&wanted(-1));
     let (good, expired) = (start(1, ca.node(1)), start(2, certificate.clone()));
@@ -32,8 +32,9 @@ fn a_node_with_an_expired_certificate_gets_in_with_a_new_one_without_a_restart()
     assert_eq!(good.delivered(), message(expired.id, good.id, 5));
 }
 
+/// If the new files cannot be used, the old certificate stays in use, and the error gives the reason.
 #[test]
-fn new_files_that_cannot_be_used_leave_the_old_certificate_in_use_and_say_what_is_wrong() {
+fn unusable_new_files_keep_old_certificate() {
     let (ca, other) = (Ca::new(), Ca::new());
     let certificate = ca.issue(&wanted(90));
     let (names, expires_at) = (certificate.names(), certificate.expires_at());
@@ -70,7 +71,7 @@ fn new_files_that_cannot_be_used_leave_the_old_certificate_in_use_and_say_what_i
 }
 
 #[test]
-fn a_certificate_ends_with_the_first_one_between_it_and_the_ca_that_does() {
+fn certificate_expires_with_earliest_in_chain() {
     let ca = Ca::new();
     for (own, between) in [(100, 5), (5, 100)] {
         ca.write("chain", &wanted(own), Some(between));
@@ -100,7 +101,7 @@ fn presented(server: &Arc<ServerConfig>, ca: &Ca) -> CertificateDer<'static> {
 }
 
 #[test]
-fn another_server_in_the_process_presents_the_certificate_that_is_in_use() {
+fn other_server_shares_current_certificate() {
     let ca = Ca::new();
     let certificate = ca.issue(&wanted(90));
     let server = Arc::new(certificate.server_config());

@@ -40,7 +40,7 @@ fn exchange(a: &Node, b: &Node) {
 }
 
 #[test]
-fn nodes_with_certificates_of_one_ca_exchange_messages() {
+fn nodes_of_one_ca_exchange_messages_over_tls() {
     let ca = Ca::new();
     let (a, b) = (start(1, ca.node(1)), start(2, ca.node(2)));
     exchange(&a, &b);
@@ -54,7 +54,7 @@ fn nodes_with_certificates_of_one_ca_exchange_messages() {
 }
 
 #[test]
-fn a_host_finds_the_members_through_any_address_with_the_certificate_of_its_node() {
+fn certified_host_finds_members_via_any_address() {
     let ca = Ca::new();
     let member = start(1, ca.node(1));
     let newcomer = Node::start_on(tcp().tls(ca.node(4)).seeds([member.address.clone()]), hello(4));
@@ -64,7 +64,7 @@ fn a_host_finds_the_members_through_any_address_with_the_certificate_of_its_node
 
 /// Both sides count the same reason, whichever of them has opened the connection.
 #[test]
-fn an_expired_certificate_and_that_of_another_ca_are_refused_and_both_sides_say_why() {
+fn expired_or_foreign_certificate_is_refused() {
     let (ca, other) = (Ca::new(), Ca::new());
     let expired = ca.issue(&Wanted { name: "raft:test/node/2", days: -1 });
     for (certificate, reason) in [(expired, Count::TlsExpired), (other.node(2), Count::TlsForeignCa)] {
@@ -80,7 +80,7 @@ fn an_expired_certificate_and_that_of_another_ca_are_refused_and_both_sides_say_
 }
 
 #[test]
-fn a_node_without_a_certificate_is_told_that_it_needs_one() {
+fn node_without_certificate_is_refused_with_reason() {
     let (strict, plain) = (start(1, Ca::new().node(1)), Node::start(2));
     plain.set_address(strict.id, &strict.address);
     assert_eq!(plain.refused_by(strict.id), Refusal::Unencrypted);
@@ -93,7 +93,7 @@ fn a_node_without_a_certificate_is_told_that_it_needs_one() {
 
 /// Nodes with and without TLS communicate, as in a cluster whose nodes change to TLS one after the other.
 #[test]
-fn nodes_that_prefer_tls_use_it_if_possible_and_lose_no_connection() {
+fn preferred_tls_is_used_when_possible() {
     let ca = Ca::new();
     let prefers = |id, ca: &Ca| start(id, ca.node(id).mode(TlsMode::Prefer));
     let (a, b, plain, strict) = (prefers(1, &ca), prefers(2, &ca), Node::start(3), start(4, ca.node(4)));
@@ -110,7 +110,7 @@ fn nodes_that_prefer_tls_use_it_if_possible_and_lose_no_connection() {
 }
 
 #[test]
-fn a_node_does_not_start_with_the_certificate_of_another_one() {
+fn node_refuses_to_start_with_others_certificate() {
     let ca = Ca::new();
     for (certificate, name) in [(ca.node(2), "raft:test/node/2"), (client(&ca), "raft:test/client/billing")] {
         assert_eq!(certificate.names()[0].to_string(), name);
@@ -189,7 +189,7 @@ impl Secure {
 }
 
 #[test]
-fn nobody_acts_as_another_node_with_a_certificate_of_its_own() {
+fn certificate_cannot_impersonate_another_node() {
     let ca = Ca::new();
     let target = start(1, ca.node(1));
     let names = ["raft:test/node/9", "raft:test/client/billing", "raft:other/node/2", "https://node/2"];

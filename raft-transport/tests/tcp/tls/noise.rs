@@ -36,7 +36,7 @@ fn noise(rng: &mut StdRng, bytes_max: usize) -> Vec<u8> {
 
 /// Sends random bytes, cut and damaged records, and nothing at all, before and after the handshake of TLS.
 #[test]
-fn a_port_with_tls_keeps_serving_whatever_arrives_at_it() {
+fn tls_port_survives_arbitrary_input() {
     let ca = Ca::new();
     let limits = TcpOptions { handshakes_max: HANDSHAKES_MAX, handshake_timeout: 100 * PATIENCE, ..options() };
     let target = Node::start_on(Tcp::bind("127.0.0.1:0").unwrap().options(limits).tls(ca.node(1)), hello(1));

@@ -31,7 +31,7 @@ fn shrunk(runs: u32, attempt: impl Fn(&Run) -> Option<Box<Failed>> + Sync) -> Sh
 }
 
 #[test]
-fn two_faults_that_only_fail_together_are_found_among_many() {
+fn shrinker_finds_pair_of_faults_among_many() {
     let found = shrunk(300, |run| (has(run, 3) && has(run, 17)).then(|| failed(time_of(run, 17))));
     assert_eq!(found.run.only_faults, Some(vec![3, 17]));
     assert_eq!((found.run.clients, found.run.nodes), (0, 1));
@@ -39,21 +39,21 @@ fn two_faults_that_only_fail_together_are_found_among_many() {
 }
 
 #[test]
-fn what_fails_without_faults_is_shown_without_faults() {
+fn failure_needing_no_faults_shrinks_to_none() {
     let found = shrunk(300, |run| (run.clients >= 2 && run.nodes >= 3).then(|| failed(Duration::from_secs(2))));
     assert_eq!((found.run.clients, found.run.nodes), (2, 3));
     assert_eq!(found.run.planned(), []);
 }
 
 #[test]
-fn a_failure_after_the_faults_leads_to_a_shorter_time_of_faults() {
+fn late_failure_shortens_the_fault_period() {
     let found = shrunk(300, |run| has(run, 5).then(|| failed(run.lasting + Duration::from_secs(60))));
     assert_eq!(found.run.only_faults, Some(vec![5]));
     assert!(found.run.lasting < time_of(&big(), 5) * 2, "{:?}", found.run);
 }
 
 #[test]
-fn another_failure_does_not_count() {
+fn shrinker_ignores_a_different_failure() {
     let found = shrunk(300, |run| {
         let invariant = if has(run, 3) { "it" } else { "another" }.to_owned();
         Some(Box::new(Failed { invariant, ..*failed(Duration::from_secs(50)) }))
@@ -62,7 +62,7 @@ fn another_failure_does_not_count() {
 }
 
 #[test]
-fn a_coincidence_is_looked_for_in_short_runs_of_other_seeds() {
+fn shrinker_tries_short_runs_of_other_seeds() {
     // This failure is a coincidence: it occurs in no reduced run, and only with few other seeds.
     let found = shrunk(300, |run| {
         let at = Duration::from_secs(if run.seed == 1 { 40 } else { 3 });
@@ -73,7 +73,7 @@ fn a_coincidence_is_looked_for_in_short_runs_of_other_seeds() {
 }
 
 #[test]
-fn what_it_costs_is_bounded() {
+fn shrinking_cost_is_bounded() {
     let spent = Mutex::new(Duration::ZERO);
     let found = shrunk(10, |run| {
         *spent.lock().unwrap() += cost(run);

@@ -52,12 +52,13 @@ pub(super) fn matched(round: u64, durable: u64) -> Message {
 }
 
 #[test]
-fn a_candidate_whose_own_vote_is_not_durable_does_not_lead() {
+fn candidate_leads_only_after_own_vote_is_durable() {
     lone_leader();
 }
 
+/// A follower that hears a leader ignores other candidates and their terms.
 #[test]
-fn a_follower_that_hears_a_leader_ignores_other_candidates_term_included() {
+fn follower_with_live_leader_ignores_candidates() {
     let mut raft = Raft::new(start(2, [1, 2, 3], &[]));
     step(&mut raft, Time::from_millis(50), received(1, heartbeat(1, 1)));
     let effects = step(&mut raft, Time::from_millis(149), received(3, request_vote(9, at(8, 8), false)));
@@ -68,7 +69,7 @@ fn a_follower_that_hears_a_leader_ignores_other_candidates_term_included() {
 }
 
 #[test]
-fn a_candidate_sent_by_the_leader_itself_is_heard_at_once() {
+fn transfer_candidate_gets_vote_at_once() {
     let mut raft = Raft::new(start(2, [1, 2, 3], &[]));
     step(&mut raft, Time::from_millis(50), received(1, heartbeat(1, 1)));
     step(&mut raft, Time::from_millis(51), received(3, request_vote(2, at(1, 1), true)));
@@ -76,7 +77,7 @@ fn a_candidate_sent_by_the_leader_itself_is_heard_at_once() {
 }
 
 #[test]
-fn a_leader_in_contact_with_its_quorum_ignores_candidates_and_one_without_follows() {
+fn leader_ignores_candidates_only_with_quorum() {
     let (mut raft, now) = lone_leader();
     let later = now.after(Duration::from_millis(99));
     step(&mut raft, later, received(3, request_vote(5, at(1, 1), false)));
@@ -87,7 +88,7 @@ fn a_leader_in_contact_with_its_quorum_ignores_candidates_and_one_without_follow
 }
 
 #[test]
-fn contact_counts_from_the_sending_of_the_echoed_round() {
+fn quorum_contact_dates_from_send_of_acked_round() {
     let (mut raft, now) = lone_leader();
     let at = |ms| now.after(Duration::from_millis(ms));
     let effects = step(&mut raft, at(10), Input::Deadline);
@@ -104,7 +105,7 @@ fn contact_counts_from_the_sending_of_the_echoed_round() {
 /// "... initial empty AppendEntries RPCs (heartbeat) ... repeat during idle periods" (§5.2). Entries count as
 /// heartbeats.
 #[test]
-fn a_follower_that_has_just_echoed_entries_needs_no_heartbeat() {
+fn follower_that_just_acked_needs_no_heartbeat() {
     let (mut raft, now) = lone_leader();
     let at = |ms| now.after(Duration::from_millis(ms));
     let heartbeat = u64::try_from(raft.settings().heartbeat().as_millis()).expect("a short time");

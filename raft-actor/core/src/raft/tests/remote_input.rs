@@ -49,7 +49,7 @@ fn leader() -> Raft {
 }
 
 #[test]
-fn a_message_from_ourselves_is_dropped() {
+fn message_from_own_node_id_is_dropped() {
     is_dropped(follower(), 2, append(3, at(3, 3), &[], 3, 2), Ignored::FromSelf);
 }
 
@@ -69,7 +69,7 @@ fn entries_with_gaps_or_falling_terms_are_dropped() {
 }
 
 #[test]
-fn an_index_at_the_end_of_all_indexes_is_refused_or_dropped() {
+fn maximum_index_is_refused_or_dropped() {
     is_dropped(follower(), 1, append(3, at(3, u64::MAX), &[3], 3, 2), Ignored::Malformed);
     let mut raft = follower();
     let effects = step(&mut raft, NOW, received(1, append(3, at(3, u64::MAX), &[], u64::MAX, 2)));
@@ -79,26 +79,26 @@ fn an_index_at_the_end_of_all_indexes_is_refused_or_dropped() {
 }
 
 #[test]
-fn a_commit_index_beyond_the_log_commits_the_entries_that_the_message_covers() {
+fn commit_index_beyond_log_is_clamped_to_message() {
     let mut raft = follower();
     step(&mut raft, NOW, received(1, append(3, at(1, 2), &[3], u64::MAX, 2)));
     assert_eq!(raft.commit(), LogIndex::new(3));
 }
 
 #[test]
-fn a_second_leader_of_the_same_term_is_dropped() {
+fn second_leader_of_the_same_term_is_dropped() {
     is_dropped(follower(), 3, append(3, at(3, 3), &[3], 3, 2), Ignored::SecondLeader);
     is_dropped(leader(), 3, append(1, at(1, 1), &[1], 1, 2), Ignored::SecondLeader);
 }
 
 #[test]
-fn a_message_that_contradicts_a_committed_entry_is_dropped() {
+fn message_contradicting_committed_entry_is_dropped() {
     is_dropped(follower(), 1, append(3, at(1, 1), &[2], 2, 2), Ignored::ConflictsWithCommitted);
     is_dropped(follower(), 1, append(3, at(2, 2), &[], 2, 2), Ignored::ConflictsWithCommitted);
 }
 
 #[test]
-fn an_older_term_is_answered_with_ours_so_that_its_sender_learns() {
+fn stale_term_is_answered_with_current_term() {
     let mut raft = follower();
     let effects = step(&mut raft, NOW, received(3, append(2, at(1, 1), &[2], 2, 77)));
     let stale =
@@ -111,7 +111,7 @@ fn an_older_term_is_answered_with_ours_so_that_its_sender_learns() {
 }
 
 #[test]
-fn a_candidate_with_a_log_from_the_future_is_dropped() {
+fn candidate_with_impossible_last_term_is_dropped() {
     let last = at(9, 9);
     let request = RequestVote { term: Term::new(9), last, leadership_transfer: true };
     is_dropped(follower(), 3, Message::RequestVote(request), Ignored::Malformed);
@@ -119,13 +119,13 @@ fn a_candidate_with_a_log_from_the_future_is_dropped() {
 }
 
 #[test]
-fn replies_of_servers_outside_the_configuration_have_no_effect_not_even_their_term() {
+fn non_member_replies_and_their_terms_are_ignored() {
     let reply = |term| RequestVoteReply { term: Term::new(term), granted: true };
     is_dropped(leader(), 9, Message::RequestVoteReply(reply(40)), Ignored::UnknownSender);
 }
 
 #[test]
-fn an_acknowledgement_of_entries_that_were_never_sent_is_dropped() {
+fn ack_of_unsent_entries_is_dropped() {
     let reply = |round, outcome| {
         Message::AppendEntriesReply(AppendEntriesReply {
             term: Term::new(1),

@@ -44,7 +44,7 @@ fn continue_after(world: &mut World, position: LogPosition) {
 }
 
 #[test]
-fn a_state_that_the_damaged_log_cannot_rebuild_counts() {
+fn recovered_state_beyond_log_counts_as_committed() {
     let (mut world, last) = recovered();
     let disk = world.disk(1).clone();
     world.checker.begins_anew_with_state(node(1), &disk, true, last.index).unwrap();
@@ -58,7 +58,7 @@ fn a_state_that_the_damaged_log_cannot_rebuild_counts() {
 }
 
 #[test]
-fn a_state_with_a_single_lost_entry_goes_after_the_configuration() {
+fn recovery_with_one_lost_entry_skips_its_index() {
     let (mut world, _) = recovered();
     let disk = world.disk(1).clone();
     world.checker.begins_anew_with_state(node(1), &disk, true, LogIndex::new(LEFT + 1)).unwrap();
@@ -68,7 +68,7 @@ fn a_state_with_a_single_lost_entry_goes_after_the_configuration() {
 }
 
 #[test]
-fn only_the_snapshot_of_the_whole_state_may_exist() {
+fn recovery_allows_only_snapshot_of_full_state() {
     let start = |applied: u64, snapshot: Option<u64>| {
         let (mut world, _) = recovered();
         let disk = world.disk(1).clone();
@@ -90,7 +90,7 @@ fn only_the_snapshot_of_the_whole_state_may_exist() {
 }
 
 #[test]
-fn a_recovery_of_an_intact_log_keeps_all_of_it() {
+fn recovery_keeps_all_of_an_intact_log() {
     let (mut world, last) = recovered();
     let disk = world.disk(1).clone();
     assert!(disk.last().index < last.index);

@@ -79,7 +79,7 @@ impl World {
 }
 
 #[test]
-fn a_leader_that_stays_though_its_disk_does_not_answer_is_refused() {
+fn leader_staying_with_stuck_disk_is_caught() {
     let mut world = waiting(1);
     world.pass(STALL_MS_MAX * 1_000 - 1);
     world.overlooks_a_deadline(1).unwrap();
@@ -88,7 +88,7 @@ fn a_leader_that_stays_though_its_disk_does_not_answer_is_refused() {
 }
 
 #[test]
-fn a_vote_of_who_waits_for_its_disk_is_refused() {
+fn vote_with_stuck_disk_is_caught() {
     let mut world = waiting(2);
     world.pass(STALL_MS_MAX * 1_000 - 1);
     world.elects_in_any_way(2).into_iter().for_each(Result::unwrap);
@@ -100,7 +100,7 @@ fn a_vote_of_who_waits_for_its_disk_is_refused() {
 }
 
 #[test]
-fn a_leader_that_stays_without_its_quorum_is_refused() {
+fn leader_staying_without_quorum_is_caught() {
     let mut world = settled();
     let timeout_us = world.settings.election_timeout_ms_min * 1_000;
     world.pass(timeout_us - 1);
@@ -117,7 +117,7 @@ fn a_leader_that_stays_without_its_quorum_is_refused() {
 }
 
 #[test]
-fn a_vote_of_who_was_wiped_is_refused_until_it_is_removed() {
+fn vote_of_wiped_server_is_caught_until_removal() {
     let mut world = settled();
     world.crash(3, 0, 0).unwrap();
     world.checker.wiped(node(3));
@@ -134,7 +134,7 @@ fn a_vote_of_who_was_wiped_is_refused_until_it_is_removed() {
 
 /// A wiped learner has forgotten votes and entries that never counted, so it may become a voter.
 #[test]
-fn a_learner_that_was_wiped_may_be_given_a_vote() {
+fn wiped_learner_may_be_promoted() {
     let mut world = settled();
     world.change(1, &[1, 2], &[3]).unwrap();
     world.settle().unwrap();
@@ -146,7 +146,7 @@ fn a_learner_that_was_wiped_may_be_given_a_vote() {
 }
 
 #[test]
-fn a_term_that_a_stranger_ends_is_refused() {
+fn term_raised_by_non_member_is_caught() {
     let mut world = settled();
     let ends = |world: &mut World, from: u64| {
         let message = Message::PreVoteReply(PreVoteReply { term: Term::new(9), granted: false });
@@ -159,7 +159,7 @@ fn a_term_that_a_stranger_ends_is_refused() {
 }
 
 #[test]
-fn a_leader_that_rests_before_all_others_do_is_refused() {
+fn leader_quiescing_before_followers_is_caught() {
     let mut world = at_rest();
     world.idle_step(1, &[]).unwrap();
     world.checker.known.rests.retain(|(member, _), _| *member != node(3));
@@ -169,7 +169,7 @@ fn a_leader_that_rests_before_all_others_do_is_refused() {
 /// While a leader is paused, the others may become quiescent in its term, and then in a later one. When it continues,
 /// it may still become quiescent in its old term.
 #[test]
-fn a_leader_of_the_past_may_rest_while_the_others_rest_in_a_later_term() {
+fn stale_leader_may_quiesce_in_older_term() {
     let mut world = at_rest();
     world.cut.push(node(1));
     world.elect(2);

@@ -53,7 +53,7 @@ fn micros(of: Duration) -> u64 {
 }
 
 #[test]
-fn a_lease_that_rests_upon_words_that_may_be_over_is_refused() {
+fn lease_outlasting_promises_is_caught() {
     let mut world = settled();
     // The servers' clocks may be wrong by 10 %, so a lease must be shorter than a promise.
     world.pass(micros(promise() * 9 / 10));
@@ -63,7 +63,7 @@ fn a_lease_that_rests_upon_words_that_may_be_over_is_refused() {
 }
 
 #[test]
-fn a_lease_that_rests_upon_who_does_not_know_of_it_is_refused() {
+fn lease_relying_on_followers_without_log_is_caught() {
     let mut world = settled();
     for n in [2, 3] {
         world.disk(n).truncate(LogIndex::ZERO);
@@ -73,7 +73,7 @@ fn a_lease_that_rests_upon_who_does_not_know_of_it_is_refused() {
 
 /// A wiped server cannot vote, so it helps no other leader and its promise still holds.
 #[test]
-fn a_lease_may_rest_upon_the_word_of_a_server_whose_disk_was_wiped_since() {
+fn lease_may_rely_on_server_wiped_since() {
     let mut world = settled();
     for n in [2, 3] {
         world.checker.wiped(node(n));
@@ -85,13 +85,13 @@ fn a_lease_may_rest_upon_the_word_of_a_server_whose_disk_was_wiped_since() {
 }
 
 #[test]
-fn a_lease_that_nobody_allows_is_refused() {
+fn lease_read_with_leases_off_is_caught() {
     let mut world = World::led_by_1();
     refused(world.answers_by_lease(), "leases_rest_upon_words");
 }
 
 #[test]
-fn a_lease_of_who_has_told_another_to_campaign_is_refused() {
+fn lease_read_after_timeout_now_is_caught() {
     let mut world = settled();
     world.cut.push(node(1));
     world.answers_by_lease().unwrap();
@@ -99,8 +99,9 @@ fn a_lease_of_who_has_told_another_to_campaign_is_refused() {
     refused(world.answers_by_lease(), "who_hands_over_has_no_lease");
 }
 
+/// A vote during a lease promise is a violation, unless the leader has asked for the election.
 #[test]
-fn a_vote_in_spite_of_a_word_is_refused_unless_the_leader_wants_it() {
+fn vote_breaking_lease_promise_is_caught() {
     let mut world = settled();
     let (asked, sent) = (world.asked(false), world.asked(true));
     world.pass(micros(promise() * 8 / 10));

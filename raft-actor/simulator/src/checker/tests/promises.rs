@@ -39,21 +39,21 @@ fn append(of: u64, prev: LogPosition, entries: Entries, commit: u64) -> Message 
 }
 
 #[test]
-fn a_term_that_is_said_before_it_is_durable_is_refused() {
+fn term_sent_before_durable_is_caught() {
     let mut world = World::of(3);
     let denied = Message::RequestVoteReply(RequestVoteReply { term: term(2), granted: false });
     refused(world.says(1, 2, denied), "term_is_durable");
 }
 
 #[test]
-fn a_vote_that_is_said_before_it_is_durable_is_refused() {
+fn vote_sent_before_durable_is_caught() {
     let mut world = World::of(3);
     world.stores(1, 2, None).unwrap();
     refused(world.says(1, 2, grant(2)), "vote_is_durable");
 }
 
 #[test]
-fn two_votes_of_one_server_in_one_term_are_refused() {
+fn double_vote_in_one_term_is_caught() {
     let mut world = World::of(3);
     world.stores(1, 2, Some(2)).unwrap();
     world.says(1, 2, grant(2)).unwrap();
@@ -66,7 +66,7 @@ fn two_votes_of_one_server_in_one_term_are_refused() {
 }
 
 #[test]
-fn a_wiped_disk_may_forget_what_it_promised() {
+fn wiped_disk_may_forget_its_promises() {
     let mut world = World::of(3);
     world.stores(1, 2, Some(2)).unwrap();
     world.checker.wiped(node(1));
@@ -74,20 +74,20 @@ fn a_wiped_disk_may_forget_what_it_promised() {
 }
 
 #[test]
-fn a_stored_term_that_falls_is_refused() {
+fn falling_stored_term_is_caught() {
     let mut world = World::of(3);
     world.stores(1, 3, None).unwrap();
     refused(world.stores(1, 2, None), "what_is_durable_stays");
 }
 
 #[test]
-fn a_match_that_is_not_durable_is_refused() {
+fn ack_of_non_durable_entries_is_caught() {
     let mut world = World::led_by_1();
     refused(world.says(2, 1, matched(2, 3)), "match_is_durable");
 }
 
 #[test]
-fn a_match_that_is_none_is_refused() {
+fn ack_of_mismatching_entries_is_caught() {
     let mut world = World::led_by_1();
     world.cut.push(node(1));
     world.propose(1, &["a"]).unwrap();
@@ -99,7 +99,7 @@ fn a_match_that_is_none_is_refused() {
 }
 
 #[test]
-fn a_promise_of_a_passed_term_is_refused() {
+fn ack_in_past_term_is_caught() {
     let mut world = World::led_by_1();
     world.says(2, 1, matched(2, 2)).unwrap();
     refused(world.says(2, 1, matched(1, 1)), "promises_end_with_their_term");
@@ -108,7 +108,7 @@ fn a_promise_of_a_passed_term_is_refused() {
 }
 
 #[test]
-fn a_promise_of_a_damaged_server_is_refused() {
+fn promise_of_damaged_server_is_caught() {
     let mut world = World::led_by_1();
     world.says(2, 1, matched(2, 2)).unwrap();
     world.disk(2).hard_state.damage = Some(DamageId(1));
@@ -121,7 +121,7 @@ fn a_promise_of_a_damaged_server_is_refused() {
 }
 
 #[test]
-fn a_candidate_that_tells_another_log_than_its_own_is_refused() {
+fn candidate_misreporting_its_log_is_caught() {
     let mut world = World::of(3);
     world.stores(1, 2, Some(1)).unwrap();
     let request = RequestVote { term: term(2), last: at(7, 1), leadership_transfer: false };
@@ -129,7 +129,7 @@ fn a_candidate_that_tells_another_log_than_its_own_is_refused() {
 }
 
 #[test]
-fn append_entries_of_who_does_not_lead_are_refused() {
+fn append_entries_from_non_leader_is_caught() {
     let mut world = World::led_by_1();
     refused(world.says(2, 3, append(2, at(2, 2), Entries::new(), 2)), "leaders_replicate");
     refused(world.says(1, 3, append(2, at(2, 2), Entries::new(), 3)), "commit_is_durable");
@@ -144,7 +144,7 @@ fn append_entries_of_who_does_not_lead_are_refused() {
 }
 
 #[test]
-fn a_disk_that_loses_what_was_durable_is_refused() {
+fn loss_of_durable_data_is_caught() {
     let mut world = World::led_by_1();
     world.disk(2).truncate(LogIndex::new(1));
     refused(world.look(2), "what_is_durable_stays");
@@ -153,7 +153,7 @@ fn a_disk_that_loses_what_was_durable_is_refused() {
 }
 
 #[test]
-fn a_disk_with_an_entry_that_nobody_wrote_is_refused() {
+fn invented_entry_on_disk_is_caught() {
     let mut world = World::led_by_1();
     world.disk(2).entries.push(command(3, 2, "a"));
     refused(world.look(2), "log_matching");
@@ -163,7 +163,7 @@ fn a_disk_with_an_entry_that_nobody_wrote_is_refused() {
 }
 
 #[test]
-fn a_server_that_starts_with_less_than_it_stored_is_refused() {
+fn restart_with_less_than_stored_is_caught() {
     let start_with = |change: fn(&mut super::world::ModelDisk)| {
         let mut world = World::led_by_1();
         world.crash(2, 9, 0).unwrap();
@@ -179,7 +179,7 @@ fn a_server_that_starts_with_less_than_it_stored_is_refused() {
 }
 
 #[test]
-fn a_storage_that_confirms_what_it_did_not_do_is_refused() {
+fn false_storage_confirmation_is_caught() {
     let confirm_early = |n: u64, input: fn(&mut World)| {
         let mut world = World::led_by_1();
         world.held.push(node(n));
@@ -196,7 +196,7 @@ fn a_storage_that_confirms_what_it_did_not_do_is_refused() {
 }
 
 #[test]
-fn a_vote_for_a_log_that_is_behind_is_refused() {
+fn vote_for_stale_log_is_caught() {
     let mut world = World::led_by_1();
     let run = world.checker.members.get_mut(&node(2)).unwrap().run.as_mut().unwrap();
     let before = run.facts;

@@ -33,7 +33,7 @@ impl World {
 }
 
 #[test]
-fn a_damaged_disk_may_lose_what_it_held_and_gets_it_back() {
+fn damaged_disk_may_lose_and_regain_entries() {
     let mut world = World::written(&["a", "b"]);
     world.damage(3, 1).expect("it reports the loss");
     assert!(!world.checker.is_whole(node(3)));
@@ -46,7 +46,7 @@ fn a_damaged_disk_may_lose_what_it_held_and_gets_it_back() {
 }
 
 #[test]
-fn a_disk_to_which_nothing_happened_may_not_call_itself_damaged() {
+fn false_damage_mark_is_caught() {
     let mut world = World::written(&["a", "b"]);
     world.lose(3, 1);
     refused(world.start(3), "what_is_durable_stays");
@@ -58,7 +58,7 @@ fn a_disk_to_which_nothing_happened_may_not_call_itself_damaged() {
 }
 
 #[test]
-fn a_damaged_disk_may_not_lose_anything_in_silence() {
+fn unreported_loss_on_damaged_disk_is_caught() {
     let mut world = World::written(&["a", "b"]);
     world.checker.damaged(node(3));
     world.lose(3, 1);
@@ -67,7 +67,7 @@ fn a_damaged_disk_may_not_lose_anything_in_silence() {
 }
 
 #[test]
-fn a_vote_that_a_damage_took_is_refused() {
+fn vote_lost_to_damage_is_caught() {
     let mut world = World::written(&["a", "b"]);
     world.checker.damaged(node(3));
     world.lose(3, 1);
@@ -76,7 +76,7 @@ fn a_vote_that_a_damage_took_is_refused() {
 }
 
 #[test]
-fn a_server_that_calls_itself_whole_before_it_is_is_refused() {
+fn early_end_of_repair_is_caught() {
     let mut world = World::written(&["a", "b"]);
     world.damage(3, 1).expect("it reports the loss");
     world.disk(3).hard_state.damage = None;
@@ -86,7 +86,7 @@ fn a_server_that_calls_itself_whole_before_it_is_is_refused() {
 /// The process dies after writing the removal of the mark and before syncing it. The next process syncs it when it
 /// opens the log.
 #[test]
-fn a_mark_whose_removal_was_written_may_go_when_the_log_is_opened_next() {
+fn written_mark_removal_may_apply_at_reopen() {
     let mut world = World::written(&["a", "b"]);
     world.damage(3, 1).expect("it reports the loss");
     world.held.push(node(3));
@@ -109,7 +109,7 @@ fn a_mark_whose_removal_was_written_may_go_when_the_log_is_opened_next() {
 }
 
 #[test]
-fn a_mark_that_goes_by_itself_while_nobody_runs_is_refused() {
+fn damage_mark_vanishing_offline_is_caught() {
     let mut world = World::written(&["a", "b"]);
     world.damage(3, 1).expect("it reports the loss");
     world.crash(3, usize::MAX, 0).expect("a sound end");
@@ -120,7 +120,7 @@ fn a_mark_that_goes_by_itself_while_nobody_runs_is_refused() {
 }
 
 #[test]
-fn a_commit_that_counts_what_a_damaged_server_holds_is_refused() {
+fn commit_counting_damaged_server_is_caught() {
     let mut world = World::written(&["a", "b"]);
     world.cut = vec![NodeId::from(2)];
     world.damage(3, 1).expect("it reports the loss");
@@ -166,7 +166,7 @@ impl World {
 /// The leader's host does not accept the server's new disk, so the leader still believes what the server reported
 /// before its disk was wiped.
 #[test]
-fn a_leader_may_tell_a_server_to_campaign_of_whose_emptied_disk_it_has_not_heard() {
+fn transfer_to_wiped_server_is_allowed_if_unaware() {
     let mut world = World::written(&["a", "b"]);
     world.meets(1, 3, 30).expect("a sound step");
     world.empty(3, 1);
@@ -177,7 +177,7 @@ fn a_leader_may_tell_a_server_to_campaign_of_whose_emptied_disk_it_has_not_heard
 
 /// A flipped bit in an entry that a snapshot covers loses nothing, so the server does not report it.
 #[test]
-fn a_leader_may_tell_a_server_to_campaign_that_had_a_damage_of_no_account_and_has_got_more_since() {
+fn transfer_after_harmless_damage_is_allowed() {
     let mut world = World::written(&["a", "b"]);
     for transfers in 1..=2 {
         world.checker.damaged(node(3));
@@ -191,7 +191,7 @@ fn a_leader_may_tell_a_server_to_campaign_that_had_a_damage_of_no_account_and_ha
 }
 
 #[test]
-fn a_leader_that_has_heard_of_an_emptied_disk_and_believes_the_old_one_is_refused() {
+fn leader_ignoring_reported_wipe_is_caught() {
     let mut world = World::written(&["a", "b"]);
     world.empty(3, 1);
     // The core of n1 never learned the id of the old disk, so it does not notice that the new disk is another one.
@@ -200,7 +200,7 @@ fn a_leader_that_has_heard_of_an_emptied_disk_and_believes_the_old_one_is_refuse
 }
 
 #[test]
-fn what_an_earlier_leader_has_not_heard_of_is_no_excuse_in_another_office() {
+fn unknown_wipe_excuses_no_transfer_in_later_term() {
     let mut world = World::written(&["a", "b"]);
     world.empty(3, 1);
     world.cut = vec![node(3)];
@@ -215,7 +215,7 @@ fn what_an_earlier_leader_has_not_heard_of_is_no_excuse_in_another_office() {
 }
 
 #[test]
-fn a_leader_may_tell_a_server_to_campaign_until_it_hears_of_its_damage() {
+fn transfer_is_allowed_until_damage_is_reported() {
     let mut world = World::written(&["a", "b"]);
     world.damage(3, 1).expect("it reports the loss");
     world.transfer(1, 3).expect("as far as it knows, 3 has the whole log");

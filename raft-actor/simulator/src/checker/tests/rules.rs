@@ -35,7 +35,7 @@ impl World {
 }
 
 #[test]
-fn what_falls_is_refused() {
+fn falling_term_commit_or_applied_is_caught() {
     let fallen = |change: fn(&mut Facts)| World::written(&["a"]).idle_step_after(1, change);
     refused(fallen(|before| before.term = Term::new(3)), "term_never_falls");
     refused(fallen(|before| before.vote = Some(node(2))), "one_vote_a_term");
@@ -45,7 +45,7 @@ fn what_falls_is_refused() {
 }
 
 #[test]
-fn a_log_that_is_not_what_was_written_is_refused() {
+fn log_differing_from_writes_is_caught() {
     let mut world = World::written(&["a"]);
     world.run(1).log.truncate_after(index(2));
     refused(world.idle_step(1, &[]), "log_as_written");
@@ -60,20 +60,20 @@ fn a_log_that_is_not_what_was_written_is_refused() {
 }
 
 #[test]
-fn a_leader_from_nowhere_is_refused() {
+fn leader_without_election_is_caught() {
     let mut world = World::written(&["a"]);
     refused(world.idle_step_after(1, |before| before.role = Role::Follower), "election_safety");
 }
 
 #[test]
-fn a_durable_index_beyond_the_disk_is_refused() {
+fn durable_index_beyond_the_disk_is_caught() {
     let mut world = World::written(&["a"]);
     world.disk(1).truncate(index(2));
     refused(world.idle_step_after(1, |before| before.durable = index(2)), "persisted_is_durable");
 }
 
 #[test]
-fn effects_that_break_a_rule_are_refused() {
+fn invalid_effects_are_caught() {
     let of = |effect: Effect| World::written(&["a"]).idle_step(1, &[effect]);
     refused(of(Effect::Halt { violation: "a violation".to_owned() }), "halted");
     refused(of(Effect::Apply { through: index(9) }), "order_of_indexes");
@@ -96,20 +96,20 @@ fn effects_that_break_a_rule_are_refused() {
 }
 
 #[test]
-fn writes_out_of_order_are_refused() {
+fn writes_out_of_order_are_caught() {
     let write = |seq| Effect::Persist { seq: WriteSeq::new(seq), hard_state: None, log: None };
     refused(World::written(&["a"]).idle_step(1, &[write(9), write(8)]), "writes_in_order");
 }
 
 #[test]
-fn what_is_applied_before_it_is_durable_is_refused() {
+fn apply_before_durable_is_caught() {
     let mut world = World::written(&["a"]);
     world.disk(1).truncate(index(2));
     refused(world.idle_step(1, &[Effect::Apply { through: index(3) }]), "applied_is_durable");
 }
 
 #[test]
-fn orders_of_what_is_not_there_are_refused() {
+fn replicating_entries_not_in_log_is_caught() {
     let order = |prev: LogPosition, through: LogPosition, term: u64, commit: u64| {
         let (term, commit, round) = (Term::new(term), index(commit), Round::new(50));
         let order = ReplicationOrder { peer: node(2), term, prev, through, commit, round };
@@ -124,7 +124,7 @@ fn orders_of_what_is_not_there_are_refused() {
 }
 
 #[test]
-fn a_read_that_misses_what_was_committed_is_refused() {
+fn read_missing_committed_entry_is_caught() {
     let mut world = World::written(&["a"]);
     world.run(1).reads.insert(ReadId(5), index(3));
     refused(
@@ -134,7 +134,7 @@ fn a_read_that_misses_what_was_committed_is_refused() {
 }
 
 #[test]
-fn a_machine_that_says_it_is_done_and_is_not_is_refused() {
+fn false_applied_index_is_caught() {
     let mut world = World::written(&["a"]);
     let run = world.run(2);
     (run.machine_applied, run.machine_told) = (index(2), index(2));
@@ -162,7 +162,7 @@ fn voters(ids: &[u64]) -> Configuration {
 }
 
 #[test]
-fn changes_of_the_membership_that_break_a_rule_are_refused() {
+fn invalid_membership_changes_are_caught() {
     refused(changed_to(voters(&[1, 2]), |_| {}), "majorities_overlap");
     let ids = |ids: &[u64]| ids.iter().copied().map(node).collect::<BTreeSet<_>>();
     let joint = |new: &[u64], old: &[u64]| Configuration { voters_outgoing: ids(old), ..voters(new) };
@@ -182,7 +182,7 @@ fn changes_of_the_membership_that_break_a_rule_are_refused() {
 }
 
 #[test]
-fn a_removed_leader_that_stays_is_refused() {
+fn removed_leader_staying_leader_is_caught() {
     let mut world = World::written(&["a"]);
     world.change(1, &[2, 3], &[]).unwrap();
     while world.raft(1).role() == Role::Leader {
@@ -198,7 +198,7 @@ fn a_removed_leader_that_stays_is_refused() {
 }
 
 #[test]
-fn memory_beyond_the_settings_is_refused() {
+fn memory_use_above_limits_is_caught() {
     let tight = Settings { inflight_appends_max: 1, append_batch_bytes_max: 30, ..Settings::default() };
     let order = |prev: u64, through: u64| {
         let (prev, through) = (at(prev, 2), at(through, 2));
@@ -224,7 +224,7 @@ fn memory_beyond_the_settings_is_refused() {
 }
 
 #[test]
-fn a_step_of_who_does_not_run_is_refused() {
+fn step_of_stopped_server_is_caught() {
     let mut world = World::written(&["a"]);
     world.checker.crashed(node(1));
     refused(world.step(1, Input::Deadline), "starts_with_what_is_durable");

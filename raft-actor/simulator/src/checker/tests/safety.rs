@@ -54,14 +54,14 @@ impl World {
 }
 
 #[test]
-fn a_leader_without_a_majority_of_votes_is_refused() {
+fn leader_without_a_majority_of_votes_is_caught() {
     let mut world = World::of(3);
     world.campaign(1);
     refused(world.step(1, forged_vote(2, 2)), "elected_by_a_majority");
 }
 
 #[test]
-fn two_leaders_of_one_term_are_refused() {
+fn two_leaders_of_one_term_are_caught() {
     let mut world = World::of(5);
     world.campaign(1);
     world.campaign(2);
@@ -75,7 +75,7 @@ fn two_leaders_of_one_term_are_refused() {
 }
 
 #[test]
-fn a_leader_that_lacks_what_is_committed_is_refused() {
+fn leader_lacking_committed_entry_is_caught() {
     let mut world = World::led_by_1();
     world.cut.push(node(3));
     world.write(1, &["a"]);
@@ -86,7 +86,7 @@ fn a_leader_that_lacks_what_is_committed_is_refused() {
 }
 
 #[test]
-fn a_leader_without_an_entry_of_its_own_is_refused() {
+fn leader_without_entry_of_own_term_is_caught() {
     let mut world = World::led_by_1();
     let run = world.checker.members.get_mut(&node(1)).unwrap().run.as_mut().unwrap();
     let (before, after) = (run.facts, run.facts);
@@ -97,14 +97,14 @@ fn a_leader_without_an_entry_of_its_own_is_refused() {
 }
 
 #[test]
-fn a_leader_that_replaces_its_own_entries_is_refused() {
+fn leader_overwriting_own_entries_is_caught() {
     let mut world = World::led_by_1();
     let entries = Entries::from(vec![command(2, 2, "other")]);
     refused(world.idle_step(1, &[write(9, LogWrite::Replace(entries))]), "leader_append_only");
 }
 
 #[test]
-fn two_entries_with_one_position_are_refused() {
+fn two_entries_with_one_position_are_caught() {
     let mut world = World::led_by_1();
     world.propose(1, &["a"]).unwrap();
     let entries = Entries::from(vec![command(3, 2, "b")]);
@@ -121,14 +121,14 @@ fn two_entries_with_one_position_are_refused() {
 }
 
 #[test]
-fn a_commit_that_no_majority_holds_durably_is_refused() {
+fn commit_without_durable_majority_is_caught() {
     let mut world = World::led_by_1();
     world.propose(1, &["a"]).unwrap();
     refused(world.step(1, forged_match(2, 2, 3, 3)), "commit_is_durable");
 }
 
 #[test]
-fn a_follower_that_is_the_first_to_commit_is_refused() {
+fn follower_committing_first_is_caught() {
     let mut world = World::led_by_1();
     world.cut.extend([node(1), node(2), node(3)]);
     world.propose(1, &["a"]).unwrap();
@@ -146,7 +146,7 @@ fn a_follower_that_is_the_first_to_commit_is_refused() {
 }
 
 #[test]
-fn an_entry_of_an_older_term_that_is_committed_by_counting_is_refused() {
+fn commit_of_older_term_by_counting_is_caught() {
     let mut world = World::led_by_1();
     let run = world.checker.members.get_mut(&node(1)).unwrap().run.as_mut().unwrap();
     // Pretend that the server is in the next term.
@@ -159,7 +159,7 @@ fn an_entry_of_an_older_term_that_is_committed_by_counting_is_refused() {
 }
 
 #[test]
-fn another_commit_at_a_committed_index_is_refused() {
+fn conflicting_commit_at_same_index_is_caught() {
     let mut world = World::led_by_1();
     let mut run = world.checker.members.get_mut(&node(2)).unwrap().run.take().unwrap();
     run.log.truncate_after(LogIndex::new(1));
@@ -172,14 +172,15 @@ fn another_commit_at_a_committed_index_is_refused() {
 }
 
 #[test]
-fn a_follower_that_removes_what_is_committed_is_refused() {
+fn truncating_committed_entries_is_caught() {
     let mut world = World::written(&["a"]);
     let entries = Entries::from(vec![command(3, 3, "b")]);
     refused(world.idle_step(2, &[write(9, LogWrite::Replace(entries))]), "committed_is_immutable");
 }
 
+/// State machines diverge if they see another command, give another response or apply in another order.
 #[test]
-fn another_command_response_or_order_at_a_state_machine_is_refused() {
+fn diverging_state_machines_are_caught() {
     let applied = |position, command, response, invariant| {
         let mut world = World::led_by_1();
         world.write(1, &["a", "b"]);

@@ -42,7 +42,7 @@ impl Ignorant {
 }
 
 #[test]
-fn a_command_that_comes_again_and_is_applied_again_is_refused() {
+fn duplicate_command_applied_twice_is_caught() {
     let mut cluster = Ignorant::new();
     cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
     cluster.commits(numbered("till-8", 5, MAY_OPEN, 1, 0)).unwrap();
@@ -51,7 +51,7 @@ fn a_command_that_comes_again_and_is_applied_again_is_refused() {
 }
 
 #[test]
-fn a_command_whose_answer_was_acknowledged_is_not_new_when_it_comes_again() {
+fn acked_command_is_still_a_duplicate() {
     let mut cluster = Ignorant::new();
     cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
     cluster.commits(numbered("till-7", 6, 0, 2, 1)).unwrap();
@@ -59,7 +59,7 @@ fn a_command_whose_answer_was_acknowledged_is_not_new_when_it_comes_again() {
 }
 
 #[test]
-fn a_session_that_was_silent_for_longer_than_its_lifetime_is_not_renewed() {
+fn expired_session_is_not_renewed() {
     let mut cluster = Ignorant::new();
     cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
     cluster.commits(numbered("till-7", 105, 0, 2, 0)).unwrap();
@@ -69,7 +69,7 @@ fn a_session_that_was_silent_for_longer_than_its_lifetime_is_not_renewed() {
 }
 
 #[test]
-fn a_client_that_is_remembered_and_told_otherwise_is_refused() {
+fn false_session_expiry_is_caught() {
     let mut cluster = Ignorant::new();
     cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
     refused(cluster.0.checker.told_expired("till-7", 1), "who_is_forgotten_was_silent");
@@ -80,7 +80,7 @@ fn a_client_that_is_remembered_and_told_otherwise_is_refused() {
 /// The command may have been applied before its client's session was evicted. The leader must keep members from
 /// treating it as a new command.
 #[test]
-fn a_client_that_made_room_and_begins_again_within_its_lifetime_is_refused() {
+fn evicted_client_reopening_too_early_is_caught() {
     let evicted = || {
         let mut cluster = Ignorant::new();
         cluster.commits(numbered("small", 5, MAY_OPEN, 1, 0)).unwrap();

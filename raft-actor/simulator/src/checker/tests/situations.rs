@@ -20,7 +20,7 @@ impl World {
 }
 
 #[test]
-fn the_last_picture_of_figure_8_is_recognized() {
+fn figure_8_situation_is_recognized() {
     let settings = Settings { append_batch_bytes_max: 1, ..Settings::default() };
     let mut world = World::with(5, 5, settings);
     // (a) n1 leads and replicates an entry to n2 only.
@@ -60,7 +60,7 @@ fn the_last_picture_of_figure_8_is_recognized() {
 }
 
 #[test]
-fn a_late_confirmation_of_what_was_overwritten_is_recognized() {
+fn late_confirmation_after_overwrite_is_recognized() {
     let mut world = World::of(5);
     world.elect(1);
     world.tick(1);

@@ -71,7 +71,7 @@ fn one_lags() -> World {
 }
 
 #[test]
-fn a_server_that_lags_behind_the_purge_catches_up_by_snapshot() {
+fn server_behind_purge_catches_up_by_snapshot() {
     let mut world = one_lags();
     assert!(world.disk(1).base().index > world.disk(3).last().index, "the log lacks the entries that it needs");
     for _ in 0..4 {
@@ -90,7 +90,7 @@ fn a_server_that_lags_behind_the_purge_catches_up_by_snapshot() {
 }
 
 #[test]
-fn a_snapshot_that_is_not_on_the_disk_counts_for_nothing() {
+fn non_durable_snapshot_is_caught() {
     let mut world = World::led_by_1();
     world.tick(1);
     let meta = world.meta(1, world.raft(1).applied());
@@ -99,7 +99,7 @@ fn a_snapshot_that_is_not_on_the_disk_counts_for_nothing() {
 
 /// The sender checks its snapshot only before the first part. The receiver detects damage that occurs later.
 #[test]
-fn a_snapshot_that_has_rotted_is_not_begun_to_be_sent() {
+fn sending_corrupt_snapshot_is_caught() {
     let mut world = one_lags();
     let position = world.disk(1).snapshot();
     let term = world.raft(1).term();
@@ -117,7 +117,7 @@ fn a_snapshot_that_has_rotted_is_not_begun_to_be_sent() {
 }
 
 #[test]
-fn a_log_on_a_disk_never_begins_above_the_snapshot() {
+fn log_starting_above_snapshot_is_caught() {
     let mut world = one_lags();
     let through = world.disk(2).last().index;
     world.disk(2).apply(None, Some(&LogWrite::Purge { through }));
@@ -125,14 +125,14 @@ fn a_log_on_a_disk_never_begins_above_the_snapshot() {
 }
 
 #[test]
-fn a_durable_snapshot_never_goes() {
+fn loss_of_durable_snapshot_is_caught() {
     let mut world = one_lags();
     world.disk(2).snapshot = None;
     refused(world.look(2), "what_is_durable_stays");
 }
 
 #[test]
-fn a_snapshot_of_what_never_committed_is_recognized() {
+fn snapshot_of_uncommitted_entries_is_caught() {
     let mut world = one_lags();
     let snapshot = world.disk(2).snapshot.as_mut().expect("it has one");
     snapshot.position = at(snapshot.position.index.get() + 9, snapshot.position.term.get());
@@ -140,7 +140,7 @@ fn a_snapshot_of_what_never_committed_is_recognized() {
 }
 
 #[test]
-fn a_state_that_is_older_than_the_machine_is_not_loaded() {
+fn loading_older_snapshot_is_caught() {
     let mut world = one_lags();
     assert_eq!(world.raft(1).role(), Role::Leader);
     refused(world.checker.loaded(node(1), LogIndex::new(2)), "installed_is_newer");
@@ -148,7 +148,7 @@ fn a_state_that_is_older_than_the_machine_is_not_loaded() {
 
 /// A state machine knows only its last command. Later entries without a command do not change the state.
 #[test]
-fn a_state_without_what_is_no_command_is_as_new() {
+fn state_age_ignores_entries_without_commands() {
     let mut world = World::led_by_1();
     world.write(1, &["the last command"]);
     let last_command = world.disk(1).last().index;
@@ -160,14 +160,14 @@ fn a_state_without_what_is_no_command_is_as_new() {
 }
 
 #[test]
-fn what_an_installed_snapshot_covers_is_not_applied_again() {
+fn reapplying_entries_of_snapshot_is_caught() {
     let mut world = one_lags();
     let applied = world.disk(1).last();
     refused(world.checker.applied(node(1), applied, 7, 7), "applied_in_order");
 }
 
 #[test]
-fn a_log_that_says_the_same_is_not_given_up_for_a_snapshot() {
+fn dropping_matching_log_for_snapshot_is_caught() {
     let mut world = one_lags();
     let to = world.disk(2).snapshot();
     let reset = Effect::Persist { seq: WriteSeq::new(1 << 40), hard_state: None, log: Some(LogWrite::Reset { to }) };
@@ -176,7 +176,7 @@ fn a_log_that_says_the_same_is_not_given_up_for_a_snapshot() {
 }
 
 #[test]
-fn a_machine_on_disk_holds_what_the_log_may_have_been_cut_behind() {
+fn disk_machine_behind_purge_is_caught() {
     let mut world = one_lags();
     let covered = world.disk(2).snapshot().index;
     world.crash(2, 9, 0).unwrap();
@@ -185,7 +185,7 @@ fn a_machine_on_disk_holds_what_the_log_may_have_been_cut_behind() {
 }
 
 #[test]
-fn what_a_machine_on_disk_holds_is_not_applied_to_it_again() {
+fn reapplying_to_disk_machine_is_caught() {
     let mut world = one_lags();
     let covered = world.disk(2).snapshot().index;
     world.crash(2, 9, 0).unwrap();

@@ -117,7 +117,7 @@ fn happen(world: &mut World, dice: &mut Dice) -> Result<(), crate::checker::Viol
 const SEEDS: u64 = 20;
 
 #[test]
-fn random_faults_break_no_rule_and_lead_into_rare_situations() {
+fn random_faults_are_safe_and_reach_rare_cases() {
     let mut seen = Situations::default();
     let mut committed = 0;
     for seed in 1..=SEEDS {

@@ -26,7 +26,7 @@ fn destroyed() -> World {
 }
 
 #[test]
-fn a_group_that_was_to_be_destroyed_is_and_the_others_go_on() {
+fn destroying_a_group_spares_the_others() {
     let mut world = destroyed();
     world.checker.has_destroyed(node(3), &world.disks[&node(3)]).expect("it is durable");
     assert!(!world.checker.has_part(node(3)) && world.checker.has_part(node(2)));
@@ -34,20 +34,20 @@ fn a_group_that_was_to_be_destroyed_is_and_the_others_go_on() {
 }
 
 #[test]
-fn a_group_that_nobody_wants_to_end_does_not() {
+fn unrequested_group_destruction_is_caught() {
     let mut world = World::led_by_1();
     refused(world.bury(3), "destroyed_on_order");
 }
 
 #[test]
-fn a_group_is_called_destroyed_when_that_is_durable() {
+fn group_is_destroyed_only_once_durable() {
     let mut world = World::led_by_1();
     world.checker.destroys(node(3));
     refused(world.checker.has_destroyed(node(3), &world.disks[&node(3)]), "destroyed_is_durable");
 }
 
 #[test]
-fn a_destroyed_group_comes_back_on_no_disk_and_runs_on_none() {
+fn revival_of_destroyed_group_is_caught() {
     let mut world = destroyed();
     refused(world.start(3), "destroyed_for_good");
     let mut world = destroyed();
@@ -64,7 +64,7 @@ fn a_destroyed_group_comes_back_on_no_disk_and_runs_on_none() {
 }
 
 #[test]
-fn nothing_is_said_for_a_destroyed_group() {
+fn message_of_destroyed_group_is_caught() {
     let mut world = destroyed();
     let request = RequestVote { term: Term::new(9), last: at(3, 1), leadership_transfer: false };
     let sent = envelope(3, 1, Message::RequestVote(request));

@@ -24,7 +24,7 @@ impl StateMachine for Lines {
 }
 
 #[test]
-fn what_the_store_wrote_is_read_by_the_document_and_no_changed_bit_is_believed() {
+fn snapshot_reader_follows_format_and_detects_flips() {
     let settings = Settings { snapshot_entries: 5, ..Settings::default() };
     let cluster = SimCluster::<Lines>::of(1).settings(settings);
     let played = cluster.direct(3, |sim| {

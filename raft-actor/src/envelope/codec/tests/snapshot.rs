@@ -39,7 +39,7 @@ fn decoded_of_mutants(frame: &[u8], mut look: impl FnMut(Body)) {
 }
 
 #[test]
-fn a_piece_may_be_empty_and_may_end_with_the_snapshot() {
+fn chunk_may_be_empty_or_end_the_snapshot() {
     for chunk in [chunk(20, 0, b""), chunk(20, 10, b"0123456789"), chunk(20, 20, b""), chunk(0, 0, b"")] {
         let sent = envelope(Body::SnapshotChunk(chunk));
         assert_eq!(decode(body(&encoded(&sent))).unwrap(), sent);
@@ -47,7 +47,7 @@ fn a_piece_may_be_empty_and_may_end_with_the_snapshot() {
 }
 
 #[test]
-fn a_piece_beyond_the_end_of_its_snapshot_is_refused() {
+fn chunk_beyond_snapshot_end_is_refused() {
     let most = u64::MAX;
     for wrong in [chunk(20, 11, b"0123456789"), chunk(20, 21, b""), chunk(most, most, b"x"), chunk(0, 0, b"x")] {
         assert_eq!(wrong.end(), None);
@@ -60,7 +60,7 @@ fn a_piece_beyond_the_end_of_its_snapshot_is_refused() {
 }
 
 #[test]
-fn an_answer_that_counts_more_than_there_is_is_refused() {
+fn reply_beyond_snapshot_size_is_refused() {
     let frame = encoded(&envelope(Body::SnapshotReply(reply(20, 21))));
     assert!(matches!(decode(body(&frame)), Err(DecodeError::Payload(_))));
     for received in [0, 20] {
@@ -69,7 +69,7 @@ fn an_answer_that_counts_more_than_there_is_is_refused() {
 }
 
 #[test]
-fn a_changed_byte_of_a_piece_never_panics_and_never_leads_out_of_the_file() {
+fn changed_chunk_byte_stays_within_snapshot() {
     let frame = encoded(&envelope(Body::SnapshotChunk(chunk(30, 10, b"0123456789"))));
     decoded_of_mutants(&frame, |body| match body {
         Body::SnapshotChunk(chunk) => assert!(chunk.end().is_some_and(|end| end <= chunk.id.size_bytes)),
@@ -79,7 +79,7 @@ fn a_changed_byte_of_a_piece_never_panics_and_never_leads_out_of_the_file() {
 }
 
 #[test]
-fn a_changed_byte_of_an_answer_never_panics_and_never_counts_more_than_there_is() {
+fn changed_reply_byte_stays_within_snapshot() {
     let frame = encoded(&envelope(Body::SnapshotReply(reply(30, 10))));
     decoded_of_mutants(&frame, |body| match body {
         Body::SnapshotReply(reply) => assert!(reply.received <= reply.id.size_bytes),
@@ -89,7 +89,7 @@ fn a_changed_byte_of_an_answer_never_panics_and_never_counts_more_than_there_is(
 
 /// Refuses a reply with an unknown outcome. The sender of the snapshot then asks again.
 #[test]
-fn an_answer_of_a_later_build_is_refused() {
+fn snapshot_reply_of_later_build_is_refused() {
     #[derive(Serialize)]
     struct Later {
         id: SnapshotId,
@@ -106,7 +106,7 @@ fn an_answer_of_a_later_build_is_refused() {
 }
 
 #[test]
-fn a_piece_does_not_keep_the_read_buffer_alive() {
+fn chunk_does_not_pin_read_buffer() {
     let frame = encoded(&envelope(Body::SnapshotChunk(chunk(30, 10, b"0123456789"))));
     let Body::SnapshotChunk(chunk) = decode(body(&frame)).unwrap().body else { panic!("this is a piece") };
     assert!(!frame.as_ptr_range().contains(&chunk.bytes.as_ptr()));

@@ -18,7 +18,7 @@ fn with_learner(index: u64, learner: u64) -> MembersChanged {
 }
 
 #[test]
-fn a_disk_that_one_group_admits_is_not_the_voter_of_another() {
+fn disk_admitted_by_one_group_is_no_voter_of_other() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = in_two_groups(place.path());
     gate.judge(&hello(3, 33), &NOTHING).expect("a member");
@@ -34,7 +34,7 @@ fn a_disk_that_one_group_admits_is_not_the_voter_of_another() {
 }
 
 #[test]
-fn a_proof_for_one_group_changes_the_disk_in_no_other() {
+fn proof_for_one_group_rebinds_no_other() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = in_two_groups(place.path());
     gate.judge(&hello(3, 33), &NOTHING).expect("a member");
@@ -43,7 +43,7 @@ fn a_proof_for_one_group_changes_the_disk_in_no_other() {
 }
 
 #[test]
-fn a_learner_gets_another_disk_only_while_its_old_one_is_silent() {
+fn learner_disk_changes_only_if_old_one_is_silent() {
     let gate = gate();
     gate.follow(&with_learner(5, 4));
     gate.judge(&hello(4, 44), &NOTHING).expect("a member");

@@ -44,8 +44,9 @@ fn follower_of(leader: &Gate, node: u64, directory: u64) -> Gate {
     gate
 }
 
+/// A directory of another founding is refused, whichever builds founded the two clusters.
 #[test]
-fn a_directory_of_another_founding_is_refused_whichever_build_founded_either() {
+fn directory_of_another_founding_is_refused() {
     for (earlier, later) in
         [(pending(), pending()), (Origin::default(), pending()), (Origin::default(), Origin::default())]
     {
@@ -60,7 +61,7 @@ fn a_directory_of_another_founding_is_refused_whichever_build_founded_either() {
 }
 
 #[test]
-fn an_old_volume_that_connects_during_a_founding_is_disconnected_by_it() {
+fn founding_disconnects_old_volume() {
     let old_volume = follower_of(&cluster(100, &Origin::default())[0], 4, 104);
     let new = [1, 2, 3].map(|node| host(node, 200 + node, founders(3), pending()));
     connect(&old_volume, &new[0]).0.expect("the founder has no founding yet");
@@ -71,7 +72,7 @@ fn an_old_volume_that_connects_during_a_founding_is_disconnected_by_it() {
 }
 
 #[test]
-fn a_leader_that_had_no_founding_when_it_connected_introduces_itself_again() {
+fn leader_introduces_itself_again_after_founding() {
     let new = [1, 2, 3].map(|node| host(node, node, founders(3), pending()));
     let joiner = host(4, 4, BTreeSet::new(), pending());
     connect(&new[0], &joiner).0.expect("neither has a founding");
@@ -84,7 +85,7 @@ fn a_leader_that_had_no_founding_when_it_connected_introduces_itself_again() {
 
 /// Both would have a majority of the first configuration, and the founder that is left has forgotten their old disks.
 #[test]
-fn removed_founders_that_return_empty_get_no_votes_as_founders() {
+fn removed_founders_returning_empty_get_no_vote() {
     let [left, ..] = cluster(100, &pending());
     left.follow(&members(9, &[2, 3], &[1, 4, 5]));
     let [two, three] = [2, 3].map(|node| host(node, 200 + node, founders(3), pending()));
@@ -100,8 +101,9 @@ fn alone(directory: u64) -> Gate {
     gate
 }
 
+/// A single founder stops for one member of the existing cluster. A cluster that has grown stops for a majority.
 #[test]
-fn a_single_founder_stops_for_one_member_of_an_existing_cluster_and_a_grown_one_for_a_majority() {
+fn mistaken_founder_stops_for_existing_cluster() {
     let first = alone(101);
     let [two, three] = [2, 3].map(|node| follower_of(&first, node, 100 + node));
     connect_all(&[&two, &three]);

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn the_write_ahead_log_keeps_the_contract() {
+fn wal_keeps_storage_contract() {
     let directory = temporary();
     contract::check(|place| {
         Wal::open(directory.path().join(place.to_string()), WalOptions::default()).expect("the log opens")
@@ -9,7 +9,7 @@ fn the_write_ahead_log_keeps_the_contract() {
 }
 
 #[test]
-fn the_write_ahead_log_keeps_the_contract_with_tiny_segments() {
+fn wal_keeps_storage_contract_with_tiny_segments() {
     let directory = temporary();
     contract::check(|place| open(&directory.path().join(place.to_string())));
 }

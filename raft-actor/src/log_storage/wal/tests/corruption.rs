@@ -43,7 +43,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_corrupted_log_is_refused_or_holds_a_beginning_of_what_was_written(
+    fn corrupt_log_is_refused_or_yields_a_prefix(
         damages in proptest::collection::vec((any::<usize>(), 0..6_u8, any::<usize>(), any::<u64>()), 1..4)
     ) {
         let directory = temporary();

@@ -20,7 +20,7 @@ fn refusal(directory: &Path) -> LogError {
 }
 
 #[test]
-fn a_missing_segment_is_refused_wherever_it_was() {
+fn missing_segment_is_refused_wherever_it_was() {
     for missing in 0..4 {
         let directory = temporary();
         let found = several_segments(directory.path());
@@ -32,7 +32,7 @@ fn a_missing_segment_is_refused_wherever_it_was() {
 }
 
 #[test]
-fn a_segment_under_another_name_is_refused() {
+fn segment_under_another_name_is_refused() {
     let directory = temporary();
     let found = several_segments(directory.path());
     // Copied: the file has the name of the next segment.
@@ -54,7 +54,7 @@ fn a_segment_under_another_name_is_refused() {
 }
 
 #[test]
-fn an_empty_or_headless_segment_is_refused() {
+fn empty_or_headless_segment_is_refused() {
     for at in [0, 3] {
         let directory = temporary();
         let found = several_segments(directory.path());
@@ -67,7 +67,7 @@ fn an_empty_or_headless_segment_is_refused() {
 }
 
 #[test]
-fn a_cut_in_an_older_segment_is_refused() {
+fn cut_in_an_older_segment_is_refused() {
     let directory = temporary();
     let found = several_segments(directory.path());
     let whole = fs::read(&found[1]).unwrap();
@@ -81,7 +81,7 @@ fn a_cut_in_an_older_segment_is_refused() {
 }
 
 #[test]
-fn foreign_files_stay_and_unfinished_ones_go() {
+fn foreign_files_stay_and_unfinished_ones_are_removed() {
     let directory = temporary();
     let mut wal = open(directory.path());
     wal.write(&[append(1, commands(1, 1..=3))]).unwrap();
@@ -98,7 +98,7 @@ fn foreign_files_stay_and_unfinished_ones_go() {
 }
 
 #[test]
-fn a_second_owner_is_kept_out() {
+fn second_owner_of_log_is_refused() {
     let directory = temporary();
     let wal = open(directory.path());
     assert!(matches!(refusal(directory.path()), LogError::Locked { .. }));
@@ -107,7 +107,7 @@ fn a_second_owner_is_kept_out() {
 }
 
 #[test]
-fn a_log_of_a_newer_build_is_refused() {
+fn log_of_a_newer_build_is_refused() {
     let directory = temporary();
     drop(open(directory.path()));
     let path = segments(directory.path()).pop().unwrap();
@@ -122,7 +122,7 @@ fn a_log_of_a_newer_build_is_refused() {
 }
 
 #[test]
-fn a_file_instead_of_the_directory_is_refused() {
+fn file_instead_of_the_directory_is_refused() {
     let directory = temporary();
     let path = directory.path().join("wal");
     fs::write(&path, b"x").unwrap();
@@ -130,7 +130,7 @@ fn a_file_instead_of_the_directory_is_refused() {
 }
 
 #[test]
-fn a_log_that_must_be_there_is_not_begun() {
+fn missing_required_log_is_not_created() {
     let directory = temporary();
     let options = WalOptions { create: false, ..options(SMALL) };
     let error = Wal::open(directory.path(), options).map(|_| "opened").unwrap_err();
@@ -138,7 +138,7 @@ fn a_log_that_must_be_there_is_not_begun() {
 }
 
 #[test]
-fn damage_that_appears_while_the_log_is_open_is_noticed_by_the_reader() {
+fn damage_while_open_is_detected_on_read() {
     let directory = temporary();
     let mut wal = open(directory.path());
     wal.write(&[append(1, commands(1, 1..=9))]).unwrap();

@@ -16,7 +16,7 @@ fn assert_stopped(wal: &mut Wal) {
 
 /// After a failed sync, the kernel may have dropped the data, and the next sync succeeds without writing it.
 #[test]
-fn a_failed_sync_is_never_retried_and_never_acknowledged() {
+fn failed_sync_is_never_retried_or_acked() {
     let directory = temporary();
     let disk = FaultyDisk::default();
     let mut wal = disk.open(directory.path());
@@ -34,7 +34,7 @@ fn a_failed_sync_is_never_retried_and_never_acknowledged() {
 /// The page cache still holds the data of the failed sync. The next opening finds it, and writes it again before
 /// returning it.
 #[test]
-fn what_is_found_after_a_failed_sync_is_written_again_before_it_counts() {
+fn data_found_after_failed_sync_is_rewritten() {
     let directory = temporary();
     let disk = FaultyDisk::default();
     let mut wal = disk.open(directory.path());
@@ -60,7 +60,7 @@ fn what_is_found_after_a_failed_sync_is_written_again_before_it_counts() {
 }
 
 #[test]
-fn a_full_disk_acknowledges_nothing_and_says_so() {
+fn full_disk_fails_write_without_ack() {
     for room in (0..4000).step_by(131) {
         let directory = temporary();
         let disk = FaultyDisk::default();
@@ -92,7 +92,7 @@ fn a_full_disk_acknowledges_nothing_and_says_so() {
 /// A file prepared for the next segment only saves time. If there is no space for one, the node must continue as long
 /// as its writes fit.
 #[test]
-fn a_disk_without_room_for_a_spare_still_takes_writes() {
+fn disk_without_space_for_spare_takes_writes() {
     let directory = temporary();
     let disk = FaultyDisk::lazy();
     let mut wal = disk.open(directory.path());
@@ -115,7 +115,7 @@ fn a_disk_without_room_for_a_spare_still_takes_writes() {
 
 /// After any failure of the disk the log stops. The next opening finds everything that was acknowledged.
 #[test]
-fn a_sync_that_fails_anywhere_loses_nothing_acknowledged() {
+fn failed_sync_anywhere_loses_no_acked_write() {
     for syncs in 0..60 {
         let directory = temporary();
         let disk = FaultyDisk::default();

@@ -76,7 +76,7 @@ fn mark(number: u64) -> Option<DamageId> {
 /// term and vote are kept. The log is marked as damaged, even after it was opened again. If the latest vote is unknown,
 /// the log is refused.
 #[test]
-fn a_damaged_log_keeps_what_is_whole_in_front_and_its_last_vote() {
+fn repair_keeps_intact_prefix_and_last_vote() {
     let disk = SimDisk::new(1);
     let mut whole = written(&disk);
     let (vote, entries) = held(&mut whole, 1);
@@ -136,7 +136,7 @@ fn a_damaged_log_keeps_what_is_whole_in_front_and_its_last_vote() {
 
 /// At most one segment of entries is kept. The leader sends the others again.
 #[test]
-fn what_is_kept_comes_to_one_segment() {
+fn repair_keeps_at_most_one_segment() {
     let disk = SimDisk::new(6);
     drop(written(&disk));
     let files = named(&disk, "segment-");
@@ -153,7 +153,7 @@ fn what_is_kept_comes_to_one_segment() {
 /// Even a log with few records can be repaired after a short idle time, because the votes are then written again after
 /// those records.
 #[test]
-fn a_small_log_can_be_repaired_once_it_was_idle() {
+fn small_log_can_be_repaired_once_it_was_idle() {
     let disk = SimDisk::new(7);
     let mut wal = Wal::open_on(disk.process(), WAL, options(SMALL)).expect("the log begins");
     wal.write(&[first(1, 1..=3)]).expect("a write succeeds");
@@ -174,7 +174,7 @@ fn a_small_log_can_be_repaired_once_it_was_idle() {
 /// Crashes the process or the machine at every change that the opening makes to the disk. The next opening must return
 /// the same log.
 #[test]
-fn a_crash_at_any_step_of_mending_leaves_a_log_that_is_damaged_or_mended() {
+fn repair_is_atomic_across_crashes() {
     let disk = SimDisk::new(2);
     drop(written(&disk));
     let files = named(&disk, "segment-");
@@ -211,7 +211,7 @@ fn a_crash_at_any_step_of_mending_leaves_a_log_that_is_damaged_or_mended() {
 
 /// Each repair gives the damage a new number, and removes the files that the previous repair set aside.
 #[test]
-fn a_log_that_is_damaged_twice_has_another_number_each_time() {
+fn each_damage_gets_a_new_number() {
     let disk = SimDisk::new(3);
     drop(written(&disk));
     let mut numbers = Vec::new();
@@ -237,7 +237,7 @@ fn a_log_that_is_damaged_twice_has_another_number_each_time() {
 }
 
 #[test]
-fn a_log_whose_group_has_no_other_voter_is_refused() {
+fn damaged_log_of_only_voter_is_refused() {
     for alone in [1, 2] {
         let disk = SimDisk::new(4);
         let mut wal = Wal::open_on(disk.process(), WAL, options(SMALL)).expect("the log begins");
@@ -266,7 +266,7 @@ fn a_log_whose_group_has_no_other_voter_is_refused() {
 
 /// A destroyed group has nothing to repair, and the rest of an interrupted write is not damage.
 #[test]
-fn neither_a_tombstone_nor_a_torn_tail_is_marked() {
+fn tombstone_and_torn_tail_get_no_damage_mark() {
     let disk = SimDisk::new(5);
     let mut wal = written(&disk);
     wal.write(&[GroupWrite::tombstone(2.into())]).expect("a write succeeds");
@@ -318,7 +318,7 @@ fn rotten(disk: &SimDisk, voters: u64, options: WalOptions) -> (Wal, LogError) {
 /// No record follows the damage. So it could be an interrupted write, and a lost vote could be hidden in it. Closing
 /// the log writes a record that rules out both.
 #[test]
-fn what_is_damaged_while_the_log_is_in_use_is_missed_at_the_next_start_and_repaired() {
+fn damage_found_in_use_is_repaired_at_next_start() {
     let disk = SimDisk::new(8);
     let (mut wal, error) = rotten(&disk, 3, mending());
     assert!(error.to_string().contains("Start the node again: it gets back from its peers"), "{error}");
@@ -330,8 +330,9 @@ fn what_is_damaged_while_the_log_is_in_use_is_missed_at_the_next_start_and_repai
     assert!(hard_state.damage.is_some(), "it promises nothing");
 }
 
+/// The node is the only voter, or repair is turned off.
 #[test]
-fn whoever_is_alone_with_damage_or_does_not_repair_is_told_so_while_the_log_is_in_use() {
+fn unrepairable_damage_in_use_gives_advice() {
     let disk = SimDisk::new(9);
     let (mut wal, error) = rotten(&disk, 1, mending());
     assert!(error.to_string().contains("no other voter to repair it from. Restore a backup"), "{error}");
@@ -345,7 +346,7 @@ fn whoever_is_alone_with_damage_or_does_not_repair_is_told_so_while_the_log_is_i
 
 /// If a log is closed twice without writes in between, the second time writes nothing.
 #[test]
-fn closing_a_log_writes_no_more_than_it_takes() {
+fn closing_log_twice_writes_once() {
     let disk = SimDisk::new(11);
     let mut wal = written(&disk);
     wal.close().expect("it is whole");

@@ -237,7 +237,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_crashes_all_that_was_acknowledged_is_kept_and_nothing_is_invented(
+    fn random_crashes_lose_no_ack_and_invent_no_entry(
         steps in proptest::collection::vec(step(), 1..100)
     ) {
         run(&steps);

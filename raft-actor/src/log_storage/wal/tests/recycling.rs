@@ -26,7 +26,7 @@ fn busy_and_idle(directory: &Path) -> (Wal, Model, u64) {
 }
 
 #[test]
-fn the_disk_stays_bounded_although_an_idle_group_needs_the_oldest_segment() {
+fn idle_group_does_not_pin_oldest_segment() {
     let directory = temporary();
     let (mut wal, model, _) = busy_and_idle(directory.path());
     model.assert_same(&mut wal);
@@ -39,7 +39,7 @@ fn the_disk_stays_bounded_although_an_idle_group_needs_the_oldest_segment() {
 }
 
 #[test]
-fn a_busy_log_reuses_each_of_the_segments_that_one_purge_has_released() {
+fn busy_log_reuses_all_purged_segments() {
     let directory = temporary();
     let (mut wal, mut model, mut next) = (open(directory.path()), Model::default(), 1);
     for segment in 4..=7 {
@@ -55,7 +55,7 @@ fn a_busy_log_reuses_each_of_the_segments_that_one_purge_has_released() {
 }
 
 #[test]
-fn nothing_of_a_recycled_segment_comes_back() {
+fn recycled_segment_leaks_no_old_records() {
     let directory = temporary();
     let (mut wal, mut model, mut next) = busy_and_idle(directory.path());
     for _ in 0..60 {
@@ -68,7 +68,7 @@ fn nothing_of_a_recycled_segment_comes_back() {
 }
 
 #[test]
-fn a_segment_is_not_recycled_while_it_is_read() {
+fn segment_is_not_recycled_while_it_is_read() {
     let directory = temporary();
     let mut wal = open(directory.path());
     let mut model = Model::default();
@@ -102,7 +102,7 @@ fn many_restarts_do_not_pile_up_segments() {
 }
 
 #[test]
-fn a_batch_larger_than_a_segment_gets_a_segment_of_its_own() {
+fn batch_larger_than_segment_gets_segment_of_its_own() {
     let directory = temporary();
     let mut wal = open(directory.path());
     let mut model = Model::default();
@@ -115,7 +115,7 @@ fn a_batch_larger_than_a_segment_gets_a_segment_of_its_own() {
 }
 
 #[test]
-fn a_log_opens_with_another_segment_size() {
+fn log_opens_with_another_segment_size() {
     let directory = temporary();
     let (wal, model, _) = busy_and_idle(directory.path());
     drop(wal);
@@ -128,7 +128,7 @@ fn a_log_opens_with_another_segment_size() {
 /// In an earlier version, moving one entry copied the locations of the later entries in its segment. So a segment of a
 /// million small entries stopped the log for hours. If that happened again, this test would not end.
 #[test]
-fn moving_a_long_run_takes_time_in_proportion() {
+fn moving_a_long_run_takes_linear_time() {
     let directory = temporary();
     let wal = Wal::open(directory.path(), options(1 << 30)).unwrap();
     let count: u64 = 400_000;

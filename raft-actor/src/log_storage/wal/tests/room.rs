@@ -32,7 +32,7 @@ fn fitting(bytes: u64) -> u64 {
 }
 
 #[test]
-fn a_log_uses_all_the_room_there_is_for_its_entries() {
+fn log_can_use_all_free_space() {
     for quota in (3_000..30_000).step_by(1_931) {
         for is_idle_between in [false, true] {
             let disk = SimDisk::new(0);
@@ -52,7 +52,7 @@ fn a_log_uses_all_the_room_there_is_for_its_entries() {
 }
 
 #[test]
-fn a_log_whose_files_may_not_grow_goes_on_in_more_of_them() {
+fn file_size_limit_leads_to_more_segments() {
     let directory = temporary();
     let disk = FaultyDisk::lazy();
     disk.plan().file_bytes_max = Some(5_000);
@@ -70,7 +70,7 @@ fn a_log_whose_files_may_not_grow_goes_on_in_more_of_them() {
 }
 
 #[test]
-fn a_log_gives_back_what_it_prepared_when_something_else_needs_the_room() {
+fn log_releases_preallocated_space_when_needed() {
     let disk = SimDisk::new(0);
     let mut wal = Wal::open_on(disk.process(), "/wal", options(16 << 20)).unwrap();
     wal.write(&[append(1, commands(1, 1..=3))]).unwrap();
@@ -103,7 +103,7 @@ fn on_a_full_disk() -> (Wal, SimDisk) {
 }
 
 #[test]
-fn a_full_disk_has_room_in_reserve_for_what_is_under_way_and_for_votes() {
+fn reserve_covers_in_flight_writes_and_votes() {
     let (mut wal, disk) = on_a_full_disk();
     let mut last = 1;
     while wal.room() != Room::Full {
@@ -132,7 +132,7 @@ fn a_full_disk_has_room_in_reserve_for_what_is_under_way_and_for_votes() {
 
 /// After a crash, the log writes its last batch again, into a new file.
 #[test]
-fn a_log_opens_on_a_full_disk_with_the_room_in_reserve() {
+fn log_opens_on_full_disk_using_reserve() {
     let (mut wal, disk) = on_a_full_disk();
     wal.write(&[vote(1, 7)]).unwrap();
     wal.sync().unwrap();

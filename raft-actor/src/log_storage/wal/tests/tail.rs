@@ -38,7 +38,7 @@ fn body_start(places: &[Place]) -> usize {
 }
 
 #[test]
-fn a_log_cut_anywhere_opens_with_every_record_before_the_cut_and_goes_on() {
+fn log_cut_anywhere_keeps_earlier_records() {
     let directory = temporary();
     let bytes = written(directory.path());
     let places = records(&bytes);
@@ -62,8 +62,9 @@ fn a_log_cut_anywhere_opens_with_every_record_before_the_cut_and_goes_on() {
     }
 }
 
+/// The error names the file and the offset.
 #[test]
-fn a_flipped_bit_in_an_earlier_batch_is_refused_with_file_offset_and_advice() {
+fn flip_in_earlier_batch_is_refused_with_advice() {
     let directory = temporary();
     let bytes = written(directory.path());
     let places = records(&bytes);
@@ -102,7 +103,7 @@ fn every_flipped_bit_of_the_last_batch_is_a_torn_tail() {
 }
 
 #[test]
-fn a_barrier_turns_a_flip_in_the_last_real_batch_into_damage() {
+fn barrier_turns_flip_in_last_batch_into_damage() {
     let directory = temporary();
     let mut wal = open(directory.path());
     wal.write(&[append(1, commands(1, 1..=2))]).unwrap();
@@ -120,7 +121,7 @@ fn a_barrier_turns_a_flip_in_the_last_real_batch_into_damage() {
 /// Found by a simulation (seed 4366). A process died during a write, and the log ignored the incomplete record. Zeros
 /// that were written ahead later completed that record.
 #[test]
-fn what_is_left_of_a_record_does_not_become_one_when_zeros_follow() {
+fn partial_record_followed_by_zeros_is_invalid() {
     for cut in 1..=record::HEADER_BYTES {
         let directory = temporary();
         let path = directory.path().join(FIRST_SEGMENT);
@@ -144,7 +145,7 @@ fn what_is_left_of_a_record_does_not_become_one_when_zeros_follow() {
 }
 
 #[test]
-fn a_barrier_lets_the_log_go_on_in_the_same_segment() {
+fn log_continues_in_same_segment_after_barrier() {
     let directory = temporary();
     let mut wal = open(directory.path());
     for round in 1..=5 {
@@ -161,7 +162,7 @@ fn a_barrier_lets_the_log_go_on_in_the_same_segment() {
 /// A part of the third batch is missing, although the fourth one exists. A batch is written only after the sync of the
 /// previous one, so this is damage.
 #[test]
-fn a_hole_before_a_later_batch_is_damage() {
+fn hole_before_a_later_batch_is_damage() {
     let directory = temporary();
     let bytes = written(directory.path());
     let places = records(&bytes);
@@ -176,7 +177,7 @@ fn a_hole_before_a_later_batch_is_damage() {
 /// A crash of the machine may lose any part of the unsynced data. So the last batch may lack a record although later
 /// ones are still there.
 #[test]
-fn records_behind_a_hole_in_the_last_batch_never_come_back() {
+fn records_behind_hole_in_last_batch_never_come_back() {
     let directory = temporary();
     let bytes = written(directory.path());
     let places = records(&bytes);
@@ -198,7 +199,7 @@ fn records_behind_a_hole_in_the_last_batch_never_come_back() {
 }
 
 #[test]
-fn a_length_of_four_gigabytes_is_a_torn_tail_and_allocates_nothing() {
+fn huge_length_is_torn_tail_and_allocates_nothing() {
     let directory = temporary();
     let bytes = written(directory.path());
     let places = records(&bytes);
@@ -216,7 +217,7 @@ fn a_length_of_four_gigabytes_is_a_torn_tail_and_allocates_nothing() {
 }
 
 #[test]
-fn garbage_behind_the_end_is_no_record() {
+fn garbage_after_log_end_is_ignored() {
     let directory = temporary();
     let bytes = written(directory.path());
     let end = records(&bytes).last().unwrap().end().next_multiple_of(8);
@@ -230,7 +231,7 @@ fn garbage_behind_the_end_is_no_record() {
 
 /// A user may store a part of the log's file as a command. The records in it must not count.
 #[test]
-fn records_inside_a_command_are_no_records() {
+fn record_bytes_inside_command_are_not_parsed() {
     let directory = temporary();
     let bytes = written(directory.path());
     let places = records(&bytes);
@@ -253,7 +254,7 @@ fn records_inside_a_command_are_no_records() {
 /// Two crashes in a row keep different parts of two batches that have the same number and the same offset in the
 /// segment.
 #[test]
-fn a_batch_never_mixes_with_what_a_crash_left_of_another() {
+fn batch_never_mixes_with_crash_leftovers() {
     let directory = temporary();
     let mut wal = open(directory.path());
     wal.write(&[append(1, commands(1, 1..=1))]).unwrap();

@@ -271,7 +271,7 @@ fn kinds(forwards: &[(u64, Forward)]) -> Vec<(u64, ForwardKind)> {
 }
 
 #[test]
-fn a_removed_node_without_a_leader_refuses_every_request_at_once() {
+fn removed_leaderless_node_refuses_at_once() {
     with_follower(async |node| {
         node.append(1, 5, LogPosition::ZERO, vec![configuration(&[1, 2, 3]), configuration(&[1, 3])]).await;
         node.wire.peers().are_gone = true;
@@ -285,7 +285,7 @@ fn a_removed_node_without_a_leader_refuses_every_request_at_once() {
 
 /// The only member cannot apply the log, so there will be no leader until it runs another build.
 #[test]
-fn a_group_that_can_have_no_leader_refuses_every_request_at_once() {
+fn group_unable_to_elect_refuses_at_once() {
     with_follower(async |node| {
         let unknown = Payload::Command(Bytes::from_static(b"\xc1 no MessagePack begins like this"));
         node.append(1, 5, LogPosition::ZERO, vec![configuration(&[NODE]), unknown]).await;
@@ -300,7 +300,7 @@ fn a_group_that_can_have_no_leader_refuses_every_request_at_once() {
 }
 
 #[test]
-fn every_request_ends_at_its_deadline_with_and_without_a_leader() {
+fn requests_time_out_with_or_without_leader() {
     with_follower(async |node| {
         let timeout = TIMEOUT * 5 / 2;
         for expected in [Outcome::NoLeader, Outcome::NoAnswer] {
@@ -316,7 +316,7 @@ fn every_request_ends_at_its_deadline_with_and_without_a_leader() {
 }
 
 #[test]
-fn a_request_without_a_deadline_waits_for_ever() {
+fn request_without_deadline_waits_forever() {
     with_follower(async |node| {
         let write = node.write(Duration::MAX);
         node.wait(HOUR).await;
@@ -331,7 +331,7 @@ fn a_request_without_a_deadline_waits_for_ever() {
 /// Callers that time out without a leader are told that nothing was applied. So their commands must not be sent to a
 /// later leader.
 #[test]
-fn callers_that_give_up_while_there_is_no_leader_take_their_commands_along() {
+fn cancelled_leaderless_commands_are_dropped() {
     with_follower(async |node| {
         let writes = [TIMEOUT, HOUR, TIMEOUT].map(|timeout| node.write(timeout));
         node.wait(TIMEOUT * 2).await;
@@ -343,7 +343,7 @@ fn callers_that_give_up_while_there_is_no_leader_take_their_commands_along() {
 }
 
 #[test]
-fn after_a_restart_of_the_leader_every_request_waits_for_the_next_one() {
+fn requests_wait_for_next_leader_after_restart() {
     with_follower(async |node| {
         node.hear(1, 5).await;
         let lost = node.write(HOUR);
@@ -365,7 +365,7 @@ fn after_a_restart_of_the_leader_every_request_waits_for_the_next_one() {
 
 /// The node may have served these requests before it restarted.
 #[test]
-fn a_restarted_node_serves_no_request_of_a_term_that_it_led_before() {
+fn restarted_node_refuses_requests_of_its_old_term() {
     with_follower(async |node| {
         for (id, kind) in (1..).zip(KINDS) {
             let forward =
@@ -380,7 +380,7 @@ fn a_restarted_node_serves_no_request_of_a_term_that_it_led_before() {
 }
 
 #[test]
-fn whether_a_restarted_leader_has_begun_a_change_shows_in_the_log_of_the_next_one() {
+fn next_leaders_log_resolves_interrupted_change() {
     with_follower(async |node| {
         node.hear(1, 5).await;
         let [begun, lost] = [[1, 2], [2, 3]].map(|voters| node.change(Membership::of_voters(voters), HOUR));
@@ -393,7 +393,7 @@ fn whether_a_restarted_leader_has_begun_a_change_shows_in_the_log_of_the_next_on
 }
 
 #[test]
-fn a_change_whose_answer_was_lost_ends_when_it_is_in_the_log_of_this_node() {
+fn change_with_lost_reply_resolves_from_local_log() {
     with_follower(async |node| {
         node.hear(1, 5).await;
         let change = node.change(Membership::of_voters([1, 2]), HOUR);
@@ -404,7 +404,7 @@ fn a_change_whose_answer_was_lost_ends_when_it_is_in_the_log_of_this_node() {
 
 /// A leader that transfers its leadership begins no change, and sends it back when the next leader is known.
 #[test]
-fn a_change_that_the_former_leader_sends_back_goes_to_the_next_one() {
+fn change_returned_by_old_leader_goes_to_next() {
     with_follower(async |node| {
         node.hear(1, 5).await;
         let change = node.ask(ForwardKind::Membership, HOUR);
@@ -419,7 +419,7 @@ fn a_change_that_the_former_leader_sends_back_goes_to_the_next_one() {
 
 /// Sending the transfer to the next leader, too, would move the leadership once more.
 #[test]
-fn a_transfer_that_was_not_answered_ends_with_the_next_leader() {
+fn unanswered_transfer_ends_with_next_leader() {
     for answer in [None, Some(ForwardError::Forgotten)] {
         with_follower(async |node| {
             node.hear(1, 5).await;
@@ -441,7 +441,7 @@ fn a_transfer_that_was_not_answered_ends_with_the_next_leader() {
 }
 
 #[test]
-fn only_reads_are_sent_again_at_once_when_the_connection_breaks() {
+fn only_reads_are_resent_on_broken_connection() {
     with_follower(async |node| {
         node.hear(1, 5).await;
         let asked = KINDS.map(|kind| node.ask(kind, HOUR));

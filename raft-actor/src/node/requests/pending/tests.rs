@@ -110,7 +110,7 @@ fn told(callers: &mut [Caller]) -> Vec<String> {
 }
 
 #[test]
-fn each_caller_is_answered_from_its_own_position_however_the_entries_are_cut() {
+fn callers_are_answered_by_position_in_any_batching() {
     let mut node = Node::new();
     let mut first = node.propose(3, 1, 5);
     let mut second = node.propose(2, 1, 8);
@@ -123,7 +123,7 @@ fn each_caller_is_answered_from_its_own_position_however_the_entries_are_cut() {
 }
 
 #[test]
-fn a_command_whose_position_holds_another_term_was_certainly_not_applied() {
+fn command_overwritten_by_other_term_is_not_applied() {
     let mut node = Node::new();
     let mut callers = node.propose(4, 3, 5);
     node.apply(5, &[3, 3, 4, 4]);
@@ -132,7 +132,7 @@ fn a_command_whose_position_holds_another_term_was_certainly_not_applied() {
 
 /// Terms in a log never decrease, so no entry of an earlier term can follow an applied entry of a later one.
 #[test]
-fn a_later_term_settles_all_positions_above_it_and_gives_their_room_back() {
+fn later_term_fails_higher_positions_and_frees_them() {
     let mut node = Node::new();
     let mut callers = node.propose(100, 3, 50);
     assert!(matches!(outcome(&mut node.write(HOUR)), Some(Err(WriteError::Overloaded {}))));
@@ -142,7 +142,7 @@ fn a_later_term_settles_all_positions_above_it_and_gives_their_room_back() {
 }
 
 #[test]
-fn an_entry_of_the_same_term_settles_nothing_above_it() {
+fn same_term_entry_resolves_no_higher_position() {
     let mut node = Node::new();
     let mut callers = node.propose(2, 3, 50);
     node.apply(40, &[2, 3]);
@@ -151,7 +151,7 @@ fn an_entry_of_the_same_term_settles_nothing_above_it() {
 
 /// The node led two terms. Its second term began at a lower index than its first term had reached.
 #[test]
-fn positions_of_two_terms_that_overlap_are_told_apart() {
+fn overlapping_positions_are_kept_apart_by_term() {
     let mut node = Node::new();
     let mut lost = node.propose(4, 3, 10);
     let mut kept = node.propose(2, 5, 9);
@@ -161,7 +161,7 @@ fn positions_of_two_terms_that_overlap_are_told_apart() {
 }
 
 #[test]
-fn a_caller_whose_deadline_passes_while_its_command_is_in_the_log_learns_that_it_may_be_applied() {
+fn timeout_after_append_reports_maybe_applied() {
     let mut node = Node::new();
     let mut callers = node.propose(2, 1, 1);
     node.requests.fail_expired(Time::from_millis(7_200_000));
@@ -173,7 +173,7 @@ fn a_caller_whose_deadline_passes_while_its_command_is_in_the_log_learns_that_it
 
 /// Answers to an earlier run of this node may still be in flight, and arrive at this run.
 #[test]
-fn two_runs_of_a_node_name_their_requests_differently() {
+fn request_ids_differ_across_restarts() {
     let names = |run| {
         let mut ids = crate::node::requests::RequestIds::new(run);
         [ids.next_id(), ids.next_id()]

@@ -5,7 +5,7 @@ use super::*;
 /// Flips a bit anywhere in the file before the transfer starts. If it flips during the transfer, the follower refuses
 /// the snapshot (see the next test).
 #[test]
-fn a_snapshot_that_is_not_what_was_written_is_sent_to_nobody_and_the_node_is_told() {
+fn corrupt_snapshot_is_reported_and_not_sent() {
     let size = write(&open(&SimDisk::new(1)), 9).id().size_bytes;
     for offset in [0, 9, 14, 20, 1_000, 100_000, 299_000, size - 17, size - 1] {
         virtually(async {
@@ -36,7 +36,7 @@ fn a_snapshot_that_is_not_what_was_written_is_sent_to_nobody_and_the_node_is_tol
 }
 
 #[test]
-fn a_snapshot_that_rots_while_it_is_sent_is_refused_and_not_sent_again() {
+fn snapshot_corrupted_in_transfer_is_not_resent() {
     virtually(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);

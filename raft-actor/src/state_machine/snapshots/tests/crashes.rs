@@ -69,12 +69,12 @@ fn disk_is_through(changes: u32, length: usize, work: &impl Fn(&SnapshotStore) -
 }
 
 #[test]
-fn a_death_in_any_change_of_writing_leaves_the_old_or_the_new_one_whole() {
+fn snapshot_write_is_atomic_across_crashes() {
     die_in_every_change(150_000, |store| write(store, 6, 150_000).is_ok());
 }
 
 #[test]
-fn a_death_in_any_change_of_receiving_leaves_the_old_or_the_new_one_whole() {
+fn snapshot_receive_is_atomic_across_crashes() {
     let file = write(&SnapshotStore::in_memory(GROUP), 6, 150_000).unwrap();
     let bytes = file.read_at(0, usize::MAX).unwrap();
     let receive = |store: &SnapshotStore| -> Result<(), SnapshotError> {
@@ -88,7 +88,7 @@ fn a_death_in_any_change_of_receiving_leaves_the_old_or_the_new_one_whole() {
 }
 
 #[test]
-fn a_death_in_any_change_of_going_on_with_a_reception_leaves_nothing_torn() {
+fn resumed_receive_is_atomic_across_crashes() {
     let file = write(&SnapshotStore::in_memory(GROUP), 6, 150_000).unwrap();
     let bytes = file.read_at(0, usize::MAX).unwrap();
     for keep in KEEPS {
@@ -120,7 +120,7 @@ fn a_death_in_any_change_of_going_on_with_a_reception_leaves_nothing_torn() {
 }
 
 #[test]
-fn a_death_in_any_change_of_opening_loses_nothing() {
+fn crash_while_opening_store_loses_nothing() {
     for changes in 0..8 {
         for keep in KEEPS {
             let disk = SimDisk::new(3);
@@ -142,7 +142,7 @@ fn a_death_in_any_change_of_opening_loses_nothing() {
 }
 
 #[test]
-fn a_sync_that_fails_is_never_taken_for_one_that_succeeded() {
+fn failed_sync_is_never_taken_for_success() {
     let file = write(&SnapshotStore::in_memory(GROUP), 6, 150_000).unwrap();
     let bytes = file.read_at(0, usize::MAX).unwrap();
     for is_killed in [false, true] {
@@ -174,7 +174,7 @@ fn a_sync_that_fails_is_never_taken_for_one_that_succeeded() {
 }
 
 #[test]
-fn a_full_disk_costs_the_new_one_and_nothing_else() {
+fn full_disk_loses_only_new_snapshot() {
     let file = write(&SnapshotStore::in_memory(GROUP), 6, 150_000).unwrap();
     let bytes = file.read_at(0, usize::MAX).unwrap();
     for room in (0..152_000).step_by(7_001) {

@@ -30,7 +30,7 @@ fn refused(disk: &SimDisk, path: &Path) -> u64 {
 }
 
 #[test]
-fn every_flipped_bit_is_noticed_and_the_file_named() {
+fn every_bit_flip_is_reported_with_file_name() {
     let disk = SimDisk::new(1);
     let (path, bytes) = written(&disk, 300);
     for offset in 0..bytes.len() as u64 {
@@ -77,7 +77,7 @@ fn every_truncation_and_every_addition_is_noticed() {
 }
 
 #[test]
-fn blocks_that_changed_places_are_noticed() {
+fn swapped_blocks_are_noticed() {
     let disk = SimDisk::new(1);
     let (path, mut bytes) = written(&disk, 4 * (64 << 10));
     let block = (64 << 10) + 12;
@@ -89,7 +89,7 @@ fn blocks_that_changed_places_are_noticed() {
 }
 
 #[test]
-fn a_length_that_was_not_written_allocates_nothing() {
+fn corrupt_length_allocates_nothing() {
     let disk = SimDisk::new(1);
     let (path, bytes) = written(&disk, 300);
     let block = bytes.len() - 24 - 300 - 12;
@@ -101,8 +101,9 @@ fn a_length_that_was_not_written_allocates_nothing() {
     }
 }
 
+/// The file is of a newer build, of another group, or under another name.
 #[test]
-fn the_file_of_a_newer_build_of_another_group_and_of_another_name_are_told_apart() {
+fn foreign_snapshot_files_get_distinct_errors() {
     let disk = SimDisk::new(1);
     let (path, bytes) = written(&disk, 300);
     let mut newer = bytes.clone();
@@ -127,7 +128,7 @@ fn the_file_of_a_newer_build_of_another_group_and_of_another_name_are_told_apart
 }
 
 #[test]
-fn what_was_damaged_after_it_was_opened_is_not_loaded() {
+fn snapshot_damaged_after_open_is_not_loaded() {
     let disk = SimDisk::new(1);
     let (path, _) = written(&disk, 300_000);
     let store = open(&disk).unwrap();
@@ -143,7 +144,7 @@ fn what_was_damaged_after_it_was_opened_is_not_loaded() {
 }
 
 #[test]
-fn a_disk_that_cannot_read_is_named() {
+fn disk_read_error_is_reported() {
     let disk = SimDisk::new(1);
     let (path, _) = written(&disk, 300);
     disk.fail_next_read();
@@ -158,7 +159,7 @@ fn a_disk_that_cannot_read_is_named() {
 }
 
 #[test]
-fn files_of_others_in_the_directory_are_left_alone() {
+fn foreign_files_are_left_alone() {
     let disk = SimDisk::new(1);
     let (_, bytes) = written(&disk, 300);
     for name in ["notes.txt", "5.snapshot", "snapshot", "00000000000000000005-3-400-zz.snapshot", "other.tmp"] {

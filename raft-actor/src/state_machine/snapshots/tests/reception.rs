@@ -21,7 +21,7 @@ fn receive_rest(mut partial: PartialSnapshot, bytes: &[u8]) -> ReceivedSnapshot 
 }
 
 #[test]
-fn pieces_make_a_whole_that_is_adopted_and_found_again() {
+fn received_chunks_form_a_durable_snapshot() {
     let (file, bytes) = sent();
     let disk = SimDisk::new(1);
     let store = open(&disk).unwrap();
@@ -39,7 +39,7 @@ fn pieces_make_a_whole_that_is_adopted_and_found_again() {
 }
 
 #[test]
-fn pieces_may_come_twice_and_overlap_but_leave_no_gap() {
+fn chunks_may_repeat_and_overlap_but_leave_no_gap() {
     let (file, bytes) = sent();
     let store = open(&SimDisk::new(1)).unwrap();
     let mut partial = store.receive(file.id()).unwrap();
@@ -61,7 +61,7 @@ fn pieces_may_come_twice_and_overlap_but_leave_no_gap() {
 }
 
 #[test]
-fn a_reception_goes_on_where_it_stopped_also_after_a_restart() {
+fn receive_resumes_even_after_restart() {
     let (file, bytes) = sent();
     let disk = SimDisk::new(1);
     let mut store = open(&disk).unwrap();
@@ -81,7 +81,7 @@ fn a_reception_goes_on_where_it_stopped_also_after_a_restart() {
 }
 
 #[test]
-fn what_a_crash_tore_is_received_again() {
+fn chunks_torn_by_crash_are_received_again() {
     let (file, bytes) = sent();
     for keep in (0..40).map(|n| Keep::Bits(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(n))) {
         let disk = SimDisk::new(1);
@@ -100,7 +100,7 @@ fn what_a_crash_tore_is_received_again() {
 
 /// After a failed sync, the page cache may treat lost pages as clean. Later syncs would confirm them.
 #[test]
-fn after_a_failed_sync_the_whole_snapshot_is_received_again() {
+fn failed_sync_restarts_the_receive() {
     let file = write(&SnapshotStore::in_memory(GROUP), 9, 3 << 20).unwrap();
     let bytes = file.read_at(0, usize::MAX).unwrap();
     let disk = SimDisk::new(1);
@@ -119,7 +119,7 @@ fn after_a_failed_sync_the_whole_snapshot_is_received_again() {
 }
 
 #[test]
-fn one_is_received_at_a_time() {
+fn one_snapshot_is_received_at_a_time() {
     let (file, bytes) = sent();
     let other = write(&SnapshotStore::in_memory(GROUP), 10, 50).unwrap();
     let disk = SimDisk::new(1);
@@ -149,7 +149,7 @@ fn one_is_received_at_a_time() {
 }
 
 #[test]
-fn a_received_one_that_is_dropped_leaves_nothing_and_can_be_received_again() {
+fn dropped_snapshot_can_be_received_again() {
     let (file, bytes) = sent();
     let disk = SimDisk::new(1);
     let process = disk.process();
@@ -162,7 +162,7 @@ fn a_received_one_that_is_dropped_leaves_nothing_and_can_be_received_again() {
 }
 
 #[test]
-fn what_is_not_what_its_name_says_is_thrown_away() {
+fn snapshot_not_matching_its_id_is_discarded() {
     let (file, bytes) = sent();
     let disk = SimDisk::new(1);
     let process = disk.process();

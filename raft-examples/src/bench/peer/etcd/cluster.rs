@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_leads_that_names_itself_as_the_leader() {
+    fn etcd_leader_is_the_member_naming_itself() {
         assert!(is_leader(&json!({"header": {"member_id": "7"}, "leader": "7"})));
         assert!(!is_leader(&json!({"header": {"member_id": "7"}, "leader": "8"})));
         assert!(!is_leader(&json!({"header": {"member_id": "7"}})));

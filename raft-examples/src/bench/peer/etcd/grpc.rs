@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_write_is_a_put_of_the_next_key() {
+    async fn write_is_a_put_of_the_next_key() {
         let (written, path, sent) = write("0").await;
         assert_eq!(written, Ok(()));
         assert_eq!(path, "/etcdserverpb.KV/Put");
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_status_behind_the_answer_that_says_no_is_an_error() {
+    async fn error_status_in_trailers_is_an_error() {
         let (written, _, _) = write("14").await;
         assert_eq!(written, Err("gRPC status 14: ".to_owned()));
     }

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_put_is_a_key_and_a_value_behind_their_lengths() {
+    fn put_encodes_length_prefixed_key_and_value() {
         assert_eq!(&put("k", b"ab")[..], b"\x00\x00\x00\x00\x07\x0a\x01k\x12\x02ab");
         assert_eq!(&range("k", false)[..], b"\x00\x00\x00\x00\x03\x0a\x01k");
         assert_eq!(&range("k", true)[..], b"\x00\x00\x00\x00\x05\x0a\x01k\x38\x01");

@@ -10,14 +10,14 @@ async fn refused(arguments: &[&str]) -> String {
 
 #[cfg(not(feature = "etcd"))]
 #[tokio::test]
-async fn a_build_that_does_not_speak_to_etcd_says_how_to_get_one_that_does() {
+async fn build_without_etcd_support_gives_advice() {
     let refused = refused(&[]).await;
     assert!(refused.contains("cargo build --profile full -p raft-examples --features etcd"), "{refused}");
 }
 
 #[cfg(feature = "etcd")]
 #[tokio::test]
-async fn where_etcd_is_missing_the_error_says_how_to_get_it() {
+async fn missing_etcd_gives_advice() {
     let refused = refused(&["--etcd", "/nowhere/etcd"]).await;
     for part in ["/nowhere/etcd", "etcd-server", "--etcd PROGRAM"] {
         assert!(refused.contains(part), "{part} in {refused}");
