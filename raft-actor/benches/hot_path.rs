@@ -37,7 +37,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn led() -> Self {
+    fn with_leader() -> Self {
         let ids = [1, 2, 3].map(NodeId::from);
         let members = ids.map(|id| {
             let voters = ids.map(|voter| (voter, String::new()));
@@ -63,7 +63,7 @@ impl Cluster {
             now: Time::from_millis(60_000),
         };
         cluster.inputs.push_back((ids[0], Input::Deadline));
-        cluster.settle();
+        cluster.deliver_all();
         assert_eq!(cluster.members[&ids[0]].role(), Role::Leader);
         // Let buffers grow before the measurement.
         (0..4).for_each(|_| cluster.replicate(commands()));
@@ -73,19 +73,19 @@ impl Cluster {
     /// Proposes commands, and returns when all three members have applied them.
     fn replicate(&mut self, commands: Commands) {
         self.inputs.push_back((NodeId::from(1), Input::Propose { id: ProposalId(1), commands }));
-        self.settle();
+        self.deliver_all();
     }
 
-    fn settle(&mut self) {
+    fn deliver_all(&mut self) {
         while let Some((id, input)) = self.inputs.pop_front() {
             self.members.get_mut(&id).expect("a member").step(self.now, input, &mut self.effects);
             let mut effects = std::mem::take(&mut self.effects);
-            effects.drain().for_each(|effect| self.carry_out(id, effect));
+            effects.drain().for_each(|effect| self.execute(id, effect));
             self.effects = effects;
         }
     }
 
-    fn carry_out(&mut self, id: NodeId, effect: Effect) {
+    fn execute(&mut self, id: NodeId, effect: Effect) {
         match effect {
             Effect::Persist { seq, log, .. } => {
                 if let Some(LogWrite::Append(entries)) = log {
@@ -154,13 +154,13 @@ fn log() -> (Wal, GroupWrite, TempDir) {
 }
 
 fn core_propose_commit_apply() {
-    let (mut cluster, commands) = (Cluster::led(), commands());
-    measured(|| cluster.replicate(black_box(commands)));
+    let (mut cluster, commands) = (Cluster::with_leader(), commands());
+    run_measured(|| cluster.replicate(black_box(commands)));
 }
 
 fn append_encode() {
     let envelope = append();
-    measured(|| {
+    run_measured(|| {
         let mut frame = Vec::new();
         codec::encode(black_box(&envelope), FRAME_BYTES_MAX, &mut frame).expect("it fits");
         frame
@@ -169,12 +169,12 @@ fn append_encode() {
 
 fn append_decode() {
     let frame = encoded();
-    measured(|| codec::decode(black_box(&frame[4..])).expect("it is a frame"));
+    run_measured(|| codec::decode(black_box(&frame[4..])).expect("it is a frame"));
 }
 
 fn wal_write_and_sync() {
     let (mut wal, write, _directory) = log();
-    measured(|| {
+    run_measured(|| {
         wal.write(black_box(&[write])).expect("it is written");
         wal.sync().expect("it is synced");
     });
@@ -182,14 +182,14 @@ fn wal_write_and_sync() {
 
 /// Runs the work whose instructions are counted. The caller drops the result, which is not counted.
 #[inline(never)]
-fn measured<T>(work: impl FnOnce() -> T) -> T {
+fn run_measured<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
 /// The name of a benchmark, its limit in instructions, and the function that runs it.
-type Path = (&'static str, u64, fn());
+type Benchmark = (&'static str, u64, fn());
 
-const PATHS: [Path; 4] = [
+const PATHS: [Benchmark; 4] = [
     ("core_propose_commit_apply", 41_500, core_propose_commit_apply),
     ("append_encode", 20_500, append_encode),
     ("append_decode", 25_800, append_decode),
@@ -197,15 +197,15 @@ const PATHS: [Path; 4] = [
 ];
 
 /// Argument that tells this program to run a single benchmark without counting. The name of the benchmark follows it.
-const ALONE: &str = "--alone";
+const RUN_ONE_FLAG: &str = "--alone";
 
 /// Runs a benchmark in a second process of this program, under callgrind. Returns the number of instructions of
-/// [`measured`].
-fn count(name: &str) -> u64 {
+/// [`run_measured`].
+fn count_instructions(name: &str) -> u64 {
     let program = env::current_exe().expect("this program has a path");
     let out = Command::new("valgrind")
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", "--toggle-collect=hot_path::measured*"])
-        .args([program.as_os_str(), ALONE.as_ref(), name.as_ref()])
+        .args([program.as_os_str(), RUN_ONE_FLAG.as_ref(), name.as_ref()])
         .output()
         .expect("valgrind is installed");
     let said = String::from_utf8_lossy(&out.stderr);
@@ -217,7 +217,7 @@ fn count(name: &str) -> u64 {
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
-    if let [ALONE, name] = arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+    if let [RUN_ONE_FLAG, name] = arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         let path = PATHS.iter().find(|(path, ..)| *path == name);
         path.map(|(_, _, run)| run()).expect("a path of that name");
         return ExitCode::SUCCESS;
@@ -233,7 +233,7 @@ fn main() -> ExitCode {
         if filter.is_some_and(|filter| !name.contains(filter.as_str())) {
             continue;
         }
-        let count = count(name);
+        let count = count_instructions(name);
         println!("{name:26} {count:>8} instructions, at most {limit}");
         are_kept &= count <= limit;
     }

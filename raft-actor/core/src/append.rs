@@ -5,7 +5,7 @@ use crate::{AppendEntries, Entries, Log, LogIndex, LogPosition};
 
 /// The result of comparing an AppendEntries with the receiver's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Fit {
+pub(crate) enum LogMatch {
     /// The receiver's log has no entry with the index and term of `prev`.
     Refused {
         /// The last entry that the leader's log may share with the receiver's. After it, the two logs certainly differ.
@@ -14,7 +14,7 @@ pub(crate) enum Fit {
     /// Once `change` is made, the receiver's log equals the leader's up to and including the index `verified`.
     Accepted {
         /// The change to make to the receiver's log.
-        change: Change,
+        change: LogChange,
         /// The index of the message's last entry, or of `prev` if it has no entries.
         verified: LogIndex,
     },
@@ -22,12 +22,12 @@ pub(crate) enum Fit {
     ConflictsWithCommitted,
 }
 
-impl Fit {
+impl LogMatch {
     /// Returns the index of the first entry in the receiver's log that the AppendEntries would replace, if any.
     pub(crate) fn first_replaced(&self) -> Option<LogIndex> {
         match self {
-            Self::Accepted { change: Change::Replace(entries), .. } => entries.first_index(),
-            Self::Accepted { change: Change::Nothing | Change::Append(_), .. }
+            Self::Accepted { change: LogChange::Replace(entries), .. } => entries.first_index(),
+            Self::Accepted { change: LogChange::Nothing | LogChange::Append(_), .. }
             | Self::Refused { .. }
             | Self::ConflictsWithCommitted => None,
         }
@@ -36,7 +36,7 @@ impl Fit {
 
 /// The change that an AppendEntries makes to the receiver's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum LogChange {
     /// The receiver's log already holds all entries of the message.
     Nothing,
     /// Append these entries (at least one) to the end of the log.
@@ -67,7 +67,7 @@ pub(crate) fn is_well_formed(message: &AppendEntries) -> bool {
 
 /// Compares a well-formed AppendEntries with the receiver's `log`, whose entries are committed up to the index
 /// `commit`.
-pub(crate) fn fit(log: &Log, commit: LogIndex, prev: LogPosition, entries: Entries) -> Fit {
+pub(crate) fn match_log(log: &Log, commit: LogIndex, prev: LogPosition, entries: Entries) -> LogMatch {
     // Below the log's base (the last purged entry), `prev` cannot be compared. Entries there are committed, so every
     // correct leader has the same ones.
     if prev.index >= log.base().index && !log.contains(prev) {
@@ -75,27 +75,27 @@ pub(crate) fn fit(log: &Log, commit: LogIndex, prev: LogPosition, entries: Entri
     }
     let verified = entries.last_position().map_or(prev.index, |last| last.index);
     let Some(first_new) = first_not_in(log, &entries) else {
-        return Fit::Accepted { change: Change::Nothing, verified };
+        return LogMatch::Accepted { change: LogChange::Nothing, verified };
     };
     if first_new.index <= commit {
-        return Fit::ConflictsWithCommitted;
+        return LogMatch::ConflictsWithCommitted;
     }
     let all_new = entries.first_index() == Some(first_new.index);
     let new = if all_new { entries } else { entries.range(first_new.index, verified) };
     // Truncate only on a real conflict (§5.3). A late or repeated message may cover fewer entries than the log holds,
     // and must not remove the entries after them.
-    let change = if first_new.index <= log.last().index { Change::Replace(new) } else { Change::Append(new) };
-    Fit::Accepted { change, verified }
+    let change = if first_new.index <= log.last().index { LogChange::Replace(new) } else { LogChange::Append(new) };
+    LogMatch::Accepted { change, verified }
 }
 
-fn refuse(log: &Log, commit: LogIndex, prev: LogPosition) -> Fit {
+fn refuse(log: &Log, commit: LogIndex, prev: LogPosition) -> LogMatch {
     if prev.index <= commit {
-        return Fit::ConflictsWithCommitted;
+        return LogMatch::ConflictsWithCommitted;
     }
     // Terms never decrease along a log, so up to `prev` the leader has no entry of a later term than that of `prev`.
     // Entries of later terms in this log cannot match. With the hint, the leader skips all of them in one round trip
     // (the optimization at the end of §5.3).
-    Fit::Refused { hint: log.last_index_at_most(prev.term, prev.index.prev()) }
+    LogMatch::Refused { hint: log.last_index_at_most(prev.term, prev.index.prev()) }
 }
 
 /// Returns the term and index of the first of `entries` that `log` does not hold.

@@ -13,7 +13,7 @@ use crate::{Round, Settings, Time};
 
 /// Numbers the AppendEntries that a leader sends in one term, and remembers when it sent them.
 #[derive(Debug, Clone)]
-pub(crate) struct Rounds {
+pub(crate) struct RoundTracker {
     elected_at: Time,
     last: Round,
     /// The numbers (rounds) of some of the sent messages with their sending times, oldest first. A round that is not
@@ -27,10 +27,10 @@ pub(crate) struct Rounds {
     memory: Duration,
 }
 
-/// Maximum number of messages per minimum election timeout whose sending time is recorded in `Rounds::moments`.
+/// Maximum number of messages per minimum election timeout whose sending time is recorded in `RoundTracker::moments`.
 const MOMENTS_PER_TIMEOUT: u32 = 64;
 
-impl Rounds {
+impl RoundTracker {
     pub(crate) fn new(settings: &Settings, elected_at: Time) -> Self {
         let timeout = settings.election_timeout_min();
         Self {
@@ -48,7 +48,7 @@ impl Rounds {
     }
 
     /// Returns the number (round) for an AppendEntries that is sent now.
-    pub(crate) fn issue(&mut self, now: Time) -> Round {
+    pub(crate) fn next_round(&mut self, now: Time) -> Round {
         self.last = self.last.next();
         if self.moments.back().is_none_or(|(_, moment)| now >= moment.after(self.grain)) {
             while self.moments.get(1).is_some_and(|(_, next)| now.since(*next) > self.memory) {
@@ -71,8 +71,8 @@ impl Rounds {
 mod tests {
     use super::*;
 
-    fn rounds() -> Rounds {
-        Rounds::new(&Settings { election_timeout_ms_min: 64, ..Settings::default() }, Time::from_millis(1000))
+    fn rounds() -> RoundTracker {
+        RoundTracker::new(&Settings { election_timeout_ms_min: 64, ..Settings::default() }, Time::from_millis(1000))
     }
 
     #[test]
@@ -81,7 +81,7 @@ mod tests {
         let sent: Vec<(Round, Time)> = (0..2000_u64)
             .map(|step| {
                 let now = Time::from_micros(1_000_000 + step * 100);
-                (rounds.issue(now), now)
+                (rounds.next_round(now), now)
             })
             .collect();
         for (round, time) in sent {
@@ -96,7 +96,7 @@ mod tests {
     fn memory_for_sent_rounds_is_bounded() {
         let mut rounds = rounds();
         (0..100_000_u64).for_each(|step| {
-            rounds.issue(Time::from_micros(1_000_000 + step * 10));
+            rounds.next_round(Time::from_micros(1_000_000 + step * 10));
         });
         assert!(rounds.moments.len() < 140, "{} samples", rounds.moments.len());
     }

@@ -21,13 +21,13 @@ pub struct Commands {
 /// Consecutive commands in one shared block of memory. Even a small part of a run keeps the whole block in memory.
 #[derive(Clone)]
 pub struct CommandRun {
-    shared: Arc<Packed>,
+    common: Arc<PackedBlock>,
     start: usize,
     end: usize,
 }
 
 #[derive(Clone)]
-struct Packed {
+struct PackedBlock {
     bytes: Bytes,
     /// The offset in `bytes` at which each command ends. The next command begins there; the first begins at 0.
     ends: Vec<u32>,
@@ -40,7 +40,7 @@ const ALLOCATION_BYTES: usize = 32;
 impl CommandRun {
     fn new(bytes: Bytes, ends: Vec<u32>) -> Self {
         let end = ends.len();
-        Self { shared: Arc::new(Packed { bytes, ends }), start: 0, end }
+        Self { common: Arc::new(PackedBlock { bytes, ends }), start: 0, end }
     }
 
     /// Returns the number of commands.
@@ -56,9 +56,9 @@ impl CommandRun {
     /// Returns the commands in order.
     pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
         let mut begin = self.offset(self.start);
-        self.shared.ends[self.start..self.end].iter().map(move |end| {
+        self.common.ends[self.start..self.end].iter().map(move |end| {
             let end = offset(*end);
-            &self.shared.bytes[std::mem::replace(&mut begin, end)..end]
+            &self.common.bytes[std::mem::replace(&mut begin, end)..end]
         })
     }
 
@@ -68,7 +68,7 @@ impl CommandRun {
     /// If there are not that many commands.
     pub fn get(&self, at: usize) -> Bytes {
         assert!(at < self.len(), "there is no command {at} of {}", self.len());
-        self.shared.bytes.slice(self.offset(self.start + at)..self.offset(self.start + at + 1))
+        self.common.bytes.slice(self.offset(self.start + at)..self.offset(self.start + at + 1))
     }
 
     /// Returns the commands at the positions `start..end`.
@@ -78,7 +78,7 @@ impl CommandRun {
     #[must_use]
     pub fn part(&self, start: usize, end: usize) -> Self {
         assert!(start <= end && end <= self.len(), "there are no commands {start}..{end} of {}", self.len());
-        Self { shared: Arc::clone(&self.shared), start: self.start + start, end: self.start + end }
+        Self { common: Arc::clone(&self.common), start: self.start + start, end: self.start + end }
     }
 
     /// Returns the total length of the commands, without any overhead.
@@ -88,25 +88,25 @@ impl CommandRun {
 
     /// Returns the approximate memory that the commands take in addition to their content, in bytes.
     pub(crate) fn overhead_bytes(&self) -> usize {
-        size_of::<Packed>() + ALLOCATION_BYTES + self.len() * size_of::<u32>()
+        size_of::<PackedBlock>() + ALLOCATION_BYTES + self.len() * size_of::<u32>()
     }
 
     /// Returns how many bytes the commands count towards any size limit: the sum of [`Entry::size_bytes`].
     pub(crate) fn size_bytes(&self) -> u64 {
-        wide(self.bytes()) + wide(self.len()) * u64::from(Entry::size_bytes_of(0))
+        to_u64(self.bytes()) + to_u64(self.len()) * u64::from(Entry::size_bytes_of(0))
     }
 
     /// Returns the running sums of [`Entry::size_bytes`]: the size of the first command, of the first two, and so on.
     pub(crate) fn sums_bytes(&self) -> impl ExactSizeIterator<Item = u64> {
-        let (before, each) = (wide(self.offset(self.start)), u64::from(Entry::size_bytes_of(0)));
-        let ends = self.shared.ends[self.start..self.end].iter().enumerate();
-        ends.map(move |(at, end)| u64::from(*end) - before + (wide(at) + 1) * each)
+        let (before, each) = (to_u64(self.offset(self.start)), u64::from(Entry::size_bytes_of(0)));
+        let ends = self.common.ends[self.start..self.end].iter().enumerate();
+        ends.map(move |(at, end)| u64::from(*end) - before + (to_u64(at) + 1) * each)
     }
 
     /// Returns the offset in the block at which command `at` begins. `at` counts all commands of the block, not only
     /// those of this run.
     fn offset(&self, at: usize) -> usize {
-        at.checked_sub(1).map_or(0, |before| offset(self.shared.ends[before]))
+        at.checked_sub(1).map_or(0, |before| offset(self.common.ends[before]))
     }
 
     /// Applies `change` to each command for which `to_be` returns true. If other owners share the block, it is copied
@@ -117,7 +117,7 @@ impl CommandRun {
         }
         let places = self.start..self.end;
         let mut begin = self.offset(self.start);
-        let packed = Arc::make_mut(&mut self.shared);
+        let packed = Arc::make_mut(&mut self.common);
         let mut bytes = BytesMut::from(std::mem::take(&mut packed.bytes));
         for end in &packed.ends[places] {
             let end = offset(*end);
@@ -293,7 +293,7 @@ fn offset(place: u32) -> usize {
 }
 
 /// Converts a count or a length to `u64`, the type in which a log adds up sizes.
-pub(crate) fn wide(n: usize) -> u64 {
+pub(crate) fn to_u64(n: usize) -> u64 {
     u64::try_from(n).unwrap_or(u64::MAX)
 }
 

@@ -71,23 +71,23 @@ impl Compaction {
     }
 
     /// Records that a snapshot was ordered.
-    pub(crate) fn ordered(&mut self) {
+    pub(crate) fn snapshot_started(&mut self) {
         self.is_taking = true;
     }
 
     /// Records that the ordered snapshot has ended, successfully or not.
-    pub(crate) fn ended(&mut self) {
+    pub(crate) fn snapshot_ended(&mut self) {
         self.is_taking = false;
     }
 
     /// Records that the ordered snapshot has failed. The next one is due after the usual number of entries.
-    pub(crate) fn failed(&mut self, applied: LogIndex) {
+    pub(crate) fn snapshot_failed(&mut self, applied: LogIndex) {
         self.is_taking = false;
         self.counted_from = self.counted_from.max(applied);
     }
 
     /// Records a durable snapshot. Returns whether it covers more than the one before; otherwise nothing changes.
-    pub(crate) fn learn(&mut self, snapshot: SnapshotMeta) -> bool {
+    pub(crate) fn record_snapshot(&mut self, snapshot: SnapshotMeta) -> bool {
         let position = snapshot.position;
         let is_newer = position.index > self.covered().index;
         if is_newer {

@@ -32,7 +32,7 @@ pub struct Configuration {
     pub directories: BTreeMap<NodeId, DirectoryId>,
     /// The membership to change to once the future voters have caught up. Never set while joint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub wish: Option<Wish>,
+    pub wish: Option<TargetMembership>,
     /// Set if leaders may answer reads by a lease, with the values that the lease relies on (dissertation 6.4.1).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_reads: Option<LeaseReads>,
@@ -41,7 +41,7 @@ pub struct Configuration {
 /// The membership that a configuration is waiting to change to (dissertation 4.2.1). It is part of the configuration,
 /// so that it outlives the leader that received the request.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Wish {
+pub struct TargetMembership {
     /// The future voters. Those without a vote today are learners until they have caught up.
     pub voters: BTreeSet<NodeId>,
     /// The future learners. Those with a vote today keep it until then.

@@ -41,7 +41,7 @@ use crate::{Configuration, DirectoryId, NodeId};
 
 /// The ids of the disks: this member's own, and for each server the one that it had when it last connected.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Directories {
+pub(crate) struct DiskBindings {
     own: Option<DirectoryId>,
     met: BTreeMap<NodeId, DirectoryId>,
     /// The disks with which servers count as long as they are voters without a record.
@@ -50,7 +50,7 @@ pub(crate) struct Directories {
     pub(crate) has_joined: bool,
 }
 
-impl Directories {
+impl DiskBindings {
     pub(crate) fn new(id: NodeId, own: Option<DirectoryId>) -> Self {
         let mut met = BTreeMap::new();
         met.extend(own.map(|own| (id, own)));
@@ -58,7 +58,7 @@ impl Directories {
     }
 
     /// Records that a server has connected with this disk. Returns whether it had connected with another disk before.
-    pub(crate) fn meet(&mut self, id: NodeId, directory: DirectoryId) -> bool {
+    pub(crate) fn record_connection(&mut self, id: NodeId, directory: DirectoryId) -> bool {
         self.met.insert(id, directory).is_some_and(|before| before != directory)
     }
 
@@ -69,7 +69,7 @@ impl Directories {
 
     /// Returns whether the votes and acknowledgements of server `id` must not count: it is a voter that is tied to a
     /// disk, but it has not connected with that disk, or has connected with another one since.
-    pub(crate) fn is_other(&self, id: NodeId, configuration: &Configuration) -> bool {
+    pub(crate) fn has_other_disk(&self, id: NodeId, configuration: &Configuration) -> bool {
         let tied = configuration.directories.get(&id).or_else(|| self.bound.get(&id));
         tied.is_some_and(|tied| self.met.get(&id) != Some(tied)) && configuration.is_voter(id)
     }
@@ -103,9 +103,9 @@ mod tests {
     use super::*;
     use crate::testing::{configuration, id};
 
-    fn directories(met: &[(u64, u64)]) -> Directories {
-        let mut directories = Directories::new(id(1), Some(DirectoryId(11)));
-        met.iter().for_each(|(n, directory)| assert!(!directories.meet(id(*n), DirectoryId(*directory))));
+    fn directories(met: &[(u64, u64)]) -> DiskBindings {
+        let mut directories = DiskBindings::new(id(1), Some(DirectoryId(11)));
+        met.iter().for_each(|(n, directory)| assert!(!directories.record_connection(id(*n), DirectoryId(*directory))));
         directories
     }
 
@@ -126,16 +126,16 @@ mod tests {
         let other = directories(&[(2, 23)]);
         other.record(&mut recorded);
         assert_eq!(recorded, before);
-        assert!(other.is_other(id(2), &recorded) && !other.is_other(id(1), &recorded));
-        assert!(directories(&[]).is_other(id(2), &recorded), "the server was not met with the recorded disk");
+        assert!(other.has_other_disk(id(2), &recorded) && !other.has_other_disk(id(1), &recorded));
+        assert!(directories(&[]).has_other_disk(id(2), &recorded), "the server was not met with the recorded disk");
     }
 
     #[test]
     fn unbound_voter_counts_with_any_disk() {
-        assert!(!directories(&[(2, 22)]).is_other(id(2), &configuration([1, 2])));
+        assert!(!directories(&[(2, 22)]).has_other_disk(id(2), &configuration([1, 2])));
         let mut unknown = configuration([1, 2]);
         assert!(
-            Directories::new(id(1), None).record(&mut unknown),
+            DiskBindings::new(id(1), None).record(&mut unknown),
             "a member without a disk id records nothing and waits for nothing"
         );
         assert_eq!(unknown, configuration([1, 2]));
@@ -145,11 +145,11 @@ mod tests {
     fn initial_member_is_recorded_with_its_bound_disk() {
         let (mut directories, mut first) = (directories(&[(2, 23)]), configuration([1, 2]));
         directories.bind(id(2), DirectoryId(22));
-        assert!(directories.is_other(id(2), &first));
+        assert!(directories.has_other_disk(id(2), &first));
         directories.record(&mut first);
         assert_eq!(first.directories[&id(2)], DirectoryId(22));
-        directories.meet(id(2), DirectoryId(22));
-        assert!(!directories.is_other(id(2), &configuration([1, 2])));
+        directories.record_connection(id(2), DirectoryId(22));
+        assert!(!directories.has_other_disk(id(2), &configuration([1, 2])));
     }
 
     #[test]
@@ -158,7 +158,7 @@ mod tests {
         directories.bind(id(2), DirectoryId(22));
         let old = [(id(2), DirectoryId(22))].into();
         let demoted = Configuration { learners: [id(2)].into(), directories: old, ..configuration([1]) };
-        assert!(!directories.is_other(id(2), &demoted));
+        assert!(!directories.has_other_disk(id(2), &demoted));
         let (voters_outgoing, old) = (demoted.voters, demoted.directories);
         let mut joint = Configuration { voters_outgoing, directories: old, ..configuration([1, 2]) };
         assert!(directories.record(&mut joint));
@@ -179,8 +179,8 @@ mod tests {
     #[test]
     fn changed_disk_is_reported_once() {
         let mut directories = directories(&[(2, 22)]);
-        assert!(!directories.meet(id(2), DirectoryId(22)));
-        assert!(directories.meet(id(2), DirectoryId(23)));
-        assert!(!directories.meet(id(2), DirectoryId(23)));
+        assert!(!directories.record_connection(id(2), DirectoryId(22)));
+        assert!(directories.record_connection(id(2), DirectoryId(23)));
+        assert!(!directories.record_connection(id(2), DirectoryId(23)));
     }
 }

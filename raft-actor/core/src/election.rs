@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use crate::{Dice, LogPosition, NodeId, PreVote, RequestVote, Settings, Term, Time};
+use crate::{LogPosition, NodeId, PreVote, RequestVote, SeededRng, Settings, Term, Time};
 
 /// The part of a server's state that decides how it votes.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Voter {
+pub(crate) struct VoterState {
     pub(crate) term: Term,
     /// The candidate that the server voted for in its current term.
     pub(crate) vote: Option<NodeId>,
@@ -30,7 +30,7 @@ pub(crate) fn is_up_to_date(candidate: LogPosition, own: LogPosition) -> bool {
 }
 
 /// Returns whether `voter` votes for `candidate`, whose term it has already adopted.
-pub(crate) fn grants_vote(voter: &Voter, candidate: NodeId, request: &RequestVote) -> bool {
+pub(crate) fn grants_vote(voter: &VoterState, candidate: NodeId, request: &RequestVote) -> bool {
     voter.may_vote
         && request.term == voter.term
         // One vote per term, first come, first served (§5.2). The same candidate may ask again.
@@ -40,7 +40,7 @@ pub(crate) fn grants_vote(voter: &Voter, candidate: NodeId, request: &RequestVot
 
 /// Decides a pre-vote (dissertation 9.6): returns whether `voter` would vote for the sender, if the sender campaigned
 /// in `request.term`.
-pub(crate) fn grants_pre_vote(voter: &Voter, request: &PreVote) -> bool {
+pub(crate) fn grants_pre_vote(voter: &VoterState, request: &PreVote) -> bool {
     voter.may_vote
         && !voter.leader_alive
         // `request.term` is the sender's term plus one, so a sender that is one term behind is refused here. The
@@ -57,7 +57,7 @@ pub(crate) fn grants_pre_vote(voter: &Voter, request: &PreVote) -> bool {
 /// members with a low priority, they might refuse the only member that can be elected.
 #[derive(Debug, Clone)]
 pub(crate) struct ElectionTimer {
-    rng: Dice,
+    rng: SeededRng,
     min: Duration,
     max: Duration,
     /// The additional time that this member waits in each timeout, because its priority is below the highest. Zero for
@@ -70,9 +70,9 @@ pub(crate) struct ElectionTimer {
 impl ElectionTimer {
     pub(crate) fn new(seed: u64, settings: &Settings, now: Time) -> Self {
         let (min, max) = (settings.election_timeout_min(), settings.election_timeout_max());
-        let (rng, delay) = (Dice::from_seed(seed), settings.election_delay());
+        let (rng, delay) = (SeededRng::from_seed(seed), settings.election_delay());
         let mut timer = Self { rng, min, max, delay, timeout: min, deadline: now };
-        timer.redraw();
+        timer.randomize();
         timer.restart(now);
         timer
     }
@@ -92,7 +92,7 @@ impl ElectionTimer {
     }
 
     /// Draws a new timeout, so that two servers that split a vote are unlikely to do so again (§5.2).
-    pub(crate) fn redraw(&mut self) {
+    pub(crate) fn randomize(&mut self) {
         let micros = |duration: Duration| u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         // If the range is empty, the timeout is the minimum.
         let (min_us, max_us) = (micros(self.min), micros(self.max.saturating_sub(Duration::from_micros(1))));
@@ -141,8 +141,8 @@ mod tests {
         LogPosition::new(Term::new(term), LogIndex::new(index))
     }
 
-    fn voter() -> Voter {
-        Voter { term: Term::new(3), vote: None, last: at(2, 5), may_vote: true, leader_alive: false }
+    fn voter() -> VoterState {
+        VoterState { term: Term::new(3), vote: None, last: at(2, 5), may_vote: true, leader_alive: false }
     }
 
     fn request(term: u64, last: LogPosition) -> RequestVote {
@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn one_vote_per_term_first_come_first_served() {
         let (first, second) = (NodeId::from(1), NodeId::from(2));
-        let voted = Voter { vote: Some(first), ..voter() };
+        let voted = VoterState { vote: Some(first), ..voter() };
         assert!(grants_vote(&voter(), second, &request(3, at(2, 5))));
         assert!(grants_vote(&voted, first, &request(3, at(2, 5))), "a repeated request gets the same answer");
         assert!(!grants_vote(&voted, second, &request(3, at(2, 5))));
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn without_suffrage_no_vote_or_pre_vote_is_granted() {
-        let mute = Voter { may_vote: false, ..voter() };
+        let mute = VoterState { may_vote: false, ..voter() };
         assert!(!grants_vote(&mute, NodeId::from(1), &request(3, at(9, 9))));
         assert!(!grants_pre_vote(&mute, &PreVote { term: Term::new(9), last: at(9, 9) }));
     }
@@ -181,7 +181,7 @@ mod tests {
         assert!(grants_pre_vote(&voter(), &asked(4, at(2, 5))));
         assert!(!grants_pre_vote(&voter(), &asked(3, at(2, 5))), "the sender is one term behind");
         assert!(!grants_pre_vote(&voter(), &asked(4, at(2, 4))));
-        assert!(!grants_pre_vote(&Voter { leader_alive: true, ..voter() }, &asked(4, at(2, 5))));
+        assert!(!grants_pre_vote(&VoterState { leader_alive: true, ..voter() }, &asked(4, at(2, 5))));
     }
 
     fn timer(seed: u64) -> ElectionTimer {
@@ -208,7 +208,7 @@ mod tests {
         let mut timer = timer(7);
         let mut quarters = [0; 4];
         for _ in 0..1000 {
-            timer.redraw();
+            timer.randomize();
             timer.restart(Time::ZERO);
             let drawn_ms = timer.deadline().as_micros() / 1000;
             assert!((100..200).contains(&drawn_ms), "{drawn_ms} ms");
@@ -234,7 +234,7 @@ mod tests {
             let mut timer = ElectionTimer::new(3, &settings, Time::ZERO);
             let mut drawn_us = Vec::new();
             for _ in 0..1000 {
-                timer.redraw();
+                timer.randomize();
                 timer.restart(Time::ZERO);
                 drawn_us.push(timer.deadline().as_micros());
             }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::de::{Deserialize, Deserializer};
 use serde::ser::{Serialize, Serializer};
 
-use crate::commands::{CommandPacker, CommandRun, Commands, wide};
+use crate::commands::{CommandPacker, CommandRun, Commands, to_u64};
 use crate::{Configuration, Entry, LogIndex, LogPosition, Payload};
 
 /// Consecutive log entries, stored in shared pieces.
@@ -16,18 +16,18 @@ use crate::{Configuration, Entry, LogIndex, LogPosition, Payload};
 /// piece, not per entry. A slice keeps its whole piece alive.
 #[derive(Clone, Default)]
 pub struct Entries {
-    pieces: Vec<Piece>,
+    pieces: Vec<EntryChunk>,
 }
 
 /// Entries of one term, without gaps. A piece is never empty.
 #[derive(Clone)]
-struct Piece {
+struct EntryChunk {
     first: LogPosition,
-    content: Content,
+    content: ChunkContent,
 }
 
 #[derive(Clone)]
-enum Content {
+enum ChunkContent {
     Commands(CommandRun),
     /// A single no-op entry. Only commands are stored several to a piece.
     Noop,
@@ -65,7 +65,7 @@ impl Run<'_> {
     /// Returns the position of the last entry.
     pub fn last(&self) -> LogPosition {
         let first = self.first();
-        LogPosition::new(first.term, first.index.plus(wide(self.count()) - 1))
+        LogPosition::new(first.term, first.index.plus(to_u64(self.count()) - 1))
     }
 
     /// Returns how many bytes the entries count towards any size limit.
@@ -78,21 +78,21 @@ impl Run<'_> {
     }
 }
 
-impl Piece {
+impl EntryChunk {
     fn run(&self) -> Run<'_> {
         match &self.content {
-            Content::Commands(commands) => Run::Commands(self.first, commands),
-            Content::Noop => Run::Noop(self.first),
-            Content::Configuration(configuration) => Run::Configuration(self.first, configuration),
+            ChunkContent::Commands(commands) => Run::Commands(self.first, commands),
+            ChunkContent::Noop => Run::Noop(self.first),
+            ChunkContent::Configuration(configuration) => Run::Configuration(self.first, configuration),
         }
     }
 
     fn entry(&self, at: usize) -> Entry {
-        let position = LogPosition::new(self.first.term, self.first.index.plus(wide(at)));
+        let position = LogPosition::new(self.first.term, self.first.index.plus(to_u64(at)));
         let payload = match &self.content {
-            Content::Commands(commands) => Payload::Command(commands.get(at)),
-            Content::Noop => Payload::Noop,
-            Content::Configuration(configuration) => Payload::Configuration(Box::new((**configuration).clone())),
+            ChunkContent::Commands(commands) => Payload::Command(commands.get(at)),
+            ChunkContent::Noop => Payload::Noop,
+            ChunkContent::Configuration(configuration) => Payload::Configuration(Box::new((**configuration).clone())),
         };
         Entry { position, payload }
     }
@@ -106,10 +106,10 @@ impl Piece {
         if start >= end {
             return None;
         }
-        let first = LogPosition::new(self.first.term, self.first.index.plus(wide(start)));
+        let first = LogPosition::new(self.first.term, self.first.index.plus(to_u64(start)));
         let content = match &self.content {
-            Content::Commands(commands) => Content::Commands(commands.part(start, end)),
-            other @ (Content::Noop | Content::Configuration(_)) => other.clone(),
+            ChunkContent::Commands(commands) => ChunkContent::Commands(commands.part(start, end)),
+            other @ (ChunkContent::Noop | ChunkContent::Configuration(_)) => other.clone(),
         };
         Some(Self { first, content })
     }
@@ -135,8 +135,8 @@ impl Entries {
         let mut next = first;
         let pieces = commands.runs.into_iter().map(|run| {
             let first = next;
-            next.index = next.index.plus(wide(run.len()));
-            Piece { first, content: Content::Commands(run) }
+            next.index = next.index.plus(to_u64(run.len()));
+            EntryChunk { first, content: ChunkContent::Commands(run) }
         });
         Self { pieces: pieces.collect() }
     }
@@ -173,7 +173,7 @@ impl Entries {
 
     /// Returns the entries in order, grouped as they are stored in memory.
     pub fn runs(&self) -> impl Iterator<Item = Run<'_>> {
-        self.pieces.iter().map(Piece::run)
+        self.pieces.iter().map(EntryChunk::run)
     }
 
     /// Appends the entries of `more`, sharing its pieces.
@@ -222,14 +222,14 @@ impl Entries {
             Run::Commands(_, commands) => commands.overhead_bytes(),
             Run::Noop(_) | Run::Configuration(..) => 0,
         };
-        self.runs().map(|run| size_of::<Piece>() + bytes(run)).sum()
+        self.runs().map(|run| size_of::<EntryChunk>() + bytes(run)).sum()
     }
 
     /// Returns the positions of the entries, in order.
     pub fn positions(&self) -> impl Iterator<Item = LogPosition> {
         self.runs().flat_map(|run| {
             let first = run.first();
-            (0..wide(run.count())).map(move |at| LogPosition::new(first.term, first.index.plus(at)))
+            (0..to_u64(run.count())).map(move |at| LogPosition::new(first.term, first.index.plus(at)))
         })
     }
 }
@@ -284,13 +284,15 @@ impl EntryPacker {
     /// Adds a no-op.
     pub fn noop(&mut self, position: LogPosition) {
         self.close();
-        self.entries.pieces.push(Piece { first: position, content: Content::Noop });
+        self.entries.pieces.push(EntryChunk { first: position, content: ChunkContent::Noop });
     }
 
     /// Adds a configuration.
     pub fn configuration(&mut self, position: LogPosition, configuration: Configuration) {
         self.close();
-        self.entries.pieces.push(Piece { first: position, content: Content::Configuration(Arc::new(configuration)) });
+        self.entries
+            .pieces
+            .push(EntryChunk { first: position, content: ChunkContent::Configuration(Arc::new(configuration)) });
     }
 
     /// Returns all entries that were added.

@@ -91,7 +91,7 @@ pub enum Input {
     HungUp(NodeId),
     /// The process that runs this peer has been silent for a minimum election timeout, or has reported that it no
     /// longer runs this group. The node repeats this input while that is so. It only matters while the receiving member
-    /// [is quiescent](crate::Raft::rests) and expects no heartbeats. If this peer is its leader, the member then
+    /// [is quiescent](crate::Raft::is_quiescent) and expects no heartbeats. If this peer is its leader, the member then
     /// campaigns unless it hears from the leader again.
     HostSilent(NodeId),
     /// Wakes a quiescent member, because a local request needs the group. The member then expects heartbeats from its

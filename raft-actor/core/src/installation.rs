@@ -5,7 +5,7 @@ use crate::{Log, LogIndex, LogPosition, NodeId, Round, SnapshotMeta, Term};
 
 /// The result of comparing a leader's snapshot with the receiver's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Need {
+pub(crate) enum SnapshotNeed {
     /// The receiver has committed all entries that the snapshot covers. Nothing is installed.
     Covered,
     /// The log holds the snapshot's last entry, and so all entries before it. Nothing is installed, and the entries
@@ -19,27 +19,31 @@ pub(crate) enum Need {
 
 /// Compares a leader's snapshot, whose last entry is `covered`, with the receiver's `log`, whose entries are committed
 /// up to the index `commit`.
-pub(crate) fn need(log: &Log, commit: LogIndex, covered: LogPosition) -> Need {
+pub(crate) fn compare_snapshot(log: &Log, commit: LogIndex, covered: LogPosition) -> SnapshotNeed {
     let committed = LogPosition::new(log.term_at(commit).unwrap_or(Term::ZERO), commit);
     let is_other = |term| term != covered.term;
     if committed.rules_out(covered) {
-        Need::ConflictsWithCommitted
+        SnapshotNeed::ConflictsWithCommitted
     } else if covered.index <= commit {
         // Entries below the log's base (the last purged entry) cannot be compared. They are committed, so every correct
         // leader has the same ones.
-        if log.term_at(covered.index).is_some_and(is_other) { Need::ConflictsWithCommitted } else { Need::Covered }
+        if log.term_at(covered.index).is_some_and(is_other) {
+            SnapshotNeed::ConflictsWithCommitted
+        } else {
+            SnapshotNeed::Covered
+        }
     } else if log.contains(covered) {
         // "If existing log entry has same index and term as snapshot's last included entry, retain
         // log entries following it and reply" (Figure 13, InstallSnapshot rule 6).
-        Need::Contained
+        SnapshotNeed::Contained
     } else {
-        Need::Needed
+        SnapshotNeed::Needed
     }
 }
 
 /// A snapshot that is being installed: its file gets its final name, and the state machine loads it.
 #[derive(Debug, Clone)]
-pub(crate) struct Installation {
+pub(crate) struct SnapshotInstall {
     pub(crate) snapshot: SnapshotMeta,
     /// The leader that sent the snapshot. When the installation is done, this member replies to it and echoes `round`,
     /// unless this member has entered a later term than `term` by then.
@@ -60,18 +64,22 @@ mod tests {
     fn snapshot_installs_only_if_log_lacks_its_last_entry() {
         let mut log = Log::new(at(1, 3), configuration([1, 2, 3]));
         log.append(&entries(4, &[1, 2, 2, 3]));
-        let need = |term, index| need(&log, LogIndex::new(5), at(term, index));
-        assert_eq!(need(1, 2), Need::Covered, "the entry is purged");
-        assert_eq!(need(1, 3), Need::Covered, "the snapshot ends at the base");
-        assert_eq!(need(2, 5), Need::Covered, "the snapshot ends at the last committed entry");
-        assert_eq!(need(2, 6), Need::Contained);
-        assert_eq!(need(3, 7), Need::Contained);
-        assert_eq!(need(4, 7), Need::Needed, "the log has an entry of another term at index 7 (Figure 13, rule 7)");
-        assert_eq!(need(3, 6), Need::Needed);
-        assert_eq!(need(3, 9), Need::Needed, "the log ends before the snapshot");
-        assert_eq!(need(2, 4), Need::ConflictsWithCommitted);
-        assert_eq!(need(1, 5), Need::ConflictsWithCommitted);
-        assert_eq!(need(1, 9), Need::ConflictsWithCommitted, "terms never decrease after 5@2");
-        assert_eq!(need(3, 2), Need::ConflictsWithCommitted);
+        let need = |term, index| compare_snapshot(&log, LogIndex::new(5), at(term, index));
+        assert_eq!(need(1, 2), SnapshotNeed::Covered, "the entry is purged");
+        assert_eq!(need(1, 3), SnapshotNeed::Covered, "the snapshot ends at the base");
+        assert_eq!(need(2, 5), SnapshotNeed::Covered, "the snapshot ends at the last committed entry");
+        assert_eq!(need(2, 6), SnapshotNeed::Contained);
+        assert_eq!(need(3, 7), SnapshotNeed::Contained);
+        assert_eq!(
+            need(4, 7),
+            SnapshotNeed::Needed,
+            "the log has an entry of another term at index 7 (Figure 13, rule 7)"
+        );
+        assert_eq!(need(3, 6), SnapshotNeed::Needed);
+        assert_eq!(need(3, 9), SnapshotNeed::Needed, "the log ends before the snapshot");
+        assert_eq!(need(2, 4), SnapshotNeed::ConflictsWithCommitted);
+        assert_eq!(need(1, 5), SnapshotNeed::ConflictsWithCommitted);
+        assert_eq!(need(1, 9), SnapshotNeed::ConflictsWithCommitted, "terms never decrease after 5@2");
+        assert_eq!(need(3, 2), SnapshotNeed::ConflictsWithCommitted);
     }
 }

@@ -18,7 +18,7 @@ use crate::{
 
 /// The values of a member that the invariants refer to, copied at one moment.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Facts {
+pub(crate) struct CheckedState {
     id: NodeId,
     role: Role,
     hard_state: HardState,
@@ -51,32 +51,32 @@ pub(crate) struct Facts {
     is_quiescent: bool,
 }
 
-impl Facts {
+impl CheckedState {
     pub(crate) fn of(raft: &Raft) -> Self {
-        let (shared, log) = (&raft.shared, raft.shared.log());
-        let commit_term = log.term_at(shared.commit()).unwrap_or_default();
-        let snapshot = shared.compaction.covered();
+        let (common, log) = (&raft.common, raft.common.log());
+        let commit_term = log.term_at(common.commit()).unwrap_or_default();
+        let snapshot = common.compaction.covered();
         Self {
-            id: shared.id,
+            id: common.id,
             role: raft.role(),
-            hard_state: shared.outbox.hard_state(),
-            hard_state_durable: shared.outbox.hard_state_durable(),
-            pledge: shared.last_pledge(),
-            ordered: shared.outbox.ordered(),
-            persisted: shared.outbox.persisted_through(),
+            hard_state: common.outbox.hard_state(),
+            hard_state_durable: common.outbox.hard_state_durable(),
+            pledge: common.last_acked_upper_bound(),
+            ordered: common.outbox.ordered(),
+            persisted: common.outbox.persisted_through(),
             base: log.base(),
             snapshot,
             has_snapshot: log.term_at(snapshot.index) == Some(snapshot.term),
-            is_installing: shared.installation.is_some(),
-            applied: shared.applied,
-            apply_ordered: shared.apply_ordered,
-            commit: LogPosition::new(commit_term, shared.commit()),
-            durable: shared.outbox.durable(),
+            is_installing: common.installation.is_some(),
+            applied: common.applied,
+            apply_ordered: common.apply_ordered,
+            commit: LogPosition::new(commit_term, common.commit()),
+            durable: common.outbox.durable(),
             last: log.last(),
             configuration: log.configured_at(),
-            is_voter: log.configuration().is_voter(shared.id),
+            is_voter: log.configuration().is_voter(common.id),
             hands_over_to: raft.hands_over_to(),
-            is_quiescent: raft.rests(),
+            is_quiescent: raft.is_quiescent(),
         }
     }
 }
@@ -93,8 +93,8 @@ macro_rules! ensure {
 }
 
 /// Checks the state after a step against the state `before` it. Returns the new state.
-pub(crate) fn check(before: &Facts, raft: &Raft, effects: &[Effect]) -> Result<Facts, String> {
-    let after = Facts::of(raft);
+pub(crate) fn check(before: &CheckedState, raft: &Raft, effects: &[Effect]) -> Result<CheckedState, String> {
+    let after = CheckedState::of(raft);
     check_state(&after)?;
     check_step(before, &after, raft)?;
     check_effects(&after, effects)?;
@@ -106,7 +106,7 @@ pub(crate) fn check(before: &Facts, raft: &Raft, effects: &[Effect]) -> Result<F
 }
 
 /// Checks what holds for a member at any moment.
-fn check_state(now: &Facts) -> Result<(), String> {
+fn check_state(now: &CheckedState) -> Result<(), String> {
     // purged <= snapshot <= applied <= ordered to apply <= committed <= last. Only entries that are durable on this
     // member, in the log or in the snapshot, are applied.
     ensure!(now.base.index <= now.snapshot.index, now);
@@ -140,7 +140,7 @@ fn check_state(now: &Facts) -> Result<(), String> {
 }
 
 /// Checks that the step made no forbidden change.
-fn check_step(before: &Facts, after: &Facts, raft: &Raft) -> Result<(), String> {
+fn check_step(before: &CheckedState, after: &CheckedState, raft: &Raft) -> Result<(), String> {
     // Term, commit index and applied index never decrease, nor do the durable term and the number of writes.
     ensure!(before.hard_state.term <= after.hard_state.term, before, after);
     ensure!(before.hard_state_durable.term <= after.hard_state_durable.term, before, after);
@@ -183,7 +183,7 @@ fn check_step(before: &Facts, after: &Facts, raft: &Raft) -> Result<(), String> 
 }
 
 /// Checks that a leader followed the rules for membership changes (§6, dissertation chapter 4).
-fn check_change(before: &Facts, after: &Facts, log: &Log) -> Result<(), String> {
+fn check_change(before: &CheckedState, after: &CheckedState, log: &Log) -> Result<(), String> {
     // A leader makes one change at a time, and none before it has committed an entry of its own term.
     ensure!(before.configuration.index <= after.commit.index, before, after);
     ensure!(after.commit.term == after.hard_state.term, before, after);
@@ -206,7 +206,7 @@ fn check_change(before: &Facts, after: &Facts, log: &Log) -> Result<(), String> 
 
 /// Checks that no effect comes too early: most of them need certain entries, terms or votes to be durable or committed
 /// first.
-fn check_effects(now: &Facts, effects: &[Effect]) -> Result<(), String> {
+fn check_effects(now: &CheckedState, effects: &[Effect]) -> Result<(), String> {
     let durable = now.hard_state_durable;
     for effect in effects {
         match effect {
@@ -259,7 +259,7 @@ fn check_effects(now: &Facts, effects: &[Effect]) -> Result<(), String> {
 }
 
 /// Checks that a message promises only what is durable (Figure 2: stable storage before responding).
-fn check_message(now: &Facts, to: NodeId, message: &Message) -> Result<(), String> {
+fn check_message(now: &CheckedState, to: NodeId, message: &Message) -> Result<(), String> {
     let durable = now.hard_state_durable;
     match message {
         Message::PreVote(m) => ensure!(m.term == durable.term.next(), message, now),
@@ -294,7 +294,7 @@ fn check_message(now: &Facts, to: NodeId, message: &Message) -> Result<(), Strin
 }
 
 /// Checks that a leader sends TimeoutNow only to a voter whose durable log equals the leader's (dissertation 3.10).
-fn check_handover(now: &Facts, raft: &Raft, effects: &[Effect]) -> Result<(), String> {
+fn check_handover(now: &CheckedState, raft: &Raft, effects: &[Effect]) -> Result<(), String> {
     for effect in effects {
         let Effect::Send { to, message: Message::TimeoutNow(_) } = effect else { continue };
         let RoleState::Leader(leader) = &raft.role else { return Err(format!("{effect:?} by {now:?}")) };
@@ -306,11 +306,11 @@ fn check_handover(now: &Facts, raft: &Raft, effects: &[Effect]) -> Result<(), St
 }
 
 /// Checks that are too expensive to run after every step in production.
-fn check_again_from_scratch(before: &Facts, now: &Facts, raft: &Raft) -> Result<(), String> {
+fn check_again_from_scratch(before: &CheckedState, now: &CheckedState, raft: &Raft) -> Result<(), String> {
     let configuration = raft.log().configuration();
     // A server always uses the latest configuration in its log (§6).
     let Configuration { voters, voters_outgoing, learners, .. } = configuration;
-    let counted = &raft.shared.quorum;
+    let counted = &raft.common.quorum;
     ensure!(
         counted.voters().eq(voters.iter().chain(voters_outgoing.difference(voters)).copied()),
         counted,

@@ -13,7 +13,7 @@
 //!
 //! The argument also needs the following, each ensured at its place in the code:
 //! - A member keeps its promise in every term that it enters meanwhile. It neither votes for another candidate nor
-//!   campaigns itself (`Shared::withholds_vote`).
+//!   campaigns itself (`CommonState::withholds_vote`).
 //! - Quiescence does not end the promise, and neither do reports about the leader's host
 //!   ([`HostSilent`](crate::Input::HostSilent), [`HungUp`](crate::Input::HungUp)). A quiescent leader receives no
 //!   echoes, so its lease expires as if it were isolated (`role/leader/quiescence`).

@@ -45,11 +45,11 @@
 //! | how a received snapshot is installed | `installation`, carried out in `raft/snapshots` |
 //! | the members of the cluster, and how they change | `configuration`, `membership`, `role/leader/membership` |
 //! | whether a group can do without some of its voters | `presence`, `role/leader/presence` |
-//! | which members a leader adds and replaces without an operator | `upkeep` |
-//! | when a leader records the new address of a member | `moves` |
+//! | which members a leader adds and replaces without an operator | `autopilot` |
+//! | when a leader records the new address of a member | `address_changes` |
 //! | what a member with a damaged log may not do, and when it is repaired | `repair`, `role/leader/repair` |
 //! | how messages wait until the state that they promise is durable | `outbox` |
-//! | the state that outlives a role | `shared`, with the [`Log`]'s terms, sizes and configurations |
+//! | the state that outlives a role | `common_state`, with the [`Log`]'s terms, sizes and configurations |
 //! | the invariants that every step is checked against | `invariants` |
 //! | the notation of events in traces | [`notation`] |
 //!
@@ -87,15 +87,19 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod address_changes;
 mod append;
+mod autopilot;
 mod catch_up;
 mod check_quorum;
 mod commands;
 mod commit;
+mod common_state;
 mod compaction;
 mod configuration;
-mod dice;
+mod deprecated;
 mod directories;
+mod disk_space;
 mod effect;
 mod election;
 mod entries;
@@ -112,7 +116,6 @@ mod log_clock;
 mod membership;
 mod message;
 mod message_summary;
-mod moves;
 pub mod notation;
 mod outbox;
 mod presence;
@@ -120,22 +123,23 @@ mod progress;
 mod quorum;
 mod raft;
 mod read_index;
-mod refusal;
 mod repair;
+mod rng;
 mod role;
-mod room;
 mod settings;
-mod shared;
 mod snapshot;
 mod status;
 #[cfg(test)]
 mod testing;
 mod transfer;
-mod upkeep;
+mod vote_refusal;
 
+pub use address_changes::MovedServer;
+pub use autopilot::{Autopilot, AutopilotRules, WaitingServer};
 pub use commands::{CommandPacker, CommandRun, Commands};
-pub use configuration::{Configuration, Wish};
-pub use dice::Dice;
+pub use configuration::{Configuration, TargetMembership};
+pub use deprecated::*;
+pub use disk_space::DiskSpace;
 pub use effect::{Effect, Effects, LogWrite, ProposalOutcome, ReplicationOrder, SnapshotOrder};
 pub use entries::{Entries, EntryPacker, Run};
 pub use entry::{Entry, HardState, Payload};
@@ -153,13 +157,11 @@ pub use message::{
     RequestVote, RequestVoteReply, TimeoutNow,
 };
 pub use message_summary::MessageSummary;
-pub use moves::MovedServer;
 pub use presence::{Absence, ChangeOrigin, Presence, PresenceCheck, Shortfall};
 pub use raft::{Raft, Start, TERM_JUMP_MAX};
-pub use refusal::VoteRefusal;
-pub use room::Room;
+pub use rng::SeededRng;
 pub use settings::{ELECTION_PRIORITY_MAX, Settings};
 pub use snapshot::{LogAtStart, SnapshotMeta};
 pub use status::{Loss, PeerState, PeerStatus, Role, Status};
 pub use transfer::{TransferOutcome, TransferRefusal};
-pub use upkeep::{Upkeep, UpkeepRules, WaitingServer};
+pub use vote_refusal::VoteRefusal;

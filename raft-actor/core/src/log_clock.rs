@@ -29,7 +29,7 @@ use crate::{LogIndex, Message, Time};
 
 /// Minimum time since the last stamp that a member tells others, and minimum interval of a leader's readings. A busy
 /// group sends none.
-const TELL_AFTER: Duration = Duration::from_secs(1);
+const SEND_READING_AFTER: Duration = Duration::from_secs(1);
 /// Minimum time since the last stamp that an idle leader records in the log.
 const RECORD_AFTER: Duration = Duration::from_secs(60);
 /// Minimum time since the last stamp that a leader records in the log before it shuts down.
@@ -110,7 +110,9 @@ impl LogClock {
     pub fn reading_for(&self, message: &Message, told_at: Option<Time>, now: Time) -> Option<ClockReading> {
         let is_due = match message {
             Message::PreVote(_) | Message::RequestVote(_) => true,
-            Message::AppendEntriesReply(_) => self.may_stamp() && told_at.is_none_or(|at| now.since(at) >= TELL_AFTER),
+            Message::AppendEntriesReply(_) => {
+                self.may_stamp() && told_at.is_none_or(|at| now.since(at) >= SEND_READING_AFTER)
+            }
             // The sender leads, or this member campaigns. Either way, the sender needs no reading.
             Message::AppendEntries(_)
             | Message::InstallSnapshot(_)
@@ -119,7 +121,7 @@ impl LogClock {
             | Message::RequestVoteReply(_) => false,
         };
         let reading = ClockReading { time: self.at(now), valid_through: self.valid_through };
-        (is_due && self.unrecorded(now) >= TELL_AFTER).then_some(reading)
+        (is_due && self.unrecorded(now) >= SEND_READING_AFTER).then_some(reading)
     }
 
     /// Adopts another member's reading, if it is valid here and this member has counted less.

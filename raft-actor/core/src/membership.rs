@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::directories::Directories;
-use crate::{Configuration, LeaseChange, Log, LogIndex, LogPosition, NodeId, Wish};
+use crate::directories::DiskBindings;
+use crate::{Configuration, LeaseChange, Log, LogIndex, LogPosition, NodeId, TargetMembership};
 
 /// The wanted members of a cluster; see [`Input::ChangeMembership`](crate::Input::ChangeMembership).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -135,10 +135,10 @@ pub enum MembershipRefusal {
 
 /// Returns the first configuration of a change from `current`, which is not joint, to the `wanted` membership.
 /// `is_ready` tells whether a future voter has caught up.
-pub(crate) fn enter(
+pub(crate) fn begin_change(
     current: &Configuration,
     wanted: Membership,
-    directories: &Directories,
+    directories: &DiskBindings,
     is_ready: impl Fn(NodeId) -> bool,
 ) -> Result<Configuration, MembershipRefusal> {
     debug_assert!(!current.is_joint(), "a change begins only when the last one has ended");
@@ -165,11 +165,11 @@ pub(crate) fn enter(
         learners: voters.union(&learners).filter(|id| !current.voters.contains(id)).copied().collect(),
         addresses,
         directories: current.directories.clone(),
-        wish: Some(Wish { voters, learners }),
+        wish: Some(TargetMembership { voters, learners }),
         lease_reads,
     };
-    let next = granted(&with_wish, directories, is_ready).unwrap_or(with_wish);
-    let next = of_members(next);
+    let next = promote_future_voters(&with_wish, directories, is_ready).unwrap_or(with_wish);
+    let next = retain_members(next);
     // A configuration that differs only in the recorded disks of the voters changes no membership.
     let is_same = Configuration { directories: current.directories.clone(), ..next.clone() } == *current;
     if is_same { Err(MembershipRefusal::Unchanged) } else { Ok(next) }
@@ -177,12 +177,12 @@ pub(crate) fn enter(
 
 /// Returns the next configuration if `current` waits for future voters and all of them have caught up. A server gets a
 /// vote only in a configuration that records the disks of all voters; see `directories`.
-pub(crate) fn granted(
+pub(crate) fn promote_future_voters(
     current: &Configuration,
-    directories: &Directories,
+    directories: &DiskBindings,
     is_ready: impl Fn(NodeId) -> bool,
 ) -> Option<Configuration> {
-    let Wish { voters, learners } = current.wish.as_ref()?;
+    let TargetMembership { voters, learners } = current.wish.as_ref()?;
     let changes_majorities = *voters != current.voters;
     if changes_majorities && !voters.difference(&current.voters).all(|id| is_ready(*id)) {
         return None;
@@ -200,12 +200,12 @@ pub(crate) fn granted(
     if !are_recorded && !voters.is_subset(&current.voters) {
         return None;
     }
-    sound(next)
+    validated(next)
 }
 
 /// Returns the configuration that ends a joint one: the new voters alone (§6).
-pub(crate) fn leave(joint: &Configuration) -> Option<Configuration> {
-    sound(of_members(Configuration { voters_outgoing: BTreeSet::new(), wish: None, ..joint.clone() }))
+pub(crate) fn leave_joint(joint: &Configuration) -> Option<Configuration> {
+    validated(retain_members(Configuration { voters_outgoing: BTreeSet::new(), wish: None, ..joint.clone() }))
 }
 
 /// Returns the state of the change to `wanted` whose first configuration was appended at `first`.
@@ -240,12 +240,12 @@ pub(crate) fn state(log: &Log, commit: LogIndex, first: LogPosition, wanted: &Me
 
 /// Returns `next` if it is valid. It can be invalid if a broken leader wrote an invalid configuration to the log and
 /// `next` was computed from that.
-fn sound(next: Configuration) -> Option<Configuration> {
+fn validated(next: Configuration) -> Option<Configuration> {
     (!next.voters.is_empty() && next.voters.is_disjoint(&next.learners)).then_some(next)
 }
 
 /// Removes the addresses and disks of servers that are not members.
-fn of_members(mut configuration: Configuration) -> Configuration {
+fn retain_members(mut configuration: Configuration) -> Configuration {
     let members = configuration.members();
     configuration.addresses.retain(|id, _| members.contains(id));
     configuration.directories.retain(|id, _| members.contains(id));

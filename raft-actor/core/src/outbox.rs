@@ -35,13 +35,13 @@ pub(crate) struct Outbox {
     /// The last write that was confirmed.
     persisted: WriteSeq,
     /// The writes that are ordered but not confirmed, oldest first.
-    writes: VecDeque<Write>,
-    held: Vec<Held>,
+    writes: VecDeque<PendingWrite>,
+    held: Vec<HeldMessage>,
 }
 
 /// A write that is ordered but not confirmed.
 #[derive(Debug, Clone)]
-struct Write {
+struct PendingWrite {
     seq: WriteSeq,
     ordered_at: Time,
     hard_state: Option<HardState>,
@@ -52,7 +52,7 @@ struct Write {
 
 /// A message that waits for a write to be confirmed.
 #[derive(Debug, Clone)]
-struct Held {
+struct HeldMessage {
     after: WriteSeq,
     to: NodeId,
     message: Message,
@@ -64,7 +64,7 @@ const HELD_MAX: usize = 1024;
 
 /// The error that the storage confirmed a write that was never ordered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct NeverOrdered {
+pub(crate) struct UnknownWrite {
     pub(crate) ordered: WriteSeq,
 }
 
@@ -146,28 +146,28 @@ impl Outbox {
                 self.held.retain(|held| !matches!(held.message, Message::AppendEntriesReply(_)));
                 to.index
             }
-            LogWrite::Purge { .. } => self.through(),
+            LogWrite::Purge { .. } => self.durable_after_pending(),
         };
-        self.order(now, through, Some(write), effects);
+        self.submit_write(now, through, Some(write), effects);
     }
 
     /// Orders the write of a changed term or vote, if no change of the log has included it.
     pub(crate) fn flush(&mut self, now: Time, effects: &mut Effects) {
         if self.hard_state_changed {
-            self.order(now, self.through(), None, effects);
+            self.submit_write(now, self.durable_after_pending(), None, effects);
         }
     }
 
-    fn order(&mut self, now: Time, through: LogIndex, log: Option<LogWrite>, effects: &mut Effects) {
+    fn submit_write(&mut self, now: Time, through: LogIndex, log: Option<LogWrite>, effects: &mut Effects) {
         let seq = self.ordered.next();
         self.ordered = seq;
         let hard_state = take(&mut self.hard_state_changed).then_some(self.hard_state);
-        self.writes.push_back(Write { seq, ordered_at: now, hard_state, through });
+        self.writes.push_back(PendingWrite { seq, ordered_at: now, hard_state, through });
         effects.push(Effect::Persist { seq, hard_state, log });
     }
 
     /// Returns the index up to which the log is durable once all ordered writes are confirmed.
-    fn through(&self) -> LogIndex {
+    fn durable_after_pending(&self) -> LogIndex {
         self.writes.back().map_or(self.durable, |write| write.through)
     }
 
@@ -179,9 +179,9 @@ impl Outbox {
     }
 
     /// Records that the storage has confirmed all writes through `seq`, and sends the messages that waited for them.
-    pub(crate) fn confirm(&mut self, seq: WriteSeq, effects: &mut Effects) -> Result<(), NeverOrdered> {
+    pub(crate) fn confirm(&mut self, seq: WriteSeq, effects: &mut Effects) -> Result<(), UnknownWrite> {
         if seq > self.ordered {
-            return Err(NeverOrdered { ordered: self.ordered });
+            return Err(UnknownWrite { ordered: self.ordered });
         }
         self.persisted = self.persisted.max(seq);
         while self.writes.front().is_some_and(|write| write.seq <= seq) {
@@ -213,17 +213,17 @@ impl Outbox {
         if after <= self.persisted {
             effects.push(Effect::Send { to, message });
         } else {
-            self.hold(Held { after, to, message });
+            self.hold(HeldMessage { after, to, message });
         }
     }
 
     /// Holds a message back. At most one message of each kind is kept per receiver and write, so that a peer that
     /// repeats its requests costs no memory.
-    fn hold(&mut self, new: Held) {
+    fn hold(&mut self, new: HeldMessage) {
         let replaces =
-            |old: &Held| old.to == new.to && old.after == new.after && is_same_kind(&old.message, &new.message);
+            |old: &HeldMessage| old.to == new.to && old.after == new.after && is_same_kind(&old.message, &new.message);
         if let Some(old) = self.held.iter_mut().rev().find(|old| replaces(old)) {
-            old.message = newer(&old.message, new.message);
+            old.message = merge_messages(&old.message, new.message);
         } else if self.held.len() < HELD_MAX {
             self.held.push(new);
         }
@@ -242,7 +242,7 @@ impl Outbox {
                 (*to == held.to && is_same_kind(message, &held.message)).then_some(message)
             });
             match same {
-                Some(message) => *message = newer(message, held.message),
+                Some(message) => *message = merge_messages(message, held.message),
                 None => effects.push(Effect::Send { to: held.to, message: held.message }),
             }
         }
@@ -263,7 +263,7 @@ fn is_same_kind(a: &Message, b: &Message) -> bool {
 }
 
 /// Merges two messages of the same kind to the same peer in the same term.
-fn newer(old: &Message, new: Message) -> Message {
+fn merge_messages(old: &Message, new: Message) -> Message {
     match (old, new) {
         (Message::AppendEntriesReply(old), Message::AppendEntriesReply(new)) => match (old.outcome, new.outcome) {
             (AppendOutcome::Matched { durable: before }, AppendOutcome::Matched { durable }) => {

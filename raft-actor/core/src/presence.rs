@@ -14,7 +14,7 @@
 //!
 //! - it has answered a message that was sent after the check began, so it was alive after the question was asked,
 //! - its log is not damaged, because a damaged member acknowledges nothing (`repair`),
-//! - its disk is not full, because a full member stores no commands (`room`), and
+//! - its disk is not full, because a full member stores no commands (`disk_space`), and
 //! - it holds all entries that were committed when the check began, because commits would wait until it does.
 //!
 //! A voter may still fail right after its answer. No rule can prevent that, and the group then does what it would do if
@@ -25,7 +25,7 @@
 //! | | the present voters must be a majority | a future voter counts |
 //! |---|---|---|
 //! | an operator's change | of the old voters and of the new ones | yes |
-//! | an automatic change (`upkeep`) | of the old voters and of the new ones | no, unless there is only one voter |
+//! | an automatic change (`autopilot`) | of the old voters and of the new ones | no, unless there is only one voter |
 //! | stopping a voter | without that voter | no |
 //!
 //! A change is checked when it is requested. If it then waits for future voters to catch up, it is checked again before
@@ -51,7 +51,7 @@ pub enum ChangeOrigin {
     Operator,
     /// An operator wants the change even if it leaves the group without a majority.
     Forced,
-    /// The leader makes the change by itself; see [`Upkeep`](crate::Upkeep).
+    /// The leader makes the change by itself; see [`Autopilot`](crate::Autopilot).
     Automatic,
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct Progress {
     /// heartbeats.
     unreachable: bool,
     /// The messages with entries that are in flight, oldest first.
-    inflight: VecDeque<Inflight>,
+    inflight: VecDeque<InflightAppend>,
     inflight_bytes: u64,
     /// The number of the last message sent before this server became a peer, lost entries or changed its disk. Replies
     /// to that message and to earlier ones are ignored.
@@ -62,7 +62,7 @@ pub(crate) struct Progress {
 
 /// A message with entries that is in flight.
 #[derive(Debug, Clone)]
-struct Inflight {
+struct InflightAppend {
     round: Round,
     prev: LogIndex,
     through: LogIndex,
@@ -80,7 +80,7 @@ struct SentSnapshot {
 
 /// The entries to send in one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Batch {
+pub(crate) struct AppendBatch {
     pub(crate) prev: LogPosition,
     pub(crate) through: LogPosition,
     bytes: u64,
@@ -88,7 +88,7 @@ pub(crate) struct Batch {
 
 /// What the leader does when a peer refuses an AppendEntries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum OnReject {
     /// The leader accepts the refusal, and continues to send from another index.
     Used,
     /// The refusal is outdated and changes nothing.
@@ -99,7 +99,7 @@ pub(crate) enum Refusal {
 const APPENDS_UNPACED: usize = 2;
 
 /// A message may be lost if it has been in flight for longer than this many round trips (and a heartbeat).
-const ROUND_TRIPS_PATIENT: u32 = 4;
+const LOSS_ROUND_TRIPS: u32 = 4;
 
 impl Progress {
     /// Returns the state of a new peer, when the leader is elected or the peer is added. The first guess is that the
@@ -134,18 +134,18 @@ impl Progress {
 
     /// Returns the index through which the peer has acknowledged the log. For a damaged peer this is the part that it
     /// has recovered, which does not count towards majorities yet.
-    pub(crate) fn held(&self) -> LogIndex {
+    pub(crate) fn acked_index(&self) -> LogIndex {
         self.matched
     }
 
     /// Restarts replication because the peer has another disk. That disk may lack all entries that the peer
     /// acknowledged before, and replies to earlier messages are outdated.
-    pub(crate) fn replaced(&mut self, last_round: Round) {
+    pub(crate) fn reset_for_new_disk(&mut self, last_round: Round) {
         *self = Self::new(LogIndex::ZERO, last_round, self.contact);
     }
 
     /// Returns the entries that the peer must hold to be repaired, if it has lost some.
-    pub(crate) fn repair(&self) -> Option<RepairTarget> {
+    pub(crate) fn repair_target(&self) -> Option<RepairTarget> {
         self.repair
     }
 
@@ -165,7 +165,7 @@ impl Progress {
     /// Records that the peer has lost entries, which this leader did not know. The peer may have lost every entry that
     /// it ever acknowledged, and may still hold the log through `guess`. `last` is the leader's last index,
     /// `last_round` the number of the last message sent to any peer.
-    pub(crate) fn damaged(&mut self, damage: DamageId, guess: LogIndex, last: LogIndex, last_round: Round) {
+    pub(crate) fn mark_damaged(&mut self, damage: DamageId, guess: LogIndex, last: LogIndex, last_round: Round) {
         self.repair = Some(RepairTarget { damage, through: last });
         self.matched = LogIndex::ZERO;
         self.matched_since = last_round;
@@ -183,7 +183,7 @@ impl Progress {
 
     /// Returns whether a reply to message number `round` counts. It does not if the server has since been removed and
     /// added again, has lost entries, or has changed its disk.
-    pub(crate) fn was_asked(&self, round: Round) -> bool {
+    pub(crate) fn is_current_round(&self, round: Round) -> bool {
         round > self.joined_after
     }
 
@@ -192,12 +192,12 @@ impl Progress {
     }
 
     /// Returns the highest number of a message that the peer has answered.
-    pub(crate) fn echoed(&self) -> Round {
+    pub(crate) fn acked_round(&self) -> Round {
         self.echoed
     }
 
     /// Returns when the latest message that the peer has answered was sent.
-    pub(crate) fn contact(&self) -> Time {
+    pub(crate) fn last_contact(&self) -> Time {
         self.contact
     }
 
@@ -206,26 +206,26 @@ impl Progress {
     }
 
     /// Returns the next batch, if there are entries to send and the window has space.
-    pub(crate) fn next_batch(&mut self, log: &Log, settings: &Settings, now: Time) -> Option<Batch> {
+    pub(crate) fn next_batch(&mut self, log: &Log, settings: &Settings, now: Time) -> Option<AppendBatch> {
         let prev_index = self.next.prev();
         if prev_index < log.base().index && !self.unreachable && self.state != PeerState::Snapshot {
             // The entries that the peer needs are purged, so it needs a snapshot (§7).
             self.enter(PeerState::Snapshot, self.state_since);
         }
-        if self.next > log.last().index || !self.has_room(settings, now) {
+        if self.next > log.last().index || !self.has_capacity(settings, now) {
             return None;
         }
         let prev_term = log.term_at(prev_index)?;
         let (through, bytes) = log.batch_end(prev_index, settings.append_batch_bytes_max)?;
         let through_term = log.term_at(through).expect("a batch never ends after the log");
-        Some(Batch {
+        Some(AppendBatch {
             prev: LogPosition::new(prev_term, prev_index),
             through: LogPosition::new(through_term, through),
             bytes,
         })
     }
 
-    fn has_room(&self, settings: &Settings, now: Time) -> bool {
+    fn has_capacity(&self, settings: &Settings, now: Time) -> bool {
         let appends_max = settings.inflight_appends_max.max(1);
         match self.state {
             PeerState::Snapshot => false,
@@ -264,15 +264,21 @@ impl Progress {
     }
 
     /// Records that `batch` was sent in message number `round`.
-    pub(crate) fn sent(&mut self, batch: &Batch, round: Round, now: Time) {
-        let Batch { prev, through, bytes } = *batch;
-        self.inflight.push_back(Inflight { round, prev: prev.index, through: through.index, bytes, sent_at: now });
+    pub(crate) fn sent(&mut self, batch: &AppendBatch, round: Round, now: Time) {
+        let AppendBatch { prev, through, bytes } = *batch;
+        self.inflight.push_back(InflightAppend {
+            round,
+            prev: prev.index,
+            through: through.index,
+            bytes,
+            sent_at: now,
+        });
         self.inflight_bytes += bytes;
         self.next = through.index.next();
     }
 
     /// Records that the peer has answered message number `round`, which was sent at `sent_at`.
-    pub(crate) fn heard(&mut self, round: Round, sent_at: Time, now: Time) {
+    pub(crate) fn record_reply(&mut self, round: Round, sent_at: Time, now: Time) {
         self.unreachable = false;
         self.heard_at = Some(now);
         // Replies can arrive out of order. A reply to an older message adds nothing.
@@ -353,17 +359,17 @@ impl Progress {
         round: Round,
         last_round: Round,
         log: &Log,
-    ) -> Refusal {
+    ) -> OnReject {
         // Acknowledged entries keep matching while this leader leads, so a refusal at or below `matched` is outdated.
         // So is every refusal while a snapshot is being sent, because no entries are sent meanwhile.
         if round <= self.state_since || refused <= self.matched || self.state == PeerState::Snapshot {
-            return Refusal::Late;
+            return OnReject::Late;
         }
         let candidate = log.last_index_at_most(hint.term, hint.index);
         self.next = candidate.index.max(self.matched).next();
         let is_compacted = hint.index < log.base().index && self.matched < log.base().index;
         self.enter(if is_compacted { PeerState::Snapshot } else { PeerState::Probe }, last_round);
-        Refusal::Used
+        OnReject::Used
     }
 
     /// Records that the messages in flight are lost.
@@ -389,14 +395,14 @@ impl Progress {
 
     /// Returns whether the leader should ask if the entries in flight have arrived, because the reply takes unusually
     /// long.
-    pub(crate) fn wants_to_ask(&self, settings: &Settings, now: Time) -> bool {
-        let patience = settings.heartbeat().max(self.round_trip * ROUND_TRIPS_PATIENT);
+    pub(crate) fn should_probe(&self, settings: &Settings, now: Time) -> bool {
+        let patience = settings.heartbeat().max(self.round_trip * LOSS_ROUND_TRIPS);
         self.inflight.front().is_some_and(|oldest| now.since(oldest.sent_at) >= patience)
             && self.asked.is_none_or(|(_, asked_at)| now.since(asked_at) >= patience)
     }
 
     /// Records that the leader asked, in message number `round`, whether all entries before `next` have arrived.
-    pub(crate) fn asked(&mut self, round: Round, now: Time) {
+    pub(crate) fn record_probe(&mut self, round: Round, now: Time) {
         self.asked = Some((round, now));
     }
 

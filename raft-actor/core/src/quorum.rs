@@ -70,7 +70,7 @@ impl Quorum {
     }
 
     /// Returns the highest value that a majority of every set has reached, or `None` without voters.
-    pub(crate) fn reached<T: Copy + Ord>(&self, value_of: impl Fn(NodeId) -> T) -> Option<T> {
+    pub(crate) fn quorum_value<T: Copy + Ord>(&self, value_of: impl Fn(NodeId) -> T) -> Option<T> {
         self.sets().map(|set| majority_reached(set, &value_of)).min()
     }
 

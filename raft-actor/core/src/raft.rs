@@ -1,20 +1,20 @@
 //! [`Raft::step`], the only function that changes a member's state.
 
 use crate::append::is_well_formed;
-use crate::invariants::{self, Facts};
+use crate::common_state::CommonState;
+use crate::invariants::{self, CheckedState};
 use crate::role::{Candidate, Follower, Leader, RoleState, Transition};
-use crate::shared::Shared;
 use crate::{
     AppendOutcome, ChangeState, DirectoryId, Effect, Effects, HardState, Ignored, IgnoredCounts, Input, Log, LogIndex,
     LogPosition, Membership, MembershipRefusal, Message, NodeId, PreVote, PreVoteReply, ProposalOutcome, RequestVote,
     RequestVoteReply, Role, Settings, SnapshotMeta, Term, Time, TransferOutcome, TransferRefusal, election, membership,
 };
 
+mod accessors;
+mod disk_space;
 mod disks;
 mod presence;
-mod room;
 mod snapshots;
-mod view;
 
 /// Maximum difference between the term of a message and the receiver's own term. A message with a term further ahead is
 /// dropped. An election increases the term by one, so no cluster reaches this difference in a thousand years. Adopting
@@ -27,7 +27,7 @@ pub const TERM_JUMP_MAX: u64 = 1 << 40;
 /// A member of a Raft group, as a pure state machine: it does no I/O.
 #[derive(Debug, Clone)]
 pub struct Raft {
-    pub(crate) shared: Shared,
+    pub(crate) common: CommonState,
     pub(crate) role: RoleState,
     /// The role, term and leader as [`Effect::RoleChanged`] last reported them, or as they were at the start.
     last_report: RoleReport,
@@ -37,7 +37,7 @@ pub struct Raft {
     is_halted: bool,
     /// The values that the invariants compare, as they were after the last step. With `None`, the next step computes
     /// them again.
-    facts: Option<Facts>,
+    facts: Option<CheckedState>,
 }
 
 /// The state that a member starts from. All of it is durable, because it was read from the disk.
@@ -79,10 +79,10 @@ struct RoleReport {
 impl Raft {
     /// Creates a member that starts or restarts. It always begins as a follower (§5.2).
     pub fn new(start: Start) -> Self {
-        let shared = Shared::new(start);
-        let report = RoleReport { role: Role::Follower, term: shared.term(), leader: None, noop: None };
+        let common = CommonState::new(start);
+        let report = RoleReport { role: Role::Follower, term: common.term(), leader: None, noop: None };
         let role = RoleState::Follower(Follower::default());
-        let mut raft = Self { shared, role, last_report: report, first_led: None, is_halted: false, facts: None };
+        let mut raft = Self { common, role, last_report: report, first_led: None, is_halted: false, facts: None };
         raft.last_report = raft.role_report();
         raft
     }
@@ -98,11 +98,11 @@ impl Raft {
         if self.is_halted {
             return;
         }
-        let before = self.facts.take().unwrap_or_else(|| Facts::of(self));
+        let before = self.facts.take().unwrap_or_else(|| CheckedState::of(self));
         let first_effect = effects.len();
-        self.shared.now = self.shared.now.max(now);
-        let violation = self.take(input, effects).err();
-        self.finish(effects);
+        self.common.now = self.common.now.max(now);
+        let violation = self.handle_input(input, effects).err();
+        self.finish_step(effects);
         let checked = match violation {
             None => invariants::check(&before, self, &effects.as_slice()[first_effect..]),
             Some(violation) => Err(violation),
@@ -123,20 +123,20 @@ impl Raft {
     /// The member votes, stores and acknowledges as before, but does not lead; see the rules in `leadership`. This
     /// takes effect with the next step, which the caller should trigger at once, for example with [`Input::Stirred`].
     pub fn cannot_apply(&mut self) {
-        self.shared.can_apply = false;
+        self.common.can_apply = false;
         self.facts = None;
     }
 
     /// Returns when to call `step` with [`Input::Deadline`] if no other input comes first. Each step can move this
     /// time, forwards or backwards. Calling too early does no harm.
     pub fn next_deadline(&self) -> Time {
-        let transfer_until = self.shared.transfer.as_ref().map_or(Time::NEVER, |transfer| transfer.until);
+        let transfer_until = self.common.transfer.as_ref().map_or(Time::NEVER, |transfer| transfer.until);
         match &self.role {
             _ if self.is_halted => Time::NEVER,
             RoleState::Follower(_) | RoleState::Candidate(_) => {
-                self.shared.election_timer.deadline().min(transfer_until)
+                self.common.election_timer.deadline().min(transfer_until)
             }
-            RoleState::Leader(leader) => leader.deadline(&self.shared).min(transfer_until),
+            RoleState::Leader(leader) => leader.deadline(&self.common).min(transfer_until),
         }
     }
 
@@ -183,79 +183,79 @@ impl Raft {
     }
 
     /// Processes one input. An error means that this member's own node has reported something impossible.
-    fn take(&mut self, input: Input, effects: &mut Effects) -> Result<(), String> {
+    fn handle_input(&mut self, input: Input, effects: &mut Effects) -> Result<(), String> {
         if self.is_woken_by(&input) {
-            self.role.wake(&mut self.shared);
+            self.role.wake(&mut self.common);
         }
-        let shared = &mut self.shared;
+        let common = &mut self.common;
         match input {
             Input::Deadline => {
-                shared.expire_transfer(effects);
+                common.expire_transfer(effects);
                 let transition = match &mut self.role {
-                    RoleState::Follower(follower) => follower.on_deadline(shared, effects).into(),
-                    RoleState::Candidate(candidate) => candidate.on_deadline(shared).into(),
-                    RoleState::Leader(leader) => leader.on_deadline(shared, effects).into(),
+                    RoleState::Follower(follower) => follower.on_deadline(common, effects).into(),
+                    RoleState::Candidate(candidate) => candidate.on_deadline(common).into(),
+                    RoleState::Leader(leader) => leader.on_deadline(common, effects).into(),
                 };
                 self.change_role(transition, effects);
             }
             Input::Received { from, message } => self.receive(from, message, effects),
             Input::Propose { id, commands } => match &mut self.role {
-                RoleState::Leader(leader) => leader.propose(shared, id, commands, effects),
+                RoleState::Leader(leader) => leader.propose(common, id, commands, effects),
                 RoleState::Follower(_) | RoleState::Candidate(_) => {
                     let outcome = ProposalOutcome::NotLeader { leader: self.leader() };
                     effects.push(Effect::Proposed { id, outcome });
                 }
             },
             Input::ChangeMembership { id, membership } => match &mut self.role {
-                RoleState::Leader(leader) => leader.change_membership(shared, id, membership, effects),
+                RoleState::Leader(leader) => leader.change_membership(common, id, membership, effects),
                 RoleState::Follower(_) | RoleState::Candidate(_) => {
                     let refusal = MembershipRefusal::NotLeader { leader: self.leader() };
                     effects.push(Effect::MembershipChange { id, outcome: Err(refusal) });
                 }
             },
             Input::TransferLeadership { id, to } => match &mut self.role {
-                RoleState::Leader(leader) => leader.transfer_leadership(shared, id, to, effects),
+                RoleState::Leader(leader) => leader.transfer_leadership(common, id, to, effects),
                 RoleState::Follower(_) | RoleState::Candidate(_) => {
                     let refusal = TransferRefusal::NotLeader { leader: self.leader() };
                     effects.push(Effect::Transfer { id, outcome: TransferOutcome::Refused(refusal) });
                 }
             },
             Input::Read { id } => match &mut self.role {
-                RoleState::Leader(leader) => leader.read(shared, id),
+                RoleState::Leader(leader) => leader.read(common, id),
                 RoleState::Follower(_) | RoleState::Candidate(_) => {
                     effects.push(Effect::ReadRefused { id, leader: self.leader() });
                 }
             },
             Input::ReadByLease { id } => match &mut self.role {
-                RoleState::Leader(leader) => leader.read_by_lease(shared, id, effects),
+                RoleState::Leader(leader) => leader.read_by_lease(common, id, effects),
                 RoleState::Follower(_) | RoleState::Candidate(_) => {
                     effects.push(Effect::ReadRefused { id, leader: self.leader() });
                 }
             },
             Input::Committed { term, through } => match &self.role {
                 // Ignore the commit index of another term's leader, because its log may differ from this one (§5.3).
-                RoleState::Follower(_) if term == shared.term() => shared.hear_committed(through),
+                RoleState::Follower(_) if term == common.term() => common.note_leader_commit(through),
                 RoleState::Follower(_) | RoleState::Candidate(_) | RoleState::Leader(_) => {}
             },
             Input::Persisted(seq) => {
-                let confirmed = shared.outbox.confirm(seq, effects);
+                let confirmed = common.outbox.confirm(seq, effects);
                 confirmed.map_err(|never| format!("storage confirmed {seq}, ordered was {}", never.ordered))?;
                 if let RoleState::Candidate(candidate) = &mut self.role {
-                    let transition = candidate.on_persisted(shared).into();
+                    let transition = candidate.on_persisted(common).into();
                     self.change_role(transition, effects);
                 }
             }
             Input::Applied(index) => {
-                if index > shared.apply_ordered {
-                    return Err(format!("state machine applied {index}, ordered was {}", shared.apply_ordered));
+                if index > common.apply_ordered {
+                    return Err(format!("state machine applied {index}, ordered was {}", common.apply_ordered));
                 }
-                shared.applied = shared.applied.max(index);
+                common.applied = common.applied.max(index);
                 self.take_snapshot_if_due(effects);
             }
             Input::TakeSnapshot => self.take_snapshot(effects),
             Input::SnapshotLost => self.replace_snapshot(effects),
             Input::SnapshotTaken(snapshot) => self.snapshot_taken(snapshot, effects)?,
-            Input::SnapshotFailed => shared.compaction.failed(shared.applied),
+            Input::SnapshotFailed => common.compaction.snapshot_failed(common.applied),
             Input::SnapshotInstalled(position) => self.snapshot_installed(position, effects)?,
             Input::Unreachable(peer) => match &mut self.role {
                 RoleState::Leader(leader) => leader.unreachable(peer),
@@ -263,37 +263,37 @@ impl Raft {
                 RoleState::Follower(_) | RoleState::Candidate(_) => {}
             },
             Input::HungUp(host) => match &mut self.role {
-                RoleState::Follower(follower) => follower.hung_up(host, shared),
+                RoleState::Follower(follower) => follower.on_peer_exit(host, common),
                 RoleState::Leader(leader) => leader.unreachable(host),
                 // A candidate already asks for votes, so it does not matter that the process of a leader has ended.
                 RoleState::Candidate(_) => {}
             },
             Input::HostSilent(host) => match &mut self.role {
-                RoleState::Follower(follower) => follower.host_silent(host, shared),
-                RoleState::Leader(leader) => leader.host_silent(host, shared),
+                RoleState::Follower(follower) => follower.on_host_silent(host, common),
+                RoleState::Leader(leader) => leader.on_host_silent(host, common),
                 // A candidate is never quiescent.
                 RoleState::Candidate(_) => {}
             },
             Input::Stirred => {
                 // A leader that cannot apply the log hands over its leadership at the end of this step.
-                if !shared.can_apply && matches!(self.role, RoleState::Candidate(_)) {
+                if !common.can_apply && matches!(self.role, RoleState::Candidate(_)) {
                     self.change_role(Transition::BecomeFollower, effects);
                 }
             }
             Input::Met { peer, directory } => {
-                if peer != shared.id && shared.directories.meet(peer, directory) {
+                if peer != common.id && common.directories.record_connection(peer, directory) {
                     match &mut self.role {
-                        RoleState::Leader(leader) => leader.met_with_other_directory(peer),
+                        RoleState::Leader(leader) => leader.on_peer_disk_changed(peer),
                         // Votes that the peer gave with its old disk stay valid.
                         RoleState::Follower(_) | RoleState::Candidate(_) => {}
                     }
                 }
             }
             Input::SuffrageGranted => {
-                if !shared.suffrage {
-                    shared.suffrage = true;
-                    shared.election_timer.restart(shared.now);
-                    shared.wait_less_if_alone();
+                if !common.suffrage {
+                    common.suffrage = true;
+                    common.election_timer.restart(common.now);
+                    common.expire_timer_if_alone();
                 }
             }
         }
@@ -322,11 +322,11 @@ impl Raft {
 
     /// Applies the rules that are the same in all roles: which messages are dropped, and which terms count (§5.1).
     fn receive_message(&mut self, from: NodeId, message: Message, effects: &mut Effects) {
-        if let Err(reason) = self.accept(from, &message) {
-            self.shared.ignore(reason);
+        if let Err(reason) = self.validate_message(from, &message) {
+            self.common.ignore(reason);
             return;
         }
-        let (theirs, ours) = (message.term(), self.shared.term());
+        let (theirs, ours) = (message.term(), self.common.term());
         if theirs > ours {
             match &message {
                 // A PreVote and its granted reply carry a term that no server has entered yet (dissertation 9.6).
@@ -350,32 +350,32 @@ impl Raft {
                 // Answer with our term, so that a stale leader or candidate learns of it (§5.1).
                 Message::RequestVote(_) => {
                     let reply = RequestVoteReply { term: ours, granted: false };
-                    return self.shared.send(from, Message::RequestVoteReply(reply), effects);
+                    return self.common.send(from, Message::RequestVoteReply(reply), effects);
                 }
                 Message::AppendEntries(append) => {
-                    return self.shared.reply_append(from, append.round, AppendOutcome::Stale, effects);
+                    return self.common.reply_append(from, append.round, AppendOutcome::Stale, effects);
                 }
                 Message::InstallSnapshot(install) => {
-                    return self.shared.reply_append(from, install.round, AppendOutcome::Stale, effects);
+                    return self.common.reply_append(from, install.round, AppendOutcome::Stale, effects);
                 }
                 Message::RequestVoteReply(_) | Message::AppendEntriesReply(_) => {
-                    return self.shared.ignore(Ignored::StaleReply);
+                    return self.common.ignore(Ignored::StaleReply);
                 }
                 // A later term has begun, perhaps because an earlier copy of this message made this member campaign.
-                Message::TimeoutNow(_) => return self.shared.ignore(Ignored::UntimelyTimeoutNow),
+                Message::TimeoutNow(_) => return self.common.ignore(Ignored::UntimelyTimeoutNow),
             }
         }
-        let transition = self.role.dispatch(&mut self.shared, from, message, effects);
+        let transition = self.role.dispatch(&mut self.common, from, message, effects);
         self.change_role(transition, effects);
     }
 
     /// Checks whether a message may have any effect. The term of a rejected message is ignored, too.
-    fn accept(&self, from: NodeId, message: &Message) -> Result<(), Ignored> {
-        let shared = &self.shared;
-        if from == shared.id {
+    fn validate_message(&self, from: NodeId, message: &Message) -> Result<(), Ignored> {
+        let common = &self.common;
+        if from == common.id {
             return Err(Ignored::FromSelf);
         }
-        if message.term().get() > shared.term().get().saturating_add(TERM_JUMP_MAX) {
+        if message.term().get() > common.term().get().saturating_add(TERM_JUMP_MAX) {
             return Err(Ignored::ImplausibleTerm);
         }
         let (is_sound, is_reply) = match message {
@@ -393,19 +393,19 @@ impl Raft {
         // Any server may send requests, because our own configuration may be outdated (dissertation 4.1). Replies count
         // only from servers that were asked: members, and removed members that the leader still notifies. The term of
         // the latter is ignored.
-        let was_asked = shared.log().configuration().is_member(from)
-            || (message.term() == shared.term() && self.role.still_notifies(from));
+        let was_asked = common.log().configuration().is_member(from)
+            || (message.term() == common.term() && self.role.still_notifies(from));
         if is_reply && !was_asked {
             return Err(Ignored::UnknownSender);
         }
-        if is_reply && shared.has_other_directory(from) {
+        if is_reply && common.has_other_directory(from) {
             return Err(Ignored::OtherDirectory);
         }
         match message {
             // While a leader is alive, a server may not disturb it, unless that leader told it to campaign
             // (dissertation 4.2.3). So this request is ignored, its term included.
             Message::RequestVote(m)
-                if m.term >= shared.term() && !m.leadership_transfer && self.role.leader_alive(shared) =>
+                if m.term >= common.term() && !m.leadership_transfer && self.role.leader_alive(common) =>
             {
                 Err(Ignored::LeaderAlive)
             }
@@ -421,29 +421,29 @@ impl Raft {
     }
 
     fn change_role(&mut self, transition: Transition, effects: &mut Effects) {
-        let shared = &mut self.shared;
+        let common = &mut self.common;
         match transition {
             Transition::Stay => {}
             Transition::BecomeFollower => self.become_follower(effects),
             Transition::BecomeFollowerIn(term) => {
-                shared.enter_term(term);
+                common.enter_term(term);
                 self.become_follower(effects);
             }
             Transition::Follow(leader, message) => {
                 self.become_follower(effects);
-                let next = self.role.dispatch(&mut self.shared, leader, *message, effects);
+                let next = self.role.dispatch(&mut self.common, leader, *message, effects);
                 debug_assert!(
                     matches!(next, Transition::Stay),
                     "a message from its leader never changes a follower's role"
                 );
             }
-            Transition::BecomeCandidate => self.role = RoleState::Candidate(Candidate::start(shared, effects)),
-            Transition::TakeOver => self.role = RoleState::Candidate(Candidate::take_over(shared, effects)),
+            Transition::BecomeCandidate => self.role = RoleState::Candidate(Candidate::start(common, effects)),
+            Transition::TakeOver => self.role = RoleState::Candidate(Candidate::from_transfer(common, effects)),
             Transition::BecomeLeader => {
                 // This member leads again, which decides any transfer that it began in an earlier leadership.
-                shared.settle_transfer(Some(shared.id), effects);
-                self.first_led.get_or_insert(shared.term());
-                self.role = RoleState::Leader(Box::new(Leader::elected(shared, effects)));
+                common.resolve_transfer(Some(common.id), effects);
+                self.first_led.get_or_insert(common.term());
+                self.role = RoleState::Leader(Box::new(Leader::elected(common, effects)));
             }
         }
     }
@@ -451,24 +451,24 @@ impl Raft {
     fn become_follower(&mut self, effects: &mut Effects) {
         if let RoleState::Leader(leader) = &mut self.role {
             leader.step_down(effects);
-            self.shared.election_timer.redraw();
-            self.shared.election_timer.restart(self.shared.now);
+            self.common.election_timer.randomize();
+            self.common.election_timer.restart(self.common.now);
         }
         self.role = RoleState::Follower(Follower::default());
     }
 
     /// Performs the work that any input can make necessary, such as writing a new term. The order matters.
-    fn finish(&mut self, effects: &mut Effects) {
-        self.shared.end_repair();
-        self.shared.outbox.flush(self.shared.now, effects);
+    fn finish_step(&mut self, effects: &mut Effects) {
+        self.common.end_repair();
+        self.common.outbox.flush(self.common.now, effects);
         self.begin_installation(effects);
         if let RoleState::Leader(leader) = &mut self.role {
-            let transition = leader.finish(&mut self.shared, effects).into();
+            let transition = leader.finish(&mut self.common, effects).into();
             self.change_role(transition, effects);
         }
         let leader = self.leader();
-        self.shared.settle_transfer(leader, effects);
-        if let Some(through) = self.shared.take_applicable() {
+        self.common.resolve_transfer(leader, effects);
+        if let Some(through) = self.common.take_applicable() {
             effects.push(Effect::Apply { through });
         }
         let report = self.role_report();
@@ -489,18 +489,18 @@ impl Raft {
 
     /// Returns this member's id.
     pub fn id(&self) -> NodeId {
-        self.shared.id
+        self.common.id
     }
 
     /// Returns the current term.
     pub fn term(&self) -> Term {
-        self.shared.term()
+        self.common.term()
     }
 
     /// Returns the role. A follower without a vote in the latest configuration is a learner.
     pub fn role(&self) -> Role {
         match &self.role {
-            RoleState::Follower(_) if !self.shared.quorum.contains(self.id()) => Role::Learner,
+            RoleState::Follower(_) if !self.common.quorum.contains(self.id()) => Role::Learner,
             RoleState::Follower(_) => Role::Follower,
             RoleState::Candidate(_) => Role::Candidate,
             RoleState::Leader(_) => Role::Leader,
@@ -525,19 +525,19 @@ impl Raft {
     /// Returns whether the state machine applies committed entries, that is, whether
     /// [`cannot_apply`](Self::cannot_apply) was not called. A member that cannot apply does not lead.
     pub fn can_apply(&self) -> bool {
-        self.shared.can_apply
+        self.common.can_apply
     }
 
     /// Returns the voter to which this leader is handing over its leadership (dissertation 3.10). The leader appends
     /// nothing meanwhile.
     pub fn hands_over_to(&self) -> Option<NodeId> {
-        let transfer = self.shared.transfer.as_ref();
+        let transfer = self.common.transfer.as_ref();
         transfer.filter(|_| matches!(self.role, RoleState::Leader(_))).map(|transfer| transfer.target)
     }
 
     /// Returns whether this member, a leader or a follower, is quiescent: the group is idle and sends no heartbeats.
     /// See [`Settings::rest_after_ms`](crate::Settings::rest_after_ms).
-    pub fn rests(&self) -> bool {
+    pub fn is_quiescent(&self) -> bool {
         match &self.role {
             RoleState::Follower(follower) => follower.is_quiescent(),
             RoleState::Candidate(_) => false,
@@ -547,7 +547,7 @@ impl Raft {
 
     /// Returns whether this leader loses its vote when the current joint configuration ends. It can end that
     /// configuration itself and step down (dissertation 4.2.2), or transfer its leadership to a voter that stays.
-    pub fn is_on_its_way_out(&self) -> bool {
+    pub fn is_being_removed(&self) -> bool {
         let configuration = self.log().configuration();
         let leads = matches!(self.role, RoleState::Leader(_));
         leads && configuration.is_joint() && !configuration.voters.contains(&self.id())
@@ -555,22 +555,22 @@ impl Raft {
 
     /// Returns the highest index known to be committed.
     pub fn commit(&self) -> LogIndex {
-        self.shared.commit()
+        self.common.commit()
     }
 
     /// Returns the highest index that the state machine has applied.
     pub fn applied(&self) -> LogIndex {
-        self.shared.applied
+        self.common.applied
     }
 
     /// Returns the highest index of the log that is durable on this member.
     pub fn durable(&self) -> LogIndex {
-        self.shared.outbox.durable()
+        self.common.outbox.durable()
     }
 
     /// Returns the terms, sizes and configurations of the log, durable or not.
     pub fn log(&self) -> &Log {
-        self.shared.log()
+        self.common.log()
     }
 
     /// Returns the state of the change to `wanted` that began at position `first`. [`Effect::MembershipChange`]
@@ -581,12 +581,12 @@ impl Raft {
 
     /// Returns the settings that this member was started with.
     pub fn settings(&self) -> &Settings {
-        &self.shared.settings
+        &self.common.settings
     }
 
     /// Returns how many messages were dropped, by reason.
     pub fn ignored(&self) -> &IgnoredCounts {
-        &self.shared.ignored
+        &self.common.ignored
     }
 
     /// Returns whether this member stopped itself with [`Effect::Halt`].

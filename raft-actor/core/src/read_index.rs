@@ -15,7 +15,7 @@ use crate::{LogIndex, ReadId, Round};
 /// The reads that wait for confirmation by a quorum.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReadIndex {
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<PendingRead>,
     /// The number of the first message of the last heartbeat broadcast. Each peer's message has its own number.
     asked: Round,
     /// The number of the first message of the last heartbeat broadcast that was sent to confirm reads.
@@ -23,7 +23,7 @@ pub(crate) struct ReadIndex {
 }
 
 #[derive(Debug, Clone)]
-struct Waiting {
+struct PendingRead {
     id: ReadId,
     /// The read index: the commit index when the read arrived.
     index: LogIndex,
@@ -35,8 +35,8 @@ struct Waiting {
 impl ReadIndex {
     /// Adds a read. `index` is the commit index (or the index of the leader's no-op, if that is not committed yet), and
     /// `last_round` the number of the last message sent.
-    pub(crate) fn arrived(&mut self, id: ReadId, index: LogIndex, last_round: Round) {
-        self.waiting.push_back(Waiting { id, index, after: last_round });
+    pub(crate) fn add_read(&mut self, id: ReadId, index: LogIndex, last_round: Round) {
+        self.waiting.push_back(PendingRead { id, index, after: last_round });
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -44,7 +44,7 @@ impl ReadIndex {
     }
 
     /// Records that a heartbeat is being sent to all peers. `first_round` is the number of the first of these messages.
-    pub(crate) fn asked(&mut self, first_round: Round) {
+    pub(crate) fn round_started(&mut self, first_round: Round) {
         self.asked = first_round;
     }
 
@@ -55,7 +55,7 @@ impl ReadIndex {
     }
 
     /// Records that the last heartbeat was sent because of reads.
-    pub(crate) fn asked_for_reads(&mut self) {
+    pub(crate) fn mark_read_round(&mut self) {
         self.asked_for_reads = self.asked;
     }
 
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     fn arrive(reads: &mut ReadIndex, id: u64, last_round: u64) {
-        reads.arrived(ReadId(id), LogIndex::new(7), Round::new(last_round));
+        reads.add_read(ReadId(id), LogIndex::new(7), Round::new(last_round));
     }
 
     #[test]
@@ -96,14 +96,14 @@ mod tests {
         let mut reads = ReadIndex::default();
         arrive(&mut reads, 1, 4);
         assert!(reads.wants_round(Round::new(4)), "no heartbeat is in flight");
-        reads.asked(Round::new(5));
-        reads.asked_for_reads();
+        reads.round_started(Round::new(5));
+        reads.mark_read_round();
         assert!(!reads.wants_round(Round::new(4)), "round 5 will confirm the read");
         arrive(&mut reads, 2, 6);
         arrive(&mut reads, 3, 6);
         assert!(!reads.wants_round(Round::new(4)), "further reads wait until round 5 is answered");
         assert!(reads.wants_round(Round::new(5)));
-        reads.asked(Round::new(7));
+        reads.round_started(Round::new(7));
         let confirmed: Vec<_> = std::iter::from_fn(|| reads.take_confirmed(Round::new(7))).collect();
         assert_eq!(confirmed.len(), 3, "one round confirms all reads that arrived before it");
         assert!(!reads.wants_round(Round::new(7)));
@@ -112,10 +112,10 @@ mod tests {
     #[test]
     fn read_does_not_wait_for_heartbeat_in_flight() {
         let mut reads = ReadIndex::default();
-        reads.asked(Round::new(5));
+        reads.round_started(Round::new(5));
         arrive(&mut reads, 1, 6);
         assert!(reads.wants_round(Round::new(4)), "rounds 5 and 6 were sent before the read arrived");
-        reads.asked(Round::new(7));
+        reads.round_started(Round::new(7));
         assert!(!reads.wants_round(Round::new(4)), "round 7 will confirm the read, whatever it was sent for");
     }
 

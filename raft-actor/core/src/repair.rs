@@ -11,7 +11,7 @@
 //!
 //! A storage cannot notice that its disk holds an older copy, or that entries at the end of the log are missing. The
 //! leader can: a member that refuses entries which it acknowledged in this term has lost them. The leader reports the
-//! loss in the next heartbeat, and the member marks its log as damaged (`Shared::aim_at`).
+//! loss in the next heartbeat, and the member marks its log as damaged (`CommonState::set_repair_target`).
 //!
 //! When a leader first hears of a damage, it names its own last entry at that moment as the repair target. The member
 //! is repaired once it durably holds that leader's log through the target, without a gap.
@@ -69,6 +69,6 @@ pub(crate) fn may_vote(damage: Option<DamageId>, pledge: Option<LogPosition>, is
 
 /// Returns whether a damaged member is repaired. Its log equals the leader's through `verified` and is durable through
 /// `durable`.
-pub(crate) fn is_whole(target: Option<LogIndex>, verified: LogIndex, durable: LogIndex) -> bool {
+pub(crate) fn is_repaired(target: Option<LogIndex>, verified: LogIndex, durable: LogIndex) -> bool {
     target.is_some_and(|through| verified >= through && durable >= through)
 }

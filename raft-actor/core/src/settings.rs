@@ -111,12 +111,12 @@ impl Settings {
     }
 
     /// Returns how long a group must be idle before it becomes quiescent, or `None` if it never does.
-    pub fn rest_after(&self) -> Option<Duration> {
+    pub fn quiesce_after(&self) -> Option<Duration> {
         (self.rest_after_ms > 0).then(|| Duration::from_millis(self.rest_after_ms))
     }
 
     /// Returns the time between two heartbeats of a quiescent leader.
-    pub fn rest_max(&self) -> Duration {
+    pub fn quiescence_max(&self) -> Duration {
         Duration::from_millis(self.rest_ms_max.max(self.heartbeat_ms).max(1))
     }
 

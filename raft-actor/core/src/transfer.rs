@@ -69,7 +69,7 @@ pub enum TransferRefusal {
 /// A transfer that is in progress, or one that has ended this member's leadership and waits for news of the next
 /// leader.
 #[derive(Debug, Clone)]
-pub(crate) struct Transfer {
+pub(crate) struct LeadershipTransfer {
     /// The member that should lead.
     pub(crate) target: NodeId,
     /// The term of the leader that hands over.
@@ -84,7 +84,7 @@ pub(crate) struct Transfer {
     asked: Vec<ProposalId>,
 }
 
-impl Transfer {
+impl LeadershipTransfer {
     /// Returns a leadership transfer to `target`. `is_free` is set if the leader chose the target, because the request
     /// named none.
     pub(crate) fn new(target: NodeId, is_free: bool, term: Term, until: Time) -> Self {

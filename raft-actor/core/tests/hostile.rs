@@ -11,18 +11,18 @@ use bytes::Bytes;
 use raft_actor_core::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Configuration, Entries, Entry, Ignored, Input, InstallSnapshot,
     LogIndex, LogPosition, Membership, Message, Payload, PreVote, PreVoteReply, ProposalId, ReadId, RequestVote,
-    RequestVoteReply, Role, Round, SnapshotMeta, Term, Wish,
+    RequestVoteReply, Role, Round, SnapshotMeta, TargetMembership, Term,
 };
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
-use support::lone::heartbeat;
-use support::{Lone, Setup, at, index, log_of_terms, term, voters};
+use support::single_node::heartbeat;
+use support::{ClusterSetup, SingleNode, at, index, log_of_terms, term, voters};
 
-struct Liar {
+struct MessageForger {
     rng: ChaCha8Rng,
 }
 
-impl Liar {
+impl MessageForger {
     /// Returns a random number: mostly one close to `about`, sometimes an absurd one.
     fn number(&mut self, about: u64) -> u64 {
         match self.rng.random_range(0..10) {
@@ -35,15 +35,15 @@ impl Liar {
         }
     }
 
-    fn term(&mut self, lone: &Lone) -> Term {
+    fn term(&mut self, lone: &SingleNode) -> Term {
         Term::new(self.number(lone.status().term.get()))
     }
 
-    fn index(&mut self, lone: &Lone) -> LogIndex {
+    fn index(&mut self, lone: &SingleNode) -> LogIndex {
         LogIndex::new(self.number(lone.status().last.index.get()))
     }
 
-    fn position(&mut self, lone: &Lone) -> LogPosition {
+    fn position(&mut self, lone: &SingleNode) -> LogPosition {
         match self.rng.random_range(0..4) {
             0 => lone.status().last,
             1 => LogPosition::ZERO,
@@ -65,13 +65,13 @@ impl Liar {
     fn configuration(&mut self) -> Configuration {
         let mut some = || (1..=4).filter(|_| self.rng.random_bool(0.4)).map(support::node).collect::<BTreeSet<_>>();
         let (voters, voters_outgoing, learners) = (some(), some(), some());
-        let wish = Wish { voters: some(), learners: some() };
+        let wish = TargetMembership { voters: some(), learners: some() };
         let wish = self.rng.random_bool(0.3).then_some(wish);
         Configuration { voters, voters_outgoing, learners, wish, ..Configuration::default() }
     }
 
     /// Returns entries that usually continue the log after `prev`, and sometimes contradict it.
-    fn entries(&mut self, lone: &Lone, prev: LogPosition) -> Vec<Entry> {
+    fn entries(&mut self, lone: &SingleNode, prev: LogPosition) -> Vec<Entry> {
         let mut before = prev;
         let count = self.rng.random_range(0..5);
         let mut next = |liar: &mut Self| {
@@ -82,7 +82,7 @@ impl Liar {
         (0..count).map(|_| next(self)).collect()
     }
 
-    fn message(&mut self, lone: &Lone) -> Message {
+    fn message(&mut self, lone: &SingleNode) -> Message {
         let (term, last, round) = (self.term(lone), self.position(lone), Round::new(self.number(3)));
         let granted = self.rng.random_bool(0.5);
         if self.rng.random_bool(0.02) {
@@ -119,7 +119,7 @@ impl Liar {
     }
 
     /// Passes the server an ordinary local input that may come at any time, such as a request of a client.
-    fn ordinary(&mut self, lone: &mut Lone, number: u64) {
+    fn ordinary(&mut self, lone: &mut SingleNode, number: u64) {
         match self.rng.random_range(0..7) {
             6 => lone.input(Input::Committed { term: self.term(lone), through: self.index(lone) }),
             5 => {
@@ -140,7 +140,7 @@ impl Liar {
     }
 }
 
-fn committed(lone: &Lone) -> Vec<LogPosition> {
+fn committed(lone: &SingleNode) -> Vec<LogPosition> {
     let commit = usize::try_from(lone.status().commit.get()).expect("a short log");
     lone.log()[..commit].to_vec()
 }
@@ -149,9 +149,9 @@ fn committed(lone: &Lone) -> Vec<LogPosition> {
 fn no_message_can_halt_a_server() {
     let mut roles = [0; 3];
     for seed in 0..200 {
-        let mut liar = Liar { rng: ChaCha8Rng::seed_from_u64(seed) };
-        let setup = Setup::of(3).seed(seed).log(1, log_of_terms(&[1, 1, 2]));
-        let mut lone = Lone::with(&setup);
+        let mut liar = MessageForger { rng: ChaCha8Rng::seed_from_u64(seed) };
+        let setup = ClusterSetup::of(3).seed(seed).log(1, log_of_terms(&[1, 1, 2]));
+        let mut lone = SingleNode::with(&setup);
         for number in 0..300 {
             let before = committed(&lone);
             lone.member.disk.held = liar.rng.random_bool(0.5);
@@ -195,7 +195,7 @@ fn leader_rewriting_own_entries_is_ignored() {
             repair: None,
         })
     };
-    let mut lone = Lone::of(3);
+    let mut lone = SingleNode::of(3);
     lone.member.disk.held = true;
     lone.receive(2, append(LogPosition::ZERO, &[3, 3, 3]));
     lone.receive(2, append(LogPosition::ZERO, &[2]));
@@ -213,15 +213,16 @@ fn leader_rewriting_own_entries_is_ignored() {
 fn odd_configuration_does_not_halt_leader() {
     let mut leaders = 0;
     for seed in 0..500 {
-        let mut liar = Liar { rng: ChaCha8Rng::seed_from_u64(seed) };
+        let mut liar = MessageForger { rng: ChaCha8Rng::seed_from_u64(seed) };
         let payload = Payload::Configuration(Box::new(liar.configuration()));
-        let mut lone = Lone::with(&Setup::of(4).seed(seed).log(1, vec![Entry { position: at(1, 1), payload }]));
+        let mut lone =
+            SingleNode::with(&ClusterSetup::of(4).seed(seed).log(1, vec![Entry { position: at(1, 1), payload }]));
         lone.become_candidate();
         for number in 1..20 {
             let status = lone.status();
             for voter in 2..=4 {
-                lone.receive(voter, support::lone::vote(status.term.get(), true));
-                lone.receive(voter, support::lone::matched(status.term.get(), number, status.last.index.get()));
+                lone.receive(voter, support::single_node::vote(status.term.get(), true));
+                lone.receive(voter, support::single_node::matched(status.term.get(), number, status.last.index.get()));
             }
             leaders += u32::from(lone.status().role == Role::Leader);
             liar.ordinary(&mut lone, number);
@@ -234,10 +235,10 @@ fn odd_configuration_does_not_halt_leader() {
 #[test]
 fn absurdly_high_term_is_not_adopted() {
     for absurd in [u64::MAX, u64::MAX - 1, 1 << 60] {
-        let mut lone = Lone::of(3);
+        let mut lone = SingleNode::of(3);
         lone.receive(2, heartbeat(absurd));
-        lone.receive(2, support::lone::vote(absurd, false));
-        lone.receive(2, support::lone::request_vote(absurd, LogPosition::ZERO));
+        lone.receive(2, support::single_node::vote(absurd, false));
+        lone.receive(2, support::single_node::request_vote(absurd, LogPosition::ZERO));
         assert_eq!(lone.status().term, Term::ZERO);
         lone.become_candidate();
         assert_eq!(lone.status().term, Term::new(1), "the server can still campaign");
@@ -248,12 +249,12 @@ fn absurdly_high_term_is_not_adopted() {
 /// replies is bounded.
 #[test]
 fn replies_waiting_for_slow_disk_are_bounded() {
-    let mut lone = Lone::of(3);
+    let mut lone = SingleNode::of(3);
     lone.member.disk.held = true;
     for _ in 0..1000 {
         lone.receive(2, heartbeat(1));
-        lone.receive(3, support::lone::request_vote(1, LogPosition::ZERO));
-        lone.receive(3, support::lone::pre_vote(2, LogPosition::ZERO));
+        lone.receive(3, support::single_node::request_vote(1, LogPosition::ZERO));
+        lone.receive(3, support::single_node::pre_vote(2, LogPosition::ZERO));
     }
     assert_eq!(lone.sent(), []);
     lone.persist();
@@ -263,7 +264,7 @@ fn replies_waiting_for_slow_disk_are_bounded() {
 
 #[test]
 fn maximum_term_from_peer_disables_no_member() {
-    let mut cluster = Setup::of(3).fast().start();
+    let mut cluster = ClusterSetup::of(3).fast().start();
     cluster.elect(1);
     let max = term(u64::MAX);
     let hostile = [

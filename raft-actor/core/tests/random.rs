@@ -7,13 +7,13 @@ mod support;
 
 #[path = "random/chaos.rs"]
 mod chaos;
-#[path = "random/tally.rs"]
-mod tally;
+#[path = "random/event_counts.rs"]
+mod event_counts;
 
 use std::ops::Range;
 
-use chaos::Chaos;
-use tally::Tally;
+use chaos::FaultyCluster;
+use event_counts::EventCounts;
 
 /// Returns the seeds to run: `default`, or those in the environment.
 fn seeds(default: Range<u64>) -> Range<u64> {
@@ -23,11 +23,11 @@ fn seeds(default: Range<u64>) -> Range<u64> {
     from..to
 }
 
-fn survive(members: u64, default: Range<u64>) -> Tally {
-    let mut tally = Tally::default();
+fn run_seed(members: u64, default: Range<u64>) -> EventCounts {
+    let mut tally = EventCounts::default();
     for seed in seeds(default) {
-        let mut chaos = Chaos::new(members, seed);
-        chaos.rage();
+        let mut chaos = FaultyCluster::new(members, seed);
+        chaos.run_faults();
         chaos.recover();
         tally.add_run(chaos.tally);
     }
@@ -39,30 +39,30 @@ fn survive(members: u64, default: Range<u64>) -> Tally {
 #[test]
 fn one_and_two_members_survive_random_faults() {
     for members in [1, 2] {
-        survive(members, 0..20).require(20, "leaders committed reads_served crashes");
+        run_seed(members, 0..20).require(20, "leaders committed reads_served crashes");
     }
 }
 
 #[test]
 fn three_members_survive_random_faults() {
-    survive(3, 0..200).assert_complete();
+    run_seed(3, 0..200).assert_complete();
 }
 
 #[test]
 fn four_members_survive_random_faults() {
-    survive(4, 0..60).assert_complete();
+    run_seed(4, 0..60).assert_complete();
 }
 
 #[test]
 fn five_members_survive_random_faults() {
-    survive(5, 0..100).assert_complete();
+    run_seed(5, 0..100).assert_complete();
 }
 
 #[test]
 fn same_seed_gives_the_same_trace() {
     let trace = || {
-        let mut chaos = Chaos::new(3, 42);
-        chaos.rage();
+        let mut chaos = FaultyCluster::new(3, 42);
+        chaos.run_faults();
         chaos.recover();
         chaos.cluster.trace
     };
@@ -70,10 +70,10 @@ fn same_seed_gives_the_same_trace() {
 }
 
 /// Runs `faults` and then `end` for each seed, with three and with five members.
-fn end_in_silence(default: Range<u64>, faults: fn(&mut Chaos), end: fn(&mut Chaos)) {
+fn run_seed_to_idle(default: Range<u64>, faults: fn(&mut FaultyCluster), end: fn(&mut FaultyCluster)) {
     for seed in seeds(default) {
         for members in [3, 5] {
-            let mut chaos = Chaos::new(members, seed);
+            let mut chaos = FaultyCluster::new(members, seed);
             faults(&mut chaos);
             end(&mut chaos);
         }
@@ -82,15 +82,15 @@ fn end_in_silence(default: Range<u64>, faults: fn(&mut Chaos), end: fn(&mut Chao
 
 #[test]
 fn cluster_heals_after_faults_without_writes() {
-    end_in_silence(0..40, Chaos::rage, Chaos::idle);
+    run_seed_to_idle(0..40, FaultyCluster::run_faults, FaultyCluster::idle);
 }
 
 #[test]
 fn damaged_member_is_repaired_without_writes() {
-    end_in_silence(0..60, Chaos::rage_with_damage, Chaos::idle);
+    run_seed_to_idle(0..60, FaultyCluster::run_faults_with_damage, FaultyCluster::idle);
 }
 
 #[test]
 fn leader_after_faults_can_apply_the_log() {
-    end_in_silence(40..80, Chaos::rage, Chaos::idle_with_old_builds);
+    run_seed_to_idle(40..80, FaultyCluster::run_faults, FaultyCluster::idle_with_old_builds);
 }

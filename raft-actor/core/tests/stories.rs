@@ -16,7 +16,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stories")
 }
 
-fn tell(name: &str) {
+fn run_story(name: &str) {
     let path = folder().join(name).with_extension("story");
     let written = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let told = script::run(name, &written);
@@ -36,7 +36,7 @@ macro_rules! stories {
         $(
             #[test]
             fn $name() {
-                tell(stringify!($name));
+                run_story(stringify!($name));
             }
         )*
 

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use raft_actor::consensus::Dice;
+use raft_actor::consensus::SeededRng;
 use rand::RngExt;
 
 /// A pseudorandom generator. The same seed gives the same choices on every machine.
@@ -14,18 +14,18 @@ use rand::RngExt;
 /// assert_eq!(one.between(1..=1000), other.between(1..=1000));
 /// ```
 #[derive(Debug, Clone)]
-pub struct Chance(Dice);
+pub struct Chance(SeededRng);
 
 impl Chance {
     /// Creates a generator from this seed.
     pub fn new(seed: u64) -> Self {
-        Self(Dice::from_seed(seed))
+        Self(SeededRng::from_seed(seed))
     }
 
     /// Creates a generator for one purpose. Each purpose has its own random choices, so more choices for one purpose do
     /// not change those for the others.
     pub(super) fn of(seed: u64, purpose: u64) -> Self {
-        let mut chance = Dice::from_seed(seed);
+        let mut chance = SeededRng::from_seed(seed);
         chance.set_stream(purpose);
         Self(chance)
     }

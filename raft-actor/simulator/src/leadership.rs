@@ -83,7 +83,7 @@ impl<S: StateMachine> Sim<S> {
     /// Checks that quiescent groups notice the loss of their leader, although its machine crashes without notice.
     pub(super) fn replaces_a_leader_that_rests(&mut self, limit: Duration) -> Result<(), Violation> {
         // A Raft group becomes quiescent only if none of its members has lost its data.
-        if self.setup.settings.rest_after().is_none() || self.sound().len() < self.nodes.len() {
+        if self.setup.settings.quiesce_after().is_none() || self.sound().len() < self.nodes.len() {
             return Ok(());
         }
         self.comes_to_rest(limit)?;

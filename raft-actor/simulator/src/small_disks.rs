@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use raft_actor::consensus::{NodeId, Room};
+use raft_actor::consensus::{DiskSpace, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::{Settings, StateMachine};
 
@@ -95,7 +95,7 @@ impl<S: StateMachine> Sim<S> {
                 let disk = &sim.node(id).disk;
                 // The name of the reserve is not durable on a server that has written nothing since it created it.
                 let has_reserve = disk.files().iter().any(|path| path.ends_with("reserve.wal"))
-                    || sim.status(id).is_none_or(|status| status.disk_room == Room::Enough);
+                    || sim.status(id).is_none_or(|status| status.disk_room == DiskSpace::Enough);
                 disk.bytes() + SEGMENT_BYTES <= size_bytes && has_reserve
             };
             let is_excused = |sim: &Self| {

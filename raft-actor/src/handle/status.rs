@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{Configuration, LogIndex, LogPosition, NodeId, PeerState, Raft, Role, Room, Term, Time};
+use raft_actor_core::{Configuration, DiskSpace, LogIndex, LogPosition, NodeId, PeerState, Raft, Role, Term, Time};
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
@@ -46,7 +46,7 @@ pub struct Status {
     /// How much space the disk of this node has for more entries. With `Low` and `Full`, the node takes no commands, and
     /// leads only if no other voter can. In JSON `enough`, `low` or `full`. See docs/operate/OPERATING.md.
     #[serde(serialize_with = "room")]
-    pub disk_room: Room,
+    pub disk_room: DiskSpace,
     /// The version of commands that the group uses, as far as this node has applied the log. See
     /// [`StateMachine::version`](crate::StateMachine::version).
     pub commands_version: u32,
@@ -181,7 +181,7 @@ impl Status {
             damaged: core.damaged,
             cannot_apply: None,
             was_removed: false,
-            disk_room: Room::Enough,
+            disk_room: DiskSpace::Enough,
             commands_version: versions.0,
             commands_version_max: versions.1,
             commit_index: core.commit,
@@ -213,10 +213,10 @@ impl Status {
         self.term = raft.term();
         self.leader_id = raft.leader();
         self.voted_for = raft.vote();
-        self.rests = raft.rests();
+        self.rests = raft.is_quiescent();
         self.damaged = raft.damage().is_some();
         self.cannot_apply = cannot_apply.cloned();
-        self.disk_room = raft.room();
+        self.disk_room = raft.disk_space();
         self.commands_version = commands_version;
         self.commit_index = raft.commit();
         self.last_applied = raft.applied();
@@ -271,11 +271,11 @@ fn role<S: Serializer>(role: &Role, serializer: S) -> Result<S::Ok, S::Error> {
     })
 }
 
-fn room<S: Serializer>(room: &Room, serializer: S) -> Result<S::Ok, S::Error> {
+fn room<S: Serializer>(room: &DiskSpace, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(match room {
-        Room::Enough => "enough",
-        Room::Low => "low",
-        Room::Full => "full",
+        DiskSpace::Enough => "enough",
+        DiskSpace::Low => "low",
+        DiskSpace::Full => "full",
     })
 }
 

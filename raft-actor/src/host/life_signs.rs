@@ -70,7 +70,7 @@ impl LifeSigns {
 
     /// Records that a group with these settings has started here.
     pub(super) fn serve(&mut self, settings: &Settings, now: Time) {
-        if settings.rest_after().is_none() {
+        if settings.quiesce_after().is_none() {
             return;
         }
         let (interval, silence) = (settings.heartbeat(), settings.election_timeout_min());

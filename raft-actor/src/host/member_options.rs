@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{LeaseReads, Settings, UpkeepRules};
+use raft_actor_core::{AutopilotRules, LeaseReads, Settings};
 
 use super::StartError;
 use crate::handle::{DEFAULT_LIFETIME, QueueLimits};
@@ -54,7 +54,7 @@ pub(super) struct MemberConfig {
     pub(super) queue_limits: QueueLimits,
     pub(super) session_lifetime: Duration,
     /// The membership changes that the leader may make without an operator.
-    pub(super) upkeep: UpkeepRules,
+    pub(super) upkeep: AutopilotRules,
 }
 
 impl MemberOptions {
@@ -106,7 +106,7 @@ impl MemberOptions {
             snapshot_expansion: self.snapshot_expansion.unwrap_or(0),
             queue_limits: self.queue_limits,
             session_lifetime: self.session_lifetime.unwrap_or(DEFAULT_LIFETIME),
-            upkeep: UpkeepRules {
+            upkeep: AutopilotRules {
                 adds_servers: self.adds_nodes.unwrap_or(false),
                 replaces_after: self.replaces_after.flatten(),
             },

@@ -10,8 +10,10 @@
 use std::sync::Arc;
 
 /// The types that an implementation of [`LogStorage`] needs.
+#[doc(hidden)]
+pub use raft_actor_core::Room;
 pub use raft_actor_core::{
-    Entries, Entry, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, Payload, Room, Term,
+    DiskSpace, Entries, Entry, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, Payload, Term,
 };
 
 mod actor;
@@ -97,8 +99,8 @@ pub trait LogStorage: Send + 'static {
     /// Returns how much space there is for more entries, as it was when the log last
     /// [measured](LogStorage::measure_room) it, or when a write last found too little. The nodes take no more commands
     /// before the space is used up. Called after each write, so it must not ask the disk.
-    fn room(&self) -> Room {
-        Room::Enough
+    fn room(&self) -> DiskSpace {
+        DiskSpace::Enough
     }
 
     /// Measures how much space there is for more entries. Reserves some for votes and terms, if there is none in reserve.

@@ -19,7 +19,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_actor_core::{GroupId, Room, Time};
+use raft_actor_core::{DiskSpace, GroupId, Time};
 
 /// Maximum number of groups that take snapshots for space at the same time.
 const AT_ONCE_MAX: usize = 32;
@@ -34,8 +34,8 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 
 /// The space of a host's disk, as measured.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct DiskSpace {
-    pub(super) room: Room,
+pub(super) struct MeasuredSpace {
+    pub(super) room: DiskSpace,
     pub(super) free_bytes: u64,
     /// The size of the log's reserve when it is complete.
     pub(super) unit_bytes: u64,
@@ -98,7 +98,7 @@ impl GroupSpace {
     }
 }
 
-impl DiskSpace {
+impl MeasuredSpace {
     /// Returns whether the host has to free space (rule 1).
     pub(super) fn is_short(&self, groups: &[GroupSpace]) -> bool {
         let needed = groups.iter().map(GroupSpace::next_snapshot_bytes_max).max().unwrap_or(0);
@@ -106,7 +106,7 @@ impl DiskSpace {
     }
 
     fn refuses_commands(&self) -> bool {
-        self.room != Room::Enough
+        self.room != DiskSpace::Enough
     }
 
     fn gain_bytes_min(&self) -> u64 {
@@ -126,7 +126,7 @@ impl DiskSpace {
 
 impl Failure {
     /// Returns whether it is time for another attempt (rule 4).
-    fn is_over(&self, now: Time, disk: &DiskSpace, group: &GroupSpace) -> bool {
+    fn is_over(&self, now: Time, disk: &MeasuredSpace, group: &GroupSpace) -> bool {
         let has_changed = disk.refuses_commands() && group.log_bytes != self.log_bytes;
         let first = if has_changed { RETRY_AFTER_CHANGE } else { RETRY_AFTER };
         let wait = first.saturating_mul(2_u32.saturating_pow(self.earlier)).min(RETRY_AFTER_MAX);
@@ -143,7 +143,7 @@ impl Relief {
     }
 
     /// Returns what to do now. `groups` are all groups that run on the host, by ascending id.
-    pub(super) fn plan(&mut self, now: Time, disk: &DiskSpace, groups: &[GroupSpace]) -> Plan {
+    pub(super) fn plan(&mut self, now: Time, disk: &MeasuredSpace, groups: &[GroupSpace]) -> Plan {
         self.record_outcomes(now, disk, groups);
         let chosen = if disk.is_short(groups) { self.choose(now, disk, groups) } else { Vec::new() };
         for group in &chosen {
@@ -156,7 +156,7 @@ impl Relief {
         }
     }
 
-    fn record_outcomes(&mut self, now: Time, disk: &DiskSpace, groups: &[GroupSpace]) {
+    fn record_outcomes(&mut self, now: Time, disk: &MeasuredSpace, groups: &[GroupSpace]) {
         let find = |id: &GroupId| groups.binary_search_by_key(id, |group| group.group).ok().map(|at| &groups[at]);
         // A log that has become smaller was purged, so a snapshot has succeeded since.
         self.failures.retain(|id, failure| find(id).is_some_and(|group| group.log_bytes >= failure.log_bytes));
@@ -175,7 +175,7 @@ impl Relief {
         });
     }
 
-    fn choose(&self, now: Time, disk: &DiskSpace, groups: &[GroupSpace]) -> Vec<GroupId> {
+    fn choose(&self, now: Time, disk: &MeasuredSpace, groups: &[GroupSpace]) -> Vec<GroupId> {
         let (busy, mut idle): (Vec<&GroupSpace>, _) =
             groups.iter().partition(|group| self.under_way.contains_key(&group.group));
         idle.retain(|group| {

@@ -37,7 +37,7 @@ impl Handler<HostSilent> for RaftNode {
     fn handle(&mut self, HostSilent(host): HostSilent, ctx: &mut Context<Self>) {
         // Only quiescent members have to act on a silent host. Others can ignore this message, because it comes again
         // as long as that host is silent.
-        if self.raft.rests() {
+        if self.raft.is_quiescent() {
             self.step(Input::HostSilent(host), ctx);
             self.run_timers(ctx);
         }

@@ -275,7 +275,7 @@ impl RaftNode {
     /// Wakes the group if it is quiescent, because there is a request for it. This member then expects heartbeats from
     /// the leader again.
     fn wake_group(&mut self, ctx: &mut Context<Self>) {
-        if self.raft.rests() {
+        if self.raft.is_quiescent() {
             self.step(Input::Stirred, ctx);
         }
     }

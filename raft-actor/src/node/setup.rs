@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor_core::{LogIndex, NodeId, Raft, UpkeepRules};
+use raft_actor_core::{AutopilotRules, LogIndex, NodeId, Raft};
 
 use super::{ClientSide, GroupStopped, MembersChanged, Timer};
 use crate::handle::JoiningNode;
@@ -48,7 +48,7 @@ pub(crate) struct NodeSetup {
     /// Where the node records how long commands take to be committed.
     pub(crate) commit_times: Arc<Histogram>,
     /// What the node may change without an operator while it leads.
-    pub(crate) upkeep: UpkeepRules,
+    pub(crate) upkeep: AutopilotRules,
     /// Returns the nodes that wait to be added to the group.
     pub(crate) joining: Rc<dyn Fn() -> Vec<JoiningNode>>,
     /// The version of commands that the state machine understands.

@@ -4,7 +4,7 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse};
 use futures_util::FutureExt;
 use futures_util::future::join;
-use raft_actor_core::Room;
+use raft_actor_core::DiskSpace;
 use serde_json::json;
 
 use super::not_begun::wrong_cluster;
@@ -63,7 +63,7 @@ fn trouble(status: &Status) -> Option<(&'static str, &'static str)> {
         return Some(("removed", detail));
     }
     let detail = "the disk of this node is full, so it takes no entries and falls behind. Free some space";
-    (status.disk_room == Room::Full).then_some(("disk_full", detail))
+    (status.disk_room == DiskSpace::Full).then_some(("disk_full", detail))
 }
 
 fn unwell(error: &str, detail: &str) -> HttpResponse {

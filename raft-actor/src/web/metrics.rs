@@ -4,7 +4,7 @@ use std::fmt::{Display, Write};
 
 use actix_web::body::BoxBody;
 use actix_web::{HttpRequest, HttpResponse, Responder};
-use raft_actor_core::{LogIndex, NodeId, Role, Room};
+use raft_actor_core::{DiskSpace, LogIndex, NodeId, Role};
 
 use super::Node;
 use crate::log_storage::LogCounts;
@@ -164,7 +164,7 @@ impl Metrics {
         self.gauge("raft_cannot_apply", help, status.cannot_apply.is_some().into());
         let help =
             "1 if the disk is nearly full. The node then takes no commands, and leads only if no other voter can.";
-        self.gauge("raft_disk_full", help, (status.disk_room != Room::Enough).into());
+        self.gauge("raft_disk_full", help, (status.disk_room != DiskSpace::Enough).into());
         let help = "1 while the next snapshot waits until the log is a multiple of the last one.";
         self.gauge("raft_snapshot_postponed", help, status.snapshot_postponed.into());
         if let Some(free) = log.disk_free_bytes {

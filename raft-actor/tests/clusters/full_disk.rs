@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
-use raft_actor::consensus::Room;
+use raft_actor::consensus::DiskSpace;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{RaftHost, WriteError};
 
@@ -51,13 +51,13 @@ async fn full_disk_refuses_writes_but_serves_reads() {
 
     let ballast = place.path().join("ballast");
     fill(&ballast);
-    raft.watch().wait_for(|status| status.disk_room != Room::Enough).await.expect("it runs");
+    raft.watch().wait_for(|status| status.disk_room != DiskSpace::Enough).await.expect("it runs");
     let refused = raft.write(1).await.expect_err("the disk is full");
     assert!(matches!(refused, WriteError::DiskFull { free_bytes: Some(free), .. } if free < 1 << 20), "{refused}");
     assert_eq!(raft.read(()).await.expect("a read needs no space"), 5);
 
     fs::remove_file(ballast).expect("it is there");
-    raft.watch().wait_for(|status| status.disk_room == Room::Enough).await.expect("it runs");
+    raft.watch().wait_for(|status| status.disk_room == DiskSpace::Enough).await.expect("it runs");
     assert_eq!(raft.write(1).await.expect("there is space again"), 6);
     raft.shutdown().await;
     drop(mounted);

@@ -8,7 +8,7 @@ use std::fmt::Write;
 
 use raft_actor::consensus::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Configuration, DamageId, Entries, Entry, LeaseReads, Message,
-    Payload, PreVote, PreVoteReply, RepairTarget, RequestVote, RequestVoteReply, Round, TimeoutNow, Wish,
+    Payload, PreVote, PreVoteReply, RepairTarget, RequestVote, RequestVoteReply, Round, TargetMembership, TimeoutNow,
 };
 use raft_actor::envelope::codec::{encode, frame::LENGTH_BYTES};
 use raft_actor::envelope::{
@@ -99,7 +99,8 @@ fn entries() -> Vec<Entry> {
     waiting.learners = BTreeSet::from([NodeId::from(4)]);
     waiting.addresses.insert(NodeId::from(4), "four:7101".to_owned());
     waiting.directories.insert(NodeId::from(1), DirectoryId(u64::MAX));
-    waiting.wish = Some(Wish { voters: [2, 3, 4].map(NodeId::from).into(), learners: [1].map(NodeId::from).into() });
+    waiting.wish =
+        Some(TargetMembership { voters: [2, 3, 4].map(NodeId::from).into(), learners: [1].map(NodeId::from).into() });
     let mut joint = waiting.clone();
     (joint.voters, joint.voters_outgoing) = ([2, 3, 4].map(NodeId::from).into(), joint.voters);
     (joint.learners, joint.wish) = (BTreeSet::new(), None);

@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::time::Duration;
 
-use raft_actor::log_storage::Room;
+use raft_actor::log_storage::DiskSpace;
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, RaftHost, StateMachine, TakeSnapshotError};
@@ -83,7 +83,7 @@ fn overwrite(sim: &mut Script, times: u32) -> Played {
     })
 }
 
-fn has_room(sim: &Script, node: u64, room: Room) -> bool {
+fn has_room(sim: &Script, node: u64, room: DiskSpace) -> bool {
     sim.status(node).is_some_and(|status| status.disk_room == room)
 }
 
@@ -98,7 +98,10 @@ fn overwriting_one_value_never_fills_disk() {
             sim.require(taken <= segments.len() as u64 * 1_100_000 / (SEGMENT / 8), "each snapshot frees some log")?;
             sim.run_for(Duration::from_secs(100))?;
             sim.require(sim.situations().snapshot_taken == taken, "no more are taken")?;
-            sim.require((1..=segments.len() as u64).all(|node| has_room(sim, node, Room::Enough)), "all have space")
+            sim.require(
+                (1..=segments.len() as u64).all(|node| has_room(sim, node, DiskSpace::Enough)),
+                "all have space",
+            )
         });
     }
 }
@@ -141,7 +144,7 @@ fn externally_filled_disk_is_freed_by_snapshot() {
                 }
             }
             sim.run_for(Duration::from_secs(5))?;
-            sim.require((1..=3).all(|node| has_room(sim, node, Room::Enough)), "all have space")?;
+            sim.require((1..=3).all(|node| has_room(sim, node, DiskSpace::Enough)), "all have space")?;
             overwrite(sim, 300)
         });
     }
@@ -158,11 +161,11 @@ fn state_that_has_outgrown_its_disks_can_be_deleted() {
         let failed_writes = |sim: &Script| (1..=3).map(|node| sim.happened_to_disk(node).full_writes).sum::<u64>();
         sim.require(failed_writes(sim) == 0, "no snapshot has taken the last free space")?;
         let is_added = is_written(sim, 1, Edit::Add(thousand()))?;
-        sim.require(!is_added && (1..=3).all(|node| has_room(sim, node, Room::Low)), "no snapshot helps")?;
+        sim.require(!is_added && (1..=3).all(|node| has_room(sim, node, DiskSpace::Low)), "no snapshot helps")?;
         let is_cleared = is_written(sim, 2, Edit::Clear)?;
         sim.require(is_cleared, "a command that frees space is taken")?;
         sim.run_for(Duration::from_secs(610))?;
-        sim.require((1..=3).all(|node| has_room(sim, node, Room::Enough)), "all have space")?;
+        sim.require((1..=3).all(|node| has_room(sim, node, DiskSpace::Enough)), "all have space")?;
         overwrite(sim, 10)
     });
 }

@@ -21,8 +21,8 @@ fn message(term: u64, prev: LogPosition, entries: Entries) -> AppendEntries {
     }
 }
 
-fn accepted(change: Change, verified: u64) -> Fit {
-    Fit::Accepted { change, verified: LogIndex::new(verified) }
+fn accepted(change: LogChange, verified: u64) -> LogMatch {
+    LogMatch::Accepted { change, verified: LogIndex::new(verified) }
 }
 
 const NONE: LogIndex = LogIndex::ZERO;
@@ -49,55 +49,55 @@ fn entries_have_no_gaps_or_falling_terms() {
 #[test]
 fn entries_that_continue_the_log_are_appended() {
     let new = entries(4, &[2, 2]);
-    assert_eq!(fit(&log(&[1, 1, 2]), NONE, at(2, 3), new.clone()), accepted(Change::Append(new), 5));
+    assert_eq!(match_log(&log(&[1, 1, 2]), NONE, at(2, 3), new.clone()), accepted(LogChange::Append(new), 5));
 }
 
 #[test]
 fn missing_prev_entry_is_refused_with_hint() {
-    assert_eq!(fit(&log(&[1, 1]), NONE, at(1, 9), Entries::new()), Fit::Refused { hint: at(1, 2) });
+    assert_eq!(match_log(&log(&[1, 1]), NONE, at(1, 9), Entries::new()), LogMatch::Refused { hint: at(1, 2) });
 }
 
 #[test]
 fn conflict_hint_skips_terms_later_than_prev() {
-    let fits = fit(&log(&[1, 1, 1, 2, 2, 2, 3, 3, 3]), NONE, at(1, 8), Entries::new());
-    assert_eq!(fits, Fit::Refused { hint: at(1, 3) });
+    let fits = match_log(&log(&[1, 1, 1, 2, 2, 2, 3, 3, 3]), NONE, at(1, 8), Entries::new());
+    assert_eq!(fits, LogMatch::Refused { hint: at(1, 3) });
 }
 
 #[test]
 fn entries_are_removed_only_on_a_real_conflict() {
     let ours = log(&[1, 1, 2, 2]);
     assert_eq!(
-        fit(&ours, NONE, at(1, 1), entries(2, &[1])),
-        accepted(Change::Nothing, 2),
+        match_log(&ours, NONE, at(1, 1), entries(2, &[1])),
+        accepted(LogChange::Nothing, 2),
         "a late message that covers fewer entries"
     );
     assert_eq!(
-        fit(&ours, NONE, at(0, 0), entries(1, &[1, 1, 2, 2])),
-        accepted(Change::Nothing, 4),
+        match_log(&ours, NONE, at(0, 0), entries(1, &[1, 1, 2, 2])),
+        accepted(LogChange::Nothing, 4),
         "a repeated message"
     );
-    assert_eq!(fit(&ours, NONE, at(2, 3), Entries::new()), accepted(Change::Nothing, 3), "a heartbeat");
+    assert_eq!(match_log(&ours, NONE, at(2, 3), Entries::new()), accepted(LogChange::Nothing, 3), "a heartbeat");
 }
 
 #[test]
 fn conflict_replaces_from_first_differing_entry() {
-    let fits = fit(&log(&[1, 1, 2, 2]), LogIndex::new(2), at(1, 1), entries(2, &[1, 3, 3, 3]));
-    assert_eq!(fits, accepted(Change::Replace(entries(3, &[3, 3, 3])), 5));
+    let fits = match_log(&log(&[1, 1, 2, 2]), LogIndex::new(2), at(1, 1), entries(2, &[1, 3, 3, 3]));
+    assert_eq!(fits, accepted(LogChange::Replace(entries(3, &[3, 3, 3])), 5));
 }
 
 #[test]
 fn overlapping_entries_append_only_new_suffix() {
-    let fits = fit(&log(&[1, 1]), NONE, at(1, 1), entries(2, &[1, 1, 2]));
-    assert_eq!(fits, accepted(Change::Append(entries(3, &[1, 2])), 4));
+    let fits = match_log(&log(&[1, 1]), NONE, at(1, 1), entries(2, &[1, 1, 2]));
+    assert_eq!(fits, accepted(LogChange::Append(entries(3, &[1, 2])), 4));
 }
 
 #[test]
 fn committed_entries_are_never_replaced() {
     let ours = log(&[1, 1, 2, 2]);
     let commit = LogIndex::new(3);
-    assert_eq!(fit(&ours, commit, at(1, 2), entries(3, &[3])), Fit::ConflictsWithCommitted);
-    assert_eq!(fit(&ours, commit, at(3, 3), Entries::new()), Fit::ConflictsWithCommitted);
-    assert_eq!(fit(&ours, commit, at(2, 3), entries(4, &[3])), accepted(Change::Replace(entries(4, &[3])), 4));
+    assert_eq!(match_log(&ours, commit, at(1, 2), entries(3, &[3])), LogMatch::ConflictsWithCommitted);
+    assert_eq!(match_log(&ours, commit, at(3, 3), Entries::new()), LogMatch::ConflictsWithCommitted);
+    assert_eq!(match_log(&ours, commit, at(2, 3), entries(4, &[3])), accepted(LogChange::Replace(entries(4, &[3])), 4));
 }
 
 #[test]
@@ -105,9 +105,9 @@ fn entries_that_a_snapshot_covers_count_as_matching() {
     let mut ours = Log::new(at(2, 5), Configuration::default());
     ours.append(&entries(6, &[2]));
     let base = LogIndex::new(5);
-    assert_eq!(fit(&ours, base, at(1, 1), entries(2, &[1, 1])), accepted(Change::Nothing, 3));
+    assert_eq!(match_log(&ours, base, at(1, 1), entries(2, &[1, 1])), accepted(LogChange::Nothing, 3));
     let across = entries(4, &[2, 2, 2, 3]);
-    assert_eq!(fit(&ours, base, at(1, 3), across), accepted(Change::Append(entries(7, &[3])), 7));
+    assert_eq!(match_log(&ours, base, at(1, 3), across), accepted(LogChange::Append(entries(7, &[3])), 7));
     let wrong_base = entries(4, &[1, 1, 3]);
-    assert_eq!(fit(&ours, base, at(1, 3), wrong_base), Fit::ConflictsWithCommitted);
+    assert_eq!(match_log(&ours, base, at(1, 3), wrong_base), LogMatch::ConflictsWithCommitted);
 }

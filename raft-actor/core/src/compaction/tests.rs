@@ -52,7 +52,7 @@ fn postponed_snapshot_waits_for_enough_log_bytes() {
 #[test]
 fn overdue_snapshot_is_not_postponed() {
     let mut compaction = Compaction { counted_bytes_min: 40 * ENTRY_BYTES, ..Compaction::new(Some(snapshot(10))) };
-    compaction.failed(LogIndex::new(45));
+    compaction.snapshot_failed(LogIndex::new(45));
     let postponed = |bytes, applied| {
         compaction.is_postponed(&settings(|s| s.snapshot_bytes = bytes), &log(0, 100), LogIndex::new(applied))
     };
@@ -66,13 +66,16 @@ fn snapshots_are_serial_and_back_off_on_failure() {
     let mut compaction = Compaction::new(None);
     let due = |compaction: &Compaction, applied| compaction.is_due(&settings, &log, LogIndex::new(applied));
     assert!(due(&compaction, 20));
-    compaction.ordered();
+    compaction.snapshot_started();
     assert!(!due(&compaction, 50), "a snapshot is being taken");
-    compaction.failed(LogIndex::new(50));
+    compaction.snapshot_failed(LogIndex::new(50));
     assert!(!due(&compaction, 69));
     assert!(due(&compaction, 70));
     assert!(compaction.may_take(LogIndex::new(51)), "a requested snapshot needs no minimum interval");
-    assert!(compaction.learn(snapshot(70)) && !compaction.learn(snapshot(60)), "an older snapshot changes nothing");
+    assert!(
+        compaction.record_snapshot(snapshot(70)) && !compaction.record_snapshot(snapshot(60)),
+        "an older snapshot changes nothing"
+    );
     assert_eq!(compaction.covered(), at(1, 70));
     assert!(!compaction.may_take(LogIndex::new(70)), "no entry was applied since the last snapshot");
 }

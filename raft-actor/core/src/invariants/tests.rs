@@ -2,9 +2,9 @@ use super::*;
 use crate::testing::*;
 use crate::*;
 
-fn facts() -> Facts {
+fn facts() -> CheckedState {
     let hard_state = HardState { term: Term::new(2), vote: Some(id(1)), damage: None };
-    Facts {
+    CheckedState {
         id: id(1),
         role: Role::Leader,
         hard_state,
@@ -31,8 +31,8 @@ fn facts() -> Facts {
 #[test]
 fn each_broken_invariant_is_named() {
     assert_eq!(check_state(&facts()), Ok(()));
-    type Break = fn(&mut Facts);
-    let breaks: [(Break, &str); 11] = [
+    type Corruption = fn(&mut CheckedState);
+    let breaks: [(Corruption, &str); 11] = [
         (|f| f.base = at(1, 3), "now.base.index <= now.snapshot.index"),
         (|f| f.applied = LogIndex::new(1), "now.snapshot.index <= now.applied"),
         (|f| f.has_snapshot = false, "now.has_snapshot"),
@@ -71,7 +71,7 @@ fn reply_ahead_of_durable_state_is_a_violation() {
     assert!(!check(&send(vote(3))), "term 3 is not durable");
     let timeout_now = send(Message::TimeoutNow(TimeoutNow { term: Term::new(2) }));
     assert!(!check(&timeout_now), "this leader is not handing over");
-    assert!(check_effects(&Facts { hands_over_to: Some(id(2)), ..facts() }, &timeout_now).is_ok());
+    assert!(check_effects(&CheckedState { hands_over_to: Some(id(2)), ..facts() }, &timeout_now).is_ok());
     assert!(!check(&[Effect::Apply { through: LogIndex::new(5) }]), "the entry is neither committed nor durable");
 }
 

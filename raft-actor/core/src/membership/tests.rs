@@ -9,7 +9,7 @@ fn membership(voters: &[u64], learners: &[u64]) -> Membership {
 }
 
 fn enter(current: &Configuration, wanted: Membership) -> Result<Configuration, MembershipRefusal> {
-    super::enter(current, wanted, &Directories::default(), |_| true)
+    super::begin_change(current, wanted, &DiskBindings::default(), |_| true)
 }
 
 #[test]
@@ -21,7 +21,7 @@ fn voter_change_goes_through_joint_configuration() {
     assert_eq!(joint.members(), (1..=5).map(id).collect());
     assert_eq!(joint.addresses.keys().copied().collect::<BTreeSet<_>>(), joint.members());
 
-    let last = leave(&joint).expect("a sound configuration");
+    let last = leave_joint(&joint).expect("a sound configuration");
     assert!(!last.is_joint());
     assert_eq!((&last.voters, &last.learners), (&joint.voters, &joint.learners));
     assert_eq!(last.addresses.keys().copied().collect::<BTreeSet<_>>(), [id(3), id(4), id(5)].into());
@@ -44,7 +44,7 @@ fn learner_and_address_changes_need_one_entry() {
 fn demoted_voter_counts_in_old_set_while_joint() {
     let joint = enter(&configuration([1, 2, 3]), membership(&[1, 2], &[3])).expect("a valid change");
     assert!(joint.is_voter(id(3)) && joint.learners.contains(&id(3)));
-    let last = leave(&joint).expect("a sound configuration");
+    let last = leave_joint(&joint).expect("a sound configuration");
     assert!(!last.is_voter(id(3)) && last.is_member(id(3)));
 }
 
@@ -73,31 +73,32 @@ fn addresses_of_non_members_are_ignored() {
 #[test]
 fn lagging_future_voters_are_learners_first() {
     let current = configuration([1, 2, 3]);
-    let waiting = super::enter(&current, membership(&[1, 4], &[3, 5]), &Directories::default(), |_| false)
+    let waiting = super::begin_change(&current, membership(&[1, 4], &[3, 5]), &DiskBindings::default(), |_| false)
         .expect("a valid change");
     assert!(!waiting.is_joint() && !waiting.is_settled());
     assert_eq!(waiting.voters, current.voters, "no voter loses its vote before the new ones are ready");
     assert_eq!(waiting.learners, [id(4), id(5)].into());
-    assert_eq!(granted(&waiting, &Directories::default(), |_| false), None);
+    assert_eq!(promote_future_voters(&waiting, &DiskBindings::default(), |_| false), None);
 
-    let joint =
-        granted(&waiting, &Directories::default(), |ready| ready == id(4)).expect("all future voters are ready");
+    let joint = promote_future_voters(&waiting, &DiskBindings::default(), |ready| ready == id(4))
+        .expect("all future voters are ready");
     assert_eq!((&joint.voters, &joint.voters_outgoing), (&[id(1), id(4)].into(), &current.voters));
     assert_eq!(joint.learners, [id(3), id(5)].into());
-    let at_once = super::enter(&current, membership(&[1, 4], &[3, 5]), &Directories::default(), |_| true);
+    let at_once = super::begin_change(&current, membership(&[1, 4], &[3, 5]), &DiskBindings::default(), |_| true);
     assert_eq!(at_once, Ok(joint), "if all are ready from the beginning, the result is the same");
 }
 
 #[test]
 fn target_membership_can_be_withdrawn_or_replaced() {
-    let waiting = super::enter(&configuration([1, 2]), membership(&[1, 2, 3], &[]), &Directories::default(), |_| false)
-        .expect("a valid change");
-    let again = super::enter(&waiting, membership(&[1, 2, 3], &[]), &Directories::default(), |_| false);
+    let waiting =
+        super::begin_change(&configuration([1, 2]), membership(&[1, 2, 3], &[]), &DiskBindings::default(), |_| false)
+            .expect("a valid change");
+    let again = super::begin_change(&waiting, membership(&[1, 2, 3], &[]), &DiskBindings::default(), |_| false);
     assert_eq!(again, Err(MembershipRefusal::Unchanged));
-    let withdrawn = super::enter(&waiting, membership(&[1, 2], &[]), &Directories::default(), |_| false);
+    let withdrawn = super::begin_change(&waiting, membership(&[1, 2], &[]), &DiskBindings::default(), |_| false);
     assert_eq!(withdrawn, Ok(configuration([1, 2])));
-    let replaced =
-        super::enter(&waiting, membership(&[2], &[]), &Directories::default(), |_| false).expect("a valid change");
+    let replaced = super::begin_change(&waiting, membership(&[2], &[]), &DiskBindings::default(), |_| false)
+        .expect("a valid change");
     assert!(replaced.is_joint() && !replaced.is_member(id(3)));
 }
 
@@ -105,13 +106,13 @@ fn target_membership_can_be_withdrawn_or_replaced() {
 fn no_change_continues_from_an_invalid_configuration() {
     let mut joint = configuration([1, 2]);
     joint.voters_outgoing = std::mem::take(&mut joint.voters);
-    assert_eq!(leave(&joint), None, "without voters nothing could be decided");
+    assert_eq!(leave_joint(&joint), None, "without voters nothing could be decided");
     joint.voters = [id(1)].into();
     joint.learners = [id(1)].into();
-    assert_eq!(leave(&joint), None);
+    assert_eq!(leave_joint(&joint), None);
     let mut waiting = configuration([1, 2]);
-    waiting.wish = Some(Wish::default());
-    assert_eq!(granted(&waiting, &Directories::default(), |_| true), None);
+    waiting.wish = Some(TargetMembership::default());
+    assert_eq!(promote_future_voters(&waiting, &DiskBindings::default(), |_| true), None);
 }
 
 mod change_state {
@@ -135,13 +136,15 @@ mod change_state {
 
     /// Returns the configurations of a change from n1, n2, n3 to n1, n4.
     fn way() -> [Configuration; 3] {
-        let waiting =
-            super::super::enter(&configuration([1, 2, 3]), membership(&[1, 4], &[]), &Directories::default(), |_| {
-                false
-            });
+        let waiting = super::super::begin_change(
+            &configuration([1, 2, 3]),
+            membership(&[1, 4], &[]),
+            &DiskBindings::default(),
+            |_| false,
+        );
         let waiting = waiting.expect("a valid change");
-        let joint = granted(&waiting, &Directories::default(), |_| true).expect("ready");
-        let last = leave(&joint).expect("sound");
+        let joint = promote_future_voters(&waiting, &DiskBindings::default(), |_| true).expect("ready");
+        let last = leave_joint(&joint).expect("sound");
         [waiting, joint, last]
     }
 
@@ -181,8 +184,9 @@ mod change_state {
     #[test]
     fn superseded_change_does_not_revive() {
         let [waiting, ..] = way();
-        let withdrawn = super::super::enter(&waiting, membership(&[1, 2, 3], &[]), &Directories::default(), |_| false)
-            .expect("a valid change");
+        let withdrawn =
+            super::super::begin_change(&waiting, membership(&[1, 2, 3], &[]), &DiskBindings::default(), |_| false)
+                .expect("a valid change");
         let log = log(&[(1, Some(&waiting)), (1, Some(&withdrawn)), (1, Some(&waiting))]);
         assert_eq!(state(&log, 2, at(2, 1)), ChangeState::UnderWay, "the other change is not committed");
         assert_eq!(state(&log, 3, at(2, 1)), ChangeState::Superseded);

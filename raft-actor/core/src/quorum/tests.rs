@@ -32,7 +32,7 @@ fn voters() -> impl Strategy<Value = Vec<u64>> {
 proptest! {
     #[test]
     fn quorum_value_agrees_with_naive_count(set in voters(), values in proptest::collection::vec(0..6_u64, 10)) {
-        let reached = quorum(&set, &[]).reached(|id| LogIndex::new(value_of(&values, id.get())));
+        let reached = quorum(&set, &[]).quorum_value(|id| LogIndex::new(value_of(&values, id.get())));
         prop_assert_eq!(reached, Some(LogIndex::new(reached_by_counting(&set, &values))));
     }
 
@@ -40,7 +40,7 @@ proptest! {
     fn joint_quorum_needs_both_sets(
         new in voters(), old in voters(), values in proptest::collection::vec(0..6_u64, 10)
     ) {
-        let reached = quorum(&new, &old).reached(|id| value_of(&values, id.get()));
+        let reached = quorum(&new, &old).quorum_value(|id| value_of(&values, id.get()));
         let expected = reached_by_counting(&new, &values).min(reached_by_counting(&old, &values));
         prop_assert_eq!(reached, Some(expected));
     }
@@ -67,13 +67,13 @@ proptest! {
 #[test]
 fn large_voter_sets_count_like_small_ones() {
     let set: Vec<u64> = (0..33).collect();
-    assert_eq!(quorum(&set, &[]).reached(NodeId::get), Some(16), "17 of 33 have 16 or more");
+    assert_eq!(quorum(&set, &[]).quorum_value(NodeId::get), Some(16), "17 of 33 have 16 or more");
 }
 
 #[test]
 fn empty_voter_set_has_no_quorum() {
     let nobody = quorum(&[], &[]);
-    assert_eq!(nobody.reached(NodeId::get), None);
+    assert_eq!(nobody.quorum_value(NodeId::get), None);
     assert_eq!(nobody.vote_result(|_| Some(true)), VoteResult::Lost);
     assert!(!nobody.is_only(NodeId::from(1)));
 }

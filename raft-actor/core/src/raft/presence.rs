@@ -9,7 +9,7 @@ impl Raft {
     /// voters becomes joint. That takes one more round of heartbeats. Without this call, the change becomes joint as soon
     /// as they have caught up.
     pub fn check_presence_before_promotions(&mut self) {
-        self.shared.checks_presence = true;
+        self.common.checks_presence = true;
     }
 
     /// Begins to find out which members are present, if this member leads. The check needs answers to messages that are
@@ -19,13 +19,13 @@ impl Raft {
     /// answers. Pass it only once [`Presence::allows_change`] agrees.
     pub fn begin_presence_check(&self, now: Time) -> Option<PresenceCheck> {
         let RoleState::Leader(leader) = &self.role else { return None };
-        Some(leader.begin_presence_check(&self.shared, now))
+        Some(leader.begin_presence_check(&self.common, now))
     }
 
     /// Returns what a check has found by `now`, or `None` if the leadership in which it began has ended.
     pub fn presence(&self, check: &PresenceCheck, now: Time) -> Option<Presence> {
         let RoleState::Leader(leader) = &self.role else { return None };
-        (check.term == self.term()).then(|| leader.presence(&self.shared, check, now))
+        (check.term == self.term()).then(|| leader.presence(&self.common, check, now))
     }
 
     /// Sets the source of the next [`Input::ChangeMembership`](crate::Input::ChangeMembership), which is

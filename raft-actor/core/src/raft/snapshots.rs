@@ -1,7 +1,7 @@
 //! Snapshots in any role (§7): this member takes them, or installs those of the leader (Figure 13).
 
 use super::Raft;
-use crate::installation::Installation;
+use crate::installation::SnapshotInstall;
 use crate::role::RoleState;
 use crate::{Effect, Effects, LogPosition, SnapshotMeta, compaction};
 
@@ -10,33 +10,33 @@ impl Raft {
     /// since the last snapshot also have this size in bytes. With a multiple of that snapshot's size, snapshots take a
     /// fixed share of the disk's work, however large the state is (dissertation 5.1.3).
     pub fn postpone_snapshots(&mut self, log_bytes_min: u64) {
-        self.shared.compaction.counted_bytes_min = log_bytes_min;
+        self.common.compaction.counted_bytes_min = log_bytes_min;
     }
 
     /// Returns whether the next snapshot [waits](Self::postpone_snapshots) for a larger log.
     pub fn is_snapshot_postponed(&self) -> bool {
-        let shared = &self.shared;
-        shared.compaction.is_postponed(&shared.settings, shared.log(), shared.applied)
+        let common = &self.common;
+        common.compaction.is_postponed(&common.settings, common.log(), common.applied)
     }
 
     /// Orders a snapshot if enough entries were applied since the last one.
     pub(super) fn take_snapshot_if_due(&mut self, effects: &mut Effects) {
-        let shared = &self.shared;
-        if shared.compaction.is_due(&shared.settings, shared.log(), shared.applied) {
+        let common = &self.common;
+        if common.compaction.is_due(&common.settings, common.log(), common.applied) {
             self.take_snapshot(effects);
         }
     }
 
     /// Orders a snapshot, if it would cover more than the newest one.
     pub(super) fn take_snapshot(&mut self, effects: &mut Effects) {
-        if self.shared.compaction.tail_bytes_max.is_some() {
+        if self.common.compaction.tail_bytes_max.is_some() {
             // The tail needs no new snapshot to be purged, and the snapshot may need its space.
             self.compact(effects);
         }
-        let shared = &mut self.shared;
+        let common = &mut self.common;
         // A snapshot that is being installed is newer than any that this member could take now.
-        if shared.installation.is_none() && shared.compaction.may_take(shared.applied) {
-            shared.compaction.ordered();
+        if common.installation.is_none() && common.compaction.may_take(common.applied) {
+            common.compaction.snapshot_started();
             effects.push(Effect::TakeSnapshot);
         }
     }
@@ -44,9 +44,9 @@ impl Raft {
     /// Orders a replacement for a snapshot that can no longer be read. The log no longer holds the entries that it
     /// covered, but the state machine has applied them.
     pub(super) fn replace_snapshot(&mut self, effects: &mut Effects) {
-        let shared = &mut self.shared;
-        if shared.installation.is_none() && shared.compaction.may_replace(shared.applied) {
-            shared.compaction.ordered();
+        let common = &mut self.common;
+        if common.installation.is_none() && common.compaction.may_replace(common.applied) {
+            common.compaction.snapshot_started();
             effects.push(Effect::TakeSnapshot);
         }
     }
@@ -54,25 +54,25 @@ impl Raft {
     /// Handles the report that a snapshot of this member's own state machine is durable. Returns an error if such a
     /// snapshot cannot exist, because then this member's node is broken.
     pub(super) fn snapshot_taken(&mut self, snapshot: SnapshotMeta, effects: &mut Effects) -> Result<(), String> {
-        let shared = &mut self.shared;
-        shared.compaction.ended();
-        if snapshot.position.index <= shared.compaction.covered().index {
+        let common = &mut self.common;
+        common.compaction.snapshot_ended();
+        if snapshot.position.index <= common.compaction.covered().index {
             // This snapshot is not needed. Either a newer one was installed meanwhile, and the log may no longer hold
             // the last entry of this one. Or it replaces a snapshot of the same position that could not be read.
             return Ok(());
         }
         let SnapshotMeta { position, configuration, .. } = &snapshot;
-        if position.index > shared.apply_ordered || !shared.log().contains(*position) {
-            return Err(format!("a snapshot was taken through {position}, ordered was {}", shared.apply_ordered));
+        if position.index > common.apply_ordered || !common.log().contains(*position) {
+            return Err(format!("a snapshot was taken through {position}, ordered was {}", common.apply_ordered));
         }
-        if shared.log().configuration_through(position.index) != Some(configuration) {
+        if common.log().configuration_through(position.index) != Some(configuration) {
             // The snapshot holds a configuration that was not in force at its last entry. A member that starts from the
             // snapshot would use that wrong configuration.
             return Err(format!("the snapshot through {position} has another configuration: {configuration:?}"));
         }
         // The snapshot contains these entries, so the state machine has applied them.
-        shared.applied = shared.applied.max(position.index);
-        shared.compaction.learn(snapshot);
+        common.applied = common.applied.max(position.index);
+        common.compaction.record_snapshot(snapshot);
         self.compact(effects);
         // The entries that were applied meanwhile may be enough for the next snapshot, and no other may follow them.
         self.take_snapshot_if_due(effects);
@@ -81,8 +81,8 @@ impl Raft {
 
     /// Begins a pending installation once the term in which its snapshot arrived is durable.
     pub(super) fn begin_installation(&mut self, effects: &mut Effects) {
-        let is_hard_state_durable = self.shared.outbox.is_hard_state_durable();
-        if let Some(installation) = &mut self.shared.installation
+        let is_hard_state_durable = self.common.outbox.is_hard_state_durable();
+        if let Some(installation) = &mut self.common.installation
             && !installation.is_ordered
             && is_hard_state_durable
         {
@@ -94,19 +94,20 @@ impl Raft {
     /// Handles the report that a leader's snapshot is durable and loaded. Returns an error if this member did not order
     /// that, or if it leads without the entries that the snapshot covers.
     pub(super) fn snapshot_installed(&mut self, position: LogPosition, effects: &mut Effects) -> Result<(), String> {
-        let shared = &mut self.shared;
+        let common = &mut self.common;
         let is_ordered =
-            |installation: &mut Installation| installation.is_ordered && installation.snapshot.position == position;
-        let Some(Installation { snapshot, leader, term, round, .. }) = shared.installation.take_if(is_ordered) else {
+            |installation: &mut SnapshotInstall| installation.is_ordered && installation.snapshot.position == position;
+        let Some(SnapshotInstall { snapshot, leader, term, round, .. }) = common.installation.take_if(is_ordered)
+        else {
             return Err(format!("a snapshot through {position} was installed, which was not ordered"));
         };
-        if matches!(self.role, RoleState::Leader(_)) && !shared.log().contains(position) {
+        if matches!(self.role, RoleState::Leader(_)) && !common.log().contains(position) {
             // This member was elected meanwhile, so its log holds all committed entries (Leader Completeness, §5.4).
             return Err(format!("a leader lacks {position}, which another has committed"));
         }
-        shared.install(snapshot, effects);
-        if term == shared.term() {
-            shared.outbox.acknowledge(leader, round, position.index, effects);
+        common.install(snapshot, effects);
+        if term == common.term() {
+            common.outbox.acknowledge(leader, round, position.index, effects);
         }
         self.compact(effects);
         Ok(())
@@ -114,30 +115,30 @@ impl Raft {
 
     /// Purges the log behind the snapshot, except for the entries that are worth keeping.
     fn compact(&mut self, effects: &mut Effects) {
-        let shared = &mut self.shared;
+        let common = &mut self.common;
         let needed_after = match &self.role {
-            RoleState::Leader(leader) => leader.needed_after(shared),
+            RoleState::Leader(leader) => leader.needed_after(common),
             RoleState::Follower(_) | RoleState::Candidate(_) => None,
         };
-        let covered = shared.compaction.covered().index;
-        let through = compaction::purge_through(shared.log(), &shared.settings, covered, needed_after);
-        let for_space = shared.compaction.tail_bytes_max.map(|bytes| shared.log().start_of_last(bytes, covered));
-        shared.purge(through.max(for_space.unwrap_or(through)), effects);
+        let covered = common.compaction.covered().index;
+        let through = compaction::purge_through(common.log(), &common.settings, covered, needed_after);
+        let for_space = common.compaction.tail_bytes_max.map(|bytes| common.log().start_of_last(bytes, covered));
+        common.purge(through.max(for_space.unwrap_or(through)), effects);
     }
 
     /// Returns the newest durable snapshot of this member.
     pub fn snapshot(&self) -> Option<&SnapshotMeta> {
-        self.shared.compaction.snapshot()
+        self.common.compaction.snapshot()
     }
 
     /// Returns whether a snapshot was ordered ([`Effect::TakeSnapshot`]) and neither its completion nor its failure was
     /// reported yet.
     pub fn is_taking_snapshot(&self) -> bool {
-        self.shared.compaction.is_taking()
+        self.common.compaction.is_taking()
     }
 
     /// Returns the last entry covered by the leader's snapshot that is being installed, if there is one.
     pub fn installing(&self) -> Option<LogPosition> {
-        self.shared.installation.as_ref().map(|installation| installation.snapshot.position)
+        self.common.installation.as_ref().map(|installation| installation.snapshot.position)
     }
 }

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
+use crate::common_state::CommonState;
 use crate::quorum::VoteResult;
-use crate::shared::Shared;
 use crate::{
     AppendEntries, AppendEntriesReply, Effects, Ignored, InstallSnapshot, LogPosition, Message, NodeId, PreVote,
     PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow,
@@ -13,14 +13,14 @@ use crate::{
 
 #[derive(Debug, Clone)]
 pub(crate) struct Candidate {
-    phase: Phase,
+    phase: ElectionPhase,
     /// The voters that have answered in this phase (pre-vote or election), and whether they granted their vote.
     votes: BTreeMap<NodeId, bool>,
 }
 
 /// The phase of a candidacy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum ElectionPhase {
     /// The candidate asks whether it could win, without increasing any server's term.
     PreVote,
     /// The candidate asks for votes in a new term.
@@ -29,7 +29,7 @@ pub(crate) enum Phase {
 
 /// The reason for a campaign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Cause {
+enum CampaignCause {
     /// The election timeout has passed without a leader (§5.2), and a quorum has granted its pre-vote.
     Timeout,
     /// The leader told this member to campaign (dissertation 3.10).
@@ -38,7 +38,7 @@ enum Cause {
 
 /// The role changes that a candidate can make.
 #[derive(Debug)]
-pub(crate) enum Next {
+pub(crate) enum NextRole {
     Stay,
     /// The candidate lost the vote, or voted for another candidate.
     BecomeFollower,
@@ -49,44 +49,44 @@ pub(crate) enum Next {
     BecomeLeader,
 }
 
-impl From<Next> for Transition {
-    fn from(next: Next) -> Self {
+impl From<NextRole> for Transition {
+    fn from(next: NextRole) -> Self {
         match next {
-            Next::Stay => Self::Stay,
-            Next::BecomeFollower => Self::BecomeFollower,
-            Next::Follow(leader, message) => Self::Follow(leader, message),
-            Next::BecomeCandidate => Self::BecomeCandidate,
-            Next::BecomeLeader => Self::BecomeLeader,
+            NextRole::Stay => Self::Stay,
+            NextRole::BecomeFollower => Self::BecomeFollower,
+            NextRole::Follow(leader, message) => Self::Follow(leader, message),
+            NextRole::BecomeCandidate => Self::BecomeCandidate,
+            NextRole::BecomeLeader => Self::BecomeLeader,
         }
     }
 }
 
 impl Candidate {
     /// Starts with the pre-vote: asks all voters whether they would vote for this member in the next term.
-    pub(crate) fn start(shared: &mut Shared, effects: &mut Effects) -> Self {
-        shared.election_timer.redraw();
-        shared.election_timer.restart(shared.now);
-        let request = PreVote { term: shared.term().next(), last: shared.log().last() };
-        ask_voters(shared, &Message::PreVote(request), effects);
-        let mut candidate = Self { phase: Phase::PreVote, votes: BTreeMap::new() };
-        candidate.votes.insert(shared.id, true);
-        if candidate.result(shared) == VoteResult::Won {
-            candidate.begin_election(Cause::Timeout, shared, effects);
+    pub(crate) fn start(common: &mut CommonState, effects: &mut Effects) -> Self {
+        common.election_timer.randomize();
+        common.election_timer.restart(common.now);
+        let request = PreVote { term: common.term().next(), last: common.log().last() };
+        request_votes(common, &Message::PreVote(request), effects);
+        let mut candidate = Self { phase: ElectionPhase::PreVote, votes: BTreeMap::new() };
+        candidate.votes.insert(common.id, true);
+        if candidate.result(common) == VoteResult::Won {
+            candidate.begin_election(CampaignCause::Timeout, common, effects);
         }
         candidate
     }
 
     /// Starts with the election, because the leader told this member to campaign. Voters would refuse a pre-vote while
     /// the leader is alive (dissertation 3.10).
-    pub(crate) fn take_over(shared: &mut Shared, effects: &mut Effects) -> Self {
-        let mut candidate = Self { phase: Phase::Election, votes: BTreeMap::new() };
-        candidate.begin_election(Cause::TimeoutNow, shared, effects);
+    pub(crate) fn from_transfer(common: &mut CommonState, effects: &mut Effects) -> Self {
+        let mut candidate = Self { phase: ElectionPhase::Election, votes: BTreeMap::new() };
+        candidate.begin_election(CampaignCause::TimeoutNow, common, effects);
         candidate
     }
 
     /// Returns whether this candidate is still in the pre-vote phase.
-    pub(crate) fn is_asking(&self) -> bool {
-        self.phase == Phase::PreVote
+    pub(crate) fn is_pre_voting(&self) -> bool {
+        self.phase == ElectionPhase::PreVote
     }
 
     /// Returns the voters that have granted this candidate a vote in the current phase.
@@ -95,168 +95,194 @@ impl Candidate {
     }
 
     /// Begins an election: enters a new term, votes for itself, and sends RequestVote to all other voters (§5.2).
-    fn begin_election(&mut self, cause: Cause, shared: &mut Shared, effects: &mut Effects) {
-        self.phase = Phase::Election;
+    fn begin_election(&mut self, cause: CampaignCause, common: &mut CommonState, effects: &mut Effects) {
+        self.phase = ElectionPhase::Election;
         // The candidate's vote for itself counts once that vote is durable; see `on_persisted`.
         self.votes.clear();
-        shared.enter_term(shared.term().next());
-        shared.vote_for(shared.id);
-        shared.election_timer.restart(shared.now);
-        let leadership_transfer = cause == Cause::TimeoutNow;
-        let request = RequestVote { term: shared.term(), last: shared.log().last(), leadership_transfer };
-        ask_voters(shared, &Message::RequestVote(request), effects);
+        common.enter_term(common.term().next());
+        common.vote_for(common.id);
+        common.election_timer.restart(common.now);
+        let leadership_transfer = cause == CampaignCause::TimeoutNow;
+        let request = RequestVote { term: common.term(), last: common.log().last(), leadership_transfer };
+        request_votes(common, &Message::RequestVote(request), effects);
     }
 
     /// Handles the deadline. If the election timeout has passed without a winner, the candidate tries again (§5.2).
-    pub(crate) fn on_deadline(&mut self, shared: &mut Shared) -> Next {
-        if !shared.election_timer.has_expired(shared.now) {
-            Next::Stay
-        } else if shared.may_campaign_now() {
-            Next::BecomeCandidate
+    pub(crate) fn on_deadline(&mut self, common: &mut CommonState) -> NextRole {
+        if !common.election_timer.has_expired(common.now) {
+            NextRole::Stay
+        } else if common.may_campaign_now() {
+            NextRole::BecomeCandidate
         } else {
-            shared.election_timer.restart(shared.now);
-            Next::BecomeFollower
+            common.election_timer.restart(common.now);
+            NextRole::BecomeFollower
         }
     }
 
     /// Handles a confirmation by the storage. If it includes this candidate's vote for itself, that vote counts from
     /// now on.
-    pub(crate) fn on_persisted(&mut self, shared: &mut Shared) -> Next {
+    pub(crate) fn on_persisted(&mut self, common: &mut CommonState) -> NextRole {
         match self.phase {
-            Phase::Election if shared.outbox.is_hard_state_durable() => {
-                self.votes.insert(shared.id, true);
-                self.after_election_vote(shared)
+            ElectionPhase::Election if common.outbox.is_hard_state_durable() => {
+                self.votes.insert(common.id, true);
+                self.after_election_vote(common)
             }
-            Phase::Election | Phase::PreVote => Next::Stay,
+            ElectionPhase::Election | ElectionPhase::PreVote => NextRole::Stay,
         }
     }
 
-    fn result(&self, shared: &Shared) -> VoteResult {
-        shared.quorum.vote_result(|voter| self.votes.get(&voter).copied())
+    fn result(&self, common: &CommonState) -> VoteResult {
+        common.quorum.vote_result(|voter| self.votes.get(&voter).copied())
     }
 
-    fn after_election_vote(&self, shared: &Shared) -> Next {
-        match self.result(shared) {
+    fn after_election_vote(&self, common: &CommonState) -> NextRole {
+        match self.result(common) {
             // Other voters can form a quorum without this member, but its own term and vote must be durable before it
             // leads.
-            VoteResult::Won if shared.outbox.is_hard_state_durable() => Next::BecomeLeader,
-            VoteResult::Won | VoteResult::Pending => Next::Stay,
-            VoteResult::Lost => Next::BecomeFollower,
+            VoteResult::Won if common.outbox.is_hard_state_durable() => NextRole::BecomeLeader,
+            VoteResult::Won | VoteResult::Pending => NextRole::Stay,
+            VoteResult::Lost => NextRole::BecomeFollower,
         }
     }
 }
 
 /// Asks for a pre-vote although this voter may not campaign, so that other members know that it needs a leader. The
 /// request claims an empty log, so no voter grants it, and the answers do not matter.
-pub(super) fn ask_for_a_leader(shared: &mut Shared, effects: &mut Effects) {
-    let request = PreVote { term: shared.term().next(), last: LogPosition::ZERO };
-    ask_voters(shared, &Message::PreVote(request), effects);
+pub(super) fn ask_for_a_leader(common: &mut CommonState, effects: &mut Effects) {
+    let request = PreVote { term: common.term().next(), last: LogPosition::ZERO };
+    request_votes(common, &Message::PreVote(request), effects);
 }
 
-fn ask_voters(shared: &mut Shared, message: &Message, effects: &mut Effects) {
-    let others: Vec<NodeId> = shared.quorum.voters().filter(|voter| *voter != shared.id).collect();
+fn request_votes(common: &mut CommonState, message: &Message, effects: &mut Effects) {
+    let others: Vec<NodeId> = common.quorum.voters().filter(|voter| *voter != common.id).collect();
     for voter in others {
-        shared.send(voter, message.clone(), effects);
+        common.send(voter, message.clone(), effects);
     }
 }
 
 impl Handle<PreVote> for Candidate {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, from: NodeId, message: PreVote, effects: &mut Effects) -> Next {
-        answer_pre_vote(shared, from, &message, shared.heard_leader_lately(), effects);
-        Next::Stay
+    fn handle(&mut self, common: &mut CommonState, from: NodeId, message: PreVote, effects: &mut Effects) -> NextRole {
+        answer_pre_vote(common, from, &message, common.has_recent_leader(), effects);
+        NextRole::Stay
     }
 }
 
 impl Handle<PreVoteReply> for Candidate {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, from: NodeId, message: PreVoteReply, effects: &mut Effects) -> Next {
-        let is_answer = !message.granted || message.term == shared.term().next();
-        if self.phase != Phase::PreVote || !is_answer {
-            shared.ignore(Ignored::UnexpectedReply);
-            return Next::Stay;
+    fn handle(
+        &mut self,
+        common: &mut CommonState,
+        from: NodeId,
+        message: PreVoteReply,
+        effects: &mut Effects,
+    ) -> NextRole {
+        let is_answer = !message.granted || message.term == common.term().next();
+        if self.phase != ElectionPhase::PreVote || !is_answer {
+            common.ignore(Ignored::UnexpectedReply);
+            return NextRole::Stay;
         }
         // Only a voter's first answer counts.
         self.votes.entry(from).or_insert(message.granted);
-        match self.result(shared) {
-            VoteResult::Won if shared.may_campaign_now() => self.begin_election(Cause::Timeout, shared, effects),
+        match self.result(common) {
+            VoteResult::Won if common.may_campaign_now() => {
+                self.begin_election(CampaignCause::Timeout, common, effects)
+            }
             VoteResult::Pending => {}
             // This member may no longer campaign, for example because its disk has stopped responding.
-            VoteResult::Won | VoteResult::Lost => return Next::BecomeFollower,
+            VoteResult::Won | VoteResult::Lost => return NextRole::BecomeFollower,
         }
-        Next::Stay
+        NextRole::Stay
     }
 }
 
 impl Handle<RequestVote> for Candidate {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, from: NodeId, message: RequestVote, effects: &mut Effects) -> Next {
+    fn handle(
+        &mut self,
+        common: &mut CommonState,
+        from: NodeId,
+        message: RequestVote,
+        effects: &mut Effects,
+    ) -> NextRole {
         // During an election this candidate has voted for itself. In the pre-vote phase it may not have voted yet, and
         // can grant the request.
-        if answer_request_vote(shared, from, &message, effects) { Next::BecomeFollower } else { Next::Stay }
+        if answer_request_vote(common, from, &message, effects) { NextRole::BecomeFollower } else { NextRole::Stay }
     }
 }
 
 impl Handle<RequestVoteReply> for Candidate {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, from: NodeId, message: RequestVoteReply, _: &mut Effects) -> Next {
-        if self.phase != Phase::Election {
-            shared.ignore(Ignored::UnexpectedReply);
-            return Next::Stay;
+    fn handle(
+        &mut self,
+        common: &mut CommonState,
+        from: NodeId,
+        message: RequestVoteReply,
+        _: &mut Effects,
+    ) -> NextRole {
+        if self.phase != ElectionPhase::Election {
+            common.ignore(Ignored::UnexpectedReply);
+            return NextRole::Stay;
         }
         // Only a voter's first answer counts.
         self.votes.entry(from).or_insert(message.granted);
-        self.after_election_vote(shared)
+        self.after_election_vote(common)
     }
 }
 
 impl Handle<AppendEntries> for Candidate {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, from: NodeId, message: AppendEntries, _: &mut Effects) -> Next {
-        if shared.leader_of_term().is_some_and(|leader| leader != from) {
-            shared.ignore(Ignored::SecondLeader);
-            return Next::Stay;
+    fn handle(&mut self, common: &mut CommonState, from: NodeId, message: AppendEntries, _: &mut Effects) -> NextRole {
+        if common.leader_of_term().is_some_and(|leader| leader != from) {
+            common.ignore(Ignored::SecondLeader);
+            return NextRole::Stay;
         }
         // Another server has become the leader of this term (§5.2).
-        Next::Follow(from, Box::new(Message::AppendEntries(message)))
+        NextRole::Follow(from, Box::new(Message::AppendEntries(message)))
     }
 }
 
 impl Handle<InstallSnapshot> for Candidate {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, from: NodeId, message: InstallSnapshot, _: &mut Effects) -> Next {
-        if shared.leader_of_term().is_some_and(|leader| leader != from) {
-            shared.ignore(Ignored::SecondLeader);
-            return Next::Stay;
+    fn handle(
+        &mut self,
+        common: &mut CommonState,
+        from: NodeId,
+        message: InstallSnapshot,
+        _: &mut Effects,
+    ) -> NextRole {
+        if common.leader_of_term().is_some_and(|leader| leader != from) {
+            common.ignore(Ignored::SecondLeader);
+            return NextRole::Stay;
         }
         // Only the leader of this term sends an InstallSnapshot, as with AppendEntries (§5.2).
-        Next::Follow(from, Box::new(Message::InstallSnapshot(message)))
+        NextRole::Follow(from, Box::new(Message::InstallSnapshot(message)))
     }
 }
 
 impl Handle<AppendEntriesReply> for Candidate {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, _: NodeId, _: AppendEntriesReply, _: &mut Effects) -> Next {
+    fn handle(&mut self, common: &mut CommonState, _: NodeId, _: AppendEntriesReply, _: &mut Effects) -> NextRole {
         // This member may have led the current term before it asked for pre-votes. So this can be a late reply to its
         // messages.
-        shared.ignore(Ignored::UnexpectedReply);
-        Next::Stay
+        common.ignore(Ignored::UnexpectedReply);
+        NextRole::Stay
     }
 }
 
 impl Handle<TimeoutNow> for Candidate {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, _: NodeId, _: TimeoutNow, _: &mut Effects) -> Next {
+    fn handle(&mut self, common: &mut CommonState, _: NodeId, _: TimeoutNow, _: &mut Effects) -> NextRole {
         // The message is outdated: this candidate no longer follows the leader that sent it.
-        shared.ignore(Ignored::UntimelyTimeoutNow);
-        Next::Stay
+        common.ignore(Ignored::UntimelyTimeoutNow);
+        NextRole::Stay
     }
 }

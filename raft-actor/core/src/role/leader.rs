@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
-use crate::check_quorum::Rounds;
-use crate::progress::{Batch, Progress, Refusal};
+use crate::check_quorum::RoundTracker;
+use crate::common_state::CommonState;
+use crate::progress::{AppendBatch, OnReject, Progress};
 use crate::read_index::ReadIndex;
-use crate::shared::Shared;
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, Ignored,
     InstallSnapshot, LogIndex, LogPosition, Message, NodeId, Payload, PreVote, PreVoteReply, ProposalId,
@@ -14,19 +14,19 @@ use crate::{
     commit,
 };
 
+mod disk_space;
 mod lease;
 mod membership;
 mod presence;
 mod quiescence;
 mod removed_members;
 mod repair;
-mod room;
 mod snapshot;
 mod transfer;
 
 use quiescence::Quiescence;
 use removed_members::RemovedMember;
-pub(crate) use repair::Losses;
+pub(crate) use repair::FollowerLosses;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Leader {
@@ -34,13 +34,13 @@ pub(crate) struct Leader {
     /// entries are committed (§8).
     noop: LogIndex,
     /// All other members of the latest configuration, by ascending id.
-    peers: Vec<Peer>,
+    peers: Vec<PeerReplication>,
     /// Removed members that may not know about their removal yet.
     removed: Vec<RemovedMember>,
     /// Whether the latest configuration waits for future voters to catch up.
     has_wish: bool,
-    change: membership::Change,
-    rounds: Rounds,
+    change: membership::PendingChange,
+    rounds: RoundTracker,
     heartbeat_at: Time,
     /// When to check next whether a quorum is still in contact.
     quorum_check_at: Time,
@@ -65,53 +65,53 @@ pub(crate) struct Leader {
 
 /// Another member of the cluster.
 #[derive(Debug, Clone)]
-struct Peer {
+struct PeerReplication {
     id: NodeId,
     progress: Progress,
 }
 
 /// The role changes that a leader can make.
 #[derive(Debug)]
-pub(crate) enum Next {
+pub(crate) enum NextRole {
     Stay,
     /// The leader steps down: it lost contact with its quorum, its storage is stuck, it was removed from the cluster,
     /// or it cannot apply the log.
     BecomeFollower,
 }
 
-impl From<Next> for Transition {
-    fn from(next: Next) -> Self {
+impl From<NextRole> for Transition {
+    fn from(next: NextRole) -> Self {
         match next {
-            Next::Stay => Self::Stay,
-            Next::BecomeFollower => Self::BecomeFollower,
+            NextRole::Stay => Self::Stay,
+            NextRole::BecomeFollower => Self::BecomeFollower,
         }
     }
 }
 
 impl Leader {
     /// Begins the leadership of the current term by appending an empty entry of that term (§8).
-    pub(crate) fn elected(shared: &mut Shared, effects: &mut Effects) -> Self {
-        let last = shared.log().last().index;
-        let peers = membership::peers(shared, Vec::new(), last, Round::ZERO);
-        let removed = removed_members::removed_by_predecessors(shared, last);
-        shared.hear_leader(shared.id);
-        let position = LogPosition::new(shared.term(), last.next());
-        shared.append(Entries::from_iter([Entry { position, payload: Payload::Noop }]), effects);
+    pub(crate) fn elected(common: &mut CommonState, effects: &mut Effects) -> Self {
+        let last = common.log().last().index;
+        let peers = membership::peers(common, Vec::new(), last, Round::ZERO);
+        let removed = removed_members::removed_by_predecessors(common, last);
+        common.note_leader_contact(common.id);
+        let position = LogPosition::new(common.term(), last.next());
+        common.append(Entries::from_iter([Entry { position, payload: Payload::Noop }]), effects);
         Self {
             noop: position.index,
             peers,
             removed,
-            has_wish: shared.log().configuration().wish.is_some(),
-            change: membership::Change::default(),
-            rounds: Rounds::new(&shared.settings, shared.now),
-            heartbeat_at: shared.now.after(shared.settings.heartbeat()),
-            quorum_check_at: shared.now.after(shared.settings.election_timeout_min()),
+            has_wish: common.log().configuration().wish.is_some(),
+            change: membership::PendingChange::default(),
+            rounds: RoundTracker::new(&common.settings, common.now),
+            heartbeat_at: common.now.after(common.settings.heartbeat()),
+            quorum_check_at: common.now.after(common.settings.election_timeout_min()),
             reads: ReadIndex::default(),
             unwilling: BTreeSet::new(),
             full: BTreeMap::new(),
             told_to_take_over: None,
             has_called_election: false,
-            quiescence: Quiescence::Active { since: shared.now },
+            quiescence: Quiescence::Active { since: common.now },
             woken_at: None,
             counted_durable: LogIndex::ZERO,
             has_match_moved: false,
@@ -140,34 +140,34 @@ impl Leader {
     }
 
     /// Returns when the leader must next send a heartbeat, check its quorum, or check whether its storage is stuck.
-    pub(crate) fn deadline(&self, shared: &Shared) -> Time {
-        let stuck_at = shared.outbox.oldest_unconfirmed().map(|at| at.after(shared.settings.storage_stall_max()));
+    pub(crate) fn deadline(&self, common: &CommonState) -> Time {
+        let stuck_at = common.outbox.oldest_unconfirmed().map(|at| at.after(common.settings.storage_stall_max()));
         self.heartbeat_at.min(self.quorum_check_at).min(stuck_at.unwrap_or(Time::NEVER))
     }
 
-    pub(crate) fn on_deadline(&mut self, shared: &mut Shared, effects: &mut Effects) -> Next {
-        if shared.is_storage_stuck() {
+    pub(crate) fn on_deadline(&mut self, common: &mut CommonState, effects: &mut Effects) -> NextRole {
+        if common.is_storage_stuck() {
             // Step down, because this member can answer no request while its storage is stuck, even if the followers
             // still commit entries.
-            return Next::BecomeFollower;
+            return NextRole::BecomeFollower;
         }
-        if shared.now >= self.quorum_check_at {
-            if !self.is_in_contact(shared) {
+        if common.now >= self.quorum_check_at {
+            if !self.is_in_contact(common) {
                 // This leader may be isolated and already replaced, so it must stop accepting commands and reads
                 // (dissertation 6.2).
-                return Next::BecomeFollower;
+                return NextRole::BecomeFollower;
             }
-            self.quorum_check_at = self.quorum_contact(shared).after(shared.settings.election_timeout_min());
+            self.quorum_check_at = self.quorum_contact(common).after(common.settings.election_timeout_min());
         }
-        if shared.now >= self.heartbeat_at {
-            self.heartbeat_at = self.heard_until(shared);
+        if common.now >= self.heartbeat_at {
+            self.heartbeat_at = self.next_heartbeat_at(common);
         }
-        if shared.now >= self.heartbeat_at {
-            self.send_heartbeats(shared, effects);
-            self.tell_target(shared, effects);
-            self.become_quiescent_if_all_are(shared);
+        if common.now >= self.heartbeat_at {
+            self.send_heartbeats(common, effects);
+            self.send_timeout_now(common, effects);
+            self.become_quiescent_if_all_are(common);
         }
-        Next::Stay
+        NextRole::Stay
     }
 
     /// Returns when the next heartbeat is due: one heartbeat interval after the earliest time at which some peer is
@@ -175,57 +175,63 @@ impl Leader {
     /// received it, at or after the time of its sending. If the leader's disk or its followers are slow, there is no
     /// such answer, and heartbeats are sent as usual. If the leader has something to say that only heartbeats carry,
     /// the next one is due at once.
-    fn heard_until(&self, shared: &Shared) -> Time {
+    fn next_heartbeat_at(&self, common: &CommonState) -> Time {
         let is_plain = self.removed.is_empty()
             && self.reads.is_empty()
-            && shared.transfer.is_none()
+            && common.transfer.is_none()
             && matches!(self.quiescence, Quiescence::Active { .. })
-            && self.peers.iter().all(|peer| peer.progress.repair().is_none());
-        let heard_at = self.peers.iter().map(|peer| peer.progress.contact()).min().filter(|_| is_plain);
-        heard_at.map_or(shared.now, |at| at.after(shared.settings.heartbeat()))
+            && self.peers.iter().all(|peer| peer.progress.repair_target().is_none());
+        let heard_at = self.peers.iter().map(|peer| peer.progress.last_contact()).min().filter(|_| is_plain);
+        heard_at.map_or(common.now, |at| at.after(common.settings.heartbeat()))
     }
 
     /// Returns the latest time at which a quorum certainly still followed this leader.
-    fn quorum_contact(&self, shared: &Shared) -> Time {
+    fn quorum_contact(&self, common: &CommonState) -> Time {
         let contact_of = |id| match self.progress(id) {
-            Some(progress) => progress.contact(),
-            None if id == shared.id => shared.now,
+            Some(progress) => progress.last_contact(),
+            None if id == common.id => common.now,
             None => Time::ZERO,
         };
-        shared.quorum.reached(contact_of).unwrap_or(Time::ZERO)
+        common.quorum.quorum_value(contact_of).unwrap_or(Time::ZERO)
     }
 
     /// Returns whether a quorum followed this leader within the minimum election timeout.
-    pub(crate) fn is_in_contact(&self, shared: &Shared) -> bool {
-        shared.now.since(self.quorum_contact(shared)) < shared.settings.election_timeout_min()
+    pub(crate) fn is_in_contact(&self, common: &CommonState) -> bool {
+        common.now.since(self.quorum_contact(common)) < common.settings.election_timeout_min()
     }
 
     /// Appends commands. They are sent to the peers at the end of the step.
-    pub(crate) fn propose(&mut self, shared: &mut Shared, id: ProposalId, commands: Commands, effects: &mut Effects) {
-        if shared.transfer.is_some() {
+    pub(crate) fn propose(
+        &mut self,
+        common: &mut CommonState,
+        id: ProposalId,
+        commands: Commands,
+        effects: &mut Effects,
+    ) {
+        if common.transfer.is_some() {
             // The target of the transfer must catch up with the log (dissertation 3.10).
             effects.push(Effect::Proposed { id, outcome: ProposalOutcome::HandingOver });
             return;
         }
-        let last = shared.log().last().index;
-        let uncommitted_bytes = shared.log().bytes_between(shared.commit(), last);
-        if uncommitted_bytes > shared.settings.uncommitted_bytes_max {
+        let last = common.log().last().index;
+        let uncommitted_bytes = common.log().bytes_between(common.commit(), last);
+        if uncommitted_bytes > common.settings.uncommitted_bytes_max {
             // Without a quorum no entry commits, and the log must not grow without bound.
             effects.push(Effect::Proposed { id, outcome: ProposalOutcome::Overloaded });
             return;
         }
-        let first = LogPosition::new(shared.term(), last.next());
+        let first = LogPosition::new(common.term(), last.next());
         if !commands.is_empty() {
-            shared.append(Entries::of_commands(first, commands), effects);
+            common.append(Entries::of_commands(first, commands), effects);
         }
         effects.push(Effect::Proposed { id, outcome: ProposalOutcome::Appended { first } });
     }
 
     /// Adds a read, which is answered at the end of this step or a later one.
-    pub(crate) fn read(&mut self, shared: &Shared, id: ReadId) {
+    pub(crate) fn read(&mut self, common: &CommonState, id: ReadId) {
         // All entries that earlier leaders committed lie before this leader's no-op.
-        let index = shared.commit().max(self.noop);
-        self.reads.arrived(id, index, self.rounds.last());
+        let index = common.commit().max(self.noop);
+        self.reads.add_read(id, index, self.rounds.last());
     }
 
     pub(crate) fn unreachable(&mut self, peer: NodeId) {
@@ -245,27 +251,27 @@ impl Leader {
 
     /// Performs the leader's work that any input can make necessary: it commits, answers reads, continues a membership
     /// change and replicates.
-    pub(crate) fn finish(&mut self, shared: &mut Shared, effects: &mut Effects) -> Next {
+    pub(crate) fn finish(&mut self, common: &mut CommonState, effects: &mut Effects) -> NextRole {
         // A leader that cannot apply the log hands over its leadership, and appends nothing meanwhile. Begin that
         // before this step appends anything, because an earlier transfer may just have ended.
-        let is_of_no_use = !shared.can_apply && !self.begins_to_give_up(shared);
-        self.advance_commit(shared);
-        self.answer_reads(shared, effects);
-        self.report_committed_removals(shared, effects);
-        let next = self.continue_change(shared, effects);
-        self.replicate(shared, effects);
-        if matches!(next, Next::BecomeFollower) || is_of_no_use {
+        let is_of_no_use = !common.can_apply && !self.transfer_if_cannot_apply(common);
+        self.advance_commit(common);
+        self.answer_reads(common, effects);
+        self.report_committed_removals(common, effects);
+        let next = self.continue_change(common, effects);
+        self.replicate(common, effects);
+        if matches!(next, NextRole::BecomeFollower) || is_of_no_use {
             // A removed leader does not hand over: the other members elect one of themselves.
-            return Next::BecomeFollower;
+            return NextRole::BecomeFollower;
         }
-        self.continue_transfer(shared, effects);
-        Next::Stay
+        self.continue_transfer(common, effects);
+        NextRole::Stay
     }
 
     /// Advances the commit index to the last entry that a quorum holds durably, including this leader's own disk (§5.3,
     /// §5.4.2).
-    fn advance_commit(&mut self, shared: &mut Shared) {
-        let durable = shared.outbox.durable();
+    fn advance_commit(&mut self, common: &mut CommonState) {
+        let durable = common.outbox.durable();
         if !self.has_match_moved && durable == self.counted_durable {
             return;
         }
@@ -273,137 +279,137 @@ impl Leader {
         self.counted_durable = durable;
         let matched_of = |id| match self.progress(id) {
             Some(progress) => progress.matched(),
-            None if id == shared.id => durable,
+            None if id == common.id => durable,
             None => LogIndex::ZERO,
         };
-        let replicated = shared.quorum.reached(matched_of).unwrap_or(LogIndex::ZERO);
-        shared.commit_through(commit::by_counting(shared.log(), shared.term(), replicated, shared.commit()));
+        let replicated = common.quorum.quorum_value(matched_of).unwrap_or(LogIndex::ZERO);
+        common.commit_through(commit::leader_commit_index(common.log(), common.term(), replicated, common.commit()));
     }
 
-    fn answer_reads(&mut self, shared: &mut Shared, effects: &mut Effects) {
+    fn answer_reads(&mut self, common: &mut CommonState, effects: &mut Effects) {
         if self.reads.is_empty() {
             return;
         }
         let echoed_of = |id| match self.progress(id) {
-            Some(progress) => progress.echoed(),
-            None if id == shared.id => Round::new(u64::MAX),
+            Some(progress) => progress.acked_round(),
+            None if id == common.id => Round::new(u64::MAX),
             None => Round::ZERO,
         };
-        let confirmed = shared.quorum.reached(echoed_of).unwrap_or(Round::ZERO);
-        if shared.commit() >= self.noop {
+        let confirmed = common.quorum.quorum_value(echoed_of).unwrap_or(Round::ZERO);
+        if common.commit() >= self.noop {
             while let Some((id, index)) = self.reads.take_confirmed(confirmed) {
                 effects.push(Effect::ReadReady { id, index });
             }
         }
         if self.reads.wants_round(confirmed) {
-            self.send_heartbeats(shared, effects);
-            self.reads.asked_for_reads();
+            self.send_heartbeats(common, effects);
+            self.reads.mark_read_round();
         }
     }
 
     /// Orders the entries that fit into each peer's window, or a snapshot for a peer that needs purged entries.
-    fn replicate(&mut self, shared: &mut Shared, effects: &mut Effects) {
+    fn replicate(&mut self, common: &mut CommonState, effects: &mut Effects) {
         let mut peers = std::mem::take(&mut self.peers);
-        for Peer { id, progress } in &mut peers {
-            while let Some(batch) = progress.next_batch(shared.log(), &shared.settings, shared.now) {
-                let order = self.order(shared, *id, &batch);
-                progress.sent(&batch, order.round, shared.now);
+        for PeerReplication { id, progress } in &mut peers {
+            while let Some(batch) = progress.next_batch(common.log(), &common.settings, common.now) {
+                let order = self.order_replication(common, *id, &batch);
+                progress.sent(&batch, order.round, common.now);
                 effects.push(Effect::Replicate(order));
             }
-            self.send_snapshot_if_wanted(shared, *id, progress, effects);
+            self.send_snapshot_if_wanted(common, *id, progress, effects);
         }
         self.peers = peers;
-        self.replicate_to_removed(shared, effects);
+        self.replicate_to_removed(common, effects);
     }
 
-    fn order(&mut self, shared: &Shared, peer: NodeId, batch: &Batch) -> ReplicationOrder {
+    fn order_replication(&mut self, common: &CommonState, peer: NodeId, batch: &AppendBatch) -> ReplicationOrder {
         ReplicationOrder {
             peer,
-            term: shared.term(),
+            term: common.term(),
             prev: batch.prev,
             through: batch.through,
-            commit: shared.commit(),
-            round: self.rounds.issue(shared.now),
+            commit: common.commit(),
+            round: self.rounds.next_round(common.now),
         }
     }
 
     /// Sends a heartbeat to all peers (§5.2).
-    fn send_heartbeats(&mut self, shared: &mut Shared, effects: &mut Effects) {
-        self.heartbeat_at = shared.now.after(shared.settings.heartbeat());
-        self.reads.asked(self.rounds.last().next());
-        let rest = self.requests_quiescence(shared);
-        for Peer { id, progress } in &mut self.peers {
+    fn send_heartbeats(&mut self, common: &mut CommonState, effects: &mut Effects) {
+        self.heartbeat_at = common.now.after(common.settings.heartbeat());
+        self.reads.round_started(self.rounds.last().next());
+        let rest = self.requests_quiescence(common);
+        for PeerReplication { id, progress } in &mut self.peers {
             // The heartbeat refers to an entry that the peer is known to hold. So it never fails the log check, even if
             // it overtakes entries that are in flight.
-            let matched = progress.held();
-            let prev = shared.log().term_at(matched).map_or(LogPosition::ZERO, |term| LogPosition::new(term, matched));
-            let about = About { rest, repair: progress.repair() };
-            send_empty(&mut self.rounds, shared, *id, (prev, matched), about, effects);
+            let matched = progress.acked_index();
+            let prev = common.log().term_at(matched).map_or(LogPosition::ZERO, |term| LogPosition::new(term, matched));
+            let about = HeartbeatFields { rest, repair: progress.repair_target() };
+            send_empty(&mut self.rounds, common, *id, (prev, matched), about, effects);
         }
-        self.send_removal_notices(shared, effects);
+        self.send_removal_notices(common, effects);
     }
 
     /// Asks a peer whether the entries in flight have arrived, if it answers other messages but has not acknowledged
     /// these for long.
-    fn ask_if_overdue(&mut self, shared: &mut Shared, peer: NodeId, effects: &mut Effects) {
-        let now = shared.now;
+    fn probe_if_overdue(&mut self, common: &mut CommonState, peer: NodeId, effects: &mut Effects) {
+        let now = common.now;
         let Ok(at) = self.peers.binary_search_by_key(&peer, |peer| peer.id) else { return };
-        let sent_through = self.entry_to_ask_about(shared, peer, self.peers[at].progress.next().prev());
+        let sent_through = self.entry_to_probe(common, peer, self.peers[at].progress.next().prev());
         let progress = &mut self.peers[at].progress;
-        if let Some(term) = shared.log().term_at(sent_through)
-            && progress.wants_to_ask(&shared.settings, now)
+        if let Some(term) = common.log().term_at(sent_through)
+            && progress.should_probe(&common.settings, now)
         {
             let prev = LogPosition::new(term, sent_through);
-            progress.asked(self.rounds.last().next(), now);
-            send_empty(&mut self.rounds, shared, peer, (prev, sent_through), About::default(), effects);
+            progress.record_probe(self.rounds.last().next(), now);
+            send_empty(&mut self.rounds, common, peer, (prev, sent_through), HeartbeatFields::default(), effects);
         }
     }
 }
 
 /// The optional fields of an AppendEntries that only heartbeats use.
 #[derive(Debug, Clone, Copy, Default)]
-struct About {
+struct HeartbeatFields {
     rest: bool,
     repair: Option<RepairTarget>,
 }
 
 /// Sends an AppendEntries without entries. Its commit index is at most `commit_max`.
 fn send_empty(
-    rounds: &mut Rounds,
-    shared: &mut Shared,
+    rounds: &mut RoundTracker,
+    common: &mut CommonState,
     to: NodeId,
     (prev, commit_max): (LogPosition, LogIndex),
-    About { rest, repair }: About,
+    HeartbeatFields { rest, repair }: HeartbeatFields,
     effects: &mut Effects,
 ) {
     let message = AppendEntries {
-        term: shared.term(),
+        term: common.term(),
         prev,
         entries: Entries::new(),
-        commit: shared.commit().min(commit_max),
-        round: rounds.issue(shared.now),
+        commit: common.commit().min(commit_max),
+        round: rounds.next_round(common.now),
         rest,
         repair,
     };
-    shared.send(to, Message::AppendEntries(message), effects);
+    common.send(to, Message::AppendEntries(message), effects);
 }
 
 impl Handle<AppendEntriesReply> for Leader {
-    type Next = Next;
+    type Next = NextRole;
 
     fn handle(
         &mut self,
-        shared: &mut Shared,
+        common: &mut CommonState,
         from: NodeId,
         message: AppendEntriesReply,
         effects: &mut Effects,
-    ) -> Next {
+    ) -> NextRole {
         let AppendEntriesReply { term: _, round, outcome, damage: _ } = message;
-        let (now, last_round, last) = (shared.now, self.rounds.last(), shared.log().last().index);
+        let (now, last_round, last) = (common.now, self.rounds.last(), common.log().last().index);
         let sent_at = self.rounds.sent_at(round);
         let Some(progress) = self.addressee_mut(from) else {
-            shared.ignore(Ignored::UnknownSender);
-            return Next::Stay;
+            common.ignore(Ignored::UnknownSender);
+            return NextRole::Stay;
         };
         let is_beyond = match outcome {
             AppendOutcome::Matched { durable } => durable > last,
@@ -411,31 +417,31 @@ impl Handle<AppendEntriesReply> for Leader {
             AppendOutcome::Stale => false,
         };
         if is_beyond || round > last_round || round == Round::ZERO {
-            shared.ignore(Ignored::BeyondSent);
-            return Next::Stay;
+            common.ignore(Ignored::BeyondSent);
+            return NextRole::Stay;
         }
-        if !progress.was_asked(round) {
+        if !progress.is_current_round(round) {
             // The reply is from before this member was removed and added again, perhaps with another disk.
-            shared.ignore(Ignored::UnexpectedReply);
-            return Next::Stay;
+            common.ignore(Ignored::UnexpectedReply);
+            return NextRole::Stay;
         }
         if matches!(outcome, AppendOutcome::Stale) {
             // The reply says that the request had an outdated term. So it answers a request from an earlier leadership
             // of this server, and tells nothing about the sender's log.
-            shared.ignore(Ignored::Malformed);
-            return Next::Stay;
+            common.ignore(Ignored::Malformed);
+            return NextRole::Stay;
         }
         if matches!(outcome, AppendOutcome::Conflict { refused, hint } if hint.index >= refused) {
-            shared.ignore(Ignored::Malformed);
-            return Next::Stay;
+            common.ignore(Ignored::Malformed);
+            return NextRole::Stay;
         }
-        self.hear_of_loss(from, &message, shared);
-        let Some(progress) = self.addressee_mut(from) else { return Next::Stay };
+        self.detect_loss(from, &message, common);
+        let Some(progress) = self.addressee_mut(from) else { return NextRole::Stay };
         match outcome {
             AppendOutcome::Matched { durable } => {
-                progress.heard(round, sent_at, now);
+                progress.record_reply(round, sent_at, now);
                 let was_sent_snapshot = progress.is_sent_snapshot();
-                let has_moved = progress.acknowledged(durable, round, last_round, shared.log(), now);
+                let has_moved = progress.acknowledged(durable, round, last_round, common.log(), now);
                 if was_sent_snapshot && !progress.is_sent_snapshot() {
                     // The peer's state machine continues from the snapshot, even if it could not apply an earlier
                     // entry.
@@ -445,88 +451,100 @@ impl Handle<AppendEntriesReply> for Leader {
                 self.forget_if_notified(from, durable, round);
             }
             AppendOutcome::Conflict { refused, hint } => {
-                progress.heard(round, sent_at, now);
-                if progress.refused(refused, hint, round, last_round, shared.log()) == Refusal::Late {
-                    shared.ignore(Ignored::UnexpectedReply);
+                progress.record_reply(round, sent_at, now);
+                if progress.refused(refused, hint, round, last_round, common.log()) == OnReject::Late {
+                    common.ignore(Ignored::UnexpectedReply);
                 }
             }
             AppendOutcome::Stale => {}
         }
-        self.ask_if_overdue(shared, from, effects);
-        self.become_quiescent_if_all_are(shared);
-        Next::Stay
+        self.probe_if_overdue(common, from, effects);
+        self.become_quiescent_if_all_are(common);
+        NextRole::Stay
     }
 }
 
 impl Handle<PreVote> for Leader {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, from: NodeId, message: PreVote, effects: &mut Effects) -> Next {
-        answer_pre_vote(shared, from, &message, self.is_alive(shared), effects);
-        Next::Stay
+    fn handle(&mut self, common: &mut CommonState, from: NodeId, message: PreVote, effects: &mut Effects) -> NextRole {
+        answer_pre_vote(common, from, &message, self.is_alive(common), effects);
+        NextRole::Stay
     }
 }
 
 impl Handle<RequestVote> for Leader {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, from: NodeId, message: RequestVote, effects: &mut Effects) -> Next {
+    fn handle(
+        &mut self,
+        common: &mut CommonState,
+        from: NodeId,
+        message: RequestVote,
+        effects: &mut Effects,
+    ) -> NextRole {
         // The request is refused, because this leader voted for itself in this term.
-        answer_request_vote(shared, from, &message, effects);
-        Next::Stay
+        answer_request_vote(common, from, &message, effects);
+        NextRole::Stay
     }
 }
 
 impl Handle<AppendEntries> for Leader {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, _: NodeId, _: AppendEntries, _: &mut Effects) -> Next {
+    fn handle(&mut self, common: &mut CommonState, _: NodeId, _: AppendEntries, _: &mut Effects) -> NextRole {
         // A term has only one leader (Election Safety, §5.2), and that is this member.
-        shared.ignore(Ignored::SecondLeader);
-        Next::Stay
+        common.ignore(Ignored::SecondLeader);
+        NextRole::Stay
     }
 }
 
 impl Handle<InstallSnapshot> for Leader {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, _: NodeId, _: InstallSnapshot, _: &mut Effects) -> Next {
+    fn handle(&mut self, common: &mut CommonState, _: NodeId, _: InstallSnapshot, _: &mut Effects) -> NextRole {
         // A term has only one leader (Election Safety, §5.2), and that is this member.
-        shared.ignore(Ignored::SecondLeader);
-        Next::Stay
+        common.ignore(Ignored::SecondLeader);
+        NextRole::Stay
     }
 }
 
 impl Handle<PreVoteReply> for Leader {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, from: NodeId, message: PreVoteReply, effects: &mut Effects) -> Next {
-        if message.granted || message.term != shared.term() {
+    fn handle(
+        &mut self,
+        common: &mut CommonState,
+        from: NodeId,
+        message: PreVoteReply,
+        effects: &mut Effects,
+    ) -> NextRole {
+        if message.granted || message.term != common.term() {
             // This leader is already elected, so another pre-vote does not matter.
-            shared.ignore(Ignored::UnexpectedReply);
-        } else if !self.is_refused_by(shared, from, effects) {
-            self.hear_full(shared, from);
+            common.ignore(Ignored::UnexpectedReply);
+        } else if !self.is_refused_by(common, from, effects) {
+            self.mark_follower_full(common, from);
         }
-        Next::Stay
+        NextRole::Stay
     }
 }
 
 impl Handle<RequestVoteReply> for Leader {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, _: NodeId, _: RequestVoteReply, _: &mut Effects) -> Next {
+    fn handle(&mut self, common: &mut CommonState, _: NodeId, _: RequestVoteReply, _: &mut Effects) -> NextRole {
         // This leader is already elected with a majority of the votes, so another one does not matter.
-        shared.ignore(Ignored::UnexpectedReply);
-        Next::Stay
+        common.ignore(Ignored::UnexpectedReply);
+        NextRole::Stay
     }
 }
 
 impl Handle<TimeoutNow> for Leader {
-    type Next = Next;
+    type Next = NextRole;
 
-    fn handle(&mut self, shared: &mut Shared, _: NodeId, _: TimeoutNow, _: &mut Effects) -> Next {
+    fn handle(&mut self, common: &mut CommonState, _: NodeId, _: TimeoutNow, _: &mut Effects) -> NextRole {
         // Only the leader of this term may send a TimeoutNow, and that is this member.
-        shared.ignore(Ignored::UntimelyTimeoutNow);
-        Next::Stay
+        common.ignore(Ignored::UntimelyTimeoutNow);
+        NextRole::Stay
     }
 }

@@ -17,7 +17,7 @@
 
 use crate::{
     AppendEntries, AppendEntriesReply, Effects, InstallSnapshot, Message, NodeId, PreVote, PreVoteReply, RequestVote,
-    RequestVoteReply, Term, TimeoutNow, election, shared::Shared,
+    RequestVoteReply, Term, TimeoutNow, common_state::CommonState, election,
 };
 
 mod candidate;
@@ -26,7 +26,7 @@ mod leader;
 
 pub(crate) use candidate::Candidate;
 pub(crate) use follower::Follower;
-pub(crate) use leader::{Leader, Losses};
+pub(crate) use leader::{FollowerLosses, Leader};
 
 /// Handles one kind of message.
 pub(crate) trait Handle<M> {
@@ -34,7 +34,7 @@ pub(crate) trait Handle<M> {
     type Next: Into<Transition>;
 
     /// Handles `message`. Its term is the current one, except for pre-votes; see `Raft::receive`.
-    fn handle(&mut self, shared: &mut Shared, from: NodeId, message: M, effects: &mut Effects) -> Self::Next;
+    fn handle(&mut self, common: &mut CommonState, from: NodeId, message: M, effects: &mut Effects) -> Self::Next;
 }
 
 /// The role of a member, with its state.
@@ -63,7 +63,7 @@ pub(crate) enum Transition {
 /// Passes a message to the role's handler for it.
 pub(crate) fn dispatch<R>(
     role: &mut R,
-    shared: &mut Shared,
+    common: &mut CommonState,
     from: NodeId,
     message: Message,
     effects: &mut Effects,
@@ -79,29 +79,29 @@ where
         + Handle<TimeoutNow>,
 {
     match message {
-        Message::PreVote(m) => role.handle(shared, from, m, effects).into(),
-        Message::PreVoteReply(m) => role.handle(shared, from, m, effects).into(),
-        Message::RequestVote(m) => role.handle(shared, from, m, effects).into(),
-        Message::RequestVoteReply(m) => role.handle(shared, from, m, effects).into(),
-        Message::AppendEntries(m) => role.handle(shared, from, m, effects).into(),
-        Message::AppendEntriesReply(m) => role.handle(shared, from, m, effects).into(),
-        Message::InstallSnapshot(m) => role.handle(shared, from, m, effects).into(),
-        Message::TimeoutNow(m) => role.handle(shared, from, m, effects).into(),
+        Message::PreVote(m) => role.handle(common, from, m, effects).into(),
+        Message::PreVoteReply(m) => role.handle(common, from, m, effects).into(),
+        Message::RequestVote(m) => role.handle(common, from, m, effects).into(),
+        Message::RequestVoteReply(m) => role.handle(common, from, m, effects).into(),
+        Message::AppendEntries(m) => role.handle(common, from, m, effects).into(),
+        Message::AppendEntriesReply(m) => role.handle(common, from, m, effects).into(),
+        Message::InstallSnapshot(m) => role.handle(common, from, m, effects).into(),
+        Message::TimeoutNow(m) => role.handle(common, from, m, effects).into(),
     }
 }
 
 impl RoleState {
     pub(crate) fn dispatch(
         &mut self,
-        shared: &mut Shared,
+        common: &mut CommonState,
         from: NodeId,
         message: Message,
         effects: &mut Effects,
     ) -> Transition {
         match self {
-            Self::Follower(role) => dispatch(role, shared, from, message, effects),
-            Self::Candidate(role) => dispatch(role, shared, from, message, effects),
-            Self::Leader(role) => dispatch(role.as_mut(), shared, from, message, effects),
+            Self::Follower(role) => dispatch(role, common, from, message, effects),
+            Self::Candidate(role) => dispatch(role, common, from, message, effects),
+            Self::Leader(role) => dispatch(role.as_mut(), common, from, message, effects),
         }
     }
 
@@ -115,46 +115,52 @@ impl RoleState {
 
     /// Returns whether a leader is known to be alive: this member heard it lately, is quiescent, or is itself a leader
     /// in contact with its quorum.
-    pub(crate) fn leader_alive(&self, shared: &Shared) -> bool {
+    pub(crate) fn leader_alive(&self, common: &CommonState) -> bool {
         match self {
-            Self::Follower(follower) => follower.is_quiescent() || shared.heard_leader_lately(),
-            Self::Candidate(_) => shared.heard_leader_lately(),
-            Self::Leader(leader) => leader.is_alive(shared),
+            Self::Follower(follower) => follower.is_quiescent() || common.has_recent_leader(),
+            Self::Candidate(_) => common.has_recent_leader(),
+            Self::Leader(leader) => leader.is_alive(common),
         }
     }
 
     /// Wakes a quiescent leader or follower, because the group is no longer idle.
-    pub(crate) fn wake(&mut self, shared: &mut Shared) {
+    pub(crate) fn wake(&mut self, common: &mut CommonState) {
         match self {
-            Self::Follower(follower) => follower.wake(shared),
+            Self::Follower(follower) => follower.wake(common),
             // A candidate is never quiescent.
             Self::Candidate(_) => {}
-            Self::Leader(leader) => leader.wake(shared),
+            Self::Leader(leader) => leader.wake(common),
         }
     }
 }
 
 /// Answers a PreVote, in any role. This does not change the member's term or vote (dissertation 9.6).
-fn answer_pre_vote(shared: &mut Shared, from: NodeId, request: &PreVote, leader_alive: bool, effects: &mut Effects) {
-    let granted = election::grants_pre_vote(&shared.voter(leader_alive), request);
+fn answer_pre_vote(
+    common: &mut CommonState,
+    from: NodeId,
+    request: &PreVote,
+    leader_alive: bool,
+    effects: &mut Effects,
+) {
+    let granted = election::grants_pre_vote(&common.voter_state(leader_alive), request);
     if !leader_alive {
-        shared.hear_candidate(from, request.last);
+        common.note_candidate(from, request.last);
     }
     // A refusal carries this member's own term. A sender with a lower term adopts it, and can win the next time.
-    let term = if granted { request.term } else { shared.term() };
-    shared.send(from, Message::PreVoteReply(PreVoteReply { term, granted }), effects);
+    let term = if granted { request.term } else { common.term() };
+    common.send(from, Message::PreVoteReply(PreVoteReply { term, granted }), effects);
 }
 
 /// Answers a RequestVote of the current term, in any role. Returns whether the vote was granted.
-fn answer_request_vote(shared: &mut Shared, from: NodeId, request: &RequestVote, effects: &mut Effects) -> bool {
+fn answer_request_vote(common: &mut CommonState, from: NodeId, request: &RequestVote, effects: &mut Effects) -> bool {
     // `Raft::receive` has already checked that no leader is alive.
-    let granted = election::grants_vote(&shared.voter(false), from, request);
+    let granted = election::grants_vote(&common.voter_state(false), from, request);
     if granted {
-        shared.vote_for(from);
+        common.vote_for(from);
         // After granting its vote, a server gives the candidate time to win (§5.2).
-        shared.election_timer.restart(shared.now);
+        common.election_timer.restart(common.now);
     }
-    let reply = RequestVoteReply { term: shared.term(), granted };
-    shared.send(from, Message::RequestVoteReply(reply), effects);
+    let reply = RequestVoteReply { term: common.term(), granted };
+    common.send(from, Message::RequestVoteReply(reply), effects);
     granted
 }

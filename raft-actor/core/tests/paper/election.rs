@@ -2,14 +2,14 @@
 
 use raft_actor_core::{Effect, HardState, Message, Role};
 
-use crate::support::lone::{append, heartbeat, request_vote, vote};
-use crate::support::{Cluster, Lone, Setup, at, node, term};
+use crate::support::single_node::{append, heartbeat, request_vote, vote};
+use crate::support::{Cluster, ClusterSetup, SingleNode, at, node, term};
 
 /// §5.2, 5: "When servers start up, they begin as followers."
 #[test]
 fn server_starts_as_a_follower() {
     for count in [1, 3, 5] {
-        let mut lone = Lone::with(&Setup::of(count).term(1, 4));
+        let mut lone = SingleNode::with(&ClusterSetup::of(count).term(1, 4));
         assert_eq!((lone.status().role, lone.status().term), (Role::Follower, term(4)));
         assert_eq!(lone.status().leader, None);
         assert!(lone.sent().is_empty(), "a new follower sends nothing");
@@ -19,8 +19,8 @@ fn server_starts_as_a_follower() {
 /// §5.2, 6: "Leaders send periodic heartbeats (AppendEntries RPCs that carry no log entries) to all followers."
 #[test]
 fn idle_leader_sends_heartbeats_to_all_followers() {
-    let setup = Setup::of(5);
-    let mut leader = Lone::with(&setup);
+    let setup = ClusterSetup::of(5);
+    let mut leader = SingleNode::with(&setup);
     leader.become_candidate();
     leader.receive(2, vote(1, true));
     leader.receive(3, vote(1, true));
@@ -48,7 +48,7 @@ fn idle_leader_sends_heartbeats_to_all_followers() {
     }
 }
 
-fn assert_campaigns(lone: &mut Lone, in_term: u64) {
+fn assert_campaigns(lone: &mut SingleNode, in_term: u64) {
     let status = lone.status();
     assert_eq!((status.role, status.term), (Role::Candidate, term(in_term)));
     let durable = lone.member.disk.durable().hard_state;
@@ -63,7 +63,7 @@ fn assert_campaigns(lone: &mut Lone, in_term: u64) {
 /// state. It then votes for itself and issues RequestVote RPCs in parallel to each of the other servers."
 #[test]
 fn follower_campaigns_in_next_term_on_timeout() {
-    let mut lone = Lone::of(5);
+    let mut lone = SingleNode::of(5);
     lone.become_candidate();
     assert_campaigns(&mut lone, 1);
 }
@@ -71,7 +71,7 @@ fn follower_campaigns_in_next_term_on_timeout() {
 /// §5.2, 8: "Each candidate will time out and start a new election by incrementing its term."
 #[test]
 fn candidate_campaigns_again_after_split_vote() {
-    let mut lone = Lone::of(5);
+    let mut lone = SingleNode::of(5);
     for in_term in 1..=3 {
         lone.become_candidate();
         assert_campaigns(&mut lone, in_term);
@@ -106,7 +106,7 @@ fn candidate_wins_with_majority_of_whole_cluster() {
         (9, 4, 0, Role::Leader),
     ];
     for (size, granted, denied, role) in table {
-        let mut lone = Lone::of(size);
+        let mut lone = SingleNode::of(size);
         lone.become_candidate();
         for voter in 0..denied {
             lone.receive(2 + voter, vote(1, false));
@@ -122,7 +122,7 @@ fn candidate_wins_with_majority_of_whole_cluster() {
 /// §5.2, 9: a voter's vote counts once, and the vote of a server outside the configuration never.
 #[test]
 fn duplicate_and_non_voter_votes_do_not_count() {
-    let mut lone = Lone::of(5);
+    let mut lone = SingleNode::of(5);
     lone.become_candidate();
     for from in [2, 2, 2, 77] {
         lone.receive(from, vote(1, true));
@@ -148,7 +148,7 @@ fn election_without_losses_takes_one_round() {
 #[test]
 fn server_votes_for_one_candidate_per_term() {
     for (first, second, granted) in [(2, 2, true), (3, 3, true), (2, 3, false), (3, 2, false)] {
-        let mut lone = Lone::of(3);
+        let mut lone = SingleNode::of(3);
         lone.receive(first, request_vote(1, at(0, 0)));
         assert_eq!(lone.sent(), [(first, vote(1, true))]);
         lone.receive(second, request_vote(1, at(0, 0)));
@@ -161,7 +161,7 @@ fn server_votes_for_one_candidate_per_term() {
 /// §5.2, 10: the vote survives a crash. Otherwise the server could vote twice in a term.
 #[test]
 fn vote_is_remembered_across_a_restart() {
-    let mut lone = Lone::of(3);
+    let mut lone = SingleNode::of(3);
     lone.receive(2, request_vote(1, at(0, 0)));
     lone.member.crash();
     lone.member.start(lone.now);
@@ -176,7 +176,7 @@ fn vote_is_remembered_across_a_restart() {
 fn candidate_yields_to_leader_of_same_or_later_term() {
     for leader_term in [1, 2] {
         for message in [heartbeat(leader_term), append(leader_term, at(0, 0), vec![], 0)] {
-            let mut lone = Lone::of(3);
+            let mut lone = SingleNode::of(3);
             lone.become_candidate();
             lone.receive(3, message);
             let status = lone.status();
@@ -188,7 +188,7 @@ fn candidate_yields_to_leader_of_same_or_later_term() {
 /// Every change of role, term or leader is reported (§5.1).
 #[test]
 fn every_change_of_role_is_announced() {
-    let mut lone = Lone::of(3);
+    let mut lone = SingleNode::of(3);
     lone.become_candidate();
     lone.receive(2, vote(1, true));
     lone.receive(3, heartbeat(2));

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use raft_actor_core::{Role, Settings};
 
-use crate::support::{Cluster, Lone, Setup};
+use crate::support::{Cluster, ClusterSetup, SingleNode};
 
 const TIMEOUT_MS: u64 = 150;
 
-fn setup(servers: u64, seed: u64) -> Setup {
-    Setup::of(servers).seed(seed).settings(|settings: &mut Settings| {
+fn setup(servers: u64, seed: u64) -> ClusterSetup {
+    ClusterSetup::of(servers).seed(seed).settings(|settings: &mut Settings| {
         settings.election_timeout_ms_min = TIMEOUT_MS;
         settings.heartbeat_ms = 30;
     })
@@ -37,7 +37,7 @@ fn assert_spread(timeouts: &[Duration]) {
 fn follower_timeouts_are_randomized() {
     let timeouts: Vec<Duration> = (0..1000)
         .map(|seed| {
-            let lone = Lone::with(&setup(3, seed));
+            let lone = SingleNode::with(&setup(3, seed));
             lone.member.next_deadline().since(lone.now)
         })
         .collect();
@@ -49,7 +49,7 @@ fn follower_timeouts_are_randomized() {
 fn candidate_timeouts_are_randomized() {
     let timeouts: Vec<Duration> = (0..1000)
         .map(|seed| {
-            let mut lone = Lone::with(&setup(3, seed));
+            let mut lone = SingleNode::with(&setup(3, seed));
             lone.become_candidate();
             assert_eq!(lone.status().role, Role::Candidate);
             lone.member.next_deadline().since(lone.now)
@@ -61,7 +61,7 @@ fn candidate_timeouts_are_randomized() {
 /// §5.2, 13: each election draws a new timeout. Otherwise two candidates that split a vote would do so again for ever.
 #[test]
 fn each_election_draws_a_new_timeout() {
-    let mut lone = Lone::with(&setup(3, 7));
+    let mut lone = SingleNode::with(&setup(3, 7));
     let drawn: Vec<Duration> = (0..5)
         .map(|_| {
             lone.become_candidate();
@@ -82,7 +82,7 @@ fn elect_with_latency(cluster: &mut Cluster) -> (u64, u64) {
         if let Some(leader) = cluster.leader() {
             return (cluster.term(leader).get(), round * LATENCY_MS);
         }
-        cluster.pass(LATENCY_MS, false);
+        cluster.advance_time(LATENCY_MS, false);
         cluster.deliver_round();
     }
     panic!("no leader was elected:\n{}", cluster.trace.join("\n"));

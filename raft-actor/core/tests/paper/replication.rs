@@ -2,22 +2,22 @@
 
 use raft_actor_core::{AppendEntries, Effect, Entry, Input, LogWrite, Payload, ProposalId, ProposalOutcome, Role};
 
-use crate::support::lone::matched;
-use crate::support::{Cluster, Lone, Setup, at, index, log_of_terms};
+use crate::support::single_node::matched;
+use crate::support::{Cluster, ClusterSetup, SingleNode, at, index, log_of_terms};
 
 const FIRST: ProposalId = ProposalId(1);
 
-fn propose(lone: &mut Lone, commands: &[&'static str]) {
+fn propose(lone: &mut SingleNode, commands: &[&'static str]) {
     let commands = commands.iter().map(|command| (*command).into()).collect();
     lone.input(Input::Propose { id: FIRST, commands });
 }
 
 /// Returns a leader whose no-op all voters have acknowledged.
-fn settled_leader(setup: &Setup, count: u64) -> Lone {
-    let mut leader = Lone::with(setup);
+fn settled_leader(setup: &ClusterSetup, count: u64) -> SingleNode {
+    let mut leader = SingleNode::with(setup);
     leader.become_candidate();
     for voter in 2..=count {
-        leader.receive(voter, crate::support::lone::vote(leader.status().term.get(), true));
+        leader.receive(voter, crate::support::single_node::vote(leader.status().term.get(), true));
     }
     assert_eq!(leader.status().role, Role::Leader);
     for _ in 0..2 {
@@ -35,7 +35,7 @@ fn settled_leader(setup: &Setup, count: u64) -> Lone {
 /// immediately precedes the new entries".
 #[test]
 fn proposal_is_appended_persisted_and_replicated() {
-    let mut leader = settled_leader(&Setup::of(3), 3);
+    let mut leader = settled_leader(&ClusterSetup::of(3), 3);
     propose(&mut leader, &["x", "y"]);
     let effects = leader.effects();
     let outcome = ProposalOutcome::Appended { first: at(2, 1) };
@@ -62,7 +62,7 @@ fn proposal_is_appended_persisted_and_replicated() {
 /// and "it includes that index in future AppendEntries RPCs so that the other servers eventually find out".
 #[test]
 fn replicated_entry_is_applied_and_commit_spreads() {
-    let mut leader = settled_leader(&Setup::of(3), 3);
+    let mut leader = settled_leader(&ClusterSetup::of(3), 3);
     propose(&mut leader, &["x"]);
     let (_, sent) = leader.sent_appends().remove(0);
     assert_eq!(leader.applied(), [at(1, 1)], "the entry is applied only after it is replicated");
@@ -81,7 +81,7 @@ fn entry_is_committed_exactly_when_a_majority_has_it() {
     for size in [1, 3, 5, 7] {
         for acknowledged in 0..size {
             for own_disk in [true, false] {
-                let mut leader = settled_leader(&Setup::of(size), size);
+                let mut leader = settled_leader(&ClusterSetup::of(size), size);
                 leader.member.disk.held = !own_disk;
                 propose(&mut leader, &["x"]);
                 let sent = leader.sent_appends();
@@ -103,7 +103,7 @@ fn entry_is_committed_exactly_when_a_majority_has_it() {
 /// not count at all.
 #[test]
 fn duplicate_and_non_voter_acks_do_not_count() {
-    let mut leader = settled_leader(&Setup::of(5), 5);
+    let mut leader = settled_leader(&ClusterSetup::of(5), 5);
     propose(&mut leader, &["x"]);
     let (_, append) = leader.sent_appends().remove(0);
     for from in [2, 2, 2, 77] {
@@ -118,22 +118,22 @@ fn duplicate_and_non_voter_acks_do_not_count() {
 #[test]
 fn committing_an_entry_commits_all_before_it_in_order() {
     for terms in [&[][..], &[2], &[1, 2], &[1, 1, 2, 3, 3]] {
-        let mut leader = Lone::with(&Setup::of(3).log(1, log_of_terms(terms)));
+        let mut leader = SingleNode::with(&ClusterSetup::of(3).log(1, log_of_terms(terms)));
         leader.become_candidate();
         let own = leader.status().term.get();
-        leader.receive(2, crate::support::lone::vote(own, true));
+        leader.receive(2, crate::support::single_node::vote(own, true));
         propose(&mut leader, &["x"]);
         assert_eq!(leader.status().commit, index(0), "no follower has acknowledged anything");
         follow(&mut leader, 2);
         let mut expected: Vec<u64> = terms.to_vec();
         expected.extend([own, own]);
         assert_eq!(leader.status().commit, leader.status().last.index, "the no-op and the command are committed");
-        assert_eq!(crate::support::lone::terms(&leader.applied()), expected);
+        assert_eq!(crate::support::single_node::terms(&leader.applied()), expected);
     }
 }
 
 /// Plays server `from`, which acknowledges every message until no more are sent.
-fn follow(leader: &mut Lone, from: u64) {
+fn follow(leader: &mut SingleNode, from: u64) {
     for _ in 0..10 {
         for (to, append) in leader.sent_appends() {
             if to == from {
@@ -147,7 +147,7 @@ fn follow(leader: &mut Lone, from: u64) {
 #[test]
 fn former_leaders_entries_are_applied_in_order() {
     let mut cluster =
-        Setup::of(3).log(1, log_of_terms(&[1, 2])).log(2, log_of_terms(&[1])).log(3, log_of_terms(&[1])).start();
+        ClusterSetup::of(3).log(1, log_of_terms(&[1, 2])).log(2, log_of_terms(&[1])).log(3, log_of_terms(&[1])).start();
     cluster.elect(1);
     cluster.propose(1, "x");
     cluster.run(200);

@@ -2,15 +2,15 @@
 
 use raft_actor_core::{AppendEntriesReply, AppendOutcome, LogPosition, LogWrite, Message, Round};
 
-use crate::support::lone::{append, terms};
-use crate::support::{Cluster, Lone, Setup, at, entry, index, log_of_terms, node, term};
+use crate::support::single_node::{append, terms};
+use crate::support::{Cluster, ClusterSetup, SingleNode, at, entry, index, log_of_terms, node, term};
 
 /// §5.3, 20: "Once a follower learns that a log entry is committed, it applies the entry to its local
 /// state machine (in log order)."
 #[test]
 fn follower_applies_committed_entries_in_order() {
     for (entries, commit) in [(1, 1), (2, 1), (2, 2), (4, 3), (4, 4)] {
-        let mut lone = Lone::of(3);
+        let mut lone = SingleNode::of(3);
         let sent: Vec<_> = (1..=entries).map(|i| entry(i, 1)).collect();
         lone.receive(2, append(1, at(0, 0), sent, 0));
         assert!(lone.applied().is_empty(), "nothing is committed yet");
@@ -23,14 +23,14 @@ fn follower_applies_committed_entries_in_order() {
 /// Figure 2, AppendEntries rule 5: the commit index is "min(leaderCommit, index of last new entry)".
 #[test]
 fn follower_commits_only_verified_entries() {
-    let mut lone = Lone::with(&Setup::of(3).log(1, log_of_terms(&[1, 1, 1])).term(1, 2));
+    let mut lone = SingleNode::with(&ClusterSetup::of(3).log(1, log_of_terms(&[1, 1, 1])).term(1, 2));
     lone.receive(2, append(2, at(1, 1), vec![], 3));
     assert_eq!(lone.status().commit, index(1), "entries 2 and 3 may be another leader's");
     lone.receive(2, append(2, at(1, 1), vec![entry(2, 1)], 3));
     assert_eq!(lone.status().commit, index(2));
 }
 
-fn answer_to(lone: &mut Lone, message: Message) -> AppendEntriesReply {
+fn answer_to(lone: &mut SingleNode, message: Message) -> AppendEntriesReply {
     lone.forget();
     lone.receive(2, message);
     let answers = lone.sent();
@@ -57,7 +57,7 @@ fn follower_without_prev_entry_refuses_with_hint() {
         (&[4, 4, 4], at(2, 3), Some(at(0, 0))),
     ];
     for (log, prev, hint) in table {
-        let mut lone = Lone::with(&Setup::of(3).log(1, log_of_terms(log)).term(1, 6));
+        let mut lone = SingleNode::with(&ClusterSetup::of(3).log(1, log_of_terms(log)).term(1, 6));
         let reply = answer_to(&mut lone, append(6, prev, vec![], 0));
         let outcome = match hint {
             None => AppendOutcome::Matched { durable: prev.index },
@@ -88,7 +88,7 @@ fn conflicting_suffix_is_replaced() {
         (at(1, 1), vec![], &[1, 2], None),
     ];
     for (prev, sent, expected, write) in table {
-        let mut lone = Lone::with(&Setup::of(3).log(1, log_of_terms(&[1, 2])).term(1, 4));
+        let mut lone = SingleNode::with(&ClusterSetup::of(3).log(1, log_of_terms(&[1, 2])).term(1, 4));
         let verified = sent.last().map_or(prev.index, |entry| entry.position.index);
         let reply = answer_to(&mut lone, append(4, prev, sent.clone(), 0));
         let what = format!("prev {prev}, sent {sent:?}");
@@ -115,7 +115,7 @@ const FOLLOWERS: [(&str, &[u64]); 6] = [
 fn all_figure_7_logs_converge_in_few_round_trips() {
     for (name, log) in FOLLOWERS {
         // A third server, with an empty log, grants its vote.
-        let setup = Setup::of(3).log(1, log_of_terms(LEADER)).term(1, 7).log(2, log_of_terms(log)).term(2, 7);
+        let setup = ClusterSetup::of(3).log(1, log_of_terms(LEADER)).term(1, 7).log(2, log_of_terms(log)).term(2, 7);
         let mut cluster = setup.start();
         cluster.elect(1);
         assert_eq!(cluster.term(1), term(8));
@@ -137,7 +137,7 @@ fn long_divergent_log_converges_in_few_round_trips() {
         log.extend((0..400).map(|i| from + i / 100));
         log_of_terms(&log)
     };
-    let mut cluster = Setup::of(3).log(1, own(6)).log(2, own(2)).log(3, log_of_terms(&[1])).start();
+    let mut cluster = ClusterSetup::of(3).log(1, own(6)).log(2, own(2)).log(3, log_of_terms(&[1])).start();
     cluster.elect(1);
     assert_eq!(cluster.log(2), cluster.log(1));
     let sent = cluster.trace.iter().filter(|line| line.contains("-> n2 AppendEntries ")).count();

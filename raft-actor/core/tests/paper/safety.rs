@@ -2,14 +2,14 @@
 
 use raft_actor_core::{Message, RequestVote, Role};
 
-use crate::support::lone::{append, matched, pre_vote, pre_vote_reply, request_vote, vote};
-use crate::support::{Lone, Setup, at, entry, index, log_of_terms, node, term};
+use crate::support::single_node::{append, matched, pre_vote, pre_vote_reply, request_vote, vote};
+use crate::support::{ClusterSetup, SingleNode, at, entry, index, log_of_terms, node, term};
 
 /// §5.4.1, 24: "The RequestVote RPC includes information about the candidate's log."
 #[test]
 fn request_vote_carries_last_index_and_term() {
     for (log, last) in [(vec![entry(1, 1)], at(1, 1)), (vec![entry(1, 1), entry(2, 2)], at(2, 2))] {
-        let mut lone = Lone::of(3);
+        let mut lone = SingleNode::of(3);
         let own = last.term.get();
         lone.receive(2, append(own, at(0, 0), log, 0));
         lone.become_candidate();
@@ -41,13 +41,13 @@ fn vote_is_denied_to_less_up_to_date_log() {
         (&[2, 2], at(900, 1), false),
     ];
     for (log, last, granted) in table {
-        let setup = Setup::of(3).log(1, log_of_terms(log));
-        let mut voter = Lone::with(&setup);
+        let setup = ClusterSetup::of(3).log(1, log_of_terms(log));
+        let mut voter = SingleNode::with(&setup);
         voter.receive(2, request_vote(3, last));
         assert_eq!(voter.sent(), [(2, vote(3, granted))], "log {log:?}, candidate {last}");
         assert_eq!(voter.status().term, term(3), "the term is adopted either way");
 
-        let mut asked = Lone::with(&setup);
+        let mut asked = SingleNode::with(&setup);
         let own = asked.status().term.get();
         asked.receive(2, pre_vote(3, last));
         let expected = pre_vote_reply(if granted { 3 } else { own }, granted);
@@ -59,7 +59,7 @@ fn vote_is_denied_to_less_up_to_date_log() {
 #[test]
 fn older_term_is_not_committed_by_counting() {
     for (acknowledged, committed) in [(1, 0), (2, 0), (3, 3)] {
-        let mut leader = Lone::with(&Setup::of(3).log(1, log_of_terms(&[1, 2])));
+        let mut leader = SingleNode::with(&ClusterSetup::of(3).log(1, log_of_terms(&[1, 2])));
         leader.become_candidate();
         leader.receive(2, vote(3, true));
         assert_eq!((leader.status().role, leader.status().last), (Role::Leader, at(3, 3)));

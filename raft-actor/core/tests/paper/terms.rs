@@ -2,8 +2,8 @@
 
 use raft_actor_core::{AppendEntriesReply, AppendOutcome, Message, Role, Round};
 
-use crate::support::lone::{append, heartbeat, pre_vote_reply, request_vote, vote};
-use crate::support::{Lone, Setup, at, entry, log_of_terms, node, term};
+use crate::support::single_node::{append, heartbeat, pre_vote_reply, request_vote, vote};
+use crate::support::{ClusterSetup, SingleNode, at, entry, log_of_terms, node, term};
 
 fn stale_reply(in_term: u64) -> Message {
     let (term, round, outcome) = (term(in_term), Round::ZERO, AppendOutcome::Stale);
@@ -11,11 +11,11 @@ fn stale_reply(in_term: u64) -> Message {
 }
 
 /// Returns one of each message that can carry a later term, except RequestVote.
-fn telling_of(in_term: u64) -> Vec<Message> {
+fn message_with_term(in_term: u64) -> Vec<Message> {
     vec![heartbeat(in_term), vote(in_term, false), pre_vote_reply(in_term, false), stale_reply(in_term)]
 }
 
-fn assert_follows_in(lone: &Lone, in_term: u64, message: &Message) {
+fn assert_follows_in(lone: &SingleNode, in_term: u64, message: &Message) {
     let status = lone.status();
     assert_eq!(status.role, Role::Follower, "after {message:?}");
     assert_eq!(status.term, term(in_term), "after {message:?}");
@@ -28,8 +28,8 @@ fn assert_follows_in(lone: &Lone, in_term: u64, message: &Message) {
 /// §5.1, 1: "If one server's current term is smaller than the other's, then it updates its current term."
 #[test]
 fn follower_adopts_a_larger_term_from_any_message() {
-    for message in telling_of(5).into_iter().chain([request_vote(5, at(0, 0))]) {
-        let mut lone = Lone::of(3);
+    for message in message_with_term(5).into_iter().chain([request_vote(5, at(0, 0))]) {
+        let mut lone = SingleNode::of(3);
         lone.receive(2, message.clone());
         assert_follows_in(&lone, 5, &message);
     }
@@ -38,8 +38,8 @@ fn follower_adopts_a_larger_term_from_any_message() {
 /// §5.1, 2: "If a candidate discovers that its term is out of date, it reverts to follower state."
 #[test]
 fn candidate_steps_down_on_larger_term() {
-    for message in telling_of(5).into_iter().chain([request_vote(5, at(0, 0))]) {
-        let mut lone = Lone::of(3);
+    for message in message_with_term(5).into_iter().chain([request_vote(5, at(0, 0))]) {
+        let mut lone = SingleNode::of(3);
         lone.become_candidate();
         assert_eq!((lone.status().role, lone.status().term), (Role::Candidate, term(1)));
         lone.receive(2, message.clone());
@@ -51,8 +51,8 @@ fn candidate_steps_down_on_larger_term() {
 /// while the leader is in contact with its quorum, dissertation 4.2.3.)
 #[test]
 fn leader_steps_down_on_larger_term() {
-    for message in telling_of(5) {
-        let mut lone = Lone::leader(&Setup::of(3), 3);
+    for message in message_with_term(5) {
+        let mut lone = SingleNode::leader(&ClusterSetup::of(3), 3);
         lone.receive(2, message.clone());
         assert_follows_in(&lone, 5, &message);
     }
@@ -61,13 +61,13 @@ fn leader_steps_down_on_larger_term() {
 /// Dissertation 9.6: neither a PreVote nor a granted PreVoteReply changes the receiver's term.
 #[test]
 fn pre_votes_do_not_change_the_term() {
-    let messages = [crate::support::lone::pre_vote(5, at(0, 0)), pre_vote_reply(5, true)];
+    let messages = [crate::support::single_node::pre_vote(5, at(0, 0)), pre_vote_reply(5, true)];
     for message in messages {
-        let mut lone = Lone::of(3);
+        let mut lone = SingleNode::of(3);
         lone.receive(2, message);
         assert_eq!(lone.status().term, term(0));
-        let mut leader = Lone::leader(&Setup::of(3), 3);
-        leader.receive(2, crate::support::lone::pre_vote(5, at(0, 0)));
+        let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
+        leader.receive(2, crate::support::single_node::pre_vote(5, at(0, 0)));
         assert_eq!((leader.status().role, leader.status().term), (Role::Leader, term(1)));
     }
 }
@@ -75,14 +75,14 @@ fn pre_votes_do_not_change_the_term() {
 /// §5.1, 4: "If a server receives a request with a stale term number, it rejects the request."
 #[test]
 fn stale_term_request_is_refused_with_newer_term() {
-    let setup = Setup::of(3).log(1, log_of_terms(&[1, 2])).term(1, 6);
-    let follower = || Lone::with(&setup);
+    let setup = ClusterSetup::of(3).log(1, log_of_terms(&[1, 2])).term(1, 6);
+    let follower = || SingleNode::with(&setup);
     let candidate = || {
-        let mut lone = Lone::with(&setup);
+        let mut lone = SingleNode::with(&setup);
         lone.become_candidate();
         lone
     };
-    let leader = || Lone::leader(&setup, 3);
+    let leader = || SingleNode::leader(&setup, 3);
     let requests = [append(5, at(1, 1), vec![entry(2, 5)], 2), heartbeat(3), request_vote(5, at(9, 4))];
     for message in requests {
         for mut lone in [follower(), candidate(), leader()] {

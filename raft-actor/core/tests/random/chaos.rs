@@ -12,22 +12,22 @@ use rand::{RngExt, SeedableRng};
 
 use crate::support::cluster::ReadOutcome;
 use crate::support::network::Packet;
-use crate::support::{Cluster, Setup, at, membership, node, voters};
+use crate::support::{Cluster, ClusterSetup, at, membership, node, voters};
 
-use crate::tally::Tally;
+use crate::event_counts::EventCounts;
 
 mod idle;
 mod leases;
 mod recovery;
 mod snapshots;
 
-use leases::Leases;
-use snapshots::Pace;
+use leases::LeaseSetup;
+use snapshots::SnapshotOdds;
 
 /// The probability of each fault in a run, per mille of the steps. It is drawn for each seed and is often zero, because
 /// a run with few kinds of faults makes more progress than one with all of them.
 #[derive(Debug)]
-struct Mix {
+struct FaultMix {
     drop: u32,
     duplicate: u32,
     reorder: u32,
@@ -51,13 +51,13 @@ struct Mix {
     disk: u32,
     machine: u32,
     streams: u32,
-    snapshots: Pace,
+    snapshots: SnapshotOdds,
     /// Maximum time between two steps, in microseconds.
     pause_us: u64,
     steps: u32,
 }
 
-impl Mix {
+impl FaultMix {
     fn draw(rng: &mut ChaCha8Rng) -> Self {
         let mut sometimes = |max: u32| if rng.random_bool(0.6) { rng.random_range(0..=max) } else { 0 };
         Self {
@@ -78,7 +78,7 @@ impl Mix {
             disk: 10 + sometimes(90),
             machine: 10 + sometimes(90),
             streams: 2 + sometimes(98),
-            snapshots: Pace::draw(&mut sometimes),
+            snapshots: SnapshotOdds::draw(&mut sometimes),
             pause_us: 1000 + u64::from(sometimes(8_000)),
             steps: 1200,
         }
@@ -108,12 +108,12 @@ fn founding(configuration: Configuration) -> Entry {
 }
 
 /// A cluster under random faults.
-pub(crate) struct Chaos {
+pub(crate) struct FaultyCluster {
     pub(crate) cluster: Cluster,
     rng: ChaCha8Rng,
-    mix: Mix,
+    mix: FaultMix,
     count: u64,
-    pub(crate) tally: Tally,
+    pub(crate) tally: EventCounts,
     proposed: BTreeMap<ProposalId, Vec<Bytes>>,
     /// The reads, each with the member that was asked. Reads at a member that crashes are removed.
     asked: BTreeMap<ReadId, NodeId>,
@@ -123,17 +123,17 @@ pub(crate) struct Chaos {
     /// The paused members, and when each one continues.
     paused: BTreeMap<u64, Time>,
     commands: u64,
-    leases: Leases,
+    leases: LeaseSetup,
 }
 
-impl Chaos {
+impl FaultyCluster {
     pub(crate) fn new(count: u64, seed: u64) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let mix = Mix::draw(&mut rng);
+        let mix = FaultMix::draw(&mut rng);
         let spares = rng.random_range(0..=2);
-        let mut leases = Leases::draw(seed);
+        let mut leases = LeaseSetup::draw(seed);
         let founding = founding(configuration(count, &mut rng).with_lease_reads(leases.founding()));
-        let setup = (1..=count).fold(Setup::of(count), |setup, n| setup.log(n, vec![founding.clone()]));
+        let setup = (1..=count).fold(ClusterSetup::of(count), |setup, n| setup.log(n, vec![founding.clone()]));
         let setup = setup.seed(seed).configuration(Configuration::default()).settings(|settings| {
             settings.election_timeout_ms_min = 100;
             settings.heartbeat_ms = 20;
@@ -183,18 +183,18 @@ impl Chaos {
     }
 
     /// Runs the cluster with random faults.
-    pub(crate) fn rage(&mut self) {
+    pub(crate) fn run_faults(&mut self) {
         for _ in 0..self.mix.steps {
             let pause = self.rng.random_range(0..=self.mix.pause_us);
             self.cluster.now = self.cluster.now.after(Duration::from_micros(pause));
             self.wake();
             self.deadlines();
             for n in 1..=self.count {
-                self.let_work(n);
+                self.run_pending_work(n);
             }
             self.messages();
             self.clients();
-            self.accidents();
+            self.inject_faults();
         }
         self.cluster.trace.push("-- the faults end --".to_owned());
     }
@@ -227,7 +227,7 @@ impl Chaos {
 
     /// Runs a member's simulated disk, its state machine and its orders to send entries, each with the probability of
     /// this run.
-    fn let_work(&mut self, n: u64) {
+    fn run_pending_work(&mut self, n: u64) {
         if !self.is_awake(n) {
             return;
         }
@@ -245,7 +245,7 @@ impl Chaos {
         if self.rng.random_range(0..100) < self.mix.machine && self.cluster.member(n).machine.has_work() {
             self.cluster.run_machine(node(n));
         }
-        self.let_snapshots_work(n);
+        self.run_snapshot_work(n);
     }
 
     /// Delivers, duplicates, reorders or drops a few messages.
@@ -351,7 +351,7 @@ impl Chaos {
         assert!(self.cluster.proposals.contains_key(&id), "a proposal is answered at once");
     }
 
-    fn accidents(&mut self) {
+    fn inject_faults(&mut self) {
         if self.happens(self.mix.partition) {
             self.tally.count("partitions", 1);
             let n = self.leader_or_any();

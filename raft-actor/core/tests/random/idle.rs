@@ -6,18 +6,18 @@ use std::collections::BTreeSet;
 use raft_actor_core::{Configuration, NodeId};
 use rand::RngExt;
 
-use super::{Chaos, node};
+use super::{FaultyCluster, node};
 
 /// Maximum time for a cluster to become healthy.
-const PATIENCE_MS: u64 = 10_000;
+const TIMEOUT_MS: u64 = 10_000;
 
-impl Chaos {
-    /// Runs random faults like [`rage`](Chaos::rage). Now and then it also crashes a server and damages its disk, but
+impl FaultyCluster {
+    /// Runs random faults like [`run_faults`](FaultyCluster::run_faults). Now and then it also crashes a server and damages its disk, but
     /// only one disk is damaged at a time.
-    pub(crate) fn rage_with_damage(&mut self) {
+    pub(crate) fn run_faults_with_damage(&mut self) {
         self.mix.steps /= 8;
         for _ in 0..8 {
-            self.rage();
+            self.run_faults();
             let is_damaged = (1..=self.count).any(|n| self.cluster.is_damaged(n));
             let n = self.any_member();
             // Do not damage a member whose state machine is on disk. That state machine may have applied entries that
@@ -42,7 +42,7 @@ impl Chaos {
     /// Ends the faults and lets the cluster run without requests.
     pub(crate) fn idle(&mut self) {
         self.end_faults();
-        self.cluster.run(PATIENCE_MS);
+        self.cluster.run(TIMEOUT_MS);
         self.check_healthy();
     }
 
@@ -57,7 +57,7 @@ impl Chaos {
                 self.cluster.cannot_apply(n);
             }
         }
-        self.cluster.run(PATIENCE_MS);
+        self.cluster.run(TIMEOUT_MS);
         let Some(leader) = self.cluster.leader() else {
             let is_able = |id: &NodeId| self.cluster.member(id.get()).can_apply();
             return self.require(

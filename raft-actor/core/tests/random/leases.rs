@@ -6,14 +6,14 @@ use rand::{RngExt, SeedableRng};
 
 /// The lease settings of a run.
 #[derive(Debug)]
-pub(super) struct Leases {
+pub(super) struct LeaseSetup {
     rng: ChaCha8Rng,
     /// The maximum clock error in percent. With `None` the cluster never has lease reads, and the errors of the clocks
     /// may be larger.
     drift_percent: Option<u8>,
 }
 
-impl Leases {
+impl LeaseSetup {
     /// Draws the lease settings from a separate random generator, so that runs without leases get the same random
     /// numbers as they would without this draw.
     pub(super) fn draw(seed: u64) -> Self {

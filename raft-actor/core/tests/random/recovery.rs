@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use raft_actor_core::{LogPosition, MembershipRefusal, Payload, ProposalId, ProposalOutcome, ReadId, Role};
 
-use super::{Chaos, node};
+use super::{FaultyCluster, node};
 use crate::support::cluster::ReadOutcome;
 
-impl Chaos {
+impl FaultyCluster {
     /// Ends the faults. The cluster must elect a leader, bring all members up to date, and serve requests.
     pub(crate) fn recover(&mut self) {
         self.end_faults();
@@ -20,7 +20,7 @@ impl Chaos {
         let read = self.cluster.read(leader);
         self.cluster.run(200);
         self.check_served(leader, first, read);
-        self.unite(leader);
+        self.make_all_voters(leader);
         self.check_equal();
         self.check_answers();
         self.count_events();
@@ -45,7 +45,7 @@ impl Chaos {
     }
 
     /// Makes all servers voters, whatever the membership is now.
-    fn unite(&mut self, leader: u64) {
+    fn make_all_voters(&mut self, leader: u64) {
         let all: Vec<u64> = (1..=self.count).collect();
         let change = self.cluster.change_membership(leader, &all, &[]);
         self.cluster.run(500);
@@ -61,7 +61,7 @@ impl Chaos {
 
     pub(super) fn expect<T>(&self, value: Option<T>, claim: &str) -> T {
         if value.is_none() {
-            self.cluster.judge(Err(format!("violated: {claim}")));
+            self.cluster.assert_ok(Err(format!("violated: {claim}")));
         }
         value.expect("checked just above")
     }

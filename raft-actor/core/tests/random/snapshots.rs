@@ -4,11 +4,11 @@ use raft_actor_core::{Input, Settings};
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 
-use super::{Chaos, node};
+use super::{FaultyCluster, node};
 
 /// The probabilities of events with snapshots in a run.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(super) struct SnapshotOdds {
     /// The percentage of steps in which a new or a received snapshot is stored.
     store: u32,
     /// The probabilities, per mille of the steps, that a member is asked for a snapshot, cannot store one, or gives up
@@ -18,7 +18,7 @@ pub(super) struct Pace {
     give_up: u32,
 }
 
-impl Pace {
+impl SnapshotOdds {
     pub(super) fn draw(mut sometimes: impl FnMut(u32) -> u32) -> Self {
         Self { store: 5 + sometimes(95), ask: sometimes(20), fail: sometimes(100), give_up: 3 + sometimes(20) }
     }
@@ -33,9 +33,9 @@ pub(super) fn draw_settings(settings: &mut Settings, rng: &mut ChaCha8Rng) {
     settings.log_tail_bytes_max = [0, 200, 1 << 20][rng.random_range(0..3)];
 }
 
-impl Chaos {
+impl FaultyCluster {
     /// Sends, stores and installs snapshots of a member, with the probabilities of this run.
-    pub(super) fn let_snapshots_work(&mut self, n: u64) {
+    pub(super) fn run_snapshot_work(&mut self, n: u64) {
         let id = node(n);
         if self.rng.random_range(0..100) < self.mix.streams {
             self.cluster.run_snapshot_order(id);

@@ -3,12 +3,12 @@
 
 use raft_actor_core::{Role, TransferOutcome, TransferRefusal};
 
-use crate::led_by_the_first;
-use crate::support::{Setup, node};
+use crate::led_by_node_1;
+use crate::support::{ClusterSetup, node};
 
 #[test]
 fn leader_unable_to_apply_transfers_leadership() {
-    let mut cluster = led_by_the_first(3);
+    let mut cluster = led_by_node_1(3);
     cluster.cannot_apply(2);
     cluster.cannot_apply(1);
     cluster.settle();
@@ -19,7 +19,7 @@ fn leader_unable_to_apply_transfers_leadership() {
 
 #[test]
 fn member_unable_to_apply_does_not_campaign() {
-    let mut cluster = led_by_the_first(3);
+    let mut cluster = led_by_node_1(3);
     cluster.cannot_apply(2);
     for _ in 0..5 {
         cluster.crash(1);
@@ -36,7 +36,7 @@ fn member_unable_to_apply_does_not_campaign() {
 
 #[test]
 fn member_unable_to_apply_is_no_transfer_target() {
-    let mut cluster = led_by_the_first(3);
+    let mut cluster = led_by_node_1(3);
     cluster.cannot_apply(2);
     let named = cluster.transfer(1, Some(2));
     cluster.run(500);
@@ -50,7 +50,7 @@ fn member_unable_to_apply_is_no_transfer_target() {
 
 #[test]
 fn member_unable_to_apply_votes_and_acks() {
-    let mut cluster = led_by_the_first(3);
+    let mut cluster = led_by_node_1(3);
     cluster.cannot_apply(2);
     cluster.crash(1);
     cluster.run(10_000);
@@ -63,7 +63,7 @@ fn member_unable_to_apply_votes_and_acks() {
 
 #[test]
 fn no_leader_if_no_member_can_apply() {
-    let mut cluster = led_by_the_first(3);
+    let mut cluster = led_by_node_1(3);
     let term = cluster.term(1);
     (1..=3).for_each(|n| cluster.cannot_apply(n));
     cluster.run(30_000);
@@ -78,7 +78,7 @@ fn no_leader_if_no_member_can_apply() {
 
 #[test]
 fn single_member_unable_to_apply_does_not_lead() {
-    let mut cluster = led_by_the_first(1);
+    let mut cluster = led_by_node_1(1);
     cluster.cannot_apply(1);
     cluster.run(10_000);
     assert_eq!(cluster.role(1), Role::Follower);
@@ -88,7 +88,7 @@ fn single_member_unable_to_apply_does_not_lead() {
 /// group would never have a leader.
 #[test]
 fn members_unable_to_apply_catch_up_the_able_one() {
-    let mut cluster = led_by_the_first(3);
+    let mut cluster = led_by_node_1(3);
     cluster.partition(&[3]);
     cluster.propose(1, "c");
     cluster.run(300);
@@ -104,7 +104,7 @@ fn members_unable_to_apply_catch_up_the_able_one() {
 
 #[test]
 fn resigning_leader_takes_no_commands() {
-    let mut cluster = led_by_the_first(3);
+    let mut cluster = led_by_node_1(3);
     cluster.partition(&[1]);
     cluster.cannot_apply(1);
     let last = cluster.status(1).last;
@@ -116,7 +116,7 @@ fn resigning_leader_takes_no_commands() {
 /// apply it asks for votes. So n1 has to ask, although it cannot win.
 #[test]
 fn damaged_member_is_repaired_if_only_it_can_apply() {
-    let mut cluster = led_by_the_first(3);
+    let mut cluster = led_by_node_1(3);
     cluster.cannot_apply(2);
     cluster.cannot_apply(3);
     cluster.crash(1);
@@ -131,7 +131,7 @@ fn damaged_member_is_repaired_if_only_it_can_apply() {
 /// long time.
 #[test]
 fn quiescent_leader_unable_to_apply_hands_over() {
-    let cluster = Setup::of(3).settings(|settings| {
+    let cluster = ClusterSetup::of(3).settings(|settings| {
         settings.rest_after_ms = 200;
         settings.rest_ms_max = 30_000;
     });

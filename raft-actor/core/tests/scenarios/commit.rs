@@ -2,14 +2,14 @@
 
 use raft_actor_core::{Input, Message, Role};
 
-use crate::support::{Cluster, Lone, Setup, at, index, log_of_terms, node, term};
+use crate::support::{Cluster, ClusterSetup, SingleNode, at, index, log_of_terms, node, term};
 
 /// Figure 8 (e); logcabin #44: once an entry of the leader's own term is on a majority, all entries before it are
 /// committed, and the server with the conflicting entry of term 3 can never be elected again.
 #[test]
 fn old_entry_commits_only_with_current_term_entry() {
     // Figure 8 (c): n1 led term 2 and n5 term 3; n1 leads again and has replicated 2@2 to n3.
-    let mut cluster = Setup::of(5)
+    let mut cluster = ClusterSetup::of(5)
         .settings(|settings| {
             settings.append_batch_bytes_max = 1;
             settings.inflight_appends_max = 1;
@@ -64,7 +64,7 @@ fn reordered_acks_never_lower_commit_index() {
     assert_eq!(replies.len(), 2);
     let mut commits = Vec::new();
     for packet in replies.iter().rev().chain(&replies) {
-        cluster.hand_over(packet.clone());
+        cluster.deliver_packet(packet.clone());
         commits.push(cluster.status(1).commit.get());
     }
     assert_eq!(commits, [3, 3, 3, 3]);
@@ -76,10 +76,10 @@ fn reordered_acks_never_lower_commit_index() {
 /// entries that it holds.
 #[test]
 fn commit_index_beyond_the_log_waits_for_the_entries() {
-    let mut lone = Lone::of(3);
-    lone.receive(2, crate::support::lone::append(1, at(0, 0), log_of_terms(&[1]), u64::MAX));
+    let mut lone = SingleNode::of(3);
+    lone.receive(2, crate::support::single_node::append(1, at(0, 0), log_of_terms(&[1]), u64::MAX));
     assert_eq!(lone.status().commit, index(1));
-    lone.receive(2, crate::support::lone::append(1, at(1, 1), vec![crate::support::entry(2, 1)], 2));
+    lone.receive(2, crate::support::single_node::append(1, at(1, 1), vec![crate::support::entry(2, 1)], 2));
     assert_eq!(lone.applied(), [at(1, 1), at(2, 1)]);
 }
 
@@ -95,7 +95,7 @@ fn deposed_leader_keeps_uncommitted_entries() {
     cluster.deliver(1, 3);
     cluster.network.take_all(|_| true);
     cluster.partition(&[1]);
-    cluster.pass(1500, false);
+    cluster.advance_time(1500, false);
     assert_eq!(cluster.role(1), Role::Follower, "check-quorum makes the leader step down");
     assert_eq!(cluster.status(1).last, at(2, 1));
     cluster.network.take_all(|_| true);
@@ -114,16 +114,16 @@ fn deposed_leader_keeps_uncommitted_entries() {
 /// committed nor removed until the new leader decides.
 #[test]
 fn deposed_leader_commits_nothing_more() {
-    let mut leader = Lone::leader(&Setup::of(3), 3);
+    let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
     leader.input(Input::Propose { id: raft_actor_core::ProposalId(1), commands: vec!["x".into()].into() });
     let appends = leader.sent_appends();
-    leader.receive(3, crate::support::lone::vote(2, false));
+    leader.receive(3, crate::support::single_node::vote(2, false));
     assert_eq!(leader.status().role, Role::Follower);
     // The followers' acknowledgements arrive after the leader has stepped down.
     for (from, append) in appends {
         leader.acknowledge(from, &append);
     }
-    leader.receive(2, crate::support::lone::matched(1, 1, 2));
+    leader.receive(2, crate::support::single_node::matched(1, 1, 2));
     assert_eq!(leader.status().commit, index(0));
     assert_eq!(leader.status().last, at(2, 1));
     let late: Vec<(u64, Message)> = leader.sent();

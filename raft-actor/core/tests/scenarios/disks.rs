@@ -3,12 +3,12 @@
 
 use raft_actor_core::{DirectoryId, LogIndex, NodeId, Role};
 
-use crate::support::{Cluster, Setup, node, term};
+use crate::support::{Cluster, ClusterSetup, node, term};
 
 /// Returns a cluster of n1 and n2 under leader n1, in which all servers track disks. n3 and further servers up to
 /// `count` wait to be added.
 fn cluster(count: u64) -> Cluster {
-    let mut cluster = (3..=count).fold(Setup::of(2), Setup::joining).disks().start();
+    let mut cluster = (3..=count).fold(ClusterSetup::of(2), ClusterSetup::joining).disks().start();
     cluster.elect(1);
     cluster.run(200);
     cluster
@@ -71,8 +71,8 @@ fn new_leader_does_not_count_replaced_disk() {
     cluster.wipe(3);
     cluster.restart(3);
     cluster.cut_both(1, 3);
-    cluster.network.mend(node(2), node(3));
-    cluster.network.mend(node(3), node(2));
+    cluster.network.heal_link(node(2), node(3));
+    cluster.network.heal_link(node(3), node(2));
     let before = cluster.status(2).commit;
     cluster.propose(2, "lost");
     for _ in 0..3 {
@@ -160,9 +160,9 @@ fn wiped_joiner_restarts_its_catch_up() {
     cluster.restart(3);
     cluster.deadline(1);
     let packets = cluster.network.take_all(|packet| packet.to == node(3));
-    packets.into_iter().for_each(|packet| cluster.hand_over(packet));
+    packets.into_iter().for_each(|packet| cluster.deliver_packet(packet));
     cluster.member_mut(3).disk.held = true;
-    cluster.network.mend(node(2), node(1));
+    cluster.network.heal_link(node(2), node(1));
     cluster.deadline(1);
     cluster.settle();
     assert_eq!(matched(&cluster), LogIndex::ZERO);
@@ -181,7 +181,7 @@ fn wiped_joiner_restarts_its_catch_up() {
 /// with its second disk.
 #[test]
 fn recorded_disk_rolls_back_with_configuration() {
-    let mut cluster = Setup::of(3).joining(4).disks().start();
+    let mut cluster = ClusterSetup::of(3).joining(4).disks().start();
     cluster.elect(1);
     cluster.run(200);
     cluster.change_membership(1, &[1, 2, 3, 4], &[]);
@@ -218,7 +218,7 @@ fn recorded_disk_rolls_back_with_configuration() {
 /// with every voter before, not only with a majority.
 #[test]
 fn promotion_waits_until_all_voter_disks_are_known() {
-    let mut cluster = Setup::of(3).joining(4).disks().start();
+    let mut cluster = ClusterSetup::of(3).joining(4).disks().start();
     cluster.crash(3);
     cluster.elect(1);
     cluster.run(200);
@@ -237,8 +237,9 @@ fn promotion_waits_until_all_voter_disks_are_known() {
 
 #[test]
 fn snapshot_carries_recorded_disks() {
-    let mut cluster =
-        Setup::of(3).settings(|settings| (settings.snapshot_entries, settings.log_tail_entries) = (5, 0)).joining(4);
+    let mut cluster = ClusterSetup::of(3)
+        .settings(|settings| (settings.snapshot_entries, settings.log_tail_entries) = (5, 0))
+        .joining(4);
     cluster = cluster.disks();
     let mut cluster = cluster.start();
     cluster.elect(1);

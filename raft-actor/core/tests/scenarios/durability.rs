@@ -2,10 +2,10 @@
 
 use raft_actor_core::{AppendOutcome, HardState, Input, Message, ProposalId, Role};
 
-use crate::support::lone::{append, heartbeat, pre_vote, request_vote, vote};
-use crate::support::{Cluster, Lone, Packet, Setup, at, entry, index, log_of_terms, node, term};
+use crate::support::single_node::{append, heartbeat, pre_vote, request_vote, vote};
+use crate::support::{Cluster, ClusterSetup, Packet, SingleNode, at, entry, index, log_of_terms, node, term};
 
-fn matches(lone: &mut Lone) -> Vec<u64> {
+fn matches(lone: &mut SingleNode) -> Vec<u64> {
     let matched = |(_, message): (u64, Message)| {
         let Message::AppendEntriesReply(reply) = message else { return None };
         let AppendOutcome::Matched { durable } = reply.outcome else { return None };
@@ -33,7 +33,7 @@ fn single_server_acks_only_durable_entries() {
 /// lead a term twice.
 #[test]
 fn single_server_leads_only_after_durable_vote() {
-    let mut lone = Lone::of(1);
+    let mut lone = SingleNode::of(1);
     lone.member.disk.held = true;
     lone.deadline();
     assert_eq!(lone.status().role, Role::Candidate);
@@ -44,7 +44,7 @@ fn single_server_leads_only_after_durable_vote() {
 /// tikv #994: a follower acknowledges entries only when they are durable.
 #[test]
 fn follower_acks_only_durable_entries() {
-    let mut follower = Lone::of(3);
+    let mut follower = SingleNode::of(3);
     follower.receive(2, heartbeat(1));
     follower.forget();
     follower.member.disk.held = true;
@@ -62,7 +62,7 @@ fn follower_acks_only_durable_entries() {
 /// §5.2, Figure 2: a vote is durable before it is sent to the candidate.
 #[test]
 fn vote_is_durable_before_reply() {
-    let mut voter = Lone::of(3);
+    let mut voter = SingleNode::of(3);
     voter.member.disk.held = true;
     voter.receive(2, request_vote(1, at(0, 0)));
     assert_eq!(voter.sent(), []);
@@ -75,10 +75,11 @@ fn vote_is_durable_before_reply() {
 /// A candidate asks for votes only when its own vote is durable, because its request *is* a vote for itself.
 #[test]
 fn candidate_requests_votes_after_own_is_durable() {
-    let mut lone = Lone::of(3);
+    let mut lone = SingleNode::of(3);
     lone.member.disk.held = true;
     lone.become_candidate();
-    let requests = |lone: &mut Lone| lone.sent().iter().filter(|(_, m)| matches!(m, Message::RequestVote(_))).count();
+    let requests =
+        |lone: &mut SingleNode| lone.sent().iter().filter(|(_, m)| matches!(m, Message::RequestVote(_))).count();
     assert_eq!(requests(&mut lone), 0);
     lone.persist();
     assert_eq!(requests(&mut lone), 2);
@@ -87,7 +88,7 @@ fn candidate_requests_votes_after_own_is_durable() {
 /// canonical/raft #196: answering a PreVote changes neither the term nor the vote.
 #[test]
 fn pre_vote_does_not_clear_the_vote() {
-    let mut voter = Lone::of(3);
+    let mut voter = SingleNode::of(3);
     voter.receive(2, request_vote(1, at(0, 0)));
     voter.receive(3, pre_vote(2, at(0, 0)));
     voter.forget();
@@ -102,7 +103,7 @@ fn pre_vote_does_not_clear_the_vote() {
 /// etcd-io/raft #8: if a write was replaced, its confirmation does not count for the entries that replaced it.
 #[test]
 fn stale_persisted_skips_overwritten_entries() {
-    let mut follower = Lone::of(3);
+    let mut follower = SingleNode::of(3);
     follower.receive(2, heartbeat(1));
     follower.forget();
     follower.member.disk.held = true;
@@ -122,7 +123,7 @@ fn stale_persisted_skips_overwritten_entries() {
 /// the last write is confirmed.
 #[test]
 fn rewritten_entries_are_durable_with_last_write() {
-    let mut follower = Lone::with(&Setup::of(3).log(1, log_of_terms(&[1])));
+    let mut follower = SingleNode::with(&ClusterSetup::of(3).log(1, log_of_terms(&[1])));
     follower.member.disk.held = true;
     follower.receive(2, append(2, at(1, 1), vec![entry(2, 2)], 0));
     follower.receive(3, append(3, at(1, 1), vec![entry(2, 3)], 0));
@@ -196,7 +197,7 @@ fn slow_follower_disk_does_not_depose_leader() {
 /// A proposal is answered at once with its position. That does not mean that it is committed.
 #[test]
 fn proposal_is_answered_at_once_with_its_position() {
-    let mut leader = Lone::leader(&Setup::of(3), 3);
+    let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
     leader.member.disk.held = true;
     leader.input(Input::Propose { id: ProposalId(7), commands: vec!["x".into()].into() });
     let outcome = raft_actor_core::ProposalOutcome::Appended { first: at(2, 1) };
@@ -207,7 +208,7 @@ fn proposal_is_answered_at_once_with_its_position() {
 /// A leader with a stuck disk steps down, and neither campaigns nor votes until the disk answers.
 #[test]
 fn leader_with_stuck_disk_steps_down_and_abstains() {
-    let mut cluster = Setup::of(3).fast().start();
+    let mut cluster = ClusterSetup::of(3).fast().start();
     cluster.elect(1);
     cluster.member_mut(1).disk.held = true;
     cluster.propose(1, "x");
@@ -235,7 +236,7 @@ fn leader_with_stuck_disk_steps_down_and_abstains() {
 
 #[test]
 fn slow_follower_disks_do_not_depose_a_leader() {
-    let mut cluster = Setup::of(3).fast().start();
+    let mut cluster = ClusterSetup::of(3).fast().start();
     cluster.elect(1);
     cluster.member_mut(2).disk.held = true;
     cluster.member_mut(3).disk.held = true;

@@ -5,14 +5,14 @@ use std::time::Duration;
 use raft_actor_core::{Role, Term, Time};
 
 use crate::support::cluster::ReadOutcome;
-use crate::support::lone::{append, heartbeat, pre_vote, pre_vote_reply, request_vote};
-use crate::support::{Cluster, Lone, Setup, at, index, log_of_terms, node, term};
+use crate::support::single_node::{append, heartbeat, pre_vote, pre_vote_reply, request_vote};
+use crate::support::{Cluster, ClusterSetup, SingleNode, at, index, log_of_terms, node, term};
 
 /// etcd #8243: a server with the better log but a lower term and a server with a higher term but a worse log must not
 /// block each other's pre-votes for ever. So a refusal carries the higher term.
 #[test]
 fn better_log_wins_despite_lower_term() {
-    let setup = Setup::of(3).log(1, log_of_terms(&[1, 1, 1])).log(2, log_of_terms(&[1])).term(2, 8);
+    let setup = ClusterSetup::of(3).log(1, log_of_terms(&[1, 1, 1])).log(2, log_of_terms(&[1])).term(2, 8);
     let mut cluster = setup.start();
     cluster.crash(3);
     cluster.run(10_000);
@@ -46,7 +46,7 @@ fn returning_server_does_not_disrupt_cluster() {
 #[test]
 fn follower_remembers_how_long_its_leader_was_silent() {
     let ms = Duration::from_millis;
-    let mut follower = Lone::of(3);
+    let mut follower = SingleNode::of(3);
     follower.now = Time::from_millis(400);
     follower.receive(2, heartbeat(1));
     assert_eq!(follower.status().longest_silence, ms(0), "without a leader no silence is measured");
@@ -67,7 +67,7 @@ fn follower_remembers_how_long_its_leader_was_silent() {
 /// Dissertation 4.2.3, hashicorp #524: a follower that hears from a leader ignores a RequestVote, its term included.
 #[test]
 fn request_vote_is_ignored_while_leader_is_live() {
-    let mut follower = Lone::of(3);
+    let mut follower = SingleNode::of(3);
     follower.receive(2, append(1, at(0, 0), vec![], 0));
     follower.forget();
     follower.receive(3, request_vote(9, at(9, 8)));
@@ -133,7 +133,7 @@ fn follower_unable_to_reply_does_not_disrupt() {
     cluster.run(20_000);
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, term(1)));
     cluster.network.cut(node(1), node(3));
-    cluster.network.mend(node(3), node(1));
+    cluster.network.heal_link(node(3), node(1));
     cluster.run(20_000);
     assert_eq!(
         (cluster.role(1), cluster.term(1)),
@@ -167,25 +167,25 @@ fn delayed_reply_does_not_extend_the_leadership() {
     let answers = cluster.network.take_all(|packet| packet.to == node(1));
     assert_eq!(answers.len(), 1);
     cluster.partition(&[1]);
-    cluster.pass(850, false);
+    cluster.advance_time(850, false);
     assert_eq!(cluster.role(1), Role::Leader);
-    answers.into_iter().for_each(|packet| cluster.hand_over(packet));
+    answers.into_iter().for_each(|packet| cluster.deliver_packet(packet));
     let election_timeout = cluster.member(1).settings.election_timeout_min();
     let left = sent_at.after(election_timeout).since(cluster.now).as_millis();
-    cluster.pass(u64::try_from(left).expect("a short time") + 20, false);
+    cluster.advance_time(u64::try_from(left).expect("a short time") + 20, false);
     assert_eq!(cluster.role(1), Role::Follower, "the others may have another leader by now");
 }
 
 /// A late RequestVoteReply from an earlier election does not count.
 #[test]
 fn votes_of_an_earlier_term_do_not_count() {
-    let mut lone = Lone::of(5);
+    let mut lone = SingleNode::of(5);
     lone.become_candidate();
-    lone.receive(2, crate::support::lone::vote(1, true));
+    lone.receive(2, crate::support::single_node::vote(1, true));
     lone.become_candidate();
     assert_eq!(lone.status().term, Term::new(2));
-    lone.receive(3, crate::support::lone::vote(1, true));
-    lone.receive(4, crate::support::lone::vote(1, true));
+    lone.receive(3, crate::support::single_node::vote(1, true));
+    lone.receive(4, crate::support::single_node::vote(1, true));
     assert_eq!(lone.status().role, Role::Candidate);
 }
 
@@ -196,19 +196,19 @@ fn learner_votes_when_asked() {
     let mut configuration = crate::support::voters(3);
     configuration.voters.remove(&node(1));
     configuration.learners.insert(node(1));
-    let mut learner = Lone::with(&Setup::of(3).configuration(configuration));
+    let mut learner = SingleNode::with(&ClusterSetup::of(3).configuration(configuration));
     assert_eq!(learner.status().role, Role::Learner);
     learner.deadline();
     assert_eq!((learner.status().role, learner.status().term), (Role::Learner, term(0)), "a learner does not campaign");
     learner.receive(2, request_vote(1, at(0, 0)));
-    assert_eq!(learner.sent(), [(2, crate::support::lone::vote(1, true))]);
+    assert_eq!(learner.sent(), [(2, crate::support::single_node::vote(1, true))]);
 }
 
 /// A server without the right to vote neither votes nor campaigns, but replicates.
 #[test]
 fn server_without_suffrage_only_replicates() {
-    let mut cluster = Setup::of(3).without_suffrage(3).start();
-    cluster.pass(10_000, false);
+    let mut cluster = ClusterSetup::of(3).without_suffrage(3).start();
+    cluster.advance_time(10_000, false);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Follower, term(0)));
     cluster.network.take_all(|_| true);
     cluster.run(10_000);
@@ -222,7 +222,8 @@ fn server_without_suffrage_only_replicates() {
 #[test]
 fn pre_vote_won_with_stuck_disk_starts_no_election() {
     let campaign = |waits_too_long: bool| {
-        let mut lone = Lone::with(&Setup::of(3).settings(|settings| settings.storage_stall_ms_max = Some(60_000)));
+        let mut lone =
+            SingleNode::with(&ClusterSetup::of(3).settings(|settings| settings.storage_stall_ms_max = Some(60_000)));
         lone.member.disk.held = true;
         lone.receive(2, append(1, at(0, 0), log_of_terms(&[1]), 0));
         lone.deadline();
@@ -243,7 +244,7 @@ fn pre_vote_won_with_stuck_disk_starts_no_election() {
 
 #[test]
 fn isolated_leader_steps_down_and_follows_successor() {
-    let mut cluster = Setup::of(3).fast().start();
+    let mut cluster = ClusterSetup::of(3).fast().start();
     cluster.elect(1);
     cluster.partition(&[1]);
     cluster.propose(1, "x");

@@ -1,10 +1,10 @@
 //! Members whose disks have no space for more entries. A write that fails ends a member, so it has to stop taking
 //! commands before that, and keep its vote (etcd #2819).
 
-use raft_actor_core::{Role, Room, TransferOutcome, TransferRefusal};
+use raft_actor_core::{DiskSpace, Role, TransferOutcome, TransferRefusal};
 
-use crate::led_by_the_first;
-use crate::support::{Cluster, Setup, node};
+use crate::led_by_node_1;
+use crate::support::{Cluster, ClusterSetup, node};
 
 /// Returns how often n1 has sent entries to `to`.
 fn sent_entries(cluster: &Cluster, to: u64) -> usize {
@@ -16,19 +16,19 @@ fn sent_entries(cluster: &Cluster, to: u64) -> usize {
 /// Members without free space are asked again later.
 #[test]
 fn leadership_goes_to_member_with_free_space() {
-    let mut cluster = led_by_the_first(3);
-    cluster.set_room(2, Room::Low);
+    let mut cluster = led_by_node_1(3);
+    cluster.set_disk_space(2, DiskSpace::Low);
     let first = cluster.transfer(1, None);
     cluster.run(500);
     assert!(matches!(cluster.transfers[&first], TransferOutcome::Done { leader, .. } if leader == node(3)));
 
-    cluster.set_room(1, Room::Low);
+    cluster.set_disk_space(1, DiskSpace::Low);
     let refused = cluster.transfer(3, None);
     cluster.run(500);
     assert_eq!(cluster.transfers[&refused], TransferOutcome::Refused(TransferRefusal::NobodyElse));
     assert_eq!(cluster.leader(), Some(3));
 
-    cluster.set_room(2, Room::Enough);
+    cluster.set_disk_space(2, DiskSpace::Enough);
     let second = cluster.transfer(3, None);
     cluster.run(500);
     assert!(matches!(cluster.transfers[&second], TransferOutcome::Done { leader, .. } if leader == node(2)));
@@ -36,9 +36,9 @@ fn leadership_goes_to_member_with_free_space() {
 
 #[test]
 fn follower_catches_up_when_disk_space_returns() {
-    let mut cluster = led_by_the_first(3);
+    let mut cluster = led_by_node_1(3);
     let stored = cluster.log(3).len();
-    cluster.set_room(3, Room::Full);
+    cluster.set_disk_space(3, DiskSpace::Full);
     cluster.propose(1, "c");
     cluster.run(20_000);
     assert_eq!(cluster.status(1).commit, cluster.status(1).last.index, "n1 and n2 commit");
@@ -46,7 +46,7 @@ fn follower_catches_up_when_disk_space_returns() {
     assert_eq!(cluster.term(3), cluster.term(1), "there was no election");
     assert!(sent_entries(&cluster, 3) < 8, "the command is not sent again and again");
 
-    cluster.set_room(3, Room::Enough);
+    cluster.set_disk_space(3, DiskSpace::Enough);
     cluster.run(500);
     assert_eq!(cluster.log(3).len(), cluster.log(1).len());
 }
@@ -55,8 +55,8 @@ fn follower_catches_up_when_disk_space_returns() {
 /// operator may need both to replace a member with a full disk.
 #[test]
 fn full_disks_still_allow_elections_and_changes() {
-    let mut cluster = led_by_the_first(3);
-    (1..=3).for_each(|n| cluster.set_room(n, Room::Full));
+    let mut cluster = led_by_node_1(3);
+    (1..=3).for_each(|n| cluster.set_disk_space(n, DiskSpace::Full));
     cluster.crash(1);
     cluster.run(10_000);
     let leader = cluster.leader().expect("n2 and n3 elect one of them");
@@ -76,12 +76,12 @@ fn has_committed_all(cluster: &Cluster, n: u64) -> bool {
 /// More commands are on their way than fit into the leader's window, so the followers never see the configuration.
 #[test]
 fn full_follower_disks_block_no_membership_change() {
-    let mut cluster = led_by_the_first(3);
-    (2..=3).for_each(|n| cluster.set_room(n, Room::Full));
+    let mut cluster = led_by_node_1(3);
+    (2..=3).for_each(|n| cluster.set_disk_space(n, DiskSpace::Full));
     for _ in 0..30 {
         cluster.propose(1, "on its way");
     }
-    cluster.set_room(1, Room::Full);
+    cluster.set_disk_space(1, DiskSpace::Full);
     cluster.change_membership(1, &[1, 2], &[3]);
     cluster.run(2_000);
     assert!(has_committed_all(&cluster, 1));
@@ -90,13 +90,13 @@ fn full_follower_disks_block_no_membership_change() {
 
 #[test]
 fn full_follower_disks_block_no_read_after_election() {
-    let mut cluster = led_by_the_first(3);
-    (2..=3).for_each(|n| cluster.set_room(n, Room::Full));
+    let mut cluster = led_by_node_1(3);
+    (2..=3).for_each(|n| cluster.set_disk_space(n, DiskSpace::Full));
     cluster.propose(1, "on its way");
     cluster.settle();
     cluster.crash(1);
     cluster.restart(1);
-    cluster.set_room(1, Room::Full);
+    cluster.set_disk_space(1, DiskSpace::Full);
     cluster.elect(1);
     cluster.run(2_000);
     assert!(has_committed_all(&cluster, 1), "the no-op is committed");
@@ -106,8 +106,8 @@ fn full_follower_disks_block_no_read_after_election() {
 #[test]
 fn full_disk_follower_catches_up_if_quorum_needs_it() {
     for dead in [1, 2] {
-        let mut cluster = led_by_the_first(3);
-        cluster.set_room(3, Room::Full);
+        let mut cluster = led_by_node_1(3);
+        cluster.set_disk_space(3, DiskSpace::Full);
         for _ in 0..30 {
             cluster.propose(1, "without n3");
             cluster.run(10);
@@ -122,7 +122,7 @@ fn full_disk_follower_catches_up_if_quorum_needs_it() {
         assert!(has_committed_all(&cluster, leader));
         assert_eq!(cluster.status(leader).configuration.voters.len(), 2);
 
-        cluster.set_room(3, Room::Enough);
+        cluster.set_disk_space(3, DiskSpace::Enough);
         cluster.run(1_000);
         assert!(!cluster.member(leader).core().needs_full_followers());
     }
@@ -130,11 +130,11 @@ fn full_disk_follower_catches_up_if_quorum_needs_it() {
 
 #[test]
 fn full_disk_follower_stays_within_its_allowance() {
-    let mut cluster = Setup::of(3).settings(|settings| settings.uncommitted_bytes_max = 1_000).start();
+    let mut cluster = ClusterSetup::of(3).settings(|settings| settings.uncommitted_bytes_max = 1_000).start();
     cluster.elect(1);
     cluster.run(300);
     let stored = cluster.log(3).len();
-    (2..=3).for_each(|n| cluster.set_room(n, Room::Full));
+    (2..=3).for_each(|n| cluster.set_disk_space(n, DiskSpace::Full));
     for _ in 0..10 {
         cluster.propose(1, &"x".repeat(100));
         cluster.run(1_000);
@@ -144,7 +144,7 @@ fn full_disk_follower_stays_within_its_allowance() {
     cluster.run(20_000);
     assert_eq!(sent_entries(&cluster, 3), sent, "the rest is not sent again and again");
 
-    cluster.set_room(3, Room::Enough);
+    cluster.set_disk_space(3, DiskSpace::Enough);
     cluster.run(500);
     assert!(has_committed_all(&cluster, 1));
 }

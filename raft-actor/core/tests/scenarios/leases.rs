@@ -3,14 +3,14 @@
 use raft_actor_core::{Effect, Input, LeaseReads, ReadId, Role};
 
 use crate::support::cluster::ReadOutcome;
-use crate::support::{Lone, Setup, index, node, voters};
+use crate::support::{ClusterSetup, SingleNode, index, node, voters};
 
 /// Because of leases, a member that has heard a leader elects no other one for a time that the configuration sets, even
 /// if its own timeouts are shorter.
 #[test]
 fn lease_promise_outlasts_shorter_own_timeouts() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 5000, drift_percent_max: 10 };
-    let mut cluster = Setup::of(3).configuration(voters(3).with_lease_reads(lease_reads)).start();
+    let mut cluster = ClusterSetup::of(3).configuration(voters(3).with_lease_reads(lease_reads)).start();
     cluster.run(20_000);
     let leader = cluster.leader().expect("a leader is elected after the first five seconds");
     cluster.crash(leader);
@@ -26,12 +26,12 @@ fn lease_promise_outlasts_shorter_own_timeouts() {
 #[test]
 fn lease_length_comes_from_configuration() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 500, drift_percent_max: 20 };
-    let mut cluster = Setup::of(3).configuration(voters(3).with_lease_reads(lease_reads)).start();
+    let mut cluster = ClusterSetup::of(3).configuration(voters(3).with_lease_reads(lease_reads)).start();
     cluster.elect(1);
     cluster.partition(&[1]);
-    cluster.pass(299, false);
+    cluster.advance_time(299, false);
     let within = cluster.read_by_lease(1);
-    cluster.pass(1, false);
+    cluster.advance_time(1, false);
     let beyond = cluster.read_by_lease(1);
     assert_eq!(cluster.reads.get(&within), Some(&ReadOutcome::Ready(index(1))));
     assert_eq!(cluster.reads.get(&beyond), None, "no quorum confirms the read");
@@ -40,7 +40,7 @@ fn lease_length_comes_from_configuration() {
 /// If the configuration does not allow leases, a read by lease is handled like any other.
 #[test]
 fn reads_ask_a_majority_without_leases() {
-    let mut leader = Lone::leader(&Setup::of(3), 3);
+    let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
     leader.input(Input::ReadByLease { id: ReadId(1) });
     assert!(!leader.sent_appends().is_empty(), "it asks");
     let is_answered = leader.effects().iter().any(|effect| matches!(effect, Effect::ReadReady { .. }));
@@ -51,7 +51,7 @@ fn reads_ask_a_majority_without_leases() {
 /// leader later.
 #[test]
 fn restarted_cluster_waits_out_possible_leases() {
-    let mut cluster = Setup::of(3).lease_reads(10).start();
+    let mut cluster = ClusterSetup::of(3).lease_reads(10).start();
     cluster.elect(1);
     for n in 1..=3 {
         cluster.crash(n);
@@ -69,7 +69,7 @@ fn restarted_cluster_waits_out_possible_leases() {
 /// A member that answers heartbeats does not count for a lease until it durably holds the leader's first entry.
 #[test]
 fn ack_without_leaders_first_entry_gives_no_lease() {
-    let mut cluster = Setup::of(3).lease_reads(10).start();
+    let mut cluster = ClusterSetup::of(3).lease_reads(10).start();
     cluster.elect(1);
     cluster.crash(3);
     cluster.transfer(1, Some(2));

@@ -4,12 +4,12 @@
 
 use raft_actor_core::{AppendEntriesReply, AppendOutcome, DamageId, LogIndex, Message, Round, Term};
 
-use crate::support::disk::{Disk, Image};
-use crate::support::lone::{append, matched, pre_vote, pre_vote_reply};
-use crate::support::{Cluster, Lone, Setup, at, entry, index, log_of_terms};
+use crate::support::disk::{Disk, DiskImage};
+use crate::support::single_node::{append, matched, pre_vote, pre_vote_reply};
+use crate::support::{Cluster, ClusterSetup, SingleNode, at, entry, index, log_of_terms};
 
 /// Returns three servers with some entries under leader n1, and a copy of n3's disk from before the last entries.
-fn with_copy() -> (Cluster, Image) {
+fn with_copy() -> (Cluster, DiskImage) {
     let mut cluster = Cluster::of(3);
     cluster.elect(1);
     cluster.propose(1, "a");
@@ -21,7 +21,7 @@ fn with_copy() -> (Cluster, Image) {
 }
 
 /// Restarts n3 with an older copy of its disk.
-fn put_back(cluster: &mut Cluster, copy: &Image) {
+fn restore_old_disk(cluster: &mut Cluster, copy: &DiskImage) {
     if cluster.member(3).is_up() {
         cluster.crash(3);
     }
@@ -32,7 +32,7 @@ fn put_back(cluster: &mut Cluster, copy: &Image) {
 #[test]
 fn follower_with_stale_disk_copy_regains_entries() {
     let (mut cluster, copy) = with_copy();
-    put_back(&mut cluster, &copy);
+    restore_old_disk(&mut cluster, &copy);
     cluster.run(1_000);
     assert_eq!(cluster.log(3), cluster.log(1));
     assert!(!cluster.is_damaged(3), "n3 is repaired");
@@ -49,7 +49,7 @@ fn truncated_follower_regains_all_entries() {
         let (mut cluster, _) = with_copy();
         let mut cut = cluster.member(3).disk.durable().clone();
         cut.entries.truncate(left);
-        put_back(&mut cluster, &cut);
+        restore_old_disk(&mut cluster, &cut);
         cluster.run(1_000);
         assert_eq!(cluster.log(3), cluster.log(1), "{left} entries were left");
         assert!(!cluster.is_damaged(3));
@@ -64,7 +64,7 @@ fn follower_aware_of_loss_is_marked_and_abstains() {
     cluster.crash(2);
     cluster.propose(1, "e");
     cluster.run(300);
-    put_back(&mut cluster, &copy);
+    restore_old_disk(&mut cluster, &copy);
     cluster.member_mut(1).streams_held = true;
     cluster.run(500);
     assert!(cluster.is_damaged(3), "durably");
@@ -85,7 +85,7 @@ fn follower_aware_of_loss_is_marked_and_abstains() {
 fn follower_in_repair_votes_only_for_complete_logs() {
     for (old_leader_is_back, successor) in [(true, 1), (false, 2)] {
         let (mut cluster, copy) = with_copy();
-        put_back(&mut cluster, &copy);
+        restore_old_disk(&mut cluster, &copy);
         cluster.member_mut(1).streams_held = true;
         cluster.run(500);
         assert!(cluster.is_damaged(3));
@@ -105,7 +105,7 @@ fn follower_in_repair_votes_only_for_complete_logs() {
 fn repeated_losses_under_one_leader_are_repaired() {
     let (mut cluster, copy) = with_copy();
     for command in ["e", "f", "g"] {
-        put_back(&mut cluster, &copy);
+        restore_old_disk(&mut cluster, &copy);
         cluster.run(1_000);
         assert_eq!(cluster.log(3), cluster.log(1));
         cluster.propose(1, command);
@@ -119,7 +119,7 @@ fn repeated_losses_under_one_leader_are_repaired() {
 fn leader_reports_lost_entries_per_follower() {
     let (mut cluster, copy) = with_copy();
     let acknowledged = cluster.status(3).last.index;
-    put_back(&mut cluster, &copy);
+    restore_old_disk(&mut cluster, &copy);
     cluster.run(1_000);
     let loss = cluster.member(1).latest_loss().expect("the leader has noticed the loss");
     assert_eq!((loss.member, loss.acknowledged, loss.holds), (3.into(), acknowledged, copy.last().index));
@@ -137,7 +137,7 @@ fn loss_beyond_leaders_knowledge_is_repaired() {
     assert!(!cluster.is_damaged(3));
     cluster.propose(1, "e");
     cluster.run(300);
-    put_back(&mut cluster, &marked);
+    restore_old_disk(&mut cluster, &marked);
     cluster.run(1_000);
     assert!(!cluster.is_damaged(3));
     assert_eq!(cluster.log(3), cluster.log(1));
@@ -146,19 +146,19 @@ fn loss_beyond_leaders_knowledge_is_repaired() {
 /// The leader purges the entries that its snapshot covers, so the follower needs the snapshot.
 #[test]
 fn follower_that_lost_purged_entries_gets_a_snapshot() {
-    let setup = Setup::of(3).settings(|settings| {
+    let setup = ClusterSetup::of(3).settings(|settings| {
         settings.snapshot_entries = 2;
         settings.log_tail_entries = 0;
     });
     let mut cluster = setup.start();
     cluster.elect(1);
-    let copy = Image { hard_state: cluster.member(3).disk.durable().hard_state, ..Image::default() };
+    let copy = DiskImage { hard_state: cluster.member(3).disk.durable().hard_state, ..DiskImage::default() };
     cluster.member_mut(3).snapshots.held = true;
     cluster.propose_all(1, &["a", "b", "c", "d"]);
     cluster.run(300);
     assert!(cluster.status(1).base.index > LogIndex::ZERO);
     cluster.member_mut(3).snapshots.held = false;
-    put_back(&mut cluster, &copy);
+    restore_old_disk(&mut cluster, &copy);
     cluster.run(1_000);
     assert_eq!(cluster.status(3).last, cluster.status(1).last);
     assert!(!cluster.is_damaged(3));
@@ -166,8 +166,8 @@ fn follower_that_lost_purged_entries_gets_a_snapshot() {
 
 /// Returns a follower with one entry, after the leader told it that it had acknowledged three. Also returns the
 /// messages that the follower sent.
-fn told(damage: u64) -> (Lone, Vec<(u64, Message)>) {
-    let mut lone = Lone::with(&Setup::of(3).log(1, log_of_terms(&[1])));
+fn told(damage: u64) -> (SingleNode, Vec<(u64, Message)>) {
+    let mut lone = SingleNode::with(&ClusterSetup::of(3).log(1, log_of_terms(&[1])));
     let Message::AppendEntries(mut heartbeat) = append(1, at(1, 1), vec![], 0) else {
         panic!("`append` returns an AppendEntries")
     };
@@ -193,8 +193,8 @@ fn damage_mark_is_durable_before_reply() {
 }
 
 /// Returns a leader of three servers with three entries of its term, all acknowledged by n2.
-fn leader_of_a_level_follower() -> (Lone, Term, Round) {
-    let mut lone = Lone::leader(&Setup::of(3), 3);
+fn leader_with_caught_up_follower() -> (SingleNode, Term, Round) {
+    let mut lone = SingleNode::leader(&ClusterSetup::of(3), 3);
     lone.receive(2, matched(1, 1, 1));
     lone.input(raft_actor_core::Input::Propose {
         id: raft_actor_core::ProposalId(1),
@@ -219,7 +219,7 @@ fn refusal(term: Term, round: Round) -> Message {
 
 #[test]
 fn late_refusal_is_not_taken_for_lost_entries() {
-    let (mut lone, term, round) = leader_of_a_level_follower();
+    let (mut lone, term, round) = leader_with_caught_up_follower();
     lone.receive(2, refusal(term, round));
     assert_eq!(lone.status().peers[&2.into()].matched, index(3));
     assert_eq!(lone.member.latest_loss(), None);
@@ -229,7 +229,7 @@ fn late_refusal_is_not_taken_for_lost_entries() {
 /// damaged.
 #[test]
 fn older_build_follower_regains_its_entries() {
-    let (mut lone, term, _) = leader_of_a_level_follower();
+    let (mut lone, term, _) = leader_with_caught_up_follower();
     lone.forget();
     lone.deadline();
     let mut holds = 1;

@@ -3,13 +3,15 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod autopilot;
 mod cannot_apply;
 mod commit;
 mod disks;
 mod durability;
 mod elections;
 mod full_disks;
-mod hang_up;
+mod idle_repair;
+mod leader_exit;
 mod leases;
 mod losses;
 mod membership;
@@ -18,13 +20,11 @@ mod quiescence;
 mod reads;
 mod repair;
 mod replication;
-mod silence;
-mod upkeep;
 
 use support::Cluster;
 
 /// Returns a cluster under leader 1, in which all members have applied two commands.
-fn led_by_the_first(count: u64) -> Cluster {
+fn led_by_node_1(count: u64) -> Cluster {
     let mut cluster = Cluster::of(count);
     cluster.elect(1);
     cluster.propose_all(1, &["a", "b"]);

@@ -6,8 +6,8 @@ use raft_actor_core::{
 };
 
 use crate::support::cluster::ReadOutcome;
-use crate::support::lone::{matched, request_vote, vote};
-use crate::support::{Cluster, Lone, Setup, at, index, node, term, voters};
+use crate::support::single_node::{matched, request_vote, vote};
+use crate::support::{Cluster, ClusterSetup, SingleNode, at, index, node, term, voters};
 
 fn ids(ns: &[u64]) -> Vec<NodeId> {
     ns.iter().map(|n| node(*n)).collect()
@@ -16,7 +16,7 @@ fn ids(ns: &[u64]) -> Vec<NodeId> {
 /// Returns a cluster of n1, n2 and n3 under leader n1. Further servers up to `count` wait to be added. All members know
 /// the commit index.
 fn cluster(count: u64) -> Cluster {
-    let mut cluster = (4..=count).fold(Setup::of(3), Setup::joining).start();
+    let mut cluster = (4..=count).fold(ClusterSetup::of(3), ClusterSetup::joining).start();
     cluster.elect(1);
     cluster.run(200);
     cluster
@@ -66,8 +66,8 @@ fn cluster_grows_and_shrinks_while_it_serves() {
 /// `ongaros_single_server_bug` shows why.
 #[test]
 fn membership_change_waits_for_current_term_entry() {
-    let mut leader = Lone::leader(&Setup::of(3), 3);
-    let change = |leader: &mut Lone| {
+    let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
+    let change = |leader: &mut SingleNode| {
         leader.forget();
         let id = raft_actor_core::ProposalId(7);
         let membership = crate::support::membership(&[1, 2], &[]);
@@ -198,7 +198,7 @@ fn removed_server_does_not_disrupt_cluster() {
     cluster.network.in_flight.clear();
     for to in [1, 2] {
         let message = request_vote(99, at(99, 98));
-        cluster.hand_over(crate::support::network::Packet { from: node(3), to: node(to), message });
+        cluster.deliver_packet(crate::support::network::Packet { from: node(3), to: node(to), message });
     }
     cluster.run(5000);
     assert_eq!((cluster.leader(), cluster.term(1), cluster.term(2)), (Some(1), term(1), term(1)));
@@ -272,7 +272,7 @@ fn removed_member_being_notified_does_not_count() {
 /// were notified.
 #[test]
 fn next_leader_notifies_removed_members() {
-    let mut cluster = Setup::of(5).start();
+    let mut cluster = ClusterSetup::of(5).start();
     cluster.elect(1);
     cluster.run(200);
     cluster.change_membership(1, &[1, 2, 3], &[]);
@@ -300,7 +300,7 @@ fn term_of_a_removed_member_does_not_count() {
     cluster.settle();
     let reply = AppendEntriesReply { term: term(7), round: Round::new(1), outcome: AppendOutcome::Stale, damage: None };
     let message = Message::AppendEntriesReply(reply);
-    cluster.hand_over(crate::support::network::Packet { from: node(3), to: node(1), message });
+    cluster.deliver_packet(crate::support::network::Packet { from: node(3), to: node(1), message });
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, term(1)));
 }
 
@@ -370,8 +370,8 @@ fn removed_leader_steps_down_even_during_transfer() {
     };
     let joint = Configuration { voters_outgoing: of(&[2, 3, 4]).voters, ..of(&[2, 3, 5]) };
     let log = vec![configured(1, of(&[1, 2, 3, 4])), configured(2, of(&[2, 3, 4])), configured(3, joint)];
-    let setup = Setup::of(4).log(1, log);
-    let mut removed = Lone::leader(&setup, 5);
+    let setup = ClusterSetup::of(4).log(1, log);
+    let mut removed = SingleNode::leader(&setup, 5);
     removed.input(Input::TransferLeadership { id: ProposalId(1), to: Some(node(2)) });
     let own = removed.status().term.get();
     removed.receive(2, matched(own, 1, 4));
@@ -454,7 +454,7 @@ fn silent_server_blocks_only_its_own_promotion() {
 /// A future voter is promoted once it has caught up, not before.
 #[test]
 fn learner_is_promoted_when_it_has_caught_up() {
-    let setup = Setup::of(3).joining(4).settings(|settings| {
+    let setup = ClusterSetup::of(3).joining(4).settings(|settings| {
         settings.append_batch_bytes_max = 100;
         settings.inflight_bytes_max = 100;
     });
@@ -490,7 +490,7 @@ fn reply_from_before_removal_does_not_count() {
     cluster.change_membership(1, &[1, 2], &[3]);
     cluster.run(200);
     assert_eq!(cluster.status(1).peers[&node(3)].matched, LogIndex::ZERO);
-    late.into_iter().for_each(|packet| cluster.hand_over(packet));
+    late.into_iter().for_each(|packet| cluster.deliver_packet(packet));
     assert_eq!(cluster.status(1).peers[&node(3)].matched, LogIndex::ZERO);
     cluster.heal();
     cluster.run(200);
@@ -503,11 +503,11 @@ fn joint_candidate_needs_both_majorities() {
     let mut configuration = voters(5);
     configuration.voters = [node(1), node(2)].into();
     configuration.voters_outgoing = [node(1), node(3), node(4), node(5)].into();
-    let mut candidate = Lone::with(&Setup::of(5).configuration(configuration));
+    let mut candidate = SingleNode::with(&ClusterSetup::of(5).configuration(configuration));
     candidate.deadline();
     for voter in [2, 3, 4] {
         assert_eq!(candidate.status().term, term(0), "pre-votes count in both sets as well");
-        candidate.receive(voter, crate::support::lone::pre_vote_reply(1, true));
+        candidate.receive(voter, crate::support::single_node::pre_vote_reply(1, true));
     }
     assert_eq!(candidate.status().term, term(1));
     for voter in [3, 4, 5] {

@@ -2,13 +2,13 @@
 
 use raft_actor_core::Role;
 
-use crate::support::{Cluster, Setup, node};
+use crate::support::{Cluster, ClusterSetup, node};
 
 /// n3 is to be replaced by n4, which is down. n2 dies in silence just before n4 starts, so the leader has heard from it
 /// a moment ago.
 #[test]
 fn change_does_not_go_joint_after_needed_voter_dies() {
-    let mut cluster: Cluster = Setup::of(3).joining(4).start();
+    let mut cluster: Cluster = ClusterSetup::of(3).joining(4).start();
     cluster.member_mut(1).check_presence();
     cluster.elect(1);
     cluster.run(200);

@@ -5,21 +5,21 @@ use std::time::Duration;
 use raft_actor_core::{Input, LeaseReads, Message, ReadId};
 
 use crate::support::cluster::ReadOutcome;
-use crate::support::lone::{pre_vote, request_vote};
-use crate::support::{Cluster, Packet, Setup, at, node, voters};
+use crate::support::single_node::{pre_vote, request_vote};
+use crate::support::{Cluster, ClusterSetup, Packet, at, node, voters};
 
-const REST_MS_MAX: u64 = 10_000;
+const QUIESCENT_MS_MAX: u64 = 10_000;
 
 /// Returns three quiescent members under leader 1. A group becomes quiescent after 50 ms.
-fn at_rest() -> Cluster {
-    at_rest_with(None, 0)
+fn quiescent_cluster() -> Cluster {
+    quiescent_cluster_with(None, 0)
 }
 
 /// Returns three quiescent members under leader 1, with these lease reads. Their election timeouts depend on `seed`.
-fn at_rest_with(lease_reads: Option<LeaseReads>, seed: u64) -> Cluster {
-    let setup = Setup::of(3).fast().seed(seed).configuration(voters(3).with_lease_reads(lease_reads));
+fn quiescent_cluster_with(lease_reads: Option<LeaseReads>, seed: u64) -> Cluster {
+    let setup = ClusterSetup::of(3).fast().seed(seed).configuration(voters(3).with_lease_reads(lease_reads));
     let mut cluster =
-        setup.settings(|settings| (settings.rest_after_ms, settings.rest_ms_max) = (50, REST_MS_MAX)).start();
+        setup.settings(|settings| (settings.rest_after_ms, settings.rest_ms_max) = (50, QUIESCENT_MS_MAX)).start();
     // A member that has just started may have heard a leader before its restart. That leader may hold a lease, so the
     // member helps to elect no other one for a while.
     while cluster.leaders() != [1] {
@@ -28,14 +28,14 @@ fn at_rest_with(lease_reads: Option<LeaseReads>, seed: u64) -> Cluster {
     }
     cluster.propose_all(1, &["a", "b", "c"]);
     cluster.run(90);
-    assert!(all_rest(&cluster), "all members are quiescent");
+    assert!(all_are_quiescent(&cluster), "all members are quiescent");
     assert_eq!(cluster.leaders(), [1]);
     cluster.delivered.clear();
     cluster
 }
 
-fn all_rest(cluster: &Cluster) -> bool {
-    (1..=3).all(|n| cluster.raft(n).rests())
+fn all_are_quiescent(cluster: &Cluster) -> bool {
+    (1..=3).all(|n| cluster.raft(n).is_quiescent())
 }
 
 fn is_answered(cluster: &Cluster, read: ReadId) -> bool {
@@ -49,15 +49,16 @@ fn silent(cluster: &mut Cluster, n: u64, host: u64) {
 
 #[test]
 fn quiescent_group_is_silent_and_keeps_its_leader() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     let before = cluster.raft(1).term();
-    cluster.run(REST_MS_MAX / 2);
+    cluster.run(QUIESCENT_MS_MAX / 2);
     assert_eq!(cluster.delivered, [], "a quiescent group sends nothing");
     assert!(
-        (1..=3).all(|n| cluster.raft(n).next_deadline() > cluster.now.after(Duration::from_millis(REST_MS_MAX / 4))),
+        (1..=3)
+            .all(|n| cluster.raft(n).next_deadline() > cluster.now.after(Duration::from_millis(QUIESCENT_MS_MAX / 4))),
         "a quiescent member has no early deadline"
     );
-    cluster.run(REST_MS_MAX * 20);
+    cluster.run(QUIESCENT_MS_MAX * 20);
     assert_eq!((cluster.leaders(), cluster.raft(2).term()), (vec![1], before));
     // In each period the leader sends one heartbeat, and all members reply.
     assert!(cluster.delivered.len() <= 22 * 4, "{} messages", cluster.delivered.len());
@@ -65,42 +66,42 @@ fn quiescent_group_is_silent_and_keeps_its_leader() {
 
 #[test]
 fn quiescent_leader_does_not_count_as_silent() {
-    let mut cluster = at_rest();
-    cluster.run(REST_MS_MAX * 3);
+    let mut cluster = quiescent_cluster();
+    cluster.run(QUIESCENT_MS_MAX * 3);
     cluster.propose(1, "x");
     cluster.run(90);
-    cluster.run(REST_MS_MAX / 2);
+    cluster.run(QUIESCENT_MS_MAX / 2);
     let longest = (1..=3).map(|n| cluster.raft(n).longest_silence()).max();
     assert!(longest.is_some_and(|longest| longest < Duration::from_millis(200)), "{longest:?}");
 }
 
 #[test]
 fn quiescence_needs_its_setting() {
-    let mut cluster = Setup::of(3).fast().start();
+    let mut cluster = ClusterSetup::of(3).fast().start();
     cluster.elect(1);
     cluster.run(5000);
-    assert!((1..=3).all(|n| !cluster.raft(n).rests()));
+    assert!((1..=3).all(|n| !cluster.raft(n).is_quiescent()));
     let is_call = |message: &Message| matches!(message, Message::AppendEntries(append) if append.rest);
     assert!(!cluster.delivered.iter().any(|Packet { message, .. }| is_call(message)));
 }
 
 #[test]
 fn command_wakes_a_quiescent_group_and_is_committed() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     cluster.run(3000);
     cluster.propose(1, "x");
     cluster.settle();
     assert_eq!(cluster.applied(1).len(), 5);
-    assert!(!cluster.raft(1).rests());
+    assert!(!cluster.raft(1).is_quiescent());
     cluster.run(20);
     assert_eq!(cluster.applied(3).len(), 5);
     cluster.run(90);
-    assert!(all_rest(&cluster), "all members are quiescent again");
+    assert!(all_are_quiescent(&cluster), "all members are quiescent again");
 }
 
 #[test]
 fn read_in_a_quiescent_group_asks_a_quorum() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     cluster.run(3000);
     cluster.partition(&[1]);
     let read = cluster.read(1);
@@ -113,7 +114,7 @@ fn read_in_a_quiescent_group_asks_a_quorum() {
 
 #[test]
 fn quiescent_follower_campaigns_on_silent_host() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     cluster.run(3000);
     cluster.partition(&[1]);
     silent(&mut cluster, 2, 1);
@@ -124,7 +125,7 @@ fn quiescent_follower_campaigns_on_silent_host() {
 
 #[test]
 fn isolated_quiescent_leader_steps_down() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     cluster.partition(&[1]);
     cluster.run(3000);
     assert_eq!(cluster.leaders(), [1], "the leader has not noticed yet");
@@ -138,21 +139,21 @@ fn isolated_quiescent_leader_steps_down() {
 #[test]
 fn unreachable_follower_wakes_no_other_follower() {
     for input in [Input::Unreachable(node(3)), Input::HungUp(node(3))] {
-        let mut cluster = at_rest();
+        let mut cluster = quiescent_cluster();
         cluster.input(node(2), input);
-        assert!(cluster.raft(2).rests());
-        cluster.run(REST_MS_MAX / 2);
+        assert!(cluster.raft(2).is_quiescent());
+        cluster.run(QUIESCENT_MS_MAX / 2);
         assert_eq!(cluster.delivered, [], "no member asks for votes");
     }
     for input in [Input::Unreachable(node(1)), Input::HungUp(node(1))] {
-        let mut cluster = at_rest();
+        let mut cluster = quiescent_cluster();
         cluster.input(node(2), input);
-        assert!(!cluster.raft(2).rests(), "a follower that cannot reach its leader wakes");
+        assert!(!cluster.raft(2).is_quiescent(), "a follower that cannot reach its leader wakes");
     }
     for input in [Input::Unreachable(node(3)), Input::HungUp(node(3))] {
-        let mut cluster = at_rest();
+        let mut cluster = quiescent_cluster();
         cluster.input(node(1), input);
-        assert!(!cluster.raft(1).rests(), "a leader that cannot reach a member wakes");
+        assert!(!cluster.raft(1).is_quiescent(), "a leader that cannot reach a member wakes");
     }
 }
 
@@ -160,15 +161,15 @@ fn unreachable_follower_wakes_no_other_follower() {
 /// because of them would wait for the leader's heartbeats in vain, and then campaign.
 #[test]
 fn unaware_removed_server_wakes_no_member() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     cluster.run(3000);
     let (before, behind) = (cluster.term(1), at(1, 1));
     for n in 1..=3 {
         cluster.receive(n, 4, pre_vote(9, behind));
         cluster.receive(n, 4, request_vote(9, behind));
-        assert!(cluster.raft(n).rests(), "n{n}");
+        assert!(cluster.raft(n).is_quiescent(), "n{n}");
     }
-    cluster.run(REST_MS_MAX / 2);
+    cluster.run(QUIESCENT_MS_MAX / 2);
     assert_eq!((cluster.leaders(), cluster.raft(1).term()), (vec![1], before));
     assert_eq!(cluster.delivered, [], "no member asks for votes");
 }
@@ -176,35 +177,35 @@ fn unaware_removed_server_wakes_no_member() {
 /// The sender's configuration may be a later one, whose leader is gone (dissertation 4.1).
 #[test]
 fn electable_server_wakes_quiescent_member() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     let last = cluster.raft(2).log().last();
     cluster.receive(2, 4, pre_vote(9, last));
-    assert!(!cluster.raft(2).rests());
+    assert!(!cluster.raft(2).is_quiescent());
 }
 
 /// No report may ever tell the followers that the leader is gone: its host may be alive while the group on it has
 /// stopped.
 #[test]
 fn leaderless_follower_does_not_stay_quiescent() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     cluster.partition(&[1]);
-    cluster.run(REST_MS_MAX * 2 + 500);
+    cluster.run(QUIESCENT_MS_MAX * 2 + 500);
     assert!(cluster.leaders().iter().any(|leader| *leader != 1), "{:?}", cluster.leaders());
 }
 
 #[test]
 fn false_host_alarm_costs_at_most_an_election() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     silent(&mut cluster, 2, 1);
     silent(&mut cluster, 3, 1);
     cluster.run(1000);
     assert_eq!(cluster.leaders().len(), 1);
-    assert!(all_rest(&cluster));
+    assert!(all_are_quiescent(&cluster));
 }
 
 #[test]
 fn restarted_member_does_not_depose_leader() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     cluster.run(3000);
     let term = cluster.raft(1).term();
     cluster.crash(3);
@@ -215,24 +216,24 @@ fn restarted_member_does_not_depose_leader() {
 
 #[test]
 fn lagging_or_absent_member_prevents_quiescence() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     cluster.partition(&[3]);
     cluster.propose(1, "x");
     cluster.run(1000);
-    assert!(!cluster.raft(1).rests() && !cluster.raft(2).rests());
+    assert!(!cluster.raft(1).is_quiescent() && !cluster.raft(2).is_quiescent());
     cluster.heal();
     cluster.run(2000);
-    assert!(all_rest(&cluster));
+    assert!(all_are_quiescent(&cluster));
 }
 
 /// Reports about hosts do not change when a member last heard its leader. Leases rely on that time, because the member
 /// does not help to elect another leader for a while after it (dissertation 6.4.1).
 #[test]
 fn host_silence_does_not_reset_leader_contact() {
-    let mut cluster = at_rest();
+    let mut cluster = quiescent_cluster();
     cluster.input(node(1), Input::Stirred);
     cluster.run(90);
-    assert!(cluster.raft(2).rests());
+    assert!(cluster.raft(2).is_quiescent());
     let heard = cluster.now;
     silent(&mut cluster, 2, 1);
     cluster.receive(2, 3, pre_vote(9, at(8, 8)));
@@ -243,9 +244,9 @@ fn host_silence_does_not_reset_leader_contact() {
 
 #[test]
 fn single_member_becomes_quiescent_too() {
-    let mut cluster = Setup::of(1).fast().settings(|settings| settings.rest_after_ms = 50).start();
+    let mut cluster = ClusterSetup::of(1).fast().settings(|settings| settings.rest_after_ms = 50).start();
     cluster.run(200);
-    assert!(cluster.raft(1).rests());
+    assert!(cluster.raft(1).is_quiescent());
     cluster.propose(1, "x");
     cluster.settle();
     assert_eq!(cluster.applied(1).len(), 2);
@@ -261,12 +262,12 @@ fn reads_by_lease(cluster: &mut Cluster) -> bool {
 #[test]
 fn read_after_expired_lease_wakes_quiescent_group() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 150, drift_percent_max: 10 };
-    let mut cluster = at_rest_with(Some(lease_reads), 0);
+    let mut cluster = quiescent_cluster_with(Some(lease_reads), 0);
     cluster.run(u64::try_from(lease_reads.promise().as_millis()).expect("a short time"));
-    assert!(cluster.raft(1).rests());
+    assert!(cluster.raft(1).is_quiescent());
     assert!(!reads_by_lease(&mut cluster), "the leader may have been replaced while it was quiescent");
     cluster.run(20);
-    assert!(!cluster.raft(1).rests());
+    assert!(!cluster.raft(1).is_quiescent());
     assert!(reads_by_lease(&mut cluster), "a quorum has confirmed the leader");
     let answered = cluster.reads.values().filter(|read| matches!(read, ReadOutcome::Ready(_)));
     assert_eq!(answered.count(), 2, "the first read is answered as well");
@@ -278,7 +279,7 @@ fn read_after_expired_lease_wakes_quiescent_group() {
 fn no_election_during_quiescent_leaders_lease() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 150, drift_percent_max: 0 };
     for seed in 0..50 {
-        let mut cluster = at_rest_with(Some(lease_reads), seed);
+        let mut cluster = quiescent_cluster_with(Some(lease_reads), seed);
         cluster.partition(&[1]);
         let mut has_answered = false;
         for _ in 0..500 {
@@ -302,11 +303,11 @@ fn no_election_during_quiescent_leaders_lease() {
 #[test]
 fn follower_waits_full_timeout_after_leader_contact() {
     for seed in 0..50 {
-        let mut cluster = at_rest_with(None, seed);
+        let mut cluster = quiescent_cluster_with(None, seed);
         cluster.input(node(1), Input::Stirred);
         cluster.run(1);
-        assert!(!cluster.raft(2).rests(), "the leader's heartbeat has woken the follower");
-        while !cluster.raft(2).rests() {
+        assert!(!cluster.raft(2).is_quiescent(), "the leader's heartbeat has woken the follower");
+        while !cluster.raft(2).is_quiescent() {
             cluster.run(1);
         }
         let heard = cluster.now;

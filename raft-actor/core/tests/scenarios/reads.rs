@@ -3,13 +3,13 @@
 use raft_actor_core::{Effect, Input, ReadId, Role};
 
 use crate::support::cluster::ReadOutcome;
-use crate::support::{Cluster, Lone, Setup, index, log_of_terms, node};
+use crate::support::{Cluster, ClusterSetup, SingleNode, index, log_of_terms, node};
 
 /// tikv #9239: a new leader does not know which entries are committed, so it serves no read before its own no-op is
 /// committed.
 #[test]
 fn no_read_is_served_before_no_op_commits() {
-    let mut cluster = Setup::of(3).log(1, log_of_terms(&[1, 1])).log(2, log_of_terms(&[1, 1])).start();
+    let mut cluster = ClusterSetup::of(3).log(1, log_of_terms(&[1, 1])).log(2, log_of_terms(&[1, 1])).start();
     cluster.deadline(1);
     for _ in 0..4 {
         cluster.deliver_round();
@@ -73,7 +73,7 @@ fn deposed_leader_refuses_its_reads() {
 /// Reads that wait at the same time are confirmed by the same heartbeat.
 #[test]
 fn concurrent_reads_share_a_round() {
-    let mut leader = Lone::leader(&Setup::of(3), 3);
+    let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
     for read in 0..100 {
         leader.input(Input::Read { id: ReadId(read) });
     }

@@ -5,8 +5,8 @@ use raft_actor_core::{
     AppendEntriesReply, AppendOutcome, DamageId, Effect, LogIndex, LogPosition, Message, RepairTarget, Role, Round,
 };
 
-use crate::support::lone::{append, pre_vote, pre_vote_reply, request_vote};
-use crate::support::{Cluster, Lone, Setup, at, entry, index, log_of_terms};
+use crate::support::single_node::{append, pre_vote, pre_vote_reply, request_vote};
+use crate::support::{Cluster, ClusterSetup, SingleNode, at, entry, index, log_of_terms};
 
 /// Returns three servers with some entries under leader n1. n3 is down, and its disk has lost all but the first entry.
 fn damaged() -> Cluster {
@@ -59,9 +59,9 @@ fn damaged_member_does_not_elect_stale_candidate() {
 
 #[test]
 fn damaged_member_does_not_campaign_with_longest_log() {
-    let mut member = Setup::of(3).log(1, log_of_terms(&[1, 1, 1])).member(1);
+    let mut member = ClusterSetup::of(3).log(1, log_of_terms(&[1, 1, 1])).member(1);
     member.disk.damage(index(3));
-    let mut lone = Lone::started(member);
+    let mut lone = SingleNode::started(member);
     for _ in 0..5 {
         lone.deadline();
         assert_eq!(lone.status().role, Role::Follower);
@@ -185,10 +185,10 @@ fn damaged_leader_is_repaired_by_its_successor() {
 
 /// Returns server 1 of three. Its log has lost all entries but the first, and is marked as damaged, with the damage id
 /// 1.
-fn lone_damaged() -> Lone {
-    let mut member = Setup::of(3).log(1, log_of_terms(&[1, 1])).member(1);
+fn lone_damaged() -> SingleNode {
+    let mut member = ClusterSetup::of(3).log(1, log_of_terms(&[1, 1])).member(1);
     member.disk.damage(index(1));
-    Lone::started(member)
+    SingleNode::started(member)
 }
 
 /// Returns a heartbeat that tells a damaged member through which index it must hold the leader's log to be repaired.
@@ -200,7 +200,7 @@ fn target(of: u64, damage: u64, through: u64) -> Message {
     Message::AppendEntries(heartbeat)
 }
 
-fn is_whole(lone: &Lone) -> bool {
+fn is_repaired(lone: &SingleNode) -> bool {
     lone.member.disk.durable().hard_state.damage.is_none()
 }
 
@@ -208,9 +208,9 @@ fn is_whole(lone: &Lone) -> bool {
 fn repair_target_needs_log_equal_to_leaders() {
     let mut lone = lone_damaged();
     lone.receive(2, target(1, 1, 2));
-    assert!(!is_whole(&lone), "one entry is missing");
+    assert!(!is_repaired(&lone), "one entry is missing");
     lone.receive(2, append(1, at(1, 1), vec![entry(2, 1)], 0));
-    assert!(is_whole(&lone));
+    assert!(is_repaired(&lone));
 }
 
 #[test]
@@ -218,9 +218,9 @@ fn repair_target_of_earlier_damage_is_ignored() {
     let mut lone = lone_damaged();
     lone.receive(2, append(1, at(0, 0), vec![entry(1, 1)], 0));
     lone.receive(2, target(1, 7, 1));
-    assert!(!is_whole(&lone), "the target is for another damage");
+    assert!(!is_repaired(&lone), "the target is for another damage");
     lone.receive(2, target(1, 1, 1));
-    assert!(is_whole(&lone));
+    assert!(is_repaired(&lone));
 }
 
 #[test]
@@ -228,22 +228,22 @@ fn repair_target_ignores_other_leaders_entries() {
     let mut lone = lone_damaged();
     lone.receive(2, target(1, 1, 2));
     lone.receive(3, append(2, at(1, 1), vec![entry(2, 2)], 0));
-    assert!(!is_whole(&lone), "n3 has not named a target of its own");
+    assert!(!is_repaired(&lone), "n3 has not named a target of its own");
     lone.receive(3, target(2, 1, 2));
-    assert!(is_whole(&lone));
+    assert!(is_repaired(&lone));
 }
 
 /// A damaged member may hold as many entries as the leader asks for, but some may differ from the leader's. So only
 /// entries that are known to match count.
 #[test]
 fn repair_target_ignores_unverified_entries() {
-    let mut member = Setup::of(3).log(1, log_of_terms(&[1, 1, 1])).member(1);
+    let mut member = ClusterSetup::of(3).log(1, log_of_terms(&[1, 1, 1])).member(1);
     member.disk.damage(index(2));
-    let mut lone = Lone::started(member);
+    let mut lone = SingleNode::started(member);
     lone.receive(2, target(2, 1, 2));
-    assert!(!is_whole(&lone), "the member holds two entries, but the second differs from the leader's");
+    assert!(!is_repaired(&lone), "the member holds two entries, but the second differs from the leader's");
     lone.receive(2, append(2, at(1, 1), vec![entry(2, 2)], 0));
-    assert!(is_whole(&lone));
+    assert!(is_repaired(&lone));
 }
 
 /// A crash can interrupt a write, so that its term, vote and flag for a damaged log are durable, but its entries are
@@ -260,15 +260,15 @@ fn damage_mark_outlasts_write_of_last_entries() {
     assert!(!lone.effects().iter().any(unmarks));
     lone.member.disk.held = false;
     lone.persist();
-    assert!(is_whole(&lone));
+    assert!(is_repaired(&lone));
 }
 
 /// A leader of three servers with one entry of its own. n3 never answers.
-struct LeaderOfThree(Lone);
+struct LeaderOfThree(SingleNode);
 
 impl LeaderOfThree {
     fn new() -> Self {
-        Self(Lone::leader(&Setup::of(3), 3))
+        Self(SingleNode::leader(&ClusterSetup::of(3), 3))
     }
 
     /// Sends a heartbeat and returns its number.

@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use raft_actor_core::{Commands, Input, Message, ProposalOutcome};
 
-use crate::support::lone::append;
-use crate::support::{Cluster, Lone, Packet, Setup, at, entry, index, log_of_terms, node};
+use crate::support::single_node::append;
+use crate::support::{Cluster, ClusterSetup, Packet, SingleNode, at, entry, index, log_of_terms, node};
 
 /// §5.3, "if an existing entry conflicts": a late, repeated AppendEntries may cover fewer entries than the log holds.
 /// It must not truncate the later ones, especially not committed ones.
 #[test]
 fn late_duplicate_does_not_truncate_committed_entries() {
-    let mut follower = Lone::of(3);
+    let mut follower = SingleNode::of(3);
     follower.receive(2, append(1, at(0, 0), log_of_terms(&[1, 1, 1]), 3));
     follower.forget();
     for late in
@@ -26,7 +26,7 @@ fn late_duplicate_does_not_truncate_committed_entries() {
 /// Leader Completeness (§5.4): no correct leader contradicts a committed entry, so such a message is ignored.
 #[test]
 fn contradicting_committed_entries_changes_nothing() {
-    let mut follower = Lone::of(3);
+    let mut follower = SingleNode::of(3);
     follower.receive(2, append(1, at(0, 0), log_of_terms(&[1, 1, 1]), 3));
     follower.forget();
     follower.receive(3, append(2, at(1, 1), vec![entry(2, 2)], 3));
@@ -62,7 +62,7 @@ fn send_of_overwritten_entries_is_dropped() {
 /// Without replies a leader sends only as much as its window allows, however many commands are proposed.
 #[test]
 fn window_bounds_the_messages_in_flight() {
-    let setup = Setup::of(3).settings(|settings| settings.inflight_appends_max = 3);
+    let setup = ClusterSetup::of(3).settings(|settings| settings.inflight_appends_max = 3);
     let mut cluster = setup.start();
     cluster.elect(1);
     for n in 0..100 {
@@ -98,7 +98,7 @@ fn entries_sent(cluster: &mut Cluster, to: u64, millis: u64) -> usize {
     let mut sent = 0;
     let end = cluster.now.after(std::time::Duration::from_millis(millis));
     while cluster.now < end {
-        cluster.pass(10, false);
+        cluster.advance_time(10, false);
         while !cluster.network.in_flight.is_empty() {
             let packets = cluster.network.in_flight.iter().filter(|packet| packet.to == node(to));
             let entries =
@@ -115,7 +115,7 @@ fn entries_sent(cluster: &mut Cluster, to: u64, millis: u64) -> usize {
 #[test]
 fn reconnected_server_gets_only_missing_entries() {
     for reported in [false, true] {
-        let mut cluster = Setup::of(3)
+        let mut cluster = ClusterSetup::of(3)
             .log(1, log_of_terms(&[1; 1000]))
             .log(2, log_of_terms(&[1; 1000]))
             .log(3, log_of_terms(&[1; 990]))
@@ -140,7 +140,7 @@ fn reconnected_server_gets_only_missing_entries() {
 /// little still needs only entries.
 #[test]
 fn lagging_live_follower_gets_no_snapshot() {
-    let setup = Setup::of(3).settings(|settings| {
+    let setup = ClusterSetup::of(3).settings(|settings| {
         settings.snapshot_entries = 1;
         settings.log_tail_entries = 0;
     });

@@ -51,11 +51,11 @@ use raft_actor_core::{
 };
 
 use crate::support::network::Packet;
-use crate::support::{Cluster, Setup, at, entry, node, voters};
+use crate::support::{Cluster, ClusterSetup, at, entry, node, voters};
 
 /// Runs the commands of a story, and returns the story with their traces.
 pub(crate) fn run(name: &str, story: &str) -> String {
-    let mut stage = Stage { setup: None, cluster: None, kept_back: Vec::new() };
+    let mut stage = StoryRunner { setup: None, cluster: None, kept_back: Vec::new() };
     let mut told = String::new();
     for line in story.lines().filter(|line| !line.starts_with(' ')) {
         told.push_str(line);
@@ -81,8 +81,8 @@ pub(crate) fn run(name: &str, story: &str) -> String {
     told
 }
 
-struct Stage {
-    setup: Option<Setup>,
+struct StoryRunner {
+    setup: Option<ClusterSetup>,
     cluster: Option<Cluster>,
     kept_back: Vec<Packet>,
 }
@@ -143,7 +143,7 @@ fn link(words: &[&str]) -> impl Fn(&Packet) -> bool {
     move |packet| from.is_none_or(|from| from == packet.from) && to.is_none_or(|to| to == packet.to)
 }
 
-impl Stage {
+impl StoryRunner {
     fn cluster(&mut self) -> &mut Cluster {
         let setup = self.setup.as_ref().expect("a story begins with `cluster`");
         self.cluster.get_or_insert_with(|| setup.start())
@@ -154,7 +154,7 @@ impl Stage {
         let setup = self.setup.clone();
         let setup = || setup.expect("a story begins with `cluster`");
         let setup = match words {
-            ["cluster", count] => Setup::of(count.parse().expect("a number of servers")),
+            ["cluster", count] => ClusterSetup::of(count.parse().expect("a number of servers")),
             ["settings", changes @ ..] => {
                 setup().settings(|settings| changes.iter().for_each(|word| change(settings, word)))
             }
@@ -177,7 +177,7 @@ impl Stage {
     fn act(&mut self, words: &[&str]) {
         match words {
             ["deadline", n] => self.cluster().deadline(id(n)),
-            ["tick", time] => self.cluster().pass(millis(time), false),
+            ["tick", time] => self.cluster().advance_time(millis(time), false),
             ["run", time] => self.cluster().run(millis(time)),
             ["elect", n] => self.cluster().elect(id(n)),
             ["settle"] => self.cluster().settle(),
@@ -298,7 +298,7 @@ impl Stage {
         let packets = self.cluster().network.take_all(link(words));
         assert!(!packets.is_empty(), "there is nothing to deliver");
         for packet in packets {
-            self.cluster().hand_over(packet);
+            self.cluster().deliver_packet(packet);
         }
     }
 

@@ -30,7 +30,7 @@ mod snapshots;
 mod transfer;
 
 #[derive(Debug, Clone, Copy)]
-struct Committed {
+struct CommittedEntry {
     position: LogPosition,
     /// The term in which the entry was committed. It can be later than the entry's own.
     in_term: Term,
@@ -47,7 +47,7 @@ pub struct Checker {
     pre_votes: BTreeMap<(Term, NodeId), BTreeSet<NodeId>>,
     /// Every entry that was ever written, with the position of the entry before it.
     written: BTreeMap<LogPosition, (Payload, LogPosition)>,
-    committed: Vec<Committed>,
+    committed: Vec<CommittedEntry>,
     applied: Vec<Entry>,
     /// The last log position of each running member.
     ends: BTreeMap<NodeId, LogPosition>,
@@ -57,8 +57,8 @@ pub struct Checker {
     snapshots: BTreeMap<LogPosition, Snapshot>,
     /// The last snapshot that was sent, by sender and receiver.
     sent_snapshots: BTreeMap<(NodeId, NodeId), LogPosition>,
-    transfers: transfer::Transfers,
-    leases: leases::Leases,
+    transfers: transfer::TransferChecks,
+    leases: leases::LeaseChecks,
 }
 
 impl Checker {
@@ -67,7 +67,7 @@ impl Checker {
         self.committed.last().map_or(LogIndex::ZERO, |committed| committed.position.index)
     }
 
-    fn committed_at(&self, index: LogIndex) -> Option<Committed> {
+    fn committed_at(&self, index: LogIndex) -> Option<CommittedEntry> {
         usize::try_from(index.prev().get()).ok().and_then(|place| self.committed.get(place)).copied()
     }
 
@@ -154,7 +154,7 @@ impl Checker {
                 self.check_write(members, before, after, write)
             }
             Effect::Persist { log: None, .. } => Ok(()),
-            Effect::Send { to, message } => self.message_leaves(members, id, *to, message),
+            Effect::Send { to, message } => self.message_sent(members, id, *to, message),
             Effect::Replicate(order) => {
                 let log = members[&id].history();
                 ensure!(order.through.index > order.prev.index, "n{id} orders the empty range after {}", order.prev);
@@ -215,7 +215,7 @@ impl Checker {
         while prev.index >= first {
             // A leader of a term before the one in which the entry was committed may still remove a copy of it. That
             // copy never counted towards the commit.
-            let counts = |committed: Committed| committed.position == prev && after.term >= committed.in_term;
+            let counts = |committed: CommittedEntry| committed.position == prev && after.term >= committed.in_term;
             let removed = self.committed_at(prev.index).is_some_and(counts);
             let kept = entries.iter().any(|entry| entry.position == prev);
             ensure!(!removed || kept, "n{}@{} removes the committed {prev}", after.id, after.term);
@@ -241,7 +241,7 @@ impl Checker {
 
     /// Checks that a message promises only durable state, that a member votes once per term, and that an acknowledged
     /// match is true.
-    pub fn message_leaves(&mut self, members: &Members, from: NodeId, to: NodeId, message: &Message) -> Verdict {
+    pub fn message_sent(&mut self, members: &Members, from: NodeId, to: NodeId, message: &Message) -> Verdict {
         let sender = &members[&from];
         let durable = sender.disk.durable();
         let term = message.term();
@@ -389,7 +389,7 @@ impl Checker {
             ensure!(majority, "n{} commits {newest}, durable only on {holders:?} of {set:?}", after.id);
         }
         for entry in log.range(known, after.commit) {
-            self.committed.push(Committed { position: entry.position, in_term: after.term });
+            self.committed.push(CommittedEntry { position: entry.position, in_term: after.term });
         }
         Ok(())
     }

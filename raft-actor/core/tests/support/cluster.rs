@@ -6,14 +6,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor_core::notation::{self, Moment};
 use raft_actor_core::{
-    Effect, Entry, Input, LogIndex, LogPosition, Membership, MembershipRefusal, Message, NodeId, PeerState, ProposalId,
-    ProposalOutcome, Raft, ReadId, Role, Room, Status, Term, Time, TransferOutcome,
+    DiskSpace, Effect, Entry, Input, LogIndex, LogPosition, Membership, MembershipRefusal, Message, NodeId, PeerState,
+    ProposalId, ProposalOutcome, Raft, ReadId, Role, Status, Term, Time, TransferOutcome,
 };
 
 use super::checker::membership::configurations;
 use super::checker::{Checker, Members, Verdict};
 use super::disk::Disk;
-use super::machine::Done;
+use super::machine::TaskResult;
 use super::member::Member;
 use super::network::{Network, Packet};
 use super::{membership, node};
@@ -42,7 +42,7 @@ pub struct Cluster {
     pub checker: Checker,
     /// One line per event, oldest first.
     pub trace: Vec<String>,
-    /// The messages that [`hand_over`](Self::hand_over) has delivered, oldest first.
+    /// The messages that [`deliver_packet`](Self::deliver_packet) has delivered, oldest first.
     pub delivered: Vec<Packet>,
     /// The answers to proposals.
     pub proposals: BTreeMap<ProposalId, ProposalOutcome>,
@@ -61,7 +61,7 @@ pub struct Cluster {
 impl Cluster {
     /// Starts the servers 1 to `count` with empty logs.
     pub fn of(count: u64) -> Self {
-        super::Setup::of(count).start()
+        super::ClusterSetup::of(count).start()
     }
 
     /// Starts a test cluster of the given members.
@@ -168,10 +168,10 @@ impl Cluster {
         let before = self.checker.before(id);
         let verdict = self.checker.stepped(&self.members, &after, &effects);
         self.record(&before, &Moment::from(&after), &effects);
-        self.judge(verdict);
+        self.assert_ok(verdict);
         for effect in effects {
             match effect {
-                Effect::Send { to, message } => self.put_on_its_way(id, to, message),
+                Effect::Send { to, message } => self.enqueue(id, to, message),
                 Effect::Proposed { id, outcome } => assert!(self.proposals.insert(id, outcome).is_none()),
                 Effect::MembershipChange { id, outcome } => {
                     assert!(self.changes.insert(id, outcome).is_none(), "a request was answered twice");
@@ -215,7 +215,7 @@ impl Cluster {
         self.trace.extend(commit);
     }
 
-    fn put_on_its_way(&mut self, from: NodeId, to: NodeId, message: Message) {
+    fn enqueue(&mut self, from: NodeId, to: NodeId, message: Message) {
         assert_ne!(from, to, "a member sends a message to itself");
         self.network.send(Packet { from, to, message });
     }
@@ -234,8 +234,8 @@ impl Cluster {
     }
 
     /// Sets how much space the disk of a member has for more entries.
-    pub fn set_room(&mut self, n: u64, room: Room) {
-        self.member_mut(n).set_room(room);
+    pub fn set_disk_space(&mut self, n: u64, room: DiskSpace) {
+        self.member_mut(n).set_disk_space(room);
     }
 
     /// Runs a member's simulated disk, its state machine and its orders to send entries, until only work is left that
@@ -264,7 +264,7 @@ impl Cluster {
                 return;
             }
         }
-        self.judge(Err(format!("n{id} never stops working")));
+        self.assert_ok(Err(format!("n{id} never stops working")));
     }
 
     /// Carries out a member's oldest order to send entries to a peer.
@@ -274,13 +274,13 @@ impl Cluster {
             None => {}
             Some(Err(order)) => self.trace.push(notation::void_order(id, &order)),
             Some(Ok((to, message))) => {
-                let verdict = self.checker.message_leaves(&self.members, id, to, &message);
-                self.judge(verdict);
+                let verdict = self.checker.message_sent(&self.members, id, to, &message);
+                self.assert_ok(verdict);
                 let term = self.members[&id].term();
                 let arrow = if self.network.connects(id, to) { "->" } else { "-x" };
                 let what = notation::message(message.term(), &message);
                 self.trace.push(format!("n{id}@{term} {arrow} n{to} {what}"));
-                self.put_on_its_way(id, to, message);
+                self.enqueue(id, to, message);
             }
         }
     }
@@ -300,23 +300,23 @@ impl Cluster {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
         match member.run_machine() {
             None => {}
-            Some(Done::Applied(entries)) => {
+            Some(TaskResult::Applied(entries)) => {
                 let last = entries.last().expect("an order applies something").position.index;
                 self.trace.push(notation::applied(id, &entries));
                 let verdict = self.checker.machine_applied(id, &entries);
-                self.judge(verdict);
+                self.assert_ok(verdict);
                 self.step(id, Input::Applied(last));
             }
-            Some(Done::Frozen(snapshot)) => {
+            Some(TaskResult::Frozen(snapshot)) => {
                 member.snapshots.saving = Some(snapshot.clone());
                 let verdict = self.checker.machine_frozen(id, &snapshot);
-                self.judge(verdict);
+                self.assert_ok(verdict);
             }
-            Some(Done::Loaded(snapshot)) => {
+            Some(TaskResult::Loaded(snapshot)) => {
                 let position = snapshot.meta.position;
                 self.trace.push(format!("n{id} loads the snapshot through {position}"));
                 let verdict = self.checker.machine_loaded(id, &snapshot);
-                self.judge(verdict);
+                self.assert_ok(verdict);
                 self.step(id, Input::SnapshotInstalled(position));
             }
         }
@@ -450,13 +450,13 @@ impl Cluster {
         let reset = self.members.get_mut(&id).expect("a member of this cluster").start(now);
         self.trace.extend(reset.map(|to| format!("n{id} resets its log to {to} before it starts")));
         let verdict = self.checker.started(&self.members[&id]);
-        self.judge(verdict);
+        self.assert_ok(verdict);
     }
 
     // ---- delivering messages ----
 
     /// Delivers a packet, if its receiver is running.
-    pub fn hand_over(&mut self, packet: Packet) {
+    pub fn deliver_packet(&mut self, packet: Packet) {
         let Packet { from, to, message } = packet.clone();
         if self.members.get(&to).is_some_and(Member::is_up) {
             self.delivered.push(packet);
@@ -486,7 +486,7 @@ impl Cluster {
     pub fn deliver_round(&mut self) -> usize {
         let packets = self.network.take_all(|_| true);
         let count = packets.len();
-        packets.into_iter().for_each(|packet| self.hand_over(packet));
+        packets.into_iter().for_each(|packet| self.deliver_packet(packet));
         count
     }
 
@@ -494,7 +494,7 @@ impl Cluster {
     pub fn deliver(&mut self, from: u64, to: u64) -> usize {
         let packets = self.network.take_all(|packet| packet.from == node(from) && packet.to == node(to));
         let count = packets.len();
-        packets.into_iter().for_each(|packet| self.hand_over(packet));
+        packets.into_iter().for_each(|packet| self.deliver_packet(packet));
         count
     }
 
@@ -502,11 +502,11 @@ impl Cluster {
     pub fn settle(&mut self) {
         for _ in 0..STEPS_MAX {
             match self.network.in_flight.pop_front() {
-                Some(packet) => self.hand_over(packet),
+                Some(packet) => self.deliver_packet(packet),
                 None => return,
             }
         }
-        self.judge(Err("the cluster never stops sending messages".to_owned()));
+        self.assert_ok(Err("the cluster never stops sending messages".to_owned()));
     }
 
     /// Cuts a group off from all others.
@@ -551,7 +551,7 @@ impl Cluster {
 
     /// Advances the clock and handles the deadlines on the way in order. Messages are delivered at once or, without
     /// `deliver`, not at all.
-    pub fn pass(&mut self, millis: u64, deliver: bool) {
+    pub fn advance_time(&mut self, millis: u64, deliver: bool) {
         let end = self.now.after(Duration::from_millis(millis));
         if deliver {
             self.settle();
@@ -568,7 +568,7 @@ impl Cluster {
 
     /// Advances the clock and delivers messages.
     pub fn run(&mut self, millis: u64) {
-        self.pass(millis, true);
+        self.advance_time(millis, true);
     }
 
     /// Makes `n` the leader: its deadline passes, and all messages arrive.
@@ -581,7 +581,7 @@ impl Cluster {
     // ---- reporting failed checks ----
 
     /// Panics with the last events if a check failed.
-    pub fn judge(&self, verdict: Verdict) {
+    pub fn assert_ok(&self, verdict: Verdict) {
         if let Err(broken) = verdict {
             let from = self.trace.len().saturating_sub(60);
             panic!("{broken}\n{}\nthe last events:\n{}", self.label, self.trace[from..].join("\n"));

@@ -8,7 +8,7 @@ use raft_actor_core::{
 
 /// The content of a storage at one moment.
 #[derive(Debug, Clone, Default)]
-pub struct Image {
+pub struct DiskImage {
     /// The stored term and vote, and whether the log is marked as damaged.
     pub hard_state: HardState,
     /// The last entry that was purged.
@@ -18,7 +18,7 @@ pub struct Image {
 }
 
 #[derive(Debug, Clone)]
-struct Write {
+struct PendingWrite {
     seq: WriteSeq,
     hard_state: Option<HardState>,
     log: Option<LogWrite>,
@@ -27,13 +27,13 @@ struct Write {
 /// A storage whose writes become durable when the test says so.
 #[derive(Debug, Default)]
 pub struct Disk {
-    durable: Image,
-    written: Image,
-    pending: VecDeque<Write>,
+    durable: DiskImage,
+    written: DiskImage,
+    pending: VecDeque<PendingWrite>,
     /// The durable content before entries were last replaced.
-    before_replacement: Option<Image>,
+    before_replacement: Option<DiskImage>,
     /// The durable content before the storage was damaged, until the member is repaired.
-    before_damage: Option<Image>,
+    before_damage: Option<DiskImage>,
     /// How often this disk was damaged.
     damages: u64,
     /// While set, writes stay pending until the test calls [`Disk::sync`].
@@ -49,7 +49,7 @@ pub(super) fn position_in(entries: &[Entry], base: LogPosition, at: LogIndex) ->
     usize::try_from(at.prev().since(base.index)).ok().and_then(|offset| entries.get(offset)).map(|entry| entry.position)
 }
 
-impl Image {
+impl DiskImage {
     /// Returns the position of the entry at this index, which may be the last purged one.
     pub fn position_at(&self, at: LogIndex) -> Option<LogPosition> {
         position_in(&self.entries, self.base, at)
@@ -80,7 +80,7 @@ impl Image {
         }
     }
 
-    fn apply(&mut self, write: &Write) {
+    fn apply(&mut self, write: &PendingWrite) {
         if let Some(new) = write.hard_state {
             let old = self.hard_state;
             assert!(new.term >= old.term, "the durable term decreases from {} to {}", old.term, new.term);
@@ -121,17 +121,17 @@ impl Image {
 
 impl Disk {
     /// Returns a disk on which this content is durable.
-    pub fn with(image: Image) -> Self {
+    pub fn with(image: DiskImage) -> Self {
         Self { durable: image.clone(), written: image, ..Self::default() }
     }
 
     /// Returns the content that would survive a crash now.
-    pub fn durable(&self) -> &Image {
+    pub fn durable(&self) -> &DiskImage {
         &self.durable
     }
 
     /// Returns the written content, durable or not. Reads see this.
-    pub fn written(&self) -> &Image {
+    pub fn written(&self) -> &DiskImage {
         &self.written
     }
 
@@ -149,7 +149,7 @@ impl Disk {
     /// Returns the last entry that the log held before the disk was damaged, or [`LogPosition::ZERO`] if it is not
     /// damaged.
     pub fn last_before_damage(&self) -> LogPosition {
-        self.before_damage.as_ref().map_or(LogPosition::ZERO, Image::last)
+        self.before_damage.as_ref().map_or(LogPosition::ZERO, DiskImage::last)
     }
 
     /// Returns the number of pending writes.
@@ -162,7 +162,7 @@ impl Disk {
         if let Some(last) = self.pending.back() {
             assert!(seq > last.seq, "write {seq} was ordered after {}", last.seq);
         }
-        let write = Write { seq, hard_state, log };
+        let write = PendingWrite { seq, hard_state, log };
         self.written.apply(&write);
         self.pending.push_back(write);
     }
@@ -186,7 +186,7 @@ impl Disk {
     /// crash the member.
     pub fn tear(&mut self, count: usize, entries: usize) {
         self.sync(count);
-        let Some(Write { seq, hard_state, log }) = self.pending.pop_front() else { return };
+        let Some(PendingWrite { seq, hard_state, log }) = self.pending.pop_front() else { return };
         let cut = |all: Entries| all.iter().take(entries).collect::<Entries>();
         let log = match log {
             Some(LogWrite::Append(all)) => Some(LogWrite::Append(cut(all))),
@@ -194,7 +194,7 @@ impl Disk {
             other @ (None | Some(LogWrite::Reset { .. } | LogWrite::Purge { .. })) => other,
         };
         let is_empty = matches!(&log, Some(LogWrite::Append(cut) | LogWrite::Replace(cut)) if cut.is_empty());
-        self.durable.apply(&Write { seq, hard_state, log: log.filter(|_| !is_empty) });
+        self.durable.apply(&PendingWrite { seq, hard_state, log: log.filter(|_| !is_empty) });
     }
 
     /// Repeats a reset of the log that was not durable when the last run ended.
@@ -216,7 +216,7 @@ impl Disk {
     /// Damages the disk: it loses the last write that replaced entries, and all later ones. So the log holds the
     /// replaced entries again.
     pub fn damage_replacement(&mut self) {
-        let Image { base, entries, .. } = self.before_replacement.take().expect("entries were replaced");
+        let DiskImage { base, entries, .. } = self.before_replacement.take().expect("entries were replaced");
         (self.durable.base, self.durable.entries) = (base, entries);
         self.damage(LogIndex::new(u64::MAX));
     }

@@ -11,7 +11,7 @@ use super::snapshots::Snapshot;
 #[derive(Debug, Default)]
 pub struct Machine {
     applied: Vec<Entry>,
-    ordered: VecDeque<Order>,
+    ordered: VecDeque<MachineTask>,
     /// While set, the state machine carries out an order only when the test tells it to.
     pub held: bool,
     /// Whether the state machine's state survives a crash.
@@ -19,7 +19,7 @@ pub struct Machine {
 }
 
 #[derive(Debug, Clone)]
-enum Order {
+enum MachineTask {
     Apply(LogIndex),
     Freeze,
     Load(Box<Snapshot>),
@@ -27,7 +27,7 @@ enum Order {
 
 /// The result of an order to the state machine.
 #[derive(Debug)]
-pub enum Done {
+pub enum TaskResult {
     /// The state machine applied these entries.
     Applied(Vec<Entry>),
     /// The state machine made a snapshot of itself, which can be stored while it continues.
@@ -59,33 +59,33 @@ impl Machine {
     /// Queues an order to apply the entries up to and including `through`.
     pub fn order(&mut self, through: LogIndex) {
         let ends = self.ordered.iter().rev().find_map(|order| match order {
-            Order::Apply(through) => Some(*through),
-            Order::Load(snapshot) => Some(snapshot.meta.position.index),
-            Order::Freeze => None,
+            MachineTask::Apply(through) => Some(*through),
+            MachineTask::Load(snapshot) => Some(snapshot.meta.position.index),
+            MachineTask::Freeze => None,
         });
         let before = ends.unwrap_or(self.applied());
         assert!(through > before, "an order to apply through {through} came after one through {before}");
-        self.ordered.push_back(Order::Apply(through));
+        self.ordered.push_back(MachineTask::Apply(through));
     }
 
     /// Queues an order to make a snapshot, after the earlier orders.
     pub fn freeze(&mut self) {
-        self.ordered.push_back(Order::Freeze);
+        self.ordered.push_back(MachineTask::Freeze);
     }
 
     /// Queues an order to load a snapshot, after the earlier orders.
     pub fn load(&mut self, snapshot: Snapshot) {
-        self.ordered.push_back(Order::Load(Box::new(snapshot)));
+        self.ordered.push_back(MachineTask::Load(Box::new(snapshot)));
     }
 
     /// Carries out the oldest order. Only durable entries may be applied.
-    pub fn run(&mut self, disk: &Disk, first: &Configuration) -> Option<Done> {
+    pub fn run(&mut self, disk: &Disk, first: &Configuration) -> Option<TaskResult> {
         Some(match self.ordered.pop_front()? {
-            Order::Apply(through) => Done::Applied(self.apply(through, disk)),
-            Order::Freeze => Done::Frozen(Snapshot::of(&self.applied, first)),
-            Order::Load(snapshot) => {
+            MachineTask::Apply(through) => TaskResult::Applied(self.apply(through, disk)),
+            MachineTask::Freeze => TaskResult::Frozen(Snapshot::of(&self.applied, first)),
+            MachineTask::Load(snapshot) => {
                 self.become_of(&snapshot);
-                Done::Loaded(*snapshot)
+                TaskResult::Loaded(*snapshot)
             }
         })
     }

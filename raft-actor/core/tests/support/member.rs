@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft_actor_core::{
-    AppendEntries, Configuration, DirectoryId, Effect, Effects, Entries, Input, InstallSnapshot, LogPosition, Loss,
-    Message, NodeId, Raft, ReplicationOrder, Role, Room, Settings, SnapshotOrder, Start, Status, Term, Time,
+    AppendEntries, Configuration, DirectoryId, DiskSpace, Effect, Effects, Entries, Input, InstallSnapshot,
+    LogPosition, Loss, Message, NodeId, Raft, ReplicationOrder, Role, Settings, SnapshotOrder, Start, Status, Term,
+    Time,
 };
 
-use super::disk::{Disk, Image};
-use super::machine::{Done, Machine};
-use super::snapshots::{History, Snapshot, Snapshots};
+use super::disk::{Disk, DiskImage};
+use super::machine::{Machine, TaskResult};
+use super::snapshots::{FullLog, Snapshot, SnapshotStore};
 
 /// A member of a test cluster.
 pub struct Member {
@@ -29,7 +30,7 @@ pub struct Member {
     pub seed: u64,
     pub disk: Disk,
     pub machine: Machine,
-    pub snapshots: Snapshots,
+    pub snapshots: SnapshotStore,
     /// Orders to send entries to a peer that were not carried out yet.
     pub orders: VecDeque<ReplicationOrder>,
     /// Orders to send a snapshot to a peer that were not carried out yet.
@@ -49,7 +50,13 @@ pub struct Member {
 
 impl Member {
     /// Returns a member that has not started.
-    pub fn new(id: NodeId, settings: Settings, first_configuration: Configuration, image: Image, seed: u64) -> Self {
+    pub fn new(
+        id: NodeId,
+        settings: Settings,
+        first_configuration: Configuration,
+        image: DiskImage,
+        seed: u64,
+    ) -> Self {
         Self {
             id,
             settings,
@@ -60,7 +67,7 @@ impl Member {
             seed,
             disk: Disk::with(image),
             machine: Machine::default(),
-            snapshots: Snapshots::default(),
+            snapshots: SnapshotStore::default(),
             snapshot_orders: VecDeque::new(),
             sending: BTreeSet::new(),
             failed: BTreeSet::new(),
@@ -89,7 +96,7 @@ impl Member {
             suffrage: self.suffrage,
             directory: self.directory,
             seed: self.seed,
-            now: self.by_its_clock(now),
+            now: self.local_time(now),
         }));
         self.seed = self.seed.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(self.id.get());
         reset
@@ -115,7 +122,7 @@ impl Member {
         let next = self.directory.map(|directory| DirectoryId(directory.0 + 1));
         *self = Self {
             directory: next,
-            ..Self::new(self.id, self.settings.clone(), Configuration::default(), Image::default(), self.seed)
+            ..Self::new(self.id, self.settings.clone(), Configuration::default(), DiskImage::default(), self.seed)
         };
     }
 
@@ -138,8 +145,8 @@ impl Member {
     }
 
     /// Sets how much space the disk has for more entries.
-    pub fn set_room(&mut self, room: Room) {
-        self.core.as_mut().expect("the member is running").set_room(room);
+    pub fn set_disk_space(&mut self, room: DiskSpace) {
+        self.core.as_mut().expect("the member is running").set_disk_space(room);
     }
 
     /// Lets the member check which voters are present before promotions, until it restarts.
@@ -178,14 +185,14 @@ impl Member {
         }
     }
 
-    fn by_its_clock(&self, now: Time) -> Time {
+    fn local_time(&self, now: Time) -> Time {
         Time::from_micros(now.as_micros() * self.clock_per_mille / 1000)
     }
 
     /// Passes one input to the core. Passes the effects on to the simulated disk and state machine, and returns all of
     /// them in order.
     pub fn step(&mut self, now: Time, input: Input) -> Vec<Effect> {
-        let now = self.by_its_clock(now);
+        let now = self.local_time(now);
         let core = self.core.as_mut().unwrap_or_else(|| panic!("n{} is not running", self.id));
         let mut effects = Effects::new();
         if let Input::Received { message: Message::InstallSnapshot(install), .. } = &input {
@@ -255,21 +262,21 @@ impl Member {
     }
 
     /// Lets the state machine carry out its oldest order.
-    pub fn run_machine(&mut self) -> Option<Done> {
+    pub fn run_machine(&mut self) -> Option<TaskResult> {
         self.machine.run(&self.disk, &self.first_configuration)
     }
 
     /// Returns the member's complete log from the first entry on, durable or not.
-    pub fn history(&self) -> History<'_> {
+    pub fn history(&self) -> FullLog<'_> {
         let written = self.disk.written();
         // Keep the written entries even if a stored snapshot covers more: they are replaced only when it is loaded.
         let snapshot = self.snapshots.newest.as_ref();
         let prefix = |snapshot: &&Snapshot| snapshot.meta.position.index >= written.base.index;
-        History::over(written, snapshot.filter(prefix))
+        FullLog::over(written, snapshot.filter(prefix))
     }
 
     /// Returns the complete log that would survive a restart.
-    pub fn durable(&self) -> History<'_> {
-        History::of(self.disk.durable(), self.snapshots.newest.as_ref())
+    pub fn durable(&self) -> FullLog<'_> {
+        FullLog::of(self.disk.durable(), self.snapshots.newest.as_ref())
     }
 }

@@ -6,17 +6,17 @@
 pub mod checker;
 pub mod cluster;
 pub mod disk;
-pub mod lone;
 pub mod machine;
 pub mod member;
 pub mod network;
 pub mod setup;
+pub mod single_node;
 pub mod snapshots;
 
 pub use cluster::Cluster;
-pub use lone::Lone;
 pub use network::Packet;
-pub use setup::Setup;
+pub use setup::ClusterSetup;
+pub use single_node::SingleNode;
 
 use bytes::Bytes;
 use raft_actor_core::{Configuration, Entry, LogIndex, LogPosition, Membership, NodeId, Payload, Term};

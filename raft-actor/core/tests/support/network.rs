@@ -42,7 +42,7 @@ impl Network {
     }
 
     /// Restores one direction of a link.
-    pub fn mend(&mut self, from: NodeId, to: NodeId) {
+    pub fn heal_link(&mut self, from: NodeId, to: NodeId) {
         self.cut.remove(&(from, to));
     }
 

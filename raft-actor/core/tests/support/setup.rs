@@ -5,24 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_actor_core::{Configuration, DirectoryId, Entry, HardState, LeaseReads, NodeId, Settings, Term};
 
 use super::cluster::Cluster;
-use super::disk::Image;
+use super::disk::DiskImage;
 use super::member::Member;
 use super::{node, voters};
 
-/// Describes a cluster; [`Setup::start`] starts it.
+/// Describes a cluster; [`ClusterSetup::start`] starts it.
 #[derive(Debug, Clone)]
-pub struct Setup {
+pub struct ClusterSetup {
     count: u64,
     configuration: Configuration,
     settings: Settings,
     seed: u64,
-    images: BTreeMap<NodeId, Image>,
+    images: BTreeMap<NodeId, DiskImage>,
     without_suffrage: Vec<NodeId>,
     joining: BTreeSet<NodeId>,
     has_disks: bool,
 }
 
-impl Setup {
+impl ClusterSetup {
     /// Describes the servers 1 to `count`: all of them voters, with empty logs.
     pub fn of(count: u64) -> Self {
         Self {

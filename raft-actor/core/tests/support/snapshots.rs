@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_actor_core::{Configuration, Entry, LogAtStart, LogIndex, LogPosition, Payload, SnapshotMeta};
 
-use super::disk::{Image, position_in};
+use super::disk::{DiskImage, position_in};
 
 /// A snapshot of a simulated state machine, whose state is the list of entries that it has applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,15 +32,15 @@ impl Snapshot {
 
 /// The complete log of a member from the first entry on, even if its beginning was purged.
 #[derive(Debug, Clone, Copy)]
-pub struct History<'a> {
+pub struct FullLog<'a> {
     /// The purged entries, taken from the snapshot that covers them.
     covered: &'a [Entry],
     entries: &'a [Entry],
 }
 
-impl<'a> History<'a> {
+impl<'a> FullLog<'a> {
     /// Returns the entries that a member would have if it started from this disk and snapshot.
-    pub fn of(image: &'a Image, snapshot: Option<&'a Snapshot>) -> Self {
+    pub fn of(image: &'a DiskImage, snapshot: Option<&'a Snapshot>) -> Self {
         let all = snapshot.map_or(&[][..], |snapshot| &snapshot.entries[..]);
         let position = snapshot.map_or(LogPosition::ZERO, |snapshot| snapshot.meta.position);
         if image.contains(position) {
@@ -52,7 +52,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the complete log: the purged entries come from the snapshot, all others from `image`.
-    pub fn over(image: &'a Image, snapshot: Option<&'a Snapshot>) -> Self {
+    pub fn over(image: &'a DiskImage, snapshot: Option<&'a Snapshot>) -> Self {
         let all = snapshot.map_or(&[][..], |snapshot| &snapshot.entries[..]);
         let base = usize::try_from(image.base.index.get()).expect("a test log is short");
         Self { covered: &all[..base], entries: &image.entries }
@@ -91,7 +91,7 @@ impl<'a> History<'a> {
 
 /// The snapshots of a member. Each one is complete and durable, or missing.
 #[derive(Debug, Default)]
-pub struct Snapshots {
+pub struct SnapshotStore {
     /// The newest durable snapshot.
     pub newest: Option<Snapshot>,
     /// A snapshot of the member's own state machine that is not stored yet.
@@ -102,7 +102,7 @@ pub struct Snapshots {
     pub held: bool,
 }
 
-impl Snapshots {
+impl SnapshotStore {
     /// Returns the last entry that the newest snapshot covers.
     pub fn covered(&self) -> LogPosition {
         self.newest.as_ref().map_or(LogPosition::ZERO, |snapshot| snapshot.meta.position)

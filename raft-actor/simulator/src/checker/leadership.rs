@@ -157,10 +157,10 @@ impl Knowledge {
         if !leads_on(before, after) || before.last != after.last {
             run.leadership.grew_at = self.now;
         }
-        if raft.rests() {
+        if raft.is_quiescent() {
             self.rests.insert((id, after.term), self.now);
         }
-        if !raft.rests() || !after.leads() {
+        if !raft.is_quiescent() || !after.leads() {
             return Ok(());
         }
         let configuration = self.written.configuration(run.log.configurations().last().copied());
@@ -184,11 +184,12 @@ impl Knowledge {
     /// may have been replaced (dissertation 6.2).
     fn check_contact(&self, id: NodeId, run: &mut Run, before: &Facts, after: &Facts, raft: &Raft) -> Verdict {
         let now = run.leadership.now;
-        let did_without = std::mem::replace(&mut run.leadership.rests, raft.rests());
+        let did_without = std::mem::replace(&mut run.leadership.rests, raft.is_quiescent());
         if !leads_on(before, after) {
             run.leadership.heard.clear();
         }
-        if !leads_on(before, after) || did_without || raft.rests() || before.configured_at != after.configured_at {
+        if !leads_on(before, after) || did_without || raft.is_quiescent() || before.configured_at != after.configured_at
+        {
             run.leadership.counts_from = now;
         }
         if let (Some((from, term)), Cause::Matched { .. } | Cause::Refused { .. }) = (run.leadership.answer, run.cause)

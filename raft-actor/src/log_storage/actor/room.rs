@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::prelude::*;
-use raft_actor_core::{GroupId, Room};
+use raft_actor_core::{DiskSpace, GroupId};
 
 use super::{LogClient, LogStorageActor};
 use crate::log_storage::LogError;
-use crate::log_storage::relief::{Attempt, DiskSpace, GroupSpace, Relief, allowance_bytes};
+use crate::log_storage::relief::{Attempt, GroupSpace, MeasuredSpace, Relief, allowance_bytes};
 
 /// Time between two measurements of the free space.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ pub(crate) enum RoomNews {
     /// The node is to report here how much space its group takes up.
     Watched(Arc<Usage>),
     /// How much space the log has for more entries.
-    Changed(Room),
+    Changed(DiskSpace),
     /// Number of bytes of commands that the group may store from now on, although the disk is full.
     Allowance(u64),
     /// The node is to take a snapshot, purge its log except for this tail, and then call [`Usage::attempt_ended`].
@@ -71,7 +71,7 @@ impl Usage {
 #[derive(Default)]
 pub(super) struct RoomWatch {
     /// How much space there is for more entries, as the nodes were last told.
-    room: Room,
+    room: DiskSpace,
     /// The allowance that the nodes were last told since the room changed.
     allowance_bytes: Option<u64>,
     usages: BTreeMap<GroupId, Arc<Usage>>,
@@ -88,7 +88,7 @@ impl LogStorageActor {
         let usage = Arc::<Usage>::default();
         self.watch.usages.insert(client.group, Arc::clone(&usage));
         client.room.do_send(RoomNews::Watched(usage));
-        if self.watch.room != Room::Enough {
+        if self.watch.room != DiskSpace::Enough {
             client.room.do_send(RoomNews::Changed(self.watch.room));
         }
         self.watch.allowance_bytes.into_iter().for_each(|bytes| client.room.do_send(RoomNews::Allowance(bytes)));
@@ -98,7 +98,7 @@ impl LogStorageActor {
     pub(super) fn watch_room_if_due(&mut self, ctx: &mut Context<Self>) {
         let is_due = match self.watch.timer {
             Some(_) => self.watch.unmeasured_bytes > self.storage.borrow().reserve_bytes() / MEASUREMENTS_PER_RESERVE,
-            None => self.watch.room != Room::Enough,
+            None => self.watch.room != DiskSpace::Enough,
         };
         if is_due {
             self.watch_room(ctx);
@@ -129,17 +129,17 @@ impl LogStorageActor {
     }
 
     /// Returns `None` if the log knows of no limit to its space.
-    fn measure(&mut self) -> Option<DiskSpace> {
+    fn measure(&mut self) -> Option<MeasuredSpace> {
         let mut storage = self.storage.borrow_mut();
         let (free_bytes, room) = (storage.measure_room(), storage.room());
         self.share.counters.measured(free_bytes);
         self.watch.unmeasured_bytes = 0;
-        let free_bytes = free_bytes.or((room != Room::Enough).then_some(0))?;
-        Some(DiskSpace { room, free_bytes, unit_bytes: storage.reserve_bytes() })
+        let free_bytes = free_bytes.or((room != DiskSpace::Enough).then_some(0))?;
+        Some(MeasuredSpace { room, free_bytes, unit_bytes: storage.reserve_bytes() })
     }
 
     /// Frees space as far as necessary, and tells the nodes the outcome. Returns whether there may be more to do soon.
-    fn relieve(&mut self, mut disk: DiskSpace) -> Result<bool, LogError> {
+    fn relieve(&mut self, mut disk: MeasuredSpace) -> Result<bool, LogError> {
         let runs = |group: &GroupId| self.clients.get(group).is_some_and(|client| client.room.connected());
         self.watch.usages.retain(|group, _| runs(group));
         let groups: Vec<GroupSpace> = self.watch.usages.iter().map(|(group, usage)| usage.read(*group)).collect();
@@ -169,13 +169,13 @@ impl LogStorageActor {
         }
         let free_bytes = self.share.counters.read().disk_free_bytes;
         match room {
-            Room::Enough => tracing::info!(free_bytes, "the disk has space again; this node takes commands again"),
-            Room::Low => tracing::error!(
+            DiskSpace::Enough => tracing::info!(free_bytes, "the disk has space again; this node takes commands again"),
+            DiskSpace::Low => tracing::error!(
                 free_bytes,
                 "the disk is nearly full: this node takes no more commands from clients, and leaves leading to others. \
                  If no snapshot ends that, free some space or enlarge the disk; it notices that by itself"
             ),
-            Room::Full => tracing::error!(
+            DiskSpace::Full => tracing::error!(
                 free_bytes,
                 "the disk is full: this node stores only what the cluster cannot do without, in the space that it had \
                  reserved. If no snapshot ends that, free some space or enlarge the disk; it notices that by itself"
@@ -188,7 +188,7 @@ impl LogStorageActor {
 
     /// Tells the nodes how many commands they may store on a full disk, if that has changed.
     fn tell_allowance(&mut self, free_bytes: u64) {
-        if self.watch.room != Room::Full {
+        if self.watch.room != DiskSpace::Full {
             return;
         }
         // A snapshot that is being written may take the free space.

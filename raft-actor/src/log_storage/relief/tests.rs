@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn disk(room: Room, free_bytes: u64) -> DiskSpace {
-    DiskSpace { room, free_bytes, unit_bytes: 64 }
+fn disk(room: DiskSpace, free_bytes: u64) -> MeasuredSpace {
+    MeasuredSpace { room, free_bytes, unit_bytes: 64 }
 }
 
 fn group(id: u64, log_bytes: u64, snapshot_bytes: u64) -> GroupSpace {
@@ -14,38 +14,38 @@ fn at(seconds: u64) -> Time {
     Time::ZERO.after(Duration::from_secs(seconds))
 }
 
-fn chosen(disk: DiskSpace, groups: &[GroupSpace]) -> Vec<u64> {
+fn chosen(disk: MeasuredSpace, groups: &[GroupSpace]) -> Vec<u64> {
     Relief::default().plan(at(0), &disk, groups).groups.iter().map(|group| group.get()).collect()
 }
 
 #[test]
 fn snapshot_starts_while_largest_size_still_fits() {
-    assert_eq!(chosen(disk(Room::Enough, 1_428), &[group(1, 300, 1_000)]), [0; 0]);
-    assert_eq!(chosen(disk(Room::Enough, 1_427), &[group(1, 300, 1_000)]), [1]);
+    assert_eq!(chosen(disk(DiskSpace::Enough, 1_428), &[group(1, 300, 1_000)]), [0; 0]);
+    assert_eq!(chosen(disk(DiskSpace::Enough, 1_427), &[group(1, 300, 1_000)]), [1]);
 }
 
 #[test]
 fn no_snapshot_for_small_gain_or_without_space() {
-    assert_eq!(chosen(disk(Room::Low, 10), &[group(1, 15, 1)]), [0; 0]);
-    assert_eq!(chosen(disk(Room::Low, 10), &[group(1, 16, 1)]), [1]);
-    assert_eq!(chosen(disk(Room::Enough, 1_100), &[group(1, 60, 1_000)]), [0; 0], "much work for little log");
-    assert_eq!(chosen(disk(Room::Enough, 900), &[group(1, 500, 1_000)]), [0; 0], "it would fill the disk");
-    assert_eq!(chosen(disk(Room::Low, 50), &[group(1, 20, 1_000)]), [1], "the state may have become smaller");
+    assert_eq!(chosen(disk(DiskSpace::Low, 10), &[group(1, 15, 1)]), [0; 0]);
+    assert_eq!(chosen(disk(DiskSpace::Low, 10), &[group(1, 16, 1)]), [1]);
+    assert_eq!(chosen(disk(DiskSpace::Enough, 1_100), &[group(1, 60, 1_000)]), [0; 0], "much work for little log");
+    assert_eq!(chosen(disk(DiskSpace::Enough, 900), &[group(1, 500, 1_000)]), [0; 0], "it would fill the disk");
+    assert_eq!(chosen(disk(DiskSpace::Low, 50), &[group(1, 20, 1_000)]), [1], "the state may have become smaller");
 }
 
 #[test]
 fn groups_snapshot_by_log_size_as_space_allows() {
     let groups = [group(1, 5, 0), group(2, 12, 0), group(3, 1, 900), group(4, 10, 0), group(5, 9, 0)];
-    assert_eq!(chosen(disk(Room::Enough, 120), &groups), [2, 4], "the rest is no gain");
-    assert_eq!(chosen(disk(Room::Low, 20), &groups), [2]);
-    let plan = Relief::default().plan(at(0), &disk(Room::Low, 20), &groups[..4]);
+    assert_eq!(chosen(disk(DiskSpace::Enough, 120), &groups), [2, 4], "the rest is no gain");
+    assert_eq!(chosen(disk(DiskSpace::Low, 20), &groups), [2]);
+    let plan = Relief::default().plan(at(0), &disk(DiskSpace::Low, 20), &groups[..4]);
     assert_eq!(plan.tail_bytes_max, 2, "all tails together are no reason for another round");
 }
 
 /// A snapshot that does not fit gets the reserve once, and is then tried only rarely.
 #[test]
 fn oversized_snapshot_gets_reserve_once() {
-    let (mut relief, low) = (Relief::default(), disk(Room::Low, 10));
+    let (mut relief, low) = (Relief::default(), disk(DiskSpace::Low, 10));
     let failed = [GroupSpace { attempt: Attempt::Failed, ..group(1, 300, 0) }];
     let mut attempts = Vec::new();
     for second in 0..2_000 {
@@ -53,12 +53,12 @@ fn oversized_snapshot_gets_reserve_once() {
         attempts.extend(plan.groups.iter().map(|_| (second, plan.lends_reserve)));
     }
     assert_eq!(attempts, [(0, false), (1, true), (122, true), (363, true), (844, true), (1_445, true)]);
-    assert_eq!(relief.plan(at(2_000), &disk(Room::Low, 26), &failed).groups.len(), 1, "there is more space");
+    assert_eq!(relief.plan(at(2_000), &disk(DiskSpace::Low, 26), &failed).groups.len(), 1, "there is more space");
 }
 
 #[test]
 fn reserve_is_lent_until_snapshot_or_group_ends() {
-    let (mut relief, low) = (Relief::default(), disk(Room::Low, 10));
+    let (mut relief, low) = (Relief::default(), disk(DiskSpace::Low, 10));
     let with = |attempt| [GroupSpace { attempt, ..group(1, 300, 0) }];
     relief.plan(at(0), &low, &with(Attempt::Succeeded));
     relief.plan(at(1), &low, &with(Attempt::Failed));

@@ -43,7 +43,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft_actor_core::Dice;
+use raft_actor_core::SeededRng;
 use rand::RngExt;
 
 use self::names::{FileId, Names};
@@ -65,7 +65,7 @@ pub struct SimDisk {
 
 #[derive(Clone)]
 struct State {
-    rng: Dice,
+    rng: SeededRng,
     takes_no_time: bool,
     /// The number of the process that may use the disk. All earlier processes are dead.
     process: u64,
@@ -170,7 +170,7 @@ impl SimDisk {
     /// Creates an empty disk. `seed` determines all its random choices.
     pub fn new(seed: u64) -> Self {
         let state = State {
-            rng: Dice::from_seed(seed),
+            rng: SeededRng::from_seed(seed),
             takes_no_time: false,
             process: 0,
             died_of_order: false,

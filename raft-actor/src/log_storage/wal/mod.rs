@@ -37,7 +37,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_actor_core::{GroupId, HardState, LogIndex, LogWrite, Room};
+use raft_actor_core::{DiskSpace, GroupId, HardState, LogIndex, LogWrite};
 
 mod active;
 mod batch;
@@ -119,7 +119,7 @@ pub struct Wal {
     is_moving: bool,
     reserve: Reserve,
     /// How much space there was for more entries when it was last measured, or when a batch last did not fit.
-    room: Room,
+    room: DiskSpace,
     /// The free space of the disk in bytes when it was last measured.
     free_bytes: u64,
     /// Whether the disk has so little free space that the log prepares none for later writes.
@@ -185,7 +185,7 @@ impl Wal {
             is_settled,
             is_moving: false,
             reserve: Reserve::Missing,
-            room: Room::Enough,
+            room: DiskSpace::Enough,
             free_bytes: 0,
             is_scarce: false,
             is_lending: false,
@@ -396,7 +396,7 @@ impl LogStorage for Wal {
         self.step(Self::rest)
     }
 
-    fn room(&self) -> Room {
+    fn room(&self) -> DiskSpace {
         self.room
     }
 

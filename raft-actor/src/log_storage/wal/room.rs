@@ -4,7 +4,7 @@
 //! whose space is allocated and which it does not use. If a batch fits nowhere else, that file becomes the next segment.
 //! No other program can take its space, not even in the moment in which the disk becomes full.
 //!
-//! [`Room`] tells the nodes to accept no more commands, both before the reserve is needed and while it is in use. The
+//! [`DiskSpace`] tells the nodes to accept no more commands, both before the reserve is needed and while it is in use. The
 //! reserve is large enough for the writes that they have already ordered by then. When the disk has space again, the
 //! log creates another reserve.
 //!
@@ -13,7 +13,7 @@
 
 use std::io::ErrorKind;
 
-use raft_actor_core::Room;
+use raft_actor_core::DiskSpace;
 
 use super::Wal;
 use super::active::Shortage;
@@ -61,7 +61,7 @@ impl Wal {
         let mut free = self.ask_free_bytes()?;
         // An attempt that fails takes all free space for a moment, so make it only if it can succeed. A log that was
         // just opened does not know yet whether the file exists.
-        let may_fit = free + self.reserve.bytes() >= reserve_bytes || self.room == Room::Enough;
+        let may_fit = free + self.reserve.bytes() >= reserve_bytes || self.room == DiskSpace::Enough;
         if matches!(self.reserve, Reserve::Missing | Reserve::Lent(_)) && may_fit && !self.is_lending {
             self.reserve = self.open_reserve(reserve_bytes);
             free = self.ask_free_bytes()?;
@@ -73,15 +73,15 @@ impl Wal {
         };
         // Accept commands again only when there is more space than when the log began to refuse them. Otherwise the
         // leadership would go back and forth. The smallest gain for which a snapshot is taken has to be enough.
-        let enough = 2 * reserve_bytes + if self.room == Room::Enough { 0 } else { reserve_bytes / 8 };
+        let enough = 2 * reserve_bytes + if self.room == DiskSpace::Enough { 0 } else { reserve_bytes / 8 };
         self.room = match usable {
-            usable if usable < reserve_bytes => Room::Full,
-            usable if usable < enough => Room::Low,
-            _ => Room::Enough,
+            usable if usable < reserve_bytes => DiskSpace::Full,
+            usable if usable < enough => DiskSpace::Low,
+            _ => DiskSpace::Enough,
         };
         self.free_bytes = free;
         // The limits are two segments apart, because the log prepares up to that much space.
-        self.is_scarce = self.room != Room::Enough || free < if self.is_scarce { 4 } else { 2 } * reserve_bytes;
+        self.is_scarce = self.room != DiskSpace::Enough || free < if self.is_scarce { 4 } else { 2 } * reserve_bytes;
         if matches!(self.active.shortage, Shortage::None | Shortage::Disk) {
             self.active.shortage = if self.is_scarce { Shortage::Disk } else { Shortage::None };
         }
@@ -97,7 +97,7 @@ impl Wal {
                     .file
                     .truncate(kept_bytes)
                     .map_err(io_error("shorten the reserve in", self.files.directory()))?;
-                self.room = Room::Full;
+                self.room = DiskSpace::Full;
                 Reserve::Lent(Spare { length: kept_bytes, ..reserve })
             }
             other @ (Reserve::Missing | Reserve::Lent(_) | Reserve::Unsupported) => other,
@@ -135,7 +135,7 @@ impl Wal {
             return Err(no_room);
         };
         self.active.undo(self.buffer.len(), &no_room)?;
-        self.room = Room::Full;
+        self.room = DiskSpace::Full;
         self.spare = Some(reserve);
         if let Some(no_room) = self.roll()? {
             return Err(no_room);

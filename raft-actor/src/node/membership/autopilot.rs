@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use actix::Context;
 use raft_actor_core::{
-    ChangeOrigin, Configuration, Membership, MovedServer, NodeId, Raft, Time, Upkeep, WaitingServer,
+    Autopilot, ChangeOrigin, Configuration, Membership, MovedServer, NodeId, Raft, Time, WaitingServer,
 };
 
 use super::changes;
@@ -16,7 +16,7 @@ use crate::node::{NodeSetup, RaftNode};
 
 /// The core's rules for automatic changes, and the hosts that they may add.
 pub(crate) struct AutopilotDriver {
-    upkeep: Upkeep,
+    upkeep: Autopilot,
     /// Returns the nodes that wait to be added to the group.
     joining: Rc<dyn Fn() -> Vec<JoiningNode>>,
 }
@@ -34,7 +34,7 @@ impl AutopilotDriver {
     /// Returns the membership to change to, if a check is due and finds something to change.
     fn next_change(&mut self, raft: &Raft, now: Time) -> Option<Membership> {
         self.upkeep.follow(raft);
-        if now < self.upkeep.next_look(raft) {
+        if now < self.upkeep.next_deadline(raft) {
             return None;
         }
         let is_usable = |node: &JoiningNode| match node.has_other_disk {
@@ -43,17 +43,17 @@ impl AutopilotDriver {
         };
         let waiting = (self.joining)().into_iter().filter(is_usable);
         let waiting: Vec<_> = waiting.map(|node| WaitingServer { id: node.node_id, address: node.address }).collect();
-        self.upkeep.look(raft, &waiting, now)
+        self.upkeep.poll(raft, &waiting, now)
     }
 }
 
 impl Part for AutopilotDriver {
     fn from_setup(setup: &NodeSetup) -> Self {
-        Self { upkeep: Upkeep::new(setup.upkeep), joining: Rc::clone(&setup.joining) }
+        Self { upkeep: Autopilot::new(setup.upkeep), joining: Rc::clone(&setup.joining) }
     }
 
     fn next_deadline(&self, node: &RaftNode) -> Time {
-        self.upkeep.next_look(&node.raft)
+        self.upkeep.next_deadline(&node.raft)
     }
 
     fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {

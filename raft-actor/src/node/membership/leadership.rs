@@ -88,7 +88,7 @@ pub(crate) fn transfer_to_any(node: &mut RaftNode, ctx: &mut Context<RaftNode>) 
 /// the others need not notice its absence first, and it learns the outcome of the requests that it has served. If
 /// the transfer fails, the leader completes the change by itself.
 pub(crate) fn transfer_if_being_removed(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
-    if !node.raft.is_on_its_way_out() {
+    if !node.raft.is_being_removed() {
         return;
     }
     let at = node.raft.log().configured_at();

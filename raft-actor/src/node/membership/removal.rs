@@ -81,7 +81,7 @@ impl Part for Removal {
             set_removed(node, false);
         }
         let (raft, removal) = (&node.raft, &mut node.parts.removal);
-        let has_leader = raft.role() == Role::Leader || raft.rests() || raft.hears_leader(now);
+        let has_leader = raft.role() == Role::Leader || raft.is_quiescent() || raft.hears_leader(now);
         if !removal.must_ask(has_leader || !is_named(raft) || removal.is_reported, now) {
             return;
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use actix::prelude::*;
-use raft_actor_core::{CommandPacker, Input, Role, Room, Time};
+use raft_actor_core::{CommandPacker, DiskSpace, Input, Role, Time};
 
 use crate::callers::Failure;
 use crate::envelope::ForwardError;
@@ -44,7 +44,7 @@ impl Part for DiskUsage {
     }
 
     fn next_deadline(&self, node: &RaftNode) -> Time {
-        let is_full_leader = node.raft.room() != Room::Enough && node.raft.role() == Role::Leader;
+        let is_full_leader = node.raft.disk_space() != DiskSpace::Enough && node.raft.role() == Role::Leader;
         if is_full_leader && !node.parts.shutdown.has_begun() { self.transfer_at } else { Time::NEVER }
     }
 
@@ -92,7 +92,7 @@ pub(super) fn end_freeing_log(node: &mut RaftNode, has_failed: bool) {
 /// Returns the failure for commands that this node does not take, because its disk is nearly full, or because it
 /// leads and too many followers could not store them.
 pub(crate) fn disk_full_failure(node: &RaftNode) -> Option<Failure> {
-    let is_full = node.raft.room() != Room::Enough || node.raft.needs_full_followers();
+    let is_full = node.raft.disk_space() != DiskSpace::Enough || node.raft.needs_full_followers();
     is_full.then(|| Failure::DiskFull { free_bytes: node.storage.disk_free_bytes() })
 }
 
@@ -100,7 +100,7 @@ pub(crate) fn disk_full_failure(node: &RaftNode) -> Option<Failure> {
 /// state smaller may use the last free space, but no member's reserve.
 pub(crate) fn refuse_if_full(node: &RaftNode, batch: WriteBatch) -> Option<WriteBatch> {
     let Some(failure) = disk_full_failure(node) else { return Some(batch) };
-    let is_low = node.raft.room() == Room::Low && !node.raft.needs_full_followers();
+    let is_low = node.raft.disk_space() == DiskSpace::Low && !node.raft.needs_full_followers();
     let WriteBatch { commands, mut waiting } = batch;
     let (mut taken, mut their_callers) = (CommandPacker::default(), waiting.split_to(0));
     let mut refused = 0;
@@ -136,7 +136,7 @@ impl Handler<RoomNews> for RaftNode {
             }
             RoomNews::Allowance(bytes) => return self.raft.set_allowance(bytes),
             RoomNews::Changed(room) => {
-                self.raft.set_room(room);
+                self.raft.set_disk_space(room);
                 self.parts.disk_space.transfer_at = Time::ZERO;
                 status::publish(self);
             }

@@ -64,7 +64,7 @@ impl LogTime {
     /// Counts the time until now if this member is quiescent. Its leader sends no heartbeats, but the keep-alive
     /// messages of the leader's host have shown that it is alive.
     pub(crate) fn count_quiescence(&mut self, raft: &Raft, now: Time) {
-        if raft.rests() {
+        if raft.is_quiescent() {
             self.clock.leader_is_alive(now);
         }
     }

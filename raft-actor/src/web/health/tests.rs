@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Barrier};
 
 use actix_web::{App, test};
-use raft_actor_core::Room;
+use raft_actor_core::DiskSpace;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -168,6 +168,6 @@ async fn node_with_damaged_log_or_full_disk_is_not_ready() {
     let error = |status: &Status| trouble(status).map(|(error, _)| error);
     assert_eq!(error(&healthy()), None);
     assert_eq!(error(&Status { damaged: true, ..healthy() }), Some("log_damaged"));
-    assert_eq!(error(&Status { disk_room: Room::Full, ..healthy() }), Some("disk_full"));
-    assert_eq!(error(&Status { disk_room: Room::Low, ..healthy() }), None, "it still takes entries of the leader");
+    assert_eq!(error(&Status { disk_room: DiskSpace::Full, ..healthy() }), Some("disk_full"));
+    assert_eq!(error(&Status { disk_room: DiskSpace::Low, ..healthy() }), None, "it still takes entries of the leader");
 }

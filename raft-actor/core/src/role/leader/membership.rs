@@ -13,10 +13,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Leader, Next, Peer};
+use super::{Leader, NextRole, PeerReplication};
 use crate::catch_up::CatchUp;
+use crate::common_state::CommonState;
 use crate::progress::Progress;
-use crate::shared::Shared;
 use crate::{
     ChangeOrigin, Configuration, Effect, Effects, Entries, Entry, LogIndex, LogPosition, Membership, MembershipRefusal,
     NodeId, Payload, PresenceCheck, ProposalId, Round, membership,
@@ -24,7 +24,7 @@ use crate::{
 
 /// What a leader remembers about a membership change besides its log.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Change {
+pub(super) struct PendingChange {
     /// The source of the next request.
     origin: ChangeOrigin,
     /// The voters of the waiting change, if it was forced.
@@ -43,16 +43,16 @@ impl Leader {
     /// Begins a membership change, or refuses it with the reason.
     pub(crate) fn change_membership(
         &mut self,
-        shared: &mut Shared,
+        common: &mut CommonState,
         id: ProposalId,
         wanted: Membership,
         effects: &mut Effects,
     ) {
         let (origin, voters) = (std::mem::take(&mut self.change.origin), wanted.voters.clone());
-        let outcome = self.next_configuration(shared, wanted, origin);
-        let outcome = outcome.map(|configuration| self.append_configuration(shared, configuration, effects));
+        let outcome = self.next_configuration(common, wanted, origin);
+        let outcome = outcome.map(|configuration| self.append_configuration(common, configuration, effects));
         // A change that is already waiting may be forced by a second request.
-        if origin == ChangeOrigin::Forced && *shared.log().configuration().next_voters() == voters {
+        if origin == ChangeOrigin::Forced && *common.log().configuration().next_voters() == voters {
             self.change.forced = Some(voters);
         }
         effects.push(Effect::MembershipChange { id, outcome });
@@ -60,23 +60,23 @@ impl Leader {
 
     fn next_configuration(
         &self,
-        shared: &Shared,
+        common: &CommonState,
         wanted: Membership,
         origin: ChangeOrigin,
     ) -> Result<Configuration, MembershipRefusal> {
-        if shared.transfer.is_some() {
+        if common.transfer.is_some() {
             // A leader that is handing over its leadership appends nothing (dissertation 3.10).
             return Err(MembershipRefusal::HandingOver);
         }
         // Before this leader has committed an entry of its own term, another leader's configuration may be committed
         // that this log lacks. The new configuration might then share no majority with it (raft-dev, July 2015).
-        if shared.commit() < self.noop {
+        if common.commit() < self.noop {
             return Err(MembershipRefusal::NotReady);
         }
-        let (index, current) = shared.log().configuration_entry();
+        let (index, current) = common.log().configuration_entry();
         // One change at a time: the majorities of two consecutive configurations overlap, but not those of more distant
         // ones (§6).
-        if index > shared.commit() || current.is_joint() {
+        if index > common.commit() || current.is_joint() {
             return Err(MembershipRefusal::InProgress);
         }
         // If the change to these voters is already waiting, only `continue_change` gives them their votes, after its
@@ -84,13 +84,13 @@ impl Leader {
         let is_waiting = current.wish.is_some() && *current.next_voters() == wanted.voters;
         // A learner of an idle group looks up to date long after it has died or lost its disk. The check before this
         // request has waited an election timeout for such a learner. It now waits like any future voter.
-        let lately = shared.settings.election_timeout_min() / 2;
+        let lately = common.settings.election_timeout_min() / 2;
         let last_contact = |id| self.progress(id).and_then(|progress| progress.status().last_contact);
-        let answers = |id| last_contact(id).is_some_and(|at| shared.now.since(at) < lately);
-        let is_ready = |id| (!shared.checks_presence || (!is_waiting && answers(id))) && self.has_caught_up(shared, id);
-        let mut next = membership::enter(current, wanted, &shared.directories, is_ready)?;
+        let answers = |id| last_contact(id).is_some_and(|at| common.now.since(at) < lately);
+        let is_ready = |id| (!common.checks_presence || (!is_waiting && answers(id))) && self.has_caught_up(common, id);
+        let mut next = membership::begin_change(current, wanted, &common.directories, is_ready)?;
         if next.wish.is_some() && !is_waiting {
-            mark_origin(&mut next, origin, shared);
+            mark_origin(&mut next, origin, common);
         }
         Ok(next)
     }
@@ -98,102 +98,103 @@ impl Leader {
     /// Returns whether a peer may become a voter (dissertation 4.2.1). It must durably hold the latest configuration.
     /// It may lack no more entries than can be in flight to it, and if it lacks any, it must keep up with the log. So
     /// it can vote, and commits do not wait long for it.
-    pub(super) fn has_caught_up(&self, shared: &Shared, id: NodeId) -> bool {
-        let (configured_at, _) = shared.log().configuration_entry();
-        let (last, timeout) = (shared.log().last().index, shared.settings.election_timeout_min());
+    pub(super) fn has_caught_up(&self, common: &CommonState, id: NodeId) -> bool {
+        let (configured_at, _) = common.log().configuration_entry();
+        let (last, timeout) = (common.log().last().index, common.settings.election_timeout_min());
         self.progress(id).map(Progress::matched).is_some_and(|matched| {
-            let missing_bytes = shared.log().bytes_between(matched, last);
-            let is_in_log = matched >= shared.log().base().index;
+            let missing_bytes = common.log().bytes_between(matched, last);
+            let is_in_log = matched >= common.log().base().index;
             let keeps_up =
-                || self.change.catching_up.get(&id).is_some_and(|rounds| rounds.keeps_up(shared.now, timeout));
+                || self.change.catching_up.get(&id).is_some_and(|rounds| rounds.keeps_up(common.now, timeout));
             is_in_log
                 && matched >= configured_at.max(self.noop)
-                && missing_bytes <= shared.settings.inflight_bytes_max
+                && missing_bytes <= common.settings.inflight_bytes_max
                 && (matched == last || keeps_up())
         })
     }
 
     /// Measures how well the future voters keep up with the log.
-    fn measure_rounds(&mut self, shared: &Shared) {
-        let configuration = shared.log().configuration();
+    fn measure_rounds(&mut self, common: &CommonState) {
+        let configuration = common.log().configuration();
         let Some(wish) = &configuration.wish else { return };
-        let (last, timeout) = (shared.log().last().index, shared.settings.election_timeout_min());
+        let (last, timeout) = (common.log().last().index, common.settings.election_timeout_min());
         for id in wish.voters.difference(&configuration.voters) {
             let matched = self.progress(*id).map_or(LogIndex::ZERO, Progress::matched);
-            let rounds = self.change.catching_up.entry(*id).or_insert_with(|| CatchUp::begin(last, shared.now));
-            rounds.reached(matched, last, shared.now, timeout);
+            let rounds = self.change.catching_up.entry(*id).or_insert_with(|| CatchUp::begin(last, common.now));
+            rounds.reached(matched, last, common.now, timeout);
         }
     }
 
     /// Returns the joint configuration, if all future voters have caught up and enough voters are present.
-    fn promotion(&mut self, shared: &mut Shared, effects: &mut Effects) -> Option<Configuration> {
-        self.measure_rounds(shared);
+    fn joint_if_caught_up(&mut self, common: &mut CommonState, effects: &mut Effects) -> Option<Configuration> {
+        self.measure_rounds(common);
         // Take the check out, so that its answers are not used later if a future voter has fallen behind.
         let check = self.change.check.take();
-        let current = shared.log().configuration();
-        let next = membership::granted(current, &shared.directories, |id| self.has_caught_up(shared, id))?;
-        if self.change.forced.is_some() || !shared.checks_presence {
+        let current = common.log().configuration();
+        let next =
+            membership::promote_future_voters(current, &common.directories, |id| self.has_caught_up(common, id))?;
+        if self.change.forced.is_some() || !common.checks_presence {
             return Some(next);
         }
         let Some(check) = check else {
-            self.change.check = Some(self.begin_presence_check(shared, shared.now));
-            self.send_heartbeats(shared, effects);
+            self.change.check = Some(self.begin_presence_check(common, common.now));
+            self.send_heartbeats(common, effects);
             return None;
         };
-        let presence = self.presence(shared, &check, shared.now);
+        let presence = self.presence(common, &check, common.now);
         let origin = if current.waits_automatically() { ChangeOrigin::Automatic } else { ChangeOrigin::Operator };
-        // The voter that is to be replaced may have returned since `Upkeep` last looked.
+        // The voter that is to be replaced may have returned since `Autopilot` last looked.
         let are_gone = current.voters.difference(&next.voters).all(|id| presence.is_silent(*id));
         let is_wanted = origin == ChangeOrigin::Operator || are_gone;
         if is_wanted && presence.allows_change(current, &next.voters, origin) == Some(Ok(())) {
             return Some(next);
         }
-        self.change.check = Some(check).filter(|check| shared.now < check.deadline());
+        self.change.check = Some(check).filter(|check| common.now < check.deadline());
         None
     }
 
     /// Restarts replication to a peer that has come back with a different disk. What it acknowledged before no longer
     /// counts.
-    pub(crate) fn met_with_other_directory(&mut self, peer: NodeId) {
+    pub(crate) fn on_peer_disk_changed(&mut self, peer: NodeId) {
         self.forget_removed(peer);
         let last_round = self.rounds.last();
         if let Some(progress) = self.addressee_mut(peer) {
-            progress.replaced(last_round);
+            progress.reset_for_new_disk(last_round);
         }
     }
 
     /// Continues the change that the latest configuration belongs to, once it is committed. This costs almost nothing
     /// while no change is in progress.
-    pub(super) fn continue_change(&mut self, shared: &mut Shared, effects: &mut Effects) -> Next {
-        let is_voter = shared.quorum.contains(shared.id);
-        if is_voter && !shared.quorum.is_joint() && !self.has_wish {
-            return Next::Stay;
+    pub(super) fn continue_change(&mut self, common: &mut CommonState, effects: &mut Effects) -> NextRole {
+        let is_voter = common.quorum.contains(common.id);
+        if is_voter && !common.quorum.is_joint() && !self.has_wish {
+            return NextRole::Stay;
         }
-        let (index, configuration) = shared.log().configuration_entry();
-        if shared.commit() < index.max(self.noop) {
-            return Next::Stay;
+        let (index, configuration) = common.log().configuration_entry();
+        if common.commit() < index.max(self.noop) {
+            return NextRole::Stay;
         }
         let next = if configuration.is_joint() {
             // End the joint configuration even if an earlier leader wrote it, because that leader may be gone.
-            membership::leave(configuration)
+            membership::leave_joint(configuration)
         } else if is_voter {
-            self.promotion(shared, effects)
+            self.joint_if_caught_up(common, effects)
         } else {
             None
         };
         match next {
-            Some(next) if shared.transfer.is_none() => {
-                self.append_configuration(shared, next, effects);
-                Next::Stay
+            Some(next) if common.transfer.is_none() => {
+                self.append_configuration(common, next, effects);
+                NextRole::Stay
             }
             // A transfer is in progress. The next leader continues the change, or this one does if the transfer fails.
-            Some(_) | None if is_voter => Next::Stay,
+            Some(_) | None if is_voter => NextRole::Stay,
             Some(_) | None => {
                 // Step down only now. Until this configuration was committed, this leader may have been the only member
                 // that could complete the change (§6, dissertation 4.2.2). A last heartbeat tells the others what is
                 // committed, so that they need not wait for the next leader.
-                self.send_heartbeats(shared, effects);
-                Next::BecomeFollower
+                self.send_heartbeats(common, effects);
+                NextRole::BecomeFollower
             }
         }
     }
@@ -201,33 +202,33 @@ impl Leader {
     /// Appends a configuration. It takes effect at once (§6).
     fn append_configuration(
         &mut self,
-        shared: &mut Shared,
+        common: &mut CommonState,
         configuration: Configuration,
         effects: &mut Effects,
     ) -> LogPosition {
-        let before = shared.log().last().index;
-        let position = LogPosition::new(shared.term(), before.next());
+        let before = common.log().last().index;
+        let position = LogPosition::new(common.term(), before.next());
         let payload = Payload::Configuration(Box::new(configuration));
-        shared.append(Entries::from_iter([Entry { position, payload }]), effects);
+        common.append(Entries::from_iter([Entry { position, payload }]), effects);
         let mut known = std::mem::take(&mut self.peers);
-        self.take_removed(shared, &mut known);
-        self.peers = peers(shared, known, before, self.rounds.last());
-        let wish = shared.log().configuration().wish.as_ref();
+        self.take_removed(common, &mut known);
+        self.peers = peers(common, known, before, self.rounds.last());
+        let wish = common.log().configuration().wish.as_ref();
         self.has_wish = wish.is_some();
         let forced = self.change.forced.take().filter(|voters| wish.is_some_and(|wish| wish.voters == *voters));
-        self.change = Change { forced, ..Change::default() };
+        self.change = PendingChange { forced, ..PendingChange::default() };
         position
     }
 }
 
 /// Records in a configuration that waits for future voters whether a leader has chosen them by itself; see
 /// [`Configuration::waits_automatically`].
-fn mark_origin(waiting: &mut Configuration, origin: ChangeOrigin, shared: &Shared) {
+fn mark_origin(waiting: &mut Configuration, origin: ChangeOrigin, common: &CommonState) {
     let mut future = Configuration { voters_outgoing: waiting.voters.clone(), ..Configuration::default() };
     future.voters.extend(waiting.future_voters());
     waiting.directories.retain(|id, _| !future.voters.contains(id));
     if origin == ChangeOrigin::Automatic {
-        shared.directories.record(&mut future);
+        common.directories.record(&mut future);
         waiting.directories.extend(future.directories);
     }
 }
@@ -235,11 +236,16 @@ fn mark_origin(waiting: &mut Configuration, origin: ChangeOrigin, shared: &Share
 /// Returns all other members of the latest configuration, by ascending id. `known` holds the replication states so far.
 /// A new peer's log is assumed to end at `last`, like this leader's, and its replies to messages up to number
 /// `last_round` are ignored as outdated.
-pub(super) fn peers(shared: &Shared, mut known: Vec<Peer>, last: LogIndex, last_round: Round) -> Vec<Peer> {
-    let others = shared.log().configuration().members().into_iter().filter(|id| *id != shared.id);
+pub(super) fn peers(
+    common: &CommonState,
+    mut known: Vec<PeerReplication>,
+    last: LogIndex,
+    last_round: Round,
+) -> Vec<PeerReplication> {
+    let others = common.log().configuration().members().into_iter().filter(|id| *id != common.id);
     let peer = |id| match known.iter().position(|peer| peer.id == id) {
         Some(at) => known.swap_remove(at),
-        None => Peer { id, progress: Progress::new(last, last_round, shared.now) },
+        None => PeerReplication { id, progress: Progress::new(last, last_round, common.now) },
     };
     others.map(peer).collect()
 }

@@ -22,7 +22,7 @@
 //! did.
 
 use super::Leader;
-use crate::shared::Shared;
+use crate::common_state::CommonState;
 use crate::{NodeId, Round, Time};
 
 /// A leader's progress towards quiescence of its group.
@@ -42,50 +42,50 @@ impl Leader {
     }
 
     /// Wakes the leader, or restarts the idle time, because the group is active.
-    pub(crate) fn wake(&mut self, shared: &Shared) {
+    pub(crate) fn wake(&mut self, common: &CommonState) {
         if self.is_quiescent() {
             // Let the other members know at once that there is a leader.
-            self.heartbeat_at = shared.now;
-            self.quorum_check_at = shared.now.after(shared.settings.election_timeout_min());
-            self.woken_at = Some(shared.now);
+            self.heartbeat_at = common.now;
+            self.quorum_check_at = common.now.after(common.settings.election_timeout_min());
+            self.woken_at = Some(common.now);
         }
-        self.quiescence = Quiescence::Active { since: shared.now };
+        self.quiescence = Quiescence::Active { since: common.now };
     }
 
     /// Handles the report that a host has gone silent. If a member runs there, the leader stops being quiescent and
     /// checks its quorum.
-    pub(crate) fn host_silent(&mut self, host: NodeId, shared: &Shared) {
+    pub(crate) fn on_host_silent(&mut self, host: NodeId, common: &CommonState) {
         if self.is_quiescent() && self.progress(host).is_some() {
-            self.wake(shared);
+            self.wake(common);
         }
     }
 
     /// Returns whether this leader counts as alive when a server asks for a pre-vote or a vote: it is in contact with
     /// its quorum, is quiescent, or was woken a moment ago and is about to ask its quorum. This is not enough to serve
     /// requests: a lease relies only on heartbeats that were answered.
-    pub(crate) fn is_alive(&self, shared: &Shared) -> bool {
-        let timeout = shared.settings.election_timeout_min();
+    pub(crate) fn is_alive(&self, common: &CommonState) -> bool {
+        let timeout = common.settings.election_timeout_min();
         self.is_quiescent()
-            || self.is_in_contact(shared)
-            || self.woken_at.is_some_and(|woken| shared.now.since(woken) < timeout)
+            || self.is_in_contact(common)
+            || self.woken_at.is_some_and(|woken| common.now.since(woken) < timeout)
     }
 
     /// Returns whether the next heartbeats should ask the other members to become quiescent.
-    pub(super) fn requests_quiescence(&mut self, shared: &Shared) -> bool {
+    pub(super) fn requests_quiescence(&mut self, common: &CommonState) -> bool {
         let is_idle = match self.quiescence {
             Quiescence::Active { since } => {
-                shared.settings.rest_after().is_some_and(|rest_after| shared.now.since(since) >= rest_after)
+                common.settings.quiesce_after().is_some_and(|rest_after| common.now.since(since) >= rest_after)
             }
             Quiescence::Requested { .. } => true,
             Quiescence::Reached => {
                 // Check that a quorum answers this heartbeat. If it does not, this member no longer leads.
-                self.quorum_check_at = shared.now.after(shared.settings.election_timeout_min());
+                self.quorum_check_at = common.now.after(common.settings.election_timeout_min());
                 true
             }
         };
-        if !is_idle || !self.has_no_work(shared) {
+        if !is_idle || !self.has_no_work(common) {
             if !matches!(self.quiescence, Quiescence::Active { .. }) {
-                self.quiescence = Quiescence::Active { since: shared.now };
+                self.quiescence = Quiescence::Active { since: common.now };
             }
             return false;
         }
@@ -96,26 +96,26 @@ impl Leader {
     }
 
     /// Becomes quiescent if all other members are.
-    pub(super) fn become_quiescent_if_all_are(&mut self, shared: &Shared) {
+    pub(super) fn become_quiescent_if_all_are(&mut self, common: &CommonState) {
         let Quiescence::Requested { first } = self.quiescence else { return };
-        if self.peers.iter().all(|peer| peer.progress.echoed() >= first) && self.has_no_work(shared) {
+        if self.peers.iter().all(|peer| peer.progress.acked_round() >= first) && self.has_no_work(common) {
             self.quiescence = Quiescence::Reached;
-            self.heartbeat_at = shared.now.after(shared.settings.rest_max());
-            self.quorum_check_at = self.heartbeat_at.after(shared.settings.election_timeout_min());
+            self.heartbeat_at = common.now.after(common.settings.quiescence_max());
+            self.quorum_check_at = self.heartbeat_at.after(common.settings.election_timeout_min());
         }
     }
 
     /// Returns whether no work is left: all entries are committed, and durable on all members.
-    fn has_no_work(&self, shared: &Shared) -> bool {
-        let last = shared.log().last().index;
-        shared.commit() == last
-            && shared.outbox.durable() == last
-            && shared.outbox.oldest_unconfirmed().is_none()
-            && shared.transfer.is_none()
+    fn has_no_work(&self, common: &CommonState) -> bool {
+        let last = common.log().last().index;
+        common.commit() == last
+            && common.outbox.durable() == last
+            && common.outbox.oldest_unconfirmed().is_none()
+            && common.transfer.is_none()
             && self.reads.is_empty()
             && self.removed.is_empty()
             && !self.has_wish
-            && shared.log().configuration().is_settled()
+            && common.log().configuration().is_settled()
             && self.peers.iter().all(|peer| peer.progress.matched() == last)
     }
 }

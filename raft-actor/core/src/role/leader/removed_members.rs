@@ -20,15 +20,15 @@
 //! know whether its predecessor has done so. If the removal was known to be committed when the new leader was elected,
 //! notifying was the predecessor's task.
 
-use super::{About, Leader, Peer, send_empty};
+use super::{HeartbeatFields, Leader, PeerReplication, send_empty};
+use crate::common_state::CommonState;
 use crate::progress::Progress;
-use crate::shared::Shared;
 use crate::{Effect, Effects, LogIndex, LogPosition, NodeId, Round, Time};
 
 /// A member that was removed.
 #[derive(Debug, Clone)]
 pub(super) struct RemovedMember {
-    pub(super) peer: Peer,
+    pub(super) peer: PeerReplication,
     /// The position of the configuration that removed the member.
     removed_by: LogPosition,
     /// Set once the removal is committed: the number of the first message that told the member so, and when to stop
@@ -37,38 +37,45 @@ pub(super) struct RemovedMember {
 }
 
 impl RemovedMember {
-    fn new(peer: Peer, removed_by: LogPosition) -> Self {
+    fn new(peer: PeerReplication, removed_by: LogPosition) -> Self {
         Self { peer, removed_by, told: None }
     }
 
     /// Returns whether the member knows of its committed removal, after it acknowledged the log through `durable` in
     /// reply to message number `round`.
-    fn knows(&self, durable: LogIndex, round: Round) -> bool {
+    fn knows_of_removal(&self, durable: LogIndex, round: Round) -> bool {
         durable >= self.removed_by.index && self.told.is_some_and(|(told, _)| round >= told)
     }
 
-    fn send_notice(&self, leader: &mut Leader, shared: &mut Shared, effects: &mut Effects) {
+    fn send_notice(&self, leader: &mut Leader, common: &mut CommonState, effects: &mut Effects) {
         let LogPosition { index, .. } = self.removed_by;
-        send_empty(&mut leader.rounds, shared, self.peer.id, (self.removed_by, index), About::default(), effects);
+        send_empty(
+            &mut leader.rounds,
+            common,
+            self.peer.id,
+            (self.removed_by, index),
+            HeartbeatFields::default(),
+            effects,
+        );
     }
 }
 
 /// Returns the removed members that a new leader, whose log ends at `last`, must notify. They are in a configuration
 /// that other members may still use, but not in the latest one.
-pub(super) fn removed_by_predecessors(shared: &Shared, last: LogIndex) -> Vec<RemovedMember> {
-    let log = shared.log();
+pub(super) fn removed_by_predecessors(common: &CommonState, last: LogIndex) -> Vec<RemovedMember> {
+    let log = common.log();
     let (removed_by, configuration) = (log.configured_at(), log.configuration());
-    let members = log.members_from(shared.commit()).into_iter();
+    let members = log.members_from(common.commit()).into_iter();
     let removed =
-        members.filter(|id| *id != shared.id && !configuration.is_member(*id) && !has_other_disk(shared, *id));
-    let peer = |id| Peer { id, progress: Progress::new(last, Round::ZERO, shared.now) };
+        members.filter(|id| *id != common.id && !configuration.is_member(*id) && !has_other_disk(common, *id));
+    let peer = |id| PeerReplication { id, progress: Progress::new(last, Round::ZERO, common.now) };
     removed.map(|id| RemovedMember::new(peer(id), removed_by)).collect()
 }
 
 /// Returns whether a server was last met with another disk than it had in the committed configuration.
-fn has_other_disk(shared: &Shared, id: NodeId) -> bool {
-    let committed = shared.log().configuration_through(shared.commit());
-    committed.is_some_and(|committed| shared.directories.is_other(id, committed))
+fn has_other_disk(common: &CommonState, id: NodeId) -> bool {
+    let committed = common.log().configuration_through(common.commit());
+    committed.is_some_and(|committed| common.directories.has_other_disk(id, committed))
 }
 
 impl Leader {
@@ -87,25 +94,25 @@ impl Leader {
     }
 
     /// Moves the peers that are not in the latest configuration from `known` to the removed members.
-    pub(super) fn take_removed(&mut self, shared: &Shared, known: &mut Vec<Peer>) {
-        let (removed_by, configuration) = (shared.log().configured_at(), shared.log().configuration());
+    pub(super) fn take_removed(&mut self, common: &CommonState, known: &mut Vec<PeerReplication>) {
+        let (removed_by, configuration) = (common.log().configured_at(), common.log().configuration());
         // A member that was added again starts with a new replication state. Its replies to messages from before belong
         // to its earlier membership.
         self.removed.retain(|member| !configuration.is_member(member.peer.id));
         let removed = known.extract_if(.., |peer| !configuration.is_member(peer.id));
-        let removed = removed.filter(|peer| !has_other_disk(shared, peer.id));
+        let removed = removed.filter(|peer| !has_other_disk(common, peer.id));
         self.removed.extend(removed.map(|peer| RemovedMember::new(peer, removed_by)));
     }
 
     /// Tells the removed members as soon as their removal is committed. From then on they do not campaign (dissertation
     /// 4.2.2).
-    pub(super) fn report_committed_removals(&mut self, shared: &mut Shared, effects: &mut Effects) {
-        let until = shared.now.after(shared.settings.election_timeout_min() * 2);
+    pub(super) fn report_committed_removals(&mut self, common: &mut CommonState, effects: &mut Effects) {
+        let until = common.now.after(common.settings.election_timeout_min() * 2);
         let mut all = std::mem::take(&mut self.removed);
         for member in &mut all {
-            if member.told.is_none() && shared.commit() >= member.removed_by.index {
+            if member.told.is_none() && common.commit() >= member.removed_by.index {
                 member.told = Some((self.rounds.last().next(), until));
-                member.send_notice(self, shared, effects);
+                member.send_notice(self, common, effects);
             }
         }
         self.removed = all;
@@ -114,22 +121,22 @@ impl Leader {
     /// Repeats the removal notice with each heartbeat, because a message may be lost. This ends after a while, because
     /// the member may be gone. One more notice is sent after the deadline, because this process may have been paused
     /// until then.
-    pub(super) fn send_removal_notices(&mut self, shared: &mut Shared, effects: &mut Effects) {
+    pub(super) fn send_removal_notices(&mut self, common: &mut CommonState, effects: &mut Effects) {
         let mut all = std::mem::take(&mut self.removed);
-        all.iter().for_each(|member| member.send_notice(self, shared, effects));
-        all.retain(|member| member.told.is_none_or(|(_, until)| shared.now < until));
+        all.iter().for_each(|member| member.send_notice(self, common, effects));
+        all.retain(|member| member.told.is_none_or(|(_, until)| common.now < until));
         self.removed = all;
     }
 
     /// Sends the removed members the entries that they lack, up to the configuration that removed them.
-    pub(super) fn replicate_to_removed(&mut self, shared: &Shared, effects: &mut Effects) {
+    pub(super) fn replicate_to_removed(&mut self, common: &CommonState, effects: &mut Effects) {
         let mut all = std::mem::take(&mut self.removed);
-        for RemovedMember { peer: Peer { id, progress }, removed_by, .. } in &mut all {
+        for RemovedMember { peer: PeerReplication { id, progress }, removed_by, .. } in &mut all {
             while progress.next() <= removed_by.index
-                && let Some(batch) = progress.next_batch(shared.log(), &shared.settings, shared.now)
+                && let Some(batch) = progress.next_batch(common.log(), &common.settings, common.now)
             {
-                let order = self.order(shared, *id, &batch);
-                progress.sent(&batch, order.round, shared.now);
+                let order = self.order_replication(common, *id, &batch);
+                progress.sent(&batch, order.round, common.now);
                 effects.push(Effect::Replicate(order));
             }
         }
@@ -139,6 +146,6 @@ impl Leader {
     /// Handles an acknowledgement of the log through `durable`, in reply to message number `round`. Stops notifying the
     /// member if it now knows of its removal.
     pub(super) fn forget_if_notified(&mut self, from: NodeId, durable: LogIndex, round: Round) {
-        self.removed.retain(|member| member.peer.id != from || !member.knows(durable, round));
+        self.removed.retain(|member| member.peer.id != from || !member.knows_of_removal(durable, round));
     }
 }

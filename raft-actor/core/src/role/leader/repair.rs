@@ -1,7 +1,7 @@
 //! How a leader repairs members that have lost entries. `repair` explains why this is sufficient.
 
 use super::Leader;
-use crate::shared::Shared;
+use crate::common_state::CommonState;
 use crate::{AppendEntriesReply, AppendOutcome, DamageId, LogIndex, Loss, NodeId};
 
 impl Leader {
@@ -11,9 +11,9 @@ impl Leader {
     /// sender refuses entries that it had acknowledged: its disk holds an older copy, or its log was truncated at a
     /// position that looks like its end. The next heartbeat then reports the loss, and the sender marks its log as
     /// damaged.
-    pub(super) fn hear_of_loss(&mut self, from: NodeId, reply: &AppendEntriesReply, shared: &mut Shared) {
+    pub(super) fn detect_loss(&mut self, from: NodeId, reply: &AppendEntriesReply, common: &mut CommonState) {
         let AppendEntriesReply { term: _, round, outcome, damage } = *reply;
-        let (last, last_round) = (shared.log().last().index, self.rounds.last());
+        let (last, last_round) = (common.log().last().index, self.rounds.last());
         let is_peer = self.progress(from).is_some();
         let Some(progress) = self.addressee_mut(from) else { return };
         let (holds, is_contradicted) = match outcome {
@@ -21,14 +21,18 @@ impl Leader {
             AppendOutcome::Conflict { refused, hint } => {
                 // If this leader has purged the entries around the hint, the result is its last purged entry. That may
                 // lie above the hint, and the peer does not hold the entries in between, so use at most the hint.
-                let holds = shared.log().last_index_at_most(hint.term, hint.index).index.min(hint.index);
+                let holds = common.log().last_index_at_most(hint.term, hint.index).index.min(hint.index);
                 (holds, progress.is_contradicted_by(refused, round))
             }
             // The caller has dropped this reply, because it does not tell anything about the sender's log.
             AppendOutcome::Stale => return,
         };
         let lost = match damage {
-            Some(damage) if progress.repair().is_some_and(|known| known.damage == damage) && !is_contradicted => return,
+            Some(damage)
+                if progress.repair_target().is_some_and(|known| known.damage == damage) && !is_contradicted =>
+            {
+                return;
+            }
             // This reply may be an old one, sent before the damage that it reports was repaired.
             Some(_) if !progress.is_after_match(round) => return,
             Some(damage) => damage,
@@ -40,24 +44,24 @@ impl Leader {
                 return;
             }
         };
-        let acknowledged = progress.held();
-        progress.damaged(lost, holds, last, last_round);
+        let acknowledged = progress.acked_index();
+        progress.mark_damaged(lost, holds, last, last_round);
         if is_peer && acknowledged > holds {
-            shared.losses.add(from, acknowledged, holds);
+            common.losses.add(from, acknowledged, holds);
         }
         // Send a heartbeat now, because the next one may be far away in a quiescent group.
-        self.wake(shared);
-        self.heartbeat_at = shared.now;
+        self.wake(common);
+        self.heartbeat_at = common.now;
     }
 }
 
 /// The cases in which this member, as a leader, noticed that a follower had lost acknowledged entries.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Losses {
+pub(crate) struct FollowerLosses {
     latest: Option<Loss>,
 }
 
-impl Losses {
+impl FollowerLosses {
     fn add(&mut self, member: NodeId, acknowledged: LogIndex, holds: LogIndex) {
         let number = self.latest.map_or(1, |loss| loss.number + 1);
         self.latest = Some(Loss { number, member, acknowledged, holds });

@@ -1,9 +1,9 @@
 //! The sender's side of InstallSnapshot (§7): to which peers a leader sends a snapshot, and which entries it keeps for
 //! them.
 
-use super::{Leader, Peer};
+use super::{Leader, PeerReplication};
+use crate::common_state::CommonState;
 use crate::progress::Progress;
-use crate::shared::Shared;
 use crate::{Effect, Effects, LogIndex, NodeId, SnapshotOrder};
 
 impl Leader {
@@ -11,7 +11,7 @@ impl Leader {
     /// snapshots to followers that lag behind", §7). It does so once, until the peer acknowledges it or sending fails.
     pub(super) fn send_snapshot_if_wanted(
         &mut self,
-        shared: &Shared,
+        common: &CommonState,
         peer: NodeId,
         progress: &mut Progress,
         effects: &mut Effects,
@@ -20,17 +20,17 @@ impl Leader {
             return;
         }
         // The snapshot covers all purged entries, because only entries that a snapshot covers are purged.
-        let Some(snapshot) = shared.compaction.snapshot() else { return };
-        let (position, round) = (snapshot.position, self.rounds.issue(shared.now));
+        let Some(snapshot) = common.compaction.snapshot() else { return };
+        let (position, round) = (snapshot.position, self.rounds.next_round(common.now));
         progress.sent_snapshot(position.index, round);
-        effects.push(Effect::SendSnapshot(SnapshotOrder { peer, term: shared.term(), round, position }));
+        effects.push(Effect::SendSnapshot(SnapshotOrder { peer, term: common.term(), round, position }));
     }
 
     /// Returns the index after which active followers still need entries, so that these are not purged yet. A peer that
     /// is being sent a snapshot needs the entries after it, or it would need another snapshot next.
-    pub(crate) fn needed_after(&self, shared: &Shared) -> Option<LogIndex> {
-        let patience = shared.settings.election_timeout_min();
-        let follows = |peer: &&Peer| shared.now.since(peer.progress.contact()) < patience;
+    pub(crate) fn needed_after(&self, common: &CommonState) -> Option<LogIndex> {
+        let patience = common.settings.election_timeout_min();
+        let follows = |peer: &&PeerReplication| common.now.since(peer.progress.last_contact()) < patience;
         self.peers.iter().filter(follows).map(|peer| peer.progress.needed_after()).min()
     }
 }

@@ -9,7 +9,7 @@
 //! 4. If no new leader appears within a minimum election timeout, the leader accepts commands again. The cluster is
 //!    then as before. If the target campaigns late, it is a candidate like any other.
 //!
-//! A target refuses if its state machine cannot apply the log, or if its storage has little space left (`room`). If the
+//! A target refuses if its state machine cannot apply the log, or if its storage has little space left (`disk_space`). If the
 //! request left the choice of the target to the leader, the leader chooses another one.
 //!
 //! A leader whose own state machine cannot apply the log begins a transfer by itself (`leadership`), because it could
@@ -20,22 +20,22 @@
 //! 6.4.1).
 
 use super::Leader;
+use crate::common_state::CommonState;
 use crate::progress::Progress;
-use crate::shared::Shared;
-use crate::transfer::Transfer;
+use crate::transfer::LeadershipTransfer;
 use crate::{Effect, Effects, Message, NodeId, ProposalId, Time, TimeoutNow, TransferOutcome, TransferRefusal};
 
 impl Leader {
     /// Begins a leadership transfer, joins one that is in progress, or refuses with the reason.
     pub(crate) fn transfer_leadership(
         &mut self,
-        shared: &mut Shared,
+        common: &mut CommonState,
         id: ProposalId,
         to: Option<NodeId>,
         effects: &mut Effects,
     ) {
         let answer = |outcome, effects: &mut Effects| effects.push(Effect::Transfer { id, outcome });
-        if let Some(under_way) = &mut shared.transfer {
+        if let Some(under_way) = &mut common.transfer {
             match to {
                 // Refuse a second transfer target: the two would campaign against each other, and commands would have
                 // to wait for both.
@@ -47,52 +47,57 @@ impl Leader {
             }
             return;
         }
-        match self.target(shared, to) {
+        match self.target(common, to) {
             Err(refusal) => {
                 if to.is_none() {
-                    self.forget_refusals(shared);
+                    self.forget_refusals(common);
                 }
                 answer(TransferOutcome::Refused(refusal), effects);
             }
-            Ok(own) if own == shared.id => {
-                answer(TransferOutcome::Done { leader: own, term: shared.term() }, effects);
+            Ok(own) if own == common.id => {
+                answer(TransferOutcome::Done { leader: own, term: common.term() }, effects);
             }
-            Ok(target) => self.begin_transfer(shared, target, to.is_none()).join(id),
+            Ok(target) => self.begin_transfer(common, target, to.is_none()).join(id),
         }
     }
 
-    fn begin_transfer<'a>(&self, shared: &'a mut Shared, target: NodeId, is_free: bool) -> &'a mut Transfer {
-        let until = shared.now.after(shared.settings.election_timeout_min());
-        shared.transfer.insert(Transfer::new(target, is_free, shared.term(), until))
+    fn begin_transfer<'a>(
+        &self,
+        common: &'a mut CommonState,
+        target: NodeId,
+        is_free: bool,
+    ) -> &'a mut LeadershipTransfer {
+        let until = common.now.after(common.settings.election_timeout_min());
+        common.transfer.insert(LeadershipTransfer::new(target, is_free, common.term(), until))
     }
 
     /// Begins a leadership transfer, because this leader's state machine cannot apply the log. Returns whether there is
     /// a voter that may take over.
-    pub(super) fn begins_to_give_up(&mut self, shared: &mut Shared) -> bool {
-        if shared.transfer.is_some() {
+    pub(super) fn transfer_if_cannot_apply(&mut self, common: &mut CommonState) -> bool {
+        if common.transfer.is_some() {
             return true;
         }
         // Do not ask a voter again that was told to campaign and did not take over in time.
         self.unwilling.extend(self.told_to_take_over.take());
-        let Ok(target) = self.target(shared, None) else { return false };
-        self.begin_transfer(shared, target, true);
+        let Ok(target) = self.target(common, None) else { return false };
+        self.begin_transfer(common, target, true);
         true
     }
 
     /// Handles a denying PreVoteReply of `from`. Returns whether it means that the target of a leadership transfer
     /// refuses to lead.
-    pub(super) fn is_refused_by(&mut self, shared: &mut Shared, from: NodeId, effects: &mut Effects) -> bool {
-        let Some(mut refused) = shared.transfer.take_if(|transfer| transfer.told && transfer.target == from) else {
+    pub(super) fn is_refused_by(&mut self, common: &mut CommonState, from: NodeId, effects: &mut Effects) -> bool {
+        let Some(mut refused) = common.transfer.take_if(|transfer| transfer.told && transfer.target == from) else {
             return false;
         };
         self.unwilling.insert(from);
-        match self.target(shared, None) {
+        match self.target(common, None) {
             Ok(target) if refused.is_free => {
                 (refused.target, refused.told) = (target, false);
-                shared.transfer = Some(refused);
+                common.transfer = Some(refused);
             }
             Err(refusal) if refused.is_free => {
-                self.forget_refusals(shared);
+                self.forget_refusals(common);
                 refused.end(TransferOutcome::Refused(refusal), effects);
             }
             Ok(_) | Err(_) => {
@@ -104,25 +109,25 @@ impl Leader {
 
     /// Forgets which voters have refused to take over the leadership, because no other voter is left to ask. The next
     /// transfer asks them again, because their disks may have space by then. A leader that cannot apply the log steps
-    /// down instead (`begins_to_give_up`).
-    fn forget_refusals(&mut self, shared: &Shared) {
-        if shared.can_apply {
+    /// down instead (`transfer_if_cannot_apply`).
+    fn forget_refusals(&mut self, common: &CommonState) {
+        if common.can_apply {
             self.unwilling.clear();
         }
     }
 
-    fn target(&self, shared: &Shared, to: Option<NodeId>) -> Result<NodeId, TransferRefusal> {
+    fn target(&self, common: &CommonState, to: Option<NodeId>) -> Result<NodeId, TransferRefusal> {
         // Only the new voters of a joint configuration qualify, because the others are about to lose their votes.
-        let voters = &shared.log().configuration().voters;
+        let voters = &common.log().configuration().voters;
         match to {
             Some(to) if voters.contains(&to) => Ok(to),
             Some(to) => Err(TransferRefusal::NotVoter { to }),
             None => {
                 let is_able = |id: &NodeId| voters.contains(id) && !self.unwilling.contains(id);
-                let others = self.peers().filter(|(id, progress)| is_able(id) && self.answers(shared, progress));
+                let others = self.peers().filter(|(id, progress)| is_able(id) && self.is_responsive(common, progress));
                 // The voter that holds most of the log needs the least time to catch up. Among equals, prefer the one
                 // that answered last.
-                let best = others.max_by_key(|(_, progress)| (progress.matched(), progress.contact()));
+                let best = others.max_by_key(|(_, progress)| (progress.matched(), progress.last_contact()));
                 best.map(|(id, _)| id).ok_or(TransferRefusal::NobodyElse)
             }
         }
@@ -130,33 +135,33 @@ impl Leader {
 
     /// Returns whether a peer is probably running. It is if it answered lately, if this leadership has just begun, or
     /// if the group was quiescent a moment ago, when no peer had to answer.
-    pub(super) fn answers(&self, shared: &Shared, progress: &Progress) -> bool {
-        let since = progress.contact().max(self.woken_at.unwrap_or(Time::ZERO));
-        shared.now.since(since) < shared.settings.election_timeout_min()
+    pub(super) fn is_responsive(&self, common: &CommonState, progress: &Progress) -> bool {
+        let since = progress.last_contact().max(self.woken_at.unwrap_or(Time::ZERO));
+        common.now.since(since) < common.settings.election_timeout_min()
     }
 
     /// Tells the target to campaign once it durably holds the whole log. Only then is it sure to win, and no time is
     /// lost on replication while there is no leader (dissertation 3.10).
-    pub(super) fn continue_transfer(&mut self, shared: &mut Shared, effects: &mut Effects) {
-        if let Some(transfer) = &shared.transfer
+    pub(super) fn continue_transfer(&mut self, common: &mut CommonState, effects: &mut Effects) {
+        if let Some(transfer) = &common.transfer
             && !transfer.told
         {
-            self.tell_target(shared, effects);
+            self.send_timeout_now(common, effects);
         }
     }
 
     /// Tells the target to campaign if it holds the whole log. This is repeated with each heartbeat, because the
     /// message may be lost.
-    pub(super) fn tell_target(&mut self, shared: &mut Shared, effects: &mut Effects) {
-        let last = shared.log().last().index;
-        let Some(transfer) = &mut shared.transfer else { return };
+    pub(super) fn send_timeout_now(&mut self, common: &mut CommonState, effects: &mut Effects) {
+        let last = common.log().last().index;
+        let Some(transfer) = &mut common.transfer else { return };
         let target = transfer.target;
         if self.progress(target).is_some_and(|progress| progress.matched() == last) {
             transfer.told = true;
-            self.told_to_take_over = (!shared.can_apply).then_some(target);
+            self.told_to_take_over = (!common.can_apply).then_some(target);
             self.has_called_election = true;
-            let term = shared.term();
-            shared.send(target, Message::TimeoutNow(TimeoutNow { term }), effects);
+            let term = common.term();
+            common.send(target, Message::TimeoutNow(TimeoutNow { term }), effects);
         }
     }
 }

@@ -8,7 +8,7 @@ use super::{Checker, Members, Verdict};
 
 /// The requested transfers, and the voters that were told to campaign.
 #[derive(Debug, Default)]
-pub(super) struct Transfers {
+pub(super) struct TransferChecks {
     /// The unanswered transfers, each with the member that was asked and its term at that time.
     open: BTreeMap<ProposalId, (NodeId, Term)>,
     /// The voters that were told to campaign, with the term of the message.

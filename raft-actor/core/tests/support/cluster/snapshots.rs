@@ -14,7 +14,7 @@ impl Cluster {
         let arrow = if is_connected { "->" } else { "-x" };
         let what = notation::message(message.term(), &message);
         self.trace.push(format!("n{id}@{term} {arrow} n{to} {what}"));
-        self.put_on_its_way(id, to, message);
+        self.enqueue(id, to, message);
         if !is_connected {
             self.snapshot_lost(id, to);
         }

@@ -31,7 +31,7 @@ fn waiting(n: u64) -> World {
 /// Returns a quiescent group.
 fn at_rest() -> World {
     let mut world = settled();
-    while !world.raft(1).rests() {
+    while !world.raft(1).is_quiescent() {
         world.tick(1);
     }
     world
@@ -175,9 +175,9 @@ fn stale_leader_may_quiesce_in_older_term() {
     world.elect(2);
     world.change(2, &[2, 3], &[]).unwrap();
     world.settle().unwrap();
-    while !world.raft(2).rests() {
+    while !world.raft(2).is_quiescent() {
         world.tick(2);
     }
-    assert!(world.raft(3).rests() && world.raft(1).term() < world.raft(3).term());
+    assert!(world.raft(3).is_quiescent() && world.raft(1).term() < world.raft(3).term());
     world.idle_step(1, &[]).unwrap();
 }

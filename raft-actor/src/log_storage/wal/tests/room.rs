@@ -1,7 +1,7 @@
 //! Tests the log on a disk that is nearly full. Data that only makes the log faster or safer must never stop it while
 //! there is space for the actual writes.
 
-use raft_actor_core::Room;
+use raft_actor_core::DiskSpace;
 
 use super::disk::FaultyDisk;
 use super::*;
@@ -95,10 +95,10 @@ fn on_a_full_disk() -> (Wal, SimDisk) {
     wal.write(&[append(1, commands(1, 1..=1))]).unwrap();
     wal.sync().unwrap();
     assert!(wal.measure_room().is_some_and(|free| free < 1 << 20));
-    assert_eq!(wal.room(), Room::Enough);
+    assert_eq!(wal.room(), DiskSpace::Enough);
     disk.set_quota(Some(0));
     assert_eq!(wal.measure_room(), Some(0));
-    assert_eq!(wal.room(), Room::Low);
+    assert_eq!(wal.room(), DiskSpace::Low);
     (wal, disk)
 }
 
@@ -106,7 +106,7 @@ fn on_a_full_disk() -> (Wal, SimDisk) {
 fn reserve_covers_in_flight_writes_and_votes() {
     let (mut wal, disk) = on_a_full_disk();
     let mut last = 1;
-    while wal.room() != Room::Full {
+    while wal.room() != DiskSpace::Full {
         wal.write(&[append(1, commands(1, last + 1..=last + 9))]).unwrap();
         wal.sync().unwrap();
         last += 9;
@@ -117,14 +117,14 @@ fn reserve_covers_in_flight_writes_and_votes() {
     }
     assert_eq!(last_index(&mut wal), last);
     wal.measure_room();
-    assert_eq!(wal.room(), Room::Full, "there is no space for another reserve");
+    assert_eq!(wal.room(), DiskSpace::Full, "there is no space for another reserve");
 
     disk.set_quota(Some(disk.bytes() + (120 << 10)));
     wal.measure_room();
-    assert_eq!(wal.room(), Room::Low, "there is a reserve again, and little else");
+    assert_eq!(wal.room(), DiskSpace::Low, "there is a reserve again, and little else");
     disk.set_quota(Some(1 << 20));
     wal.measure_room();
-    assert_eq!(wal.room(), Room::Enough);
+    assert_eq!(wal.room(), DiskSpace::Enough);
     drop(wal);
     let mut wal = Wal::open_on(disk.process(), "/wal", options(64 << 10)).unwrap();
     assert_eq!((last_index(&mut wal), wal.recover(1.into()).unwrap().hard_state.term), (last, Term::new(499)));
@@ -140,5 +140,5 @@ fn log_opens_on_full_disk_using_reserve() {
     let mut wal = Wal::open_on(disk.process(), "/wal", options(64 << 10)).unwrap();
     assert_eq!((last_index(&mut wal), wal.recover(1.into()).unwrap().hard_state.term), (1, Term::new(7)));
     wal.measure_room();
-    assert_eq!(wal.room(), Room::Full);
+    assert_eq!(wal.room(), DiskSpace::Full);
 }

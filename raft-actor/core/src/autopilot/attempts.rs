@@ -12,21 +12,21 @@ use std::time::Duration;
 use crate::NodeId;
 
 /// How long a future voter may make no progress in its first attempt, or while a voter has to be replaced.
-pub(super) const PATIENCE_MIN: Duration = Duration::from_secs(10);
+pub(super) const STALL_TIMEOUT_MIN: Duration = Duration::from_secs(10);
 /// Maximum time without progress. A future voter that an operator has named gets this time from the start.
-pub(super) const PATIENCE_MAX: Duration = Duration::from_secs(300);
+pub(super) const STALL_TIMEOUT_MAX: Duration = Duration::from_secs(300);
 /// Maximum number of servers whose failures are remembered.
 const FAILED_MAX: usize = 64;
 
 /// The attempts to give servers a vote.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Attempts {
-    running: BTreeMap<NodeId, Attempt>,
-    failed: BTreeMap<NodeId, Failures>,
+pub(super) struct PromotionAttempts {
+    running: BTreeMap<NodeId, PromotionAttempt>,
+    failed: BTreeMap<NodeId, PromotionFailures>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Attempt {
+struct PromotionAttempt {
     /// The smallest number of entries that the server has lacked.
     missing_min: u64,
     /// The largest part of a snapshot that the server has received since it last lacked fewer entries than ever.
@@ -36,13 +36,13 @@ struct Attempt {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct Failures {
+struct PromotionFailures {
     count: u32,
     /// The time until the server is tried again.
     pause: Duration,
 }
 
-impl Attempts {
+impl PromotionAttempts {
     /// Forgets the progress that an earlier leadership of this member has measured.
     pub(super) fn leadership_begins(&mut self) {
         self.running.clear();
@@ -54,9 +54,11 @@ impl Attempts {
         for (id, missing) in future_voters {
             let attempt = match before.get(&id) {
                 Some(attempt) if missing >= attempt.missing_min => {
-                    Attempt { stalled: attempt.stalled + passed, ..*attempt }
+                    PromotionAttempt { stalled: attempt.stalled + passed, ..*attempt }
                 }
-                Some(_) | None => Attempt { missing_min: missing, snapshot_bytes_max: 0, stalled: Duration::ZERO },
+                Some(_) | None => {
+                    PromotionAttempt { missing_min: missing, snapshot_bytes_max: 0, stalled: Duration::ZERO }
+                }
             };
             self.running.insert(id, attempt);
         }
@@ -70,13 +72,13 @@ impl Attempts {
     }
 
     /// Returns how long a future voter has made no progress.
-    pub(super) fn stalled(&self, id: NodeId) -> Duration {
+    pub(super) fn stalled_for(&self, id: NodeId) -> Duration {
         self.running.get(&id).map_or(Duration::ZERO, |attempt| attempt.stalled)
     }
 
     /// Returns how long a future voter may make no progress.
-    pub(super) fn patience(&self, id: NodeId) -> Duration {
-        PATIENCE_MIN.saturating_mul(2_u32.saturating_pow(self.failures(id))).min(PATIENCE_MAX)
+    pub(super) fn stall_timeout(&self, id: NodeId) -> Duration {
+        STALL_TIMEOUT_MIN.saturating_mul(2_u32.saturating_pow(self.failures(id))).min(STALL_TIMEOUT_MAX)
     }
 
     /// Records that the addition of a server is called off. It pauses for as long as it had time.
@@ -84,7 +86,10 @@ impl Attempts {
         if self.failed.len() >= FAILED_MAX {
             self.failed.pop_first();
         }
-        self.failed.insert(id, Failures { count: self.failures(id).saturating_add(1), pause: self.patience(id) });
+        self.failed.insert(
+            id,
+            PromotionFailures { count: self.failures(id).saturating_add(1), pause: self.stall_timeout(id) },
+        );
     }
 
     /// Returns how often the addition of a server was called off.

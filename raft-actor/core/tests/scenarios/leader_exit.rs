@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use raft_actor_core::{Input, LeaseReads, Message};
 
-use crate::support::{Cluster, Packet, Setup, node, voters};
+use crate::support::{Cluster, ClusterSetup, Packet, node, voters};
 
 /// Returns three members under leader 1. The minimum election timeout is 100 ms.
 fn led_by_1(lease_reads: Option<LeaseReads>) -> Cluster {
-    let mut cluster = Setup::of(3).fast().configuration(voters(3).with_lease_reads(lease_reads)).start();
+    let mut cluster = ClusterSetup::of(3).fast().configuration(voters(3).with_lease_reads(lease_reads)).start();
     cluster.elect(1);
     cluster.run(30);
     cluster

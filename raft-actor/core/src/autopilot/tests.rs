@@ -18,43 +18,43 @@ fn waiting(ids: impl IntoIterator<Item = u64>) -> Vec<WaitingServer> {
 
 /// Returns the state of a leader's membership checks, in which each of the given members has been silent for the given
 /// time.
-fn upkeep(rules: UpkeepRules, absences: &[(u64, Duration)]) -> Upkeep {
+fn autopilot(rules: AutopilotRules, absences: &[(u64, Duration)]) -> Autopilot {
     let silent = absences.iter().filter(|(_, absence)| !absence.is_zero()).map(|(n, _)| (id(*n), Absence::Silent));
     let presence = Presence { absent: silent.collect(), is_over: true, ..Presence::default() };
-    Upkeep {
+    Autopilot {
         absences: absences.iter().map(|(n, absence)| (id(*n), *absence)).collect(),
         presence,
-        ..Upkeep::new(rules)
+        ..Autopilot::new(rules)
     }
 }
 
-const ADDS: UpkeepRules = UpkeepRules { adds_servers: true, replaces_after: None };
-const REPLACES: UpkeepRules = UpkeepRules { adds_servers: false, replaces_after: Some(MINUTE) };
-const BOTH: UpkeepRules = UpkeepRules { adds_servers: true, ..REPLACES };
+const ADDS: AutopilotRules = AutopilotRules { adds_servers: true, replaces_after: None };
+const REPLACES: AutopilotRules = AutopilotRules { adds_servers: false, replaces_after: Some(MINUTE) };
+const BOTH: AutopilotRules = AutopilotRules { adds_servers: true, ..REPLACES };
 
-fn voters_after(upkeep: &Upkeep, voters: &[u64], newcomers: &[u64]) -> Option<BTreeSet<NodeId>> {
-    let change = upkeep.change(&configuration(voters.iter().copied()), &waiting(newcomers.iter().copied()));
+fn voters_after(autopilot: &Autopilot, voters: &[u64], newcomers: &[u64]) -> Option<BTreeSet<NodeId>> {
+    let change = autopilot.next_change(&configuration(voters.iter().copied()), &waiting(newcomers.iter().copied()));
     change.map(|membership| membership.voters)
 }
 
 /// A server that waits is added unless the voters need each other for a majority.
 #[test]
 fn pending_server_is_added_only_when_safe() {
-    let all_present = upkeep(ADDS, &[]);
+    let all_present = autopilot(ADDS, &[]);
     assert_eq!(voters_after(&all_present, &[1], &[2, 3]), Some(ids(&[1, 2])), "one at a time");
     assert_eq!(voters_after(&all_present, &[1, 2, 3], &[4]), Some(ids(&[1, 2, 3, 4])));
     assert_eq!(voters_after(&all_present, &[1, 2, 3], &[]), None);
-    assert_eq!(voters_after(&upkeep(REPLACES, &[]), &[1, 2, 3], &[4]), None, "it may only replace");
-    let one_gone = upkeep(ADDS, &[(3, MINUTE)]);
+    assert_eq!(voters_after(&autopilot(REPLACES, &[]), &[1, 2, 3], &[4]), None, "it may only replace");
+    let one_gone = autopilot(ADDS, &[(3, MINUTE)]);
     assert_eq!(voters_after(&one_gone, &[1, 2, 3], &[4]), None, "if server 4 failed, two of four would be no majority");
     assert_eq!(voters_after(&one_gone, &[1, 2, 3, 4, 5], &[6]), Some(ids(&[1, 2, 3, 4, 5, 6])));
-    let many = upkeep(ADDS, &[]).change(&configuration(1..=7), &waiting([8])).expect("a change");
+    let many = autopilot(ADDS, &[]).next_change(&configuration(1..=7), &waiting([8])).expect("a change");
     assert_eq!((many.voters.len(), many.learners), (VOTERS_MAX, ids(&[8])));
 }
 
 #[test]
 fn pending_server_replaces_longest_absent_voter() {
-    let gone = upkeep(REPLACES, &[(2, MINUTE), (3, 2 * MINUTE), (4, MINUTE / 2)]);
+    let gone = autopilot(REPLACES, &[(2, MINUTE), (3, 2 * MINUTE), (4, MINUTE / 2)]);
     assert_eq!(voters_after(&gone, &[1, 2, 3, 5, 6], &[7]), Some(ids(&[1, 2, 5, 6, 7])));
     assert_eq!(voters_after(&gone, &[1, 4, 5], &[7]), None, "server 4 may come back");
     assert_eq!(voters_after(&gone, &[1, 2, 3, 4, 5], &[7]), None, "a majority is gone");
@@ -63,41 +63,57 @@ fn pending_server_replaces_longest_absent_voter() {
 
 #[test]
 fn member_with_new_disk_is_removed_then_added() {
-    assert_eq!(voters_after(&upkeep(ADDS, &[(3, MINUTE)]), &[1, 2, 3], &[3]), Some(ids(&[1, 2])));
-    assert_eq!(voters_after(&upkeep(ADDS, &[]), &[1, 2], &[3]), Some(ids(&[1, 2, 3])));
-    assert_eq!(voters_after(&upkeep(ADDS, &[]), &[1, 2, 3], &[3]), None, "the member with the old disk still answers");
-    assert_eq!(voters_after(&upkeep(REPLACES, &[(3, MINUTE)]), &[1, 2, 3], &[3]), None, "it could not be added again");
+    assert_eq!(voters_after(&autopilot(ADDS, &[(3, MINUTE)]), &[1, 2, 3], &[3]), Some(ids(&[1, 2])));
+    assert_eq!(voters_after(&autopilot(ADDS, &[]), &[1, 2], &[3]), Some(ids(&[1, 2, 3])));
+    assert_eq!(
+        voters_after(&autopilot(ADDS, &[]), &[1, 2, 3], &[3]),
+        None,
+        "the member with the old disk still answers"
+    );
+    assert_eq!(
+        voters_after(&autopilot(REPLACES, &[(3, MINUTE)]), &[1, 2, 3], &[3]),
+        None,
+        "it could not be added again"
+    );
 }
 
 #[test]
 fn full_or_damaged_disk_makes_voter_count_as_absent() {
     for absence in [Absence::Full, Absence::Damaged] {
-        let mut upkeep = upkeep(ADDS, &[]);
-        upkeep.presence.absent.insert(id(3), absence);
-        assert_eq!(voters_after(&upkeep, &[1, 2, 3], &[4]), None, "{absence:?}");
+        let mut autopilot = autopilot(ADDS, &[]);
+        autopilot.presence.absent.insert(id(3), absence);
+        assert_eq!(voters_after(&autopilot, &[1, 2, 3], &[4]), None, "{absence:?}");
     }
 }
 
 #[test]
 fn replaced_disk_gets_its_old_role_back() {
     let with_learner = Configuration { learners: ids(&[4]), ..configuration([1, 2, 3]) };
-    assert_eq!(upkeep(ADDS, &[(4, MINUTE)]).change(&with_learner, &waiting([4])), None, "a learner keeps its place");
-    let after_removal = Upkeep { former_voters: ids(&[9]), ..upkeep(ADDS, &[]) };
+    assert_eq!(
+        autopilot(ADDS, &[(4, MINUTE)]).next_change(&with_learner, &waiting([4])),
+        None,
+        "a learner keeps its place"
+    );
+    let after_removal = Autopilot { former_voters: ids(&[9]), ..autopilot(ADDS, &[]) };
     assert_eq!(voters_after(&after_removal, &[1, 2, 3, 4, 5, 6], &[8, 9]), Some(ids(&[1, 2, 3, 4, 5, 6, 9])));
     assert_eq!(voters_after(&after_removal, &[1, 2, 3, 4, 5, 6, 7], &[9]), Some(ids(&[1, 2, 3, 4, 5, 6, 7, 9])));
-    assert_eq!(voters_after(&upkeep(BOTH, &[(3, MINUTE)]), &[1, 2, 3], &[3, 4]), Some(ids(&[1, 2])), "not by a spare");
+    assert_eq!(
+        voters_after(&autopilot(BOTH, &[(3, MINUTE)]), &[1, 2, 3], &[3, 4]),
+        Some(ids(&[1, 2])),
+        "not by a spare"
+    );
 }
 
 #[test]
 fn dead_voter_is_replaced_before_a_server_is_added() {
-    assert_eq!(voters_after(&upkeep(BOTH, &[(5, MINUTE / 2)]), &[1, 2, 3, 4, 5], &[6]), None, "it may be needed");
-    let mut gone = upkeep(BOTH, &[(3, MINUTE)]);
+    assert_eq!(voters_after(&autopilot(BOTH, &[(5, MINUTE / 2)]), &[1, 2, 3, 4, 5], &[6]), None, "it may be needed");
+    let mut gone = autopilot(BOTH, &[(3, MINUTE)]);
     assert_eq!(revised(&mut gone, &chosen(&[1, 2, 3, 4]), &[]), Some((ids(&[1, 2, 4]), ids(&[]))));
 }
 
 /// Returns a configuration of the voters 1, 2 and 3 that waits for an operator's change to these voters.
 fn requested(voters: &[u64]) -> Configuration {
-    let (wish, first) = (Wish { voters: ids(voters), learners: ids(&[]) }, configuration([1, 2, 3]));
+    let (wish, first) = (TargetMembership { voters: ids(voters), learners: ids(&[]) }, configuration([1, 2, 3]));
     Configuration { learners: &wish.voters - &first.voters, wish: Some(wish), ..first }
 }
 
@@ -107,38 +123,42 @@ fn chosen(voters: &[u64]) -> Configuration {
     Configuration { directories: waiting.learners.iter().map(|id| (*id, DirectoryId(7))).collect(), ..waiting }
 }
 
-fn revised(upkeep: &mut Upkeep, now: &Configuration, spares: &[u64]) -> Option<(BTreeSet<NodeId>, BTreeSet<NodeId>)> {
-    let membership = upkeep.revise(now, now.wish.as_ref().expect("a wish"), &waiting(spares.iter().copied()))?;
+fn revised(
+    autopilot: &mut Autopilot,
+    now: &Configuration,
+    spares: &[u64],
+) -> Option<(BTreeSet<NodeId>, BTreeSet<NodeId>)> {
+    let membership = autopilot.revise(now, now.wish.as_ref().expect("a wish"), &waiting(spares.iter().copied()))?;
     Some((membership.voters, membership.learners))
 }
 
 /// Lets server 4 lack the same entries for this time.
-fn stall(upkeep: &mut Upkeep, time: Duration) {
-    upkeep.attempts.leadership_begins();
-    (0..2).for_each(|_| upkeep.attempts.measure([(id(4), 100)].into_iter(), time));
+fn stall(autopilot: &mut Autopilot, time: Duration) {
+    autopilot.attempts.leadership_begins();
+    (0..2).for_each(|_| autopilot.attempts.measure([(id(4), 100)].into_iter(), time));
 }
 
 #[test]
 fn stalled_joiner_is_dropped_and_retried_last() {
-    let (mut upkeep, addition) = (upkeep(ADDS, &[]), chosen(&[1, 2, 3, 4]));
-    stall(&mut upkeep, PATIENCE_MIN / 2);
-    assert_eq!(revised(&mut upkeep, &addition, &[]), None);
-    stall(&mut upkeep, PATIENCE_MIN);
-    assert_eq!(revised(&mut upkeep, &addition, &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
-    assert_eq!(voters_after(&upkeep, &[1, 2, 3], &[4]), None, "not at once");
-    stall(&mut upkeep, PATIENCE_MIN);
-    assert_eq!(voters_after(&upkeep, &[1, 2, 3], &[4, 5]), Some(ids(&[1, 2, 3, 5])));
-    assert_eq!(voters_after(&upkeep, &[1, 2, 3], &[4]), Some(ids(&[1, 2, 3, 4])));
-    assert_eq!(revised(&mut upkeep, &addition, &[]), None, "the second attempt gets twice the time");
+    let (mut autopilot, addition) = (autopilot(ADDS, &[]), chosen(&[1, 2, 3, 4]));
+    stall(&mut autopilot, STALL_TIMEOUT_MIN / 2);
+    assert_eq!(revised(&mut autopilot, &addition, &[]), None);
+    stall(&mut autopilot, STALL_TIMEOUT_MIN);
+    assert_eq!(revised(&mut autopilot, &addition, &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
+    assert_eq!(voters_after(&autopilot, &[1, 2, 3], &[4]), None, "not at once");
+    stall(&mut autopilot, STALL_TIMEOUT_MIN);
+    assert_eq!(voters_after(&autopilot, &[1, 2, 3], &[4, 5]), Some(ids(&[1, 2, 3, 5])));
+    assert_eq!(voters_after(&autopilot, &[1, 2, 3], &[4]), Some(ids(&[1, 2, 3, 4])));
+    assert_eq!(revised(&mut autopilot, &addition, &[]), None, "the second attempt gets twice the time");
 }
 
 #[test]
 fn only_a_new_high_mark_counts_as_progress() {
-    let mut attempts = Attempts::default();
+    let mut attempts = PromotionAttempts::default();
     let mut stalled_after = |missing, snapshot_bytes| {
-        attempts.measure([(id(4), missing)].into_iter(), LOOK_EVERY);
+        attempts.measure([(id(4), missing)].into_iter(), POLL_INTERVAL);
         attempts.snapshot_received(id(4), snapshot_bytes);
-        attempts.stalled(id(4)).as_secs()
+        attempts.stalled_for(id(4)).as_secs()
     };
     let seen = [(100, 0), (110, 5), (120, 9), (130, 2), (140, 9), (50, 0), (70, 0), (60, 0)];
     assert_eq!(seen.map(|(missing, bytes)| stalled_after(missing, bytes)), [0, 0, 0, 1, 2, 0, 1, 2]);
@@ -147,20 +167,20 @@ fn only_a_new_high_mark_counts_as_progress() {
 /// An operator's change may stall for five minutes, unless a voter has to be replaced.
 #[test]
 fn operator_change_gets_five_minutes() {
-    let (mut upkeep, addition) = (upkeep(REPLACES, &[(3, MINUTE)]), requested(&[1, 2, 3, 4, 5]));
-    stall(&mut upkeep, MINUTE);
-    assert_eq!(revised(&mut upkeep, &addition, &[]), None);
-    assert_eq!(revised(&mut upkeep, &addition, &[6]), Some((ids(&[1, 2, 3, 5]), ids(&[]))));
-    stall(&mut upkeep, PATIENCE_MAX);
-    assert_eq!(revised(&mut upkeep, &requested(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
+    let (mut autopilot, addition) = (autopilot(REPLACES, &[(3, MINUTE)]), requested(&[1, 2, 3, 4, 5]));
+    stall(&mut autopilot, MINUTE);
+    assert_eq!(revised(&mut autopilot, &addition, &[]), None);
+    assert_eq!(revised(&mut autopilot, &addition, &[6]), Some((ids(&[1, 2, 3, 5]), ids(&[]))));
+    stall(&mut autopilot, STALL_TIMEOUT_MAX);
+    assert_eq!(revised(&mut autopilot, &requested(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
 }
 
 /// An automatic replacement ends when the voter returns, but an operator's replacement continues.
 #[test]
 fn returning_voter_cancels_automatic_replacement() {
-    assert_eq!(revised(&mut upkeep(REPLACES, &[(3, MINUTE)]), &chosen(&[1, 2, 4]), &[]), None);
-    assert_eq!(revised(&mut upkeep(REPLACES, &[]), &chosen(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
-    assert_eq!(revised(&mut upkeep(REPLACES, &[]), &requested(&[1, 2, 4]), &[]), None);
+    assert_eq!(revised(&mut autopilot(REPLACES, &[(3, MINUTE)]), &chosen(&[1, 2, 4]), &[]), None);
+    assert_eq!(revised(&mut autopilot(REPLACES, &[]), &chosen(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
+    assert_eq!(revised(&mut autopilot(REPLACES, &[]), &requested(&[1, 2, 4]), &[]), None);
 }
 
 proptest! {
@@ -174,12 +194,12 @@ proptest! {
         adds_servers: bool,
         replaces_after in prop::option::of(0_u64..150),
     ) {
-        let rules = UpkeepRules { adds_servers, replaces_after: replaces_after.map(Duration::from_secs) };
+        let rules = AutopilotRules { adds_servers, replaces_after: replaces_after.map(Duration::from_secs) };
         let absences: Vec<_> = absent.iter().map(|(n, seconds)| (*n, Duration::from_secs(*seconds))).collect();
-        let upkeep = upkeep(rules, &absences);
+        let autopilot = autopilot(rules, &absences);
         let before = configuration(1..=voters);
-        let Some(after) = upkeep.change(&before, &waiting(newcomers)) else { return Ok(()) };
-        let answers = |id: &&NodeId| upkeep.absence(**id).is_zero();
+        let Some(after) = autopilot.next_change(&before, &waiting(newcomers)) else { return Ok(()) };
+        let answers = |id: &&NodeId| autopilot.silent_for(**id).is_zero();
         let present: BTreeSet<NodeId> = before.voters.iter().filter(answers).copied().collect();
         prop_assert!(present.len() * 2 > before.voters.len());
         prop_assert!(present.len() * 2 > after.voters.len() || before.voters.len() == 1);
@@ -188,7 +208,7 @@ proptest! {
         prop_assert!(after.voters.is_disjoint(&after.learners));
         for removed in before.voters.difference(&after.voters) {
             let limit = if after.addresses.is_empty() { Some(DISK_LOST_AFTER) } else { rules.replaces_after };
-            prop_assert!(limit.is_some_and(|limit| upkeep.absence(*removed) >= limit));
+            prop_assert!(limit.is_some_and(|limit| autopilot.silent_for(*removed) >= limit));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The changes of the membership that a leader makes without an operator, if its rules allow them.
 //!
-//! From time to time the leader's node calls [`Upkeep::look`]. The answer is a membership that the node requests like
+//! From time to time the leader's node calls [`Autopilot::poll`]. The answer is a membership that the node requests like
 //! one that an operator wants ([`Input::ChangeMembership`](crate::Input::ChangeMembership)). So these changes can do
 //! nothing that an operator could not do, and at most one is in progress. Safety does not depend on these rules, and
 //! `presence` keeps each change from putting the majority at risk.
@@ -29,15 +29,15 @@ mod attempts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::moves::Moves;
+use crate::address_changes::AddressChanges;
 use crate::{
     ChangeOrigin, Configuration, LogIndex, Membership, MovedServer, NodeId, Presence, PresenceCheck, Raft, Role,
-    Settings, Term, Time, Wish,
+    Settings, TargetMembership, Term, Time,
 };
-use attempts::{Attempts, PATIENCE_MAX, PATIENCE_MIN};
+use attempts::{PromotionAttempts, STALL_TIMEOUT_MAX, STALL_TIMEOUT_MIN};
 
 /// How often a leader checks whether the membership should change, unless its election timeout is longer than this.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a voter must have been silent before the leader removes it because a server with its id and another disk
 /// has appeared. Until then, that server may be one that was started under the member's id by mistake.
 const DISK_LOST_AFTER: Duration = Duration::from_secs(10);
@@ -48,9 +48,9 @@ const VOTERS_MAX: usize = 7;
 const FORMER_VOTERS_MAX: usize = 64;
 
 /// What a leader may change without an operator. By default, only the addresses of members that have
-/// [moved](Upkeep::moved).
+/// [moved](Autopilot::moved).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct UpkeepRules {
+pub struct AutopilotRules {
     /// Whether servers that wait to be added become voters, or learners if there are seven voters already. If so, a
     /// voter whose disk was replaced is also removed and added again.
     pub adds_servers: bool,
@@ -71,8 +71,8 @@ pub struct WaitingServer {
 
 /// The state that a leader keeps between its periodic checks of the membership.
 #[derive(Debug, Clone)]
-pub struct Upkeep {
-    rules: UpkeepRules,
+pub struct Autopilot {
+    rules: AutopilotRules,
     /// The term in which this leader measured how long the other members have been silent.
     term: Term,
     looked_at: Time,
@@ -81,17 +81,17 @@ pub struct Upkeep {
     /// The check of the members that began at the last look, and what the one before it has found.
     check: Option<PresenceCheck>,
     presence: Presence,
-    attempts: Attempts,
+    attempts: PromotionAttempts,
     /// The voters that were removed without a replacement. If such a server waits again, it has a new disk.
     former_voters: BTreeSet<NodeId>,
     /// The index through which `former_voters` reflects the committed configurations.
     followed: LogIndex,
-    moves: Moves,
+    moves: AddressChanges,
 }
 
-impl Upkeep {
+impl Autopilot {
     /// Creates the state for these rules. No member counts as absent yet.
-    pub fn new(rules: UpkeepRules) -> Self {
+    pub fn new(rules: AutopilotRules) -> Self {
         Self {
             rules,
             term: Term::ZERO,
@@ -99,10 +99,10 @@ impl Upkeep {
             absences: BTreeMap::new(),
             check: None,
             presence: Presence::default(),
-            attempts: Attempts::default(),
+            attempts: PromotionAttempts::default(),
             former_voters: BTreeSet::new(),
             followed: LogIndex::ZERO,
-            moves: Moves::default(),
+            moves: AddressChanges::default(),
         }
     }
 
@@ -142,10 +142,10 @@ impl Upkeep {
         self.followed = raft.commit();
     }
 
-    /// Returns when to call [`look`](Self::look), or [`Time::NEVER`] as long as this member does not lead or has nothing to
+    /// Returns when to call [`poll`](Self::poll), or [`Time::NEVER`] as long as this member does not lead or has nothing to
     /// change.
-    pub fn next_look(&self, raft: &Raft) -> Time {
-        if raft.role() != Role::Leader || (self.moves.is_empty() && !self.watches(raft.log().configuration())) {
+    pub fn next_deadline(&self, raft: &Raft) -> Time {
+        if raft.role() != Role::Leader || (self.moves.is_empty() && !self.is_active(raft.log().configuration())) {
             Time::NEVER
         } else if self.term != raft.term() {
             Time::ZERO
@@ -155,15 +155,15 @@ impl Upkeep {
     }
 
     /// Returns whether this leader makes automatic changes, or has to end one that a leader with other rules began.
-    fn watches(&self, configuration: &Configuration) -> bool {
-        self.rules != UpkeepRules::default() || configuration.waits_automatically()
+    fn is_active(&self, configuration: &Configuration) -> bool {
+        self.rules != AutopilotRules::default() || configuration.waits_automatically()
     }
 
     /// Returns the membership that this leader should change to now, if any. `waiting` are the servers that wait to be
     /// added. Request it with the origin [`ChangeOrigin::Automatic`].
-    pub fn look(&mut self, raft: &Raft, waiting: &[WaitingServer], now: Time) -> Option<Membership> {
+    pub fn poll(&mut self, raft: &Raft, waiting: &[WaitingServer], now: Time) -> Option<Membership> {
         self.follow(raft);
-        if !self.measure(raft, now) {
+        if !self.update_timers(raft, now) {
             return None;
         }
         let (index, configuration) = raft.log().configuration_entry();
@@ -174,15 +174,15 @@ impl Upkeep {
             return Some(with_addresses);
         }
         match &configuration.wish {
-            Some(wish) if self.watches(configuration) => self.revise(configuration, wish, waiting),
+            Some(wish) if self.is_active(configuration) => self.revise(configuration, wish, waiting),
             Some(_) => None,
-            None => self.change(configuration, waiting),
+            None => self.next_change(configuration, waiting),
         }
     }
 
     /// Updates how long each member has been silent, and each future voter without progress. Returns false at a leader's
     /// first check, because it does not know yet which members answer it.
-    fn measure(&mut self, raft: &Raft, now: Time) -> bool {
+    fn update_timers(&mut self, raft: &Raft, now: Time) -> bool {
         let since = std::mem::replace(&mut self.looked_at, now);
         let check = std::mem::replace(&mut self.check, raft.begin_presence_check(now));
         self.term = raft.term();
@@ -192,11 +192,11 @@ impl Upkeep {
             return false;
         };
         // While the group is quiescent, the hosts of its members show that they are alive.
-        self.presence = if raft.rests() { Presence::default() } else { presence };
+        self.presence = if raft.is_quiescent() { Presence::default() } else { presence };
         let passed = now.since(since).min(interval(raft.settings()) * 2);
         let before = std::mem::take(&mut self.absences);
         for (id, peer) in raft.peers() {
-            let is_heard = raft.rests() || peer.last_contact.is_some_and(|at| at >= since);
+            let is_heard = raft.is_quiescent() || peer.last_contact.is_some_and(|at| at >= since);
             let absence = before.get(&id).copied().unwrap_or_default();
             self.absences.insert(id, if is_heard { Duration::ZERO } else { absence + passed });
         }
@@ -208,12 +208,12 @@ impl Upkeep {
     }
 
     /// Returns how long a member has been silent. For the leader itself that is zero.
-    fn absence(&self, id: NodeId) -> Duration {
+    fn silent_for(&self, id: NodeId) -> Duration {
         self.absences.get(&id).copied().unwrap_or_default()
     }
 
     /// Returns the membership to change to next, if any. No other change may be in progress.
-    fn change(&self, configuration: &Configuration, waiting: &[WaitingServer]) -> Option<Membership> {
+    fn next_change(&self, configuration: &Configuration, waiting: &[WaitingServer]) -> Option<Membership> {
         let mut spares: Vec<&WaitingServer> =
             waiting.iter().filter(|server| !configuration.is_member(server.id)).collect();
         spares.retain(|server| self.attempts.is_due(server.id));
@@ -232,18 +232,18 @@ impl Upkeep {
         waiting: &[WaitingServer],
         spare: Option<&WaitingServer>,
     ) -> Option<Membership> {
-        let is_lost = |id: &&NodeId| self.has_new_disk(**id, waiting) && self.absence(**id) >= DISK_LOST_AFTER;
+        let is_lost = |id: &&NodeId| self.has_new_disk(**id, waiting) && self.silent_for(**id) >= DISK_LOST_AFTER;
         let (mut next, leaving) = match configuration.voters.iter().find(is_lost) {
             // The server with the new disk keeps waiting, and is added by the first check after the removal.
             Some(lost) => (members_of(configuration), *lost),
-            None => (with_voter(configuration, spare?), self.gone(configuration, waiting)?),
+            None => (with_voter(configuration, spare?), self.voter_to_replace(configuration, waiting)?),
         };
         next.voters.remove(&leaving);
         self.allowed(configuration, next)
     }
 
     fn addition(&self, configuration: &Configuration, server: &WaitingServer) -> Option<Membership> {
-        let is_silent = |id: &NodeId| !self.absence(*id).is_zero();
+        let is_silent = |id: &NodeId| !self.silent_for(*id).is_zero();
         if !self.rules.adds_servers
             || (self.rules.replaces_after.is_some() && configuration.voters.iter().any(is_silent))
         {
@@ -270,38 +270,43 @@ impl Upkeep {
     }
 
     /// Returns the voter that has been silent for longest, if the rules allow replacing it by now.
-    fn gone(&self, configuration: &Configuration, waiting: &[WaitingServer]) -> Option<NodeId> {
+    fn voter_to_replace(&self, configuration: &Configuration, waiting: &[WaitingServer]) -> Option<NodeId> {
         let after = self.rules.replaces_after?;
         let voters = configuration.voters.iter().copied().filter(|id| !self.has_new_disk(*id, waiting));
-        let longest = voters.max_by_key(|id| self.absence(*id))?;
-        (self.absence(longest) >= after && !self.absence(longest).is_zero()).then_some(longest)
+        let longest = voters.max_by_key(|id| self.silent_for(*id))?;
+        (self.silent_for(longest) >= after && !self.silent_for(longest).is_zero()).then_some(longest)
     }
 
     /// Returns the membership that should take the place of a change which waits for future voters, if any.
-    fn revise(&mut self, configuration: &Configuration, wish: &Wish, waiting: &[WaitingServer]) -> Option<Membership> {
+    fn revise(
+        &mut self,
+        configuration: &Configuration,
+        wish: &TargetMembership,
+        waiting: &[WaitingServer],
+    ) -> Option<Membership> {
         let is_automatic = configuration.waits_automatically();
         let future: Vec<NodeId> = configuration.future_voters().collect();
-        if is_automatic && configuration.voters.difference(&wish.voters).any(|id| self.absence(*id).is_zero()) {
-            return Some(called_off(configuration, wish, &future));
+        if is_automatic && configuration.voters.difference(&wish.voters).any(|id| self.silent_for(*id).is_zero()) {
+            return Some(without_future_voters(configuration, wish, &future));
         }
         // A server that has failed before is no reason to hurry, or two slow ones would displace each other for ever.
         let is_untried = |id| !configuration.is_member(id) && self.attempts.failures(id) == 0;
         let is_urgent =
             self.repair(configuration, waiting, waiting.iter().find(|server| is_untried(server.id))).is_some();
         let patience = |id| match (is_urgent, is_automatic) {
-            (true, _) => PATIENCE_MIN,
-            (false, true) => self.attempts.patience(id),
-            (false, false) => PATIENCE_MAX,
+            (true, _) => STALL_TIMEOUT_MIN,
+            (false, true) => self.attempts.stall_timeout(id),
+            (false, false) => STALL_TIMEOUT_MAX,
         };
         let stuck: Vec<NodeId> =
-            future.iter().copied().filter(|id| self.attempts.stalled(*id) >= patience(*id)).collect();
+            future.iter().copied().filter(|id| self.attempts.stalled_for(*id) >= patience(*id)).collect();
         if !stuck.is_empty() {
             stuck.iter().for_each(|id| self.attempts.failed(*id));
-            return Some(called_off(configuration, wish, &stuck));
+            return Some(without_future_voters(configuration, wish, &stuck));
         }
         let is_addition =
             wish.voters.is_superset(&configuration.voters) && self.former_voters.is_disjoint(&wish.voters);
-        let gone = self.gone(configuration, waiting).filter(|_| is_automatic && is_addition)?;
+        let gone = self.voter_to_replace(configuration, waiting).filter(|_| is_automatic && is_addition)?;
         let voters = wish.voters.iter().copied().filter(|id| *id != gone);
         self.allowed(configuration, Membership::of_voters(voters).learners(wish.learners.iter().copied()))
     }
@@ -318,7 +323,7 @@ fn with_voter(configuration: &Configuration, server: &WaitingServer) -> Membersh
 }
 
 /// Returns the membership without some future voters. Current voters that they were to replace keep their votes.
-fn called_off(configuration: &Configuration, wish: &Wish, dropped: &[NodeId]) -> Membership {
+fn without_future_voters(configuration: &Configuration, wish: &TargetMembership, dropped: &[NodeId]) -> Membership {
     let Configuration { voters, learners, .. } = configuration;
     let (voters, learners) =
         if wish.voters.is_superset(voters) { (&wish.voters, &wish.learners) } else { (voters, learners) };
@@ -329,7 +334,7 @@ fn called_off(configuration: &Configuration, wish: &Wish, dropped: &[NodeId]) ->
 /// Returns the time between two checks of the membership. In that time, the leader hears from every member that
 /// answers.
 fn interval(settings: &Settings) -> Duration {
-    LOOK_EVERY.max(settings.election_timeout_min())
+    POLL_INTERVAL.max(settings.election_timeout_min())
 }
 
 #[cfg(test)]

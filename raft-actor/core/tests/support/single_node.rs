@@ -5,26 +5,26 @@ use raft_actor_core::{
     PreVote, PreVoteReply, RequestVote, RequestVoteReply, Role, Round, Status, Term, Time,
 };
 
-use super::machine::Done;
+use super::machine::TaskResult;
 use super::member::Member;
-use super::{Setup, index, node, term};
+use super::{ClusterSetup, index, node, term};
 
 /// A single Raft member under test. The messages and effects that it emits are collected for the test.
-pub struct Lone {
+pub struct SingleNode {
     pub now: Time,
     pub member: Member,
     sent: Vec<(u64, Message)>,
     effects: Vec<Effect>,
 }
 
-impl Lone {
+impl SingleNode {
     /// Starts server 1 of `count`, with an empty log.
     pub fn of(count: u64) -> Self {
-        Self::with(&Setup::of(count))
+        Self::with(&ClusterSetup::of(count))
     }
 
     /// Starts server 1 of this setup.
-    pub fn with(setup: &Setup) -> Self {
+    pub fn with(setup: &ClusterSetup) -> Self {
         Self::started(setup.member(1))
     }
 
@@ -36,7 +36,7 @@ impl Lone {
 
     /// Starts server 1 of this setup and lets it win an election in its next term, without an answer from the last
     /// voter. Drops the messages that it has sent meanwhile.
-    pub fn leader(setup: &Setup, count: u64) -> Self {
+    pub fn leader(setup: &ClusterSetup, count: u64) -> Self {
         let mut lone = Self::with(setup);
         lone.become_candidate();
         let own = lone.status().term;
@@ -80,13 +80,13 @@ impl Lone {
         }
         if !self.member.machine.held && self.member.machine.has_work() {
             match self.member.run_machine().expect("the machine has an order") {
-                Done::Applied(entries) => {
+                TaskResult::Applied(entries) => {
                     let last = entries.last().expect("an order applies something").position.index;
                     self.input(Input::Applied(last));
                 }
                 // The test decides when the snapshot becomes durable.
-                Done::Frozen(snapshot) => self.member.snapshots.saving = Some(snapshot),
-                Done::Loaded(snapshot) => self.input(Input::SnapshotInstalled(snapshot.meta.position)),
+                TaskResult::Frozen(snapshot) => self.member.snapshots.saving = Some(snapshot),
+                TaskResult::Loaded(snapshot) => self.input(Input::SnapshotInstalled(snapshot.meta.position)),
             }
         }
     }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use crate::compaction::Compaction;
-use crate::directories::Directories;
-use crate::election::{ElectionTimer, Voter};
-use crate::installation::Installation;
+use crate::directories::DiskBindings;
+use crate::disk_space::SpaceState;
+use crate::election::{ElectionTimer, VoterState};
+use crate::installation::SnapshotInstall;
 use crate::outbox::Outbox;
 use crate::quorum::Quorum;
-use crate::role::Losses;
-use crate::room::Space;
-use crate::transfer::Transfer;
+use crate::role::FollowerLosses;
+use crate::transfer::LeadershipTransfer;
 use crate::{
     AppendEntriesReply, AppendOutcome, Configuration, DamageId, Effects, Entries, HardState, Ignored, IgnoredCounts,
     Log, LogIndex, LogPosition, LogWrite, Message, NodeId, RepairTarget, Round, Settings, SnapshotMeta, Start, Term,
@@ -19,7 +19,7 @@ use crate::{
 
 /// The state of a member that outlives its roles.
 #[derive(Debug, Clone)]
-pub(crate) struct Shared {
+pub(crate) struct CommonState {
     pub(crate) id: NodeId,
     pub(crate) settings: Settings,
     /// The time of this step. It never decreases.
@@ -27,7 +27,7 @@ pub(crate) struct Shared {
     /// Whether this member was granted the right to vote and campaign.
     pub(crate) suffrage: bool,
     /// The ids of the disks of this member and of the other servers.
-    pub(crate) directories: Directories,
+    pub(crate) directories: DiskBindings,
     /// The voters of the latest configuration in the log.
     pub(crate) quorum: Quorum,
     pub(crate) election_timer: ElectionTimer,
@@ -43,18 +43,18 @@ pub(crate) struct Shared {
     /// Whether a leader checks which voters are present before future voters get their votes.
     pub(crate) checks_presence: bool,
     /// The space that the storage has for more entries.
-    pub(crate) space: Space,
+    pub(crate) space: SpaceState,
     /// The last candidate whose log lacks entries that this member holds, and when it asked for a vote.
     pub(crate) outdated_candidate: Option<(NodeId, Time)>,
     /// The leadership transfer that is in progress, or that has ended this member's leadership and is not confirmed by
     /// a new leader.
-    pub(crate) transfer: Option<Transfer>,
+    pub(crate) transfer: Option<LeadershipTransfer>,
     /// The snapshots of this member, and when the next one is due.
     pub(crate) compaction: Compaction,
     /// The cases in which this member, as a leader, noticed that a follower had lost acknowledged entries.
-    pub(crate) losses: Losses,
+    pub(crate) losses: FollowerLosses,
     /// The leader's snapshot that is being installed. No entries are applied meanwhile.
-    pub(crate) installation: Option<Installation>,
+    pub(crate) installation: Option<SnapshotInstall>,
     log: Log,
     commit: LogIndex,
     /// The leader of the current term, if known. It is kept while this member campaigns, so that a second leader of one
@@ -83,7 +83,7 @@ pub(crate) struct Shared {
     promised_at: Time,
 }
 
-impl Shared {
+impl CommonState {
     pub(crate) fn new(mut start: Start) -> Self {
         if let Some(snapshot) = &start.snapshot {
             start.log.learn_configuration(snapshot);
@@ -93,12 +93,12 @@ impl Shared {
         let election_timer = ElectionTimer::new(start.seed, &start.settings, start.now);
         // Entries that a snapshot covers are committed.
         let commit = start.applied.max(start.log.base().index).max(compaction.covered().index);
-        let mut shared = Self {
+        let mut common = Self {
             id: start.id,
             settings: start.settings,
             now: start.now,
             suffrage: start.suffrage,
-            directories: Directories::new(start.id, start.directory),
+            directories: DiskBindings::new(start.id, start.directory),
             quorum,
             election_timer,
             ignored: IgnoredCounts::default(),
@@ -107,11 +107,11 @@ impl Shared {
             applied: commit,
             can_apply: true,
             checks_presence: false,
-            space: Space::default(),
+            space: SpaceState::default(),
             outdated_candidate: None,
             transfer: None,
             compaction,
-            losses: Losses::default(),
+            losses: FollowerLosses::default(),
             installation: None,
             log: start.log,
             commit,
@@ -126,12 +126,12 @@ impl Shared {
             // This member may have heard a leader just before it restarted, and that leader may rely on it for a lease.
             promised_at: start.now,
         };
-        shared.wait_less_if_alone();
-        shared
+        common.expire_timer_if_alone();
+        common
     }
 
     /// Makes the election timer expire at once if this member is the only voter.
-    pub(crate) fn wait_less_if_alone(&mut self) {
+    pub(crate) fn expire_timer_if_alone(&mut self) {
         if self.has_suffrage() && self.quorum.is_only(self.id) {
             self.election_timer.expire(self.now);
         }
@@ -150,7 +150,7 @@ impl Shared {
 
     /// Returns whether this server is a voter that is tied to another disk than its current one.
     pub(crate) fn has_other_directory(&self, id: NodeId) -> bool {
-        self.directories.is_other(id, self.log.configuration())
+        self.directories.has_other_disk(id, self.log.configuration())
     }
 
     pub(crate) fn term(&self) -> Term {
@@ -169,7 +169,7 @@ impl Shared {
     /// Handles the leader's message that names the entries which this member must hold to be repaired. If this member
     /// lacks some of them and knows of no damage, it has lost them without noticing. It then marks its log as damaged,
     /// and that is durable before its next message leaves.
-    pub(crate) fn aim_at(&mut self, target: RepairTarget) {
+    pub(crate) fn set_repair_target(&mut self, target: RepairTarget) {
         // A leader's repair target is never below its own first entry. So a member that holds the log through the
         // target has an entry of this term there.
         let pledge = LogPosition::new(self.term(), target.through);
@@ -186,20 +186,20 @@ impl Shared {
 
     /// Returns the position that a candidate's log must reach to get the vote of this damaged member. Returns `None` if
     /// the member is not damaged, or if no leader has named a repair target yet.
-    pub(crate) fn pledge(&self) -> Option<LogPosition> {
+    pub(crate) fn acked_upper_bound(&self) -> Option<LogPosition> {
         self.pledge.filter(|_| self.damage().is_some())
     }
 
     /// Returns the position that a candidate's log last had to reach to get this member's vote
-    /// ([`pledge`](Self::pledge)), even if the member is repaired by now. A vote that relied on it may still wait for
+    /// ([`acked_upper_bound`](Self::acked_upper_bound)), even if the member is repaired by now. A vote that relied on it may still wait for
     /// the disk.
-    pub(crate) fn last_pledge(&self) -> Option<LogPosition> {
+    pub(crate) fn last_acked_upper_bound(&self) -> Option<LogPosition> {
         self.pledge
     }
 
     /// Stops marking the log as damaged once this member is repaired. That is durable before its next message leaves.
     pub(crate) fn end_repair(&mut self) {
-        if self.damage().is_some() && repair::is_whole(self.repair_target, self.verified, self.outbox.durable()) {
+        if self.damage().is_some() && repair::is_repaired(self.repair_target, self.verified, self.outbox.durable()) {
             self.outbox.set_hard_state(HardState { damage: None, ..self.outbox.hard_state() });
             self.repair_target = None;
             self.election_timer.restart(self.now);
@@ -225,14 +225,14 @@ impl Shared {
     /// Records that the log equals that of this term's leader through `index`.
     pub(crate) fn verify_through(&mut self, index: LogIndex) {
         self.verified = self.verified.max(index);
-        self.commit = commit::by_leader(self.commit, self.announced, self.verified);
+        self.commit = commit::follower_commit_index(self.commit, self.announced, self.verified);
     }
 
     /// Records that this term's leader has committed the log through `index`, even if some of those entries have not
     /// arrived yet.
-    pub(crate) fn hear_committed(&mut self, index: LogIndex) {
+    pub(crate) fn note_leader_commit(&mut self, index: LogIndex) {
         self.announced = self.announced.max(index);
-        self.commit = commit::by_leader(self.commit, self.announced, self.verified);
+        self.commit = commit::follower_commit_index(self.commit, self.announced, self.verified);
     }
 
     /// Enters a later term, in which this member has not voted yet (§5.1).
@@ -247,7 +247,7 @@ impl Shared {
         self.repair_target = None;
         self.leader_heard = None;
         self.wait_from(None);
-        self.election_timer.redraw();
+        self.election_timer.randomize();
     }
 
     /// Votes for a candidate in the current term, in which it may vote for only one (§5.2).
@@ -260,7 +260,7 @@ impl Shared {
     }
 
     /// Records a message from the leader of the current term, which may be this member itself.
-    pub(crate) fn hear_leader(&mut self, leader: NodeId) {
+    pub(crate) fn note_leader_contact(&mut self, leader: NodeId) {
         assert!(self.leader_of_term.is_none_or(|known| known == leader), "a term has only one leader");
         self.leader_of_term = Some(leader);
         self.leader_heard = Some(self.now);
@@ -284,7 +284,7 @@ impl Shared {
     /// Restarts the election timer because the leader and its host are silent. The time at which this member itself
     /// last heard the leader still counts: until a minimum election timeout after it, the member neither votes nor
     /// campaigns, because the leader may rely on that for a lease (dissertation 6.4.1).
-    pub(crate) fn lose_leader(&mut self) {
+    pub(crate) fn forget_leader(&mut self) {
         self.election_timer.restart_late(self.now, self.leader_heard.unwrap_or(Time::ZERO));
     }
 
@@ -293,7 +293,7 @@ impl Shared {
     /// usual (dissertation 6.4.1).
     pub(crate) fn miss_leader(&mut self) {
         if self.log.configuration().lease_reads.is_some() {
-            return self.lose_leader();
+            return self.forget_leader();
         }
         let Configuration { voters, voters_outgoing, .. } = self.log.configuration();
         let is_earlier = |voter: &&NodeId| **voter < self.id && Some(**voter) != self.leader_of_term;
@@ -303,13 +303,13 @@ impl Shared {
     }
 
     /// Returns when this member last heard from the leader of the current term.
-    pub(crate) fn leader_heard(&self) -> Option<Time> {
+    pub(crate) fn last_leader_contact(&self) -> Option<Time> {
         self.leader_heard
     }
 
     /// Returns whether this member heard the leader within the minimum election timeout (dissertation 4.2.3), or some
     /// leader may still have a lease.
-    pub(crate) fn heard_leader_lately(&self) -> bool {
+    pub(crate) fn has_recent_leader(&self) -> bool {
         let is_recent = |heard| self.now.since(heard) < self.settings.election_timeout_min();
         self.leader_heard.is_some_and(is_recent) || self.withholds_vote()
     }
@@ -339,17 +339,17 @@ impl Shared {
     }
 
     /// Returns the state that decides how this member votes. The caller, a role, passes in whether a leader is alive.
-    pub(crate) fn voter(&self, leader_alive: bool) -> Voter {
-        Voter {
+    pub(crate) fn voter_state(&self, leader_alive: bool) -> VoterState {
+        VoterState {
             term: self.term(),
             vote: self.vote(),
-            last: self.log.last().max(self.pledge().unwrap_or(LogPosition::ZERO)),
+            last: self.log.last().max(self.acked_upper_bound().unwrap_or(LogPosition::ZERO)),
             // A learner does vote, because it may not know yet that it was promoted. A server without any configuration
             // does not, because it knows nothing of the cluster.
             may_vote: self.has_suffrage()
                 && !self.quorum.is_empty()
                 && !self.is_storage_stuck()
-                && repair::may_vote(self.damage(), self.pledge(), self.is_unbound()),
+                && repair::may_vote(self.damage(), self.acked_upper_bound(), self.is_unbound()),
             leader_alive,
         }
     }
@@ -376,7 +376,7 @@ impl Shared {
 
     /// Records a candidate whose log ends at `last`, if this member cannot apply the log and the candidate's log is
     /// outdated.
-    pub(crate) fn hear_candidate(&mut self, candidate: NodeId, last: LogPosition) {
+    pub(crate) fn note_candidate(&mut self, candidate: NodeId, last: LogPosition) {
         if !self.can_apply && !election::is_up_to_date(last, self.log.last()) {
             self.outdated_candidate = Some((candidate, self.now));
         }
@@ -422,7 +422,7 @@ impl Shared {
     }
 
     /// Records a received snapshot of this term's leader that covers entries which the log lacks. It will be installed.
-    pub(crate) fn want_installed(&mut self, snapshot: SnapshotMeta, leader: NodeId, round: Round) {
+    pub(crate) fn request_install(&mut self, snapshot: SnapshotMeta, leader: NodeId, round: Round) {
         let term = self.term();
         match &mut self.installation {
             Some(under_way) if under_way.snapshot.position == snapshot.position => {
@@ -431,7 +431,7 @@ impl Shared {
             // Only one snapshot is installed at a time. The next reply tells the leader how far this member has come,
             // and the leader continues from there.
             Some(_) => {}
-            None => self.installation = Some(Installation { snapshot, leader, term, round, is_ordered: false }),
+            None => self.installation = Some(SnapshotInstall { snapshot, leader, term, round, is_ordered: false }),
         }
     }
 
@@ -455,7 +455,7 @@ impl Shared {
         self.can_apply = true;
         self.applied = self.applied.max(position.index);
         self.apply_ordered = self.apply_ordered.max(position.index);
-        self.compaction.learn(snapshot);
+        self.compaction.record_snapshot(snapshot);
     }
 
     /// Updates the voters. A server always uses the latest configuration in its log, committed or not (§6).
@@ -474,7 +474,7 @@ impl Shared {
     /// Returns the index through which the state machine is to apply entries now. `None` if there are no new ones to
     /// apply, or while a snapshot is being installed.
     pub(crate) fn take_applicable(&mut self) -> Option<LogIndex> {
-        let through = commit::applicable(self.commit, self.outbox.durable());
+        let through = commit::last_applicable(self.commit, self.outbox.durable());
         (through > self.apply_ordered && self.installation.is_none()).then(|| {
             self.apply_ordered = through;
             through
@@ -482,7 +482,7 @@ impl Shared {
     }
 
     /// Answers a leadership transfer that ended in a later term, which `leader` now leads.
-    pub(crate) fn settle_transfer(&mut self, leader: Option<NodeId>, effects: &mut Effects) {
+    pub(crate) fn resolve_transfer(&mut self, leader: Option<NodeId>, effects: &mut Effects) {
         let term = self.term();
         if let Some(leader) = leader
             && let Some(transfer) = self.transfer.take_if(|transfer| transfer.term < term)

@@ -3,10 +3,10 @@
 //! A member whose log cannot be written has to stop. So it takes no more commands while there is still space for
 //! everything else: terms, votes, and the entries that elections and changes of the membership need.
 //!
-//! - With [`Room::Low`], the member takes no commands from clients. Its node refuses them, and asks the core to transfer
+//! - With [`DiskSpace::Low`], the member takes no commands from clients. Its node refuses them, and asks the core to transfer
 //!   the leadership. The member refuses [`TimeoutNow`](crate::TimeoutNow), so that the leader chooses another voter
 //!   (`role/leader/transfer`). It still stores what its leader sends.
-//! - With [`Room::Full`], the member takes no commands from its leader either. It ignores each AppendEntries that has
+//! - With [`DiskSpace::Full`], the member takes no commands from its leader either. It ignores each AppendEntries that has
 //!   some, as if the message had been lost, and answers heartbeats. So the leader keeps its followers and commits with
 //!   the others. When there is space again, the leader's next question whether the entries have arrived gets an answer,
 //!   and the leader sends them again.
@@ -26,12 +26,12 @@
 //! A member never acknowledges an entry that it has not stored, so a full disk does not affect safety. The module
 //! `relief` of `raft-actor` decides how a member gets space back.
 
-use crate::shared::Shared;
+use crate::common_state::CommonState;
 use crate::{Effects, Entries, LogIndex, Message, NodeId, PreVoteReply, Run, Term};
 
-/// How much space the storage of a member has for more entries; see [`Raft::set_room`](crate::Raft::set_room).
+/// How much space the storage of a member has for more entries; see [`Raft::set_disk_space`](crate::Raft::set_disk_space).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub enum Room {
+pub enum DiskSpace {
     /// The storage has enough space, and the member works as usual.
     #[default]
     Enough,
@@ -45,8 +45,8 @@ pub enum Room {
 
 /// How much space a member's storage has, and what the member has done for lack of it.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Space {
-    pub(crate) room: Room,
+pub(crate) struct SpaceState {
+    pub(crate) room: DiskSpace,
     /// Number of bytes of entries that this member may still store while its disk is full.
     allowance_bytes: u64,
     /// Whether a message that the leader needs has exceeded the allowance. Asking for it again would be useless.
@@ -57,15 +57,15 @@ pub(crate) struct Space {
     needed: (Term, LogIndex),
 }
 
-impl Space {
+impl SpaceState {
     /// Sets how many bytes of commands may be stored from now on while the disk is full.
-    pub(crate) fn allow(&mut self, bytes: u64) {
+    pub(crate) fn set_allowance(&mut self, bytes: u64) {
         (self.allowance_bytes, self.is_spent) = (bytes, false);
     }
 
     /// Records that entries are stored.
     pub(crate) fn store(&mut self, entries: &Entries) {
-        if self.room == Room::Full {
+        if self.room == DiskSpace::Full {
             self.allowance_bytes = self.allowance_bytes.saturating_sub(entries.size_bytes());
         }
     }
@@ -76,25 +76,25 @@ impl Space {
     }
 }
 
-impl Shared {
+impl CommonState {
     /// Tells the leader if this member's disk is full (rule 1). Builds without that rule ignore the message.
-    pub(crate) fn tell_if_full(&mut self, leader: NodeId, effects: &mut Effects) {
-        if self.space.room == Room::Full {
+    pub(crate) fn report_if_full(&mut self, leader: NodeId, effects: &mut Effects) {
+        if self.space.room == DiskSpace::Full {
             self.send(leader, Message::PreVoteReply(PreVoteReply { term: self.term(), granted: false }), effects);
         }
     }
 
     /// Handles the leader's question whether this member holds the entry at `asked` (rule 3). `commit` is the commit
     /// index in that message.
-    pub(crate) fn hear_question(&mut self, asked: LogIndex, commit: LogIndex) {
-        if self.space.room == Room::Full && commit < asked {
+    pub(crate) fn on_probe(&mut self, asked: LogIndex, commit: LogIndex) {
+        if self.space.room == DiskSpace::Full && commit < asked {
             self.space.needed = self.space.needed.max((self.term(), asked));
         }
     }
 
     /// Returns whether this member has no space for the entries of an AppendEntries, which it then has to ignore.
-    pub(crate) fn lacks_room_for(&mut self, entries: &Entries) -> bool {
-        if self.space.room != Room::Full {
+    pub(crate) fn lacks_space_for(&mut self, entries: &Entries) -> bool {
+        if self.space.room != DiskSpace::Full {
             return false;
         }
         // If the entries are stored already, they need no space.
@@ -114,8 +114,8 @@ impl Shared {
 
     /// Returns whether this member should not tell its leader that it lacks the entry at `index`: the leader would only
     /// send commands again that this member has no space for.
-    pub(crate) fn lacks_room_for_more(&self, index: LogIndex) -> bool {
-        let has_ignored = self.space.room == Room::Full && self.space.ignored_in == Some(self.term());
+    pub(crate) fn lacks_space_for_more(&self, index: LogIndex) -> bool {
+        let has_ignored = self.space.room == DiskSpace::Full && self.space.ignored_in == Some(self.term());
         has_ignored && !self.space.is_needed(self.term(), index)
     }
 }

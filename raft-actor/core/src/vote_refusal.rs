@@ -1,7 +1,7 @@
 //! Explains why a vote is refused, for visualizations and logs. The module `election` decides the vote; a test checks
 //! that the two agree.
 
-use crate::election::{Voter, is_up_to_date};
+use crate::election::{VoterState, is_up_to_date};
 use crate::{Message, NodeId};
 
 /// Why a server does not vote for a candidate; see [`Raft::vote_refusal`](crate::Raft::vote_refusal).
@@ -36,7 +36,7 @@ impl VoteRefusal {
 }
 
 /// Returns why `voter`, as it is before the message arrives, refuses the vote that the message asks for.
-pub(crate) fn of(voter: &Voter, candidate: NodeId, message: &Message) -> Option<VoteRefusal> {
+pub(crate) fn of(voter: &VoterState, candidate: NodeId, message: &Message) -> Option<VoteRefusal> {
     let (is_too_late, heeds_leader, has_voted, last) = match message {
         Message::PreVote(request) => (request.term <= voter.term, true, false, request.last),
         Message::RequestVote(request) => {
@@ -80,7 +80,7 @@ mod tests {
             let bit = |n: u32| case >> n & 1 == 1;
             let vote = bit(0).then(|| id(if bit(1) { 1 } else { 2 }));
             let (may_vote, leader_alive) = (bit(2), bit(3));
-            let voter = Voter { term: Term::new(3), vote, last: at(2, 5), may_vote, leader_alive };
+            let voter = VoterState { term: Term::new(3), vote, last: at(2, 5), may_vote, leader_alive };
             let last = if bit(4) { at(2, 5) } else { at(1, 9) };
             for term in 2..=4 {
                 let term = Term::new(term);
@@ -93,7 +93,8 @@ mod tests {
                 // Do what `Raft::receive` does before the vote: ignore the request while a leader is alive, and adopt a
                 // later term.
                 let is_heard = !leader_alive || request.leadership_transfer || term < voter.term;
-                let adopted = Voter { term: term.max(voter.term), vote: vote.filter(|_| term <= voter.term), ..voter };
+                let adopted =
+                    VoterState { term: term.max(voter.term), vote: vote.filter(|_| term <= voter.term), ..voter };
                 let is_granted = is_heard && grants_vote(&adopted, id(1), &request);
                 assert_eq!(reason.is_none(), is_granted, "{voter:?} {request:?}: {reason:?}");
                 seen.extend(reason.map(VoteRefusal::name));

@@ -5,7 +5,7 @@ use raft_actor_core::{
     AppendEntriesReply, AppendOutcome, DamageId, Input, Message, PreVoteReply, RequestVoteReply, Round,
 };
 
-use crate::support::{Cluster, Lone, Setup, at, index, log_of_terms};
+use crate::support::{Cluster, ClusterSetup, SingleNode, at, index, log_of_terms};
 
 /// n3 has recovered and acknowledged all lost entries, but crashes while its disk still marks the log as damaged.
 #[test]
@@ -20,7 +20,7 @@ fn crash_at_end_of_repair_heals_without_writes() {
     // Deliver one message at a time until n3 holds all entries, while its log is still marked as damaged.
     while cluster.member(3).disk.durable().entries.len() < cluster.log(1).len() {
         match cluster.network.in_flight.pop_front() {
-            Some(packet) => cluster.hand_over(packet),
+            Some(packet) => cluster.deliver_packet(packet),
             None => {
                 let (n, _) = cluster.earliest_deadline().expect("the members are running");
                 cluster.deadline(n);
@@ -42,7 +42,7 @@ fn crash_at_end_of_repair_heals_without_writes() {
 /// The leader's snapshot covers its whole log, and all entries are purged.
 #[test]
 fn damaged_member_gets_snapshot_without_writes() {
-    let setup = Setup::of(3).settings(|settings| {
+    let setup = ClusterSetup::of(3).settings(|settings| {
         settings.snapshot_entries = 1;
         settings.log_tail_entries = 0;
         settings.log_tail_bytes_max = 0;
@@ -66,7 +66,7 @@ fn damaged_member_gets_snapshot_without_writes() {
 /// server breaks.
 #[test]
 fn damaged_member_of_a_quiescent_group_is_repaired() {
-    let setup = Setup::of(3).settings(|settings| {
+    let setup = ClusterSetup::of(3).settings(|settings| {
         settings.rest_after_ms = 200;
         settings.rest_ms_max = 60_000;
     });
@@ -88,7 +88,7 @@ fn damaged_member_of_a_quiescent_group_is_repaired() {
 /// campaign against it.
 #[test]
 fn late_vote_reply_wakes_no_follower() {
-    let setup = Setup::of(3).settings(|settings| {
+    let setup = ClusterSetup::of(3).settings(|settings| {
         settings.rest_after_ms = 200;
         settings.rest_ms_max = 60_000;
     });
@@ -112,7 +112,7 @@ fn late_vote_reply_wakes_no_follower() {
 /// reports a damage, but does not tell which entries n2 holds.
 #[test]
 fn earlier_term_reply_is_ignored_for_repair() {
-    let mut lone = Lone::leader(&Setup::of(3).log(1, log_of_terms(&[1, 1, 1])), 3);
+    let mut lone = SingleNode::leader(&ClusterSetup::of(3).log(1, log_of_terms(&[1, 1, 1])), 3);
     let term = lone.status().term;
     let answer = |round, outcome| {
         Message::AppendEntriesReply(AppendEntriesReply { term, round, outcome, damage: Some(DamageId(1)) })

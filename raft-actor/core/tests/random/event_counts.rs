@@ -13,12 +13,12 @@ const RARE: &str = "void_orders changes_taken_over crashes_before_a_reset";
 
 /// The number of events of each kind.
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
+pub(crate) struct EventCounts {
     runs: u64,
     events: BTreeMap<&'static str, usize>,
 }
 
-impl Tally {
+impl EventCounts {
     pub(crate) fn count(&mut self, event: &'static str, times: usize) {
         *self.events.entry(event).or_default() += times;
     }

@@ -4,29 +4,31 @@ use std::time::Duration;
 
 use super::Raft;
 use crate::role::RoleState;
-use crate::{DamageId, LogIndex, LogPosition, Loss, Message, NodeId, PeerStatus, Status, Time, VoteRefusal, refusal};
+use crate::{
+    DamageId, LogIndex, LogPosition, Loss, Message, NodeId, PeerStatus, Status, Time, VoteRefusal, vote_refusal,
+};
 
 impl Raft {
     /// Returns the candidate that this member voted for in the current term.
     pub fn vote(&self) -> Option<NodeId> {
-        self.shared.vote()
+        self.common.vote()
     }
 
     /// Returns the damage to this member's log that is not repaired yet. Until it is, the member does not campaign and
     /// acknowledges nothing, and votes only under the conditions in `repair`.
     pub fn damage(&self) -> Option<DamageId> {
-        self.shared.damage()
+        self.common.damage()
     }
 
     /// Returns whether this member's votes may count; see [`Start::suffrage`](crate::Start) and
     /// [`Configuration::directories`](crate::Configuration).
     pub fn has_suffrage(&self) -> bool {
-        self.shared.has_suffrage()
+        self.common.has_suffrage()
     }
 
     /// Returns when the current election timeout began and when it ends, by this member's clock. A leader has none.
     pub fn election_timer(&self) -> Option<(Time, Time)> {
-        let timer = &self.shared.election_timer;
+        let timer = &self.common.election_timer;
         match &self.role {
             RoleState::Follower(_) | RoleState::Candidate(_) => Some((timer.started(), timer.deadline())),
             RoleState::Leader(_) => None,
@@ -39,12 +41,12 @@ impl Raft {
     /// there is no lease.
     pub fn lease_until(&self) -> Option<Time> {
         let RoleState::Leader(leader) = &self.role else { return None };
-        leader.lease_until(&self.shared).filter(|until| !self.is_halted && self.shared.now < *until)
+        leader.lease_until(&self.common).filter(|until| !self.is_halted && self.common.now < *until)
     }
 
     /// Whether this candidate only asks whether it could win (pre-vote, dissertation 9.6).
     pub fn is_asking_for_pre_votes(&self) -> bool {
-        matches!(&self.role, RoleState::Candidate(candidate) if candidate.is_asking())
+        matches!(&self.role, RoleState::Candidate(candidate) if candidate.is_pre_voting())
     }
 
     /// Returns the servers that have granted this candidate their vote, or their pre-vote while it asks for those, by
@@ -63,8 +65,8 @@ impl Raft {
     pub fn vote_refusal(&self, from: NodeId, message: &Message) -> Option<VoteRefusal> {
         let asks_for_vote = matches!(message, Message::PreVote(_) | Message::RequestVote(_));
         asks_for_vote
-            .then(|| self.shared.voter(self.role.leader_alive(&self.shared)))
-            .and_then(|voter| refusal::of(&voter, from, message))
+            .then(|| self.common.voter_state(self.role.leader_alive(&self.common)))
+            .and_then(|voter| vote_refusal::of(&voter, from, message))
     }
 
     /// Returns the next index that this leader sends to a peer (`nextIndex` in Figure 2).
@@ -80,25 +82,25 @@ impl Raft {
     /// Returns the longest time, since its start, that this member has waited for the next message of the leader it
     /// follows. A quiescent member does not wait, so that time is not counted.
     pub fn longest_silence(&self) -> Duration {
-        self.shared.longest_silence()
+        self.common.longest_silence()
     }
 
     /// Returns whether the storage has failed to confirm a write for longer than
     /// [`storage_stall_ms_max`](crate::Settings::storage_stall_ms_max). Such a member does not lead, campaign or vote.
     pub fn is_storage_stuck(&self) -> bool {
-        self.shared.is_storage_stuck()
+        self.common.is_storage_stuck()
     }
 
     /// Returns whether this member has heard from the leader of its term within the minimum election timeout before
     /// `now`.
     pub fn hears_leader(&self, now: Time) -> bool {
-        let heard = self.shared.leader_heard();
+        let heard = self.common.last_leader_contact();
         heard.is_some_and(|heard| now.since(heard) < self.settings().election_timeout_min())
     }
 
     /// Returns the latest loss of acknowledged entries that this member has noticed as a leader, if any.
     pub fn latest_loss(&self) -> Option<Loss> {
-        self.shared.losses.latest()
+        self.common.losses.latest()
     }
 
     /// Returns whether this leader knows that `member` lost entries that it had acknowledged. `member` counts towards
@@ -106,7 +108,7 @@ impl Raft {
     pub fn is_repairing(&self, member: NodeId) -> bool {
         match &self.role {
             RoleState::Leader(leader) => {
-                leader.peers().any(|(id, progress)| id == member && progress.repair().is_some())
+                leader.peers().any(|(id, progress)| id == member && progress.repair_target().is_some())
             }
             RoleState::Follower(_) | RoleState::Candidate(_) => false,
         }
@@ -128,7 +130,7 @@ impl Raft {
             role: self.role(),
             term: self.term(),
             leader: self.leader(),
-            rests: self.rests(),
+            rests: self.is_quiescent(),
             damaged: self.damage().is_some(),
             commit: self.commit(),
             applied: self.applied(),

@@ -26,12 +26,12 @@ pub struct MovedServer {
 
 /// The members that have a new address, and to which this server is connected.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Moves {
+pub(crate) struct AddressChanges {
     moved: BTreeMap<NodeId, MovedServer>,
     recorded_at: Option<Time>,
 }
 
-impl Moves {
+impl AddressChanges {
     pub(crate) fn insert(&mut self, server: MovedServer) {
         self.moved.insert(server.id, server);
     }
@@ -72,7 +72,7 @@ mod tests {
         }
     }
 
-    fn recorded(moves: &mut Moves, configuration: &Configuration, seconds: u64) -> Vec<(u64, String)> {
+    fn recorded(moves: &mut AddressChanges, configuration: &Configuration, seconds: u64) -> Vec<(u64, String)> {
         let membership = moves.next_record(configuration, Time::from_millis(seconds * 1_000));
         assert!(
             membership
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn new_address_is_recorded_only_if_old_one_fails() {
-        let (mut moves, members) = (Moves::default(), configuration(1..=3));
+        let (mut moves, members) = (AddressChanges::default(), configuration(1..=3));
         moves.insert(moved(2, "new", &["n2", "older"]));
         moves.insert(moved(3, "proxy", &["another"]));
         moves.insert(moved(4, "stranger", &["n4"]));
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn address_is_recorded_at_most_once_a_minute() {
-        let (mut moves, mut members, mut entries) = (Moves::default(), configuration(1..=3), 0);
+        let (mut moves, mut members, mut entries) = (AddressChanges::default(), configuration(1..=3), 0);
         for second in 0..600 {
             let (before, now) = (members.addresses[&id(2)].clone(), format!("place {second}"));
             moves.insert(moved(2, &now, &[&before]));
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn member_gone_again_keeps_recorded_address() {
-        let mut moves = Moves::default();
+        let mut moves = AddressChanges::default();
         moves.insert(moved(2, "new", &["n2"]));
         moves.remove(id(2));
         assert_eq!(recorded(&mut moves, &configuration(1..=3), 1), []);

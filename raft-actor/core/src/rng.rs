@@ -7,9 +7,9 @@ use rand::rngs::ChaCha8Rng;
 
 /// A generator of random numbers that can be copied. The original and the copy then return the same numbers.
 #[derive(Debug)]
-pub struct Dice(ChaCha8Rng);
+pub struct SeededRng(ChaCha8Rng);
 
-impl Dice {
+impl SeededRng {
     /// The same seed gives the same numbers on every machine.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
@@ -17,7 +17,7 @@ impl Dice {
     }
 }
 
-impl Deref for Dice {
+impl Deref for SeededRng {
     type Target = ChaCha8Rng;
 
     fn deref(&self) -> &ChaCha8Rng {
@@ -25,13 +25,13 @@ impl Deref for Dice {
     }
 }
 
-impl DerefMut for Dice {
+impl DerefMut for SeededRng {
     fn deref_mut(&mut self) -> &mut ChaCha8Rng {
         &mut self.0
     }
 }
 
-impl Clone for Dice {
+impl Clone for SeededRng {
     fn clone(&self) -> Self {
         Self(ChaCha8Rng::deserialize_state(&self.0.serialize_state()))
     }
@@ -45,11 +45,11 @@ mod tests {
 
     #[test]
     fn cloned_rng_yields_same_numbers() {
-        let mut dice = Dice::from_seed(7);
+        let mut rng = SeededRng::from_seed(7);
         for drawn in 0..100_u32 {
-            let mut copy = dice.clone();
-            assert_eq!(dice.random::<u64>(), copy.random::<u64>(), "after {drawn} draws");
-            let _: u32 = dice.random();
+            let mut copy = rng.clone();
+            assert_eq!(rng.random::<u64>(), copy.random::<u64>(), "after {drawn} draws");
+            let _: u32 = rng.random();
         }
     }
 }
