@@ -6,11 +6,11 @@ use raft_actor_core::{Configuration, Input, Membership, NodeId, Role, Time};
 use serde::Serialize;
 
 use crate::clients::CLIENTS_MAX;
-use crate::disk::Image;
+use crate::disk::DiskImage;
 use crate::events::EventKind;
-use crate::json::{Fields, FromJson, Value};
+use crate::json::{FromJson, ObjectFields, Value};
 use crate::machine::Command;
-use crate::network::Loss;
+use crate::network::LossReason;
 use crate::run::{SERVERS_MAX, SettingsChange, check_delay, check_disk_delay};
 use crate::server::Server;
 use crate::small_map::SmallMap;
@@ -31,7 +31,7 @@ macro_rules! actions {
             const WHAT: &'static str = "an action";
 
             fn from_json(value: Value) -> Result<Self, String> {
-                let mut fields = Fields::from_json(value)?;
+                let mut fields = ObjectFields::from_json(value)?;
                 let act: String = fields.take("act")?;
                 let action = match act.as_str() {
                     $($act => Self::$name { $($field: <$kind>::take_from(&mut fields, stringify!($field))?),* },)*
@@ -113,7 +113,7 @@ actions! {
 }
 
 /// The node id in events that belong to no server.
-const NOBODY: NodeId = NodeId::new(0);
+const NO_SERVER: NodeId = NodeId::new(0);
 
 impl World {
     /// Applies an action of the user and handles its immediate consequences. Returns an error message for the user if
@@ -121,22 +121,22 @@ impl World {
     pub(crate) fn act(&mut self, action: &Action) -> Result<(), String> {
         self.scene.iter_mut().for_each(|playback| playback.is_taken_over = true);
         let done = self.begin_action(action);
-        self.settle();
+        self.run_due_events();
         done
     }
 
-    /// Applies an action of the user or of a scene. The caller must call [`settle`](Self::settle) to handle its
+    /// Applies an action of the user or of a scene. The caller must call [`run_due_events`](Self::run_due_events) to handle its
     /// consequences.
     pub(crate) fn begin_action(&mut self, action: &Action) -> Result<(), String> {
-        self.tell(NOBODY, EventKind::Action { action: action.clone() });
-        let done = self.carry_out(action);
+        self.emit(NO_SERVER, EventKind::Action { action: action.clone() });
+        let done = self.execute(action);
         if let Err(reason) = &done {
-            self.tell(NOBODY, EventKind::ActionRefused { reason: reason.clone() });
+            self.emit(NO_SERVER, EventKind::ActionRefused { reason: reason.clone() });
         }
         done
     }
 
-    fn carry_out(&mut self, action: &Action) -> Result<(), String> {
+    fn execute(&mut self, action: &Action) -> Result<(), String> {
         match action {
             Action::Stop { server } => {
                 let id = self.running(*server)?;
@@ -157,7 +157,7 @@ impl World {
             Action::TimeOut { server } => {
                 let id = self.awake(*server)?;
                 let ends =
-                    self.election_ends(id).ok_or_else(|| format!("S{id} leads, so it has no election timer."))?;
+                    self.election_deadline(id).ok_or_else(|| format!("S{id} leads, so it has no election timer."))?;
                 self.set_forward(id, ends);
             }
             Action::LoseDisk { server } => {
@@ -176,11 +176,11 @@ impl World {
                 let id = self.existing(*server)?;
                 let paused_inputs = self.servers.get_mut(&id).and_then(|server| server.paused_inputs.take());
                 let missed = paused_inputs.ok_or_else(|| format!("S{id} does not hang."))?;
-                missed.into_iter().for_each(|input| drop(self.feed(id, input)));
+                missed.into_iter().for_each(|input| drop(self.give_input(id, input)));
             }
             Action::Request { command, client, server } => self.request(command.as_ref(), *client, *server)?,
             Action::Drop { message } => {
-                if !self.network.lose(Loss::Dropped, |packet| packet.id == *message) {
+                if !self.network.lose(LossReason::Dropped, |packet| packet.id == *message) {
                     return Err("That message is not on its way.".to_owned());
                 }
             }
@@ -228,12 +228,12 @@ impl World {
             Action::Transfer { to } => {
                 let leader = self.leader_or_error()?;
                 let to = to.map(|to| self.existing(to)).transpose()?;
-                let id = self.question();
-                self.feed(leader, Input::TransferLeadership { id, to }).map_or(Ok(()), Err)?;
+                let id = self.next_request_id();
+                self.give_input(leader, Input::TransferLeadership { id, to }).map_or(Ok(()), Err)?;
             }
             Action::Snapshot { server } => {
                 let id = self.awake(*server)?;
-                self.feed(id, Input::TakeSnapshot);
+                self.give_input(id, Input::TakeSnapshot);
                 if self.core(id).is_some_and(|core| !core.is_taking_snapshot()) {
                     return Err(format!("S{id} has applied nothing since its last snapshot."));
                 }
@@ -333,7 +333,7 @@ impl World {
             }
             let id = NodeId::new(*server);
             if self.servers.get(&id).is_none() {
-                self.servers.insert(id, Server::new(id, Configuration::default(), Image::default()));
+                self.servers.insert(id, Server::new(id, Configuration::default(), DiskImage::default()));
                 self.start(id);
             }
         }
@@ -344,14 +344,14 @@ impl World {
                 membership.addresses.insert(id, address(id));
             }
         }
-        let id = self.question();
-        self.feed(leader, Input::ChangeMembership { id, membership }).map_or(Ok(()), Err)
+        let id = self.next_request_id();
+        self.give_input(leader, Input::ChangeMembership { id, membership }).map_or(Ok(()), Err)
     }
 
     // ---- election timers ----
 
     /// Returns when the election timer of a server expires, by its clock.
-    fn election_ends(&self, id: NodeId) -> Option<Time> {
+    fn election_deadline(&self, id: NodeId) -> Option<Time> {
         self.core(id)?.election_timer().map(|(_, ends)| ends)
     }
 
@@ -367,7 +367,7 @@ impl World {
         for (id, server) in self.servers.iter().filter(|(_, server)| server.paused_inputs.is_none()) {
             let core = server.core.as_ref().filter(|core| core.role() != Role::Learner);
             let ends = core.and_then(|core| core.election_timer());
-            let Some(at_us) = ends.and_then(|(_, ends)| server.clock.when(ends)) else { continue };
+            let Some(at_us) = ends.and_then(|(_, ends)| server.clock.virtual_time_of(ends)) else { continue };
             if first.is_none_or(|(first_us, _)| at_us < first_us) {
                 (first, second) = (Some((at_us, *id)), first);
             } else if second.is_none_or(|(second_us, _)| at_us < second_us) {
@@ -382,20 +382,20 @@ impl World {
         let [(first_us, first), (second_us, _)] = self.next_campaigns()?;
         // Time for a pre-vote, a vote and the first heartbeat to arrive.
         let enough_us = 8 * self.settings.one_way_us;
-        self.hasten(first, enough_us.saturating_sub(second_us - first_us));
+        self.advance_timer(first, enough_us.saturating_sub(second_us - first_us));
         Ok(())
     }
 
     fn align_timers(&mut self) -> Result<(), String> {
         let [(first_us, _), (second_us, second)] = self.next_campaigns()?;
-        self.hasten(second, second_us - first_us);
+        self.advance_timer(second, second_us - first_us);
         Ok(())
     }
 
     /// Lets the election timer of a server expire `by_us` earlier, but not before now.
-    fn hasten(&mut self, id: NodeId, by_us: u64) {
+    fn advance_timer(&mut self, id: NodeId, by_us: u64) {
         let now_us = self.now_us;
-        let ends = self.election_ends(id);
+        let ends = self.election_deadline(id);
         if let (Some(server), Some(ends)) = (self.servers.get_mut(&id), ends) {
             let by_us = by_us.saturating_mul(server.clock.permille()) / 1000;
             let shown_us = server.clock.read(now_us).as_micros().saturating_add(by_us);

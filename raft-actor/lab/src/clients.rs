@@ -39,8 +39,8 @@ pub(crate) enum Reply {
 pub(crate) struct Client {
     /// The sequence number of this client's latest command.
     sequence: u64,
-    pub(crate) waiting: Option<Waiting>,
-    pub(crate) last: Option<Last>,
+    pub(crate) waiting: Option<PendingCommand>,
+    pub(crate) last: Option<LastCommand>,
     /// The server that answered last.
     prefers: Option<NodeId>,
     /// If the client sends commands automatically: the time between two commands, and when it sends the next one.
@@ -49,7 +49,7 @@ pub(crate) struct Client {
 
 /// A command that has no answer yet.
 #[derive(Debug, Clone)]
-pub(crate) struct Waiting {
+pub(crate) struct PendingCommand {
     pub(crate) command: Command,
     /// The server that the client asks.
     pub(crate) server: NodeId,
@@ -65,7 +65,7 @@ pub(crate) struct Waiting {
 
 /// A client's last finished command, and its outcome.
 #[derive(Debug, Clone)]
-pub(crate) struct Last {
+pub(crate) struct LastCommand {
     pub(crate) command: Command,
     pub(crate) outcome: Result<Answer, String>,
     pub(crate) at_us: u64,
@@ -73,7 +73,7 @@ pub(crate) struct Last {
 
 /// What a client does next.
 #[derive(Debug, Clone)]
-pub(crate) enum Move {
+pub(crate) enum ClientStep {
     Ask(RequestId, NodeId, Command),
     GiveUp(RequestId, NodeId),
 }
@@ -105,7 +105,7 @@ impl Clients {
     pub(crate) fn begin(&mut self, now_us: u64, id: u64, command: Command, server: NodeId, is_bound: bool) {
         let client = self.all.entry(id);
         client.sequence += 1;
-        client.waiting = Some(Waiting::new(now_us, command, server, is_bound));
+        client.waiting = Some(PendingCommand::new(now_us, command, server, is_bound));
     }
 
     /// Lets the first `count` clients send commands by themselves, and stops the others.
@@ -126,41 +126,41 @@ impl Clients {
     }
 
     /// Returns the next action of a client that has something to do now.
-    pub(crate) fn next_move(
+    pub(crate) fn next_step(
         &mut self,
         now_us: u64,
         settings: &Settings,
         random: &mut Random,
         servers: &[NodeId],
-    ) -> Option<Move> {
+    ) -> Option<ClientStep> {
         let (id, client) = self.all.iter_mut().find(|(_, client)| client.due_us().is_some_and(|due| due <= now_us))?;
         if client.waiting.is_none() {
-            client.begin_by_itself(now_us, random, servers);
+            client.begin_automatic(now_us, random, servers);
         }
         let request = RequestId { client: *id, sequence: client.sequence };
         let waiting = client.waiting.as_mut()?;
         if waiting.is_asked && waiting.is_bound {
-            return Some(Move::GiveUp(request, waiting.server));
+            return Some(ClientStep::GiveUp(request, waiting.server));
         }
         if waiting.is_asked {
-            waiting.server = following(servers, waiting.server).unwrap_or(waiting.server);
+            waiting.server = next_server(servers, waiting.server).unwrap_or(waiting.server);
         }
         waiting.is_asked = true;
         let patience_us = settings.election_ms_max * 2_000;
         // If the user has chosen the server, the client has no other one to try, so it waits longer.
         waiting.next_us = now_us + if waiting.is_bound { 5 * patience_us } else { patience_us };
-        Some(Move::Ask(request, waiting.server, waiting.command.clone()))
+        Some(ClientStep::Ask(request, waiting.server, waiting.command.clone()))
     }
 
     /// Handles the reply of a server. Returns the command and its outcome if the command is done.
-    pub(crate) fn hear(
+    pub(crate) fn on_reply(
         &mut self,
         now_us: u64,
         settings: &Settings,
         servers: &[NodeId],
         (request, from): (RequestId, NodeId),
         reply: Reply,
-    ) -> Option<Last> {
+    ) -> Option<LastCommand> {
         let client = self.all.get_mut(&request.client).filter(|client| client.sequence == request.sequence)?;
         let waiting = client.waiting.as_mut()?;
         let outcome = match reply {
@@ -173,18 +173,18 @@ impl Clients {
                 // Retry at the leader if the refusal names one. Otherwise try the next server after a heartbeat
                 // interval.
                 let after_us = if leader.is_some() { settings.one_way_us } else { settings.heartbeat_ms * 1_000 };
-                waiting.server = leader.or_else(|| following(servers, waiting.server)).unwrap_or(waiting.server);
+                waiting.server = leader.or_else(|| next_server(servers, waiting.server)).unwrap_or(waiting.server);
                 (waiting.is_asked, waiting.next_us) = (false, now_us + after_us);
                 return None;
             }
         };
-        let last = Last { command: client.waiting.take()?.command, outcome, at_us: now_us };
+        let last = LastCommand { command: client.waiting.take()?.command, outcome, at_us: now_us };
         client.last = Some(last.clone());
         Some(last)
     }
 }
 
-impl Waiting {
+impl PendingCommand {
     fn new(now_us: u64, command: Command, server: NodeId, is_bound: bool) -> Self {
         Self { command, server, since_us: now_us, is_bound, is_asked: false, next_us: now_us }
     }
@@ -198,7 +198,7 @@ impl Client {
         }
     }
 
-    fn begin_by_itself(&mut self, now_us: u64, random: &mut Random, servers: &[NodeId]) {
+    fn begin_automatic(&mut self, now_us: u64, random: &mut Random, servers: &[NodeId]) {
         let Some((every_us, next_us)) = &mut self.busy else { return };
         *next_us = now_us + *every_us;
         let Some(server) = self.prefers.or_else(|| servers.first().copied()) else { return };
@@ -207,11 +207,11 @@ impl Client {
         self.sequence += 1;
         let is_read = random.happens(300);
         let command = if is_read { Command::Get(key) } else { Command::Set(key, self.sequence.to_string()) };
-        self.waiting = Some(Waiting::new(now_us, command, server, false));
+        self.waiting = Some(PendingCommand::new(now_us, command, server, false));
     }
 }
 
 /// Returns the server after this one, in a circle.
-fn following(servers: &[NodeId], server: NodeId) -> Option<NodeId> {
+fn next_server(servers: &[NodeId], server: NodeId) -> Option<NodeId> {
     servers.iter().find(|other| **other > server).or(servers.first()).copied()
 }

@@ -31,7 +31,7 @@ impl Clock {
     }
 
     /// Returns the virtual time at which the clock will read `time`, or `None` if it never will.
-    pub(crate) fn when(&self, time: Time) -> Option<u64> {
+    pub(crate) fn virtual_time_of(&self, time: Time) -> Option<u64> {
         if time == Time::NEVER {
             return None;
         }
@@ -44,10 +44,10 @@ impl Clock {
     }
 
     /// Returns the virtual time at which the clock showed `time`, even if the clock was set since then.
-    pub(crate) fn was(&self, time: Time) -> u64 {
+    pub(crate) fn past_virtual_time_of(&self, time: Time) -> u64 {
         match self.shown_us.checked_sub(time.as_micros()) {
             Some(before_us) => self.set_at_us.saturating_sub(before_us.saturating_mul(1000) / self.permille),
-            None => self.when(time).unwrap_or(u64::MAX),
+            None => self.virtual_time_of(time).unwrap_or(u64::MAX),
         }
     }
 
@@ -74,12 +74,12 @@ mod tests {
             clock.set_rate(77, permille);
             for ahead_us in [0, 1, 7, 1000, 123_457] {
                 let time = Time::from_micros(clock.read(77).as_micros() + ahead_us);
-                let at_us = clock.when(time).expect("it comes");
+                let at_us = clock.virtual_time_of(time).expect("it comes");
                 assert!(clock.read(at_us) >= time, "{permille} {ahead_us}");
                 assert!(ahead_us == 0 || clock.read(at_us - 1) < time, "{permille} {ahead_us}");
             }
         }
-        assert_eq!(Clock::new().when(Time::NEVER), None);
+        assert_eq!(Clock::new().virtual_time_of(Time::NEVER), None);
     }
 
     #[test]
@@ -90,6 +90,6 @@ mod tests {
         assert_eq!(clock.read(5_000), before);
         clock.set_forward(5_000, Time::from_micros(before.as_micros() + 9));
         assert_eq!(clock.read(5_001).as_micros(), before.as_micros() + 10);
-        assert_eq!(clock.was(before), 4_991, "9 us before it was set, by what it shows");
+        assert_eq!(clock.past_virtual_time_of(before), 4_991, "9 us before it was set, by what it shows");
     }
 }

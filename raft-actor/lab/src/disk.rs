@@ -10,7 +10,7 @@ use crate::machine::Snapshot;
 
 /// The content of a disk: term, vote and log.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Image {
+pub(crate) struct DiskImage {
     pub(crate) hard_state: HardState,
     /// The last entry that was purged.
     pub(crate) base: LogPosition,
@@ -19,7 +19,7 @@ pub(crate) struct Image {
 }
 
 #[derive(Debug, Clone)]
-struct Write {
+struct PendingWrite {
     seq: WriteSeq,
     hard_state: Option<HardState>,
     log: Option<LogWrite>,
@@ -33,39 +33,39 @@ pub(crate) struct Disk {
     pub(crate) delay_us: Option<u64>,
     /// The newest durable snapshot.
     pub(crate) snapshot: Option<Arc<Snapshot>>,
-    durable: Image,
-    written: Image,
+    durable: DiskImage,
+    written: DiskImage,
     /// Writes that are not durable yet, oldest first.
-    pending: Vec<Write>,
+    pending: Vec<PendingWrite>,
     /// The current sync: when it ends, and how many pending writes it covers.
     sync: Option<(u64, usize)>,
 }
 
-impl Image {
+impl DiskImage {
     /// Returns the entries after `after` up to and including `through`.
     pub(crate) fn range(&self, after: LogIndex, through: LogIndex) -> &[Entry] {
-        let end = self.place(through).min(self.entries.len());
-        &self.entries[self.place(after).min(end)..end]
+        let end = self.offset_of(through).min(self.entries.len());
+        &self.entries[self.offset_of(after).min(end)..end]
     }
 
     /// Returns the number of entries from the start of the log through `index`, assuming that the log reaches that far.
-    fn place(&self, index: LogIndex) -> usize {
+    fn offset_of(&self, index: LogIndex) -> usize {
         usize::try_from(index.since(self.base.index)).unwrap_or(usize::MAX)
     }
 
-    fn apply(&mut self, write: &Write) {
+    fn apply(&mut self, write: &PendingWrite) {
         self.hard_state = write.hard_state.unwrap_or(self.hard_state);
         match &write.log {
             None => {}
             Some(LogWrite::Append(entries)) => self.entries.extend(entries.iter()),
             Some(LogWrite::Replace(entries)) => {
-                let kept = entries.first_index().map_or(self.entries.len(), |first| self.place(first.prev()));
+                let kept = entries.first_index().map_or(self.entries.len(), |first| self.offset_of(first.prev()));
                 self.entries.truncate(kept);
                 self.entries.extend(entries.iter());
             }
             Some(LogWrite::Reset { to }) => (self.base, self.entries) = (*to, Vec::new()),
             Some(LogWrite::Purge { through }) => {
-                let purged = self.place(*through).min(self.entries.len());
+                let purged = self.offset_of(*through).min(self.entries.len());
                 self.base = self.entries.drain(..purged).next_back().map_or(self.base, |entry| entry.position);
             }
         }
@@ -74,18 +74,18 @@ impl Image {
 
 impl Disk {
     /// Returns a disk with this content, all of it durable.
-    pub(crate) fn with(directory: DirectoryId, image: Image) -> Self {
+    pub(crate) fn with(directory: DirectoryId, image: DiskImage) -> Self {
         let (durable, written) = (image.clone(), image);
         Self { directory, delay_us: None, snapshot: None, durable, written, pending: Vec::new(), sync: None }
     }
 
     /// Returns what was written, durable or not. Reads see this.
-    pub(crate) fn written(&self) -> &Image {
+    pub(crate) fn written(&self) -> &DiskImage {
         &self.written
     }
 
     /// Returns the content of the disk that would survive a crash now.
-    pub(crate) fn durable(&self) -> &Image {
+    pub(crate) fn durable(&self) -> &DiskImage {
         &self.durable
     }
 
@@ -96,7 +96,7 @@ impl Disk {
 
     /// Writes a change. It can be read at once, but is durable only after a sync that covers it.
     pub(crate) fn write(&mut self, seq: WriteSeq, hard_state: Option<HardState>, log: Option<LogWrite>) {
-        let write = Write { seq, hard_state, log };
+        let write = PendingWrite { seq, hard_state, log };
         self.written.apply(&write);
         self.pending.push(write);
     }
@@ -146,7 +146,7 @@ impl Disk {
     }
 }
 
-fn shape(image: &Image, first: &Configuration) -> Log {
+fn shape(image: &DiskImage, first: &Configuration) -> Log {
     // After a purge, the log no longer holds the configuration. The snapshot does.
     let first = if image.base == LogPosition::ZERO { first.clone() } else { Configuration::default() };
     let mut log = Log::new(image.base, first);
@@ -168,13 +168,13 @@ mod tests {
         (first..).zip(terms).map(entry).collect()
     }
 
-    fn terms(image: &Image) -> Vec<u64> {
+    fn terms(image: &DiskImage) -> Vec<u64> {
         image.entries.iter().map(|entry| entry.position.term.get()).collect()
     }
 
     #[test]
     fn crash_loses_unsynced_writes() {
-        let mut disk = Disk::with(DirectoryId(1), Image::default());
+        let mut disk = Disk::with(DirectoryId(1), DiskImage::default());
         disk.write(WriteSeq::new(1), None, Some(LogWrite::Append(entries(1, &[1, 1]))));
         disk.begin_sync(0, 10);
         disk.write(WriteSeq::new(2), None, Some(LogWrite::Replace(entries(2, &[2, 2]))));
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn purge_drops_entries_and_keeps_indexes() {
-        let mut disk = Disk::with(DirectoryId(1), Image::default());
+        let mut disk = Disk::with(DirectoryId(1), DiskImage::default());
         disk.write(WriteSeq::new(1), None, Some(LogWrite::Append(entries(1, &[1, 1, 2, 3]))));
         disk.write(WriteSeq::new(2), None, Some(LogWrite::Purge { through: LogIndex::new(2) }));
         assert_eq!(disk.written().base, LogPosition::new(Term::new(1), LogIndex::new(2)));

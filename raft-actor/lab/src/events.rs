@@ -230,7 +230,7 @@ impl EventLog {
         self.events.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    pub(crate) fn tell(&mut self, node: NodeId, term: Term, at_us: u64, kind: EventKind) {
+    pub(crate) fn emit(&mut self, node: NodeId, term: Term, at_us: u64, kind: EventKind) {
         if let Some(events) = &mut self.events {
             events.push(Event { event: kind.name(), node, group: 1, term, at_us, kind });
         }

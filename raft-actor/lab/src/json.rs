@@ -18,7 +18,7 @@ pub(crate) enum Value {
 
 /// The fields of a JSON object that were not read yet.
 #[derive(Debug)]
-pub(crate) struct Fields(Vec<(String, Value)>);
+pub(crate) struct ObjectFields(Vec<(String, Value)>);
 
 /// A type that can be read from JSON.
 pub(crate) trait FromJson: Sized {
@@ -33,7 +33,7 @@ pub(crate) trait FromJson: Sized {
     }
 
     /// Reads a value of this type from the field `name` of an object.
-    fn take_from(fields: &mut Fields, name: &str) -> Result<Self, String> {
+    fn take_from(fields: &mut ObjectFields, name: &str) -> Result<Self, String> {
         fields.take(name)
     }
 }
@@ -43,7 +43,7 @@ pub(crate) fn pair(value: Value) -> Option<[Value; 2]> {
     if let Value::List(all) = value { all.try_into().ok() } else { None }
 }
 
-impl Fields {
+impl ObjectFields {
     /// Parses a JSON object.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         match serde_json::from_str(text) {
@@ -85,8 +85,8 @@ fn explain(name: &str, what: &str, why: &str) -> String {
     if why.is_empty() { format!("\"{name}\" is {what}.") } else { why.to_owned() }
 }
 
-/// Returns the error for a JSON value of the wrong type. [`Fields::take`] adds the name of the field.
-fn other_kind<T>() -> Result<T, String> {
+/// Returns the error for a JSON value of the wrong type. [`ObjectFields::take`] adds the name of the field.
+fn type_error<T>() -> Result<T, String> {
     Err(String::new())
 }
 
@@ -94,7 +94,7 @@ impl FromJson for u64 {
     const WHAT: &'static str = "a whole number, not negative";
 
     fn from_json(value: Value) -> Result<Self, String> {
-        if let Value::Number(number) = value { Ok(number) } else { other_kind() }
+        if let Value::Number(number) = value { Ok(number) } else { type_error() }
     }
 }
 
@@ -102,7 +102,7 @@ impl FromJson for String {
     const WHAT: &'static str = "a text";
 
     fn from_json(value: Value) -> Result<Self, String> {
-        if let Value::Text(text) = value { Ok(text) } else { other_kind() }
+        if let Value::Text(text) = value { Ok(text) } else { type_error() }
     }
 }
 
@@ -110,7 +110,7 @@ impl<T: FromJson> FromJson for Vec<T> {
     const WHAT: &'static str = "a list";
 
     fn from_json(value: Value) -> Result<Self, String> {
-        if let Value::List(all) = value { all.into_iter().map(T::from_json).collect() } else { other_kind() }
+        if let Value::List(all) = value { all.into_iter().map(T::from_json).collect() } else { type_error() }
     }
 
     fn left_out() -> Option<Self> {
@@ -146,7 +146,7 @@ impl<T: FromJson> FromJson for Option<T> {
     }
 }
 
-impl FromJson for Fields {
+impl FromJson for ObjectFields {
     const WHAT: &'static str = "an object";
 
     fn from_json(value: Value) -> Result<Self, String> {
@@ -156,13 +156,13 @@ impl FromJson for Fields {
 
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(AnyValue)
+        deserializer.deserialize_any(ValueVisitor)
     }
 }
 
-struct AnyValue;
+struct ValueVisitor;
 
-impl<'de> Visitor<'de> for AnyValue {
+impl<'de> Visitor<'de> for ValueVisitor {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -216,17 +216,18 @@ mod tests {
 
     #[test]
     fn json_field_is_read_once_and_named_in_errors() {
-        let mut fields = Fields::parse(r#"{"a":1,"b":[[2],[]],"c":-1,"d":{"e":"\u00e4"},"f":1.5}"#).expect("an object");
+        let mut fields =
+            ObjectFields::parse(r#"{"a":1,"b":[[2],[]],"c":-1,"d":{"e":"\u00e4"},"f":1.5}"#).expect("an object");
         assert_eq!(fields.take::<u64>("a"), Ok(1));
         assert_eq!(fields.take::<u64>("a"), Err("\"a\" is missing.".to_owned()));
         assert_eq!(fields.take::<Option<u64>>("a"), Ok(None));
         assert_eq!(fields.take::<Vec<Vec<u64>>>("b"), Ok(vec![vec![2], vec![]]));
         assert_eq!(fields.take::<u64>("c"), Err("\"c\" is a whole number, not negative.".to_owned()));
-        assert_eq!(fields.take::<Fields>("d").expect("an object").take::<String>("e"), Ok("ä".to_owned()));
+        assert_eq!(fields.take::<ObjectFields>("d").expect("an object").take::<String>("e"), Ok("ä".to_owned()));
         assert_eq!(fields.end(), Err("There is no field \"f\" here.".to_owned()));
         for text in ["", "[]", "3", "{", "{\"a\":}", "{\"a\":1}}"] {
-            assert!(Fields::parse(text).is_err(), "{text}");
+            assert!(ObjectFields::parse(text).is_err(), "{text}");
         }
-        assert!(Fields::parse(&"[".repeat(100_000)).is_err(), "deep nesting is refused");
+        assert!(ObjectFields::parse(&"[".repeat(100_000)).is_err(), "deep nesting is refused");
     }
 }

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::Run;
 use crate::events::Event;
-use crate::json::{Fields, FromJson};
+use crate::json::{FromJson, ObjectFields};
 use crate::scenes;
 use crate::timeline::Timeline;
 use crate::view::{SceneView, View};
@@ -66,7 +66,7 @@ impl Lab {
 
     /// Answers one of the requests of docs/internals/LAB.md.
     fn answer(&mut self, request: &str) -> Result<Answer<'_>, String> {
-        let mut fields = Fields::parse(request)?;
+        let mut fields = ObjectFields::parse(request)?;
         let what: String = fields.take("do")?;
         let timeline = &mut self.timeline;
         let events = match what.as_str() {
@@ -117,7 +117,7 @@ impl Lab {
 }
 
 /// Reads the field `name` of a request, and fails if any other field is left unread.
-fn last<T: FromJson>(mut fields: Fields, name: &str) -> Result<T, String> {
+fn last<T: FromJson>(mut fields: ObjectFields, name: &str) -> Result<T, String> {
     let value = fields.take(name)?;
     fields.end().map(|()| value)
 }

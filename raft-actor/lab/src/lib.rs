@@ -21,7 +21,7 @@
 //! | the order of events | `world` |
 //! | how a core is driven | `steps` and `server` |
 //! | how time moves back | `timeline` |
-//! | what must never happen | `judge` |
+//! | what must never happen | `checker` |
 //! | the prepared scenes | `scenes` |
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
@@ -29,12 +29,12 @@
 #![deny(clippy::as_conversions, clippy::float_arithmetic)]
 
 mod actions;
+mod checker;
 mod clients;
 mod clock;
 mod disk;
 mod events;
 mod json;
-mod judge;
 mod lab;
 mod machine;
 mod network;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use raft_actor_core::{Configuration, Entry, LogIndex, LogPosition, Payload, SnapshotMeta};
 use serde::Serialize;
 
-use crate::json::{Fields, FromJson, Value, pair};
+use crate::json::{FromJson, ObjectFields, Value, pair};
 use crate::random::{HASH_START, hash};
 use crate::small_map::SmallMap;
 
@@ -42,7 +42,7 @@ impl FromJson for Command {
     const WHAT: &'static str = "a command";
 
     fn from_json(value: Value) -> Result<Self, String> {
-        let mut fields = Fields::from_json(value)?;
+        let mut fields = ObjectFields::from_json(value)?;
         let command = match (fields.take::<Option<Setting>>("set")?, fields.take("get")?) {
             (Some(Setting(key, value)), None) => Self::Set(key, value),
             (None, Some(key)) => Self::Get(key),
@@ -83,14 +83,14 @@ pub(crate) enum Answer {
 
 /// A write command as it is stored in the log, with the client's id and sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Logged<'a> {
+pub(crate) struct LoggedCommand<'a> {
     pub(crate) client: u64,
     pub(crate) sequence: u64,
     pub(crate) key: &'a str,
     pub(crate) value: &'a str,
 }
 
-impl<'a> Logged<'a> {
+impl<'a> LoggedCommand<'a> {
     pub(crate) fn encode(&self) -> Bytes {
         let Self { client, sequence, key, value } = self;
         Bytes::from(format!("{client}.{sequence} {key}={value}"))
@@ -106,7 +106,7 @@ impl<'a> Logged<'a> {
 
 /// The replicated key-value store of one server.
 #[derive(Debug, Clone)]
-pub(crate) struct Machine {
+pub(crate) struct KvMachine {
     /// The last entry that was applied.
     pub(crate) applied: LogPosition,
     pub(crate) data: SmallMap<String, String>,
@@ -122,10 +122,10 @@ pub(crate) struct Machine {
 #[derive(Debug, Clone)]
 pub(crate) struct Snapshot {
     pub(crate) meta: SnapshotMeta,
-    pub(crate) machine: Machine,
+    pub(crate) machine: KvMachine,
 }
 
-impl Machine {
+impl KvMachine {
     /// Returns a state machine that has applied nothing. `first` is the configuration before the first entry.
     pub(crate) fn new(first: Configuration) -> Self {
         Self {
@@ -149,12 +149,16 @@ impl Machine {
             }
             Payload::Command(command) => {
                 self.digest = hash(self.digest, command);
-                Some(self.execute(Logged::decode(command)?, entry.position.index))
+                Some(self.execute(LoggedCommand::decode(command)?, entry.position.index))
             }
         }
     }
 
-    fn execute(&mut self, Logged { client, sequence, key, value }: Logged<'_>, index: LogIndex) -> Answer {
+    fn execute(
+        &mut self,
+        LoggedCommand { client, sequence, key, value }: LoggedCommand<'_>,
+        index: LogIndex,
+    ) -> Answer {
         if let Some((last, answer)) = self.sessions.get(&client)
             && *last >= sequence
         {
@@ -182,15 +186,15 @@ mod tests {
 
     use super::*;
 
-    fn apply(machine: &mut Machine, sequence: u64, value: &str) -> Answer {
-        let command = Logged { client: 7, sequence, key: "x", value }.encode();
+    fn apply(machine: &mut KvMachine, sequence: u64, value: &str) -> Answer {
+        let command = LoggedCommand { client: 7, sequence, key: "x", value }.encode();
         let position = LogPosition::new(Term::new(1), machine.applied.index.next());
         machine.apply(&Entry { position, payload: Payload::Command(command) }).expect("a command is answered")
     }
 
     #[test]
     fn duplicate_command_returns_first_response() {
-        let mut machine = Machine::new(Configuration::default());
+        let mut machine = KvMachine::new(Configuration::default());
         let first = apply(&mut machine, 1, "a");
         assert_eq!(first, Answer::Written { index: LogIndex::new(1), previous: None });
         assert_eq!(apply(&mut machine, 1, "a"), first);
@@ -202,8 +206,8 @@ mod tests {
     #[test]
     fn invalid_command_is_not_decoded() {
         for text in ["", "1.2", "1.2 x", "1 x=2", "a.b x=2", "-1.2 x=1"] {
-            assert_eq!(Logged::decode(text.as_bytes()), None, "{text}");
+            assert_eq!(LoggedCommand::decode(text.as_bytes()), None, "{text}");
         }
-        assert_eq!(Logged::decode(&[0xff]), None);
+        assert_eq!(LoggedCommand::decode(&[0xff]), None);
     }
 }

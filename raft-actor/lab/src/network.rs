@@ -19,7 +19,7 @@ pub(crate) struct Packet {
     /// When the message arrives, unless it is lost.
     pub(crate) arrives_us: u64,
     /// Why the message is lost, or `None` if it will arrive.
-    pub(crate) loss: Option<Loss>,
+    pub(crate) loss: Option<LossReason>,
     pub(crate) message: Message,
     /// The content of an InstallSnapshot.
     pub(crate) snapshot: Option<Arc<Snapshot>>,
@@ -27,7 +27,7 @@ pub(crate) struct Packet {
 
 /// Why a message is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Loss {
+pub(crate) enum LossReason {
     /// The network loses some messages at random.
     Chance,
     /// The link is cut.
@@ -38,7 +38,7 @@ pub(crate) enum Loss {
     Stopped,
 }
 
-impl Loss {
+impl LossReason {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Chance => "chance",
@@ -81,7 +81,7 @@ pub(crate) struct Network {
 
 impl Network {
     /// Returns an empty network. The numbers of its messages continue those of this network.
-    pub(crate) fn renewed(&self) -> Self {
+    pub(crate) fn emptied(&self) -> Self {
         Self { last_id: self.last_id, ..Self::default() }
     }
 
@@ -102,7 +102,7 @@ impl Network {
         let travel_us = (least_us + random.below(least_us / 2 + 1)) * if snapshot.is_some() { 3 } else { 1 };
         let arrives_us = (now_us + travel_us).max(way.latest_us);
         way.latest_us = arrives_us;
-        let loss = if way.is_cut { Some(Loss::Cut) } else { is_lost.then_some(Loss::Chance) };
+        let loss = if way.is_cut { Some(LossReason::Cut) } else { is_lost.then_some(LossReason::Chance) };
         self.last_id += 1;
         let packet = Packet { id: self.last_id, from, to, sent_us: now_us, arrives_us, loss, message, snapshot };
         self.packets.insert((packet.ends_us(), packet.id), Box::new(packet));
@@ -138,7 +138,7 @@ impl Network {
     /// Cuts one direction of a link. Messages on their way there are lost.
     pub(crate) fn cut(&mut self, link: Link) {
         self.link(link).is_cut = true;
-        self.lose(Loss::Cut, |packet| (packet.from, packet.to) == link);
+        self.lose(LossReason::Cut, |packet| (packet.from, packet.to) == link);
     }
 
     /// Repairs all links.
@@ -147,7 +147,7 @@ impl Network {
     }
 
     /// Loses the messages for which `is_meant` returns true. Returns whether there was such a message.
-    pub(crate) fn lose(&mut self, loss: Loss, is_meant: impl Fn(&Packet) -> bool) -> bool {
+    pub(crate) fn lose(&mut self, loss: LossReason, is_meant: impl Fn(&Packet) -> bool) -> bool {
         let meant = self.packets.iter().filter(|(_, packet)| packet.loss.is_none() && is_meant(packet));
         let places: Vec<(u64, u64)> = meant.map(|(place, _)| *place).collect();
         for place in &places {
@@ -190,13 +190,13 @@ mod tests {
     fn lost_message_vanishes_halfway() {
         let (mut network, mut random) = (Network::default(), Random::new(3));
         let (dropped, cut) = (send(&mut network, &mut random, 0), send(&mut network, &mut random, 0));
-        assert!(network.lose(Loss::Dropped, |packet| packet.id == dropped));
-        assert!(!network.lose(Loss::Dropped, |packet| packet.id == dropped), "it is lost already");
+        assert!(network.lose(LossReason::Dropped, |packet| packet.id == dropped));
+        assert!(!network.lose(LossReason::Dropped, |packet| packet.id == dropped), "it is lost already");
         network.cut((NodeId::new(1), NodeId::new(2)));
         let first = network.take_due(750).expect("half of 1 500 at most");
         let second = network.take_due(750).expect("half of 1 500 at most");
         let mut losses = [(first.id, first.loss), (second.id, second.loss)];
         losses.sort_unstable_by_key(|(id, _)| *id);
-        assert_eq!(losses, [(dropped, Some(Loss::Dropped)), (cut, Some(Loss::Cut))]);
+        assert_eq!(losses, [(dropped, Some(LossReason::Dropped)), (cut, Some(LossReason::Cut))]);
     }
 }

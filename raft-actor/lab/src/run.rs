@@ -4,7 +4,7 @@ use raft_actor_core as raft;
 use serde::Serialize;
 
 use crate::Action;
-use crate::json::{Fields, FromJson, Value, pair};
+use crate::json::{FromJson, ObjectFields, Value, pair};
 
 /// The version of the format in which a [`Run`] is saved.
 const VERSION: u64 = 1;
@@ -64,7 +64,7 @@ impl FromJson for Run {
     const WHAT: &'static str = "a run";
 
     fn from_json(value: Value) -> Result<Self, String> {
-        let mut fields = Fields::from_json(value)?;
+        let mut fields = ObjectFields::from_json(value)?;
         let run = Self {
             version: fields.take("version")?,
             seed: fields.take("seed")?,
@@ -120,7 +120,7 @@ macro_rules! settings {
             const WHAT: &'static str = "an object";
 
             fn from_json(value: Value) -> Result<Self, String> {
-                let mut fields = Fields::from_json(value)?;
+                let mut fields = ObjectFields::from_json(value)?;
                 let change = Self::take_from(&mut fields, "")?;
                 fields.end().map(|()| change)
             }
@@ -129,7 +129,7 @@ macro_rules! settings {
                 Some(Self::NONE)
             }
 
-            fn take_from(fields: &mut Fields, _: &str) -> Result<Self, String> {
+            fn take_from(fields: &mut ObjectFields, _: &str) -> Result<Self, String> {
                 Ok(Self { $($name: fields.take(stringify!($name))?,)* })
             }
         }

@@ -5,8 +5,8 @@ use std::fmt;
 
 use raft_actor_core::{Entry, HardState, LogIndex, LogPosition, NodeId, Payload, Raft, Role, Term};
 
-use crate::disk::Image;
-use crate::machine::Logged;
+use crate::disk::DiskImage;
+use crate::machine::LoggedCommand;
 use crate::run::{Settings, SettingsChange};
 use crate::server::Server;
 use crate::world::World;
@@ -176,18 +176,18 @@ fn write(key: &str, value: &str, server: Option<u64>) -> Action {
 }
 
 /// Returns the content of the disk of a server at the beginning of a scene.
-fn stored(logs: &[&[u64]], id: NodeId) -> Image {
+fn stored(logs: &[&[u64]], id: NodeId) -> DiskImage {
     let place = usize::try_from(id.get().saturating_sub(1)).unwrap_or(usize::MAX);
     let terms = logs.get(place).copied().unwrap_or_default();
     let entry = |(index, term): (u64, &u64)| {
         // Entries with the same term and index are equal in all logs (Log Matching, §5.3).
         let sequence = term * 100 + index;
-        let command = Logged { client: 0, sequence, key: "x", value: &sequence.to_string() }.encode();
+        let command = LoggedCommand { client: 0, sequence, key: "x", value: &sequence.to_string() }.encode();
         let position = LogPosition::new(Term::new(*term), LogIndex::new(index));
         Entry { position, payload: Payload::Command(command) }
     };
     // All servers begin in the highest term that occurs in any of the logs.
     let latest = logs.iter().filter_map(|terms| terms.last()).max().copied().unwrap_or(0);
     let hard_state = HardState { term: Term::new(latest), ..HardState::default() };
-    Image { hard_state, base: LogPosition::ZERO, entries: (1..).zip(terms).map(entry).collect() }
+    DiskImage { hard_state, base: LogPosition::ZERO, entries: (1..).zip(terms).map(entry).collect() }
 }

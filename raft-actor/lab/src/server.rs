@@ -8,8 +8,8 @@ use raft_actor_core::{
 
 use crate::clients::RequestId;
 use crate::clock::Clock;
-use crate::disk::{Disk, Image};
-use crate::machine::{Machine, Snapshot};
+use crate::disk::{Disk, DiskImage};
+use crate::machine::{KvMachine, Snapshot};
 use crate::run::Settings;
 use crate::small_map::SmallMap;
 
@@ -33,7 +33,7 @@ pub(crate) struct Server {
     pub(crate) core: Option<Box<Raft>>,
     pub(crate) clock: Clock,
     pub(crate) disk: Disk,
-    pub(crate) machine: Machine,
+    pub(crate) machine: KvMachine,
     /// The configuration before the first entry of the log.
     pub(crate) first: Configuration,
     /// The inputs that wait while the process is suspended. `None` while it is not suspended.
@@ -66,13 +66,13 @@ pub(crate) struct PendingRequests {
 impl Server {
     /// Returns a server that does not run. `first` is the configuration before the first log entry. It is empty for a
     /// server that is added to the cluster later.
-    pub(crate) fn new(id: NodeId, first: Configuration, image: Image) -> Self {
+    pub(crate) fn new(id: NodeId, first: Configuration, image: DiskImage) -> Self {
         Self {
             id,
             core: None,
             clock: Clock::new(),
             disk: Disk::with(directory(id, 0), image),
-            machine: Machine::new(first.clone()),
+            machine: KvMachine::new(first.clone()),
             first,
             paused_inputs: None,
             met: SmallMap::default(),
@@ -91,7 +91,7 @@ impl Server {
         let snapshot = self.disk.snapshot.clone();
         self.machine = match &snapshot {
             Some(snapshot) => snapshot.machine.clone(),
-            None => Machine::new(self.first.clone()),
+            None => KvMachine::new(self.first.clone()),
         };
         self.core = Some(Box::new(Raft::new(Start {
             id: self.id,
@@ -123,20 +123,20 @@ impl Server {
     pub(crate) fn lose_disk(&mut self) {
         let (delay_us, losses) = (self.disk.delay_us, self.disk.directory.0 % DISKS_MAX + 1);
         self.first = Configuration::default();
-        self.disk = Disk::with(directory(self.id, losses), Image::default());
+        self.disk = Disk::with(directory(self.id, losses), DiskImage::default());
         self.disk.delay_us = delay_us;
-        self.machine = Machine::new(Configuration::default());
+        self.machine = KvMachine::new(Configuration::default());
     }
 
     /// Returns when this server's next event is due: the end of a sync or of a snapshot, or a deadline of its core.
     pub(crate) fn due_us(&self) -> Option<u64> {
-        earlier(self.disk.due_us(), earlier(self.snapshot_us(), self.deadline_us()))
+        earlier_of(self.disk.due_us(), earlier_of(self.snapshot_us(), self.deadline_us()))
     }
 
     /// Returns when the next snapshot becomes durable. Returns `None` while the process is suspended.
     fn snapshot_us(&self) -> Option<u64> {
         let ends_us = |writing: &Option<(u64, _)>| writing.as_ref().map(|(ends_us, _)| *ends_us);
-        earlier(ends_us(&self.saving), ends_us(&self.installing)).filter(|_| self.paused_inputs.is_none())
+        earlier_of(ends_us(&self.saving), ends_us(&self.installing)).filter(|_| self.paused_inputs.is_none())
     }
 
     /// Stores a snapshot, unless there is a newer one.
@@ -150,7 +150,7 @@ impl Server {
     /// Returns when the core must receive its next `Input::Deadline`.
     pub(crate) fn deadline_us(&self) -> Option<u64> {
         let core = self.core.as_ref().filter(|_| self.paused_inputs.is_none())?;
-        let due_us = self.clock.when(core.next_deadline())?;
+        let due_us = self.clock.virtual_time_of(core.next_deadline())?;
         // Wait at least a microsecond between two deadlines. Otherwise, the core could ask for the next one at the same
         // moment again and again, and virtual time would stand still.
         Some(due_us.max(self.deadline_given_us.map_or(0, |given_us| given_us.saturating_add(1))))
@@ -171,7 +171,7 @@ impl Server {
 }
 
 /// Returns the earlier of two times.
-fn earlier(one_us: Option<u64>, other_us: Option<u64>) -> Option<u64> {
+fn earlier_of(one_us: Option<u64>, other_us: Option<u64>) -> Option<u64> {
     match (one_us, other_us) {
         (Some(one_us), Some(other_us)) => Some(one_us.min(other_us)),
         (us, None) | (None, us) => us,

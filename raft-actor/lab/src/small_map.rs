@@ -13,22 +13,22 @@ impl<K, V> Default for SmallMap<K, V> {
 }
 
 impl<K: Ord, V> SmallMap<K, V> {
-    fn place(&self, key: &K) -> Result<usize, usize> {
+    fn position_of(&self, key: &K) -> Result<usize, usize> {
         self.0.binary_search_by(|(known, _)| known.cmp(key))
     }
 
     pub(crate) fn get(&self, key: &K) -> Option<&V> {
-        self.0.get(self.place(key).ok()?).map(|(_, value)| value)
+        self.0.get(self.position_of(key).ok()?).map(|(_, value)| value)
     }
 
     pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        let place = self.place(key).ok()?;
+        let place = self.position_of(key).ok()?;
         self.0.get_mut(place).map(|(_, value)| value)
     }
 
     /// Sets the value of a key. Returns the old one.
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
-        match self.place(&key) {
+        match self.position_of(&key) {
             Ok(place) => self.0.get_mut(place).map(|(_, old)| std::mem::replace(old, value)),
             Err(place) => {
                 self.0.insert(place, (key, value));
@@ -42,7 +42,7 @@ impl<K: Ord, V> SmallMap<K, V> {
     where
         V: Default,
     {
-        let place = self.place(&key).unwrap_or_else(|place| {
+        let place = self.position_of(&key).unwrap_or_else(|place| {
             self.0.insert(place, (key, V::default()));
             place
         });
@@ -54,18 +54,18 @@ impl<K: Ord, V> SmallMap<K, V> {
     }
 
     pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
-        Some(self.0.remove(self.place(key).ok()?).1)
+        Some(self.0.remove(self.position_of(key).ok()?).1)
     }
 
     /// Removes and returns all entries whose keys are `key` or greater.
     pub(crate) fn split_off(&mut self, key: &K) -> impl Iterator<Item = (K, V)> {
-        let place = self.place(key).unwrap_or_else(|place| place);
+        let place = self.position_of(key).unwrap_or_else(|place| place);
         self.0.split_off(place).into_iter()
     }
 
     /// Returns the greatest key that is at most `key`, with its value.
     pub(crate) fn at_or_before(&self, key: &K) -> Option<&(K, V)> {
-        let place = self.place(key).map_or_else(|place| place, |place| place + 1);
+        let place = self.position_of(key).map_or_else(|place| place, |place| place + 1);
         self.0.get(place.checked_sub(1)?)
     }
 

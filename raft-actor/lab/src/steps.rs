@@ -11,10 +11,10 @@ use raft_actor_core::{
     ReadId, ReplicationOrder, Role, SnapshotOrder, TransferOutcome, TransferRefusal,
 };
 
+use crate::checker::SafetyChecker;
 use crate::clients::{Reply, RequestId};
-use crate::events::step::{Before, of_input, of_role, of_write};
+use crate::events::step::{StateBeforeStep, of_input, of_role, of_write};
 use crate::events::{EventKind, EventLog};
-use crate::judge::Judge;
 use crate::machine::{Answer, Snapshot};
 use crate::network::Network;
 use crate::random::Random;
@@ -22,12 +22,12 @@ use crate::run::Settings;
 use crate::server::{CoreInput, Server};
 
 /// The parts of the world that a server uses during a step.
-pub(crate) struct Environment<'a> {
+pub(crate) struct StepContext<'a> {
     pub(crate) now_us: u64,
     pub(crate) settings: &'a Settings,
     pub(crate) network: &'a mut Network,
     pub(crate) random: &'a mut Random,
-    pub(crate) judge: &'a mut Judge,
+    pub(crate) judge: &'a mut SafetyChecker,
     pub(crate) events: &'a mut EventLog,
     /// Replies to clients.
     pub(crate) replies: Vec<(RequestId, Reply)>,
@@ -37,7 +37,7 @@ pub(crate) struct Environment<'a> {
 
 impl Server {
     /// Handles an input and everything that follows at once. A suspended process handles it later.
-    pub(crate) fn take(&mut self, input: CoreInput, env: &mut Environment<'_>) {
+    pub(crate) fn handle_input(&mut self, input: CoreInput, env: &mut StepContext<'_>) {
         let mut waiting = VecDeque::from([input]);
         while let Some(input) = waiting.pop_front() {
             if let Some(paused_inputs) = &mut self.paused_inputs {
@@ -56,9 +56,9 @@ impl Server {
         core: &mut Raft,
         CoreInput { input, message_id }: CoreInput,
         waiting: &mut VecDeque<CoreInput>,
-        env: &mut Environment<'_>,
+        env: &mut StepContext<'_>,
     ) {
-        let before = Before::of(core);
+        let before = StateBeforeStep::of(core);
         if let Input::Received { from, message } = &input
             && let Some(reason) = core.vote_refusal(*from, message)
         {
@@ -71,30 +71,30 @@ impl Server {
         if let Some(EventKind::MessageReceived { ignored, .. }) = &mut received {
             *ignored = before.ignored(core);
         }
-        received.into_iter().for_each(|event| env.tell(core, event));
+        received.into_iter().for_each(|event| env.emit(core, event));
         for effect in effects.drain() {
-            self.carry_out(core, &before, effect, waiting, env);
+            self.execute(core, &before, effect, waiting, env);
         }
         if core.commit() > before.commit {
-            env.judge.commits(self.id, core.term(), core.log(), before.commit, core.commit());
+            env.judge.check_commit(self.id, core.term(), core.log(), before.commit, core.commit());
         }
         if are_events_on {
-            before.changes(core).into_iter().for_each(|event| env.tell(core, event));
+            before.changes(core).into_iter().for_each(|event| env.emit(core, event));
         }
     }
 
-    fn carry_out(
+    fn execute(
         &mut self,
         core: &Raft,
-        before: &Before,
+        before: &StateBeforeStep,
         effect: Effect,
         waiting: &mut VecDeque<CoreInput>,
-        env: &mut Environment<'_>,
+        env: &mut StepContext<'_>,
     ) {
         match effect {
             Effect::Persist { seq, hard_state, log } => {
                 if env.events.is_on() {
-                    of_write(hard_state, log.as_ref()).into_iter().for_each(|event| env.tell(core, event));
+                    of_write(hard_state, log.as_ref()).into_iter().for_each(|event| env.emit(core, event));
                 }
                 self.forget_overwritten(log.as_ref(), env);
                 self.disk.write(seq, hard_state, log);
@@ -110,7 +110,7 @@ impl Server {
                 waiting.push_back(Input::Applied(through).into());
             }
             Effect::TakeSnapshot => {
-                env.tell(core, EventKind::SnapshotStarted {});
+                env.emit(core, EventKind::SnapshotStarted {});
                 match self.machine.snapshot() {
                     Some(snapshot) => self.saving = Some((self.stored_us(env), Arc::new(snapshot))),
                     None => waiting.push_back(Input::SnapshotFailed.into()),
@@ -133,7 +133,7 @@ impl Server {
             Effect::MembershipChange { outcome, .. } => {
                 if let Err(refusal) = outcome {
                     env.refusal = Some(format!("S{}: {refusal}.", self.id));
-                    env.tell(core, EventKind::MembershipRefused { reason: refusal.to_string() });
+                    env.emit(core, EventKind::MembershipRefused { reason: refusal.to_string() });
                 }
             }
             Effect::Transfer { outcome, .. } => {
@@ -144,28 +144,28 @@ impl Server {
                     TransferOutcome::Refused(refusal) => ("refused", Some(refusal)),
                 };
                 env.refusal = reason.map(|refusal: TransferRefusal| format!("S{}: {refusal}.", self.id));
-                env.tell(core, EventKind::TransferEnded { outcome, reason: reason.map(|refusal| refusal.to_string()) });
+                env.emit(core, EventKind::TransferEnded { outcome, reason: reason.map(|refusal| refusal.to_string()) });
             }
             Effect::RoleChanged { role, term, leader, noop: _ } => {
                 if role == Role::Leader {
-                    env.judge.leads(self.id, term, core.log());
+                    env.judge.check_leader(self.id, term, core.log());
                 }
-                env.tell(core, of_role(before.role, role, leader));
+                env.emit(core, of_role(before.role, role, leader));
             }
             Effect::Halt { violation } => {
                 env.judge.report(format!("S{} halts: {violation}", self.id));
-                env.tell(core, EventKind::Violation { reason: violation });
+                env.emit(core, EventKind::Violation { reason: violation });
             }
         }
     }
 
     /// Returns when a snapshot will be durable if the disk begins to write it now.
-    fn stored_us(&self, env: &Environment<'_>) -> u64 {
+    fn stored_us(&self, env: &StepContext<'_>) -> u64 {
         // A snapshot is larger than a few entries, so its sync takes longer.
         env.now_us.saturating_add(self.disk.delay_us.unwrap_or(env.settings.disk_us).saturating_mul(4))
     }
 
-    fn send(&mut self, core: &Raft, to: NodeId, message: Message, env: &mut Environment<'_>) {
+    fn send(&mut self, core: &Raft, to: NodeId, message: Message, env: &mut StepContext<'_>) {
         let is_refusal = match &message {
             Message::PreVoteReply(reply) => !reply.granted,
             Message::RequestVoteReply(reply) => !reply.granted,
@@ -180,24 +180,24 @@ impl Server {
         let summary = env.events.is_on().then(|| (&message).into());
         let message_id = env.send((self.id, to), message, None);
         if let Some(message) = summary {
-            env.tell(core, EventKind::MessageSent { from: self.id, to, message, message_id, reason });
+            env.emit(core, EventKind::MessageSent { from: self.id, to, message, message_id, reason });
         }
     }
 
-    fn send_snapshot(&mut self, core: &Raft, order: SnapshotOrder, env: &mut Environment<'_>) {
+    fn send_snapshot(&mut self, core: &Raft, order: SnapshotOrder, env: &mut StepContext<'_>) {
         let SnapshotOrder { peer, term, round, position: _ } = order;
         let Some(newest) = self.disk.snapshot.clone() else { return };
         let through = newest.meta.position;
         let message = Message::InstallSnapshot(InstallSnapshot { term, round, snapshot: newest.meta.clone() });
         let message_id = env.send((self.id, peer), message, Some(newest));
-        env.tell(core, EventKind::SnapshotSent { from: self.id, to: peer, through, message_id });
+        env.emit(core, EventKind::SnapshotSent { from: self.id, to: peer, through, message_id });
     }
 
     /// Applies the entries up to and including `through`, and answers the requests that wait for them.
-    fn apply(&mut self, through: LogIndex, env: &mut Environment<'_>) {
+    fn apply(&mut self, through: LogIndex, env: &mut StepContext<'_>) {
         for entry in self.disk.written().range(self.machine.applied.index, through) {
             let answer = self.machine.apply(entry);
-            env.judge.applies(self.id, entry.position.index, self.machine.digest);
+            env.judge.check_applied(self.id, entry.position.index, self.machine.digest);
             if let Some((term, request)) = self.requests.entries.remove(&entry.position.index) {
                 let reply = match answer {
                     Some(answer) if term == entry.position.term => Reply::Answer(answer),
@@ -210,7 +210,7 @@ impl Server {
     }
 
     /// Answers the reads that have waited for an entry that is now applied.
-    pub(crate) fn serve_reads(&mut self, env: &mut Environment<'_>) {
+    pub(crate) fn serve_reads(&mut self, env: &mut StepContext<'_>) {
         let (applied, data) = (self.machine.applied.index, &self.machine.data);
         let ready = self.requests.reads.extract_if(.., |(index, ..)| *index <= applied);
         let answers =
@@ -218,7 +218,7 @@ impl Server {
         env.replies.extend(answers);
     }
 
-    fn proposed(&mut self, id: u64, outcome: ProposalOutcome, env: &mut Environment<'_>) {
+    fn proposed(&mut self, id: u64, outcome: ProposalOutcome, env: &mut StepContext<'_>) {
         match outcome {
             ProposalOutcome::Appended { first } => {
                 if let Some((request, _)) = self.requests.at_core.remove(&id) {
@@ -235,7 +235,7 @@ impl Server {
         }
     }
 
-    fn refuse(&mut self, id: u64, error: String, leader: Option<NodeId>, env: &mut Environment<'_>) {
+    fn refuse(&mut self, id: u64, error: String, leader: Option<NodeId>, env: &mut StepContext<'_>) {
         if let Some((request, _)) = self.requests.at_core.remove(&id) {
             let leader = leader.filter(|leader| *leader != self.id);
             env.replies.push((request, Reply::Refused { error, leader }));
@@ -243,7 +243,7 @@ impl Server {
     }
 
     /// Refuses the writes whose log entries are overwritten, because those entries are never applied.
-    fn forget_overwritten(&mut self, write: Option<&LogWrite>, env: &mut Environment<'_>) {
+    fn forget_overwritten(&mut self, write: Option<&LogWrite>, env: &mut StepContext<'_>) {
         let from = match write {
             Some(LogWrite::Replace(entries)) => entries.first_index(),
             Some(LogWrite::Reset { .. }) => Some(LogIndex::ZERO),
@@ -267,9 +267,9 @@ fn overwritten() -> Reply {
     Reply::Refused { error: "Another leader has overwritten the entry.".to_owned(), leader: None }
 }
 
-impl Environment<'_> {
-    fn tell(&mut self, core: &Raft, event: EventKind) {
-        self.events.tell(core.id(), core.term(), self.now_us, event);
+impl StepContext<'_> {
+    fn emit(&mut self, core: &Raft, event: EventKind) {
+        self.events.emit(core.id(), core.term(), self.now_us, event);
     }
 
     fn send(&mut self, link: (NodeId, NodeId), message: Message, snapshot: Option<Arc<Snapshot>>) -> u64 {

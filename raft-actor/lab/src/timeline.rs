@@ -76,7 +76,7 @@ impl Timeline {
     /// Advances to a later time. Returns the events on the way.
     pub(crate) fn advance(&mut self, to_us: u64) -> Vec<Event> {
         self.world.events.collect(true);
-        self.go(to_us);
+        self.run_to(to_us);
         self.world.events.take()
     }
 
@@ -97,9 +97,9 @@ impl Timeline {
             self.world = copy.clone();
         }
         self.world.events.collect(false);
-        self.go(from_us);
+        self.run_to(from_us);
         self.world.events.collect(events_from_us.is_some());
-        self.go(to_us);
+        self.run_to(to_us);
         self.world.events.take()
     }
 
@@ -115,7 +115,7 @@ impl Timeline {
     }
 
     /// Advances the simulation to `to_us`. On the way, applies the recorded actions and saves copies of the state.
-    fn go(&mut self, to_us: u64) {
+    fn run_to(&mut self, to_us: u64) {
         let to_us = to_us.min(RUN_US_MAX);
         loop {
             let copy_us = (self.world.now_us / self.spacing_us + 1) * self.spacing_us;

@@ -13,7 +13,7 @@ use raft_actor_core::{
 use serde::Serialize;
 
 use crate::clients::Client;
-use crate::machine::{Answer, Command, Logged};
+use crate::machine::{Answer, Command, LoggedCommand};
 use crate::network::{LinkState, Packet};
 use crate::run::Settings;
 use crate::server::Server;
@@ -218,8 +218,8 @@ impl World {
         let configuration = core.map_or(&server.first, |core| core.log().configuration());
         let members = configuration.members();
         let timer = core.and_then(Raft::election_timer).map(|(began, ends)| TimerView {
-            from_us: server.clock.was(began),
-            until_us: server.clock.when(ends).unwrap_or(u64::MAX),
+            from_us: server.clock.past_virtual_time_of(began),
+            until_us: server.clock.virtual_time_of(ends).unwrap_or(u64::MAX),
         });
         ServerView {
             node_id: server.id,
@@ -279,8 +279,8 @@ fn changing_to(configuration: &Configuration) -> Option<MembersView> {
 fn of_entry(Entry { position, payload }: &Entry) -> EntryView {
     let (kind, text) = match payload {
         Payload::Noop => ("empty", String::new()),
-        Payload::Command(command) => match Logged::decode(command) {
-            Some(Logged { key, value, .. }) => ("command", format!("{key}={value}")),
+        Payload::Command(command) => match LoggedCommand::decode(command) {
+            Some(LoggedCommand { key, value, .. }) => ("command", format!("{key}={value}")),
             None => ("command", String::new()),
         },
         Payload::Configuration(configuration) => ("configuration", members(configuration)),

@@ -15,22 +15,22 @@ use std::cell::RefCell;
 use crate::Lab;
 
 #[derive(Default)]
-struct Door {
+struct WasmState {
     lab: Lab,
     request: Vec<u8>,
     answer: String,
 }
 
 thread_local! {
-    static DOOR: RefCell<Door> = RefCell::default();
+    static STATE: RefCell<WasmState> = RefCell::default();
 }
 
 /// Allocates a buffer for a request. Returns its address.
 #[unsafe(no_mangle)]
 pub extern "C" fn alloc(len: usize) -> usize {
-    DOOR.with_borrow_mut(|door| {
-        door.request = vec![0; len];
-        door.request.as_mut_ptr().expose_provenance()
+    STATE.with_borrow_mut(|state| {
+        state.request = vec![0; len];
+        state.request.as_mut_ptr().expose_provenance()
     })
 }
 
@@ -38,17 +38,17 @@ pub extern "C" fn alloc(len: usize) -> usize {
 /// one.
 #[unsafe(no_mangle)]
 pub extern "C" fn call(_ptr: usize, len: usize) -> u64 {
-    DOOR.with_borrow_mut(|door| {
-        let request = std::mem::take(&mut door.request);
+    STATE.with_borrow_mut(|state| {
+        let request = std::mem::take(&mut state.request);
         let text = String::from_utf8_lossy(request.get(..len).unwrap_or_default());
-        door.answer = door.lab.call(&text);
+        state.answer = state.lab.call(&text);
         let wide = |number: usize| u64::try_from(number).unwrap_or(0);
-        wide(door.answer.as_ptr().expose_provenance()) << 32 | wide(door.answer.len())
+        wide(state.answer.as_ptr().expose_provenance()) << 32 | wide(state.answer.len())
     })
 }
 
 /// Frees the last answer.
 #[unsafe(no_mangle)]
 pub extern "C" fn free(_ptr: usize, _len: usize) {
-    DOOR.with_borrow_mut(|door| door.answer = String::new());
+    STATE.with_borrow_mut(|state| state.answer = String::new());
 }

@@ -5,18 +5,18 @@
 
 use raft_actor_core::{Commands, Configuration, Input, NodeId, ProposalId, Raft, ReadId, Role, Term};
 
-use crate::clients::{Clients, Move, Reply, RequestId};
-use crate::disk::Image;
+use crate::checker::SafetyChecker;
+use crate::clients::{ClientStep, Clients, Reply, RequestId};
+use crate::disk::DiskImage;
 use crate::events::{EventKind, EventLog};
-use crate::judge::Judge;
-use crate::machine::{Command, Logged};
-use crate::network::{Loss, Network, Packet};
+use crate::machine::{Command, LoggedCommand};
+use crate::network::{LossReason, Network, Packet};
 use crate::random::Random;
 use crate::run::{Run, Settings};
 use crate::scenes::Playback;
 use crate::server::{CoreInput, Server, directory};
 use crate::small_map::SmallMap;
-use crate::steps::Environment;
+use crate::steps::StepContext;
 
 /// The whole state of the simulation. A clone continues in exactly the same way as the original.
 #[derive(Debug, Clone)]
@@ -27,7 +27,7 @@ pub(crate) struct World {
     pub(crate) servers: SmallMap<NodeId, Server>,
     pub(crate) network: Network,
     pub(crate) clients: Clients,
-    pub(crate) judge: Judge,
+    pub(crate) judge: SafetyChecker,
     pub(crate) events: EventLog,
     /// The current scene, if any.
     pub(crate) scene: Option<Playback>,
@@ -40,7 +40,7 @@ pub(crate) struct World {
 
 /// The part of the simulation in which the next event happens: the network, a server or a client.
 #[derive(Debug, Clone, Copy)]
-enum Turn {
+enum EventSource {
     /// A message arrives or vanishes.
     Message,
     Server(NodeId),
@@ -58,19 +58,19 @@ impl World {
             servers: SmallMap::default(),
             network: Network::default(),
             clients: Clients::default(),
-            judge: Judge::default(),
+            judge: SafetyChecker::default(),
             events: EventLog::default(),
             scene: None,
             actions_done: 0,
             random: Random::new(run.seed),
             last_question: 0,
         };
-        world.begin(run.servers, |_| Image::default());
+        world.begin(run.servers, |_| DiskImage::default());
         Ok(world)
     }
 
     /// Replaces all servers by new ones with these disks.
-    pub(crate) fn begin(&mut self, servers: u64, image: impl Fn(NodeId) -> Image) {
+    pub(crate) fn begin(&mut self, servers: u64, image: impl Fn(NodeId) -> DiskImage) {
         let ids = || (1..=servers).map(NodeId::new);
         let first = Configuration {
             directories: ids().map(|id| (id, directory(id, 0))).collect(),
@@ -80,7 +80,8 @@ impl World {
         for id in ids() {
             self.servers.insert(id, Server::new(id, first.clone(), image(id)));
         }
-        (self.network, self.clients, self.judge) = (self.network.renewed(), Clients::default(), Judge::default());
+        (self.network, self.clients, self.judge) =
+            (self.network.emptied(), Clients::default(), SafetyChecker::default());
         ids().for_each(|id| self.start(id));
     }
 
@@ -106,19 +107,19 @@ impl World {
 
     /// Returns when the next event happens.
     pub(crate) fn next_us(&self) -> Option<u64> {
-        self.next_turn().map(|(due_us, _)| due_us.max(self.now_us))
+        self.next_source().map(|(due_us, _)| due_us.max(self.now_us))
     }
 
     /// Returns when and where the next event happens.
-    fn next_turn(&self) -> Option<(u64, Turn)> {
-        let mut next = self.network.due_us().map(|due_us| (due_us, Turn::Message));
+    fn next_source(&self) -> Option<(u64, EventSource)> {
+        let mut next = self.network.due_us().map(|due_us| (due_us, EventSource::Message));
         let mut offer = |due_us: Option<u64>, turn| {
             if let Some(due_us) = due_us.filter(|due_us| next.is_none_or(|(next_us, _)| *due_us < next_us)) {
                 next = Some((due_us, turn));
             }
         };
-        self.servers.iter().for_each(|(id, server)| offer(server.due_us(), Turn::Server(*id)));
-        offer(self.clients.due_us(), Turn::Client);
+        self.servers.iter().for_each(|(id, server)| offer(server.due_us(), EventSource::Server(*id)));
+        offer(self.clients.due_us(), EventSource::Client);
         next
     }
 
@@ -127,21 +128,21 @@ impl World {
         let mut next_us = self.next_us();
         while let Some(at_us) = next_us.filter(|next_us| *next_us <= to_us) {
             self.now_us = at_us;
-            next_us = self.settle();
+            next_us = self.run_due_events();
         }
         self.now_us = self.now_us.max(to_us);
     }
 
     /// Handles all events that are due now. Returns when the next event happens.
-    pub(crate) fn settle(&mut self) -> Option<u64> {
+    pub(crate) fn run_due_events(&mut self) -> Option<u64> {
         loop {
-            let next = self.next_turn();
+            let next = self.next_source();
             match next.filter(|(due_us, _)| *due_us <= self.now_us) {
-                Some((_, Turn::Message)) => {
+                Some((_, EventSource::Message)) => {
                     self.network.take_due(self.now_us).into_iter().for_each(|packet| self.arrive(*packet));
                 }
-                Some((_, Turn::Server(id))) => self.work(id),
-                Some((_, Turn::Client)) => self.next_client(),
+                Some((_, EventSource::Server(id))) => self.work(id),
+                Some((_, EventSource::Client)) => self.next_client(),
                 None if self.play() => {}
                 None => return next.map(|(due_us, _)| due_us),
             }
@@ -151,9 +152,9 @@ impl World {
     /// Lets the next client act.
     fn next_client(&mut self) {
         let ids = self.ids();
-        match self.clients.next_move(self.now_us, &self.settings, &mut self.random, &ids) {
-            Some(Move::Ask(request, server, command)) => self.ask(request, server, &command),
-            Some(Move::GiveUp(request, server)) => {
+        match self.clients.next_step(self.now_us, &self.settings, &mut self.random, &ids) {
+            Some(ClientStep::Ask(request, server, command)) => self.send_command(request, server, &command),
+            Some(ClientStep::GiveUp(request, server)) => {
                 let error = "There is no answer. The command may still be applied.".to_owned();
                 self.reply(request, server, Reply::Refused { error, leader: None });
             }
@@ -169,37 +170,37 @@ impl World {
         let is_running = server.paused_inputs.is_none();
         if server.disk.due_us().is_some_and(is_due) {
             if let Some(seq) = server.disk.end_sync() {
-                self.feed(id, Input::Persisted(seq));
+                self.give_input(id, Input::Persisted(seq));
             }
         } else if let Some((_, snapshot)) = server.saving.take_if(|(ends_us, _)| is_running && is_due(*ends_us)) {
             let meta = snapshot.meta.clone();
             server.store(snapshot);
-            self.feed(id, Input::SnapshotTaken(meta));
+            self.give_input(id, Input::SnapshotTaken(meta));
         } else if let Some((_, snapshot)) = server.installing.take_if(|(ends_us, _)| is_running && is_due(*ends_us)) {
             let position = snapshot.meta.position;
             server.machine = snapshot.machine.clone();
             server.store(snapshot);
-            self.feed(id, Input::SnapshotInstalled(position));
+            self.give_input(id, Input::SnapshotInstalled(position));
         } else if server.deadline_us().is_some_and(is_due) {
             let deadline = server.deadline(now_us);
-            self.feed(id, deadline);
+            self.give_input(id, deadline);
         }
     }
 
     // ---- servers ----
 
-    pub(crate) fn tell(&mut self, id: NodeId, event: EventKind) {
+    pub(crate) fn emit(&mut self, id: NodeId, event: EventKind) {
         let term = self.servers.get(&id).map_or(Term::ZERO, |server| match &server.core {
             Some(core) => core.term(),
             None => server.disk.durable().hard_state.term,
         });
-        self.events.tell(id, term, self.now_us, event);
+        self.events.emit(id, term, self.now_us, event);
     }
 
     /// Gives a server an input. Returns why the server refused a change of the membership or a transfer, if it did.
-    pub(crate) fn feed(&mut self, id: NodeId, input: impl Into<CoreInput>) -> Option<String> {
+    pub(crate) fn give_input(&mut self, id: NodeId, input: impl Into<CoreInput>) -> Option<String> {
         let server = self.servers.get_mut(&id)?;
-        let mut env = Environment {
+        let mut env = StepContext {
             now_us: self.now_us,
             settings: &self.settings,
             network: &mut self.network,
@@ -209,8 +210,8 @@ impl World {
             replies: Vec::new(),
             refusal: None,
         };
-        server.take(input.into(), &mut env);
-        let Environment { replies, refusal, .. } = env;
+        server.handle_input(input.into(), &mut env);
+        let StepContext { replies, refusal, .. } = env;
         replies.into_iter().for_each(|(request, reply)| self.reply(request, id, reply));
         refusal
     }
@@ -220,24 +221,24 @@ impl World {
         let seed = self.random.next();
         if let Some(server) = self.servers.get_mut(&id) {
             server.start(self.now_us, &self.settings, seed);
-            self.tell(id, EventKind::Started {});
+            self.emit(id, EventKind::Started {});
         }
     }
 
     /// Stops a server as a power failure does.
     pub(crate) fn stop(&mut self, id: NodeId) {
-        self.tell(id, EventKind::Stopped { reason: "crash" });
+        self.emit(id, EventKind::Stopped { reason: "crash" });
         if let Some(server) = self.servers.get_mut(&id) {
             server.crash();
         }
         // The connection breaks, so a server that was sending it a snapshot notices.
-        self.ids().into_iter().for_each(|sender| self.break_off(sender, id));
+        self.ids().into_iter().for_each(|sender| self.fail_snapshot_send(sender, id));
     }
 
     /// Tells a server that the snapshot it was sending has failed.
-    fn break_off(&mut self, from: NodeId, to: NodeId) {
+    fn fail_snapshot_send(&mut self, from: NodeId, to: NodeId) {
         if self.servers.get(&from).is_some_and(|server| server.sends_snapshot_to(to)) {
-            self.feed(from, Input::Unreachable(to));
+            self.give_input(from, Input::Unreachable(to));
         }
     }
 
@@ -246,10 +247,10 @@ impl World {
     fn arrive(&mut self, packet: Packet) {
         let Packet { id: message_id, from, to, message, snapshot, loss, .. } = packet;
         let runs = self.core(to).is_some();
-        if let Some(loss) = loss.or_else(|| (!runs).then_some(Loss::Stopped)) {
-            self.tell(from, EventKind::MessageLost { message_id, from, to, reason: loss.name() });
+        if let Some(loss) = loss.or_else(|| (!runs).then_some(LossReason::Stopped)) {
+            self.emit(from, EventKind::MessageLost { message_id, from, to, reason: loss.name() });
             if snapshot.is_some() {
-                self.break_off(from, to);
+                self.fail_snapshot_send(from, to);
             }
             return;
         }
@@ -257,7 +258,7 @@ impl World {
         if let (Some(server), Some(snapshot)) = (self.servers.get_mut(&to), snapshot) {
             server.received.insert(snapshot.meta.position, snapshot);
         }
-        self.feed(to, CoreInput { input: Input::Received { from, message }, message_id });
+        self.give_input(to, CoreInput { input: Input::Received { from, message }, message_id });
     }
 
     /// Tells a server the id of the sender's disk, before it handles the first message from that disk.
@@ -266,15 +267,15 @@ impl World {
         if let Some(server) = self.servers.get_mut(&to)
             && server.met.insert(from, directory) != Some(directory)
         {
-            self.feed(to, Input::Met { peer: from, directory });
+            self.give_input(to, Input::Met { peer: from, directory });
         }
     }
 
     // ---- clients ----
 
     /// Sends a command of a client to a server.
-    fn ask(&mut self, request: RequestId, id: NodeId, command: &Command) {
-        self.tell(id, EventKind::ClientRequest { client: request.client, command: command.clone() });
+    fn send_command(&mut self, request: RequestId, id: NodeId, command: &Command) {
+        self.emit(id, EventKind::ClientRequest { client: request.client, command: command.clone() });
         self.last_question += 1;
         let question = self.last_question;
         let Some(server) = self.servers.get_mut(&id).filter(|server| server.core.is_some()) else {
@@ -284,7 +285,7 @@ impl World {
             Command::Set(key, value) => {
                 server.requests.at_core.insert(question, (request, String::new()));
                 let RequestId { client, sequence } = request;
-                let commands = Commands::from(vec![Logged { client, sequence, key, value }.encode()]);
+                let commands = Commands::from(vec![LoggedCommand { client, sequence, key, value }.encode()]);
                 Input::Propose { id: ProposalId(question), commands }
             }
             Command::Get(key) => {
@@ -292,21 +293,21 @@ impl World {
                 Input::Read { id: ReadId(question) }
             }
         };
-        self.feed(id, input);
+        self.give_input(id, input);
     }
 
     /// Gives a client the reply of a server.
     fn reply(&mut self, request: RequestId, from: NodeId, reply: Reply) {
         let ids = self.ids();
-        let done = self.clients.hear(self.now_us, &self.settings, &ids, (request, from), reply);
+        let done = self.clients.on_reply(self.now_us, &self.settings, &ids, (request, from), reply);
         if let Some(last) = done {
             let (answer, error) = last.outcome.map_or_else(|error| (None, Some(error)), |answer| (Some(answer), None));
-            self.tell(from, EventKind::ClientAnswer { client: request.client, command: last.command, answer, error });
+            self.emit(from, EventKind::ClientAnswer { client: request.client, command: last.command, answer, error });
         }
     }
 
     /// Returns a new id for a request to a core.
-    pub(crate) fn question(&mut self) -> ProposalId {
+    pub(crate) fn next_request_id(&mut self) -> ProposalId {
         self.last_question += 1;
         ProposalId(self.last_question)
     }

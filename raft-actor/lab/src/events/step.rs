@@ -8,7 +8,7 @@ use super::EventKind;
 
 /// The state of a core before a step.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Before {
+pub(crate) struct StateBeforeStep {
     pub(crate) role: Role,
     pub(crate) commit: LogIndex,
     durable: LogIndex,
@@ -21,7 +21,7 @@ pub(crate) struct Before {
     ignored: IgnoredCounts,
 }
 
-impl Before {
+impl StateBeforeStep {
     pub(crate) fn of(raft: &Raft) -> Self {
         Self {
             role: raft.role(),

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{Asked, of_kind};
+use crate::support::{JsonLab, of_kind};
 
 #[test]
 fn stopped_server_resumes_from_durable_state() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "disk_delay", "server": 2, "us": 1_000_000}));
     lab.act(json!({"act": "request"}));
     lab.pass_ms(30);
@@ -27,7 +27,7 @@ fn stopped_server_resumes_from_durable_state() {
 
 #[test]
 fn restarted_leader_is_a_follower_in_its_old_term() {
-    let mut lab = Asked::led_by_1(5);
+    let mut lab = JsonLab::led_by_1(5);
     lab.act(json!({"act": "restart", "server": 1}));
     let server = lab.server(1);
     assert_eq!((&server["role"], &server["term"], &server["voted_for"]), (&json!("follower"), &json!(1), &json!(1)));
@@ -35,7 +35,7 @@ fn restarted_leader_is_a_follower_in_its_old_term() {
 
 #[test]
 fn forced_timeout_fails_while_leader_is_live() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "time_out", "server": 2}));
     assert_eq!((&lab.server(2)["role"], &lab.server(2)["pre_vote"]), (&json!("candidate"), &json!(true)));
     let events = lab.pass_ms(60);
@@ -47,13 +47,13 @@ fn forced_timeout_fails_while_leader_is_live() {
 
 #[test]
 fn timers_can_be_spread_and_aligned() {
-    let next_two = |lab: &mut Asked| {
+    let next_two = |lab: &mut JsonLab| {
         let mut ends: Vec<u64> = lab.each("timer").iter().filter_map(|timer| timer["until_us"].as_u64()).collect();
         ends.sort_unstable();
         (ends[0], ends[1])
     };
     for seed in 0..20 {
-        let mut lab = Asked::with(seed, 5);
+        let mut lab = JsonLab::with(seed, 5);
         lab.act(json!({"act": "align_timers"}));
         let (first, second) = next_two(&mut lab);
         assert_eq!(first, second, "seed {seed}");
@@ -67,7 +67,7 @@ fn timers_can_be_spread_and_aligned() {
 
 #[test]
 fn wiped_server_has_no_vote_until_readded() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "request"}));
     lab.pass_ms(100);
     lab.act(json!({"act": "lose_disk", "server": 3}));
@@ -91,7 +91,7 @@ fn wiped_server_has_no_vote_until_readded() {
 
 #[test]
 fn paused_leader_is_replaced_and_steps_down() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "pause", "server": 1}));
     assert_eq!(lab.refuse(json!({"act": "pause", "server": 1})), "S1 hangs.");
     lab.pass_ms(1_000);
@@ -103,7 +103,7 @@ fn paused_leader_is_replaced_and_steps_down() {
 
 #[test]
 fn client_reads_its_own_write() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "request", "command": {"set": ["colour", "red"]}, "client": 4}));
     lab.pass_ms(100);
     lab.act(json!({"act": "request", "command": {"set": ["colour", "blue"]}}));
@@ -123,7 +123,7 @@ fn client_reads_its_own_write() {
 /// A client that asks a given server gets its refusal. Other clients find the leader.
 #[test]
 fn only_unpinned_client_follows_redirect() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     let events = lab.act(json!({"act": "request", "server": 2}));
     assert_eq!(of_kind(&events, "client_answer")[0]["error"], "S2 does not lead. S1 does.");
     // The leader stops before it has answered. The client repeats the command until another server has executed it.
@@ -138,7 +138,7 @@ fn only_unpinned_client_follows_redirect() {
 
 #[test]
 fn dropped_message_does_not_arrive() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "request"}));
     let view = lab.view();
     let messages = view["messages"].as_array().expect("messages");
@@ -156,7 +156,7 @@ fn dropped_message_does_not_arrive() {
 
 #[test]
 fn total_message_loss_elects_no_leader() {
-    let mut lab = Asked::with(1, 3);
+    let mut lab = JsonLab::with(1, 3);
     lab.act(json!({"act": "loss", "permille": 1000}));
     let events = lab.pass_ms(2_000);
     assert!(of_kind(&events, "message_lost").iter().all(|event| event["reason"] == "chance"));
@@ -166,7 +166,7 @@ fn total_message_loss_elects_no_leader() {
 
 #[test]
 fn link_is_cut_and_healed_in_one_direction() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "cut", "from": 1, "to": 3}));
     assert_eq!(lab.view()["links"], json!([{"from": 1, "to": 3, "cut": true, "delay_us": 10_000}]));
     lab.act(json!({"act": "request"}));
@@ -181,7 +181,7 @@ fn link_is_cut_and_healed_in_one_direction() {
 
 #[test]
 fn partition_stops_minority_commits_until_healed() {
-    let mut lab = Asked::led_by_1(5);
+    let mut lab = JsonLab::led_by_1(5);
     lab.act(json!({"act": "partition", "groups": [[1, 2], [3, 4, 5]]}));
     assert_eq!(lab.view()["links"].as_array().map(Vec::len), Some(12));
     lab.act(json!({"act": "request", "server": 1}));
@@ -197,7 +197,7 @@ fn partition_stops_minority_commits_until_healed() {
 
 #[test]
 fn slow_links_and_disks_add_delay() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "link_delay", "from": 1, "to": 2, "us": 60_000}));
     lab.act(json!({"act": "disk_delay", "server": 3, "us": 70_000}));
     let begin_us = lab.now_us();
@@ -216,7 +216,7 @@ fn slow_links_and_disks_add_delay() {
 
 #[test]
 fn fast_clock_campaigns_early() {
-    let mut lab = Asked::with(1, 3);
+    let mut lab = JsonLab::with(1, 3);
     lab.act(json!({"act": "clock_rate", "server": 3, "permille": 5000}));
     lab.pass_ms(100);
     assert_eq!(lab.server(3)["term"], 1);
@@ -226,7 +226,7 @@ fn fast_clock_campaigns_early() {
 
 #[test]
 fn members_are_replaced_and_learners_have_no_vote() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     let events = lab.act(json!({"act": "membership", "voters": [1, 2, 4], "learners": [5]}));
     assert_eq!(of_kind(&events, "started").len(), 2);
     assert_eq!(lab.server(1)["changing_to"], json!({"voters": [1, 2, 4], "learners": [5]}));
@@ -243,7 +243,7 @@ fn members_are_replaced_and_learners_have_no_vote() {
 
 #[test]
 fn added_server_gets_a_vote() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "add_server"}));
     lab.pass_ms(600);
     assert_eq!(lab.each("has_vote"), [true; 4]);
@@ -251,7 +251,7 @@ fn added_server_gets_a_vote() {
 
 #[test]
 fn leadership_is_transferred() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "transfer", "to": 3}));
     let events = lab.pass_ms(200);
     assert_eq!(lab.leaders(), [3]);
@@ -263,7 +263,7 @@ fn leadership_is_transferred() {
 
 #[test]
 fn snapshot_is_taken_and_sent_to_lagging_server() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "settings", "log_tail_entries": 0, "snapshot_entries": 0}));
     for server in 1..=3 {
         lab.act(json!({"act": "restart", "server": server}));
@@ -288,7 +288,7 @@ fn snapshot_is_taken_and_sent_to_lagging_server() {
 
 #[test]
 fn busy_clients_send_requests_until_stopped() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "clients", "count": 3, "every_us": 100_000}));
     let events = lab.pass_ms(1_000);
     let asked = of_kind(&events, "client_request").len();
@@ -300,7 +300,7 @@ fn busy_clients_send_requests_until_stopped() {
 
 #[test]
 fn server_settings_apply_at_next_start() {
-    let mut lab = Asked::led_by_1(3);
+    let mut lab = JsonLab::led_by_1(3);
     lab.act(json!({"act": "settings", "election_ms_min": 1000, "election_ms_max": 1001, "one_way_us": 500}));
     assert_eq!(lab.view()["settings"]["heartbeat_ms"], 50, "what is not named stays");
     let rest = |timer: &Value| timer["until_us"].as_u64().expect("a time") - timer["from_us"].as_u64().expect("a time");

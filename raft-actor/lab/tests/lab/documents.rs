@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::support::Asked;
+use crate::support::JsonLab;
 
 fn read(path: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
@@ -48,7 +48,7 @@ fn lab_events_match_production_names_and_fields() {
     };
     for line in read("tests/hashes.txt").lines() {
         let run: Value = serde_json::from_str(line.splitn(4, ' ').last().expect("a run")).expect("a run");
-        let mut lab = Asked::of(&run);
+        let mut lab = JsonLab::of(&run);
         for event in lab.pass_ms(10_000) {
             check(event["event"].as_str().expect("a name"), &event, &always);
             if let Some(kind) = event["message"]["kind"].as_str() {
@@ -78,7 +78,7 @@ fn lab_page_lists_requests_actions_and_settings() {
             );
         }
     }
-    let view = Asked::with(1, 1).ask(&json!({"do": "view"}));
+    let view = JsonLab::with(1, 1).ask(&json!({"do": "view"}));
     for setting in view["settings"].as_object().expect("settings").keys() {
         assert!(actions.contains(setting), "docs/internals/LAB.md does not name the setting {setting}");
     }

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::support::Asked;
+use crate::support::JsonLab;
 
 /// Each line of the file contains a hash, the number of events, the time up to which they happen, and the run.
 #[test]
@@ -23,7 +23,7 @@ fn event_hashes_of_recorded_runs_are_unchanged() {
         let [_, _, to_us, run] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
         let parsed: Value = serde_json::from_str(run).expect("a run");
         let to_us: u64 = to_us.parse().expect("a time");
-        let answer = Asked::of(&parsed).ask(&json!({"do": "hash", "to_us": to_us}));
+        let answer = JsonLab::of(&parsed).ask(&json!({"do": "hash", "to_us": to_us}));
         now += &format!("{} {} {to_us} {run}\n", answer["hash"].as_str().expect("a hash"), answer["events"]);
     }
     if std::env::var_os("UPDATE_HASHES").is_some() {

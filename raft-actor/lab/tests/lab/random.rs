@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::Asked;
+use crate::support::JsonLab;
 
 /// A generator of pseudorandom numbers.
 struct Random(u64);
@@ -51,7 +51,7 @@ fn random_runs_break_no_safety_rule() {
     let mut committed = 0;
     for seed in 0..300 {
         let mut random = Random(seed);
-        let mut lab = Asked::with(seed, 1 + seed % 6);
+        let mut lab = JsonLab::with(seed, 1 + seed % 6);
         lab.act(json!({"act": "clients", "count": 3, "every_us": 60_000}));
         let mut now_us = 0;
         for _ in 0..40 {
@@ -73,7 +73,7 @@ fn only_refused_votes_have_a_reason() {
     let mut refused = 0;
     for seed in 0..40 {
         let mut random = Random(seed);
-        let mut lab = Asked::with(seed, 5);
+        let mut lab = JsonLab::with(seed, 5);
         for _ in 0..20 {
             let action = random.action();
             lab.try_ask(&json!({"do": "act", "action": action}));

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::support::Asked;
+use crate::support::JsonLab;
 
 fn names() -> Vec<String> {
-    let mut scenes = Asked::with(1, 1).ask(&json!({"do": "scenes"}));
+    let mut scenes = JsonLab::with(1, 1).ask(&json!({"do": "scenes"}));
     let Value::Array(scenes) = scenes["scenes"].take() else { panic!("no scenes") };
     scenes.iter().map(|scene| scene["name"].as_str().expect("a name").to_owned()).collect()
 }
@@ -15,7 +15,7 @@ fn every_scene_reaches_its_outcome() {
     let mut broken = Vec::new();
     for name in names() {
         for seed in 0..25 {
-            let mut lab = Asked::with(seed, 5);
+            let mut lab = JsonLab::with(seed, 5);
             let answer = lab.ask(&json!({"do": "act", "action": {"act": "scene", "name": name}}));
             let (begins_us, ends_us) = (answer["scene"]["begins_us"].as_u64(), answer["scene"]["ends_us"].as_u64());
             if begins_us.is_none() || ends_us < begins_us {
@@ -33,12 +33,12 @@ fn every_scene_reaches_its_outcome() {
 #[test]
 fn scenes_match_their_titles() {
     let at = |name: &str, moment: &str| {
-        let mut lab = Asked::with(1, 5);
+        let mut lab = JsonLab::with(1, 5);
         let answer = lab.ask(&json!({"do": "act", "action": {"act": "scene", "name": name}}));
         lab.ask(&json!({"do": "seek", "to_us": answer["scene"][moment]}));
         lab
     };
-    let terms = |lab: &mut Asked| -> Vec<Vec<u64>> {
+    let terms = |lab: &mut JsonLab| -> Vec<Vec<u64>> {
         let terms =
             |log: &Value| log.as_array().expect("a log").iter().filter_map(|entry| entry["term"].as_u64()).collect();
         lab.each("log").iter().map(terms).collect()
@@ -61,7 +61,7 @@ fn scenes_match_their_titles() {
 
 #[test]
 fn user_action_cancels_scene_script() {
-    let mut lab = Asked::with(1, 5);
+    let mut lab = JsonLab::with(1, 5);
     let answer = lab.ask(&json!({"do": "act", "action": {"act": "scene", "name": "leader_loss"}}));
     lab.ask(&json!({"do": "seek", "to_us": answer["scene"]["begins_us"]}));
     lab.act(json!({"act": "request"}));

@@ -4,11 +4,11 @@ use raft_lab::Lab;
 use serde_json::{Value, json};
 
 /// A lab whose requests and answers are JSON values.
-pub(crate) struct Asked {
+pub(crate) struct JsonLab {
     lab: Lab,
 }
 
-impl Asked {
+impl JsonLab {
     /// Returns a lab at the beginning of a run.
     pub(crate) fn with(seed: u64, servers: u64) -> Self {
         Self::of(&json!({"version": 1, "seed": seed, "servers": servers}))

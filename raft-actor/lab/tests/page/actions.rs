@@ -58,7 +58,7 @@ fn server_buttons_match_their_labels() {
         tab.click_text("#details button", label);
         assert_soon(&mut tab, done);
     }
-    assert_eq!(tab.complaints(), Vec::<String>::new());
+    assert_eq!(tab.console_errors(), Vec::<String>::new());
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn toolbar_panels_match_their_labels() {
     tab.press("m");
     tab.click_text("#menu button", "Drop");
     assert!(tab.get::<bool>(&format!("view().messages.every((one) => one.id !== {message} || one.lost)")));
-    assert_eq!(tab.complaints(), Vec::<String>::new());
+    assert_eq!(tab.console_errors(), Vec::<String>::new());
 }
 
 #[test]

@@ -12,7 +12,7 @@ use std::{env, thread};
 use serde_json::{Value, json};
 
 /// Maximum time to wait for an answer of the browser.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 const NAMES: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "chrome"];
 
@@ -95,7 +95,7 @@ impl Browser {
         }
         self.requests.write_all(format!("{request}\0").as_bytes()).expect("Chromium runs");
         loop {
-            let mut message = self.messages.recv_timeout(PATIENCE).unwrap_or_else(|_| panic!("no answer to {method}"));
+            let mut message = self.messages.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("no answer to {method}"));
             if message["id"] == id {
                 assert!(message.get("error").is_none(), "{method}: {}", message["error"]);
                 return message["result"].take();

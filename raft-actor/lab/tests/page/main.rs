@@ -2,7 +2,7 @@
 
 mod actions;
 mod browser;
+mod layout;
 mod picture;
-mod shape;
 mod tab;
 mod tour;

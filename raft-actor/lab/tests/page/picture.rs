@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use crate::tab::Tab;
 
 /// A script that returns what the picture shows of each server, with the names that the lab's view has for it.
-const DRAWN: &str = r#"[...document.querySelectorAll("[data-node]")].map((server) => ({
+const READ_PICTURE_JS: &str = r#"[...document.querySelectorAll("[data-node]")].map((server) => ({
     node_id: Number(server.dataset.node), role: server.dataset.role, term: Number(server.dataset.term),
     log: [...document.querySelectorAll(`[data-log="${server.dataset.node}"] [data-index]`)].map((entry) =>
         [Number(entry.dataset.index), Number(entry.dataset.entryTerm), entry.dataset.committed === "true"]),
 }))"#;
 
-/// Returns the id, role, term and log of each server from the simulation's state, in the form that `DRAWN` returns.
+/// Returns the id, role, term and log of each server from the simulation's state, in the form that `READ_PICTURE_JS` returns.
 fn reported(view: &Value) -> Value {
     let server = |server: &Value| {
         let commit = server["commit_index"].as_u64();
@@ -47,7 +47,7 @@ fn picture_matches_server_status() {
         // Compare the picture with the native simulation after each of the next events.
         for _ in 0..5 {
             let view = call(&mut native, &json!({ "do": "view" }));
-            assert_eq!(tab.get::<Value>(DRAWN), reported(&view), "at {} us", view["now_us"]);
+            assert_eq!(tab.get::<Value>(READ_PICTURE_JS), reported(&view), "at {} us", view["now_us"]);
             let messages = "[...document.querySelectorAll('[data-message]')].map((message) => Number(message.dataset.message)).sort((a, b) => a - b)";
             let mut flying: Vec<u64> = view["messages"]
                 .as_array()
@@ -62,7 +62,7 @@ fn picture_matches_server_status() {
             tab.draw();
         }
     }
-    assert_eq!(tab.complaints(), Vec::<String>::new());
+    assert_eq!(tab.console_errors(), Vec::<String>::new());
 }
 
 #[test]

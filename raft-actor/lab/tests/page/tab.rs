@@ -167,7 +167,7 @@ impl Tab {
     }
 
     /// Returns the page's errors and console messages, and its requests to the network. There should be none.
-    pub(crate) fn complaints(&mut self) -> Vec<String> {
+    pub(crate) fn console_errors(&mut self) -> Vec<String> {
         let events = self.browser.take_events(&self.session);
         let bad = events.iter().filter(|event| match event["method"].as_str() {
             Some("Runtime.exceptionThrown" | "Runtime.consoleAPICalled" | "Log.entryAdded") => true,

@@ -124,7 +124,7 @@ const WORDS: &str = "const { servers, messages, links, clients, now_us } = raft.
     const terms = (index) => servers.map((one) => one.log.find((entry) => entry.index === index)?.term ?? '-').join('');";
 
 /// A JavaScript expression for whether the text of the tour is visible without scrolling.
-const FITS: &str =
+const TEXT_FITS_JS: &str =
     "(({ scrollHeight, clientHeight }) => scrollHeight <= clientHeight + 1)(document.querySelector('#tour .told'))";
 
 fn holds(tab: &mut Tab, claim: &str) -> bool {
@@ -132,7 +132,7 @@ fn holds(tab: &mut Tab, claim: &str) -> bool {
 }
 
 /// Advances the run until an expression is true.
-fn go_on_until(tab: &mut Tab, claim: &str) {
+fn continue_until(tab: &mut Tab, claim: &str) {
     let reached: bool = tab.get(&format!(
         "(() => {{ const holds = () => {{ {WORDS} return Boolean({claim}); }}; const end_us = raft.player.now_us + 2e6; \
          raft.player.pause(); while (!holds() && raft.player.now_us < end_us) raft.player.next(); return holds(); }})()"
@@ -158,7 +158,7 @@ fn each_tour_step_matches_its_text() {
                  .map((mark) => mark.textContent)",
             );
             assert_eq!(unseen, Vec::<String>::new(), "not in the picture of {place}");
-            assert!(tab.get::<bool>(FITS), "too long: {place}");
+            assert!(tab.get::<bool>(TEXT_FITS_JS), "too long: {place}");
             tab.click("#tour-next");
         }
         assert_eq!(tab.get::<String>("location.hash"), format!("#task={chapter}"));
@@ -166,11 +166,11 @@ fn each_tour_step_matches_its_text() {
         tab.click("#tour-next");
     }
     assert!(tab.get::<bool>("document.querySelector('#tour').offsetParent === null"), "the tour has ended");
-    assert_eq!(tab.complaints(), Vec::<String>::new());
+    assert_eq!(tab.console_errors(), Vec::<String>::new());
 }
 
 /// An action that solves a part of a task.
-enum Do {
+enum TourAction {
     /// Chooses this item from the menu of a server.
     Menu(u64, &'static str),
     /// Clicks on an element.
@@ -188,7 +188,7 @@ enum Do {
 
 #[test]
 fn each_tour_task_starts_unsolved_and_is_solvable() {
-    use Do::{Button, Click, CutOffS1, Menu, Until, Wait};
+    use TourAction::{Button, Click, CutOffS1, Menu, Until, Wait};
     let stop = |id| Menu(id, "Stop");
     let solutions = [
         ("consensus", vec![stop(1), stop(2), stop(3)]),
@@ -248,7 +248,7 @@ fn each_tour_task_starts_unsolved_and_is_solvable() {
         // Changing the fragment of the URL opens the task of another chapter.
         let _: bool = tab.get(&format!("location.hash = '#task={chapter}', true"));
         tab.wait_for(&format!("document.querySelector('#tour .told').dataset.place === '{chapter} task'"));
-        assert!(tab.get::<bool>(FITS), "too long: the task of {chapter}");
+        assert!(tab.get::<bool>(TEXT_FITS_JS), "too long: the task of {chapter}");
         for step in solution {
             assert!(
                 !tab.get::<bool>("Boolean(document.querySelector('#tour .done'))"),
@@ -268,7 +268,7 @@ fn each_tour_task_starts_unsolved_and_is_solvable() {
                     let (y, half) = (f64::midpoint(top, side), 0.7 * (right - x));
                     tab.drag((x - half, y), (x + half, y), 0);
                 }
-                Until(claim) => go_on_until(&mut tab, claim),
+                Until(claim) => continue_until(&mut tab, claim),
                 Wait => {
                     let _: bool = tab.get("raft.player.seek(raft.player.now_us + 151000), true");
                 }
@@ -280,7 +280,7 @@ fn each_tour_task_starts_unsolved_and_is_solvable() {
         );
         assert!(solved, "{chapter}: {}", tab.call(&json!({ "do": "view" })));
     }
-    assert_eq!(tab.complaints(), Vec::<String>::new());
+    assert_eq!(tab.console_errors(), Vec::<String>::new());
 }
 
 /// During a partition, both sides have an entry 3. The sentences must not say that all five servers have the same one.
@@ -301,7 +301,7 @@ fn tour_can_be_interrupted_and_resumed() {
     let before = tab.call(&json!({ "do": "view" }));
     tab.click("[data-node='3'] .disc");
     tab.click_text("#menu button", "Stop");
-    go_on_until(&mut tab, "servers.some((one) => one.role === 'leader')");
+    continue_until(&mut tab, "servers.some((one) => one.role === 'leader')");
     assert_eq!(
         tab.get::<u64>("document.querySelectorAll('[data-marked]').length"),
         0,

@@ -6,7 +6,7 @@ use crate::small_map::SmallMap;
 
 /// The leaders, committed entries and violations that the safety checker has recorded so far.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Judge {
+pub(crate) struct SafetyChecker {
     leaders: SmallMap<Term, NodeId>,
     /// Describes the committed log: the first entry of each sequence of entries with equal terms.
     runs: Vec<LogPosition>,
@@ -19,7 +19,7 @@ pub(crate) struct Judge {
     violations: Vec<String>,
 }
 
-impl Judge {
+impl SafetyChecker {
     /// Returns a sentence for each violation.
     pub(crate) fn violations(&self) -> &[String] {
         &self.violations
@@ -42,7 +42,7 @@ impl Judge {
     }
 
     /// Checks that a newly elected leader is the only one of its term, and has the entries committed in earlier terms.
-    pub(crate) fn leads(&mut self, id: NodeId, term: Term, log: &Log) {
+    pub(crate) fn check_leader(&mut self, id: NodeId, term: Term, log: &Log) {
         // Election Safety (§5.2).
         let first = self.leaders.get(&term).copied().unwrap_or(id);
         self.leaders.insert(term, first);
@@ -59,7 +59,7 @@ impl Judge {
     }
 
     /// Checks the entries that a server has committed: those after `before` up to and including `now`.
-    pub(crate) fn commits(&mut self, id: NodeId, term: Term, log: &Log, before: LogIndex, now: LogIndex) {
+    pub(crate) fn check_commit(&mut self, id: NodeId, term: Term, log: &Log, before: LogIndex, now: LogIndex) {
         let mut index = before.max(log.base().index);
         while index < now {
             index = index.next();
@@ -88,7 +88,7 @@ impl Judge {
     }
 
     /// Checks the state machine of a server after it has applied the entry at `index`.
-    pub(crate) fn applies(&mut self, id: NodeId, index: LogIndex, digest: u64) {
+    pub(crate) fn check_applied(&mut self, id: NodeId, index: LogIndex, digest: u64) {
         let place = usize::try_from(index.prev().get()).unwrap_or(usize::MAX);
         // State Machine Safety (§5.4.3).
         match self.digests.get(place) {
@@ -118,22 +118,22 @@ mod tests {
     #[test]
     fn safety_checker_catches_each_violation() {
         let (one, two, index) = (NodeId::new(1), NodeId::new(2), LogIndex::new);
-        let mut judge = Judge::default();
-        judge.leads(one, Term::new(2), &log(&[1, 2]));
-        judge.commits(one, Term::new(2), &log(&[1, 2]), index(0), index(2));
-        judge.commits(two, Term::new(2), &log(&[1, 2, 2]), index(1), index(3));
-        judge.applies(one, index(1), 7);
-        judge.applies(two, index(1), 7);
-        judge.leads(two, Term::new(3), &log(&[1, 2, 2]));
+        let mut judge = SafetyChecker::default();
+        judge.check_leader(one, Term::new(2), &log(&[1, 2]));
+        judge.check_commit(one, Term::new(2), &log(&[1, 2]), index(0), index(2));
+        judge.check_commit(two, Term::new(2), &log(&[1, 2, 2]), index(1), index(3));
+        judge.check_applied(one, index(1), 7);
+        judge.check_applied(two, index(1), 7);
+        judge.check_leader(two, Term::new(3), &log(&[1, 2, 2]));
         assert_eq!(judge.violations(), [""; 0]);
         assert_eq!((judge.committed().index, judge.committed_term(index(1))), (index(3), Some(Term::new(1))));
         assert_eq!((judge.committed_term(index(3)), judge.committed_term(index(4))), (Some(Term::new(2)), None));
 
-        judge.leads(two, Term::new(2), &log(&[1, 2]));
-        judge.leads(one, Term::new(4), &log(&[1, 2, 3]));
-        judge.commits(one, Term::new(4), &log(&[1, 3]), index(0), index(2));
-        judge.applies(two, index(1), 8);
-        judge.applies(two, index(3), 8);
+        judge.check_leader(two, Term::new(2), &log(&[1, 2]));
+        judge.check_leader(one, Term::new(4), &log(&[1, 2, 3]));
+        judge.check_commit(one, Term::new(4), &log(&[1, 3]), index(0), index(2));
+        judge.check_applied(two, index(1), 8);
+        judge.check_applied(two, index(3), 8);
         assert_eq!(judge.violations().len(), 5, "{:#?}", judge.violations());
     }
 }
