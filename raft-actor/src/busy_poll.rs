@@ -15,15 +15,15 @@ use tokio::runtime::{self, Handle};
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
-mod post;
+mod waker_inbox;
 mod yielder;
 
-pub(crate) use post::Post;
+pub(crate) use waker_inbox::WakerInbox;
 pub(crate) use yielder::Yielder;
 
 /// The state of busy polling on one thread.
 #[derive(Default)]
-struct Watch {
+struct PollState {
     /// How long the thread stays awake after the last request. `None` if the thread does not busy-poll.
     limit: Option<Duration>,
     /// Whether a request was made on this thread since the busy-polling task last checked.
@@ -31,7 +31,7 @@ struct Watch {
     /// Wakes the busy-polling task. Set while that task waits and the thread may sleep.
     asleep: Option<Waker>,
     /// Other threads leave the wakers of this thread's tasks here.
-    post: Arc<Post>,
+    post: Arc<WakerInbox>,
     /// Nodes that this thread will wake when its other tasks have had their turns, or after `gathers` further requests.
     gathering: Vec<Waker>,
     /// Number of further requests after which the nodes in `gathering` are woken.
@@ -48,7 +48,7 @@ fn current_runtime() -> Option<runtime::Id> {
     Handle::try_current().ok().map(|handle| handle.id())
 }
 
-impl Watch {
+impl PollState {
     /// Returns whether the thread is busy-polling now. If so, nodes and tasks that have to be woken can be left for the
     /// busy-polling task.
     fn is_awake(&self) -> bool {
@@ -63,11 +63,11 @@ impl Watch {
 }
 
 thread_local! {
-    static WATCH: RefCell<Watch> = RefCell::default();
+    static WATCH: RefCell<PollState> = RefCell::default();
 }
 
 /// Notes that a request was made or accepted on this thread.
-pub(crate) fn stir() {
+pub(crate) fn note_activity() {
     let is_gathered = WATCH.with_borrow_mut(|watch| {
         if watch.limit.is_some() {
             watch.is_stirred = true;
@@ -100,7 +100,7 @@ pub(crate) fn wake_node(node: Waker, gathers: u64) {
 
 /// Returns an identifier of this thread if it is busy-polling. Such a thread can delay waking a node until more
 /// requests have been made.
-pub(crate) fn gatherer() -> Option<usize> {
+pub(crate) fn polling_thread_id() -> Option<usize> {
     WATCH.with_borrow(|watch| watch.is_awake().then(|| Arc::as_ptr(&watch.post).addr()))
 }
 
@@ -111,14 +111,14 @@ pub(crate) fn wake_nodes() {
     nodes.into_iter().for_each(Waker::wake);
 }
 
-/// If this thread uses busy polling, returns its `Post`: the list in which other threads leave wakers for it.
-pub(crate) fn post() -> Option<Arc<Post>> {
+/// If this thread uses busy polling, returns its `WakerInbox`: the list in which other threads leave wakers for it.
+pub(crate) fn waker_inbox() -> Option<Arc<WakerInbox>> {
     WATCH.with_borrow(|watch| watch.limit.is_some().then(|| Arc::clone(&watch.post)))
 }
 
 /// Returns whether the task of `waker` can be woken by leaving its waker in the list `post`. The list has to belong to
 /// this thread, and the task to the runtime of the busy-polling task.
-pub(crate) fn fetches(post: &Arc<Post>, waker: &Waker) -> bool {
+pub(crate) fn accepts_waker(post: &Arc<WakerInbox>, waker: &Waker) -> bool {
     WATCH.with_borrow(|watch| {
         let is_task = watch.wakes_by.is_some_and(|vtable| std::ptr::eq(vtable, waker.vtable()));
         is_task && Arc::ptr_eq(&watch.post, post) && watch.has_turns()
@@ -127,23 +127,23 @@ pub(crate) fn fetches(post: &Arc<Post>, waker: &Waker) -> bool {
 
 /// Wakes a task of the thread that owns the waker list `post`. If possible, leaves the waker in that list, so that the
 /// thread wakes the task itself.
-pub(crate) fn leave(post: &Arc<Post>, waker: Waker) {
+pub(crate) fn wake_through_inbox(post: &Arc<WakerInbox>, waker: Waker) {
     if WATCH.with_borrow(|watch| Arc::ptr_eq(&watch.post, post)) {
         // The task belongs to the current thread, so wake it directly.
         waker.wake();
     } else {
-        post.leave(waker);
+        post.push(waker);
     }
 }
 
 /// The task that busy-polls on this thread. There is only one.
-struct Awake {
-    post: Arc<Post>,
+struct PollGuard {
+    post: Arc<WakerInbox>,
     /// Makes the type `!Send`, because it belongs to its thread.
     _stays: PhantomData<Rc<()>>,
 }
 
-impl Drop for Awake {
+impl Drop for PollGuard {
     fn drop(&mut self) {
         WATCH.take().gathering.into_iter().for_each(Waker::wake);
         self.post.close();
@@ -174,7 +174,7 @@ impl Drop for Awake {
 /// ```
 pub async fn busy_poll(limit: Duration) {
     let mut yielder = Yielder::default();
-    poll_with(limit, || yielder.give_way()).await;
+    poll_with(limit, || yielder.try_yield()).await;
 }
 
 /// Busy-polls, and calls `give_way` whenever there is nothing to do. If that returns `false`, the thread may sleep.
@@ -185,7 +185,7 @@ async fn poll_with(limit: Duration, mut give_way: impl FnMut() -> bool) {
         return std::future::pending().await;
     }
     let post = WATCH.with_borrow(|watch| Arc::clone(&watch.post));
-    let _awake = Awake { post: Arc::clone(&post), _stays: PhantomData };
+    let _awake = PollGuard { post: Arc::clone(&post), _stays: PhantomData };
     let mut spare = Vec::new();
     loop {
         poll_fn(|cx| {
@@ -204,7 +204,7 @@ async fn poll_with(limit: Duration, mut give_way: impl FnMut() -> bool) {
         let mut last = Instant::now();
         loop {
             wake_nodes();
-            let is_news = post.fetch(&mut spare);
+            let is_news = post.wake_all(&mut spare);
             let now = Instant::now();
             let (is_stirred, limit) =
                 WATCH.with_borrow_mut(|watch| (std::mem::take(&mut watch.is_stirred), watch.limit.unwrap_or_default()));
@@ -259,7 +259,7 @@ mod tests {
         let turns = Arc::<WakeScheduler>::default();
         let mut polling = pin!(busy_poll(Duration::from_secs(3600)));
         assert!(!turn(&turns, polling.as_mut()), "nothing was requested yet");
-        stir();
+        note_activity();
         assert_eq!(turns.0.load(Ordering::Relaxed), 1, "a request ends the sleep");
         assert!((0..100).all(|_| turn(&turns, polling.as_mut())), "it looks again and again");
     }
@@ -269,7 +269,7 @@ mod tests {
         let turns = Arc::<WakeScheduler>::default();
         let mut polling = pin!(poll_with(Duration::from_secs(3600), || false));
         turn(&turns, polling.as_mut());
-        stir();
+        note_activity();
         assert!(!turn(&turns, polling.as_mut()));
     }
 
@@ -279,7 +279,7 @@ mod tests {
         let mut polling = pin!(busy_poll(Duration::ZERO));
         for _ in 0..3 {
             assert!(!turn(&turns, polling.as_mut()));
-            stir();
+            note_activity();
         }
         assert_eq!(turns.0.load(Ordering::Relaxed), 3);
     }
@@ -291,10 +291,10 @@ mod tests {
         for _ in 0..2 {
             let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
             assert!(!turn(&turns, polling.as_mut()));
-            stir();
+            note_activity();
             assert!(turn(&turns, polling.as_mut()));
             drop(polling);
-            stir();
+            note_activity();
         }
     }
 
@@ -304,7 +304,7 @@ mod tests {
         let (mut first, mut second) = (pin!(busy_poll(Duration::ZERO)), pin!(busy_poll(Duration::ZERO)));
         assert!(!turn(&turns, first.as_mut()));
         assert!(!turn(&turns, second.as_mut()));
-        stir();
+        note_activity();
         assert_eq!(turns.0.load(Ordering::Relaxed), 1);
     }
 
@@ -318,16 +318,16 @@ mod tests {
         assert_eq!(woken(), 1, "nobody would come back to it");
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
         turn(&turns, polling.as_mut());
-        stir();
+        note_activity();
         turn(&turns, polling.as_mut());
         wake_node(waker(), 3);
         assert_eq!(woken(), 1, "others may ask as well");
         turn(&turns, polling.as_mut());
         assert_eq!(woken(), 2, "they had their turns");
         wake_node(waker(), 3);
-        (0..2).for_each(|_| stir());
+        (0..2).for_each(|_| note_activity());
         assert_eq!(woken(), 2);
-        stir();
+        note_activity();
         assert_eq!(woken(), 3, "enough have asked");
         wake_node(waker(), 0);
         assert_eq!(woken(), 4, "nobody else is there who might ask");
@@ -336,10 +336,10 @@ mod tests {
         assert_eq!(woken(), 5, "nobody is forgotten in the end");
     }
 
-    /// Calls `leave` with this waker on another thread.
-    fn leave_elsewhere(post: &Arc<Post>, waker: Waker) {
+    /// Calls `wake_through_inbox` with this waker on another thread.
+    fn leave_elsewhere(post: &Arc<WakerInbox>, waker: Waker) {
         std::thread::scope(|scope| {
-            scope.spawn(|| leave(post, waker));
+            scope.spawn(|| wake_through_inbox(post, waker));
         });
     }
 
@@ -347,19 +347,19 @@ mod tests {
     fn polling_thread_wakes_its_own_tasks() {
         let (turns, task) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
-        assert!(post().is_none(), "nobody would fetch it");
+        assert!(waker_inbox().is_none(), "nobody would fetch it");
         turn(&turns, polling.as_mut());
-        let post = post().expect("it looks for work");
+        let post = waker_inbox().expect("it looks for work");
         let woken = || task.0.load(Ordering::Relaxed);
         leave_elsewhere(&post, Waker::from(Arc::clone(&task)));
         assert_eq!(woken(), 1, "it sleeps yet");
-        stir();
+        note_activity();
         turn(&turns, polling.as_mut());
         leave_elsewhere(&post, Waker::from(Arc::clone(&task)));
         assert_eq!(woken(), 1, "left for the thread");
         turn(&turns, polling.as_mut());
         assert_eq!(woken(), 2, "and done by it");
-        leave(&post, Waker::from(Arc::clone(&task)));
+        wake_through_inbox(&post, Waker::from(Arc::clone(&task)));
         assert_eq!(woken(), 3, "what this thread itself has to say is not left anywhere");
         leave_elsewhere(&post, Waker::from(Arc::clone(&task)));
         drop(polling);
@@ -378,12 +378,14 @@ mod tests {
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
         first.block_on(async {
             turn(&turns, polling.as_mut());
-            stir();
+            note_activity();
             turn(&turns, polling.as_mut());
-            assert!(gatherer().is_some() && fetches(&post().expect("it looks for work"), &task));
+            assert!(polling_thread_id().is_some() && accepts_waker(&waker_inbox().expect("it looks for work"), &task));
         });
         second.block_on(async {
-            assert!(gatherer().is_none() && !fetches(&post().expect("it looked for work"), &task));
+            assert!(
+                polling_thread_id().is_none() && !accepts_waker(&waker_inbox().expect("it looked for work"), &task)
+            );
             wake_node(Waker::from(Arc::clone(&node)), 3);
             assert_eq!(node.0.load(Ordering::Relaxed), 1, "woken at once");
         });
@@ -395,9 +397,9 @@ mod tests {
         let waker = Waker::from(Arc::<WakeScheduler>::default());
         let mut polling = pin!(busy_poll(Duration::from_secs(3600)));
         assert!(polling.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
-        let post = post().expect("it looks for work");
-        assert!(fetches(&post, &waker));
-        assert!(!fetches(&post, Waker::noop()), "of something else");
-        assert!(!fetches(&Arc::default(), &waker), "of another thread");
+        let post = waker_inbox().expect("it looks for work");
+        assert!(accepts_waker(&post, &waker));
+        assert!(!accepts_waker(&post, Waker::noop()), "of something else");
+        assert!(!accepts_waker(&Arc::default(), &waker), "of another thread");
     }
 }

@@ -19,11 +19,11 @@ use tokio::time::Instant;
 /// one, this clock pauses or advances with it.
 #[derive(Debug, Clone)]
 pub struct Clock {
-    source: Source,
+    source: ClockSource,
 }
 
 #[derive(Clone)]
-enum Source {
+enum ClockSource {
     Machine {
         start: Instant,
         /// The time since boot, as [`boot_time`] returned it just before this clock started.
@@ -78,19 +78,19 @@ impl Clock {
         // Read the boot time first, so that the clock that includes suspensions is never behind the clock that omits
         // them.
         let boot_time_at_start = boot_time();
-        Self { source: Source::Machine { start: Instant::now(), boot_time_at_start } }
+        Self { source: ClockSource::Machine { start: Instant::now(), boot_time_at_start } }
     }
 
     /// Returns a clock that shows the time of `source`.
     pub fn of(source: Arc<dyn TimeSource>) -> Self {
-        Self { source: Source::Given(source) }
+        Self { source: ClockSource::Given(source) }
     }
 
     /// Returns the time now.
     pub fn now(&self) -> Time {
         match &self.source {
-            Source::Machine { start, .. } => Time::ZERO.after(start.elapsed()).after(Duration::from_micros(1)),
-            Source::Given(source) => source.now(),
+            ClockSource::Machine { start, .. } => Time::ZERO.after(start.elapsed()).after(Duration::from_micros(1)),
+            ClockSource::Given(source) => source.now(),
         }
     }
 
@@ -98,8 +98,8 @@ impl Clock {
     #[expect(clippy::disallowed_methods, reason = "this is the place")]
     pub async fn sleep_until(&self, time: Time) {
         match &self.source {
-            Source::Machine { start, .. } => tokio::time::sleep_until(*start + time.since(Time::ZERO)).await,
-            Source::Given(source) => Sleep { source: Arc::clone(source), until: time, asleep: None }.await,
+            ClockSource::Machine { start, .. } => tokio::time::sleep_until(*start + time.since(Time::ZERO)).await,
+            ClockSource::Given(source) => Sleep { source: Arc::clone(source), until: time, asleep: None }.await,
         }
     }
 
@@ -112,13 +112,13 @@ impl Clock {
     /// [`suspended`](Self::suspended). Only Linux has such a clock. On other systems, this is `now`.
     pub(crate) fn now_with_suspensions(&self) -> Time {
         match &self.source {
-            Source::Machine { boot_time_at_start, .. } => match (boot_time(), boot_time_at_start) {
+            ClockSource::Machine { boot_time_at_start, .. } => match (boot_time(), boot_time_at_start) {
                 (Some(now), Some(start)) => {
                     Time::ZERO.after(now.saturating_sub(*start)).after(Duration::from_micros(1))
                 }
                 (None, _) | (_, None) => self.now(),
             },
-            Source::Given(source) => {
+            ClockSource::Given(source) => {
                 // First read the clock that stops while the machine is suspended. A suspension between the two readings
                 // is then included.
                 let now = source.now();
@@ -132,13 +132,13 @@ impl Clock {
     /// too small by the time between two readings of clocks, but it is never too large.
     pub(crate) fn suspended(&self) -> Duration {
         match &self.source {
-            Source::Machine { .. } => {
+            ClockSource::Machine { .. } => {
                 // First read the clock that includes suspensions. If the thread is interrupted between the two
                 // readings, the result is then too small, not too large.
                 let all = self.now_with_suspensions();
                 all.since(self.now())
             }
-            Source::Given(source) => source.suspended(),
+            ClockSource::Given(source) => source.suspended(),
         }
     }
 
@@ -146,16 +146,16 @@ impl Clock {
     /// once.
     pub(crate) fn takes_no_time(&self) -> bool {
         match &self.source {
-            Source::Machine { .. } => true,
-            Source::Given(source) => source.takes_no_time(),
+            ClockSource::Machine { .. } => true,
+            ClockSource::Given(source) => source.takes_no_time(),
         }
     }
 
     /// Returns how long `work` takes in addition to the real time that it needs. Zero except in a simulation.
     pub(crate) fn duration_of(&self, work: Work) -> Duration {
         match &self.source {
-            Source::Machine { .. } => Duration::ZERO,
-            Source::Given(source) => source.duration_of(work),
+            ClockSource::Machine { .. } => Duration::ZERO,
+            ClockSource::Given(source) => source.duration_of(work),
         }
     }
 }
@@ -172,7 +172,7 @@ fn boot_time() -> Option<Duration> {
     None
 }
 
-impl fmt::Debug for Source {
+impl fmt::Debug for ClockSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Machine { start, .. } => f.debug_struct("Machine").field("start", start).finish(),

@@ -1,7 +1,7 @@
 //! Encodes commands, responses, queries, answers and states as MessagePack with named fields, so that old and new
 //! builds can read each other's data.
 //!
-//! Some values cannot be read back from plain MessagePack; see [`writer`]. Only those are written in another [`Form`].
+//! Some values cannot be read back from plain MessagePack; see [`writer`]. Only those are written in another [`EncodingForm`].
 //! It begins with a byte that no MessagePack value begins with, followed by a byte for the form. While a value is
 //! written, the writer notes constructs that plain MessagePack may lose. A value with such constructs is then read back
 //! and compared, because many of them survive in the plain form. A value that cannot be read back in any form is
@@ -29,7 +29,7 @@ use head::is_nested_less_than;
 use large_stack::on_large_stack;
 use reader::Reader;
 pub(crate) use stream::{check, read_from, write_to};
-use writer::{Form, Notes, write};
+use writer::{EncodingForm, LossyConstructs, write};
 
 /// Maximum capacity of the scratch buffer that a thread keeps.
 const SCRATCH_BYTES_MAX: usize = 64 * 1024;
@@ -71,7 +71,7 @@ pub(crate) fn with_scratch<T>(work: impl FnOnce(&mut Vec<u8>) -> T) -> T {
 }
 
 /// Returns what `write` writes, in a buffer of exactly that size.
-pub(crate) fn written<E>(write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<Bytes, E> {
+pub(crate) fn to_exact_buffer<E>(write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<Bytes, E> {
     with_scratch(|scratch| {
         write(scratch)?;
         Ok(Bytes::copy_from_slice(scratch))
@@ -79,13 +79,13 @@ pub(crate) fn written<E>(write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> R
 }
 
 /// The requirements for the users' types that are encoded here.
-pub(crate) trait Value: Serialize + DeserializeOwned + Send {}
+pub(crate) trait Encodable: Serialize + DeserializeOwned + Send {}
 
-impl<T: Serialize + DeserializeOwned + Send> Value for T {}
+impl<T: Serialize + DeserializeOwned + Send> Encodable for T {}
 
 /// Whether a value is read back before it is sent or stored, to check that nothing was lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Trust {
+enum ReadBackPolicy {
     /// Only values that plain MessagePack may lose are read back.
     Doubtful,
     /// All values are read back, because every member must be able to read a committed command.
@@ -99,7 +99,7 @@ pub(crate) fn encode_into<T: Serialize>(value: &T, out: &mut Vec<u8>) -> Result<
 
 /// Like [`encode_into`], in a buffer of its own.
 pub(crate) fn encode_to_bytes<T: Serialize>(value: &T) -> Result<Bytes, encode::Error> {
-    written(|out| encode_into(value, out))
+    to_exact_buffer(|out| encode_into(value, out))
 }
 
 /// Reads one of the framework's own values. This build or an earlier one wrote it with [`encode_into`].
@@ -115,8 +115,8 @@ pub(crate) fn decode_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, deco
 ///
 /// # Errors
 /// If the value cannot be encoded, or if plain MessagePack may lose it and no other form keeps it.
-pub(crate) fn encode_answer<T: Value>(answer: &mut T) -> Result<Bytes, encode::Error> {
-    written(|out| encode(answer, Trust::Doubtful, out))
+pub(crate) fn encode_answer<T: Encodable>(answer: &mut T) -> Result<Bytes, encode::Error> {
+    to_exact_buffer(|out| encode(answer, ReadBackPolicy::Doubtful, out))
 }
 
 /// Appends an encoded command or query to `out`. It takes the value, because dropping a deeply nested one also needs a
@@ -124,13 +124,13 @@ pub(crate) fn encode_answer<T: Value>(answer: &mut T) -> Result<Bytes, encode::E
 ///
 /// # Errors
 /// If the value cannot be encoded, or cannot be decoded again.
-pub(crate) fn encode_request<T: Value>(request: T, out: &mut Vec<u8>) -> Result<(), encode::Error> {
+pub(crate) fn encode_request<T: Encodable>(request: T, out: &mut Vec<u8>) -> Result<(), encode::Error> {
     let begin = out.len();
-    match attempt(&request, Trust::None, SHALLOW, out) {
+    match try_encode(&request, ReadBackPolicy::None, SHALLOW, out) {
         Err(encode::Error::DepthLimitExceeded) => {
             out.truncate(begin);
-            deeply(move || {
-                let outcome = attempt(&request, Trust::None, DEPTH_MAX, out);
+            encode_on_large_stack(move || {
+                let outcome = try_encode(&request, ReadBackPolicy::None, DEPTH_MAX, out);
                 drop(request);
                 outcome
             })
@@ -139,16 +139,16 @@ pub(crate) fn encode_request<T: Value>(request: T, out: &mut Vec<u8>) -> Result<
     }
 }
 
-fn encode<T: Value>(value: &mut T, trust: Trust, out: &mut Vec<u8>) -> Result<(), encode::Error> {
+fn encode<T: Encodable>(value: &mut T, trust: ReadBackPolicy, out: &mut Vec<u8>) -> Result<(), encode::Error> {
     let begin = out.len();
-    match attempt(value, trust, SHALLOW, out) {
+    match try_encode(value, trust, SHALLOW, out) {
         Err(encode::Error::DepthLimitExceeded) => {
             out.truncate(begin);
             let mut again = || {
                 out.truncate(begin);
                 // Lend the value with a mutable reference, because it may not be `Sync`.
                 let value: &mut T = &mut *value;
-                attempt(value, trust, DEPTH_MAX, out)
+                try_encode(value, trust, DEPTH_MAX, out)
             };
             let outcome = on_large_stack(&mut again).unwrap_or_else(|_| again());
             outcome.map_err(too_deep)
@@ -158,7 +158,7 @@ fn encode<T: Value>(value: &mut T, trust: Trust, out: &mut Vec<u8>) -> Result<()
 }
 
 /// Runs `work`, which encodes a value, on a large stack.
-fn deeply(work: impl FnOnce() -> Result<(), encode::Error> + Send) -> Result<(), encode::Error> {
+fn encode_on_large_stack(work: impl FnOnce() -> Result<(), encode::Error> + Send) -> Result<(), encode::Error> {
     let no_stack = |error| format!("there is no stack for a value that is nested so deeply: {error}");
     let outcome = on_large_stack(work).map_err(|error| encode::Error::Syntax(no_stack(error)))?;
     outcome.map_err(too_deep)
@@ -174,24 +174,31 @@ fn too_deep(error: encode::Error) -> encode::Error {
 }
 
 /// Appends the encoded `value` to `out`, in the plain form unless that loses something.
-fn attempt<T: Value>(value: &T, trust: Trust, depth_max: u16, out: &mut Vec<u8>) -> Result<(), encode::Error> {
+fn try_encode<T: Encodable>(
+    value: &T,
+    trust: ReadBackPolicy,
+    depth_max: u16,
+    out: &mut Vec<u8>,
+) -> Result<(), encode::Error> {
     let begin = out.len();
-    let (notes, written) = write(value, Form::Plain, depth_max, out);
+    let (notes, written) = write(value, EncodingForm::Plain, depth_max, out);
     if notes.is_too_deep() {
         return Err(encode::Error::DepthLimitExceeded);
     }
     written?;
-    if !notes.is_doubtful() && (trust == Trust::Doubtful || decode_here::<T>(&out[begin..], depth_max).is_ok()) {
+    if !notes.may_be_lossy()
+        && (trust == ReadBackPolicy::Doubtful || decode_here::<T>(&out[begin..], depth_max).is_ok())
+    {
         return Ok(());
     }
-    settle(value, &notes, depth_max, begin, out)
+    encode_losslessly(value, &notes, depth_max, begin, out)
 }
 
 /// Writes the value in the first form that loses nothing. `out` already contains the plain form, from `begin` on.
 #[cold]
-fn settle<T: Value>(
+fn encode_losslessly<T: Encodable>(
     value: &T,
-    notes: &Notes,
+    notes: &LossyConstructs,
     depth_max: u16,
     begin: usize,
     out: &mut Vec<u8>,
@@ -204,7 +211,7 @@ fn settle<T: Value>(
         Err(decode::Error::DepthLimitExceeded) => return Err(encode::Error::DepthLimitExceeded),
         Err(error) => Some(error),
     };
-    for (form, name) in [(Form::Marked, MARKED), (Form::Readable, READABLE)] {
+    for (form, name) in [(EncodingForm::Marked, MARKED), (EncodingForm::Readable, READABLE)] {
         out.truncate(begin);
         out.extend([NOT_PLAIN, name]);
         write(value, form, depth_max, out).1?;
@@ -228,43 +235,43 @@ fn is_same<T: Serialize>(one: &T, other: &T, depth_max: u16) -> bool {
         write(value, form, depth_max, &mut fingerprint as &mut dyn Write).1.ok()?;
         fingerprint.end()
     };
-    let marked = fingerprint(one, Form::Marked);
+    let marked = fingerprint(one, EncodingForm::Marked);
     marked.is_some()
-        && marked == fingerprint(other, Form::Marked)
-        && fingerprint(one, Form::Readable) == fingerprint(other, Form::Readable)
+        && marked == fingerprint(other, EncodingForm::Marked)
+        && fingerprint(one, EncodingForm::Readable) == fingerprint(other, EncodingForm::Readable)
 }
 
 /// Returns whether the decoded copy `read` is encoded to exactly the same bytes as the original `value`, in every form
 /// of encoding that matters. `plain` is `value` in plain MessagePack. If the result is `false`, the values may still be
 /// equal.
-fn is_written_alike<T: Serialize>(plain: &[u8], value: &T, read: &T, notes: &Notes, depth_max: u16) -> bool {
+fn is_written_alike<T: Serialize>(plain: &[u8], value: &T, read: &T, notes: &LossyConstructs, depth_max: u16) -> bool {
     let written = |value: &T, form| {
         let mut bytes = Vec::with_capacity(plain.len());
         write(value, form, depth_max, &mut bytes).1.ok().map(|()| bytes)
     };
     !notes.has_some_around_nil()
         && plain.len() <= SCRATCH_BYTES_MAX
-        && written(read, Form::Plain).is_some_and(|again| again == plain)
-        && (!notes.has_two_forms() || written(value, Form::Readable) == written(read, Form::Readable))
+        && written(read, EncodingForm::Plain).is_some_and(|again| again == plain)
+        && (!notes.has_two_forms() || written(value, EncodingForm::Readable) == written(read, EncodingForm::Readable))
 }
 
 /// Returns the bytes that members remember of an answer, given its encoding. Members forget clients when the remembered
 /// answers take too many bytes. All members must count the same, and earlier builds store every answer in the plain
 /// form. So an answer in another form is followed by the length of its plain form.
-pub(crate) fn to_remember<T: Value>(answer: &mut T, encoded: Result<Bytes, encode::Error>) -> Bytes {
+pub(crate) fn to_remember<T: Encodable>(answer: &mut T, encoded: Result<Bytes, encode::Error>) -> Bytes {
     let encoded = match encoded {
         Ok(encoded) if encoded.first() != Some(&NOT_PLAIN) => return encoded,
         Ok(encoded) => encoded,
         // The answer cannot be sent again to a client that retries, but its size still counts.
         Err(_) => Bytes::from_static(&[NOT_PLAIN, NO_FORM]),
     };
-    let mut plain = Length(0);
-    let mut outcome = write(answer, Form::Plain, SHALLOW, &mut plain as &mut dyn Write);
+    let mut plain = ByteCounter(0);
+    let mut outcome = write(answer, EncodingForm::Plain, SHALLOW, &mut plain as &mut dyn Write);
     if outcome.0.is_too_deep() {
-        plain = Length(0);
+        plain = ByteCounter(0);
         let mut again = || {
             let answer: &mut T = &mut *answer;
-            write(answer, Form::Plain, DEPTH_MAX, &mut plain as &mut dyn Write).1
+            write(answer, EncodingForm::Plain, DEPTH_MAX, &mut plain as &mut dyn Write).1
         };
         outcome.1 = on_large_stack(&mut again).unwrap_or_else(|_| again());
     }
@@ -273,7 +280,7 @@ pub(crate) fn to_remember<T: Value>(answer: &mut T, encoded: Result<Bytes, encod
 }
 
 /// Returns the size of a remembered answer as all members count it, given the bytes from [`to_remember`].
-pub(crate) fn counted(remembered: &[u8]) -> u64 {
+pub(crate) fn counted_size(remembered: &[u8]) -> u64 {
     match (remembered.first(), remembered.last_chunk()) {
         (Some(&NOT_PLAIN), Some(length)) => u64::from_le_bytes(*length),
         _ => remembered.len() as u64,
@@ -281,9 +288,9 @@ pub(crate) fn counted(remembered: &[u8]) -> u64 {
 }
 
 /// Counts the bytes that are written to it.
-struct Length(u64);
+struct ByteCounter(u64);
 
-impl Write for Length {
+impl Write for ByteCounter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0 += bytes.len() as u64;
         Ok(bytes.len())

@@ -152,12 +152,12 @@ pub use state_machine::{ApplyContext, MachineError, OnDisk, Records, Snapshot, S
 /// Compiles the program in `docs/internals/LAB.md` as a doctest.
 #[cfg(all(doctest, feature = "actix-web"))]
 #[doc = include_str!("../../docs/internals/LAB.md")]
-struct PageOnLab;
+struct LabDoctests;
 
 /// Compiles the program in `docs/guide/READS.md` as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/READS.md")]
-struct PageOnReads;
+struct ReadsDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/STATE_MACHINES.md")]

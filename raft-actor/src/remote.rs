@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use crate::encoding;
 pub use crate::state_machine::command::Sequence;
-use crate::state_machine::command::{self, Once};
+use crate::state_machine::command::{self, SessionHeader};
 use crate::state_machine::sessions;
 
 /// The id of the group in a cluster that has only one group.
@@ -36,7 +36,7 @@ pub struct Malformed;
 /// # Errors
 /// If the value cannot be encoded, or cannot be decoded again.
 pub fn encode_request<T: Serialize + DeserializeOwned + Send>(request: T) -> Result<Bytes, Malformed> {
-    encoding::written(|out| encoding::encode_request(request, out)).map_err(|_| Malformed)
+    encoding::to_exact_buffer(|out| encoding::encode_request(request, out)).map_err(|_| Malformed)
 }
 
 /// Encodes an answer as a node does. The value is unchanged afterwards. The function takes it by mutable reference
@@ -80,12 +80,12 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
 /// # Errors
 /// If the client's name is empty or too long, or if `acknowledged` is not less than the sequence.
 pub fn frame(sequence: Option<Sequence<'_>>, command: &[u8]) -> Result<Bytes, Malformed> {
-    encoding::written(|framed| {
+    encoding::to_exact_buffer(|framed| {
         match sequence {
             None => command::begin_plain(framed),
             Some(Sequence { client, sequence, acknowledged, may_open }) => {
-                let once = Once { client, sequence, acknowledged, may_open };
-                command::begin_once(&once, framed).ok_or(Malformed)?;
+                let once = SessionHeader { client, sequence, acknowledged, may_open };
+                command::begin_in_session(&once, framed).ok_or(Malformed)?;
             }
         }
         framed.extend_from_slice(command);

@@ -220,7 +220,7 @@ impl<S: StateMachine> Sim<S> {
         let options = GroupOptions::default()
             .members(founders.iter().map(|id| (*id, format!("sim:{id}"))))
             .session_lifetime(self.setup.session_lifetime)
-            .rest_after(self.setup.settings.quiesce_after().unwrap_or(Duration::ZERO));
+            .quiesce_after(self.setup.settings.quiesce_after().unwrap_or(Duration::ZERO));
         let may_found = !self.node(node).is_wiped || self.creates_groups_again(node);
         if founders.contains(&node) && may_found { options } else { options.join() }
     }

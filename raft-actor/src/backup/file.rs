@@ -5,10 +5,10 @@ use std::path::Path;
 use raft_actor_core::{Configuration, GroupId, LogPosition};
 
 use super::error::{BackupError, io_error};
-use super::format::{self, Header};
-use super::part::{Part, of_snapshot};
+use super::file_slice::{FileSlice, of_snapshot};
+use super::format::{self, BackupHeader};
 use crate::log_storage::disk::{Disk, HostDisk};
-use crate::state_machine::snapshots::{GrowingSnapshot, SnapshotFile};
+use crate::state_machine::snapshots::{IncrementalVerifier, SnapshotFile};
 
 /// A description of a backup: its cluster, group, log position, members and size.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,8 +30,8 @@ pub struct BackupInfo {
 
 impl BackupInfo {
     /// Describes a backup by its header. `start` is the offset in the file at which the snapshot begins.
-    pub(super) fn of(header: Header, start: u64) -> Self {
-        let Header { written_by, cluster, group, configuration, snapshot_format: _, snapshot } = header;
+    pub(super) fn of(header: BackupHeader, start: u64) -> Self {
+        let BackupHeader { written_by, cluster, group, configuration, snapshot_format: _, snapshot } = header;
         let size_bytes = start.saturating_add(snapshot.size_bytes);
         Self { cluster, group, position: snapshot.position, configuration, written_by, size_bytes }
     }
@@ -77,9 +77,9 @@ impl BackupFile {
     ) -> Result<Self, BackupError> {
         let file = disk.open_to_read(path).map_err(io_error("open", path))?;
         let (header, start) = format::read(file.as_ref(), path)?;
-        let part = Part { file, start, progress: Box::new(progress) };
+        let part = FileSlice { file, start, progress: Box::new(progress) };
         let (group, id) = (header.group, header.snapshot);
-        let meta = GrowingSnapshot::default().finish(&part, path, group, id).map_err(of_snapshot(start))?;
+        let meta = IncrementalVerifier::default().finish(&part, path, group, id).map_err(of_snapshot(start))?;
         let snapshot = SnapshotFile::new(id, meta, path.to_owned(), group, Box::new(part));
         Ok(Self { info: BackupInfo::of(header, start), snapshot })
     }

@@ -24,7 +24,7 @@ pub(super) const BEGINNING_BYTES_MAX: u64 = (PREAMBLE_BYTES + HEADER_BYTES_MAX +
 
 /// The header of a backup file. It describes the snapshot that follows.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Header {
+pub(super) struct BackupHeader {
     /// The name and the version of the program that wrote the file.
     pub(super) written_by: String,
     pub(super) cluster: String,
@@ -38,13 +38,13 @@ pub(super) struct Header {
 
 /// The name of the program that wrote a backup. It is the only field that a header has in every version of the format.
 #[derive(Deserialize)]
-struct Author {
+struct WrittenBy {
     #[serde(default)]
     written_by: String,
 }
 
 /// Encodes everything before the snapshot.
-pub(super) fn encode(header: &Header) -> Vec<u8> {
+pub(super) fn encode(header: &BackupHeader) -> Vec<u8> {
     let header = rmp_serde::to_vec_named(header).expect("a header has only fields that MessagePack can hold");
     let mut start = Vec::with_capacity(PREAMBLE_BYTES + header.len() + 4);
     start.extend_from_slice(MAGIC);
@@ -56,7 +56,7 @@ pub(super) fn encode(header: &Header) -> Vec<u8> {
 }
 
 /// Reads everything before the snapshot. Returns the header, and the offset at which the snapshot begins.
-pub(super) fn read(file: &dyn DiskFile, path: &Path) -> Result<(Header, u64), BackupError> {
+pub(super) fn read(file: &dyn DiskFile, path: &Path) -> Result<(BackupHeader, u64), BackupError> {
     let damaged = |offset: usize, what| BackupError::Damaged { path: path.to_owned(), offset: offset as u64, what };
     let read = |length: usize| {
         let mut bytes = vec![0; length];
@@ -88,11 +88,12 @@ pub(super) fn read(file: &dyn DiskFile, path: &Path) -> Result<(Header, u64), Ba
     let newer =
         |found, supported, written_by| BackupError::Version { path: path.to_owned(), found, supported, written_by };
     if version != VERSION {
-        let author = decode_record(header).map_or_else(|_| String::new(), |Author { written_by }| written_by);
+        let author = decode_record(header).map_or_else(|_| String::new(), |WrittenBy { written_by }| written_by);
         let author = if author.is_empty() { "a newer build".to_owned() } else { author };
         return Err(newer(version, VERSION, author));
     }
-    let header: Header = decode_record(header).map_err(|_| damaged(PREAMBLE_BYTES, "the header cannot be decoded"))?;
+    let header: BackupHeader =
+        decode_record(header).map_err(|_| damaged(PREAMBLE_BYTES, "the header cannot be decoded"))?;
     if header.snapshot_format > SNAPSHOT_FORMAT {
         return Err(newer(header.snapshot_format, SNAPSHOT_FORMAT, header.written_by));
     }

@@ -43,8 +43,8 @@
 
 mod error;
 mod file;
+mod file_slice;
 mod format;
-mod part;
 mod restore;
 mod stream;
 #[cfg(test)]

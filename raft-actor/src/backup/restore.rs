@@ -11,7 +11,7 @@ use super::error::{BackupError, io_error};
 use super::file::BackupFile;
 use crate::log_storage::disk::{Disk, HostDisk};
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, Wal, WalOptions};
-use crate::recovery::identity::new_beginning;
+use crate::recovery::identity::new_cluster_identity;
 use crate::recovery::numbering::{index_at, term_above};
 use crate::state_machine::SnapshotError;
 use crate::state_machine::snapshots::SnapshotStore;
@@ -79,7 +79,7 @@ impl NewCluster {
     /// the old cluster is admitted. The node may vote at once, because there are no other initial members to wait for.
     #[expect(clippy::disallowed_methods, reason = "new clusters without a given seed must all differ")]
     fn identity(&self, name: &str) -> Identity {
-        let identity = new_beginning(self.node, name, self.seed.unwrap_or_else(rand::random));
+        let identity = new_cluster_identity(self.node, name, self.seed.unwrap_or_else(rand::random));
         Identity { has_log: true, ..identity }
     }
 }

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind, Read};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::file::BackupInfo;
-use super::format::{self, Header};
+use super::format::{self, BackupHeader};
 use crate::state_machine::snapshots::{SNAPSHOT_FORMAT, SnapshotFile};
 
 /// The content of a backup file, as a stream of bytes. Reading it may wait for the disk of the node.
@@ -26,7 +26,7 @@ pub struct Backup {
 
 impl Backup {
     pub(crate) fn new(cluster: &str, snapshot: SnapshotFile, turn: OwnedSemaphorePermit) -> Self {
-        let header = Header {
+        let header = BackupHeader {
             written_by: concat!("raft-actor ", env!("CARGO_PKG_VERSION")).to_owned(),
             cluster: cluster.to_owned(),
             group: snapshot.group(),

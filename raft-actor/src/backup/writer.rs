@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use super::error::{BackupError, io_error};
 use super::file::BackupInfo;
-use super::format::{self, BEGINNING_BYTES_MAX, Header};
-use super::part::{Part, of_snapshot};
+use super::file_slice::{FileSlice, of_snapshot};
+use super::format::{self, BEGINNING_BYTES_MAX, BackupHeader};
 use crate::log_storage::disk::{Disk, GradualSync, HostDisk, Lock};
-use crate::state_machine::snapshots::GrowingSnapshot;
+use crate::state_machine::snapshots::IncrementalVerifier;
 
 /// Writes a backup into a file, and checks it meanwhile.
 ///
@@ -26,12 +26,12 @@ pub struct BackupWriter {
     replaces: bool,
     /// The backup file that is being written. The snapshot begins within it, at an offset that is known once the header
     /// was read.
-    file: Part,
+    file: FileSlice,
     sync: GradualSync,
     /// Number of bytes that were written to the backup file so far.
     length: u64,
-    header: Option<Header>,
-    checked: GrowingSnapshot,
+    header: Option<BackupHeader>,
+    checked: IncrementalVerifier,
     _lock: Option<Box<dyn Lock>>,
 }
 
@@ -76,11 +76,11 @@ impl BackupWriter {
             partial,
             is_complete: false,
             replaces,
-            file: Part { file, start: 0, progress: Box::new(|_| ()) },
+            file: FileSlice { file, start: 0, progress: Box::new(|_| ()) },
             sync: GradualSync::default(),
             length: 0,
             header: None,
-            checked: GrowingSnapshot::default(),
+            checked: IncrementalVerifier::default(),
             _lock: lock,
         })
     }
@@ -99,7 +99,7 @@ impl BackupWriter {
         }
         if self.header.is_some() {
             let length = self.length.saturating_sub(self.file.start);
-            self.checked.follow(&self.file, &self.path, length).map_err(of_snapshot(self.file.start))?;
+            self.checked.verify_up_to(&self.file, &self.path, length).map_err(of_snapshot(self.file.start))?;
         }
         Ok(())
     }

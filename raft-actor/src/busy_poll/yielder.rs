@@ -19,8 +19,8 @@ pub(crate) struct Yielder {
 impl Yielder {
     /// Lets other threads use this processor. Returns `false` instead if the caller should leave its loop.
     #[expect(clippy::disallowed_methods, reason = "it is about this thread, not about the time of nodes")]
-    pub(crate) fn give_way(&mut self) -> bool {
-        self.give_way_at(Instant::now(), || {
+    pub(crate) fn try_yield(&mut self) -> bool {
+        self.try_yield_at(Instant::now(), || {
             std::thread::yield_now();
             Instant::now()
         })
@@ -28,7 +28,7 @@ impl Yielder {
 
     /// Yields by calling `give_way`, which returns the time when this thread runs again. Returns `false` if the caller
     /// should stop waiting in a loop.
-    fn give_way_at(&mut self, now: Instant, give_way: impl FnOnce() -> Instant) -> bool {
+    fn try_yield_at(&mut self, now: Instant, give_way: impl FnOnce() -> Instant) -> bool {
         if self.paused_until.is_some_and(|until| now < until) {
             return false;
         }
@@ -46,10 +46,10 @@ mod tests {
     #[expect(clippy::disallowed_methods, reason = "any moment will do")]
     fn thread_stops_yielding_after_losing_time_slice() {
         let (mut yielder, start) = (Yielder::default(), Instant::now());
-        assert!(yielder.give_way_at(start, || start + LONG / 2));
-        assert!(yielder.give_way_at(start + LONG, || start + 2 * LONG));
-        assert!(!yielder.give_way_at(start + PAUSE, || unreachable!("it does not yield")));
+        assert!(yielder.try_yield_at(start, || start + LONG / 2));
+        assert!(yielder.try_yield_at(start + LONG, || start + 2 * LONG));
+        assert!(!yielder.try_yield_at(start + PAUSE, || unreachable!("it does not yield")));
         let later = start + 2 * LONG + PAUSE;
-        assert!(yielder.give_way_at(later, || later));
+        assert!(yielder.try_yield_at(later, || later));
     }
 }

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Failure;
-use super::barrier::Barrier;
-use super::handed_out::HandedOut;
-use super::request::Request;
-use super::segment::{AnyPage, Callers, Segment};
-use super::slots::{Page, Returned};
+use super::barrier::ReadBarrier;
+use super::lent_capacity::LentCapacity;
+use super::request::RequestKind;
+use super::slot_range::{AnySlotPage, SlotOwner, SlotRange};
+use super::slots::{ReturnedQueries, SlotPage};
 use crate::encoding::{decode, encode_answer};
 use crate::envelope::ForwardError;
 
@@ -20,24 +20,24 @@ const REMOTE_ANSWERS_MAX: usize = 256;
 /// its callers would get an answer.
 const REMOTE_ANSWERS_BYTES_MAX: usize = 1 << 20;
 
-/// A handle that answers each caller of a [`Waiting`](super::Waiting) once, one after another.
+/// A handle that answers each caller of a [`WaitingCallers`](super::WaitingCallers) once, one after another.
 ///
 /// It may be used on another thread than the node's. Meanwhile the node can still fail the callers when their deadline
 /// passes; the first outcome counts. If this is dropped too early, it fails the callers that are left. So no caller
 /// keeps waiting when the state machine's actor ends.
-pub(crate) struct Answers {
+pub(crate) struct AnswerSink {
     /// The callers that have not been answered.
-    segments: VecDeque<Segment>,
+    segments: VecDeque<SlotRange>,
     /// Outcomes for callers at another node, collected to be sent in one message. Their callers come directly before
     /// those in `segments`.
     remote: Vec<Result<Bytes, ForwardError>>,
     /// The total size in bytes of the collected outcomes for callers at another node.
     remote_bytes: usize,
-    shared: Arc<HandedOut>,
+    shared: Arc<LentCapacity>,
 }
 
-impl Answers {
-    pub(crate) fn new(segments: VecDeque<Segment>, shared: Arc<HandedOut>) -> Self {
+impl AnswerSink {
+    pub(crate) fn new(segments: VecDeque<SlotRange>, shared: Arc<LentCapacity>) -> Self {
         let mut answers = Self { segments, remote: Vec::new(), remote_bytes: 0, shared };
         answers.segments.retain(|segment| segment.len() > 0);
         if answers.is_empty() {
@@ -49,7 +49,7 @@ impl Answers {
     /// Returns the number of callers that have not been answered.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
-        self.segments.iter().map(Segment::len).sum()
+        self.segments.iter().map(SlotRange::len).sum()
     }
 
     /// Returns whether all callers have been answered.
@@ -58,12 +58,12 @@ impl Answers {
     }
 
     /// Returns the input of the next caller. `None` means that there is nothing to apply: the caller no longer waits,
-    /// its query could not be decoded and has failed, or it has no input. Continue with [`skip`](Answers::skip).
-    pub(crate) fn input<R: Request>(&mut self) -> Option<R::Input> {
+    /// its query could not be decoded and has failed, or it has no input. Continue with [`skip`](AnswerSink::skip).
+    pub(crate) fn input<R: RequestKind>(&mut self) -> Option<R::Input> {
         let segment = self.segments.front()?;
         match &segment.callers {
-            Callers::Local(page) => page_of::<R>(page)?.take_input(segment.start),
-            Callers::Remote(page) => match decode(&page.request(segment.start)?) {
+            SlotOwner::Local(page) => page_of::<R>(page)?.take_input(segment.start),
+            SlotOwner::Remote(page) => match decode(&page.request(segment.start)?) {
                 Ok(input) => Some(input),
                 Err(error) => {
                     tracing::debug!(%error, "a forwarded query cannot be decoded");
@@ -71,15 +71,17 @@ impl Answers {
                     None
                 }
             },
-            Callers::Gone => None,
+            SlotOwner::Gone => None,
         }
     }
 
     /// Gives the next caller its query back, so that it runs the query on its own thread. That works only for a task of
     /// this process that is waiting right now. Returns whether the query was given back.
-    pub(crate) fn give_back<R: Request>(&mut self, returned: &mut Returned) -> bool {
-        let Some(Segment { callers: Callers::Local(page), start, .. }) = self.segments.front() else { return false };
-        let is_given = page_of::<R>(page).is_some_and(|page| page.give_back(*start));
+    pub(crate) fn return_query<R: RequestKind>(&mut self, returned: &mut ReturnedQueries) -> bool {
+        let Some(SlotRange { callers: SlotOwner::Local(page), start, .. }) = self.segments.front() else {
+            return false;
+        };
+        let is_given = page_of::<R>(page).is_some_and(|page| page.return_query(*start));
         if is_given {
             returned.note(page);
             self.advance();
@@ -89,21 +91,21 @@ impl Answers {
 
     /// Returns whether the next caller waits at another node, so that its answer must be encoded.
     pub(crate) fn is_next_remote(&self) -> bool {
-        self.segments.front().is_some_and(Segment::is_remote)
+        self.segments.front().is_some_and(SlotRange::is_remote)
     }
 
     /// Answers the next caller.
-    pub(crate) fn answer<R: Request>(&mut self, mut output: R::Output) {
+    pub(crate) fn answer<R: RequestKind>(&mut self, mut output: R::Output) {
         let Some(segment) = self.segments.front() else {
             return;
         };
         match &segment.callers {
-            Callers::Local(page) => match typed::<R>(page) {
+            SlotOwner::Local(page) => match downcast::<R>(page) {
                 Some(page) => page.settle(segment.start, || Ok(output)),
                 None => segment.fail_one(segment.start, &Failure::Unknown),
             },
-            Callers::Remote(_) => return self.answer_encoded(encode_answer(&mut output)),
-            Callers::Gone => {}
+            SlotOwner::Remote(_) => return self.answer_encoded(encode_answer(&mut output)),
+            SlotOwner::Gone => {}
         }
         self.advance();
     }
@@ -115,8 +117,8 @@ impl Answers {
             return;
         };
         match &segment.callers {
-            Callers::Local(_) => segment.fail_one(segment.start, &Failure::Unknown),
-            Callers::Remote(_) => {
+            SlotOwner::Local(_) => segment.fail_one(segment.start, &Failure::Unknown),
+            SlotOwner::Remote(_) => {
                 let answer = answer.map_err(|error| {
                     tracing::warn!(%error, "an answer cannot be encoded");
                     ForwardError::Unknown
@@ -124,7 +126,7 @@ impl Answers {
                 self.remote_bytes += answer.as_ref().map_or(0, Bytes::len);
                 self.remote.push(answer);
             }
-            Callers::Gone => {}
+            SlotOwner::Gone => {}
         }
         self.advance();
     }
@@ -135,20 +137,20 @@ impl Answers {
             return;
         };
         match &segment.callers {
-            Callers::Local(_) => segment.fail_one(segment.start, failure),
-            Callers::Remote(_) => self.remote.push(Err(failure.to_wire())),
-            Callers::Gone => {}
+            SlotOwner::Local(_) => segment.fail_one(segment.start, failure),
+            SlotOwner::Remote(_) => self.remote.push(Err(failure.to_wire())),
+            SlotOwner::Gone => {}
         }
         self.advance();
     }
 
-    /// Skips the next caller, which needs no answer from the state machine. If it waits at a [`Barrier`], this answers
+    /// Skips the next caller, which needs no answer from the state machine. If it waits at a [`ReadBarrier`], this answers
     /// it.
     pub(crate) fn skip(&mut self) {
-        if let Some(Segment { callers: Callers::Local(page), .. }) = self.segments.front()
-            && page_of::<Barrier>(page).is_some()
+        if let Some(SlotRange { callers: SlotOwner::Local(page), .. }) = self.segments.front()
+            && page_of::<ReadBarrier>(page).is_some()
         {
-            return self.answer::<Barrier>(());
+            return self.answer::<ReadBarrier>(());
         }
         // The caller should have its answer already. If it still waits after all, it gets an error, so that it does not
         // wait for ever.
@@ -161,7 +163,7 @@ impl Answers {
     }
 
     fn fail_rest(&mut self, failure: &Failure) {
-        self.hand_over();
+        self.send_remote_outcomes();
         for segment in self.segments.drain(..) {
             segment.fail(failure);
         }
@@ -178,7 +180,7 @@ impl Answers {
         if segment.len() > 0 && !is_full {
             return;
         }
-        self.hand_over();
+        self.send_remote_outcomes();
         if self.segments.front().is_some_and(|segment| segment.len() == 0) {
             self.segments.pop_front();
         }
@@ -189,11 +191,11 @@ impl Answers {
 
     /// Sends the outcomes that were collected for callers at another node. All of these callers belong to the first
     /// segment.
-    fn hand_over(&mut self) {
+    fn send_remote_outcomes(&mut self) {
         let outcomes = std::mem::take(&mut self.remote);
         self.remote_bytes = 0;
         if let Some(segment) = self.segments.front()
-            && let Callers::Remote(page) = &segment.callers
+            && let SlotOwner::Remote(page) = &segment.callers
             && !outcomes.is_empty()
         {
             page.settle(segment.start - outcomes.len(), outcomes);
@@ -201,7 +203,7 @@ impl Answers {
     }
 }
 
-impl Drop for Answers {
+impl Drop for AnswerSink {
     fn drop(&mut self) {
         if !self.segments.is_empty() {
             self.fail_rest(&Failure::lost("state machine", true));
@@ -211,14 +213,14 @@ impl Drop for Answers {
 
 /// Downcasts a page of callers' slots to the type of its requests. The type always fits, because the queue and the
 /// state machine's actor are created together.
-fn typed<R: Request>(page: &Arc<dyn AnyPage>) -> Option<&Page<R>> {
+fn downcast<R: RequestKind>(page: &Arc<dyn AnySlotPage>) -> Option<&SlotPage<R>> {
     let page = page_of(page);
     debug_assert!(page.is_some(), "answers of one state machine's actor belong to its own queue");
     page
 }
 
 /// Returns the page of slots if its requests are of type `R`.
-fn page_of<R: Request>(page: &Arc<dyn AnyPage>) -> Option<&Page<R>> {
+fn page_of<R: RequestKind>(page: &Arc<dyn AnySlotPage>) -> Option<&SlotPage<R>> {
     let page: &dyn std::any::Any = &**page;
     page.downcast_ref()
 }

@@ -1,20 +1,20 @@
 //! Callers that wait for an answer, and the errors that they can get.
 //!
-//! A caller waits in a slot of a [`Page`](slots::Page). The node is responsible for it as part of a [`Waiting`],
+//! A caller waits in a slot of a [`SlotPage`](slots::SlotPage). The node is responsible for it as part of a [`WaitingCallers`],
 //! without knowing the type of the request. The state machine's actor gets the right to answer it as part of an
-//! [`Answers`]. The first of them to act settles the slot. When either is dropped, it fails the callers that are left,
+//! [`AnswerSink`]. The first of them to act settles the slot. When either is dropped, it fails the callers that are left,
 //! so that no caller waits for ever.
 
 mod answers;
 mod barrier;
+pub(crate) mod caller_queue;
 mod error;
 mod failure;
-mod handed_out;
-pub(crate) mod lane;
+mod lent_capacity;
 mod membership_error;
 pub(crate) mod permits;
 mod request;
-mod segment;
+mod slot_range;
 pub(crate) mod slots;
 mod snapshot_error;
 mod stop_reason;
@@ -29,10 +29,10 @@ pub use stop_reason::StopReason;
 pub(crate) use stop_reason::second_founding;
 pub use transfer_error::TransferError;
 
-pub(crate) use answers::Answers;
-pub(crate) use barrier::Barrier;
+pub(crate) use answers::AnswerSink;
+pub(crate) use barrier::ReadBarrier;
 pub(crate) use error::CANNOT_APPLY_ADVICE;
 pub(crate) use failure::{DEFAULT_TIMEOUT, Failure};
-pub(crate) use request::Request;
-pub(crate) use segment::Outlet;
-pub(crate) use waiting::Waiting;
+pub(crate) use request::RequestKind;
+pub(crate) use slot_range::ReplySink;
+pub(crate) use waiting::WaitingCallers;

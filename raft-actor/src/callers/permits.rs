@@ -33,34 +33,34 @@ impl Default for QueueLimits {
 /// Admits requests as long as there is capacity. The queue's mutex protects this value, so admitting a request needs no
 /// atomic read-modify-write operation.
 #[derive(Debug)]
-pub(crate) struct Admission {
+pub(crate) struct AdmissionControl {
     limits: QueueLimits,
     /// The total queue capacity that was ever taken. It never decreases.
-    taken: Amount,
-    returned: Arc<Returned>,
+    taken: RequestLoad,
+    returned: Arc<ReleasedCapacity>,
 }
 
 /// The total queue capacity that was ever released, by any thread. It never decreases.
 #[derive(Debug, Default)]
-struct Returned {
+struct ReleasedCapacity {
     requests: AtomicU64,
     bytes: AtomicU64,
 }
 
 /// A number of requests and their total size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Amount {
+pub(crate) struct RequestLoad {
     pub(crate) requests: u64,
     pub(crate) bytes: u64,
 }
 
-impl Admission {
+impl AdmissionControl {
     pub(crate) fn new(limits: QueueLimits) -> Self {
-        Self { limits, taken: Amount::default(), returned: Arc::default() }
+        Self { limits, taken: RequestLoad::default(), returned: Arc::default() }
     }
 
     /// Takes capacity for `amount`. If there is not enough, takes nothing and returns `false`.
-    pub(crate) fn try_take(&mut self, amount: Amount) -> bool {
+    pub(crate) fn try_take(&mut self, amount: RequestLoad) -> bool {
         let in_use = self.in_use();
         let fits = in_use.requests + amount.requests <= self.limits.requests_max
             && in_use.bytes.saturating_add(amount.bytes) <= self.limits.bytes_max;
@@ -72,15 +72,15 @@ impl Admission {
     }
 
     /// Returns the capacity that is in use.
-    pub(crate) fn in_use(&self) -> Amount {
-        Amount {
+    pub(crate) fn in_use(&self) -> RequestLoad {
+        RequestLoad {
             requests: self.taken.requests - self.returned.requests.load(Ordering::Acquire),
             bytes: self.taken.bytes - self.returned.bytes.load(Ordering::Acquire),
         }
     }
 
     /// Returns a permit for capacity that was taken with `try_take`. Dropping the permit releases the capacity.
-    pub(crate) fn permit(&self, amount: Amount) -> Permit {
+    pub(crate) fn permit(&self, amount: RequestLoad) -> Permit {
         Permit { amount, returned: Arc::clone(&self.returned) }
     }
 }
@@ -88,13 +88,13 @@ impl Admission {
 /// Capacity that is in use. Dropping this releases it.
 #[derive(Debug)]
 pub(crate) struct Permit {
-    amount: Amount,
-    returned: Arc<Returned>,
+    amount: RequestLoad,
+    returned: Arc<ReleasedCapacity>,
 }
 
 impl Permit {
     /// Splits off a part of this permit's capacity, which is then released separately.
-    pub(crate) fn split(&mut self, part: Amount) -> Self {
+    pub(crate) fn split(&mut self, part: RequestLoad) -> Self {
         self.amount.requests -= part.requests;
         self.amount.bytes -= part.bytes;
         Self { amount: part, returned: Arc::clone(&self.returned) }

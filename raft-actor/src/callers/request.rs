@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use super::Failure;
 
 /// A kind of request, with the types of its input and its answer. It only exists as a type and has no values.
-pub(crate) trait Request: 'static {
+pub(crate) trait RequestKind: 'static {
     /// The input of the state machine, such as a query. It stays in the caller's slot until the state machine takes it.
     type Input: Serialize + DeserializeOwned + Send + 'static;
     /// The answer of the state machine.

@@ -1,6 +1,6 @@
 //! Typed slots in which callers wait. One allocation holds many of them.
 //!
-//! A oneshot channel would need an allocation for each request. Instead, a [`Page`] holds a few dozen slots. The future
+//! A oneshot channel would need an allocation for each request. Instead, a [`SlotPage`] holds a few dozen slots. The future
 //! of a caller consists of a page and an index. The node and the state machine's actor refer to the same slots by
 //! ranges. Each slot is settled exactly once, by the first of these: the state machine's answer, the deadline, or the
 //! end of the node. Later ones find the slot settled and do nothing.
@@ -15,9 +15,9 @@ use actix::dev::OneshotSender;
 use raft_actor_core::Time;
 use tokio::task::coop::poll_proceed;
 
-use super::request::Request;
-use super::segment::AnyPage;
-use crate::busy_poll::{self, Post};
+use super::request::RequestKind;
+use super::slot_range::AnySlotPage;
+use crate::busy_poll::{self, WakerInbox};
 
 /// Maximum number of slots in a page. It is large enough that the allocation of the page costs little for each request,
 /// and small enough that a caller that never polls its future does not keep much memory in use.
@@ -28,31 +28,31 @@ pub(crate) const PAGE_SLOTS_MAX: usize = 64;
 pub(crate) const PAGE_SLOTS_MIN: usize = 8;
 
 /// The result that a caller gets.
-pub(crate) type Outcome<R> = Result<<R as Request>::Output, <R as Request>::Error>;
+pub(crate) type Outcome<R> = Result<<R as RequestKind>::Output, <R as RequestKind>::Error>;
 
-/// A function that runs a query on its caller's thread, after [`Page::give_back`]. Its argument takes the query out of
-/// the slot, and must be called once. Until then the slot is locked, so [`Page::answer_returned`] waits.
-pub(crate) type Resume<R> = Arc<dyn Fn(&mut dyn FnMut() -> <R as Request>::Input) -> Outcome<R> + Send + Sync>;
+/// A function that runs a query on its caller's thread, after [`SlotPage::return_query`]. Its argument takes the query out of
+/// the slot, and must be called once. Until then the slot is locked, so [`SlotPage::answer_returned`] waits.
+pub(crate) type ResumeQuery<R> = Arc<dyn Fn(&mut dyn FnMut() -> <R as RequestKind>::Input) -> Outcome<R> + Send + Sync>;
 
 /// A fixed number of slots, in each of which one caller waits for its outcome. The client queue fills them in order,
 /// under its mutex.
-pub(crate) struct Page<R: Request> {
+pub(crate) struct SlotPage<R: RequestKind> {
     slots: Box<[Mutex<Slot<R>>]>,
     /// For each slot, the total size in bytes of the requests in that slot and all earlier ones.
     bytes_through: Box<[AtomicU64]>,
     /// Set if the thread that used the first slot is busy-polling. Other threads leave the wakers of that thread's
     /// tasks here, and the thread wakes its tasks itself.
-    post: Option<Arc<Post>>,
+    post: Option<Arc<WakerInbox>>,
     /// The function with which callers run their own queries, if they can. It catches panics of the user's code.
-    resume: AssertUnwindSafe<Option<Resume<R>>>,
+    resume: AssertUnwindSafe<Option<ResumeQuery<R>>>,
 }
 
-struct Slot<R: Request> {
+struct Slot<R: RequestKind> {
     deadline: Time,
-    state: State<R>,
+    state: SlotState<R>,
 }
 
-enum State<R: Request> {
+enum SlotState<R: RequestKind> {
     /// The slot has not been given to a caller yet.
     Vacant,
     /// The caller of the slot waits for an outcome.
@@ -66,7 +66,7 @@ enum State<R: Request> {
 }
 
 /// The way in which the caller of a slot waits for the outcome.
-pub(crate) enum Waiter<R: Request> {
+pub(crate) enum Waiter<R: RequestKind> {
     /// The caller has a future, but has not polled it yet.
     Future,
     /// A task that has polled the future. This waker wakes it.
@@ -82,13 +82,13 @@ pub(crate) enum Waiter<R: Request> {
 /// The work that remains after a slot has been settled. It runs code from outside of this crate (wakers and
 /// destructors), so it must be done without holding a lock.
 #[must_use]
-struct Notice<R: Request> {
-    what: Notify<R>,
+struct PendingWakeups<R: RequestKind> {
+    what: Wakeup<R>,
     /// The input of the request. Only kept so that it is dropped after the lock has been released.
     _input: Option<R::Input>,
 }
 
-enum Notify<R: Request> {
+enum Wakeup<R: RequestKind> {
     Nothing,
     Wake(Waker),
     Post(Waker),
@@ -96,15 +96,15 @@ enum Notify<R: Request> {
     Discard { _outcome: Outcome<R> },
 }
 
-impl<R: Request> Page<R> {
+impl<R: RequestKind> SlotPage<R> {
     /// Returns a page with this number of slots. Called on the thread that uses the first slot, because the page
     /// remembers where to leave wakers for that thread.
-    pub(crate) fn new(slots: usize, resume: Option<Resume<R>>) -> Arc<Self> {
-        let vacant = || Mutex::new(Slot { deadline: Time::NEVER, state: State::Vacant });
+    pub(crate) fn new(slots: usize, resume: Option<ResumeQuery<R>>) -> Arc<Self> {
+        let vacant = || Mutex::new(Slot { deadline: Time::NEVER, state: SlotState::Vacant });
         Arc::new(Self {
             slots: (0..slots).map(|_| vacant()).collect(),
             bytes_through: (0..slots).map(|_| AtomicU64::new(0)).collect(),
-            post: busy_poll::post(),
+            post: busy_poll::waker_inbox(),
             resume: AssertUnwindSafe(resume),
         })
     }
@@ -124,7 +124,7 @@ impl<R: Request> Page<R> {
     pub(crate) fn fill(&self, index: usize, deadline: Time, input: R::Input, waiter: Waiter<R>, bytes: u64) {
         let before = self.bytes_before(index);
         self.bytes_through[index].store(before + bytes, Ordering::Relaxed);
-        *self.slot(index) = Slot { deadline, state: State::Open { input: Some(input), waiter } };
+        *self.slot(index) = Slot { deadline, state: SlotState::Open { input: Some(input), waiter } };
     }
 
     /// Returns the size in bytes of the requests in the slots `start..end`.
@@ -147,7 +147,7 @@ impl<R: Request> Page<R> {
     pub(crate) fn expire(&self, index: usize, now: Time, outcome: impl FnOnce() -> Outcome<R>) -> Result<(), Time> {
         let mut slot = self.slot(index);
         if slot.deadline > now {
-            return Err(if matches!(slot.state, State::Open { .. }) { slot.deadline } else { Time::NEVER });
+            return Err(if matches!(slot.state, SlotState::Open { .. }) { slot.deadline } else { Time::NEVER });
         }
         let notice = settle(&mut slot, outcome).ok_or(Time::NEVER)?;
         drop(slot);
@@ -155,48 +155,49 @@ impl<R: Request> Page<R> {
         Ok(())
     }
 
-    fn deliver(&self, Notice { what, _input }: Notice<R>) {
+    fn deliver(&self, PendingWakeups { what, _input }: PendingWakeups<R>) {
         match what {
-            Notify::Nothing | Notify::Discard { .. } => {}
-            Notify::Wake(waker) => waker.wake(),
-            Notify::Post(waker) => match &self.post {
-                Some(post) => busy_poll::leave(post, waker),
+            Wakeup::Nothing | Wakeup::Discard { .. } => {}
+            Wakeup::Wake(waker) => waker.wake(),
+            Wakeup::Post(waker) => match &self.post {
+                Some(post) => busy_poll::wake_through_inbox(post, waker),
                 None => waker.wake(),
             },
             // The receiver may have been dropped; ignore the error.
-            Notify::Send(sender, outcome) => drop(sender.send(outcome)),
+            Wakeup::Send(sender, outcome) => drop(sender.send(outcome)),
         }
     }
 
     /// Takes the input out of the slot, if its caller still waits for an answer.
     pub(crate) fn take_input(&self, index: usize) -> Option<R::Input> {
         match &mut self.slot(index).state {
-            State::Open { waiter: Waiter::Nobody, .. }
-            | State::Vacant
-            | State::Settled(_)
-            | State::Returned(_)
-            | State::Over => None,
-            State::Open { input, waiter: Waiter::Future | Waiter::Task(_) | Waiter::Posted(_) | Waiter::Sender(_) } => {
-                input.take()
-            }
+            SlotState::Open { waiter: Waiter::Nobody, .. }
+            | SlotState::Vacant
+            | SlotState::Settled(_)
+            | SlotState::Returned(_)
+            | SlotState::Over => None,
+            SlotState::Open {
+                input,
+                waiter: Waiter::Future | Waiter::Task(_) | Waiter::Posted(_) | Waiter::Sender(_),
+            } => input.take(),
         }
     }
 
     /// Gives a query back to its caller to run, if the caller is a task that is waiting right now. Returns whether it
     /// has done so.
-    pub(crate) fn give_back(&self, index: usize) -> bool {
+    pub(crate) fn return_query(&self, index: usize) -> bool {
         let mut slot = self.slot(index);
-        let (input, what) = match std::mem::replace(&mut slot.state, State::Over) {
-            State::Open { input: Some(input), waiter: Waiter::Task(waker) } => (input, Notify::Wake(waker)),
-            State::Open { input: Some(input), waiter: Waiter::Posted(waker) } => (input, Notify::Post(waker)),
+        let (input, what) = match std::mem::replace(&mut slot.state, SlotState::Over) {
+            SlotState::Open { input: Some(input), waiter: Waiter::Task(waker) } => (input, Wakeup::Wake(waker)),
+            SlotState::Open { input: Some(input), waiter: Waiter::Posted(waker) } => (input, Wakeup::Post(waker)),
             state => {
                 slot.state = state;
                 return false;
             }
         };
-        slot.state = State::Returned(input);
+        slot.state = SlotState::Returned(input);
         drop(slot);
-        self.deliver(Notice { what, _input: None });
+        self.deliver(PendingWakeups { what, _input: None });
         true
     }
 
@@ -204,9 +205,9 @@ impl<R: Request> Page<R> {
     fn answer_returned(&self, answer: &dyn Fn(R::Input) -> Outcome<R>) {
         for index in 0..self.len() {
             let mut slot = self.slot(index);
-            if matches!(slot.state, State::Returned(_)) {
+            if matches!(slot.state, SlotState::Returned(_)) {
                 // The caller has been woken. If it polls before the answer is there, it leaves its waker again.
-                let input = slot.take_returned(State::Open { input: None, waiter: Waiter::Future });
+                let input = slot.take_returned(SlotState::Open { input: None, waiter: Waiter::Future });
                 drop(slot);
                 let outcome = answer(input);
                 self.settle(index, || outcome);
@@ -217,7 +218,7 @@ impl<R: Request> Page<R> {
     /// Returns the outcome if the caller has one. Otherwise, remembers to wake the caller's task. Must not be called
     /// again after it has returned the outcome.
     fn poll(&self, index: usize, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
-        let is_posted = self.post.as_ref().is_some_and(|post| busy_poll::fetches(post, cx.waker()));
+        let is_posted = self.post.as_ref().is_some_and(|post| busy_poll::accepts_waker(post, cx.waker()));
         if !is_posted {
             // The caller may block this thread until it has its answer. If this thread has postponed waking any nodes,
             // wake them now.
@@ -225,7 +226,7 @@ impl<R: Request> Page<R> {
         }
         let mut slot = self.slot(index);
         match &mut slot.state {
-            State::Open { waiter, .. } => {
+            SlotState::Open { waiter, .. } => {
                 match waiter {
                     Waiter::Task(waker) if !is_posted => waker.clone_from(cx.waker()),
                     Waiter::Posted(waker) if is_posted => waker.clone_from(cx.waker()),
@@ -236,18 +237,18 @@ impl<R: Request> Page<R> {
                 }
                 Poll::Pending
             }
-            State::Settled(_) => match std::mem::replace(&mut slot.state, State::Over) {
-                State::Settled(outcome) => Poll::Ready(outcome),
-                State::Vacant | State::Open { .. } | State::Returned(_) | State::Over => {
+            SlotState::Settled(_) => match std::mem::replace(&mut slot.state, SlotState::Over) {
+                SlotState::Settled(outcome) => Poll::Ready(outcome),
+                SlotState::Vacant | SlotState::Open { .. } | SlotState::Returned(_) | SlotState::Over => {
                     unreachable!("it was settled a line above")
                 }
             },
-            State::Returned(_) => {
+            SlotState::Returned(_) => {
                 let resume = self.resume.as_ref().expect("only queries are given back");
                 let mut slot = Some(slot);
-                Poll::Ready(resume(&mut || slot.take().expect("it is called once").take_returned(State::Over)))
+                Poll::Ready(resume(&mut || slot.take().expect("it is called once").take_returned(SlotState::Over)))
             }
-            State::Vacant | State::Over => unreachable!("a future lets go of its slot when it is ready"),
+            SlotState::Vacant | SlotState::Over => unreachable!("a future lets go of its slot when it is ready"),
         }
     }
 
@@ -255,9 +256,9 @@ impl<R: Request> Page<R> {
     fn abandon(&self, index: usize) {
         let mut slot = self.slot(index);
         let dropped = match &mut slot.state {
-            State::Open { waiter, .. } => Err(std::mem::replace(waiter, Waiter::Nobody)),
-            State::Vacant | State::Settled(_) | State::Returned(_) | State::Over => {
-                Ok(std::mem::replace(&mut slot.state, State::Over))
+            SlotState::Open { waiter, .. } => Err(std::mem::replace(waiter, Waiter::Nobody)),
+            SlotState::Vacant | SlotState::Settled(_) | SlotState::Returned(_) | SlotState::Over => {
+                Ok(std::mem::replace(&mut slot.state, SlotState::Over))
             }
         };
         drop(slot);
@@ -270,51 +271,51 @@ impl<R: Request> Page<R> {
     }
 }
 
-impl<R: Request> Slot<R> {
-    fn take_returned(&mut self, next: State<R>) -> R::Input {
-        let State::Returned(input) = std::mem::replace(&mut self.state, next) else {
+impl<R: RequestKind> Slot<R> {
+    fn take_returned(&mut self, next: SlotState<R>) -> R::Input {
+        let SlotState::Returned(input) = std::mem::replace(&mut self.state, next) else {
             unreachable!("only a query that was given back is taken")
         };
         input
     }
 }
 
-fn settle<R: Request>(slot: &mut Slot<R>, outcome: impl FnOnce() -> Outcome<R>) -> Option<Notice<R>> {
+fn settle<R: RequestKind>(slot: &mut Slot<R>, outcome: impl FnOnce() -> Outcome<R>) -> Option<PendingWakeups<R>> {
     match &slot.state {
-        State::Open { .. } => Some(settle_open(slot, outcome())),
-        State::Vacant | State::Settled(_) | State::Returned(_) | State::Over => None,
+        SlotState::Open { .. } => Some(settle_open(slot, outcome())),
+        SlotState::Vacant | SlotState::Settled(_) | SlotState::Returned(_) | SlotState::Over => None,
     }
 }
 
-fn settle_open<R: Request>(slot: &mut Slot<R>, outcome: Outcome<R>) -> Notice<R> {
-    let State::Open { input, waiter } = std::mem::replace(&mut slot.state, State::Over) else {
+fn settle_open<R: RequestKind>(slot: &mut Slot<R>, outcome: Outcome<R>) -> PendingWakeups<R> {
+    let SlotState::Open { input, waiter } = std::mem::replace(&mut slot.state, SlotState::Over) else {
         unreachable!("only an open slot is settled")
     };
     let what = match waiter {
         Waiter::Future => {
-            slot.state = State::Settled(outcome);
-            Notify::Nothing
+            slot.state = SlotState::Settled(outcome);
+            Wakeup::Nothing
         }
         Waiter::Task(waker) => {
-            slot.state = State::Settled(outcome);
-            Notify::Wake(waker)
+            slot.state = SlotState::Settled(outcome);
+            Wakeup::Wake(waker)
         }
         Waiter::Posted(waker) => {
-            slot.state = State::Settled(outcome);
-            Notify::Post(waker)
+            slot.state = SlotState::Settled(outcome);
+            Wakeup::Post(waker)
         }
-        Waiter::Sender(sender) => Notify::Send(sender, outcome),
-        Waiter::Nobody => Notify::Discard { _outcome: outcome },
+        Waiter::Sender(sender) => Wakeup::Send(sender, outcome),
+        Waiter::Nobody => Wakeup::Discard { _outcome: outcome },
     };
-    Notice { what, _input: input }
+    PendingWakeups { what, _input: input }
 }
 
 /// The pages that may hold queries which were given back to their callers.
 #[derive(Default)]
-pub(crate) struct Returned(Vec<Weak<dyn AnyPage>>);
+pub(crate) struct ReturnedQueries(Vec<Weak<dyn AnySlotPage>>);
 
-impl Returned {
-    pub(super) fn note(&mut self, page: &Arc<dyn AnyPage>) {
+impl ReturnedQueries {
+    pub(super) fn note(&mut self, page: &Arc<dyn AnySlotPage>) {
         if self.0.last().is_some_and(|last| std::ptr::addr_eq(last.as_ptr(), Arc::as_ptr(page))) {
             return;
         }
@@ -327,24 +328,24 @@ impl Returned {
     }
 
     /// Runs the queries that their callers have not taken yet.
-    pub(crate) fn answer<R: Request>(&mut self, answer: &dyn Fn(R::Input) -> Outcome<R>) {
+    pub(crate) fn answer<R: RequestKind>(&mut self, answer: &dyn Fn(R::Input) -> Outcome<R>) {
         for page in self.0.drain(..).filter_map(|page| page.upgrade()) {
             let page: &dyn std::any::Any = &*page;
-            page.downcast_ref::<Page<R>>().into_iter().for_each(|page| page.answer_returned(answer));
+            page.downcast_ref::<SlotPage<R>>().into_iter().for_each(|page| page.answer_returned(answer));
         }
     }
 }
 
 /// The future of a caller: its slot in a page, or an outcome that was known at once.
-pub(crate) struct Pending<R: Request> {
-    place: Option<(Arc<Page<R>>, usize)>,
+pub(crate) struct CallerFuture<R: RequestKind> {
+    place: Option<(Arc<SlotPage<R>>, usize)>,
     /// The mutex is never locked. It only makes this type `Sync` whatever the type of the answer is.
     ready: Mutex<Option<Outcome<R>>>,
 }
 
-impl<R: Request> Pending<R> {
+impl<R: RequestKind> CallerFuture<R> {
     /// Returns a future for a slot that was filled with [`Waiter::Future`].
-    pub(crate) fn waiting(page: Arc<Page<R>>, index: usize) -> Self {
+    pub(crate) fn waiting(page: Arc<SlotPage<R>>, index: usize) -> Self {
         Self { place: Some((page, index)), ready: Mutex::new(None) }
     }
 
@@ -360,9 +361,9 @@ impl<R: Request> Pending<R> {
 }
 
 /// This type never pins its fields, so it is `Unpin` whatever the type of the answer is.
-impl<R: Request> Unpin for Pending<R> {}
+impl<R: RequestKind> Unpin for CallerFuture<R> {}
 
-impl<R: Request> Future for Pending<R> {
+impl<R: RequestKind> Future for CallerFuture<R> {
     type Output = Outcome<R>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
@@ -380,7 +381,7 @@ impl<R: Request> Future for Pending<R> {
     }
 }
 
-impl<R: Request> Drop for Pending<R> {
+impl<R: RequestKind> Drop for CallerFuture<R> {
     fn drop(&mut self) {
         if let Some((page, index)) = self.place.take() {
             page.abandon(index);

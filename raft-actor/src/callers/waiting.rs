@@ -8,10 +8,10 @@ use bytes::Bytes;
 use raft_actor_core::{NodeId, Time};
 
 use super::Failure;
-use super::answers::Answers;
-use super::handed_out::HandedOut;
-use super::permits::{Amount, Permit};
-use super::segment::{Callers, Outlet, RemotePage, Segment};
+use super::answers::AnswerSink;
+use super::lent_capacity::LentCapacity;
+use super::permits::{Permit, RequestLoad};
+use super::slot_range::{RemoteCallers, ReplySink, SlotOwner, SlotRange};
 use crate::envelope::ForwardError;
 
 /// Consecutive callers that wait for an answer. The node holds this value as long as it is responsible for them.
@@ -19,44 +19,44 @@ use crate::envelope::ForwardError;
 /// It does not know the types of their requests. The callers wait in this process, or at the node that forwarded their
 /// requests. When it is dropped, all callers without an answer get `NodeStopped`, so that none can be forgotten, and
 /// their queue capacity is released.
-pub(crate) struct Waiting {
-    segments: VecDeque<Segment>,
-    permit: Held,
+pub(crate) struct WaitingCallers {
+    segments: VecDeque<SlotRange>,
+    permit: HeldCapacity,
 }
 
 /// The queue capacity that these callers hold. If the state machine's actor may also answer them, whichever finishes
 /// first releases it.
-enum Held {
+enum HeldCapacity {
     None,
     Own(Permit),
-    Shared(Arc<HandedOut>),
+    Shared(Arc<LentCapacity>),
 }
 
 /// What is left to do after another node has replied to forwarded requests: which requests to retry, and at which
 /// leader.
 #[derive(Default)]
-pub(crate) struct Forwarded {
+pub(crate) struct ForwardProgress {
     /// The callers whose requests the other node certainly did not append. Consecutive callers are kept together, with
     /// the position of the first one. Send these requests again.
-    pub(crate) retry: Vec<(usize, Waiting)>,
+    pub(crate) retry: Vec<(usize, WaitingCallers)>,
     /// The leader, if the other node named one.
     pub(crate) leader: Option<NodeId>,
 }
 
-impl Waiting {
-    pub(crate) fn new(segments: VecDeque<Segment>, permit: Permit) -> Self {
-        Self { segments, permit: Held::Own(permit) }
+impl WaitingCallers {
+    pub(crate) fn new(segments: VecDeque<SlotRange>, permit: Permit) -> Self {
+        Self { segments, permit: HeldCapacity::Own(permit) }
     }
 
     /// Returns callers at another node, for the node that serves a Forward. `requests` contains the queries of reads.
     /// For writes, it contains an empty value for each command, because the commands are handled separately. The
     /// outcomes go to `outlet`.
-    pub(crate) fn remote(forward_id: u64, first: u32, deadline: Time, requests: Vec<Bytes>, outlet: Outlet) -> Self {
+    pub(crate) fn remote(forward_id: u64, first: u32, deadline: Time, requests: Vec<Bytes>, outlet: ReplySink) -> Self {
         let sizes = requests.iter().map(|request| request.len() as u64).collect();
         Self::remote_sized(forward_id, first, deadline, requests, sizes, outlet)
     }
 
-    /// Like [`remote`](Waiting::remote), for requests that are stored elsewhere. `sizes`: the size of each request in
+    /// Like [`remote`](WaitingCallers::remote), for requests that are stored elsewhere. `sizes`: the size of each request in
     /// bytes.
     pub(crate) fn remote_sized(
         forward_id: u64,
@@ -64,24 +64,24 @@ impl Waiting {
         deadline: Time,
         requests: Vec<Bytes>,
         sizes: Vec<u64>,
-        outlet: Outlet,
+        outlet: ReplySink,
     ) -> Self {
         let end = requests.len();
-        let page = Arc::new(RemotePage::new(forward_id, first, requests, sizes.into_iter(), outlet));
-        let callers = Callers::Remote(page);
-        let segment = Segment { callers, start: 0, end, earliest: deadline, latest: deadline };
-        Self { segments: VecDeque::from([segment]), permit: Held::None }
+        let page = Arc::new(RemoteCallers::new(forward_id, first, requests, sizes.into_iter(), outlet));
+        let callers = SlotOwner::Remote(page);
+        let segment = SlotRange { callers, start: 0, end, earliest: deadline, latest: deadline };
+        Self { segments: VecDeque::from([segment]), permit: HeldCapacity::None }
     }
 
     /// Lets these callers hold this queue capacity until they are answered.
-    pub(crate) fn holding(mut self, permit: Permit) -> Self {
-        self.permit = Held::Own(permit);
+    pub(crate) fn with_capacity_held(mut self, permit: Permit) -> Self {
+        self.permit = HeldCapacity::Own(permit);
         self
     }
 
     /// Returns the number of callers, including those that were removed or answered, because they keep their positions.
     pub(crate) fn len(&self) -> usize {
-        self.segments.iter().map(Segment::len).sum()
+        self.segments.iter().map(SlotRange::len).sum()
     }
 
     /// Returns whether there are no callers left: no positions, or only callers that were taken out.
@@ -92,7 +92,7 @@ impl Waiting {
     /// Returns whether these callers wait at another node. Their requests came in a Forward and are never forwarded
     /// again.
     pub(crate) fn is_remote(&self) -> bool {
-        self.segments.iter().any(Segment::is_remote)
+        self.segments.iter().any(SlotRange::is_remote)
     }
 
     /// Splits off the first `n` callers.
@@ -117,11 +117,16 @@ impl Waiting {
 
     /// Removes the callers at these positions, and leaves the positions empty. So the positions of the other callers do
     /// not change.
-    pub(crate) fn take_out(&mut self, range: Range<usize>) -> Self {
+    pub(crate) fn remove_at(&mut self, range: Range<usize>) -> Self {
         let before = self.split_to(range.start);
         let taken = self.split_to(range.len());
-        let gap =
-            Segment { callers: Callers::Gone, start: 0, end: range.len(), earliest: Time::NEVER, latest: Time::ZERO };
+        let gap = SlotRange {
+            callers: SlotOwner::Gone,
+            start: 0,
+            end: range.len(),
+            earliest: Time::NEVER,
+            latest: Time::ZERO,
+        };
         let after = std::mem::replace(self, before);
         self.segments.push_back(gap);
         self.append(after);
@@ -141,16 +146,16 @@ impl Waiting {
 
     /// Fails the callers whose deadline has passed. All callers keep their positions.
     pub(crate) fn expire(&mut self, now: Time, failure: Failure) {
-        self.expire_places(now, &failure);
+        self.expire_slots(now, &failure);
     }
 
-    /// Like [`expire`](Waiting::expire), but removes the expired callers. Returns each run of consecutive remaining
+    /// Like [`expire`](WaitingCallers::expire), but removes the expired callers. Returns each run of consecutive remaining
     /// callers, with the position of its first caller.
-    pub(crate) fn expire_out(mut self, now: Time, failure: &Failure) -> Vec<(usize, Self)> {
+    pub(crate) fn remove_expired(mut self, now: Time, failure: &Failure) -> Vec<(usize, Self)> {
         let len = self.len();
         let mut kept = Vec::new();
         let mut from = 0;
-        for place in self.expire_places(now, failure) {
+        for place in self.expire_slots(now, failure) {
             kept.push(from..place);
             from = place + 1;
         }
@@ -160,7 +165,7 @@ impl Waiting {
     }
 
     /// Fails the callers whose deadline has passed, and returns their positions in ascending order.
-    fn expire_places(&mut self, now: Time, failure: &Failure) -> Vec<usize> {
+    fn expire_slots(&mut self, now: Time, failure: &Failure) -> Vec<usize> {
         let mut places = Vec::new();
         let mut first = 0;
         for segment in &mut self.segments {
@@ -170,7 +175,7 @@ impl Waiting {
         places
     }
 
-    /// Returns when to call [`expire`](Waiting::expire). It is never too late, but it may be too early, so that no
+    /// Returns when to call [`expire`](WaitingCallers::expire). It is never too late, but it may be too early, so that no
     /// caller has expired.
     pub(crate) fn earliest_deadline(&self) -> Time {
         self.segments.iter().map(|segment| segment.earliest).min().unwrap_or(Time::NEVER)
@@ -183,22 +188,22 @@ impl Waiting {
 
     /// Returns the handle through which the state machine's actor answers these callers. After this call, the callers
     /// must not be split.
-    pub(crate) fn answers(&mut self) -> Answers {
-        let shared = match std::mem::replace(&mut self.permit, Held::None) {
-            Held::None => Arc::new(HandedOut::default()),
-            Held::Own(permit) => Arc::new(HandedOut::holding(permit)),
-            Held::Shared(shared) => shared,
+    pub(crate) fn answers(&mut self) -> AnswerSink {
+        let shared = match std::mem::replace(&mut self.permit, HeldCapacity::None) {
+            HeldCapacity::None => Arc::new(LentCapacity::default()),
+            HeldCapacity::Own(permit) => Arc::new(LentCapacity::holding(permit)),
+            HeldCapacity::Shared(shared) => shared,
         };
-        self.permit = Held::Shared(Arc::clone(&shared));
-        Answers::new(self.segments.clone(), shared)
+        self.permit = HeldCapacity::Shared(Arc::clone(&shared));
+        AnswerSink::new(self.segments.clone(), shared)
     }
 
-    /// Returns whether all callers were answered through their [`answers`](Waiting::answers). Then only
-    /// [`complete`](Waiting::complete) is left to do.
+    /// Returns whether all callers were answered through their [`answers`](WaitingCallers::answers). Then only
+    /// [`complete`](WaitingCallers::complete) is left to do.
     pub(crate) fn is_answered(&self) -> bool {
         match &self.permit {
-            Held::None | Held::Own(_) => false,
-            Held::Shared(shared) => shared.is_finished(),
+            HeldCapacity::None | HeldCapacity::Own(_) => false,
+            HeldCapacity::Shared(shared) => shared.is_finished(),
         }
     }
 
@@ -208,15 +213,19 @@ impl Waiting {
     }
 
     /// Answers callers whose requests this node forwarded, beginning at position `first`. Callers with a final answer
-    /// are taken out; see [`is_empty`](Waiting::is_empty). Outcomes that are repeated, late or impossible find no
+    /// are taken out; see [`is_empty`](WaitingCallers::is_empty). Outcomes that are repeated, late or impossible find no
     /// caller and do nothing.
-    pub(crate) fn answer_encoded(&mut self, first: usize, outcomes: Vec<Result<Bytes, ForwardError>>) -> Forwarded {
-        let mut forwarded = Forwarded::default();
+    pub(crate) fn answer_encoded(
+        &mut self,
+        first: usize,
+        outcomes: Vec<Result<Bytes, ForwardError>>,
+    ) -> ForwardProgress {
+        let mut forwarded = ForwardProgress::default();
         let end = first.saturating_add(outcomes.len()).min(self.len());
         if first >= end {
             return forwarded;
         }
-        let part = self.take_out(first..end);
+        let part = self.remove_at(first..end);
         let mut again: Vec<Range<usize>> = Vec::new();
         let places = part.segments.iter().flat_map(|segment| (segment.start..segment.end).map(move |at| (segment, at)));
         for (place, ((segment, at), outcome)) in places.zip(outcomes).enumerate() {
@@ -238,7 +247,7 @@ impl Waiting {
         forwarded
     }
 
-    /// Returns the callers at these positions, with consecutive ones together in one `Waiting`. All others have been
+    /// Returns the callers at these positions, with consecutive ones together in one `WaitingCallers`. All others have been
     /// answered.
     fn only(mut self, places: Vec<Range<usize>>) -> impl Iterator<Item = (usize, Self)> {
         let mut at = 0;
@@ -255,27 +264,27 @@ impl Waiting {
     /// Adds the callers of `more` after these.
     pub(crate) fn append(&mut self, mut more: Self) {
         self.segments.append(&mut more.segments);
-        self.permit.merge(std::mem::replace(&mut more.permit, Held::None));
+        self.permit.merge(std::mem::replace(&mut more.permit, HeldCapacity::None));
     }
 }
 
-impl Drop for Waiting {
+impl Drop for WaitingCallers {
     fn drop(&mut self) {
         self.fail_all(&Failure::lost("node", true));
-        if let Held::Shared(shared) = &self.permit {
+        if let HeldCapacity::Shared(shared) = &self.permit {
             shared.give_back();
         }
     }
 }
 
-impl Held {
+impl HeldCapacity {
     /// Splits off the capacity of the callers in `segments`.
-    fn split(&mut self, segments: &VecDeque<Segment>) -> Self {
+    fn split(&mut self, segments: &VecDeque<SlotRange>) -> Self {
         match self {
             Self::None => Self::None,
             Self::Own(permit) => {
                 let taken = segments.iter().filter(|segment| !segment.is_gone());
-                let amount = taken.fold(Amount::default(), |sum, segment| Amount {
+                let amount = taken.fold(RequestLoad::default(), |sum, segment| RequestLoad {
                     requests: sum.requests + segment.len() as u64,
                     bytes: sum.bytes + segment.bytes(),
                 });

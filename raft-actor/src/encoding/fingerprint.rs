@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use super::head::{Content, Head};
+use super::head::{ContentKind, ValueHeader};
 
 /// A hash of the MessagePack that is written to it. The order of the elements of a list and of the entries of a map
 /// does not matter, because a `HashMap` or `HashSet` has another order each time it is loaded.
@@ -11,24 +11,24 @@ use super::head::{Content, Head};
 #[derive(Debug)]
 pub(super) struct Fingerprint {
     /// The lists and maps that have begun and not ended, the outermost first.
-    open: Vec<Open>,
+    open: Vec<OpenContainer>,
     /// The hash of all complete values outside of lists and maps.
     sum: u64,
-    state: State,
+    state: ParseState,
 }
 
 #[derive(Debug)]
-struct Open {
+struct OpenContainer {
     /// The number of values of this list or map that are still to come.
     left: u64,
-    content: Content,
+    content: ContentKind,
     sum: u64,
     /// In a map, the hash of a key whose value has not come yet.
     key: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum State {
+enum ParseState {
     /// The parser is before the first byte of a MessagePack value.
     Between,
     /// The parser is within the length or count that follows the first byte of a value.
@@ -44,18 +44,18 @@ const fn mixed(hash: u64, word: u64) -> u64 {
 
 impl Fingerprint {
     pub(super) const fn new() -> Self {
-        Self { open: Vec::new(), sum: 0, state: State::Between }
+        Self { open: Vec::new(), sum: 0, state: ParseState::Between }
     }
 
     /// Returns the hash, or `None` in the middle of a value.
     pub(super) fn end(&self) -> Option<u64> {
-        (self.open.is_empty() && matches!(self.state, State::Between)).then_some(self.sum)
+        (self.open.is_empty() && matches!(self.state, ParseState::Between)).then_some(self.sum)
     }
 
     /// Hashes the bytes of the current text at the start of `bytes`, in whole words of eight bytes. Returns the
     /// remaining bytes. Most bytes of a state are texts, so this decides how long a check takes.
     fn add_words<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
-        let State::Bytes { left, mut hash, word } = self.state else { return bytes };
+        let ParseState::Bytes { left, mut hash, word } = self.state else { return bytes };
         let count = usize::try_from(left).unwrap_or(usize::MAX).min(bytes.len()) & !7;
         if left % 8 != 0 || count == 0 {
             return bytes;
@@ -66,44 +66,44 @@ impl Fingerprint {
         }
         match left - count as u64 {
             0 => self.complete(hash),
-            left => self.state = State::Bytes { left, hash, word },
+            left => self.state = ParseState::Bytes { left, hash, word },
         }
         rest
     }
 
     /// Handles the start of a value, once the number after its first byte is complete.
     fn begin(&mut self, first: u8, number: u64) {
-        let Head { fixed, content, .. } = Head::of(first);
+        let ValueHeader { fixed, content, .. } = ValueHeader::of(first);
         let count = number + u64::from(fixed);
         let left = match content {
-            Content::Bytes => {
+            ContentKind::Bytes => {
                 let hash = mixed(u64::from(first), count);
-                self.state = State::Bytes { left: count, hash, word: 0 };
+                self.state = ParseState::Bytes { left: count, hash, word: 0 };
                 if count == 0 {
                     self.complete(hash);
                 }
                 return;
             }
-            Content::Elements => count,
-            Content::Entries => 2 * count,
+            ContentKind::Elements => count,
+            ContentKind::Entries => 2 * count,
         };
-        self.state = State::Between;
+        self.state = ParseState::Between;
         if left == 0 {
             return self.complete(mixed(u64::from(first), 0));
         }
-        self.open.push(Open { left, content, sum: mixed(u64::from(first), count), key: None });
+        self.open.push(OpenContainer { left, content, sum: mixed(u64::from(first), count), key: None });
     }
 
     /// Adds a complete value to the list or map that contains it. If that one is now complete as well, adds it to the
     /// next outer one, and so on.
     fn complete(&mut self, mut hash: u64) {
-        self.state = State::Between;
+        self.state = ParseState::Between;
         while let Some(open) = self.open.last_mut() {
             open.left -= 1;
             match (open.content, open.key.take()) {
-                (Content::Entries, None) => open.key = Some(hash),
-                (Content::Entries, Some(key)) => open.sum = open.sum.wrapping_add(mixed(key, hash)),
-                (Content::Elements | Content::Bytes, _) => open.sum = open.sum.wrapping_add(mixed(0, hash)),
+                (ContentKind::Entries, None) => open.key = Some(hash),
+                (ContentKind::Entries, Some(key)) => open.sum = open.sum.wrapping_add(mixed(key, hash)),
+                (ContentKind::Elements | ContentKind::Bytes, _) => open.sum = open.sum.wrapping_add(mixed(0, hash)),
             }
             if open.left > 0 {
                 return;
@@ -123,25 +123,25 @@ impl Write for Fingerprint {
             let Some((&byte, rest)) = left.split_first() else { return Ok(bytes.len()) };
             left = rest;
             match self.state {
-                State::Between => match Head::of(byte).width {
+                ParseState::Between => match ValueHeader::of(byte).width {
                     0 => self.begin(byte, 0),
-                    left => self.state = State::Number { first: byte, left, number: 0 },
+                    left => self.state = ParseState::Number { first: byte, left, number: 0 },
                 },
-                State::Number { first, left, number } => {
+                ParseState::Number { first, left, number } => {
                     let number = number << 8 | u64::from(byte);
                     match left - 1 {
                         0 => self.begin(first, number),
-                        left => self.state = State::Number { first, left, number },
+                        left => self.state = ParseState::Number { first, left, number },
                     }
                 }
-                State::Bytes { left, hash, word } => {
+                ParseState::Bytes { left, hash, word } => {
                     let (left, word) = (left - 1, word << 8 | u64::from(byte));
                     // Add the bytes to the hash in words of eight. This is unambiguous, because `hash` started with the
                     // number of bytes.
                     let hash = if left % 8 == 0 { mixed(hash, word) } else { hash };
                     match left {
                         0 => self.complete(hash),
-                        left => self.state = State::Bytes { left, hash, word },
+                        left => self.state = ParseState::Bytes { left, hash, word },
                     }
                 }
             }

@@ -2,17 +2,17 @@
 
 /// What the first byte of a value says about the bytes that follow.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Head {
+pub(super) struct ValueHeader {
     /// Size in bytes of the big-endian length that follows the value's first byte. That length plus `fixed` is how much
     /// content follows, in the unit that `content` names.
     pub(super) width: u8,
     pub(super) fixed: u8,
-    pub(super) content: Content,
+    pub(super) content: ContentKind,
 }
 
-/// What kind of content follows, and in which unit a [`Head`] counts it.
+/// What kind of content follows, and in which unit a [`ValueHeader`] counts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Content {
+pub(super) enum ContentKind {
     Bytes,
     /// Elements of a list.
     Elements,
@@ -20,30 +20,30 @@ pub(super) enum Content {
     Entries,
 }
 
-impl Head {
+impl ValueHeader {
     pub(super) const fn of(first: u8) -> Self {
         let (width, fixed, content) = match first {
-            0x80..=0x8f => (0, first & 0x0f, Content::Entries),
-            0x90..=0x9f => (0, first & 0x0f, Content::Elements),
-            0xa0..=0xbf => (0, first & 0x1f, Content::Bytes),
-            0xc4 | 0xd9 => (1, 0, Content::Bytes),
-            0xc5 | 0xda => (2, 0, Content::Bytes),
-            0xc6 | 0xdb => (4, 0, Content::Bytes),
+            0x80..=0x8f => (0, first & 0x0f, ContentKind::Entries),
+            0x90..=0x9f => (0, first & 0x0f, ContentKind::Elements),
+            0xa0..=0xbf => (0, first & 0x1f, ContentKind::Bytes),
+            0xc4 | 0xd9 => (1, 0, ContentKind::Bytes),
+            0xc5 | 0xda => (2, 0, ContentKind::Bytes),
+            0xc6 | 0xdb => (4, 0, ContentKind::Bytes),
             // Extensions have an additional byte for their type.
-            0xc7 => (1, 1, Content::Bytes),
-            0xc8 => (2, 1, Content::Bytes),
-            0xc9 => (4, 1, Content::Bytes),
-            0xd4..=0xd8 => (0, 1 + (1 << (first - 0xd4)), Content::Bytes),
+            0xc7 => (1, 1, ContentKind::Bytes),
+            0xc8 => (2, 1, ContentKind::Bytes),
+            0xc9 => (4, 1, ContentKind::Bytes),
+            0xd4..=0xd8 => (0, 1 + (1 << (first - 0xd4)), ContentKind::Bytes),
             // Integers and floats of 1, 2, 4 and 8 bytes.
-            0xcc | 0xd0 => (0, 1, Content::Bytes),
-            0xcd | 0xd1 => (0, 2, Content::Bytes),
-            0xca | 0xce | 0xd2 => (0, 4, Content::Bytes),
-            0xcb | 0xcf | 0xd3 => (0, 8, Content::Bytes),
-            0xdc => (2, 0, Content::Elements),
-            0xdd => (4, 0, Content::Elements),
-            0xde => (2, 0, Content::Entries),
-            0xdf => (4, 0, Content::Entries),
-            0x00..=0x7f | 0xc0..=0xc3 | 0xe0..=0xff => (0, 0, Content::Bytes),
+            0xcc | 0xd0 => (0, 1, ContentKind::Bytes),
+            0xcd | 0xd1 => (0, 2, ContentKind::Bytes),
+            0xca | 0xce | 0xd2 => (0, 4, ContentKind::Bytes),
+            0xcb | 0xcf | 0xd3 => (0, 8, ContentKind::Bytes),
+            0xdc => (2, 0, ContentKind::Elements),
+            0xdd => (4, 0, ContentKind::Elements),
+            0xde => (2, 0, ContentKind::Entries),
+            0xdf => (4, 0, ContentKind::Entries),
+            0x00..=0x7f | 0xc0..=0xc3 | 0xe0..=0xff => (0, 0, ContentKind::Bytes),
         };
         Self { width, fixed, content }
     }
@@ -58,17 +58,17 @@ pub(super) fn is_nested_less_than<const N: usize>(mut bytes: &[u8]) -> bool {
     // For each list or map that has begun and not ended: the number of values that are still to come.
     let (mut open, mut depth) = ([0_u64; N], 0);
     while let Some((&first, rest)) = bytes.split_first() {
-        let head = Head::of(first);
+        let head = ValueHeader::of(first);
         let Some((number, rest)) = rest.split_at_checked(usize::from(head.width)) else { break };
         let count = number.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)) + u64::from(head.fixed);
         bytes = rest;
         let values = match head.content {
-            Content::Bytes => {
+            ContentKind::Bytes => {
                 bytes = usize::try_from(count).ok().and_then(|count| rest.get(count..)).unwrap_or_default();
                 0
             }
-            Content::Elements => count,
-            Content::Entries => 2 * count,
+            ContentKind::Elements => count,
+            ContentKind::Entries => 2 * count,
         };
         if values > 0 {
             open[depth] = values;

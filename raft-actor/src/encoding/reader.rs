@@ -1,5 +1,5 @@
 //! Reads MessagePack: the framework's own records, and the forms of values that rmp-serde does not know (see
-//! [`Form`](super::writer::Form)).
+//! [`EncodingForm`](super::writer::EncodingForm)).
 //!
 //! The compiler generates a reader's generic functions again for each type that is read. So [`Reader::token`], which
 //! has no type parameter, interprets the bytes, and the generic functions are small.
@@ -14,7 +14,7 @@ use serde::de::{
 };
 use serde::forward_to_deserialize_any;
 
-use super::head::{Content, Head};
+use super::head::{ContentKind, ValueHeader};
 use super::writer::SOME_AROUND_NIL;
 
 const NIL: u8 = 0xc0;
@@ -37,11 +37,11 @@ pub(super) struct Reader<'a, const OF_USER: bool> {
     depth_left: u16,
     is_too_deep: bool,
     /// The start of the next value, if it has been read.
-    next: Option<Next>,
+    next: Option<NextToken>,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Next {
+enum NextToken {
     Nil {
         somes: u16,
     },
@@ -116,25 +116,25 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
         Ok(array)
     }
 
-    fn next(&mut self) -> Result<Next, Error> {
+    fn next(&mut self) -> Result<NextToken, Error> {
         if let Some(next) = self.next.take() {
             return Ok(next);
         }
         match self.array::<1>()? {
-            [NIL] => Ok(Next::Nil { somes: 0 }),
+            [NIL] => Ok(NextToken::Nil { somes: 0 }),
             [EXTENSION_OF_TWO] => match self.array()? {
                 [kind, high, low] if kind == SOME_AROUND_NIL.to_be_bytes()[0] => {
-                    Ok(Next::Nil { somes: u16::from_be_bytes([high, low]) })
+                    Ok(NextToken::Nil { somes: u16::from_be_bytes([high, low]) })
                 }
                 [kind, ..] => Err(Error::custom(format_args!("an extension of the unknown type {kind}"))),
             },
-            [byte] => Ok(Next::Byte(byte)),
+            [byte] => Ok(NextToken::Byte(byte)),
         }
     }
 
     /// Reads the length of a value in bytes, elements or entries. `first` is the value's first byte.
     fn count(&mut self, first: u8) -> Result<u32, Error> {
-        let Head { width, fixed, .. } = Head::of(first);
+        let ValueHeader { width, fixed, .. } = ValueHeader::of(first);
         let number = match width {
             0 => 0,
             1 => u32::from(u8::from_be_bytes(self.array()?)),
@@ -183,12 +183,12 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
             return Ok(token);
         }
         let first = match self.next()? {
-            Next::Nil { somes: 0 } => return Ok(Token::Nil),
-            Next::Nil { somes } => {
-                self.next = Some(Next::Nil { somes: somes - 1 });
+            NextToken::Nil { somes: 0 } => return Ok(Token::Nil),
+            NextToken::Nil { somes } => {
+                self.next = Some(NextToken::Nil { somes: somes - 1 });
                 return Ok(Token::Some);
             }
-            Next::Byte(first) => first,
+            NextToken::Byte(first) => first,
         };
         Ok(match first {
             0x00..=0x7f => Token::U8(first),
@@ -211,9 +211,9 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
                 }
             },
             0xc4..=0xc6 => Token::Bytes(self.content(first)?),
-            0x80..=0x9f | 0xdc..=0xdf => match (self.count(first)?, Head::of(first).content) {
-                (count, Content::Entries) => Token::Map(count),
-                (count, Content::Elements | Content::Bytes) => Token::List(count),
+            0x80..=0x9f | 0xdc..=0xdf => match (self.count(first)?, ValueHeader::of(first).content) {
+                (count, ContentKind::Entries) => Token::Map(count),
+                (count, ContentKind::Elements | ContentKind::Bytes) => Token::List(count),
             },
             0xc0 | 0xc1 | 0xc7..=0xc9 | 0xd4..=0xd8 => {
                 return Err(Error::custom(format_args!("no value begins with the byte {first:#x}")));
@@ -268,14 +268,14 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
 
     fn elements<'de, V: Visitor<'de>>(&mut self, count: u32, visitor: V) -> Result<V::Value, Error> {
         self.enter()?;
-        let mut items = Items { reader: self, left: count };
+        let mut items = ItemAccess { reader: self, left: count };
         let value = visitor.visit_seq(&mut items);
         items.end(count, value)
     }
 
     fn entries<'de, V: Visitor<'de>>(&mut self, count: u32, visitor: V) -> Result<V::Value, Error> {
         self.enter()?;
-        let mut items = Items { reader: self, left: count };
+        let mut items = ItemAccess { reader: self, left: count };
         let value = visitor.visit_map(&mut items);
         items.end(count, value)
     }
@@ -303,7 +303,7 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
     /// Reads a list. A list of numbers may have been written as bytes.
     fn list<'de, V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
         match self.next()? {
-            Next::Byte(first @ 0xc4..=0xc6) => {
+            NextToken::Byte(first @ 0xc4..=0xc6) => {
                 visitor.visit_seq(SeqDeserializer::new(self.content(first)?.iter().copied()))
             }
             next => {
@@ -316,7 +316,7 @@ impl<'a, const OF_USER: bool> Reader<'a, OF_USER> {
     /// Reads the bytes of a 128-bit number. Returns `None` if it was written as a smaller number.
     fn wide(&mut self) -> Result<Option<[u8; 16]>, Error> {
         match self.next()? {
-            Next::Byte(first @ BINARY_8) => {
+            NextToken::Byte(first @ BINARY_8) => {
                 self.content(first)?.as_ref().try_into().map(Some).map_err(|_| Error::LengthMismatch(16))
             }
             next => {
@@ -344,9 +344,9 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'_, OF_USER> {
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.next()? {
-            Next::Nil { somes: 0 } => return visitor.visit_none(),
-            Next::Nil { somes } => self.next = Some(Next::Nil { somes: somes - 1 }),
-            next @ Next::Byte(_) => self.next = Some(next),
+            NextToken::Nil { somes: 0 } => return visitor.visit_none(),
+            NextToken::Nil { somes } => self.next = Some(NextToken::Nil { somes: somes - 1 }),
+            next @ NextToken::Byte(_) => self.next = Some(next),
         }
         self.some(visitor)
     }
@@ -359,7 +359,7 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'_, OF_USER> {
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Error> {
         match self.next()? {
-            Next::Byte(EMPTY_LIST) => visitor.visit_unit(),
+            NextToken::Byte(EMPTY_LIST) => visitor.visit_unit(),
             next => {
                 self.next = Some(next);
                 self.any(visitor)
@@ -390,14 +390,14 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'_, OF_USER> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         match self.next()? {
-            Next::Byte(MAP_OF_ONE) => {
+            NextToken::Byte(MAP_OF_ONE) => {
                 self.enter()?;
-                let value = visitor.visit_enum(Variant { reader: self, has_content: true });
+                let value = visitor.visit_enum(VariantReader { reader: self, has_content: true });
                 self.leave(value)
             }
             next => {
                 self.next = Some(next);
-                visitor.visit_enum(Variant { reader: self, has_content: false })
+                visitor.visit_enum(VariantReader { reader: self, has_content: false })
             }
         }
     }
@@ -442,12 +442,12 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'_, OF_USER> {
 }
 
 /// The elements of a list, or the entries of a map.
-struct Items<'r, 'a, const OF_USER: bool> {
+struct ItemAccess<'r, 'a, const OF_USER: bool> {
     reader: &'r mut Reader<'a, OF_USER>,
     left: u32,
 }
 
-impl<const OF_USER: bool> Items<'_, '_, OF_USER> {
+impl<const OF_USER: bool> ItemAccess<'_, '_, OF_USER> {
     /// Ends a list or map that had `count` items. Fails if the visitor has not read all of them.
     fn end<T>(self, count: u32, value: Result<T, Error>) -> Result<T, Error> {
         let value = self.reader.leave(value)?;
@@ -455,7 +455,7 @@ impl<const OF_USER: bool> Items<'_, '_, OF_USER> {
     }
 }
 
-impl<'de, const OF_USER: bool> SeqAccess<'de> for &mut Items<'_, '_, OF_USER> {
+impl<'de, const OF_USER: bool> SeqAccess<'de> for &mut ItemAccess<'_, '_, OF_USER> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
@@ -469,7 +469,7 @@ impl<'de, const OF_USER: bool> SeqAccess<'de> for &mut Items<'_, '_, OF_USER> {
     }
 }
 
-impl<'de, const OF_USER: bool> MapAccess<'de> for &mut Items<'_, '_, OF_USER> {
+impl<'de, const OF_USER: bool> MapAccess<'de> for &mut ItemAccess<'_, '_, OF_USER> {
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
@@ -486,18 +486,18 @@ impl<'de, const OF_USER: bool> MapAccess<'de> for &mut Items<'_, '_, OF_USER> {
 }
 
 /// A variant of an enum. Its name comes next.
-struct Variant<'r, 'a, const OF_USER: bool> {
+struct VariantReader<'r, 'a, const OF_USER: bool> {
     reader: &'r mut Reader<'a, OF_USER>,
     has_content: bool,
 }
 
-impl<const OF_USER: bool> Variant<'_, '_, OF_USER> {
+impl<const OF_USER: bool> VariantReader<'_, '_, OF_USER> {
     fn content(&mut self) -> Result<&mut Self, Error> {
         if self.has_content { Ok(self) } else { Err(Error::custom("a variant lacks its content")) }
     }
 }
 
-impl<'de, const OF_USER: bool> EnumAccess<'de> for Variant<'_, '_, OF_USER> {
+impl<'de, const OF_USER: bool> EnumAccess<'de> for VariantReader<'_, '_, OF_USER> {
     type Error = Error;
     type Variant = Self;
 
@@ -506,7 +506,7 @@ impl<'de, const OF_USER: bool> EnumAccess<'de> for Variant<'_, '_, OF_USER> {
     }
 }
 
-impl<'de, const OF_USER: bool> VariantAccess<'de> for Variant<'_, '_, OF_USER> {
+impl<'de, const OF_USER: bool> VariantAccess<'de> for VariantReader<'_, '_, OF_USER> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<(), Error> {

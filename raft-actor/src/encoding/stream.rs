@@ -12,8 +12,8 @@ use serde::de::DeserializeOwned;
 use super::fingerprint::Fingerprint;
 use super::large_stack::{join, on_large_stack, spawn};
 use super::reader::Reader;
-use super::writer::{Form, write};
-use super::{DEPTH_MAX, MARKED, NOT_PLAIN, READABLE, SHALLOW, Trust, Value, encode, is_readable};
+use super::writer::{EncodingForm, write};
+use super::{DEPTH_MAX, Encodable, MARKED, NOT_PLAIN, READABLE, ReadBackPolicy, SHALLOW, encode, is_readable};
 
 /// Size of the pieces in which a state is read. A smaller state is decoded in one piece.
 const PIECE_BYTES: usize = 64 << 10;
@@ -25,18 +25,18 @@ const PIECES_MAX: usize = 4;
 /// # Errors
 /// If `out` fails, if the state cannot be encoded, or if plain MessagePack may lose something and no other form keeps
 /// it.
-pub(crate) fn write_to<T: Value>(state: &mut T, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn write_to<T: Encodable>(state: &mut T, out: &mut dyn Write) -> io::Result<()> {
     // First write the state to nowhere, only to find out whether the plain form may lose something. What has been
     // written to `out` could not be replaced by another form.
-    let (notes, written) = write(state, Form::Plain, SHALLOW, &mut io::sink() as &mut dyn Write);
-    if notes.is_too_deep() || notes.is_doubtful() {
+    let (notes, written) = write(state, EncodingForm::Plain, SHALLOW, &mut io::sink() as &mut dyn Write);
+    if notes.is_too_deep() || notes.may_be_lossy() {
         let mut encoded = Vec::new();
-        encode(state, Trust::Doubtful, &mut encoded).map_err(io::Error::other)?;
+        encode(state, ReadBackPolicy::Doubtful, &mut encoded).map_err(io::Error::other)?;
         return out.write_all(&encoded);
     }
     written.map_err(io::Error::other)?;
     let mut out = BufWriter::new(out);
-    write(state, Form::Plain, SHALLOW, &mut out as &mut dyn Write).1.map_err(io::Error::other)?;
+    write(state, EncodingForm::Plain, SHALLOW, &mut out as &mut dyn Write).1.map_err(io::Error::other)?;
     out.flush()
 }
 
@@ -45,7 +45,7 @@ pub(crate) fn write_to<T: Value>(state: &mut T, out: &mut dyn Write) -> io::Resu
 /// # Errors
 /// If `input` cannot be read, or does not contain a `T`.
 pub(crate) fn read_from<T: DeserializeOwned + Send>(input: &mut dyn Read) -> io::Result<T> {
-    let first = piece_of(input)?;
+    let first = read_chunk(input)?;
     if first.len() < PIECE_BYTES {
         return super::decode(&first).map_err(io::Error::other);
     }
@@ -60,11 +60,11 @@ fn decode_on_large_stack(first: Vec<u8>, input: &mut dyn Read, decode: &mut (dyn
     let (pieces, received) = sync_channel(PIECES_MAX);
     let not_read = scope(|scope| {
         let decode = &mut *decode;
-        let work = move || decode(&mut Pieces { received, piece: Vec::new(), read: 0 });
+        let work = move || decode(&mut ChunkReader { received, piece: Vec::new(), read: 0 });
         let Ok(reader) = spawn(scope, Box::new(work)) else { return Some(first) };
         let mut next = Some(first);
         loop {
-            let outcome = next.take().map_or_else(|| piece_of(input), Ok);
+            let outcome = next.take().map_or_else(|| read_chunk(input), Ok);
             let is_last = outcome.as_ref().map_or(true, Vec::is_empty);
             // The decoder drops its receiver when it has the state, or cannot read it.
             if pieces.send(outcome).is_err() || is_last {
@@ -81,21 +81,21 @@ fn decode_on_large_stack(first: Vec<u8>, input: &mut dyn Read, decode: &mut (dyn
 }
 
 /// Reads the next piece. It is smaller than [`PIECE_BYTES`] only at the end.
-fn piece_of(input: &mut dyn Read) -> io::Result<Vec<u8>> {
+fn read_chunk(input: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut piece = Vec::new();
     input.take(PIECE_BYTES as u64).read_to_end(&mut piece)?;
     Ok(piece)
 }
 
 /// The pieces that the reading thread sends to the decoding thread.
-struct Pieces {
+struct ChunkReader {
     received: Receiver<io::Result<Vec<u8>>>,
     piece: Vec<u8>,
     /// The number of bytes of `piece` that have been read.
     read: usize,
 }
 
-impl Read for Pieces {
+impl Read for ChunkReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.read == self.piece.len() {
             let Ok(piece) = self.received.recv() else { return Ok(0) };
@@ -123,16 +123,16 @@ fn decode_stream<T: DeserializeOwned>(input: &mut dyn Read) -> Result<T, decode:
 ///
 /// # Errors
 /// The errors of [`read_from`], and an error if the state that was read differs from the one that was written.
-pub(crate) fn check<T: Value>(input: &mut dyn Read) -> io::Result<()> {
-    let mut seen = Seen { input, fingerprint: Fingerprint::new(), head: [0; 2], read: 0 };
+pub(crate) fn check<T: Encodable>(input: &mut dyn Read) -> io::Result<()> {
+    let mut seen = FingerprintReader { input, fingerprint: Fingerprint::new(), head: [0; 2], read: 0 };
     let mut state = read_from::<T>(&mut seen)?;
     io::copy(&mut seen, &mut io::sink())?;
     let (expected, head) = (seen.fingerprint.end(), seen.head);
-    let mut found = written_again(&state, head, SHALLOW);
+    let mut found = reencoded_hash(&state, head, SHALLOW);
     if found.is_none() {
         // The state may be nested too deeply for this thread.
         let state = &mut state;
-        found = on_large_stack(move || written_again(&*state, head, DEPTH_MAX))?;
+        found = on_large_stack(move || reencoded_hash(&*state, head, DEPTH_MAX))?;
     }
     if found.is_some() && found == expected {
         return Ok(());
@@ -145,14 +145,14 @@ pub(crate) fn check<T: Value>(input: &mut dyn Read) -> io::Result<()> {
 
 /// Encodes a state again and returns the hash of that encoding, or `None` if the state cannot be encoded. `head`, the
 /// first two bytes of the original encoding, selects the form of encoding.
-fn written_again<T: Serialize>(state: &T, head: [u8; 2], depth_max: u16) -> Option<u64> {
+fn reencoded_hash<T: Serialize>(state: &T, head: [u8; 2], depth_max: u16) -> Option<u64> {
     let mut fingerprint = Fingerprint::new();
     let form = match head {
-        [NOT_PLAIN, MARKED] => Form::Marked,
-        [NOT_PLAIN, READABLE] => Form::Readable,
-        _ => Form::Plain,
+        [NOT_PLAIN, MARKED] => EncodingForm::Marked,
+        [NOT_PLAIN, READABLE] => EncodingForm::Readable,
+        _ => EncodingForm::Plain,
     };
-    if form != Form::Plain {
+    if form != EncodingForm::Plain {
         fingerprint.write_all(&head).ok()?;
     }
     write(state, form, depth_max, &mut fingerprint as &mut dyn Write).1.ok()?;
@@ -160,7 +160,7 @@ fn written_again<T: Serialize>(state: &T, head: [u8; 2], depth_max: u16) -> Opti
 }
 
 /// Computes the fingerprint of the bytes that are read through it.
-struct Seen<'a> {
+struct FingerprintReader<'a> {
     input: &'a mut dyn Read,
     fingerprint: Fingerprint,
     /// The first two bytes of the input.
@@ -169,7 +169,7 @@ struct Seen<'a> {
     read: usize,
 }
 
-impl Read for Seen<'_> {
+impl Read for FingerprintReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.input.read(buffer)?;
         for (place, byte) in self.head[self.read..].iter_mut().zip(&buffer[..count]) {

@@ -15,7 +15,7 @@ use super::*;
 
 /// Returns the encoded value, after checking that every way of encoding reads it back unchanged.
 #[track_caller]
-fn kept<T: Value + Clone + Debug + PartialEq>(value: T) -> Vec<u8> {
+fn kept<T: Encodable + Clone + Debug + PartialEq>(value: T) -> Vec<u8> {
     let mut request = Vec::new();
     encode_request(value.clone(), &mut request).unwrap_or_else(|error| panic!("{value:?}: {error}"));
     assert_eq!(decode::<T>(&request).expect("it was read before"), value);
@@ -30,13 +30,13 @@ fn kept<T: Value + Clone + Debug + PartialEq>(value: T) -> Vec<u8> {
 
 /// Checks that a value is read back unchanged, and is written in plain MessagePack as released builds wrote it.
 #[track_caller]
-fn plain<T: Value + Clone + Debug + PartialEq>(value: T) {
+fn plain<T: Encodable + Clone + Debug + PartialEq>(value: T) {
     assert_eq!(kept(value.clone()), rmp_serde::to_vec_named(&value).unwrap(), "{value:?}");
 }
 
 /// Checks a value that plain MessagePack loses.
 #[track_caller]
-fn lost<T: Value + Clone + Debug + PartialEq>(value: T) {
+fn lost<T: Encodable + Clone + Debug + PartialEq>(value: T) {
     let read = rmp_serde::from_slice::<T>(&rmp_serde::to_vec_named(&value).unwrap());
     assert!(read.is_err() || read.unwrap() != value, "{value:?} was not lost");
     assert_eq!(kept(value)[0], NOT_PLAIN);
@@ -44,7 +44,7 @@ fn lost<T: Value + Clone + Debug + PartialEq>(value: T) {
 
 /// Checks that every way of encoding refuses a value that serde itself cannot read back. Returns the error.
 #[track_caller]
-fn refused<T: Value + Clone + Debug>(value: T) -> String {
+fn refused<T: Encodable + Clone + Debug>(value: T) -> String {
     let mut out = b"before".to_vec();
     let error = encode_request(value.clone(), &mut out).expect_err("it cannot be read");
     assert!(write_to(&mut value.clone(), &mut Vec::new()).is_err(), "{value:?}");
@@ -52,7 +52,7 @@ fn refused<T: Value + Clone + Debug>(value: T) -> String {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Nothing;
+struct Unit;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Newtype<T>(T);
@@ -96,14 +96,14 @@ enum Untagged<T> {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Flat<T> {
+struct Flattened<T> {
     id: u32,
     #[serde(flatten)]
     rest: Pair<T>,
 }
 
 /// Returns a value that contains `value` in tuples, options, lists, maps, structs and enum variants.
-fn direct<T: Value + Clone + Debug + Ord>(value: T) -> impl Value + Clone + Debug + PartialEq {
+fn direct<T: Encodable + Clone + Debug + Ord>(value: T) -> impl Encodable + Clone + Debug + PartialEq {
     (
         (value.clone(), Newtype(value.clone()), Some(value.clone()), vec![value.clone(); 2]),
         BTreeMap::from([(value.clone(), Pair { first: value.clone(), second: 1 })]),
@@ -117,12 +117,12 @@ fn direct<T: Value + Clone + Debug + Ord>(value: T) -> impl Value + Clone + Debu
 }
 
 /// Wraps the value in every kind of type that serde buffers before it knows the content's type, such as untagged enums.
-fn buffered<T: Value + Clone + Debug + PartialEq>(value: T) -> impl Value + Clone + Debug + PartialEq {
+fn buffered<T: Encodable + Clone + Debug + PartialEq>(value: T) -> impl Encodable + Clone + Debug + PartialEq {
     let pair = |first: T| Pair { first, second: 1 };
     (
         [Internal::Newtype(pair(value.clone())), Internal::Struct { value: value.clone() }],
         [Untagged::Tuple(value.clone(), 1), Untagged::Struct { value: value.clone() }],
-        [Flat { id: 7, rest: pair(value) }],
+        [Flattened { id: 7, rest: pair(value) }],
     )
 }
 
@@ -141,9 +141,9 @@ fn plain_values_encode_as_in_released_builds() {
     let address = IpAddr::from([10, 0, 0, 1]);
     // Plain MessagePack keeps these values if serde reads them without buffering, because serde can then ask for their
     // binary form.
-    plain(direct((several, Nothing, PhantomData::<u8>, address, SocketAddr::from((address, 7)), u128::MAX, i128::MIN)));
+    plain(direct((several, Unit, PhantomData::<u8>, address, SocketAddr::from((address, 7)), u128::MAX, i128::MIN)));
     let json = serde_json::json!({"a": [1, -2.5, "b", true, null, {}], "b": null, "c": "long ".repeat(100)});
-    plain((Some(Nothing), (), None::<()>, None::<Option<()>>, Arc::new(5), json));
+    plain((Some(Unit), (), None::<()>, None::<Option<()>>, Arc::new(5), json));
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn some_none_and_some_unit_round_trip() {
         lost::<Option<Option<Option<u8>>>>(value);
     }
     lost(Some(()));
-    lost(buffered((Nothing, Some(Nothing), PhantomData::<u8>)));
+    lost(buffered((Unit, Some(Unit), PhantomData::<u8>)));
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn human_readable_types_survive_flatten_and_tags() {
 #[test]
 fn unreadable_128_bit_numbers_are_refused() {
     for error in [
-        refused(Flat { id: 7, rest: Pair { first: 1_u128, second: 1 } }),
+        refused(Flattened { id: 7, rest: Pair { first: 1_u128, second: 1 } }),
         refused(Internal::Struct { value: -1_i128 }),
         refused(Untagged::Struct { value: 1_u128 }),
     ] {
@@ -183,8 +183,8 @@ fn unreadable_128_bit_numbers_are_refused() {
 fn nan_keeps_every_bit() {
     for bits in [0x7fc0_0001_u32, 0xff80_0001, 0x7fff_ffff] {
         let mut out = Vec::new();
-        encode_request(Flat { id: 7, rest: Pair { first: f32::from_bits(bits), second: 1 } }, &mut out).unwrap();
-        assert_eq!(decode::<Flat<f32>>(&out).unwrap().rest.first.to_bits(), bits);
+        encode_request(Flattened { id: 7, rest: Pair { first: f32::from_bits(bits), second: 1 } }, &mut out).unwrap();
+        assert_eq!(decode::<Flattened<f32>>(&out).unwrap().rest.first.to_bits(), bits);
     }
 }
 
@@ -193,14 +193,14 @@ fn nan_keeps_every_bit() {
 fn bytes_of_extended_encodings_are_stable() {
     let marked = [0xc1, 1, 0xd5, 0x53, 0, 1];
     assert_eq!(kept(Some(None::<u8>)), marked);
-    let flat = Flat { id: 7, rest: Pair { first: IpAddr::from([10, 0, 0, 1]), second: 1 } };
+    let flat = Flattened { id: 7, rest: Pair { first: IpAddr::from([10, 0, 0, 1]), second: 1 } };
     assert_eq!(kept(flat), b"\xc1\x02\x83\xa2id\x07\xa5first\xa810.0.0.1\xa6second\x01");
     // A remembered answer, followed by its length in plain MessagePack.
     let mut answer = Some(None::<u8>);
     let encoded = encode_answer(&mut answer);
     let remembered = to_remember(&mut answer, encoded);
     assert_eq!(remembered, [&marked[..], &[1, 0, 0, 0, 0, 0, 0, 0]].concat());
-    assert_eq!((counted(&remembered), decode(&remembered).unwrap()), (1, answer));
+    assert_eq!((counted_size(&remembered), decode(&remembered).unwrap()), (1, answer));
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn unreadable_answer_keeps_its_released_size() {
     let mut answer = Internal::Struct { value: 1_u128 };
     let encoded = encode_answer(&mut answer);
     let remembered = to_remember(&mut answer, encoded);
-    assert_eq!(counted(&remembered), rmp_serde::to_vec_named(&answer).unwrap().len() as u64);
+    assert_eq!(counted_size(&remembered), rmp_serde::to_vec_named(&answer).unwrap().len() as u64);
     assert!(decode::<Internal<u128>>(&remembered).is_err());
 }
 
@@ -219,12 +219,12 @@ fn ambiguous_variants_stay_distinct() {
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(untagged)]
     enum Which {
-        All(Nothing),
+        All(Unit),
         Only(Vec<String>),
         Host(std::net::Ipv4Addr),
         Raw([u8; 4]),
     }
-    lost(vec![Which::All(Nothing)]);
+    lost(vec![Which::All(Unit)]);
     lost(vec![Which::Host([10, 0, 0, 1].into())]);
     plain(vec![Which::Only(Vec::new()), Which::Raw([10, 0, 0, 1])]);
 }
@@ -244,46 +244,46 @@ fn struct_variants_nest_as_deeply_as_others() {
 
 /// Every kind of value, nested in each other.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-enum Any {
+enum AnyValue {
     Nothing,
     Unit(()),
-    Maybe(Option<Option<Box<Any>>>),
+    Maybe(Option<Option<Box<AnyValue>>>),
     Done(Option<()>),
     Number(i64),
     Wide(i128),
     Text(String, char),
     Bytes(Bytes),
     Address(IpAddr),
-    List(Vec<Any>),
-    Map(BTreeMap<Option<Box<Any>>, Any>),
+    List(Vec<AnyValue>),
+    Map(BTreeMap<Option<Box<AnyValue>>, AnyValue>),
     Flat {
         #[serde(skip_serializing_if = "Option::is_none", default)]
-        left_out: Option<Box<Any>>,
+        left_out: Option<Box<AnyValue>>,
         #[serde(flatten)]
-        rest: BTreeMap<String, Option<Any>>,
+        rest: BTreeMap<String, Option<AnyValue>>,
     },
 }
 
-fn things() -> impl Strategy<Value = Any> {
+fn sample_values() -> impl Strategy<Value = AnyValue> {
     let leaf = prop_oneof![
-        Just(Any::Nothing),
-        Just(Any::Unit(())),
-        prop::option::of(Just(())).prop_map(Any::Done),
-        any::<i64>().prop_map(Any::Number),
-        any::<i128>().prop_map(Any::Wide),
-        any::<(String, char)>().prop_map(|(text, character)| Any::Text(text, character)),
-        any::<Vec<u8>>().prop_map(|bytes| Any::Bytes(bytes.into())),
-        any::<IpAddr>().prop_map(Any::Address),
+        Just(AnyValue::Nothing),
+        Just(AnyValue::Unit(())),
+        prop::option::of(Just(())).prop_map(AnyValue::Done),
+        any::<i64>().prop_map(AnyValue::Number),
+        any::<i128>().prop_map(AnyValue::Wide),
+        any::<(String, char)>().prop_map(|(text, character)| AnyValue::Text(text, character)),
+        any::<Vec<u8>>().prop_map(|bytes| AnyValue::Bytes(bytes.into())),
+        any::<IpAddr>().prop_map(AnyValue::Address),
     ];
     leaf.prop_recursive(6, 40, 6, |inner| {
         let maybe = prop::option::of(inner.clone().prop_map(Box::new));
         let name = "[a-c]".prop_map(|name: String| name);
         prop_oneof![
-            prop::option::of(maybe.clone()).prop_map(Any::Maybe),
-            prop::collection::vec(inner.clone(), 0..6).prop_map(Any::List),
-            prop::collection::btree_map(maybe.clone(), inner.clone(), 0..4).prop_map(Any::Map),
+            prop::option::of(maybe.clone()).prop_map(AnyValue::Maybe),
+            prop::collection::vec(inner.clone(), 0..6).prop_map(AnyValue::List),
+            prop::collection::btree_map(maybe.clone(), inner.clone(), 0..4).prop_map(AnyValue::Map),
             (maybe, prop::collection::btree_map(name, prop::option::of(inner), 0..3))
-                .prop_map(|(left_out, rest)| Any::Flat { left_out, rest }),
+                .prop_map(|(left_out, rest)| AnyValue::Flat { left_out, rest }),
         ]
     })
 }
@@ -293,15 +293,15 @@ proptest! {
 
     /// A value keeps the bytes of released builds if those could read it back.
     #[test]
-    fn any_value_round_trips_and_keeps_released_bytes(value in things()) {
+    fn any_value_round_trips_and_keeps_released_bytes(value in sample_values()) {
         let released = rmp_serde::to_vec_named(&value).unwrap();
-        let was_kept = rmp_serde::from_slice::<Any>(&released).is_ok_and(|read| read == value);
+        let was_kept = rmp_serde::from_slice::<AnyValue>(&released).is_ok_and(|read| read == value);
         let mut out = Vec::new();
         match encode_request(value.clone(), &mut out) {
             Ok(()) => {
-                prop_assert_eq!(&decode::<Any>(&out).unwrap(), &value);
+                prop_assert_eq!(&decode::<AnyValue>(&out).unwrap(), &value);
                 prop_assert_eq!(out == released, was_kept);
-                prop_assert!(check::<Any>(&mut out.as_slice()).is_ok());
+                prop_assert!(check::<AnyValue>(&mut out.as_slice()).is_ok());
             }
             // 128-bit numbers inside of `flatten`.
             Err(error) => {
@@ -313,8 +313,8 @@ proptest! {
 
     #[test]
     fn arbitrary_bytes_never_panic_the_decoder(bytes: Vec<u8>, form in 0..4_u8) {
-        let _ = decode::<Any>(&bytes);
-        let _ = decode::<Any>(&[&[NOT_PLAIN, form], &bytes[..]].concat());
+        let _ = decode::<AnyValue>(&bytes);
+        let _ = decode::<AnyValue>(&[&[NOT_PLAIN, form], &bytes[..]].concat());
         let _ = Fingerprint::new().write_all(&bytes);
     }
 }
@@ -328,14 +328,14 @@ fn endless_nesting_is_refused() {
     }
     /// A recursive type: reading it goes deeper and deeper until it meets a nil.
     #[derive(Debug, Serialize, Deserialize)]
-    struct Endless(Option<Box<Endless>>);
+    struct RecursiveType(Option<Box<RecursiveType>>);
 
     let not = rmp_serde::to_vec_named(&Formula::Not(Box::new(Formula::Value))).unwrap();
     let not = &not[..not.len() - "Value".len() - 1];
     assert!(decode::<Formula>(&not.repeat(100_000)).is_err());
     assert!(decode::<Formula>(&[&[NOT_PLAIN, MARKED], &not.repeat(100_000)[..]].concat()).is_err());
     assert!(decode::<serde_json::Value>(&[0x91; 100_000]).is_err());
-    assert!(decode::<Endless>(&[NOT_PLAIN, MARKED, 5]).is_err());
+    assert!(decode::<RecursiveType>(&[NOT_PLAIN, MARKED, 5]).is_err());
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! in memory before it knows its type. From there it reads `IpAddr` and similar types only in their human-readable
 //! form, but rmp-serde writes the binary form.
 //!
-//! [`Watched`] passes everything on to rmp-serde's serializer and notes such constructs on the way. Values without them
+//! [`LossDetector`] passes everything on to rmp-serde's serializer and notes such constructs on the way. Values without them
 //! cost nothing more.
 
 use std::cell::Cell;
@@ -24,7 +24,7 @@ pub(super) const SOME_AROUND_NIL: i8 = 0x53;
 
 /// The ways to write a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum EncodingForm {
     /// MessagePack with named fields, as rmp-serde writes it.
     Plain,
     /// Like `Plain`, but with [`SOME_AROUND_NIL`] where plain MessagePack has a nil for a `Some`.
@@ -35,8 +35,8 @@ pub(super) enum Form {
 
 /// The constructs that plain MessagePack may lose, noted while a value was written.
 #[derive(Debug)]
-pub(super) struct Notes {
-    form: Form,
+pub(super) struct LossyConstructs {
+    form: EncodingForm,
     /// How deeply calls of `serialize` may be nested.
     depth_max: u16,
     is_too_deep: Cell<bool>,
@@ -45,7 +45,7 @@ pub(super) struct Notes {
     has_two_forms: Cell<bool>,
 }
 
-impl Notes {
+impl LossyConstructs {
     /// Returns whether writing stopped because the value is nested deeper than allowed.
     pub(super) fn is_too_deep(&self) -> bool {
         self.is_too_deep.get()
@@ -56,25 +56,30 @@ impl Notes {
         self.has_some_around_nil.get()
     }
 
-    /// Returns whether [`Form::Plain`] and [`Form::Readable`] write parts of the value differently. Two values may then
+    /// Returns whether [`EncodingForm::Plain`] and [`EncodingForm::Readable`] write parts of the value differently. Two values may then
     /// be equal in only one of these forms.
     pub(super) fn has_two_forms(&self) -> bool {
         self.has_two_forms.get()
     }
 
     /// Returns whether the value may be read back as another value, or not at all.
-    pub(super) fn is_doubtful(&self) -> bool {
+    pub(super) fn may_be_lossy(&self) -> bool {
         self.has_some_around_nil.get() || self.has_two_forms.get() || self.has_other_doubts.get()
     }
 }
 
 /// Writes `value` in a form. After an error, `out` still contains what was written before it.
-pub(super) fn write<T, W>(value: &T, form: Form, depth_max: u16, out: &mut W) -> (Notes, Result<(), Error>)
+pub(super) fn write<T, W>(
+    value: &T,
+    form: EncodingForm,
+    depth_max: u16,
+    out: &mut W,
+) -> (LossyConstructs, Result<(), Error>)
 where
     T: Serialize + ?Sized,
     W: Write + ?Sized,
 {
-    let notes = Notes {
+    let notes = LossyConstructs {
         form,
         depth_max,
         is_too_deep: Cell::new(false),
@@ -83,24 +88,24 @@ where
         has_two_forms: Cell::new(false),
     };
     let mut inner = rmp_serde::Serializer::new(out).with_struct_map();
-    let outcome = value.serialize(Watched { inner: &mut inner, notes: &notes, depth: 0, somes: 0 });
+    let outcome = value.serialize(LossDetector { inner: &mut inner, notes: &notes, depth: 0, somes: 0 });
     (notes, outcome)
 }
 
 /// Wraps a serializer of rmp-serde and notes constructs that may be lost.
-struct Watched<'a, S> {
+struct LossDetector<'a, S> {
     inner: S,
-    notes: &'a Notes,
+    notes: &'a LossyConstructs,
     /// The nesting depth: the number of `serialize` calls that enclose the current one.
     depth: u16,
     /// The number of `Some` directly around the next value.
     somes: u16,
 }
 
-impl<'a, S: Serializer> Watched<'a, S> {
+impl<'a, S: Serializer> LossDetector<'a, S> {
     /// Returns the depth of the parts of this value.
     #[inline]
-    fn below(&self) -> Result<u16, S::Error> {
+    fn child_depth(&self) -> Result<u16, S::Error> {
         if self.depth < self.notes.depth_max {
             return Ok(self.depth + 1);
         }
@@ -109,8 +114,8 @@ impl<'a, S: Serializer> Watched<'a, S> {
     }
 
     #[inline]
-    fn part<'v, T: ?Sized>(&self, value: &'v T) -> Result<Part<'v, 'a, T>, S::Error> {
-        Ok(Part { value, notes: self.notes, depth: self.below()? })
+    fn part<'v, T: ?Sized>(&self, value: &'v T) -> Result<WatchedElement<'v, 'a, T>, S::Error> {
+        Ok(WatchedElement { value, notes: self.notes, depth: self.child_depth()? })
     }
 
     fn nil(self) -> Result<S::Ok, S::Error> {
@@ -119,9 +124,9 @@ impl<'a, S: Serializer> Watched<'a, S> {
         }
         self.notes.has_some_around_nil.set(true);
         match self.notes.form {
-            Form::Plain => self.inner.serialize_unit(),
-            Form::Marked | Form::Readable => {
-                let data = Binary(self.somes.to_be_bytes());
+            EncodingForm::Plain => self.inner.serialize_unit(),
+            EncodingForm::Marked | EncodingForm::Readable => {
+                let data = TwoByteBinary(self.somes.to_be_bytes());
                 self.inner.serialize_newtype_struct(MSGPACK_EXT_STRUCT_NAME, &(SOME_AROUND_NIL, data))
             }
         }
@@ -129,32 +134,32 @@ impl<'a, S: Serializer> Watched<'a, S> {
 }
 
 /// Two bytes that are written as binary data, not as a list of numbers.
-struct Binary([u8; 2]);
+struct TwoByteBinary([u8; 2]);
 
-impl Serialize for Binary {
+impl Serialize for TwoByteBinary {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(&self.0)
     }
 }
 
 /// An element or field. rmp-serde calls its `serialize` with a serializer, which is then wrapped as well.
-struct Part<'v, 'a, T: ?Sized> {
+struct WatchedElement<'v, 'a, T: ?Sized> {
     value: &'v T,
-    notes: &'a Notes,
+    notes: &'a LossyConstructs,
     depth: u16,
 }
 
-impl<T: Serialize + ?Sized> Serialize for Part<'_, '_, T> {
+impl<T: Serialize + ?Sized> Serialize for WatchedElement<'_, '_, T> {
     #[inline]
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.value.serialize(Watched { inner: serializer, notes: self.notes, depth: self.depth, somes: 0 })
+        self.value.serialize(LossDetector { inner: serializer, notes: self.notes, depth: self.depth, somes: 0 })
     }
 }
 
 /// A list, map or structure of rmp-serde whose elements are wrapped.
-struct Parts<'a, C> {
+struct WatchedCompound<'a, C> {
     inner: C,
-    notes: &'a Notes,
+    notes: &'a LossyConstructs,
     depth: u16,
 }
 
@@ -171,29 +176,29 @@ macro_rules! pass_on_with_parts {
     ($($method:ident($($argument:ident: $type:ty),*) -> $parts:ident;)*) => {$(
         #[inline]
         fn $method(self, $($argument: $type),*) -> Result<Self::$parts, S::Error> {
-            let (depth, notes) = (self.below()?, self.notes);
-            Ok(Parts { inner: self.inner.$method($($argument),*)?, notes, depth })
+            let (depth, notes) = (self.child_depth()?, self.notes);
+            Ok(WatchedCompound { inner: self.inner.$method($($argument),*)?, notes, depth })
         }
     )*};
 }
 
-impl<'a, S: Serializer> Serializer for Watched<'a, S> {
+impl<'a, S: Serializer> Serializer for LossDetector<'a, S> {
     type Ok = S::Ok;
     type Error = S::Error;
-    type SerializeSeq = Parts<'a, S::SerializeSeq>;
-    type SerializeTuple = Parts<'a, S::SerializeTuple>;
-    type SerializeTupleStruct = Parts<'a, S::SerializeTupleStruct>;
-    type SerializeTupleVariant = Parts<'a, S::SerializeTupleVariant>;
-    type SerializeMap = Parts<'a, S::SerializeMap>;
-    type SerializeStruct = Parts<'a, S::SerializeStruct>;
-    type SerializeStructVariant = Parts<'a, S::SerializeStructVariant>;
+    type SerializeSeq = WatchedCompound<'a, S::SerializeSeq>;
+    type SerializeTuple = WatchedCompound<'a, S::SerializeTuple>;
+    type SerializeTupleStruct = WatchedCompound<'a, S::SerializeTupleStruct>;
+    type SerializeTupleVariant = WatchedCompound<'a, S::SerializeTupleVariant>;
+    type SerializeMap = WatchedCompound<'a, S::SerializeMap>;
+    type SerializeStruct = WatchedCompound<'a, S::SerializeStruct>;
+    type SerializeStructVariant = WatchedCompound<'a, S::SerializeStructVariant>;
 
     /// Notes that the value asks whether the format is human-readable, so it may be written in two ways. Values inside
     /// of `flatten` and tagged enums are read in the human-readable form.
     #[inline]
     fn is_human_readable(&self) -> bool {
         self.notes.has_two_forms.set(true);
-        self.notes.form == Form::Readable
+        self.notes.form == EncodingForm::Readable
     }
 
     pass_on! {
@@ -233,8 +238,8 @@ impl<'a, S: Serializer> Serializer for Watched<'a, S> {
     fn serialize_unit_struct(self, name: &'static str) -> Result<S::Ok, S::Error> {
         self.notes.has_two_forms.set(true);
         match self.notes.form {
-            Form::Plain => self.inner.serialize_unit_struct(name),
-            Form::Marked | Form::Readable => self.nil(),
+            EncodingForm::Plain => self.inner.serialize_unit_struct(name),
+            EncodingForm::Marked | EncodingForm::Readable => self.nil(),
         }
     }
 
@@ -250,9 +255,9 @@ impl<'a, S: Serializer> Serializer for Watched<'a, S> {
 
     #[inline]
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
-        let depth = self.below()?;
+        let depth = self.child_depth()?;
         // The count of `Some` cannot overflow, because each one also adds to the depth, which is limited.
-        value.serialize(Watched { somes: self.somes + 1, depth, ..self })
+        value.serialize(LossDetector { somes: self.somes + 1, depth, ..self })
     }
 
     #[inline]
@@ -261,8 +266,8 @@ impl<'a, S: Serializer> Serializer for Watched<'a, S> {
             return self.inner.serialize_newtype_struct(name, value);
         }
         // rmp-serde writes only the content of a newtype.
-        let depth = self.below()?;
-        value.serialize(Watched { depth, ..self })
+        let depth = self.child_depth()?;
+        value.serialize(LossDetector { depth, ..self })
     }
 
     #[inline]
@@ -292,13 +297,13 @@ impl<'a, S: Serializer> Serializer for Watched<'a, S> {
 
 macro_rules! watch_parts {
     ($($kind:ident: $($method:ident($($key:ident)?),)+;)*) => {$(
-        impl<C: $kind> $kind for Parts<'_, C> {
+        impl<C: $kind> $kind for WatchedCompound<'_, C> {
             type Ok = C::Ok;
             type Error = C::Error;
 
             $(#[inline]
             fn $method<T: Serialize + ?Sized>(&mut self, $($key: &'static str,)? value: &T) -> Result<(), C::Error> {
-                self.inner.$method($($key,)? &Part { value, notes: self.notes, depth: self.depth })
+                self.inner.$method($($key,)? &WatchedElement { value, notes: self.notes, depth: self.depth })
             })+
 
             #[inline]

@@ -14,19 +14,19 @@ const BEHIND_MAX: usize = 4096;
 /// Sends the events of a node. The node and its handles share it.
 #[derive(Clone)]
 pub(crate) struct EventFeed {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<FeedState>,
 }
 
-pub(super) struct Shared {
+pub(super) struct FeedState {
     pub(super) node: NodeId,
     pub(super) group: GroupId,
     /// Whether the channel is open. Every step of the core checks this, so it is an atomic outside the mutex.
     is_heard: AtomicBool,
-    channel: Mutex<Channel>,
+    channel: Mutex<ChannelState>,
 }
 
 /// The state of the channel for events. Its buffer exists only while there are listeners.
-enum Channel {
+enum ChannelState {
     Idle,
     Open(broadcast::Sender<Arc<Event>>),
     /// The node stopped.
@@ -35,12 +35,12 @@ enum Channel {
 
 impl EventFeed {
     pub(crate) fn new(node: NodeId, group: GroupId) -> Self {
-        let channel = Mutex::new(Channel::Idle);
-        Self { shared: Arc::new(Shared { node, group, is_heard: AtomicBool::new(false), channel }) }
+        let channel = Mutex::new(ChannelState::Idle);
+        Self { shared: Arc::new(FeedState { node, group, is_heard: AtomicBool::new(false), channel }) }
     }
 
     /// Returns whether there are listeners.
-    pub(super) fn is_heard(&self) -> bool {
+    pub(super) fn has_listeners(&self) -> bool {
         self.shared.is_heard.load(Ordering::Relaxed)
     }
 
@@ -50,9 +50,9 @@ impl EventFeed {
     }
 
     /// Sends events in the given order.
-    pub(crate) fn tell(&self, term: Term, at: Time, kinds: Vec<EventKind>) {
-        let Shared { node, group, .. } = *self.shared;
-        if let Channel::Open(sender) = &*self.shared.channel() {
+    pub(crate) fn publish(&self, term: Term, at: Time, kinds: Vec<EventKind>) {
+        let FeedState { node, group, .. } = *self.shared;
+        if let ChannelState::Open(sender) = &*self.shared.channel() {
             for kind in kinds {
                 // An error means that the last listener has gone, so the event is not needed.
                 let _ = sender.send(Arc::new(Event { node, group, term, at, kind }));
@@ -62,22 +62,22 @@ impl EventFeed {
 
     /// Sends the last event: the node has stopped. Later listeners receive nothing.
     pub(crate) fn close(&self, term: Term, at: Time, reason: String) {
-        self.tell(term, at, vec![EventKind::Stopped { reason }]);
+        self.publish(term, at, vec![EventKind::Stopped { reason }]);
         self.shared.is_heard.store(false, Ordering::Relaxed);
-        *self.shared.channel() = Channel::Closed;
+        *self.shared.channel() = ChannelState::Closed;
     }
 }
 
-impl Shared {
+impl FeedState {
     /// Subscribes to the channel, and opens it if needed. Returns `None` if the node has stopped.
     fn open(&self) -> Option<broadcast::Receiver<Arc<Event>>> {
         let mut channel = self.channel();
         let receiver = match &*channel {
-            Channel::Closed => return None,
-            Channel::Open(sender) => sender.subscribe(),
-            Channel::Idle => {
+            ChannelState::Closed => return None,
+            ChannelState::Open(sender) => sender.subscribe(),
+            ChannelState::Idle => {
                 let (sender, receiver) = broadcast::channel(BEHIND_MAX);
-                *channel = Channel::Open(sender);
+                *channel = ChannelState::Open(sender);
                 receiver
             }
         };
@@ -86,15 +86,15 @@ impl Shared {
     }
 
     /// Closes the channel if the last listener has gone.
-    pub(super) fn leave(&self) {
+    pub(super) fn close_if_unused(&self) {
         let mut channel = self.channel();
-        if matches!(&*channel, Channel::Open(sender) if sender.receiver_count() == 0) {
+        if matches!(&*channel, ChannelState::Open(sender) if sender.receiver_count() == 0) {
             self.is_heard.store(false, Ordering::Relaxed);
-            *channel = Channel::Idle;
+            *channel = ChannelState::Idle;
         }
     }
 
-    fn channel(&self) -> MutexGuard<'_, Channel> {
+    fn channel(&self) -> MutexGuard<'_, ChannelState> {
         self.channel.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

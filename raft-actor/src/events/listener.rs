@@ -6,7 +6,7 @@ use std::sync::Arc;
 use raft_actor_core::{Term, Time};
 use tokio::sync::broadcast::{self, error::RecvError, error::TryRecvError};
 
-use super::feed::Shared;
+use super::feed::FeedState;
 use super::{Event, EventKind};
 
 /// The events of a node since [`RaftAdmin::events`](crate::RaftAdmin::events) was called. Does not keep the node
@@ -31,7 +31,7 @@ use super::{Event, EventKind};
 /// # }
 /// ```
 pub struct Events {
-    feed: Arc<Shared>,
+    feed: Arc<FeedState>,
     /// The channel from which events are received. `None` once the node has stopped and all events were received.
     receiver: Option<broadcast::Receiver<Arc<Event>>>,
     /// Term and time of the last event.
@@ -39,7 +39,7 @@ pub struct Events {
 }
 
 impl Events {
-    pub(super) fn new(feed: Arc<Shared>, receiver: Option<broadcast::Receiver<Arc<Event>>>) -> Self {
+    pub(super) fn new(feed: Arc<FeedState>, receiver: Option<broadcast::Receiver<Arc<Event>>>) -> Self {
         Self { feed, receiver, heard_last: (Term::ZERO, Time::ZERO) }
     }
 
@@ -50,7 +50,7 @@ impl Events {
             Err(RecvError::Lagged(count)) => self.lost(count),
             Err(RecvError::Closed) => return self.end(),
         };
-        Some(self.hear(next))
+        Some(self.receive(next))
     }
 
     /// Returns the next event if one is buffered.
@@ -61,17 +61,17 @@ impl Events {
             Err(TryRecvError::Empty) => return None,
             Err(TryRecvError::Closed) => return self.end(),
         };
-        Some(self.hear(next))
+        Some(self.receive(next))
     }
 
-    fn hear(&mut self, event: Arc<Event>) -> Arc<Event> {
+    fn receive(&mut self, event: Arc<Event>) -> Arc<Event> {
         self.heard_last = (event.term, event.at);
         event
     }
 
     fn lost(&self, count: u64) -> Arc<Event> {
         let (term, at) = self.heard_last;
-        let Shared { node, group, .. } = *self.feed;
+        let FeedState { node, group, .. } = *self.feed;
         Arc::new(Event { node, group, term, at, kind: EventKind::Lost { count } })
     }
 
@@ -84,7 +84,7 @@ impl Events {
 impl Drop for Events {
     fn drop(&mut self) {
         self.receiver = None;
-        self.feed.leave();
+        self.feed.close_if_unused();
     }
 }
 

@@ -6,22 +6,22 @@ use super::feed::EventFeed;
 use super::{ConfigurationSummary, EventKind};
 
 /// The state of a member before a step, kept while there are listeners.
-pub(crate) struct Before {
+pub(crate) struct StateBeforeStep {
     role: Role,
     durable: LogIndex,
     commit: LogIndex,
     applied: LogIndex,
-    configured: Configured,
+    configured: ConfigurationMark,
     input: Option<EventKind>,
 }
 
 /// The position of the latest configuration, and whether it is committed.
-type Configured = (LogPosition, bool);
+type ConfigurationMark = (LogPosition, bool);
 
 impl EventFeed {
     /// Records the state before a step. Must be called before each step. Returns `None` without listeners.
-    pub(crate) fn before(&self, raft: &Raft, input: &Input) -> Option<Before> {
-        self.is_heard().then(|| Before {
+    pub(crate) fn before(&self, raft: &Raft, input: &Input) -> Option<StateBeforeStep> {
+        self.has_listeners().then(|| StateBeforeStep {
             role: raft.role(),
             durable: raft.durable(),
             commit: raft.commit(),
@@ -32,10 +32,10 @@ impl EventFeed {
     }
 
     /// Sends the events of a step. Must be called after the step, before its effects are executed.
-    pub(crate) fn after(&self, before: Before, now: Time, raft: &Raft, effects: &[Effect]) {
+    pub(crate) fn after(&self, before: StateBeforeStep, now: Time, raft: &Raft, effects: &[Effect]) {
         let mut kinds = Vec::new();
         let configured_now = configured(raft);
-        let Before { role, durable, commit, applied, configured, input } = before;
+        let StateBeforeStep { role, durable, commit, applied, configured, input } = before;
         kinds.extend(input);
         effects.iter().for_each(|effect| of_effect(role, raft, effect, &mut kinds));
         if raft.durable() > durable {
@@ -52,12 +52,12 @@ impl EventFeed {
             kinds.push(EventKind::ConfigurationChanged(summary(raft.log().configuration(), at.index, committed)));
         }
         if !kinds.is_empty() {
-            self.tell(raft.term(), now, kinds);
+            self.publish(raft.term(), now, kinds);
         }
     }
 }
 
-fn configured(raft: &Raft) -> Configured {
+fn configured(raft: &Raft) -> ConfigurationMark {
     let at = raft.log().configured_at();
     (at, raft.commit() >= at.index)
 }

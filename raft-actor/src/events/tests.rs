@@ -10,7 +10,7 @@ fn feed() -> EventFeed {
 }
 
 fn tell(feed: &EventFeed, kinds: impl IntoIterator<Item = EventKind>) {
-    feed.tell(Term::new(3), Time::from_micros(1_500), kinds.into_iter().collect());
+    feed.publish(Term::new(3), Time::from_micros(1_500), kinds.into_iter().collect());
 }
 
 fn applied(index: u64) -> EventKind {
@@ -25,16 +25,16 @@ fn heard(events: &mut Events) -> Vec<EventKind> {
 #[test]
 fn no_events_are_kept_without_listeners() {
     let feed = feed();
-    assert!(!feed.is_heard());
+    assert!(!feed.has_listeners());
     tell(&feed, [applied(1)]);
     let (mut first, second) = (feed.listen(), feed.listen());
-    assert!(feed.is_heard());
+    assert!(feed.has_listeners());
     tell(&feed, [applied(2)]);
     assert_eq!(heard(&mut first), [applied(2)], "from when it began to listen");
     drop(second);
-    assert!(feed.is_heard(), "one is left");
+    assert!(feed.has_listeners(), "one is left");
     drop(first);
-    assert!(!feed.is_heard());
+    assert!(!feed.has_listeners());
     assert_eq!(heard(&mut feed.listen()), []);
 }
 
@@ -67,7 +67,7 @@ fn closing_the_feed_ends_all_listeners() {
         let next = std::pin::pin!(events.next()).poll(&mut context);
         assert!(matches!(next, std::task::Poll::Ready(None)), "{next:?}");
     }
-    assert!(!feed.is_heard());
+    assert!(!feed.has_listeners());
 }
 
 #[test]

@@ -11,11 +11,11 @@ use actix::prelude::Recipient;
 use raft_actor_core::{ChangeOrigin, LogIndex, LogPosition, Membership, NodeId, Role};
 use tokio::sync::{Semaphore, oneshot, watch};
 
-use super::asker::Asker;
 use super::conflict::ConflictReport;
 use super::disk_check::{DiskCheck, DiskCheckError};
 use super::events::{RaftEvent, Subscriptions};
-use super::membership::{ChangeMembership, Purpose, check_addresses};
+use super::membership::{ChangeMembership, ChangePurpose, check_addresses};
+use super::responder::Responder;
 use super::transfer::{Leadership, TransferLeadership};
 use super::{
     AskForSnapshot, AskForSnapshotFile, AwaitBarrier, JoiningNode, MembershipError, ReadError, Status, StopReason,
@@ -39,7 +39,7 @@ pub(crate) trait HostControl: Send + Sync + 'static {
 }
 
 /// The parts of a node that a handle uses, apart from the queue.
-pub(crate) struct NodeFace {
+pub(crate) struct NodeChannels {
     /// The latest status. The node publishes a new one when it changes.
     pub(crate) status: watch::Receiver<Arc<Status>>,
     /// The reason why the node stopped; `None` while it runs. The node drops the sender of this channel last of all. If
@@ -64,7 +64,7 @@ pub(crate) struct NodeFace {
     pub(crate) read_snapshot: WeakRecipient<AskForSnapshotFile>,
     pub(crate) transfer_leadership: WeakRecipient<TransferLeadership>,
     pub(crate) await_barrier: WeakRecipient<AwaitBarrier>,
-    pub(crate) listen_from_status: WeakRecipient<ListenFromStatus>,
+    pub(crate) listen_from_status: WeakRecipient<SubscribeWithStatus>,
     /// The actors that have subscribed to events. The node publishes the events to them.
     pub(crate) subscriptions: Subscriptions,
     /// The node's event streams. The node publishes the events to them.
@@ -99,31 +99,31 @@ pub(crate) struct NodeFace {
 /// ```
 #[derive(Clone)]
 pub struct RaftAdmin {
-    pub(super) node: Arc<NodeFace>,
+    pub(super) node: Arc<NodeChannels>,
     timeout: Duration,
 }
 
 /// Asks a node for its status and for all events after it.
 #[derive(actix::Message)]
 #[rtype(result = "()")]
-pub(crate) struct ListenFromStatus {
+pub(crate) struct SubscribeWithStatus {
     pub(crate) answer: oneshot::Sender<(Arc<Status>, Events)>,
 }
 
 /// Opens any number of event streams of a node, without keeping the node running.
 #[derive(Clone)]
-pub(crate) struct Listener {
-    node: WeakRecipient<ListenFromStatus>,
+pub(crate) struct EventStreamFactory {
+    node: WeakRecipient<SubscribeWithStatus>,
     status: watch::Receiver<Arc<Status>>,
     events: EventFeed,
 }
 
-impl Listener {
+impl EventStreamFactory {
     /// See [`RaftAdmin::status_and_events`].
     pub(crate) fn listen(&self) -> impl Future<Output = (Arc<Status>, Events)> + Send + use<> {
         let (answer, answered) = oneshot::channel();
         if let Some(node) = self.node.upgrade() {
-            node.do_send(ListenFromStatus { answer });
+            node.do_send(SubscribeWithStatus { answer });
         }
         let Self { status, events, .. } = self.clone();
         async move {
@@ -134,7 +134,7 @@ impl Listener {
 }
 
 impl RaftAdmin {
-    pub(crate) fn new(node: Arc<NodeFace>) -> Self {
+    pub(crate) fn new(node: Arc<NodeChannels>) -> Self {
         Self { node, timeout: DEFAULT_TIMEOUT }
     }
 
@@ -244,9 +244,9 @@ impl RaftAdmin {
     }
 
     /// Returns a value that opens event streams of this node, but does not keep the node running.
-    pub(crate) fn listener(&self) -> Listener {
-        let NodeFace { listen_from_status, status, events, .. } = &*self.node;
-        Listener { node: listen_from_status.clone(), status: status.clone(), events: events.clone() }
+    pub(crate) fn listener(&self) -> EventStreamFactory {
+        let NodeChannels { listen_from_status, status, events, .. } = &*self.node;
+        EventStreamFactory { node: listen_from_status.clone(), status: status.clone(), events: events.clone() }
     }
 
     /// Changes the members of the cluster while it serves requests (§6). Any number of members can change at once, and
@@ -289,7 +289,7 @@ impl RaftAdmin {
         &self,
         membership: Membership,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
-        self.ask_for_members(membership, None, Purpose::Change(ChangeOrigin::Operator))
+        self.request_membership(membership, None, ChangePurpose::Change(ChangeOrigin::Operator))
     }
 
     /// Like [`change_membership`](Self::change_membership), but only if the voters and learners are still those of
@@ -319,22 +319,22 @@ impl RaftAdmin {
         former: Membership,
         membership: Membership,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
-        self.ask_for_members(membership, Some(former), Purpose::Change(ChangeOrigin::Operator))
+        self.request_membership(membership, Some(former), ChangePurpose::Change(ChangeOrigin::Operator))
     }
 
-    pub(super) fn ask_for_members(
+    pub(super) fn request_membership(
         &self,
         wanted: Membership,
         instead_of: Option<Membership>,
-        purpose: Purpose,
+        purpose: ChangePurpose,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
-        let (asker, answer) = Asker::here();
+        let (responder, answer) = Responder::local();
         let check = |rule| check_addresses(&wanted, &self.status().addresses, rule);
         let checked = self.node.address_rule.map_or(Ok(()), check);
         let node = self.node.change_membership.upgrade().filter(|_| checked.is_ok());
         let is_asked = node.is_some();
         if let Some(node) = node {
-            node.do_send(ChangeMembership { wanted, instead_of, purpose, timeout: self.timeout, asker });
+            node.do_send(ChangeMembership { wanted, instead_of, purpose, timeout: self.timeout, responder });
         }
         let mut stopped = self.node.stopped.clone();
         async move {
@@ -375,7 +375,7 @@ impl RaftAdmin {
             // the applied state, so ask the node to publish it now.
             let (answer, published) = oneshot::channel();
             if let Some(node) = listen.upgrade() {
-                node.do_send(ListenFromStatus { answer });
+                node.do_send(SubscribeWithStatus { answer });
             }
             // If the node has stopped, it has published its last status.
             let _ = published.await;
@@ -463,9 +463,9 @@ impl RaftAdmin {
         &self,
         to: impl Into<Option<NodeId>>,
     ) -> Pin<Box<dyn Future<Output = Result<Leadership, TransferError>> + Send>> {
-        let (asker, answer) = Asker::here();
+        let (responder, answer) = Responder::local();
         if let Some(node) = self.node.transfer_leadership.upgrade() {
-            node.do_send(TransferLeadership { to: to.into(), timeout: self.timeout, asker });
+            node.do_send(TransferLeadership { to: to.into(), timeout: self.timeout, responder });
         }
         let mut stopped = self.node.stopped.clone();
         Box::pin(async move {

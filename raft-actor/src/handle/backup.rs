@@ -32,7 +32,7 @@ impl RaftAdmin {
             admin.read_barrier().await?;
             let snapshot = match admin.new_snapshot_file().await {
                 // If that fails as well, the lack of space is the error that the caller can do something about.
-                Err(TakeSnapshotError::Failed(full)) if full.is_lack_of_room() => {
+                Err(TakeSnapshotError::Failed(full)) if full.is_out_of_space() => {
                     admin.snapshot_file(true).await?.map_err(|_| TakeSnapshotError::Failed(full))?
                 }
                 taken => taken?,

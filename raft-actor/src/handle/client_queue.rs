@@ -8,9 +8,9 @@ use bytes::Bytes;
 use raft_actor_core::{CommandPacker, Commands, Time};
 
 use super::AwaitBarrier;
-use super::queue::{AnyQueue, Drained};
-use crate::callers::permits::Amount;
-use crate::callers::{Barrier, Failure, Outlet, Waiting};
+use super::queue::{AnyQueue, DrainedRequests};
+use crate::callers::permits::RequestLoad;
+use crate::callers::{Failure, ReadBarrier, ReplySink, WaitingCallers};
 use crate::envelope::{Forward, ForwardKind};
 use crate::state_machine::views::SharedLease;
 
@@ -36,11 +36,11 @@ pub(crate) struct ClientBatch {
     /// Commands to replicate.
     pub(crate) writes: Option<WriteBatch>,
     /// Callers of linearizable reads.
-    pub(crate) reads: Option<Waiting>,
+    pub(crate) reads: Option<WaitingCallers>,
     /// Callers of linearizable reads that may be answered with the leader's lease.
-    pub(crate) lease_reads: Option<Waiting>,
+    pub(crate) lease_reads: Option<WaitingCallers>,
     /// Callers of reads that are answered from the present state of this node.
-    pub(crate) local_reads: Option<Waiting>,
+    pub(crate) local_reads: Option<WaitingCallers>,
 }
 
 /// Commands and their callers, in the same order and with the same length.
@@ -48,7 +48,7 @@ pub(crate) struct WriteBatch {
     /// The encoded commands.
     pub(crate) commands: Commands,
     /// The callers that wait for the responses.
-    pub(crate) waiting: Waiting,
+    pub(crate) waiting: WaitingCallers,
 }
 
 impl ClientQueue {
@@ -71,7 +71,7 @@ impl ClientQueue {
             return if closed { Poll::Ready(None) } else { Poll::Pending };
         }
         let writes = staged.writes.take().map(|writes| {
-            let (now, later) = writes.limited();
+            let (now, later) = writes.split_at_limit();
             staged.writes = later;
             now
         });
@@ -120,7 +120,7 @@ impl ClientQueue {
         self.stage(&mut staged, None);
         let batch = mem::take(&mut *staged);
         drop(staged); // the callers' wakers may run arbitrary code
-        let mut left = batch.expire_out(now, &Failure::TimedOut { maybe_applied: false });
+        let mut left = batch.remove_expired(now, &Failure::TimedOut { maybe_applied: false });
         let mut staged = self.staged();
         left.append(mem::take(&mut *staged));
         *staged = left;
@@ -134,12 +134,12 @@ impl ClientQueue {
 
     /// Accepts requests that another node forwarded, as if they came from callers at this node. The outcomes go to
     /// `outlet`. Requests that are refused get their outcome at once.
-    pub(crate) fn accept_forward(&self, forward: Forward, now: Time, outlet: Outlet) -> ClientBatch {
+    pub(crate) fn accept_forward(&self, forward: Forward, now: Time, outlet: ReplySink) -> ClientBatch {
         if forward.requests.is_empty() {
             return ClientBatch::default();
         }
         let deadline = now.after(std::time::Duration::from_millis(u64::from(forward.timeout_ms)));
-        let amount = Amount {
+        let amount = RequestLoad {
             requests: forward.requests.len() as u64,
             bytes: forward.requests.iter().map(|request| request.len() as u64).sum(),
         };
@@ -148,7 +148,7 @@ impl ClientQueue {
         let mut batch = ClientBatch::default();
         match forward.kind {
             kind @ (ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal) => {
-                let waiting = Waiting::remote(forward.id, 0, deadline, forward.requests, outlet);
+                let waiting = WaitingCallers::remote(forward.id, 0, deadline, forward.requests, outlet);
                 let place = match kind {
                     ForwardKind::LeaseRead => &mut batch.lease_reads,
                     ForwardKind::ReadLocal => &mut batch.local_reads,
@@ -160,21 +160,23 @@ impl ClientQueue {
                     | ForwardKind::Transfer => &mut batch.reads,
                 };
                 match permit {
-                    Ok(permit) => *place = Some(waiting.holding(permit)),
+                    Ok(permit) => *place = Some(waiting.with_capacity_held(permit)),
                     Err(failure) => waiting.fail(failure),
                 }
             }
             ForwardKind::Write => {
                 let nothing = vec![Bytes::new(); forward.requests.len()];
-                let waiting = Waiting::remote_sized(forward.id, 0, deadline, nothing, sizes, outlet);
+                let waiting = WaitingCallers::remote_sized(forward.id, 0, deadline, nothing, sizes, outlet);
                 match permit {
-                    Ok(permit) => batch.writes = self.only_commands(forward.requests, waiting.holding(permit)),
+                    Ok(permit) => {
+                        batch.writes = self.refuse_undecodable(forward.requests, waiting.with_capacity_held(permit))
+                    }
                     Err(failure) => waiting.fail(failure),
                 }
             }
             // Requests of these kinds do not go through the client queue, so refuse them here.
             ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex | ForwardKind::Membership | ForwardKind::Transfer => {
-                Waiting::remote(forward.id, 0, deadline, forward.requests, outlet).fail(Failure::BadRequest);
+                WaitingCallers::remote(forward.id, 0, deadline, forward.requests, outlet).fail(Failure::BadRequest);
             }
         }
         batch
@@ -182,11 +184,11 @@ impl ClientQueue {
 
     /// Accepts a request of another node for the read index. If the queue is full, sends that node an error and returns
     /// `None`.
-    pub(crate) fn accept_index_read(&self, forward: &Forward, now: Time, outlet: Outlet) -> Option<Waiting> {
+    pub(crate) fn accept_index_read(&self, forward: &Forward, now: Time, outlet: ReplySink) -> Option<WaitingCallers> {
         let deadline = now.after(std::time::Duration::from_millis(u64::from(forward.timeout_ms)));
-        let waiting = Waiting::remote(forward.id, 0, deadline, vec![Bytes::new()], outlet);
-        match self.queue.admit(Amount { requests: 1, bytes: 0 }) {
-            Ok(permit) => Some(waiting.holding(permit)),
+        let waiting = WaitingCallers::remote(forward.id, 0, deadline, vec![Bytes::new()], outlet);
+        match self.queue.admit(RequestLoad { requests: 1, bytes: 0 }) {
+            Ok(permit) => Some(waiting.with_capacity_held(permit)),
             Err(failure) => {
                 waiting.fail(failure);
                 None
@@ -196,9 +198,9 @@ impl ClientQueue {
 
     /// Accepts a caller that waits until this node is up to date. If the queue is full, sends the caller an error and
     /// returns `None`.
-    pub(crate) fn accept_barrier(&self, AwaitBarrier { timeout, answer }: AwaitBarrier) -> Option<Waiting> {
-        match self.queue.admit(Amount { requests: 1, bytes: 0 }) {
-            Ok(permit) => Some(Barrier::waiting(answer, self.queue.deadline(timeout), permit)),
+    pub(crate) fn accept_barrier(&self, AwaitBarrier { timeout, answer }: AwaitBarrier) -> Option<WaitingCallers> {
+        match self.queue.admit(RequestLoad { requests: 1, bytes: 0 }) {
+            Ok(permit) => Some(ReadBarrier::waiting(answer, self.queue.deadline(timeout), permit)),
             Err(failure) => {
                 // The receiver may have been dropped; ignore the error.
                 let _ = answer.send(Err(failure.into()));
@@ -210,11 +212,11 @@ impl ClientQueue {
     /// Refuses commands that cannot be decoded, because a committed one would stop the state machine of every member.
     /// Also refuses a command of a session that acknowledges its own or a later sequence number. Otherwise, the cluster
     /// would remember any number of answers for such a session.
-    fn only_commands(&self, requests: Vec<Bytes>, mut waiting: Waiting) -> Option<WriteBatch> {
+    fn refuse_undecodable(&self, requests: Vec<Bytes>, mut waiting: WaitingCallers) -> Option<WriteBatch> {
         let mut accepted = ClientBatch::default();
         let small = requests.iter().map(Bytes::len).filter(|bytes| *bytes <= CommandPacker::COPIED_BYTES_MAX);
         let mut commands = CommandPacker::with_room(requests.len(), small.sum());
-        let mut accept = |commands: &mut CommandPacker, waiting: &mut Waiting| {
+        let mut accept = |commands: &mut CommandPacker, waiting: &mut WaitingCallers| {
             if !commands.is_empty() {
                 let commands = commands.take();
                 let run = WriteBatch { waiting: waiting.split_to(commands.len()), commands };
@@ -240,7 +242,7 @@ impl ClientQueue {
 
     /// Moves all requests from the shared client queue to the end of `staged`. Returns whether the queue is closed.
     fn stage(&self, staged: &mut ClientBatch, cx: Option<&mut Context<'_>>) -> bool {
-        let Drained { commands, writes, reads, lease_reads, local_reads, closed } = self.queue.drain(cx);
+        let DrainedRequests { commands, writes, reads, lease_reads, local_reads, closed } = self.queue.drain(cx);
         let writes = writes.map(|waiting| WriteBatch { commands, waiting });
         staged.append(ClientBatch { writes, reads, lease_reads, local_reads });
         closed
@@ -274,20 +276,20 @@ impl ClientBatch {
         append(&mut self.local_reads, more.local_reads);
     }
 
-    fn waiting_mut(&mut self) -> impl Iterator<Item = &mut Waiting> {
+    fn waiting_mut(&mut self) -> impl Iterator<Item = &mut WaitingCallers> {
         let writes = self.writes.as_mut().map(|writes| &mut writes.waiting);
         writes.into_iter().chain(&mut self.reads).chain(&mut self.lease_reads).chain(&mut self.local_reads)
     }
 
     /// Fails the callers whose deadline has passed, and returns the others.
-    fn expire_out(self, now: Time, failure: &Failure) -> Self {
-        let reads = |waiting: Waiting| {
+    fn remove_expired(self, now: Time, failure: &Failure) -> Self {
+        let reads = |waiting: WaitingCallers| {
             let mut left = None;
-            waiting.expire_out(now, failure).into_iter().for_each(|(_, run)| append(&mut left, Some(run)));
+            waiting.remove_expired(now, failure).into_iter().for_each(|(_, run)| append(&mut left, Some(run)));
             left
         };
         Self {
-            writes: self.writes.and_then(|writes| writes.expire_out(now, failure)),
+            writes: self.writes.and_then(|writes| writes.remove_expired(now, failure)),
             reads: self.reads.and_then(reads),
             lease_reads: self.lease_reads.and_then(reads),
             local_reads: self.local_reads.and_then(reads),
@@ -302,7 +304,7 @@ impl ClientBatch {
     }
 }
 
-fn append(waiting: &mut Option<Waiting>, more: Option<Waiting>) {
+fn append(waiting: &mut Option<WaitingCallers>, more: Option<WaitingCallers>) {
     match (waiting, more) {
         (Some(waiting), Some(more)) => waiting.append(more),
         (waiting @ None, more) => *waiting = more,
@@ -318,11 +320,11 @@ impl WriteBatch {
 
     /// Fails the callers whose deadline has passed, and removes their commands. Only because the commands are removed
     /// can these callers be told that nothing was applied.
-    pub(crate) fn expire_out(self, now: Time, failure: &Failure) -> Option<Self> {
+    pub(crate) fn remove_expired(self, now: Time, failure: &Failure) -> Option<Self> {
         let Self { mut commands, waiting } = self;
         let mut runs = Vec::new();
         // Go backwards, so that earlier positions stay valid.
-        for (first, waiting) in waiting.expire_out(now, failure).into_iter().rev() {
+        for (first, waiting) in waiting.remove_expired(now, failure).into_iter().rev() {
             drop(commands.split_off(first + waiting.len()));
             runs.push(Self { commands: commands.split_off(first), waiting });
         }
@@ -332,7 +334,7 @@ impl WriteBatch {
     }
 
     /// Splits the commands into those that one poll may return, and the rest.
-    fn limited(mut self) -> (Self, Option<Self>) {
+    fn split_at_limit(mut self) -> (Self, Option<Self>) {
         let mut bytes = 0;
         let fit = self.commands.iter().take(BATCH_WRITES_MAX).take_while(|command| {
             bytes += command.len();

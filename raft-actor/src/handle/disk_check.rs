@@ -38,10 +38,10 @@ pub enum DiskCheckError {
 /// Checks one disk. Clones share a check that is in progress.
 #[derive(Clone)]
 pub(crate) struct DiskCheck {
-    shared: Arc<Shared>,
+    shared: Arc<DiskCheckState>,
 }
 
-struct Shared {
+struct DiskCheckState {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     /// Set while a check is in progress, so that a disk that hangs blocks only one thread.
@@ -53,7 +53,7 @@ struct Shared {
 impl DiskCheck {
     pub(crate) fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> Self {
         let (path, outcome) = (data_dir.join(FILE_NAME), watch::Sender::new(None));
-        Self { shared: Arc::new(Shared { disk, path, is_running: AtomicBool::new(false), outcome }) }
+        Self { shared: Arc::new(DiskCheckState { disk, path, is_running: AtomicBool::new(false), outcome }) }
     }
 
     /// Checks the disk, and waits until it responds, without a time limit.
@@ -78,7 +78,7 @@ impl DiskCheck {
     }
 }
 
-impl Shared {
+impl DiskCheckState {
     fn run(&self) {
         let error = self.write().err().map(Arc::new);
         self.is_running.store(false, Ordering::Release);

@@ -63,7 +63,7 @@ pub(crate) struct Subscriptions {
 /// The lists of subscribers. They hold weak references, so that a subscription does not keep an actor alive.
 #[derive(Default)]
 pub struct Subscribers {
-    now: Now,
+    now: LatestEvent,
     leader: Vec<WeakRecipient<BecameLeader>>,
     follower: Vec<WeakRecipient<BecameFollower>>,
     candidate: Vec<WeakRecipient<BecameCandidate>>,
@@ -72,7 +72,7 @@ pub struct Subscribers {
 
 /// The latest event. A late subscriber to events of its type gets it at once.
 #[derive(Debug, Clone, Default)]
-enum Now {
+enum LatestEvent {
     #[default]
     Starting,
     Leader(BecameLeader),
@@ -115,7 +115,7 @@ impl Subscriptions {
 
 mod sealed {
     use super::{
-        BecameCandidate, BecameFollower, BecameLeader, NodeStopped, Now, RaftEvent, Subscribers, WeakRecipient,
+        BecameCandidate, BecameFollower, BecameLeader, LatestEvent, NodeStopped, RaftEvent, Subscribers, WeakRecipient,
     };
 
     pub trait Event: Sized {
@@ -134,11 +134,11 @@ mod sealed {
                 }
 
                 fn current(subscribers: &Subscribers) -> Option<Self> {
-                    if let Now::$now(event) = &subscribers.now { Some(event.clone()) } else { None }
+                    if let LatestEvent::$now(event) = &subscribers.now { Some(event.clone()) } else { None }
                 }
 
                 fn note(&self, subscribers: &mut Subscribers) {
-                    subscribers.now = Now::$now(self.clone());
+                    subscribers.now = LatestEvent::$now(self.clone());
                 }
             }
         };

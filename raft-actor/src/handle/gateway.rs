@@ -8,10 +8,10 @@ use actix::dev::{MessageResponse, OneshotSender, channel};
 use actix::prelude::{Actor, Addr, Context, Handler, Message};
 
 use super::admin::HostControl;
-use super::queue::Queue;
+use super::queue::RequestQueue;
 use super::{ReadError, WriteError};
 use crate::callers::DEFAULT_TIMEOUT;
-use crate::callers::Request;
+use crate::callers::RequestKind;
 use crate::callers::slots::{Outcome, Waiter};
 use crate::state_machine::StateMachine;
 use crate::state_machine::views::Consistency;
@@ -44,7 +44,7 @@ const MAILBOX_CAPACITY: usize = 16;
 /// # fn main() {}
 /// ```
 pub struct Gateway<S: StateMachine> {
-    queue: Arc<Queue<S>>,
+    queue: Arc<RequestQueue<S>>,
     timeout: Duration,
 }
 
@@ -90,14 +90,14 @@ impl<S: StateMachine> Message for Read<S> {
 
 impl<S: StateMachine> Gateway<S> {
     /// Returns a gateway to this queue.
-    pub(super) fn new(queue: Arc<Queue<S>>) -> Self {
+    pub(super) fn new(queue: Arc<RequestQueue<S>>) -> Self {
         Self { queue, timeout: DEFAULT_TIMEOUT }
     }
 
     /// Starts a gateway to this queue on the thread of the node. Only [`RaftHandle::addr`](super::RaftHandle::addr)
     /// does that: the compiler generates the actor again for each type of state machine, and most programs never ask
     /// for it.
-    pub(super) fn start(queue: Arc<Queue<S>>, host: &dyn HostControl) -> Addr<Self> {
+    pub(super) fn start(queue: Arc<RequestQueue<S>>, host: &dyn HostControl) -> Addr<Self> {
         let (sender, receiver) = channel::channel(MAILBOX_CAPACITY);
         host.run(Box::new(move || {
             actix_rt::spawn(Context::with_receiver(receiver).into_future(Self::new(queue)));
@@ -113,14 +113,14 @@ impl<S: StateMachine> Actor for Gateway<S> {
 /// A write whose answer goes directly into actix's reply channel. The waiting slot holds that channel, so no future is
 /// needed for the response.
 pub struct QueuedWrite<S: StateMachine> {
-    queue: Arc<Queue<S>>,
+    queue: Arc<RequestQueue<S>>,
     timeout: Duration,
     command: S::Command,
 }
 
 /// Like [`QueuedWrite`], for a query.
 pub struct QueuedRead<S: StateMachine> {
-    queue: Arc<Queue<S>>,
+    queue: Arc<RequestQueue<S>>,
     timeout: Duration,
     query: S::Query,
 }
@@ -166,11 +166,11 @@ impl<S: StateMachine> MessageResponse<Gateway<S>, Read<S>> for QueuedRead<S> {
     }
 }
 
-fn waiter<R: Request>(reply: Option<OneshotSender<Outcome<R>>>) -> Waiter<R> {
+fn waiter<R: RequestKind>(reply: Option<OneshotSender<Outcome<R>>>) -> Waiter<R> {
     reply.map_or(Waiter::Nobody, Waiter::Sender)
 }
 
-fn refuse<R: Request>(waiter: Waiter<R>, error: R::Error) {
+fn refuse<R: RequestKind>(waiter: Waiter<R>, error: R::Error) {
     match waiter {
         // The sender may have stopped waiting; ignore the error.
         Waiter::Sender(reply) => drop(reply.send(Err(error))),

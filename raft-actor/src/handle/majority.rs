@@ -2,7 +2,7 @@
 
 use raft_actor_core::{ChangeOrigin, LogPosition, Membership, NodeId, Shortfall};
 
-use super::membership::Purpose;
+use super::membership::ChangePurpose;
 use super::{MembershipError, RaftAdmin, StopReason};
 
 /// The reason why a node should not be stopped now.
@@ -70,7 +70,7 @@ impl RaftAdmin {
     /// # }
     /// ```
     pub fn can_stop(&self, node: NodeId) -> impl Future<Output = Result<(), CanStopError>> + Send + use<> {
-        let answer = self.ask_for_members(Membership::default(), None, Purpose::AskToStop(node));
+        let answer = self.request_membership(Membership::default(), None, ChangePurpose::AskToStop(node));
         async move {
             answer.await.map(drop).map_err(|error| match error {
                 MembershipError::MajorityAtRisk { shortfall } => CanStopError::MajorityAtRisk { node, shortfall },
@@ -101,6 +101,6 @@ impl RaftAdmin {
         former: Option<Membership>,
         membership: Membership,
     ) -> impl Future<Output = Result<LogPosition, MembershipError>> + Send + use<> {
-        self.ask_for_members(membership, former, Purpose::Change(ChangeOrigin::Forced))
+        self.request_membership(membership, former, ChangePurpose::Change(ChangeOrigin::Forced))
     }
 }

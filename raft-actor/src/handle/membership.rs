@@ -9,7 +9,7 @@ use litemap::LiteMap;
 use raft_actor_core::{ChangeOrigin, InvalidMembership, LeaseChange, LogPosition, Membership, NodeId, Shortfall};
 use serde::{Deserialize, Serialize};
 
-use super::asker::{Asker, Outcome};
+use super::responder::{Responder, WireOutcome};
 use crate::callers::MembershipError;
 use crate::encoding::{decode_record, encode_to_bytes};
 use crate::envelope::ForwardError;
@@ -55,14 +55,14 @@ pub(crate) struct ChangeMembership {
     /// The membership that the caller expects to replace. If set, the request fails unless the voters and learners
     /// equal it or the wanted membership, or are already being changed to one of the two.
     pub(crate) instead_of: Option<Membership>,
-    pub(crate) purpose: Purpose,
+    pub(crate) purpose: ChangePurpose,
     pub(crate) timeout: Duration,
-    pub(crate) asker: Asker<Result<LogPosition, MembershipError>>,
+    pub(crate) responder: Responder<Result<LogPosition, MembershipError>>,
 }
 
 /// What a request wants from the leader, once that has checked which members are present.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum ChangePurpose {
     /// A change to the wanted membership.
     Change(ChangeOrigin),
     /// Only the answer whether this member may be stopped. The wanted membership is empty. The answer is
@@ -72,7 +72,7 @@ pub(crate) enum Purpose {
 
 /// The leader's answer to a forwarded change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-enum Verdict {
+enum ChangeReply {
     Done(LogPosition),
     InProgress,
     Superseded,
@@ -82,19 +82,19 @@ enum Verdict {
     MajorityAtRisk(Shortfall),
 }
 
-impl Outcome for Result<LogPosition, MembershipError> {
+impl WireOutcome for Result<LogPosition, MembershipError> {
     fn to_wire(self) -> Result<Bytes, ForwardError> {
         let verdict = match self {
-            Ok(position) => Verdict::Done(position),
+            Ok(position) => ChangeReply::Done(position),
             // The node that receives the request checks the addresses before it forwards the change, so this error
             // never has to be sent.
             Err(MembershipError::BadAddress { .. }) => return Err(ForwardError::BadRequest),
-            Err(MembershipError::InProgress {}) => Verdict::InProgress,
-            Err(MembershipError::Superseded {}) => Verdict::Superseded,
-            Err(MembershipError::Outdated {}) => Verdict::Outdated,
-            Err(MembershipError::Invalid(invalid)) => Verdict::Invalid(invalid),
-            Err(MembershipError::NotCaughtUp { waiting_for }) => Verdict::NotCaughtUp { waiting_for },
-            Err(MembershipError::MajorityAtRisk { shortfall }) => Verdict::MajorityAtRisk(shortfall),
+            Err(MembershipError::InProgress {}) => ChangeReply::InProgress,
+            Err(MembershipError::Superseded {}) => ChangeReply::Superseded,
+            Err(MembershipError::Outdated {}) => ChangeReply::Outdated,
+            Err(MembershipError::Invalid(invalid)) => ChangeReply::Invalid(invalid),
+            Err(MembershipError::NotCaughtUp { waiting_for }) => ChangeReply::NotCaughtUp { waiting_for },
+            Err(MembershipError::MajorityAtRisk { shortfall }) => ChangeReply::MajorityAtRisk(shortfall),
             // Nothing was changed. The node that forwarded the change tries the next leader, until the deadline.
             Err(MembershipError::NoLeader { leader, .. }) => return Err(ForwardError::NotLeader { leader }),
             Err(MembershipError::TimedOut { maybe_applied: false })
@@ -112,14 +112,14 @@ impl Outcome for Result<LogPosition, MembershipError> {
 pub(crate) fn from_wire(outcome: Result<Bytes, ForwardError>) -> Option<Result<LogPosition, MembershipError>> {
     let unknown = Err(MembershipError::Unknown {});
     Some(match outcome {
-        Ok(bytes) => match decode_record::<Verdict>(&bytes) {
-            Ok(Verdict::Done(position)) => Ok(position),
-            Ok(Verdict::InProgress) => Err(MembershipError::InProgress {}),
-            Ok(Verdict::Superseded) => Err(MembershipError::Superseded {}),
-            Ok(Verdict::Outdated) => Err(MembershipError::Outdated {}),
-            Ok(Verdict::Invalid(invalid)) => Err(MembershipError::Invalid(invalid)),
-            Ok(Verdict::NotCaughtUp { waiting_for }) => Err(MembershipError::NotCaughtUp { waiting_for }),
-            Ok(Verdict::MajorityAtRisk(shortfall)) => Err(MembershipError::MajorityAtRisk { shortfall }),
+        Ok(bytes) => match decode_record::<ChangeReply>(&bytes) {
+            Ok(ChangeReply::Done(position)) => Ok(position),
+            Ok(ChangeReply::InProgress) => Err(MembershipError::InProgress {}),
+            Ok(ChangeReply::Superseded) => Err(MembershipError::Superseded {}),
+            Ok(ChangeReply::Outdated) => Err(MembershipError::Outdated {}),
+            Ok(ChangeReply::Invalid(invalid)) => Err(MembershipError::Invalid(invalid)),
+            Ok(ChangeReply::NotCaughtUp { waiting_for }) => Err(MembershipError::NotCaughtUp { waiting_for }),
+            Ok(ChangeReply::MajorityAtRisk(shortfall)) => Err(MembershipError::MajorityAtRisk { shortfall }),
             // A newer build sent an answer that this one does not know.
             Err(_) => unknown,
         },
@@ -142,7 +142,7 @@ const STOP: &[u8] = b"stop";
 
 /// A forwarded [`Membership`] with a field that builds without a check of the majority ignore.
 #[derive(Serialize)]
-struct Forced<'a> {
+struct ForcedMembership<'a> {
     voters: &'a BTreeSet<NodeId>,
     learners: &'a BTreeSet<NodeId>,
     addresses: &'a BTreeMap<NodeId, String>,
@@ -150,41 +150,43 @@ struct Forced<'a> {
     force: bool,
 }
 
-/// The field that [`Forced`] adds.
+/// The field that [`ForcedMembership`] adds.
 #[derive(Deserialize)]
-struct Force {
+struct ForceFlag {
     #[serde(default)]
     force: bool,
 }
 
 /// Encodes a request for the leader: the new membership and, if given, the one that it replaces.
-pub(crate) fn encode(wanted: &Membership, instead_of: Option<&Membership>, purpose: Purpose) -> Vec<Bytes> {
+pub(crate) fn encode(wanted: &Membership, instead_of: Option<&Membership>, purpose: ChangePurpose) -> Vec<Bytes> {
     let Membership { voters, learners, addresses, lease_reads } = wanted;
     let first = match purpose {
-        Purpose::AskToStop(id) => return vec![Bytes::from_static(STOP), Bytes::from(id.get().to_le_bytes().to_vec())],
-        Purpose::Change(ChangeOrigin::Forced) => {
-            encode_to_bytes(&Forced { voters, learners, addresses, lease_reads: *lease_reads, force: true })
+        ChangePurpose::AskToStop(id) => {
+            return vec![Bytes::from_static(STOP), Bytes::from(id.get().to_le_bytes().to_vec())];
         }
-        Purpose::Change(_) => encode_to_bytes(wanted),
+        ChangePurpose::Change(ChangeOrigin::Forced) => {
+            encode_to_bytes(&ForcedMembership { voters, learners, addresses, lease_reads: *lease_reads, force: true })
+        }
+        ChangePurpose::Change(_) => encode_to_bytes(wanted),
     };
     let items = std::iter::once(first).chain(instead_of.map(encode_to_bytes));
     items.map(|item| item.expect("a membership has only what MessagePack can hold")).collect()
 }
 
 /// Decodes a forwarded request. Returns `None` if it is not valid.
-pub(crate) fn decode_wanted(requests: &[Bytes]) -> Option<(Membership, Option<Membership>, Purpose)> {
+pub(crate) fn decode_wanted(requests: &[Bytes]) -> Option<(Membership, Option<Membership>, ChangePurpose)> {
     let (wanted, instead_of) = match requests {
         [question, id] if question == STOP => {
             let id = NodeId::from(u64::from_le_bytes(id.as_ref().try_into().ok()?));
-            return Some((Membership::default(), None, Purpose::AskToStop(id)));
+            return Some((Membership::default(), None, ChangePurpose::AskToStop(id)));
         }
         [wanted] => (wanted, None),
         [wanted, instead_of] => (wanted, Some(decode_record(instead_of).ok()?)),
         [] | [_, _, _, ..] => return None,
     };
-    let is_forced = decode_record(wanted).is_ok_and(|Force { force }| force);
+    let is_forced = decode_record(wanted).is_ok_and(|ForceFlag { force }| force);
     let origin = if is_forced { ChangeOrigin::Forced } else { ChangeOrigin::Operator };
-    Some((decode_record(wanted).ok()?, instead_of, Purpose::Change(origin)))
+    Some((decode_record(wanted).ok()?, instead_of, ChangePurpose::Change(origin)))
 }
 
 #[cfg(test)]
@@ -206,12 +208,12 @@ mod tests {
     fn older_build_forces_change_and_refuses_stop_check() {
         let (wanted, former) =
             (Membership::of_voters([1, 2]).learners([3]).address(3, "c:1"), Membership::of_voters([1]));
-        for purpose in [ChangeOrigin::Operator, ChangeOrigin::Forced].map(Purpose::Change) {
+        for purpose in [ChangeOrigin::Operator, ChangeOrigin::Forced].map(ChangePurpose::Change) {
             let items = encode(&wanted, Some(&former), purpose);
             assert_eq!(decode_wanted(&items), Some((wanted.clone(), Some(former.clone()), purpose)));
             assert_eq!(decode_record::<Membership>(&items[0]).ok(), Some(wanted.clone()));
         }
-        let question = Purpose::AskToStop(NodeId::from(2));
+        let question = ChangePurpose::AskToStop(NodeId::from(2));
         let items = encode(&Membership::default(), None, question);
         assert_eq!(decode_wanted(&items), Some((Membership::default(), None, question)));
         assert!(decode_record::<Membership>(&items[0]).is_err());

@@ -6,10 +6,9 @@
 //! the request ended. No caller waits for ever, because every value that holds callers fails them when it is dropped.
 //!
 //! Only this module and the state machine's actor know the type of the state machine. The node sees requests as bytes,
-//! and callers as `Waiting`.
+//! and callers as `WaitingCallers`.
 
 mod admin;
-mod asker;
 mod backup;
 mod barrier;
 mod client_queue;
@@ -21,6 +20,7 @@ mod majority;
 mod membership;
 pub(crate) mod queue;
 mod raft_handle;
+mod responder;
 mod session;
 mod snapshot;
 mod status;
@@ -45,19 +45,19 @@ pub use status::{CannotApply, JoiningNode, MembershipStatus, PeerStatus, Status}
 pub use transfer::Leadership;
 
 #[cfg(feature = "actix-web")]
-pub(crate) use admin::Listener;
-pub(crate) use admin::{HostControl, ListenFromStatus, NodeFace};
-pub(crate) use asker::Asker;
+pub(crate) use admin::EventStreamFactory;
+pub(crate) use admin::{HostControl, NodeChannels, SubscribeWithStatus};
 pub(crate) use barrier::AwaitBarrier;
 pub(crate) use client_queue::{ClientBatch, ClientQueue, WriteBatch};
 pub(crate) use conflict::ConflictReport;
 pub(crate) use events::Subscriptions;
 pub(crate) use membership::{
-    ChangeMembership, Purpose, decode_wanted, encode as encode_wanted, from_wire as change_from_wire,
+    ChangeMembership, ChangePurpose, decode_wanted, encode as encode_wanted, from_wire as change_from_wire,
 };
-pub(crate) use queue::Queue;
+pub(crate) use queue::RequestQueue;
 pub(crate) use raft_handle::HandleParts;
-pub(crate) use session::{DEFAULT_LIFETIME, SessionNames};
+pub(crate) use responder::Responder;
+pub(crate) use session::{DEFAULT_LIFETIME, SessionNameGenerator};
 pub(crate) use snapshot::{AskForSnapshot, AskForSnapshotFile};
 pub(crate) use transfer::{
     TransferLeadership, decode_wanted as decode_transfer, encode as encode_transfer, from_wire as transfer_from_wire,

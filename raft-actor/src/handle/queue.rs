@@ -4,7 +4,7 @@
 //! queue, a caller first takes capacity, or gets `Overloaded` at once. It then pushes its request under a mutex, and
 //! wakes the node only if the node had found the queue empty. The node takes everything out of the queue at once.
 //!
-//! [`Queue<S>`] is the callers' side, which knows the types. [`ClientQueue`] is the node's side, which does not.
+//! [`RequestQueue<S>`] is the callers' side, which knows the types. [`ClientQueue`] is the node's side, which does not.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,48 +17,48 @@ use raft_actor_core::{CommandPacker, Commands, Time};
 
 use super::ClientQueue;
 use crate::busy_poll;
-use crate::callers::lane::Lane;
-use crate::callers::permits::{Admission, Amount, Permit, QueueLimits};
-use crate::callers::slots::{Page, Pending, Resume, Waiter};
-use crate::callers::{Failure, Request, Waiting};
+use crate::callers::caller_queue::CallerQueue;
+use crate::callers::permits::{AdmissionControl, Permit, QueueLimits, RequestLoad};
+use crate::callers::slots::{CallerFuture, ResumeQuery, SlotPage, Waiter};
+use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::clock::Clock;
-use crate::encoding::{decode, encode_request, with_scratch, written};
-use crate::state_machine::command::{self, Framed, Once};
+use crate::encoding::{decode, encode_request, to_exact_buffer, with_scratch};
+use crate::state_machine::command::{self, FramedCommand, SessionHeader};
 use crate::state_machine::views::{Consistency, SharedLease, Views};
-use crate::state_machine::{Reads, StateMachine, Writes};
+use crate::state_machine::{ReadRequests, StateMachine, WriteRequests};
 
 /// An idle node is woken once a quarter of the waiting callers have sent another request. If the node waited for all
 /// callers, callers and node would take turns. If it did not wait, it would do most of its work for batches of only a
 /// few requests.
 const GATHERED_SHARE: u64 = 4;
 /// Maximum number of commands enqueued while holding the queue's mutex.
-const TOGETHER_MAX: usize = 64;
+const ENQUEUE_BATCH_MAX: usize = 64;
 /// Maximum total size in bytes of the commands that are enqueued while holding the queue's mutex. It limits the memory
 /// of commands that have been encoded but not yet admitted to the queue.
-const TOGETHER_BYTES_MAX: usize = 32 * 1024;
+const ENQUEUE_BYTES_MAX: usize = 32 * 1024;
 
 /// The callers' side of the queue. It can be used from any thread. Callers only wait for the mutex, which is held for a
 /// few memory accesses.
-pub(crate) struct Queue<S: StateMachine> {
+pub(crate) struct RequestQueue<S: StateMachine> {
     /// Read-only views of the state that the state machine publishes. Callers that can read from a view do not enter
     /// the queue.
     views: Arc<Views<S>>,
-    inner: Mutex<Inner<S>>,
+    inner: Mutex<QueueState<S>>,
     is_watched: Arc<AtomicBool>,
     limits: QueueLimits,
     clock: Clock,
 }
 
-struct Inner<S: StateMachine> {
+struct QueueState<S: StateMachine> {
     /// The reason why the queue is closed. Once it is set, every new caller is refused with it.
     closed: Option<Failure>,
-    admission: Admission,
-    writes: Lane<Writes<S>>,
+    admission: AdmissionControl,
+    writes: CallerQueue<WriteRequests<S>>,
     /// The commands of the callers in `writes`, in the same order.
     commands: CommandPacker,
-    reads: Lane<Reads<S>>,
-    lease_reads: Lane<Reads<S>>,
-    local_reads: Lane<Reads<S>>,
+    reads: CallerQueue<ReadRequests<S>>,
+    lease_reads: CallerQueue<ReadRequests<S>>,
+    local_reads: CallerQueue<ReadRequests<S>>,
     /// The waker of the node's task. Set when the node has found the queue empty. The push that makes the queue
     /// non-empty takes the waker out and wakes the node.
     node: Option<Waker>,
@@ -71,22 +71,22 @@ struct Inner<S: StateMachine> {
 
 /// A caller that was refused, and the reason. It contains the waiter, because the refusal may have to go through
 /// actix's reply channel.
-pub(crate) struct Refused<R: Request> {
+pub(crate) struct RefusedCaller<R: RequestKind> {
     pub(crate) error: R::Error,
     pub(crate) waiter: Waiter<R>,
 }
 
 /// The slot in which a caller waits: the page that contains the slot, and the slot's index in that page.
-pub(crate) type Place<R> = (Arc<Page<R>>, usize);
+pub(crate) type SlotRef<R> = (Arc<SlotPage<R>>, usize);
 
 /// A command in the form in which it is stored in the log.
-enum Encoded {
+enum EncodedCommand {
     /// A small command, stored in this byte range of a separate buffer.
     Small(Range<usize>),
     Own(Bytes),
 }
 
-impl Encoded {
+impl EncodedCommand {
     fn len(&self) -> usize {
         match self {
             Self::Small(place) => place.len(),
@@ -95,7 +95,7 @@ impl Encoded {
     }
 }
 
-impl<S: StateMachine> Queue<S> {
+impl<S: StateMachine> RequestQueue<S> {
     /// Returns an empty queue: the callers' side and the node's side.
     pub(crate) fn new(limits: QueueLimits, clock: Clock) -> (Arc<Self>, ClientQueue) {
         let queue = Arc::new(Self::empty(limits, clock));
@@ -107,14 +107,14 @@ impl<S: StateMachine> Queue<S> {
         let views = Arc::new(Views::new());
         let resume = Some(Self::resume_reads(Arc::clone(&views)));
         let is_watched = Arc::<AtomicBool>::default();
-        let inner = Inner {
+        let inner = QueueState {
             closed: None,
-            admission: Admission::new(limits),
-            writes: Lane::new(None),
+            admission: AdmissionControl::new(limits),
+            writes: CallerQueue::new(None),
             commands: CommandPacker::default(),
-            reads: Lane::new(resume.clone()),
-            lease_reads: Lane::new(resume.clone()),
-            local_reads: Lane::new(resume),
+            reads: CallerQueue::new(resume.clone()),
+            lease_reads: CallerQueue::new(resume.clone()),
+            local_reads: CallerQueue::new(resume),
             node: None,
             gatherer: None,
             is_watched: Arc::clone(&is_watched),
@@ -124,12 +124,12 @@ impl<S: StateMachine> Queue<S> {
 
     /// Returns the function with which a caller runs a query that the state machine's actor has given back. It answers
     /// the query from the published view of the state.
-    fn resume_reads(views: Arc<Views<S>>) -> Resume<Reads<S>> {
+    fn resume_reads(views: Arc<Views<S>>) -> ResumeQuery<ReadRequests<S>> {
         Arc::new(move |take| views.answer_confirmed(take))
     }
 
     /// Enqueues a command, and returns a future for its outcome.
-    pub(crate) fn write(&self, command: S::Command, timeout: Duration) -> Pending<Writes<S>> {
+    pub(crate) fn write(&self, command: S::Command, timeout: Duration) -> CallerFuture<WriteRequests<S>> {
         pending(self.push_write(command, timeout, Waiter::Future))
     }
 
@@ -138,7 +138,7 @@ impl<S: StateMachine> Queue<S> {
         &self,
         commands: impl IntoIterator<Item = S::Command>,
         timeout: Duration,
-    ) -> Vec<Pending<Writes<S>>> {
+    ) -> Vec<CallerFuture<WriteRequests<S>>> {
         let mut commands = commands.into_iter().fuse();
         let mut lined_up = Vec::with_capacity(commands.size_hint().0);
         while with_scratch(|scratch| self.write_some(&mut commands, timeout, scratch, &mut lined_up)) {}
@@ -151,15 +151,15 @@ impl<S: StateMachine> Queue<S> {
         commands: &mut impl Iterator<Item = S::Command>,
         timeout: Duration,
         scratch: &mut Vec<u8>,
-        lined_up: &mut Vec<Pending<Writes<S>>>,
+        lined_up: &mut Vec<CallerFuture<WriteRequests<S>>>,
     ) -> bool {
         let (mut encoded, mut bytes) = (Vec::new(), 0);
-        while encoded.len() < TOGETHER_MAX
-            && bytes < TOGETHER_BYTES_MAX
+        while encoded.len() < ENQUEUE_BATCH_MAX
+            && bytes < ENQUEUE_BYTES_MAX
             && let Some(command) = commands.next()
         {
             let command = self.encode_plain(command, scratch);
-            bytes += command.as_ref().map_or(0, Encoded::len);
+            bytes += command.as_ref().map_or(0, EncodedCommand::len);
             encoded.push(command);
         }
         if encoded.is_empty() {
@@ -169,32 +169,37 @@ impl<S: StateMachine> Queue<S> {
         let mut inner = self.lock();
         lined_up.extend(encoded.into_iter().map(|encoded| match encoded {
             Ok(encoded) => pending(inner.push_write(encoded, scratch, deadline, Waiter::Future)),
-            Err(failure) => Pending::ready(Err(failure.into())),
+            Err(failure) => CallerFuture::ready(Err(failure.into())),
         }));
         inner.wake_node();
         true
     }
 
     /// Encodes a command of a session. The session may have to send it several times.
-    pub(crate) fn frame_once(&self, once: &Once<'_>, command: S::Command) -> Result<Bytes, Failure> {
-        written(|framed| {
-            command::begin_once(once, framed).ok_or(Failure::BadRequest)?;
+    pub(crate) fn frame_in_session(&self, once: &SessionHeader<'_>, command: S::Command) -> Result<Bytes, Failure> {
+        to_exact_buffer(|framed| {
+            command::begin_in_session(once, framed).ok_or(Failure::BadRequest)?;
             self.encode(command, framed, 0)
         })
     }
 
-    /// Enqueues a command that [`frame_once`](Self::frame_once) has encoded.
-    pub(crate) fn write_framed(&self, framed: Bytes, deadline: Time) -> Pending<Writes<S>> {
+    /// Enqueues a command that [`frame_in_session`](Self::frame_in_session) has encoded.
+    pub(crate) fn write_framed(&self, framed: Bytes, deadline: Time) -> CallerFuture<WriteRequests<S>> {
         let mut inner = self.lock();
-        let place = inner.push_write(Encoded::Own(framed), &[], deadline, Waiter::Future);
+        let place = inner.push_write(EncodedCommand::Own(framed), &[], deadline, Waiter::Future);
         inner.wake_node();
         pending(place)
     }
 
     /// Answers a query from a view of the state machine, or enqueues it. Returns a future for the answer.
-    pub(crate) fn read(&self, query: S::Query, consistency: Consistency, timeout: Duration) -> Pending<Reads<S>> {
+    pub(crate) fn read(
+        &self,
+        query: S::Query,
+        consistency: Consistency,
+        timeout: Duration,
+    ) -> CallerFuture<ReadRequests<S>> {
         match self.views.answer(query, consistency, &self.clock) {
-            Ok(outcome) => Pending::ready(outcome),
+            Ok(outcome) => CallerFuture::ready(outcome),
             Err(query) => pending(self.push_read(query, consistency, timeout, Waiter::Future)),
         }
     }
@@ -209,8 +214,8 @@ impl<S: StateMachine> Queue<S> {
         &self,
         command: S::Command,
         timeout: Duration,
-        waiter: Waiter<Writes<S>>,
-    ) -> Result<Place<Writes<S>>, Refused<Writes<S>>> {
+        waiter: Waiter<WriteRequests<S>>,
+    ) -> Result<SlotRef<WriteRequests<S>>, RefusedCaller<WriteRequests<S>>> {
         with_scratch(|scratch| {
             let encoded = match self.encode_plain(command, scratch) {
                 Ok(encoded) => encoded,
@@ -225,16 +230,16 @@ impl<S: StateMachine> Queue<S> {
     }
 
     /// Encodes a command without a session, and appends it to `out`.
-    fn encode_plain(&self, command: S::Command, out: &mut Vec<u8>) -> Result<Encoded, Failure> {
+    fn encode_plain(&self, command: S::Command, out: &mut Vec<u8>) -> Result<EncodedCommand, Failure> {
         let begin = out.len();
         command::begin_plain(out);
         self.encode(command, out, begin).inspect_err(|_| out.truncate(begin))?;
         if out.len() - begin <= CommandPacker::COPIED_BYTES_MAX {
-            return Ok(Encoded::Small(begin..out.len()));
+            return Ok(EncodedCommand::Small(begin..out.len()));
         }
         let own = Bytes::copy_from_slice(&out[begin..]);
         out.truncate(begin);
-        Ok(Encoded::Own(own))
+        Ok(EncodedCommand::Own(own))
     }
 
     /// Appends an encoded command to `out`. The frame of the command begins at `begin`.
@@ -259,12 +264,12 @@ impl<S: StateMachine> Queue<S> {
         query: S::Query,
         consistency: Consistency,
         timeout: Duration,
-        waiter: Waiter<Reads<S>>,
-    ) -> Result<Place<Reads<S>>, Refused<Reads<S>>> {
+        waiter: Waiter<ReadRequests<S>>,
+    ) -> Result<SlotRef<ReadRequests<S>>, RefusedCaller<ReadRequests<S>>> {
         let deadline = self.deadline(timeout);
         let mut inner = self.lock();
         // A query is not encoded here, so its size is unknown. The limits only count reads, not their bytes.
-        if let Err(failure) = inner.admit(Amount { requests: 1, bytes: 0 }) {
+        if let Err(failure) = inner.admit(RequestLoad { requests: 1, bytes: 0 }) {
             drop(inner);
             return Err(refused(failure, waiter));
         }
@@ -293,29 +298,29 @@ impl<S: StateMachine> Queue<S> {
 
     /// Returns the number and size of the requests in progress, both in the queue and at the node.
     #[cfg(test)]
-    pub(crate) fn in_use(&self) -> Amount {
+    pub(crate) fn in_use(&self) -> RequestLoad {
         self.lock().admission.in_use()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner<S>> {
+    fn lock(&self) -> MutexGuard<'_, QueueState<S>> {
         // No user code runs while this lock is held, so the data is consistent even if the lock is poisoned.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn refused<R: Request>(failure: Failure, waiter: Waiter<R>) -> Refused<R> {
-    Refused { error: failure.into(), waiter }
+fn refused<R: RequestKind>(failure: Failure, waiter: Waiter<R>) -> RefusedCaller<R> {
+    RefusedCaller { error: failure.into(), waiter }
 }
 
-fn pending<R: Request>(place: Result<Place<R>, Refused<R>>) -> Pending<R> {
+fn pending<R: RequestKind>(place: Result<SlotRef<R>, RefusedCaller<R>>) -> CallerFuture<R> {
     match place {
-        Ok((page, index)) => Pending::waiting(page, index),
-        Err(refused) => Pending::ready(Err(refused.error)),
+        Ok((page, index)) => CallerFuture::waiting(page, index),
+        Err(refused) => CallerFuture::ready(Err(refused.error)),
     }
 }
 
-impl<S: StateMachine> Inner<S> {
-    fn admit(&mut self, amount: Amount) -> Result<(), Failure> {
+impl<S: StateMachine> QueueState<S> {
+    fn admit(&mut self, amount: RequestLoad) -> Result<(), Failure> {
         if let Some(failure) = &self.closed {
             return Err(failure.clone());
         }
@@ -325,18 +330,18 @@ impl<S: StateMachine> Inner<S> {
     /// Enqueues a command. The bytes of a small command are in `buffer`.
     fn push_write(
         &mut self,
-        command: Encoded,
+        command: EncodedCommand,
         buffer: &[u8],
         deadline: Time,
-        waiter: Waiter<Writes<S>>,
-    ) -> Result<Place<Writes<S>>, Refused<Writes<S>>> {
+        waiter: Waiter<WriteRequests<S>>,
+    ) -> Result<SlotRef<WriteRequests<S>>, RefusedCaller<WriteRequests<S>>> {
         let bytes = command.len() as u64;
-        if let Err(failure) = self.admit(Amount { requests: 1, bytes }) {
+        if let Err(failure) = self.admit(RequestLoad { requests: 1, bytes }) {
             return Err(refused(failure, waiter));
         }
         match command {
-            Encoded::Small(place) => self.commands.copy(&buffer[place]),
-            Encoded::Own(bytes) => self.commands.push(bytes),
+            EncodedCommand::Small(place) => self.commands.copy(&buffer[place]),
+            EncodedCommand::Own(bytes) => self.commands.push(bytes),
         }
         let (page, index) = self.writes.push(deadline, (), waiter, bytes);
         Ok((Arc::clone(page), index))
@@ -349,10 +354,10 @@ trait WakeNode {
     fn wake_node(self);
 }
 
-impl<S: StateMachine> WakeNode for MutexGuard<'_, Inner<S>> {
+impl<S: StateMachine> WakeNode for MutexGuard<'_, QueueState<S>> {
     fn wake_node(mut self) {
         let gathers = if self.closed.is_some() { 0 } else { self.admission.in_use().requests / GATHERED_SHARE };
-        let here = busy_poll::gatherer().filter(|_| gathers > 0);
+        let here = busy_poll::polling_thread_id().filter(|_| gathers > 0);
         let (node, gathers) = match self.gatherer {
             // This thread is already going to wake the node, once its other tasks have sent their requests, too.
             Some(_) if self.gatherer == here => (None, 0),
@@ -363,7 +368,7 @@ impl<S: StateMachine> WakeNode for MutexGuard<'_, Inner<S>> {
         self.gatherer = here.filter(|_| self.node.is_some());
         self.is_watched.store(false, Ordering::Release);
         drop(self);
-        busy_poll::stir();
+        busy_poll::note_activity();
         if let Some(node) = node {
             busy_poll::wake_node(node, gathers);
         }
@@ -372,20 +377,20 @@ impl<S: StateMachine> WakeNode for MutexGuard<'_, Inner<S>> {
 
 /// The requests that the node has taken out of the client queue at once.
 #[derive(Default)]
-pub(crate) struct Drained {
+pub(crate) struct DrainedRequests {
     /// One command for each caller of `writes`.
     pub(crate) commands: Commands,
-    pub(crate) writes: Option<Waiting>,
-    pub(crate) reads: Option<Waiting>,
-    pub(crate) lease_reads: Option<Waiting>,
-    pub(crate) local_reads: Option<Waiting>,
+    pub(crate) writes: Option<WaitingCallers>,
+    pub(crate) reads: Option<WaitingCallers>,
+    pub(crate) lease_reads: Option<WaitingCallers>,
+    pub(crate) local_reads: Option<WaitingCallers>,
     pub(crate) closed: bool,
 }
 
 /// The queue as the node uses it, without the types of the requests.
 pub(crate) trait AnyQueue: Send + Sync {
     /// Takes all requests out of the queue. If there are none, the next push wakes the task of `cx`, if that is given.
-    fn drain(&self, cx: Option<&mut Context<'_>>) -> Drained;
+    fn drain(&self, cx: Option<&mut Context<'_>>) -> DrainedRequests;
     /// Returns whether the node found the queue empty and will be woken by the next push.
     fn is_watched(&self) -> bool;
     /// Refuses all later callers. Returns `false` if the queue was already closed.
@@ -397,7 +402,7 @@ pub(crate) trait AnyQueue: Send + Sync {
     /// Returns the shared value through which the node publishes its leader lease to the callers' threads.
     fn lease(&self) -> &SharedLease;
     /// Reserves queue capacity for requests that another node has forwarded.
-    fn admit(&self, amount: Amount) -> Result<Permit, Failure>;
+    fn admit(&self, amount: RequestLoad) -> Result<Permit, Failure>;
     /// Returns whether these bytes are a command that [frees space](StateMachine::frees_space).
     fn frees_space(&self, bytes: &[u8]) -> bool;
     /// Returns for each request whether it is a command of this state machine that is not too large. A command of a
@@ -405,15 +410,15 @@ pub(crate) trait AnyQueue: Send + Sync {
     fn are_commands(&self, requests: &[Bytes]) -> Vec<bool>;
 }
 
-impl<S: StateMachine> AnyQueue for Queue<S> {
+impl<S: StateMachine> AnyQueue for RequestQueue<S> {
     fn deadline(&self, timeout: Duration) -> Time {
-        Queue::deadline(self, timeout)
+        RequestQueue::deadline(self, timeout)
     }
 
-    fn drain(&self, cx: Option<&mut Context<'_>>) -> Drained {
+    fn drain(&self, cx: Option<&mut Context<'_>>) -> DrainedRequests {
         let mut guard = self.lock();
         let inner = &mut *guard;
-        let drained = Drained {
+        let drained = DrainedRequests {
             writes: inner.writes.take(&inner.admission),
             commands: inner.commands.take(),
             reads: inner.reads.take(&inner.admission),
@@ -461,11 +466,11 @@ impl<S: StateMachine> AnyQueue for Queue<S> {
 
     fn earliest_deadline(&self) -> Time {
         let inner = self.lock();
-        let reads = [&inner.reads, &inner.lease_reads, &inner.local_reads].map(Lane::earliest_deadline);
+        let reads = [&inner.reads, &inner.lease_reads, &inner.local_reads].map(CallerQueue::earliest_deadline);
         reads.into_iter().fold(inner.writes.earliest_deadline(), Time::min)
     }
 
-    fn admit(&self, amount: Amount) -> Result<Permit, Failure> {
+    fn admit(&self, amount: RequestLoad) -> Result<Permit, Failure> {
         let mut inner = self.lock();
         inner.admit(amount)?;
         Ok(inner.admission.permit(amount))
@@ -478,9 +483,9 @@ impl<S: StateMachine> AnyQueue for Queue<S> {
 
     fn are_commands(&self, requests: &[Bytes]) -> Vec<bool> {
         let is_command = |bytes: &Bytes| {
-            let is_one = |framed: Framed<'_>| match framed {
-                Framed { command: None, .. } => true,
-                Framed { once, command: Some(command) } => {
+            let is_one = |framed: FramedCommand<'_>| match framed {
+                FramedCommand { command: None, .. } => true,
+                FramedCommand { once, command: Some(command) } => {
                     once.is_none_or(|(once, _)| once.is_plausible()) && decode::<S::Command>(command).is_ok()
                 }
             };

@@ -9,19 +9,19 @@ use std::time::Duration;
 use actix::prelude::{Addr, Recipient};
 use raft_actor_core::{LogIndex, LogPosition, Membership, NodeId};
 
-use super::admin::{NodeFace, RaftAdmin, StatusWatch};
+use super::admin::{NodeChannels, RaftAdmin, StatusWatch};
 use super::events::RaftEvent;
 use super::gateway::Gateway;
-use super::queue::Queue;
-use super::session::SessionNames;
+use super::queue::RequestQueue;
+use super::session::SessionNameGenerator;
 use super::{Leadership, MembershipError, ReadError, Status, StopReason, TakeSnapshotError, TransferError, WriteError};
 use crate::callers::DEFAULT_TIMEOUT;
-use crate::callers::slots::Pending;
+use crate::callers::slots::CallerFuture;
 use crate::events::Events;
 use crate::log_storage::LogCounts;
 use crate::state_machine::StateMachine;
 use crate::state_machine::views::Consistency;
-use crate::state_machine::{Reads, Writes};
+use crate::state_machine::{ReadRequests, WriteRequests};
 
 /// The handle of a running node. An application writes and reads through it. It is cheap to clone, `Send` and `Sync`.
 /// The node runs as long as at least one handle of it exists.
@@ -38,16 +38,16 @@ pub struct RaftHandle<S: StateMachine> {
 /// The parts from which the host makes a handle.
 pub(crate) struct HandleParts<S: StateMachine> {
     /// The callers' side of the node's queue.
-    pub(crate) queue: Arc<Queue<S>>,
+    pub(crate) queue: Arc<RequestQueue<S>>,
     /// A [`Gateway`] to the same queue, once a program has asked for it.
     pub(crate) gateway: Mutex<Option<Addr<Gateway<S>>>>,
     /// Everything that does not depend on the type of the state machine.
-    pub(crate) node: Arc<NodeFace>,
-    pub(crate) sessions: Arc<SessionNames>,
+    pub(crate) node: Arc<NodeChannels>,
+    pub(crate) sessions: Arc<SessionNameGenerator>,
 }
 
 impl<S: StateMachine> RaftHandle<S> {
-    pub(super) fn queue(&self) -> &Arc<Queue<S>> {
+    pub(super) fn queue(&self) -> &Arc<RequestQueue<S>> {
         &self.shared.queue
     }
 
@@ -55,7 +55,7 @@ impl<S: StateMachine> RaftHandle<S> {
         self.timeout
     }
 
-    pub(super) fn session_names(&self) -> &Arc<SessionNames> {
+    pub(super) fn session_names(&self) -> &Arc<SessionNameGenerator> {
         &self.shared.sessions
     }
 
@@ -409,13 +409,13 @@ impl<S: StateMachine> fmt::Debug for RaftHandle<S> {
 /// A write in progress. Resolves to the state machine's response.
 #[must_use = "the command is under way, but only the future knows whether it was applied"]
 pub struct PendingWrite<S: StateMachine> {
-    pending: Pending<Writes<S>>,
+    pending: CallerFuture<WriteRequests<S>>,
 }
 
 /// A read in progress. Resolves to the state machine's answer.
 #[must_use = "a read is of no use without its answer"]
 pub struct PendingRead<S: StateMachine> {
-    pending: Pending<Reads<S>>,
+    pending: CallerFuture<ReadRequests<S>>,
 }
 
 /// Several writes in progress. Resolves when all of them have an outcome.
@@ -423,7 +423,7 @@ pub struct PendingRead<S: StateMachine> {
 pub struct PendingWrites<S: StateMachine> {
     /// The writes without an outcome. Writes are answered in order, so this polls the last one first. Once that has its
     /// answer, the others usually have theirs. So the task is usually woken only once for all of them.
-    pending: Vec<Pending<Writes<S>>>,
+    pending: Vec<CallerFuture<WriteRequests<S>>>,
     /// The outcomes, from the last write to the first.
     outcomes: Vec<Result<S::Response, WriteError>>,
 }

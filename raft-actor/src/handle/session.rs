@@ -12,13 +12,13 @@ use bytes::Bytes;
 use raft_actor_core::Time;
 
 use super::WriteError;
-use super::queue::Queue;
+use super::queue::RequestQueue;
 use super::raft_handle::RaftHandle;
-use crate::callers::slots::Pending;
+use crate::callers::slots::CallerFuture;
 use crate::state_machine::command::Sequence;
-use crate::state_machine::command::{self, Once};
+use crate::state_machine::command::{self, SessionHeader};
 use crate::state_machine::sessions::ANSWERS_MAX;
-use crate::state_machine::{StateMachine, Writes};
+use crate::state_machine::{StateMachine, WriteRequests};
 
 /// Maximum number of times that a command is sent if its outcome is unknown. Each time, the command may have been
 /// appended again. It is still applied only once, but each copy takes space in the log.
@@ -51,18 +51,18 @@ const TRIES_MAX: u32 = 16;
 /// ```
 pub struct Session<S: StateMachine> {
     raft: RaftHandle<S>,
-    client: Arc<Client>,
+    client: Arc<SessionState>,
 }
 
 /// The state that all clones of a session share.
-struct Client {
-    names: Arc<SessionNames>,
+struct SessionState {
+    names: Arc<SessionNameGenerator>,
     /// The client names of the session; at least one. A later name is used while all earlier ones have as many commands
     /// in progress as the cluster remembers answers.
-    numbers: Mutex<Vec<Numbers>>,
+    numbers: Mutex<Vec<SequenceNumbers>>,
 }
 
-struct Numbers {
+struct SequenceNumbers {
     /// The name by which the cluster knows the client.
     name: Arc<str>,
     next: u64,
@@ -73,7 +73,7 @@ struct Numbers {
     used_at: Time,
 }
 
-impl Numbers {
+impl SequenceNumbers {
     fn new(name: Arc<str>) -> Self {
         Self { name, next: 1, outstanding: BTreeSet::new(), is_open: false, used_at: Time::ZERO }
     }
@@ -83,13 +83,13 @@ impl Numbers {
     }
 
     /// Returns whether the cluster would remember the answers to all commands in progress and to one more.
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.next - self.first_outstanding() < ANSWERS_MAX as u64
     }
 }
 
-impl Client {
-    fn numbers(&self) -> MutexGuard<'_, Vec<Numbers>> {
+impl SessionState {
+    fn numbers(&self) -> MutexGuard<'_, Vec<SequenceNumbers>> {
         // No user code runs while this lock is held, so the data is consistent even if the lock is poisoned.
         self.numbers.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -98,13 +98,13 @@ impl Client {
     /// answers have arrived, and whether the cluster may not know the client yet.
     fn begin(&self, now: Time) -> (Arc<str>, u64, u64, bool) {
         let mut all = self.numbers();
-        let place = all.iter().position(Numbers::has_room).unwrap_or(all.len());
-        let is_stale = |numbers: &Numbers| now.since(numbers.used_at) > self.names.lifetime / 2;
+        let place = all.iter().position(SequenceNumbers::has_capacity).unwrap_or(all.len());
+        let is_stale = |numbers: &SequenceNumbers| now.since(numbers.used_at) > self.names.lifetime / 2;
         if place == all.len() {
-            all.push(Numbers::new(self.names.next()));
+            all.push(SequenceNumbers::new(self.names.next()));
         } else if place > 0 && all[place].outstanding.is_empty() && is_stale(&all[place]) {
             // This name was not used for long, so the cluster may soon forget it. Continue with a new name.
-            all[place] = Numbers::new(self.names.next());
+            all[place] = SequenceNumbers::new(self.names.next());
         }
         let numbers = &mut all[place];
         let sequence = numbers.next;
@@ -118,8 +118,8 @@ impl Client {
 impl<S: StateMachine> Session<S> {
     pub(super) fn new(raft: RaftHandle<S>) -> Self {
         let names = Arc::clone(raft.session_names());
-        let numbers = Mutex::new(vec![Numbers::new(names.next())]);
-        Self { raft, client: Arc::new(Client { names, numbers }) }
+        let numbers = Mutex::new(vec![SequenceNumbers::new(names.next())]);
+        Self { raft, client: Arc::new(SessionState { names, numbers }) }
     }
 
     /// Writes a command, which is applied exactly once. It is in the queue when this method returns. Until the timeout
@@ -130,8 +130,8 @@ impl<S: StateMachine> Session<S> {
     /// [`WriteError::SessionExpired`] if the cluster has forgotten the session.
     pub fn write(&self, command: S::Command) -> SessionWrite<S> {
         let (name, sequence, acknowledged, may_open) = self.client.begin(self.raft.queue().now());
-        let once = Once { client: &name, sequence, acknowledged, may_open };
-        let outstanding = Outstanding { client: Arc::clone(&self.client), name: Arc::clone(&name), sequence };
+        let once = SessionHeader { client: &name, sequence, acknowledged, may_open };
+        let outstanding = OutstandingCommand { client: Arc::clone(&self.client), name: Arc::clone(&name), sequence };
         SessionWrite::new(&self.raft, &once, command, Some(outstanding))
     }
 
@@ -210,15 +210,15 @@ impl<S: StateMachine> RaftHandle<S> {
     /// ```
     pub fn write_sequenced(&self, sequence: Sequence<'_>, command: S::Command) -> SessionWrite<S> {
         let Sequence { client, sequence, acknowledged, may_open } = sequence;
-        SessionWrite::new(self, &Once { client, sequence, acknowledged, may_open }, command, None)
+        SessionWrite::new(self, &SessionHeader { client, sequence, acknowledged, may_open }, command, None)
     }
 }
 
 /// A command of a [`Session`] in progress. Dropping it does not cancel the command.
 #[must_use = "the command is under way, but only the future knows whether it was applied"]
 pub struct SessionWrite<S: StateMachine> {
-    queue: Arc<Queue<S>>,
-    pending: Pending<Writes<S>>,
+    queue: Arc<RequestQueue<S>>,
+    pending: CallerFuture<WriteRequests<S>>,
     framed: Bytes,
     deadline: Time,
     /// The latest time at which this command may open its session. Later, the cluster may have forgotten a session that
@@ -226,17 +226,17 @@ pub struct SessionWrite<S: StateMachine> {
     may_begin_until: Time,
     tries: u32,
     /// Counts the command as in progress. The cluster has to remember its answer until this is dropped.
-    outstanding: Option<Outstanding>,
+    outstanding: Option<OutstandingCommand>,
 }
 
-struct Outstanding {
-    client: Arc<Client>,
+struct OutstandingCommand {
+    client: Arc<SessionState>,
     /// The client's name when it sent the command.
     name: Arc<str>,
     sequence: u64,
 }
 
-impl Outstanding {
+impl OutstandingCommand {
     /// Updates the session from the answer: whether the cluster knows the client, or has forgotten it.
     fn answered(&self, is_known: bool) {
         let mut all = self.client.numbers();
@@ -245,12 +245,12 @@ impl Outstanding {
             numbers.is_open = true;
         } else {
             // The other commands in progress under the old name will fail in the same way.
-            *numbers = Numbers::new(self.client.names.next());
+            *numbers = SequenceNumbers::new(self.client.names.next());
         }
     }
 }
 
-impl Drop for Outstanding {
+impl Drop for OutstandingCommand {
     fn drop(&mut self) {
         let mut all = self.client.numbers();
         if let Some(numbers) = all.iter_mut().find(|numbers| *numbers.name == *self.name) {
@@ -260,16 +260,21 @@ impl Drop for Outstanding {
 }
 
 impl<S: StateMachine> SessionWrite<S> {
-    fn new(raft: &RaftHandle<S>, once: &Once<'_>, command: S::Command, outstanding: Option<Outstanding>) -> Self {
+    fn new(
+        raft: &RaftHandle<S>,
+        once: &SessionHeader<'_>,
+        command: S::Command,
+        outstanding: Option<OutstandingCommand>,
+    ) -> Self {
         let queue = Arc::clone(raft.queue());
         let deadline = queue.deadline(raft.timeout());
         let may_begin_until = queue.now().after(raft.session_names().lifetime / 2);
         // If a copy of the command waited longer, perhaps for a leader, it could open the session a second time after
         // the cluster had forgotten the first one.
         let first_deadline = if once.may_open { deadline.min(may_begin_until) } else { deadline };
-        let (pending, framed) = match queue.frame_once(once, command) {
+        let (pending, framed) = match queue.frame_in_session(once, command) {
             Ok(framed) => (queue.write_framed(framed.clone(), first_deadline), framed),
-            Err(failure) => (Pending::ready(Err(failure.into())), Bytes::new()),
+            Err(failure) => (CallerFuture::ready(Err(failure.into())), Bytes::new()),
         };
         Self { queue, pending, framed, deadline, may_begin_until, tries: 1, outstanding }
     }
@@ -280,7 +285,7 @@ impl<S: StateMachine> SessionWrite<S> {
         if self.has_to_begin_soon() {
             if self.queue.now() >= self.may_begin_until {
                 let mut framed = self.framed.to_vec();
-                command::forbid_to_begin(&mut framed);
+                command::forbid_new_session(&mut framed);
                 self.framed = framed.into();
             } else {
                 deadline = self.may_begin_until;
@@ -292,12 +297,12 @@ impl<S: StateMachine> SessionWrite<S> {
     /// Returns whether the command may open a session, and the time limit for opening it ends before the caller's
     /// deadline.
     fn has_to_begin_soon(&self) -> bool {
-        self.may_begin_until < self.deadline && command::begins(&self.framed).is_some()
+        self.may_begin_until < self.deadline && command::opening_client(&self.framed).is_some()
     }
 
     /// Returns whether the command failed only because the time for opening a session is over. The caller's deadline
     /// has not passed.
-    fn may_go_on(&self, error: &WriteError) -> bool {
+    fn may_continue(&self, error: &WriteError) -> bool {
         let is_late =
             matches!(error, WriteError::TimedOut { .. } | WriteError::NoLeader { .. } | WriteError::Unknown {});
         is_late && self.has_to_begin_soon() && (self.may_begin_until..self.deadline).contains(&self.queue.now())
@@ -318,7 +323,7 @@ impl<S: StateMachine> Future for SessionWrite<S> {
                 Err(WriteError::Unknown {}) if this.tries < TRIES_MAX => {
                     this.try_again();
                 }
-                Err(error) if this.may_go_on(&error) => this.try_again(),
+                Err(error) if this.may_continue(&error) => this.try_again(),
                 outcome => {
                     // The caller has its answer, so the cluster no longer has to remember it.
                     match (&outcome, this.outstanding.take()) {
@@ -328,9 +333,7 @@ impl<S: StateMachine> Future for SessionWrite<S> {
                     }
                     // The error only describes the last attempt. An earlier one may have been applied.
                     let is_first = this.tries == 1;
-                    return Poll::Ready(
-                        outcome.map_err(|error| if is_first { error } else { error.of_one_more_try() }),
-                    );
+                    return Poll::Ready(outcome.map_err(|error| if is_first { error } else { error.after_retry() }));
                 }
             }
         }
@@ -345,7 +348,7 @@ impl<S: StateMachine> fmt::Debug for SessionWrite<S> {
 
 /// Makes names for the sessions of one node. All names are different, also across restarts.
 #[derive(Debug)]
-pub(crate) struct SessionNames {
+pub(crate) struct SessionNameGenerator {
     /// A number that differs for each run of the node.
     run: u64,
     count: AtomicU64,
@@ -353,7 +356,7 @@ pub(crate) struct SessionNames {
     lifetime: Duration,
 }
 
-impl SessionNames {
+impl SessionNameGenerator {
     pub(crate) fn new(run: u64, lifetime: Duration) -> Self {
         Self { run, count: AtomicU64::new(0), lifetime }
     }
@@ -370,10 +373,10 @@ pub(crate) const DEFAULT_LIFETIME: Duration = Duration::from_secs(3_600);
 mod tests {
     use super::*;
 
-    fn client() -> Client {
-        let names = Arc::new(SessionNames::new(7, Duration::from_secs(10)));
-        let numbers = Mutex::new(vec![Numbers::new(names.next())]);
-        Client { names, numbers }
+    fn client() -> SessionState {
+        let names = Arc::new(SessionNameGenerator::new(7, Duration::from_secs(10)));
+        let numbers = Mutex::new(vec![SequenceNumbers::new(names.next())]);
+        SessionState { names, numbers }
     }
 
     /// If more commands were in progress under one client name than the cluster remembers answers, a retry after a lost
@@ -389,7 +392,7 @@ mod tests {
         assert_ne!(second, first);
         assert_eq!((sequence, acknowledged, may_open), (1, 0, true));
         let answered = |name: &Arc<str>, sequence| {
-            let outstanding = Outstanding { client: Arc::clone(&client), name: Arc::clone(name), sequence };
+            let outstanding = OutstandingCommand { client: Arc::clone(&client), name: Arc::clone(name), sequence };
             outstanding.answered(true);
         };
         answered(&first, 2);

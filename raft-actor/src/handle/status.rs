@@ -32,7 +32,7 @@ pub struct Status {
     /// The candidate that this node has voted for in that term, if any.
     pub voted_for: Option<NodeId>,
     /// Whether the group is quiescent: because nothing happens in it, its leader sends no heartbeats. See
-    /// [`GroupOptions::rest_after`](crate::GroupOptions::rest_after).
+    /// [`GroupOptions::quiesce_after`](crate::GroupOptions::quiesce_after).
     pub rests: bool,
     /// Whether the log was damaged and is still being repaired by the peers. Until it is complete, this node has no
     /// vote, and its copies of entries do not count towards a majority. See docs/operate/RECOVERY.md.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use raft_actor_core::{NodeId, Term};
 use serde::{Deserialize, Serialize};
 
-use super::asker::{Asker, Outcome};
+use super::responder::{Responder, WireOutcome};
 use crate::callers::TransferError;
 use crate::encoding::{decode_record, encode_to_bytes};
 use crate::envelope::ForwardError;
@@ -28,12 +28,12 @@ pub(crate) struct TransferLeadership {
     /// The new leader. With `None`, the leader chooses one.
     pub(crate) to: Option<NodeId>,
     pub(crate) timeout: Duration,
-    pub(crate) asker: Asker<Result<Leadership, TransferError>>,
+    pub(crate) responder: Responder<Result<Leadership, TransferError>>,
 }
 
 /// The leader's answer to a forwarded transfer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-enum Verdict {
+enum TransferReply {
     Done(Leadership),
     NotVoter { to: NodeId },
     NobodyElse,
@@ -43,16 +43,16 @@ enum Verdict {
     CannotApply { to: NodeId },
 }
 
-impl Outcome for Result<Leadership, TransferError> {
+impl WireOutcome for Result<Leadership, TransferError> {
     fn to_wire(self) -> Result<Bytes, ForwardError> {
         let verdict = match self {
-            Ok(leadership) => Verdict::Done(leadership),
-            Err(TransferError::NotVoter { to }) => Verdict::NotVoter { to },
-            Err(TransferError::NobodyElse {}) => Verdict::NobodyElse,
-            Err(TransferError::InProgress { to }) => Verdict::InProgress { to },
-            Err(TransferError::CannotApply { to }) => Verdict::CannotApply { to },
-            Err(TransferError::TimedOut {}) => Verdict::TimedOut,
-            Err(TransferError::Superseded { leader, term }) => Verdict::Superseded(Leadership { leader, term }),
+            Ok(leadership) => TransferReply::Done(leadership),
+            Err(TransferError::NotVoter { to }) => TransferReply::NotVoter { to },
+            Err(TransferError::NobodyElse {}) => TransferReply::NobodyElse,
+            Err(TransferError::InProgress { to }) => TransferReply::InProgress { to },
+            Err(TransferError::CannotApply { to }) => TransferReply::CannotApply { to },
+            Err(TransferError::TimedOut {}) => TransferReply::TimedOut,
+            Err(TransferError::Superseded { leader, term }) => TransferReply::Superseded(Leadership { leader, term }),
             // The node that forwarded the transfer tries the next leader, until the deadline.
             Err(TransferError::NoLeader { leader, .. }) => return Err(ForwardError::NotLeader { leader }),
             Err(TransferError::NodeStopped { .. }) => return Err(ForwardError::Unknown),
@@ -66,14 +66,16 @@ impl Outcome for Result<Leadership, TransferError> {
 pub(crate) fn from_wire(outcome: Result<Bytes, ForwardError>) -> Option<Result<Leadership, TransferError>> {
     let unknown = Err(TransferError::TimedOut {});
     Some(match outcome {
-        Ok(bytes) => match decode_record::<Verdict>(&bytes) {
-            Ok(Verdict::Done(leadership)) => Ok(leadership),
-            Ok(Verdict::NotVoter { to }) => Err(TransferError::NotVoter { to }),
-            Ok(Verdict::NobodyElse) => Err(TransferError::NobodyElse {}),
-            Ok(Verdict::InProgress { to }) => Err(TransferError::InProgress { to }),
-            Ok(Verdict::CannotApply { to }) => Err(TransferError::CannotApply { to }),
-            Ok(Verdict::TimedOut) => unknown,
-            Ok(Verdict::Superseded(Leadership { leader, term })) => Err(TransferError::Superseded { leader, term }),
+        Ok(bytes) => match decode_record::<TransferReply>(&bytes) {
+            Ok(TransferReply::Done(leadership)) => Ok(leadership),
+            Ok(TransferReply::NotVoter { to }) => Err(TransferError::NotVoter { to }),
+            Ok(TransferReply::NobodyElse) => Err(TransferError::NobodyElse {}),
+            Ok(TransferReply::InProgress { to }) => Err(TransferError::InProgress { to }),
+            Ok(TransferReply::CannotApply { to }) => Err(TransferError::CannotApply { to }),
+            Ok(TransferReply::TimedOut) => unknown,
+            Ok(TransferReply::Superseded(Leadership { leader, term })) => {
+                Err(TransferError::Superseded { leader, term })
+            }
             // A newer build sent an answer that this one does not know.
             Err(_) => unknown,
         },

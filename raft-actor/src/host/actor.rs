@@ -10,15 +10,15 @@ use futures_util::future::{Either, select};
 use raft_actor_core::{GroupId, NodeId};
 use tokio::sync::watch;
 
-use super::connect::ReadyTransport;
-use super::groups::Groups;
+use super::connect::UnstartedTransport;
+use super::groups::GroupTable;
 use super::inbound::HostInbound;
-use super::life_signs::LifeSigns;
-use super::threads::{JOIN_MAX, OwnThreads};
+use super::liveness::Liveness;
+use super::threads::{JOIN_MAX, OwnedThreads};
 use crate::clock::Clock;
 use crate::handle::disk_check::DiskCheck;
 use crate::handle::{HostControl, StopReason};
-use crate::log_storage::{CloseLog, ForgetLogClient, LogCounters, LogOrders, LogReader, LogStorageActor};
+use crate::log_storage::{CloseLog, ForgetLogClient, LogCounters, LogReader, LogStorageActor, LogWriter};
 use crate::node::{Alarm, GroupStopped, MembersChanged, RaftNode, StopNode, Timer};
 use crate::observer::Observer;
 use crate::scheduler::WakeScheduler;
@@ -52,7 +52,7 @@ pub(super) struct WithHost(pub(super) HostWork);
 type HostWork = Box<dyn FnOnce(&mut HostActor, &mut Context<HostActor>) + Send>;
 
 /// What all groups of a host share.
-pub(super) struct Resources {
+pub(super) struct HostResources {
     pub(super) node: NodeId,
     pub(super) cluster: Arc<str>,
     pub(super) clock: Clock,
@@ -69,13 +69,13 @@ pub(super) struct Resources {
     pub(super) snapshot_message_bytes_max: u64,
     pub(super) address_rule: Option<AddressRule>,
     pub(super) disk_check: Option<DiskCheck>,
-    pub(super) groups: Arc<Groups>,
+    pub(super) groups: Arc<GroupTable>,
 }
 
 /// What nodes and replication streams need to read the host's log and to write to it.
 pub(super) struct LogAccess {
     pub(super) reader: Arc<dyn LogReader>,
-    pub(super) orders: LogOrders,
+    pub(super) orders: LogWriter,
     pub(super) counters: Arc<LogCounters>,
     /// Whether the log runs on the nodes' thread, because it needs no disk or because no thread may be started.
     pub(super) is_inline: bool,
@@ -96,17 +96,17 @@ pub(super) struct RunningGroup {
 
 /// Owns the parts of a host.
 pub(super) struct HostActor {
-    pub(super) resources: Resources,
+    pub(super) resources: HostResources,
     pub(super) inbound: Arc<HostInbound>,
     /// The transport, until it is started. `None` after that.
-    pub(super) transport: Option<ReadyTransport>,
+    pub(super) transport: Option<UnstartedTransport>,
     /// The started transport. `None` once the host winds down. The transport stops when the last reference is dropped.
     /// Nodes and streams have references, too, so they must end first.
     pub(super) outbound: Option<Rc<dyn Outbound>>,
     pub(super) storage: Addr<LogStorageActor>,
     pub(super) groups: BTreeMap<GroupId, RunningGroup>,
     /// Sends and receives signs of life on behalf of quiescent groups.
-    pub(super) life_signs: LifeSigns,
+    pub(super) liveness: Liveness,
     pub(super) alarm: Alarm,
     /// Set once the host accepts no more groups. The host then stops together with its last group.
     pub(super) is_ending: bool,
@@ -114,7 +114,7 @@ pub(super) struct HostActor {
     pub(super) is_winding_down: bool,
     /// The task that runs the host's timer, and the task that wakes groups with pending work, a few at a time.
     pub(super) tasks: [actix_rt::task::JoinHandle<()>; 2],
-    pub(super) threads: OwnThreads,
+    pub(super) threads: OwnedThreads,
     /// Tells the handles that the host has stopped. Another host may then use its data directory.
     pub(super) stopped: watch::Sender<Option<StopReason>>,
     pub(super) reason: Option<StopReason>,
@@ -170,18 +170,18 @@ impl Handler<GroupStopped> for HostActor {
         let dropped = async move {
             // The sender never sends anything. So `changed` only returns when the sender is dropped together with the
             // state machine.
-            if !ends(machine.changed(), &clock).await {
+            if !wait_for_exit(machine.changed(), &clock).await {
                 tracing::error!(%group, "the state machine of a stopped group does not end; it is left behind");
             }
         };
-        self.life_signs.group_stopped(group, self.resources.clock.now());
-        self.keep_pulse();
-        ctx.spawn(dropped.into_actor(self).map(move |(), host, ctx| host.group_has_gone(group, reason, ctx)));
+        self.liveness.group_stopped(group, self.resources.clock.now());
+        self.send_pulse_if_due();
+        ctx.spawn(dropped.into_actor(self).map(move |(), host, ctx| host.notify_group_stopped(group, reason, ctx)));
     }
 }
 
 /// Waits for at most [`JOIN_MAX`], because user code or a disk may never return. Returns whether the future has ended.
-async fn ends(future: impl Future, clock: &Clock) -> bool {
+async fn wait_for_exit(future: impl Future, clock: &Clock) -> bool {
     matches!(select(pin!(future), pin!(clock.sleep(JOIN_MAX))).await, Either::Left(_))
 }
 
@@ -189,8 +189,8 @@ impl Handler<MembersChanged> for HostActor {
     type Result = ();
 
     fn handle(&mut self, changed: MembersChanged, _: &mut Context<Self>) {
-        let replaced = self.inbound.gate.follow(&changed);
-        self.inbound.newcomers.follow(changed.group, &changed.members, &changed.placed);
+        let replaced = self.inbound.gate.on_members_changed(&changed);
+        self.inbound.pending_joins.on_members_changed(changed.group, &changed.members, &changed.placed);
         if let Some(outbound) = &self.outbound {
             for peer in replaced {
                 // This node id was used with two disks. The host that is connected may have the wrong disk, and the
@@ -203,14 +203,14 @@ impl Handler<MembersChanged> for HostActor {
                 }
             }
         }
-        self.follow_hosts();
+        self.update_pulse_peers();
     }
 }
 
 impl HostActor {
     /// Tells the handles that a group has stopped. Their owner may open the group again at once, so its snapshots and
     /// its state machine must no longer be in use.
-    fn group_has_gone(&mut self, group: GroupId, reason: StopReason, ctx: &mut Context<Self>) {
+    fn notify_group_stopped(&mut self, group: GroupId, reason: StopReason, ctx: &mut Context<Self>) {
         let Some(running) = self.groups.remove(&group) else { return };
         self.resources.groups.has_stopped(group);
         let log_is_lost = matches!(reason, StopReason::Log(_) | StopReason::Lost { part: LOG });
@@ -256,13 +256,13 @@ impl HostActor {
         let (storage, clock) = (self.storage.clone(), self.resources.clock.clone());
         let (groups, outbound) = (Arc::clone(&self.resources.groups), self.outbound.take());
         let parts_gone = async move {
-            if !ends(groups.are_prepared(), &clock).await {
+            if !wait_for_exit(groups.wait_until_prepared(), &clock).await {
                 tracing::error!("a group that is being opened does not become ready; its state machine is left behind");
             }
             // Wait for the reply, whether the log's actor runs on this thread or on another. An actor skips a request
             // whose sender no longer waits, and if its thread is stopped too early, it never reads the request. An
             // error means that the log's actor has already stopped, after logging the reason.
-            if !ends(storage.send(CloseLog), &clock).await {
+            if !wait_for_exit(storage.send(CloseLog), &clock).await {
                 tracing::error!("the log does not close, because its disk does not answer; it is left unsealed");
             }
             for _ in 0..TURNS_MAX {
@@ -308,12 +308,12 @@ impl Drop for HostActor {
 }
 
 /// Keeps the host running. All handles share it, and dropping the last one stops the host.
-pub(super) struct HostHold {
+pub(super) struct HostGuard {
     pub(super) host: Addr<HostActor>,
     pub(super) stopped: watch::Receiver<Option<StopReason>>,
 }
 
-impl HostControl for HostHold {
+impl HostControl for HostGuard {
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         self.host.do_send(Shutdown { reason: StopReason::ShutDown });
         let mut stopped = self.stopped.clone();
@@ -329,7 +329,7 @@ impl HostControl for HostHold {
     }
 }
 
-impl Drop for HostHold {
+impl Drop for HostGuard {
     fn drop(&mut self) {
         self.host.do_send(Shutdown { reason: StopReason::Dropped });
     }

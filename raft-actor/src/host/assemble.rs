@@ -9,20 +9,20 @@ use litemap::LiteMap;
 use raft_actor_core::{GroupId, LogIndex, NodeId};
 use tokio::sync::watch;
 
-use super::actor::{HostActor, LogAccess, Resources};
+use super::actor::{HostActor, HostResources, LogAccess};
 use super::builder::HostBuilder;
-use super::connect::ReadyTransport;
-use super::gate::Gate;
-use super::groups::{GroupState, Groups};
+use super::connect::UnstartedTransport;
+use super::gate::AdmissionGate;
+use super::groups::{GroupState, GroupTable};
 use super::inbound::HostInbound;
-use super::life_signs::LifeSigns;
-use super::open::Opened;
-use super::raft_host::{Defaults, RaftHost};
-use super::threads::{OwnThreads, spawn_arbiter};
+use super::liveness::Liveness;
+use super::open::HostStorage;
+use super::raft_host::{GroupDefaults, RaftHost};
+use super::threads::{OwnedThreads, spawn_arbiter};
 use super::{NodeThread, StartError};
 use crate::busy_poll::busy_poll;
 use crate::clock::Clock;
-use crate::log_storage::{LogShare, LogStorage, LogStorageActor};
+use crate::log_storage::{LogStorage, LogStorageActor, SharedLogState};
 use crate::node::{MembersChanged, Timer};
 use crate::scheduler::WakeScheduler;
 use crate::transport::Hello;
@@ -34,7 +34,7 @@ const LISTEN_MAX: Duration = Duration::from_secs(10);
 /// `own_thread` is this thread if it has to end together with the host.
 pub(super) fn assemble(
     mut builder: HostBuilder,
-    mut opened: Opened,
+    mut opened: HostStorage,
     only_group: Option<GroupId>,
     own_thread: Option<NodeThread>,
 ) -> Result<RaftHost, StartError> {
@@ -51,7 +51,7 @@ pub(super) fn assemble(
     let listens_for =
         if opened.must_listen { transport.reconnect_delay_max().min(LISTEN_MAX) * 3 / 2 } else { Duration::ZERO };
     gate.set_listening(!listens_for.is_zero());
-    let FoundGroups { states, addresses } = find_groups(&mut opened, only_group, &gate)?;
+    let StoredGroups { states, addresses } = find_groups(&mut opened, only_group, &gate)?;
     let inbound = Arc::new(HostInbound::new(gate, clock.clone(), std::mem::take(&mut builder.labels)));
     let machine_thread = match placement.is_apply_inline() {
         true => None,
@@ -63,8 +63,8 @@ pub(super) fn assemble(
     let (storage, log) = start_log(opened.storage, log_arbiter.as_ref(), clock.clone(), scheduler.clone());
     let tasks = [actix_rt::spawn(timer.clone().run()), actix_rt::spawn(scheduler.clone().run())];
     let message_bytes_max = transport.message_bytes_max();
-    let defaults = Defaults { member: builder.member, founders, message_bytes_max, seed };
-    let resources = Resources {
+    let defaults = GroupDefaults { member: builder.member, founders, message_bytes_max, seed };
+    let resources = HostResources {
         node,
         cluster: builder.cluster.into(),
         clock,
@@ -78,25 +78,25 @@ pub(super) fn assemble(
         snapshot_message_bytes_max: transport.snapshot_message_bytes_max(),
         address_rule: transport.address_rule(),
         disk_check: opened.home.disk_check(),
-        groups: Arc::new(Groups::new(states)),
+        groups: Arc::new(GroupTable::new(states)),
     };
     let mut handle = None;
     HostActor::create(|ctx| {
         let address = ctx.address();
-        inbound.belongs_to(address.clone());
+        inbound.set_host(address.clone());
         let host = HostActor {
             alarm: resources.timer.alarm(address.clone().recipient()),
             resources,
             inbound,
-            transport: Some(ReadyTransport { transport, addresses, listens_for }),
+            transport: Some(UnstartedTransport { transport, addresses, listens_for }),
             outbound: None,
             storage,
             groups: BTreeMap::new(),
-            life_signs: LifeSigns::new(seed),
+            liveness: Liveness::new(seed),
             is_ending: false,
             is_winding_down: false,
             tasks,
-            threads: OwnThreads { log: log_arbiter, machines: machine_thread, nodes: own_thread },
+            threads: OwnedThreads { log: log_arbiter, machines: machine_thread, nodes: own_thread },
             stopped: watch::Sender::new(None),
             reason: None,
         };
@@ -107,7 +107,12 @@ pub(super) fn assemble(
 }
 
 /// Returns the gate, which admits other hosts. `address` is where the transport listens.
-fn new_gate(builder: &HostBuilder, founders: &BTreeMap<NodeId, String>, address: String, opened: &mut Opened) -> Gate {
+fn new_gate(
+    builder: &HostBuilder,
+    founders: &BTreeMap<NodeId, String>,
+    address: String,
+    opened: &mut HostStorage,
+) -> AdmissionGate {
     let node = opened.home.node;
     let hello = Hello {
         node,
@@ -118,7 +123,7 @@ fn new_gate(builder: &HostBuilder, founders: &BTreeMap<NodeId, String>, address:
         // hosts cannot use, such as `0.0.0.0`.
         address: builder.peers.get(&node).cloned().unwrap_or(address),
     };
-    Gate::new(
+    AdmissionGate::new(
         hello,
         founders.keys().copied().collect(),
         (opened.identity.clone(), opened.origin.clone()),
@@ -127,7 +132,7 @@ fn new_gate(builder: &HostBuilder, founders: &BTreeMap<NodeId, String>, address:
 }
 
 /// The groups in a host's log.
-struct FoundGroups {
+struct StoredGroups {
     states: LiteMap<GroupId, GroupState>,
     /// The addresses of the members of all groups in the log.
     addresses: BTreeMap<NodeId, String>,
@@ -135,7 +140,11 @@ struct FoundGroups {
 
 /// Reads from the log which groups the host has. Reports their members to `gate`, which decides which hosts may
 /// connect.
-fn find_groups(opened: &mut Opened, only_group: Option<GroupId>, gate: &Gate) -> Result<FoundGroups, StartError> {
+fn find_groups(
+    opened: &mut HostStorage,
+    only_group: Option<GroupId>,
+    gate: &AdmissionGate,
+) -> Result<StoredGroups, StartError> {
     let (mut states, mut addresses) = (LiteMap::new_vec(), BTreeMap::new());
     // If this host joins its only group, the log does not contain that group before the group's leader has sent
     // something. So add it here.
@@ -149,12 +158,13 @@ fn find_groups(opened: &mut Opened, only_group: Option<GroupId>, gate: &Gate) ->
         }
         // It is not known yet which configurations are committed. So include the members of all of them.
         let members = recovered.log.members_from(LogIndex::ZERO);
-        let mut change = MembersChanged::new(*group, &recovered.log, gate.configured(*group), members, BTreeSet::new());
+        let mut change =
+            MembersChanged::new(*group, &recovered.log, gate.configuration_index(*group), members, BTreeSet::new());
         // The transport gets the addresses later, when it starts.
         addresses.append(&mut change.addresses);
-        gate.follow(&change);
+        gate.on_members_changed(&change);
     }
-    Ok(FoundGroups { states, addresses })
+    Ok(StoredGroups { states, addresses })
 }
 
 /// Starts the log's actor, on its own thread if there is one for it.
@@ -165,12 +175,12 @@ fn start_log(
     scheduler: WakeScheduler,
 ) -> (Addr<LogStorageActor>, LogAccess) {
     let reader = storage.reader();
-    let share = LogShare::new(scheduler);
+    let share = SharedLogState::new(scheduler);
     let counters = share.counters();
     let (actor, orders) = match thread {
         Some(arbiter) => {
             let actor = LogStorageActor::start_alone(&arbiter.handle(), storage, clock, share.clone());
-            let orders = share.orders_to(actor.clone().recipient());
+            let orders = share.writer_to(actor.clone().recipient());
             (actor, orders)
         }
         None => LogStorageActor::new(storage, clock, share).start_here(),

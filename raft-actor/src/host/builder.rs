@@ -16,7 +16,7 @@ use crate::observer::Observer;
 use crate::transport::Transport;
 
 /// Where a host keeps its log.
-pub(super) enum LogPlace {
+pub(super) enum LogLocation {
     Memory,
     Directory(PathBuf),
     Custom(Box<dyn LogStorage>),
@@ -32,7 +32,7 @@ pub(super) enum LogPlace {
 pub struct HostBuilder {
     pub(super) node: Option<NodeId>,
     pub(super) cluster: String,
-    pub(super) log: Option<LogPlace>,
+    pub(super) log: Option<LogLocation>,
     pub(super) log_segment_bytes: u64,
     pub(super) repair_log: bool,
     pub(super) transport: Option<Box<dyn Transport>>,
@@ -91,20 +91,20 @@ impl HostBuilder {
     /// Keeps the log in this directory, and creates the directory if needed. Nothing that was acknowledged is lost,
     /// even after `kill -9`.
     pub fn data_dir(mut self, path: impl Into<PathBuf>) -> Self {
-        self.log = Some(LogPlace::Directory(path.into()));
+        self.log = Some(LogLocation::Directory(path.into()));
         self
     }
 
     /// Keeps the log in memory. After a restart, the other hosts treat this one as if its disk had been wiped.
     pub fn in_memory(mut self) -> Self {
-        self.log = Some(LogPlace::Memory);
+        self.log = Some(LogLocation::Memory);
         self
     }
 
     /// Keeps the log in a storage of your own. The identity of this host is then kept in memory, so it does not survive
     /// a restart.
     pub fn log_storage(mut self, storage: impl LogStorage) -> Self {
-        self.log = Some(LogPlace::Custom(Box::new(storage)));
+        self.log = Some(LogLocation::Custom(Box::new(storage)));
         self
     }
 

@@ -22,29 +22,29 @@ use crate::transport::{Credentials, Hello, Incarnation, Refusal};
 /// Maximum number of hosts in each list.
 const HOSTS_MAX: usize = 64;
 /// How long a refusal counts. A refused host tries again much more often, as long as it runs.
-const COUNTS_FOR: Duration = Duration::from_secs(10);
+const REFUSAL_LIFETIME: Duration = Duration::from_secs(10);
 /// How long a host that refuses this one has to introduce itself, and to show that its cluster is the older one.
 const INTRODUCES_WITHIN: Duration = Duration::from_secs(3);
 
 /// The conflicts of a host with others. Any thread may use this.
 #[derive(Debug)]
 pub(crate) struct Conflicts {
-    state: Mutex<State>,
+    state: Mutex<ConflictState>,
     clock: Clock,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct ConflictState {
     /// The hosts that refuse this one. Zero stands for a host whose id is unknown.
-    refusing: BTreeMap<NodeId, Record>,
+    refusing: BTreeMap<NodeId, ConflictRecord>,
     /// The hosts that this one refuses. The list is separate, so that unknown hosts cannot fill the other one.
-    refused: BTreeMap<NodeId, Record>,
+    refused: BTreeMap<NodeId, ConflictRecord>,
     /// The admitted hosts that waited for no group when they last connected.
     members: BTreeSet<NodeId>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Record {
+struct ConflictRecord {
     reason: ConflictReason,
     first: Time,
     last: Time,
@@ -52,17 +52,17 @@ struct Record {
     is_older: bool,
 }
 
-impl Record {
+impl ConflictRecord {
     fn counts(&self, now: Time) -> bool {
-        now.since(self.last) < COUNTS_FOR
+        now.since(self.last) < REFUSAL_LIFETIME
     }
 }
 
-fn note(list: &mut BTreeMap<NodeId, Record>, node: NodeId, reason: ConflictReason, is_older: bool, now: Time) {
+fn note(list: &mut BTreeMap<NodeId, ConflictRecord>, node: NodeId, reason: ConflictReason, is_older: bool, now: Time) {
     list.retain(|_, record| record.counts(now));
     let first = list.remove(&node).filter(|before| before.reason == reason).map_or(now, |before| before.first);
     if list.len() < HOSTS_MAX {
-        list.insert(node, Record { reason, first, last: now, is_older });
+        list.insert(node, ConflictRecord { reason, first, last: now, is_older });
     }
 }
 
@@ -99,13 +99,13 @@ impl Conflicts {
         Self { state: Mutex::default(), clock }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ConflictState> {
         // Each record stands alone, so continue with a poisoned mutex.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records this host's verdict on another one that has connected. `ours` returns how this host introduces itself.
-    pub(super) fn judged<'a>(
+    pub(super) fn record_verdict<'a>(
         &self,
         hello: &Hello,
         theirs: &Credentials,
@@ -159,17 +159,18 @@ impl Conflicts {
     }
 }
 
-impl State {
-    fn refuses(&self, node: NodeId, now: Time) -> Option<&Record> {
+impl ConflictState {
+    fn refuses(&self, node: NodeId, now: Time) -> Option<&ConflictRecord> {
         self.refusing.get(&node).filter(|record| record.counts(now))
     }
 
     fn list(&self, now: Time) -> Vec<Conflict> {
-        let is_listed = |node, record: &Record| self.refuses(node, now).is_some_and(|by| by.reason == record.reason);
+        let is_listed =
+            |node, record: &ConflictRecord| self.refuses(node, now).is_some_and(|by| by.reason == record.reason);
         let refusing = self.refusing.iter().map(|(node, record)| (*node, record, true));
         let refused = self.refused.iter().map(|(node, record)| (*node, record, false));
         let all = refusing.chain(refused.filter(|(node, record, _)| !is_listed(*node, record)));
-        let conflict = |(node, record, refuses_this_node): (NodeId, &Record, bool)| Conflict {
+        let conflict = |(node, record, refuses_this_node): (NodeId, &ConflictRecord, bool)| Conflict {
             node_id: (node.get() != 0).then_some(node),
             reason: record.reason,
             refuses_this_node,
@@ -184,12 +185,12 @@ impl State {
 /// wrong cluster if its rivals are at least as many as the members on its side. A rival refuses this host under the same
 /// name of the cluster, and is not known to be older. So of nodes that were each restored, or have each founded a cluster,
 /// at most one stays ready, and old members do not make a restored node unready.
-fn is_in_wrong_cluster(state: &State, members: &[NodeId], has_leader: bool, now: Time) -> bool {
+fn is_in_wrong_cluster(state: &ConflictState, members: &[NodeId], has_leader: bool, now: Time) -> bool {
     let mut refusing = state.refusing.iter().filter(|(_, record)| record.counts(now));
     if !has_leader {
         return refusing.next().is_some();
     }
-    let is_rival = |(node, record): &(&NodeId, &Record)| {
+    let is_rival = |(node, record): &(&NodeId, &ConflictRecord)| {
         let met = state.refused.get(node).filter(|met| met.counts(now) && met.reason == record.reason);
         record.reason != ConflictReason::OtherName
             && met.map_or(now.since(record.first) >= INTRODUCES_WITHIN, |met| !met.is_older)
@@ -208,8 +209,8 @@ mod tests {
     }
 
     /// Returns the state of a host that refuses these hosts, and is refused by them.
-    fn apart_from(others: &[u64], are_older: bool) -> State {
-        let mut state = State::default();
+    fn apart_from(others: &[u64], are_older: bool) -> ConflictState {
+        let mut state = ConflictState::default();
         for other in others {
             note(&mut state.refusing, NodeId::new(*other), OtherHistory, false, at(0));
             note(&mut state.refused, NodeId::new(*other), OtherHistory, are_older, at(0));
@@ -217,7 +218,7 @@ mod tests {
         state
     }
 
-    fn is_wrong(state: &State, members: &[u64], seconds: u64) -> bool {
+    fn is_wrong(state: &ConflictState, members: &[u64], seconds: u64) -> bool {
         let members: Vec<NodeId> = members.iter().copied().map(NodeId::new).collect();
         is_in_wrong_cluster(state, &members, true, at(seconds))
     }
@@ -250,7 +251,7 @@ mod tests {
     #[test]
     fn unintroduced_host_of_same_cluster_name_is_rival() {
         for (reason, is_rival) in [(OtherHistory, true), (OtherName, false)] {
-            let mut state = State::default();
+            let mut state = ConflictState::default();
             (0..=3).for_each(|second| note(&mut state.refusing, NodeId::new(2), reason, false, at(second)));
             assert_eq!((is_wrong(&state, &[1], 2), is_wrong(&state, &[1], 3)), (false, is_rival));
         }
@@ -259,7 +260,7 @@ mod tests {
     /// Hosts that only connect make no node unready, and take bounded memory.
     #[test]
     fn bare_connections_leave_node_ready() {
-        let mut state = State::default();
+        let mut state = ConflictState::default();
         (2..1_000).for_each(|node| note(&mut state.refused, NodeId::new(node), OtherHistory, false, at(0)));
         assert_eq!(state.list(at(5)).len(), HOSTS_MAX);
         assert!(!is_wrong(&state, &[1], 5) && !is_in_wrong_cluster(&state, &[], false, at(5)));

@@ -11,7 +11,7 @@ use super::actor::HostActor;
 use crate::transport::{Inbound, Transport};
 
 /// A transport that has not started yet.
-pub(super) struct ReadyTransport {
+pub(super) struct UnstartedTransport {
     pub(super) transport: Box<dyn Transport>,
     /// The addresses of other hosts in the log of this one.
     pub(super) addresses: BTreeMap<NodeId, String>,
@@ -22,7 +22,9 @@ pub(super) struct ReadyTransport {
 impl HostActor {
     /// Starts the transport, so that other hosts can reach this one. Does nothing if it was started before.
     pub(super) fn connect(&mut self) -> Result<(), StartError> {
-        let Some(ReadyTransport { transport, addresses, listens_for }) = self.transport.take() else { return Ok(()) };
+        let Some(UnstartedTransport { transport, addresses, listens_for }) = self.transport.take() else {
+            return Ok(());
+        };
         let (node, address) = (self.resources.node, transport.address());
         let gate = &self.inbound.gate;
         let outbound = transport
@@ -42,7 +44,7 @@ impl HostActor {
                 clock.sleep(listens_for).await;
                 if let Some(inbound) = inbound.upgrade() {
                     inbound.gate.set_listening(false);
-                    inbound.tell_groups();
+                    inbound.update_groups();
                 }
             });
         }

@@ -16,30 +16,30 @@ use litemap::LiteMap;
 use raft_actor_core::{GroupId, LeaseReads, LogIndex, NodeId};
 
 use crate::handle::JoiningNode;
-use crate::log_storage::directory::Origin;
+use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::{DataDirectory, Identity, LogError};
 use crate::node::{MembersChanged, PeerMet};
 use crate::transport::{Ancestry, Credentials, DirectoryId, Founding, Hello, Incarnation, Refusal};
-use bindings::{Bindings, Members};
-use founding::{Evidence, History, UNKNOWN};
+use bindings::{DiskBindings, GroupMembers};
+use founding::{FoundingEvidence, LogHistory, UNKNOWN};
 
-pub(super) use entry::Sender;
+pub(super) use entry::SenderRole;
 
 /// Maximum number of other hosts whose directories are remembered.
 const PEERS_MAX: usize = 1024;
 
 /// Admits other hosts, and maintains the identity file.
-pub(crate) struct Gate {
+pub(crate) struct AdmissionGate {
     hello: Hello,
     founders: BTreeSet<NodeId>,
-    state: Mutex<State>,
-    /// Whether a message may come from a host of another founding; see [`State::is_undecided`].
+    state: Mutex<GateState>,
+    /// Whether a message may come from a host of another founding; see [`GateState::is_undecided`].
     is_undecided: AtomicBool,
 }
 
 /// What the host has to do after a decision of its gate.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Orders {
+pub(crate) struct GateActions {
     /// Tell the groups again whether they may vote, and which hosts were met.
     pub(crate) tell_groups: bool,
     /// Close the connections with these hosts. Connect again to those that have an address here.
@@ -49,34 +49,34 @@ pub(crate) struct Orders {
 }
 
 /// A host that was admitted in this run, as it introduced itself.
-struct Admitted {
+struct AdmittedHost {
     address: String,
-    history: History,
+    history: LogHistory,
     configured: BTreeMap<GroupId, LogIndex>,
     joining: BTreeSet<GroupId>,
 }
 
-struct State {
+struct GateState {
     identity: Identity,
-    origin: Origin,
+    origin: DiskOrigin,
     /// The data directory with the identity file. `None` if the identity is only in memory, or after the gate was
     /// closed.
     directory: Option<DataDirectory>,
     /// Whether the data directory was released, so that nothing can be recorded any more.
     closed: bool,
-    groups: LiteMap<GroupId, Members>,
+    groups: LiteMap<GroupId, GroupMembers>,
     /// The hosts that were admitted in this run. A host that leaves all groups is removed from here.
-    admitted: BTreeMap<NodeId, Admitted>,
+    admitted: BTreeMap<NodeId, AdmittedHost>,
     /// Hosts that were admitted and have left all groups since. Their connections may still be open.
     departed: BTreeSet<NodeId>,
     /// The disks that were refused in this run, because their nodes were known with other disks.
     refused: BTreeMap<NodeId, DirectoryId>,
-    entry: entry::Progress,
+    entry: entry::FoundingProgress,
 }
 
-impl State {
-    fn bindings(&self) -> Bindings<'_> {
-        Bindings { groups: &self.groups, identity: &self.identity, origin: &self.origin }
+impl GateState {
+    fn bindings(&self) -> DiskBindings<'_> {
+        DiskBindings { groups: &self.groups, identity: &self.identity, origin: &self.origin }
     }
 
     /// Returns whether a host is a member of any group. While no group is known, every host may be a member.
@@ -104,13 +104,13 @@ impl State {
     }
 
     /// Returns whether another host may belong to the same founding as this one.
-    fn may_share_founding(&self, node: NodeId, theirs: &History) -> bool {
+    fn may_share_founding(&self, node: NodeId, theirs: &LogHistory) -> bool {
         let mut peers = self.identity.peers.clone();
         if self.groups.values().any(|members| members.directories.get(&node) == Some(&theirs.directory)) {
             peers.insert(node, theirs.directory);
         }
-        let evidence = Evidence::Full(Ancestry { founding: self.origin.founding.clone(), peers });
-        let ours = History { directory: self.identity.directory, incarnation: self.identity.incarnation, evidence };
+        let evidence = FoundingEvidence::Full(Ancestry { founding: self.origin.founding.clone(), peers });
+        let ours = LogHistory { directory: self.identity.directory, incarnation: self.identity.incarnation, evidence };
         founding::may_be_same(&self.identity.cluster, &ours, node, theirs)
     }
 
@@ -146,14 +146,14 @@ impl State {
     }
 }
 
-impl Gate {
+impl AdmissionGate {
     pub(crate) fn new(
         hello: Hello,
         founders: BTreeSet<NodeId>,
-        (identity, origin): (Identity, Origin),
+        (identity, origin): (Identity, DiskOrigin),
         directory: Option<DataDirectory>,
     ) -> Self {
-        let state = State {
+        let state = GateState {
             identity,
             origin,
             directory,
@@ -162,7 +162,7 @@ impl Gate {
             admitted: BTreeMap::new(),
             departed: BTreeSet::new(),
             refused: BTreeMap::new(),
-            entry: entry::Progress::default(),
+            entry: entry::FoundingProgress::default(),
         };
         Self { hello, founders, is_undecided: AtomicBool::new(state.is_undecided()), state: Mutex::new(state) }
     }
@@ -171,7 +171,7 @@ impl Gate {
         &self.hello
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, GateState> {
         // No panic can leave a change half made, so continue with a poisoned mutex.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -184,13 +184,13 @@ impl Gate {
         other: &Hello,
         credentials: Option<&Credentials>,
         answers: Option<DirectoryId>,
-    ) -> (Result<(), Refusal>, Orders) {
-        let (mut state, mut orders) = (self.state(), Orders::default());
-        let history = History::of(other, credentials);
+    ) -> (Result<(), Refusal>, GateActions) {
+        let (mut state, mut orders) = (self.state(), GateActions::default());
+        let history = LogHistory::of(other, credentials);
         let verdict = if other.cluster != self.hello.cluster {
             Err(Refusal::Cluster { ours: self.hello.cluster.clone() })
         } else if !state.may_share_founding(other.node, &history) {
-            orders = state.hear_claim(other.node, founding::claim_on(self.hello.node, &history));
+            orders = state.on_claim(other.node, founding::claim_on(self.hello.node, &history));
             Err(Refusal::Incarnation)
         } else if other.node == self.hello.node {
             Err(Refusal::Identity { node: other.node })
@@ -199,7 +199,7 @@ impl Gate {
             Err(Refusal::Incarnation)
         } else {
             let Credentials { configured, joining, .. } = credentials.cloned().unwrap_or_default();
-            let admitted = Admitted { address: other.address.clone(), history, configured, joining };
+            let admitted = AdmittedHost { address: other.address.clone(), history, configured, joining };
             self.admit_disk(&mut state, other.node, admitted, answers)
         };
         if verdict.is_ok() {
@@ -212,13 +212,13 @@ impl Gate {
     /// Admits a host that may belong to this host's founding, unless it has the wrong disk.
     fn admit_disk(
         &self,
-        state: &mut State,
+        state: &mut GateState,
         node: NodeId,
-        admitted: Admitted,
+        admitted: AdmittedHost,
         answers: Option<DirectoryId>,
     ) -> Result<(), Refusal> {
         let directory = admitted.history.directory;
-        if let Some(known) = state.bindings().objection((node, directory), &admitted.configured, answers) {
+        if let Some(known) = state.bindings().conflicting_disk((node, directory), &admitted.configured, answers) {
             state.refused.insert(node, directory);
             return Err(Refusal::Wiped { node, known });
         }
@@ -229,7 +229,7 @@ impl Gate {
         // Only the directories of members are remembered, because no other votes count. So a node with a wiped disk is
         // admitted once it was removed.
         let is_recorded = (is_known || state.is_member(node)) && self.may_record(state, node, &admitted.history);
-        let record = |state: &mut State| {
+        let record = |state: &mut GateState| {
             if is_recorded {
                 state.set_peer(node, directory);
             }
@@ -250,7 +250,7 @@ impl Gate {
 
     /// Returns the index of the last committed configuration of a group that this host has processed, in this run or an
     /// earlier one. The index may be too low if no member has left since then, which does no harm.
-    pub(crate) fn configured(&self, group: GroupId) -> LogIndex {
+    pub(crate) fn configuration_index(&self, group: GroupId) -> LogIndex {
         self.state().identity.configured.get(&group).copied().unwrap_or(LogIndex::ZERO)
     }
 
@@ -259,7 +259,7 @@ impl Gate {
     ///
     /// Returns the hosts that must introduce themselves again: those whose disk would now be judged differently, and
     /// those that have left and returned, because they may still use their old connection.
-    pub(crate) fn follow(&self, changed: &MembersChanged) -> BTreeSet<NodeId> {
+    pub(crate) fn on_members_changed(&self, changed: &MembersChanged) -> BTreeSet<NodeId> {
         let MembersChanged {
             group,
             committed,
@@ -277,7 +277,7 @@ impl Gate {
         let all = members.clone();
         state.groups.insert(
             *group,
-            Members { all, latest: *latest, is_committed, voters, learners, directories: directories.clone() },
+            GroupMembers { all, latest: *latest, is_committed, voters, learners, directories: directories.clone() },
         );
         let before = state.identity.peers.clone();
         let gone: BTreeSet<NodeId> =
@@ -296,7 +296,7 @@ impl Gate {
         let mut to_introduce: BTreeSet<NodeId> = state.departed.extract_if(.., |peer| members.contains(peer)).collect();
         for member in members.iter().copied().filter(|member| *member != own) {
             let bindings = state.bindings();
-            let is_refused = |disk, configured| bindings.objection((member, disk), configured, None).is_some();
+            let is_refused = |disk, configured| bindings.conflicting_disk((member, disk), configured, None).is_some();
             let admitted = state.admitted.get(&member);
             let is_wrong = admitted.is_some_and(|peer| is_refused(peer.history.directory, &peer.configured));
             let unproven = BTreeMap::new();
@@ -329,9 +329,9 @@ impl Gate {
     /// Returns what this host says about its founding and its groups when it connects, without its labels.
     pub(crate) fn credentials(&self) -> Credentials {
         let (Hello { node, directory, .. }, state) = (&self.hello, self.state());
-        let names_us = |members: &Members| members.directories.get(node) == Some(directory);
+        let names_us = |members: &GroupMembers| members.directories.get(node) == Some(directory);
         // This host waits for a group if it has no entries, or only those in which the vote belongs to its former disk.
-        let has_former_vote = |group: &GroupId, members: &Members| {
+        let has_former_vote = |group: &GroupId, members: &GroupMembers| {
             let is_recorded = members.directories.contains_key(node);
             members.voters.contains(node) && !names_us(members) && (is_recorded || state.has_joined(*group))
         };
@@ -358,19 +358,19 @@ impl Gate {
     }
 
     /// Returns what a group has to know of a host that has connected with this directory.
-    pub(crate) fn meeting(&self, group: GroupId, peer: NodeId, directory: DirectoryId) -> PeerMet {
+    pub(crate) fn peer_info(&self, group: GroupId, peer: NodeId, directory: DirectoryId) -> PeerMet {
         PeerMet { peer, directory, bound: self.state().bindings().first(group, peer).unwrap_or(directory) }
     }
 
     /// Returns the directories of all hosts that this one has met.
-    pub(crate) fn met(&self) -> BTreeMap<NodeId, DirectoryId> {
+    pub(crate) fn known_directories(&self) -> BTreeMap<NodeId, DirectoryId> {
         self.state().known()
     }
 
     /// Returns the hosts that were admitted for another group, and that wait for this one with a new disk.
     pub(crate) fn replaced_in(&self, group: GroupId) -> Vec<JoiningNode> {
         let state = self.state();
-        let is_replaced = |(node, peer): &(&NodeId, &Admitted)| {
+        let is_replaced = |(node, peer): &(&NodeId, &AdmittedHost)| {
             let bound = state.bindings().of_voter(group, **node);
             peer.joining.contains(&group) && bound.is_some_and(|bound| bound != peer.history.directory)
         };

@@ -10,40 +10,40 @@ use actix::prelude::*;
 use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, Start};
 use tokio::sync::{Semaphore, oneshot, watch};
 
-use super::actor::{HostActor, HostHold, RunningGroup};
+use super::actor::{HostActor, HostGuard, RunningGroup};
 use super::conflicts::Conflicts;
 use super::member_options::MemberConfig;
-use super::open::Home;
-use super::outlet::GroupOutbound;
-use super::restore::{Loaded, OpenedGroup};
-use super::start_group::Lifetime;
+use super::open::StorageLocation;
+use super::outbound::GroupOutbound;
+use super::restore::{LoadedMachine, OpenedGroup};
+use super::start_group::GroupLifetime;
 use super::threads::on_a_thread;
 use crate::events::EventFeed;
 use crate::handle::{
-    ClientQueue, Conflict, ConflictReport, HandleParts, HostControl, NodeFace, Queue, RaftHandle, SessionNames, Status,
-    StopReason, Subscriptions,
+    ClientQueue, Conflict, ConflictReport, HandleParts, HostControl, NodeChannels, RaftHandle, RequestQueue,
+    SessionNameGenerator, Status, StopReason, Subscriptions,
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogClient};
 use crate::node::{ClientSide, MachineAddresses, NodeSetup, RaftNode, StopNode};
 use crate::replication::{SnapshotLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
-use crate::state_machine::{Feedback, MachineParts, SharedSessions, StateMachine, StateMachineActor};
+use crate::state_machine::{MachineParts, MachineReports, SharedSessions, StateMachine, StateMachineActor};
 
 /// A group that is about to run.
-pub(super) struct NewGroup<S> {
+pub(super) struct GroupToStart<S> {
     pub(super) group: GroupId,
     pub(super) opened: OpenedGroup<S>,
-    pub(super) loaded: Loaded,
+    pub(super) loaded: LoadedMachine,
     pub(super) config: MemberConfig,
     /// Seeds the group's random numbers, and distinguishes this run of the group from all others.
     pub(super) seed: u64,
-    pub(super) lifetime: Lifetime,
-    pub(super) hold: Arc<HostHold>,
+    pub(super) lifetime: GroupLifetime,
+    pub(super) hold: Arc<HostGuard>,
 }
 
 /// A state machine without its type, so that the compiler generates the code that starts a node only once.
-struct NewMachine {
+struct MachineToStart {
     /// The version of commands that the state machine understands.
     version: u32,
     queue: ClientQueue,
@@ -63,36 +63,36 @@ struct StartedNode {
 
 impl HostActor {
     /// Starts a group on the node's thread, and returns its handle.
-    pub(super) fn add_group<S: StateMachine>(&mut self, host: &Addr<Self>, new: NewGroup<S>) -> RaftHandle<S> {
-        let NewGroup { group, opened, loaded, config, seed, lifetime, hold } = new;
+    pub(super) fn add_group<S: StateMachine>(&mut self, host: &Addr<Self>, new: GroupToStart<S>) -> RaftHandle<S> {
+        let GroupToStart { group, opened, loaded, config, seed, lifetime, hold } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
-        let (queue, node_queue) = Queue::<S>::new(config.queue_limits, self.resources.clock.clone());
+        let (queue, node_queue) = RequestQueue::<S>::new(config.queue_limits, self.resources.clock.clone());
         let (version, views) = (machine.version(), Arc::clone(queue.views()));
         let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
-        let machine = NewMachine { version, queue: node_queue, into_actor };
+        let machine = MachineToStart { version, queue: node_queue, into_actor };
         let opened = OpenedGroup { machine, owner, recovered, snapshots };
-        let sessions = Arc::new(SessionNames::new(seed, config.session_lifetime));
-        let node = self.run_group(host, NewGroup { group, opened, loaded, config, seed, lifetime, hold });
+        let sessions = Arc::new(SessionNameGenerator::new(seed, config.session_lifetime));
+        let node = self.run_group(host, GroupToStart { group, opened, loaded, config, seed, lifetime, hold });
         RaftHandle::new(HandleParts { gateway: Mutex::default(), queue, node, sessions })
     }
 
     /// Starts a group, and returns the part of its handle that does not depend on the state machine.
-    fn run_group(&mut self, host: &Addr<Self>, new: NewGroup<NewMachine>) -> Arc<NodeFace> {
+    fn run_group(&mut self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> Arc<NodeChannels> {
         let group = new.group;
         let (snapshots, lifetime, hold) = (new.opened.snapshots.clone(), new.lifetime, Arc::clone(&new.hold));
-        self.life_signs.serve(&new.config.settings, self.resources.clock.now());
+        self.liveness.add_group(&new.config.settings, self.resources.clock.now());
         let started = self.start_node(host, new);
         let node = started.node;
         self.inbound.groups.insert(group, node.clone());
         // This host may have become allowed to vote while the node was being created, so tell it that as well.
-        self.inbound.tell_group(group, &node);
+        self.inbound.update_group(group, &node);
         self.resources.groups.has_started(group);
         let (control, has_stopped, stopped): (Arc<dyn HostControl>, _, _) = match lifetime {
-            Lifetime::WithHost => (Arc::clone(&hold) as _, hold.stopped.clone(), None),
-            Lifetime::OfItsOwn => {
+            GroupLifetime::WithHost => (Arc::clone(&hold) as _, hold.stopped.clone(), None),
+            GroupLifetime::OfItsOwn => {
                 let (stopped, has_stopped) = watch::channel(None);
                 let node = node.downgrade().recipient();
-                (Arc::new(GroupHold { node, stopped: has_stopped.clone(), host: hold }), has_stopped, Some(stopped))
+                (Arc::new(GroupGuard { node, stopped: has_stopped.clone(), host: hold }), has_stopped, Some(stopped))
             }
         };
         // Use a weak reference. A strong one would keep the groups running for as long as there is a handle.
@@ -100,7 +100,7 @@ impl HostActor {
         let (of_joining, of_labels) = (inbound.clone(), inbound.clone());
         let joining = move || of_joining.upgrade().map(|inbound| inbound.joining(group)).unwrap_or_default();
         let labels = move || of_labels.upgrade().map(|inbound| inbound.labels()).unwrap_or_default();
-        let face = NodeFace {
+        let face = NodeChannels {
             waiting_for: Box::new(move || inbound.upgrade()?.gate.waiting_for_now()),
             joining: Box::new(joining),
             labels: Box::new(labels),
@@ -123,14 +123,14 @@ impl HostActor {
             host: control,
         };
         self.groups.insert(group, RunningGroup { node, snapshots, machine: started.machine, stopped });
-        self.follow_hosts();
-        self.keep_pulse();
+        self.update_pulse_peers();
+        self.send_pulse_if_due();
         Arc::new(face)
     }
 
     /// Starts the actors of a group's node and its state machine.
-    fn start_node(&self, host: &Addr<Self>, new: NewGroup<NewMachine>) -> StartedNode {
-        let NewGroup { group, opened, loaded, config, seed, .. } = new;
+    fn start_node(&self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> StartedNode {
+        let GroupToStart { group, opened, loaded, config, seed, .. } = new;
         let OpenedGroup { machine, owner, recovered, snapshots } = opened;
         let (resources, gate) = (&self.resources, &self.inbound.gate);
         let clock = resources.clock.clone();
@@ -179,7 +179,7 @@ impl HostActor {
                 covered: loaded.covered,
                 sessions: sessions.clone(),
                 stored: loaded.stored,
-                feedback: Feedback { applied, stopped, snapshots: node.clone().recipient() },
+                feedback: MachineReports { applied, stopped, snapshots: node.clone().recipient() },
                 snapshots,
                 saves_here: resources.is_on_one_thread,
                 clock,
@@ -203,7 +203,7 @@ impl HostActor {
                 host: host.clone().recipient(),
                 members: host.clone().recipient(),
                 addresses: resources.peers.clone(),
-                configured: gate.configured(group),
+                configured: gate.configuration_index(group),
                 commit_times: Arc::clone(&latencies.commit),
                 upkeep: config.upkeep,
                 joining: Rc::new(joining),
@@ -254,7 +254,7 @@ impl HostActor {
     pub(super) fn forget_group(
         &mut self,
         group: GroupId,
-        home: Home,
+        home: StorageLocation,
         done: oneshot::Sender<()>,
         ctx: &mut Context<Self>,
     ) {
@@ -287,7 +287,7 @@ fn start_machine(
         Some(arbiter) => (None, StateMachineActor::start_in_arbiter(arbiter, |_| new())),
         None => {
             let actor = new();
-            (actor.here(), actor.start())
+            (actor.inline(), actor.start())
         }
     };
     MachineAddresses {
@@ -315,14 +315,14 @@ impl ConflictReport for Conflicts {
 
 /// Keeps one of several groups running. All handles of the group share it, and dropping the last one stops the group at
 /// once.
-struct GroupHold {
+struct GroupGuard {
     node: WeakRecipient<StopNode>,
     stopped: watch::Receiver<Option<StopReason>>,
     /// Keeps the host running for at least as long as this group.
-    host: Arc<HostHold>,
+    host: Arc<HostGuard>,
 }
 
-impl GroupHold {
+impl GroupGuard {
     fn stop(&self, reason: StopReason) {
         if let Some(node) = self.node.upgrade() {
             node.do_send(StopNode { reason });
@@ -330,7 +330,7 @@ impl GroupHold {
     }
 }
 
-impl HostControl for GroupHold {
+impl HostControl for GroupGuard {
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         self.stop(StopReason::ShutDown);
         let mut stopped = self.stopped.clone();
@@ -345,7 +345,7 @@ impl HostControl for GroupHold {
     }
 }
 
-impl Drop for GroupHold {
+impl Drop for GroupGuard {
     fn drop(&mut self) {
         self.stop(StopReason::Dropped);
     }

@@ -29,14 +29,14 @@ pub(super) enum GroupState {
 
 /// The states of all groups of a host. Shared by the host and its handles.
 #[derive(Debug, Default)]
-pub(super) struct Groups {
+pub(super) struct GroupTable {
     states: Mutex<LiteMap<GroupId, GroupState>>,
     /// Each thread that prepares the start of a group, for example by loading its state machine, holds a receiver. So a
     /// stopping host can wait for these threads.
     preparations: watch::Sender<()>,
 }
 
-impl Groups {
+impl GroupTable {
     pub(super) fn new(states: LiteMap<GroupId, GroupState>) -> Self {
         Self { states: Mutex::new(states), preparations: watch::Sender::new(()) }
     }
@@ -58,7 +58,7 @@ impl Groups {
     }
 
     /// Claims a group that does not exist, so that only the caller can create it.
-    pub(super) fn claim_new(self: &Arc<Self>, group: GroupId) -> Result<Claim, GroupError> {
+    pub(super) fn claim_new(self: &Arc<Self>, group: GroupId) -> Result<GroupClaim, GroupError> {
         let mut states = self.lock();
         match states.get(&group) {
             None => {}
@@ -69,11 +69,11 @@ impl Groups {
             Some(GroupState::Destroyed) => return Err(GroupError::Destroyed { group }),
         }
         states.insert(group, GroupState::Busy { is_running: false });
-        Ok(Claim { groups: Arc::clone(self), group, on_drop: None })
+        Ok(GroupClaim { groups: Arc::clone(self), group, on_drop: None })
     }
 
     /// Claims a group that exists and does not run, so that only the caller can open it.
-    pub(super) fn claim_closed(self: &Arc<Self>, group: GroupId) -> Result<Claim, GroupError> {
+    pub(super) fn claim_closed(self: &Arc<Self>, group: GroupId) -> Result<GroupClaim, GroupError> {
         let mut states = self.lock();
         match states.get(&group) {
             Some(GroupState::Closed) => {}
@@ -83,11 +83,11 @@ impl Groups {
             Some(GroupState::Destroyed) => return Err(GroupError::Destroyed { group }),
         }
         states.insert(group, GroupState::Busy { is_running: false });
-        Ok(Claim { groups: Arc::clone(self), group, on_drop: Some(GroupState::Closed) })
+        Ok(GroupClaim { groups: Arc::clone(self), group, on_drop: Some(GroupState::Closed) })
     }
 
     /// Claims a group that exists, so that only the caller can destroy it. Also returns whether it runs.
-    pub(super) fn claim_to_destroy(self: &Arc<Self>, group: GroupId) -> Result<(Claim, bool), GroupError> {
+    pub(super) fn claim_to_destroy(self: &Arc<Self>, group: GroupId) -> Result<(GroupClaim, bool), GroupError> {
         let mut states = self.lock();
         let is_running = match states.get(&group) {
             Some(GroupState::Closed) => false,
@@ -97,7 +97,7 @@ impl Groups {
             Some(GroupState::Destroyed) => return Err(GroupError::Destroyed { group }),
         };
         states.insert(group, GroupState::Busy { is_running });
-        Ok((Claim { groups: Arc::clone(self), group, on_drop: Some(GroupState::Closed) }, is_running))
+        Ok((GroupClaim { groups: Arc::clone(self), group, on_drop: Some(GroupState::Closed) }, is_running))
     }
 
     /// Returns whether a group was told to stop and still runs.
@@ -112,7 +112,7 @@ impl Groups {
     }
 
     /// Waits until no thread prepares a group any more.
-    pub(super) async fn are_prepared(&self) {
+    pub(super) async fn wait_until_prepared(&self) {
         self.preparations.closed().await;
     }
 
@@ -134,14 +134,14 @@ impl Groups {
 /// The exclusive right to create, open or destroy a group. If it is dropped before that has succeeded, the group
 /// returns to the state that it really has.
 #[derive(Debug)]
-pub(super) struct Claim {
-    groups: Arc<Groups>,
+pub(super) struct GroupClaim {
+    groups: Arc<GroupTable>,
     group: GroupId,
     /// The state that the group gets when this claim is dropped. `None` if the group does not exist.
     on_drop: Option<GroupState>,
 }
 
-impl Claim {
+impl GroupClaim {
     /// Records that the log contains the group now, even if starting it fails.
     pub(super) fn is_created(&mut self) {
         self.on_drop = Some(GroupState::Closed);
@@ -153,7 +153,7 @@ impl Claim {
     }
 }
 
-impl Drop for Claim {
+impl Drop for GroupClaim {
     fn drop(&mut self) {
         let mut states = self.groups.lock();
         let Some(GroupState::Busy { is_running }) = states.get(&self.group) else { return };
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn cancelled_destroy_keeps_group_busy_until_stopped() {
         let group = GroupId::new(7);
-        let groups = Arc::new(Groups::new(LiteMap::from_iter([(group, GroupState::Closed)])));
+        let groups = Arc::new(GroupTable::new(LiteMap::from_iter([(group, GroupState::Closed)])));
         groups.has_started(group);
         drop(groups.claim_to_destroy(group).expect("it runs"));
         assert!(matches!(groups.claim_closed(group), Err(GroupError::Busy { .. })) && groups.is_stopping(group));

@@ -29,7 +29,7 @@ pub(crate) struct MemberOptions {
     pub(crate) snapshot_bytes: Option<u64>,
     pub(crate) snapshot_expansion: Option<u32>,
     pub(crate) log_tail_entries: Option<u64>,
-    pub(crate) rest_after: Option<Duration>,
+    pub(crate) quiesce_after: Option<Duration>,
     /// Maximum drift of clocks for lease reads, in percent. `Some(None)`: the group has no lease reads.
     pub(crate) lease_drift_percent_max: Option<Option<u8>>,
     pub(crate) log_cache_bytes: Option<u64>,
@@ -62,17 +62,17 @@ impl MemberOptions {
     /// nothing: the host would have to send signs of life as often as the group's leader sends heartbeats.
     pub(super) fn for_only_group(&self) -> MemberConfig {
         let settings = self.settings_or(Settings::default);
-        let rest_after = Duration::from_millis(settings.rest_after_ms);
-        self.complete(settings, rest_after, ONLY_GROUP_CACHE_BYTES)
+        let quiesce_after = Duration::from_millis(settings.rest_after_ms);
+        self.complete(settings, quiesce_after, ONLY_GROUP_CACHE_BYTES)
     }
 
     /// Returns how one of several groups runs. `host` are the options that the host's builder was given. Queue limits
     /// and the lifetime of sessions are not taken from it.
     pub(super) fn for_group_of(&self, host: &Self) -> MemberConfig {
         let settings = self.settings_or(|| host.settings_or(Settings::default));
-        let rest_after = 2 * settings.election_timeout_min();
+        let quiesce_after = 2 * settings.election_timeout_min();
         let options = Self {
-            rest_after: self.rest_after.or(host.rest_after),
+            quiesce_after: self.quiesce_after.or(host.quiesce_after),
             lease_drift_percent_max: self.lease_drift_percent_max.or(host.lease_drift_percent_max),
             log_cache_bytes: self.log_cache_bytes.or(host.log_cache_bytes),
             snapshot_expansion: self.snapshot_expansion.or(host.snapshot_expansion),
@@ -80,7 +80,7 @@ impl MemberOptions {
             replaces_after: self.replaces_after.or(host.replaces_after),
             ..self.clone()
         };
-        options.complete(settings, rest_after, GROUP_CACHE_BYTES)
+        options.complete(settings, quiesce_after, GROUP_CACHE_BYTES)
     }
 
     /// Returns the settings, with the options applied that take precedence over them.
@@ -94,9 +94,9 @@ impl MemberOptions {
     }
 
     /// Adds the defaults that depend on whether the host has one group or several.
-    fn complete(&self, mut settings: Settings, rest_after: Duration, log_cache_bytes: u64) -> MemberConfig {
-        let rest_after = self.rest_after.unwrap_or(rest_after);
-        settings.rest_after_ms = u64::try_from(rest_after.as_millis()).unwrap_or(u64::MAX);
+    fn complete(&self, mut settings: Settings, quiesce_after: Duration, log_cache_bytes: u64) -> MemberConfig {
+        let quiesce_after = self.quiesce_after.unwrap_or(quiesce_after);
+        settings.rest_after_ms = u64::try_from(quiesce_after.as_millis()).unwrap_or(u64::MAX);
         let election_timeout_ms_min = settings.election_timeout_ms_min;
         let lease_reads = |drift_percent_max| LeaseReads { election_timeout_ms_min, drift_percent_max };
         MemberConfig {
@@ -219,9 +219,15 @@ macro_rules! member_option_setters {
         ///
         /// Default: two minimum election timeouts for each of several groups on a host. A host's only group is never
         /// quiescent by default.
-        pub fn rest_after(mut self, time: std::time::Duration) -> Self {
-            self.member.rest_after = Some(time);
+        pub fn quiesce_after(mut self, time: std::time::Duration) -> Self {
+            self.member.quiesce_after = Some(time);
             self
+        }
+
+        #[doc(hidden)]
+        #[deprecated = "use `quiesce_after`"]
+        pub fn rest_after(self, time: std::time::Duration) -> Self {
+            self.quiesce_after(time)
         }
 
         /// Founds the group with lease reads ([`RaftHandle::read_lease`](crate::RaftHandle::read_lease)), or without
@@ -325,7 +331,7 @@ mod tests {
         let own = MemberOptions {
             settings: Some(settings(500)),
             snapshot_bytes: Some(8),
-            rest_after: Some(Duration::ZERO),
+            quiesce_after: Some(Duration::ZERO),
             lease_drift_percent_max: Some(None),
             ..MemberOptions::default()
         };

@@ -9,33 +9,33 @@
 //! | `start`, `open`, `assemble`, `connect` | starts a host: opens its disk, assembles its parts, starts the transport |
 //! | `raft_host`, `groups` | [`RaftHost`], and which groups a host has |
 //! | `start_group`, `restore`, `group` | starts a group: restores its state, runs its node |
-//! | `given_up` | starts a group whose damaged log was given up |
+//! | `discarded_entries` | starts a group whose damaged log was given up |
 //! | `actor`, `threads` | owns the parts of a host, and takes them down |
 //! | `gate` | which other hosts may connect, and whether this one may vote |
-//! | `inbound`, `outlet` | pass messages between the transport and the groups |
+//! | `inbound`, `outbound` | pass messages between the transport and the groups |
 //! | `conflicts` | the hosts that belong to another cluster than this one |
 //! | `labels` | the labels of this host and of the others |
-//! | `newcomers` | the hosts that wait to be added to a group |
-//! | `life_signs`, `pulse` | tell quiescent groups whether the hosts of their leaders are alive |
+//! | `pending_joins` | the hosts that wait to be added to a group |
+//! | `liveness`, `pulse` | tell quiescent groups whether the hosts of their leaders are alive |
 
 mod actor;
 mod assemble;
 mod builder;
 mod conflicts;
 mod connect;
+mod discarded_entries;
 mod gate;
-mod given_up;
 mod group;
 mod group_error;
 mod group_options;
 mod groups;
 mod inbound;
 mod labels;
-mod life_signs;
+mod liveness;
 mod member_options;
-mod newcomers;
 mod open;
-mod outlet;
+mod outbound;
+mod pending_joins;
 mod placement;
 mod pulse;
 mod raft_host;

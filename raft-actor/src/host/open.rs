@@ -12,10 +12,10 @@ use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
 use super::StartError;
-use super::builder::{HostBuilder, LogPlace};
+use super::builder::{HostBuilder, LogLocation};
 use super::gate::incarnation;
 use crate::handle::disk_check::DiskCheck;
-use crate::log_storage::directory::Origin;
+use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::disk::Disk;
 use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, MemoryLog, RecoveredGroup, Wal, WalOptions};
 use crate::state_machine::snapshots::SnapshotStore;
@@ -26,20 +26,20 @@ use crate::transport::{DirectoryId, Founding, Incarnation};
 pub(crate) const GROUP: GroupId = GroupId::new(1);
 
 /// What a host has on its disk. All of it is durable.
-pub(super) struct Opened {
+pub(super) struct HostStorage {
     pub(super) identity: Identity,
-    pub(super) origin: Origin,
+    pub(super) origin: DiskOrigin,
     /// Whether the host has founded its cluster alone, and has not served yet.
     pub(super) must_listen: bool,
     /// The open data directory. `None` if the log is not in a directory.
     pub(super) directory: Option<DataDirectory>,
     pub(super) storage: Box<dyn LogStorage>,
-    pub(super) home: Home,
+    pub(super) home: StorageLocation,
 }
 
 /// Where a host keeps everything that is not in its log.
 #[derive(Debug, Clone)]
-pub(super) struct Home {
+pub(super) struct StorageLocation {
     pub(super) node: NodeId,
     cluster: Arc<str>,
     disk: Arc<dyn Disk>,
@@ -51,7 +51,7 @@ pub(super) struct Home {
 ///
 /// `only_group` is the group of a host that has no other. It is founded here, so that the directory can record whether
 /// that has happened: a log that is missing later was lost, and must not be founded again.
-pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Result<Opened, StartError> {
+pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Result<HostStorage, StartError> {
     let node = builder.node.expect("validated before");
     let founders = builder.founders();
     let founder_ids: BTreeSet<NodeId> = founders.keys().copied().collect();
@@ -92,9 +92,10 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
     {
         return Err(StartError::LogMissing { path: path.unwrap_or_default(), node });
     }
-    let home = Home { node, cluster: builder.cluster.as_str().into(), disk: Arc::clone(&builder.disk), path };
+    let home =
+        StorageLocation { node, cluster: builder.cluster.as_str().into(), disk: Arc::clone(&builder.disk), path };
     let must_listen = origin.founded_alone && has_heard_no_leader(storage.as_mut())?;
-    Ok(Opened { identity, origin, must_listen, directory, storage, home })
+    Ok(HostStorage { identity, origin, must_listen, directory, storage, home })
 }
 
 /// Returns whether the log has nothing but the first configurations of groups, which belong to term 1.
@@ -114,7 +115,7 @@ fn is_lost(recovered: &RecoveredGroup) -> bool {
     recovered.log.last() == LogPosition::ZERO && recovered.hard_state.damage.is_none()
 }
 
-impl Home {
+impl StorageLocation {
     /// Returns whether everything is in memory, so that reading it never blocks.
     pub(super) fn is_memory(&self) -> bool {
         self.path.is_none()
@@ -156,18 +157,18 @@ impl Home {
 struct OpenedLog {
     directory: Option<DataDirectory>,
     identity: Identity,
-    origin: Origin,
+    origin: DiskOrigin,
     storage: Box<dyn LogStorage>,
 }
 
 fn open_log(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> Result<OpenedLog, StartError> {
     match builder.log.take().expect("validated before") {
-        LogPlace::Directory(path) => open_directory(path, builder, node, founders),
-        LogPlace::Memory => {
+        LogLocation::Directory(path) => open_directory(path, builder, node, founders),
+        LogLocation::Memory => {
             let (identity, origin) = new_identity(builder, node, founders);
             Ok(OpenedLog { directory: None, identity, origin, storage: Box::new(MemoryLog::new()) })
         }
-        LogPlace::Custom(storage) => {
+        LogLocation::Custom(storage) => {
             let (identity, origin) = new_identity(builder, node, founders);
             Ok(OpenedLog { directory: None, identity, origin, storage })
         }
@@ -205,15 +206,18 @@ fn open_directory(
     Ok(OpenedLog { directory: Some(directory), identity, origin, storage: Box::new(wal) })
 }
 
-fn new_identity(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> (Identity, Origin) {
+fn new_identity(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> (Identity, DiskOrigin) {
     // Rotate the seed, so that the directory's id does not depend on the same random numbers as election timeouts.
     let directory = DirectoryId(ChaCha8Rng::seed_from_u64(builder.draw_seed().rotate_left(32)).random());
     let (cluster, lease_reads) = (&builder.cluster, builder.founding_lease());
     let is_alone = founders.len() == 1;
     let joins = founders.is_empty();
     let incarnation = if joins { Incarnation::default() } else { incarnation(cluster, founders, lease_reads) };
-    let origin =
-        if is_alone { founded_alone(directory) } else { Origin { founding: Founding::Pending, ..Origin::default() } };
+    let origin = if is_alone {
+        founded_alone(directory)
+    } else {
+        DiskOrigin { founding: Founding::Pending, ..DiskOrigin::default() }
+    };
     let identity = Identity {
         // A single founder may vote at once, because no other founder has to record its directory. A joining host
         // cannot vote anyway before it has received a configuration.
@@ -224,8 +228,8 @@ fn new_identity(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<Nod
 }
 
 /// Returns the origin of a directory on which its node founds a cluster alone.
-fn founded_alone(directory: DirectoryId) -> Origin {
-    Origin { founding: Founding::Directories([directory].into()), founded_alone: true, ..Origin::default() }
+fn founded_alone(directory: DirectoryId) -> DiskOrigin {
+    DiskOrigin { founding: Founding::Directories([directory].into()), founded_alone: true, ..DiskOrigin::default() }
 }
 
 /// Founds a group: writes its first configuration as the first entry of the log. The entry is the same on all founders.

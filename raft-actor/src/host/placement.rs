@@ -23,13 +23,13 @@ const BUSY_POLL: Duration = Duration::from_micros(20);
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct Placement {
-    node: NodePlace,
+    node: NodePlacement,
     apply_inline: bool,
     busy_poll: Duration,
 }
 
 #[derive(Debug, Clone)]
-enum NodePlace {
+enum NodePlacement {
     Own,
     On(NodeThread),
     Current,
@@ -38,19 +38,19 @@ enum NodePlace {
 impl Placement {
     /// Runs every part that may block or take long on a thread of its own.
     pub fn own_threads() -> Self {
-        Self { node: NodePlace::Own, apply_inline: false, busy_poll: BUSY_POLL }
+        Self { node: NodePlacement::Own, apply_inline: false, busy_poll: BUSY_POLL }
     }
 
     /// Runs the node on `thread`, which other nodes may share. Their messages to each other then wake no thread. The
     /// log and the state machine have threads of their own.
     pub fn on_thread(thread: &NodeThread) -> Self {
-        Self { node: NodePlace::On(thread.clone()), apply_inline: false, busy_poll: BUSY_POLL }
+        Self { node: NodePlacement::On(thread.clone()), apply_inline: false, busy_poll: BUSY_POLL }
     }
 
     /// Runs everything on the calling thread, including the log, and starts no other thread. The calling thread must be
     /// in an actix System. Use this in simulations. Everything that blocks this thread also blocks the node.
     pub fn current_thread() -> Self {
-        Self { node: NodePlace::Current, apply_inline: true, busy_poll: Duration::ZERO }
+        Self { node: NodePlacement::Current, apply_inline: true, busy_poll: Duration::ZERO }
     }
 
     /// Runs the state machine on its node's thread. That saves a message between threads, and suits state machines
@@ -84,21 +84,21 @@ impl Placement {
 
     /// Returns whether no thread may be started.
     pub(super) fn is_current_thread(&self) -> bool {
-        matches!(self.node, NodePlace::Current)
+        matches!(self.node, NodePlacement::Current)
     }
 
     /// Returns the thread for the node, and starts it if needed. `None` stands for the calling thread.
     pub(super) fn node_thread(&self, node: NodeId) -> io::Result<Option<NodeThread>> {
         match &self.node {
-            NodePlace::Own => NodeThread::spawn(&format!("raft-{node}")).map(Some),
-            NodePlace::On(thread) => Ok(Some(thread.clone())),
-            NodePlace::Current => Ok(None),
+            NodePlacement::Own => NodeThread::spawn(&format!("raft-{node}")).map(Some),
+            NodePlacement::On(thread) => Ok(Some(thread.clone())),
+            NodePlacement::Current => Ok(None),
         }
     }
 
     /// Returns whether the node's thread ends with the host.
     pub(super) fn owns_node_thread(&self) -> bool {
-        matches!(self.node, NodePlace::Own)
+        matches!(self.node, NodePlacement::Own)
     }
 }
 

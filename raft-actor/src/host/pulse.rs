@@ -1,12 +1,12 @@
 //! Exchanges signs of life with other hosts on behalf of quiescent groups, and tells the groups which hosts are silent.
 //!
-//! [`LifeSigns`](super::life_signs::LifeSigns) contains the rules.
+//! [`Liveness`](super::liveness::Liveness) contains the rules.
 
 use actix::prelude::*;
 use raft_actor_core::{GroupId, NodeId, Time};
 
 use super::actor::HostActor;
-use super::life_signs::Lost;
+use super::liveness::LostGroups;
 use crate::envelope::{Body, Envelope, Pulse};
 use crate::node::{HostSilent, Wake};
 
@@ -22,7 +22,7 @@ pub(super) struct PulseReceived {
 /// the groups were told about an earlier loss a moment ago.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(super) struct LostAgain {
+pub(super) struct ReportLossAt {
     pub(super) peer: NodeId,
     pub(super) at: Time,
 }
@@ -32,9 +32,9 @@ const NO_GROUP: GroupId = GroupId::new(0);
 
 impl HostActor {
     /// If a sign of life is due, sends it to the other hosts, and tells the groups which hosts are silent.
-    pub(super) fn keep_pulse(&mut self) {
+    pub(super) fn send_pulse_if_due(&mut self) {
         let now = self.resources.clock.now();
-        if let Some((pulse, peers, silent)) = self.life_signs.beat(now)
+        if let Some((pulse, peers, silent)) = self.liveness.pulse_if_due(now)
             && let Some(outbound) = &self.outbound
         {
             for to in peers {
@@ -42,18 +42,18 @@ impl HostActor {
                 outbound.send(Envelope { from: self.resources.node, to, group: NO_GROUP, body });
             }
             for host in silent {
-                self.tell_all(HostSilent(host));
+                self.send_to_groups(HostSilent(host));
             }
         }
-        self.alarm.set(self.life_signs.next_deadline());
+        self.alarm.set(self.liveness.next_deadline());
     }
 
     /// Updates which hosts get signs of life from this one, after the members of a group may have changed.
-    pub(super) fn follow_hosts(&mut self) {
-        self.life_signs.follow(&self.inbound.gate.others(), self.resources.clock.now());
+    pub(super) fn update_pulse_peers(&mut self) {
+        self.liveness.set_peers(&self.inbound.gate.others(), self.resources.clock.now());
     }
 
-    fn tell_all(&self, silent: HostSilent) {
+    fn send_to_groups(&self, silent: HostSilent) {
         for member in self.groups.values() {
             member.node.do_send(silent);
         }
@@ -64,17 +64,17 @@ impl Handler<Wake> for HostActor {
     type Result = ();
 
     fn handle(&mut self, _: Wake, _: &mut Context<Self>) {
-        self.keep_pulse();
+        self.send_pulse_if_due();
     }
 }
 
-impl Handler<LostAgain> for HostActor {
+impl Handler<ReportLossAt> for HostActor {
     type Result = ();
 
-    fn handle(&mut self, LostAgain { peer, at }: LostAgain, ctx: &mut Context<Self>) {
+    fn handle(&mut self, ReportLossAt { peer, at }: ReportLossAt, ctx: &mut Context<Self>) {
         let clock = self.resources.clock.clone();
         let is_time = async move { clock.sleep_until(at).await };
-        ctx.spawn(is_time.into_actor(self).map(move |(), host, _| host.inbound.tell_lost_again(peer)));
+        ctx.spawn(is_time.into_actor(self).map(move |(), host, _| host.inbound.report_loss_again(peer)));
     }
 }
 
@@ -82,14 +82,14 @@ impl Handler<PulseReceived> for HostActor {
     type Result = ();
 
     fn handle(&mut self, PulseReceived { from, pulse }: PulseReceived, _: &mut Context<Self>) {
-        match self.life_signs.heard(from, &pulse, self.resources.clock.now()) {
-            Lost::Nothing => {}
-            Lost::These(groups) => {
+        match self.liveness.on_pulse(from, &pulse, self.resources.clock.now()) {
+            LostGroups::Nothing => {}
+            LostGroups::These(groups) => {
                 for member in groups.iter().filter_map(|group| self.groups.get(group)) {
                     member.node.do_send(HostSilent(from));
                 }
             }
-            Lost::All => self.tell_all(HostSilent(from)),
+            LostGroups::All => self.send_to_groups(HostSilent(from)),
         }
     }
 }

@@ -9,13 +9,13 @@ use actix::prelude::*;
 use raft_actor_core::{GroupId, NodeId};
 use tokio::sync::oneshot;
 
-use super::actor::{HostActor, HostHold, WithHost};
+use super::actor::{HostActor, HostGuard, WithHost};
 use super::builder::HostBuilder;
 use super::group_options::GroupOptions;
-use super::groups::{Claim, Groups};
+use super::groups::{GroupClaim, GroupTable};
 use super::member_options::{MemberConfig, MemberOptions};
-use super::open::{Home, destroy_group, found_group, join_group};
-use super::start_group::Lifetime;
+use super::open::{StorageLocation, destroy_group, found_group, join_group};
+use super::start_group::GroupLifetime;
 use super::{GroupError, StartError};
 use crate::handle::{HostControl, RaftHandle, StopReason};
 use crate::log_storage::{LogStorage, WithLog};
@@ -58,25 +58,25 @@ use crate::state_machine::StateMachine;
 /// ```
 #[derive(Clone)]
 pub struct RaftHost {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<HostState>,
 }
 
-pub(super) struct Shared {
+pub(super) struct HostState {
     node: NodeId,
-    pub(super) home: Home,
-    pub(super) groups: Arc<Groups>,
+    pub(super) home: StorageLocation,
+    pub(super) groups: Arc<GroupTable>,
     host: Recipient<WithHost>,
     log: Recipient<WithLog>,
     /// Whether the host runs entirely on the caller's thread, and may start no other.
     pub(super) is_on_one_thread: bool,
-    pub(super) defaults: Defaults,
+    pub(super) defaults: GroupDefaults,
     /// Counts the groups that were started, so that each gets another seed.
     pub(super) starts: AtomicU64,
-    pub(super) hold: Arc<HostHold>,
+    pub(super) hold: Arc<HostGuard>,
 }
 
 /// Options for groups that set none of their own, and the transport's limit on the size of messages.
-pub(super) struct Defaults {
+pub(super) struct GroupDefaults {
     pub(super) member: MemberOptions,
     pub(super) founders: BTreeMap<NodeId, String>,
     pub(super) message_bytes_max: u64,
@@ -90,9 +90,14 @@ impl RaftHost {
         HostBuilder::default()
     }
 
-    pub(super) fn new(host: &HostActor, address: &Addr<HostActor>, home: Home, defaults: Defaults) -> Self {
-        let hold = HostHold { host: address.clone(), stopped: host.stopped.subscribe() };
-        let shared = Shared {
+    pub(super) fn new(
+        host: &HostActor,
+        address: &Addr<HostActor>,
+        home: StorageLocation,
+        defaults: GroupDefaults,
+    ) -> Self {
+        let hold = HostGuard { host: address.clone(), stopped: host.stopped.subscribe() };
+        let shared = HostState {
             node: host.resources.node,
             home,
             groups: Arc::clone(&host.resources.groups),
@@ -136,11 +141,11 @@ impl RaftHost {
         options: GroupOptions,
     ) -> Result<RaftHandle<S>, GroupError> {
         let group = group.into();
-        let claim = self.claim(group, Groups::claim_new).await?;
+        let claim = self.claim(group, GroupTable::claim_new).await?;
         let (founders, config) = (self.founders(&options)?, self.config(&options)?);
         config.check_lease_reads()?;
         let lease_reads = config.lease_reads;
-        let create = move |log: &mut dyn LogStorage, claim: &mut Claim| {
+        let create = move |log: &mut dyn LogStorage, claim: &mut GroupClaim| {
             match founders {
                 Some(founders) => found_group(log, group, &founders, lease_reads),
                 None => join_group(log, group),
@@ -149,7 +154,7 @@ impl RaftHost {
             Ok(())
         };
         let claim = self.write_to_log(claim, create).await?;
-        self.start_group(group, machine, config, claim, Lifetime::OfItsOwn).await
+        self.start_group(group, machine, config, claim, GroupLifetime::OfItsOwn).await
     }
 
     /// Starts a group that this host has, from an earlier run of the host or of the group. The state machine continues
@@ -165,9 +170,9 @@ impl RaftHost {
         options: GroupOptions,
     ) -> Result<RaftHandle<S>, GroupError> {
         let group = group.into();
-        let claim = self.claim(group, Groups::claim_closed).await?;
+        let claim = self.claim(group, GroupTable::claim_closed).await?;
         let config = self.config(&options)?;
-        self.start_group(group, machine, config, claim, Lifetime::OfItsOwn).await
+        self.start_group(group, machine, config, claim, GroupLifetime::OfItsOwn).await
     }
 
     /// Starts the only group of this host, which stops together with it.
@@ -178,7 +183,7 @@ impl RaftHost {
         config: MemberConfig,
     ) -> Result<RaftHandle<S>, GroupError> {
         let claim = self.shared.groups.claim_closed(group)?;
-        self.start_group(group, machine, config, claim, Lifetime::WithHost).await
+        self.start_group(group, machine, config, claim, GroupLifetime::WithHost).await
     }
 
     /// Destroys a group on this host for ever. If the group runs, stops it first, like
@@ -198,13 +203,13 @@ impl RaftHost {
     /// [`GroupError::HostStopped`].
     pub async fn destroy_group(&self, group: impl Into<GroupId>) -> Result<(), GroupError> {
         let group = group.into();
-        let (claim, is_running) = self.claim(group, Groups::claim_to_destroy).await?;
+        let (claim, is_running) = self.claim(group, GroupTable::claim_to_destroy).await?;
         if is_running {
             self.stop(group).await?;
         }
         let (home, host) = (self.shared.home.clone(), self.shared.host.clone());
         let (done, is_forgotten) = oneshot::channel();
-        let destroy = move |log: &mut dyn LogStorage, claim: &mut Claim| {
+        let destroy = move |log: &mut dyn LogStorage, claim: &mut GroupClaim| {
             destroy_group(log, group)?;
             claim.is_destroyed();
             // The snapshots must now be deleted as well, even if the caller does not wait for that.
@@ -258,7 +263,7 @@ impl RaftHost {
     async fn claim<T>(
         &self,
         group: GroupId,
-        claim: fn(&Arc<Groups>, GroupId) -> Result<T, GroupError>,
+        claim: fn(&Arc<GroupTable>, GroupId) -> Result<T, GroupError>,
     ) -> Result<T, GroupError> {
         let groups = &self.shared.groups;
         match claim(groups, group) {
@@ -286,9 +291,9 @@ impl RaftHost {
     /// written.
     async fn write_to_log(
         &self,
-        mut claim: Claim,
-        write: impl FnOnce(&mut dyn LogStorage, &mut Claim) -> Result<(), StartError> + Send + 'static,
-    ) -> Result<Claim, GroupError> {
+        mut claim: GroupClaim,
+        write: impl FnOnce(&mut dyn LogStorage, &mut GroupClaim) -> Result<(), StartError> + Send + 'static,
+    ) -> Result<GroupClaim, GroupError> {
         let (done, result) = oneshot::channel();
         self.shared.log.do_send(WithLog(Box::new(move |log| {
             if !done.is_closed() {

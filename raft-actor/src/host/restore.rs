@@ -10,9 +10,9 @@ use std::io;
 use raft_actor_core::{DamageId, GroupId, Log, LogAtStart, LogIndex, LogPosition, LogWrite, NodeId, SnapshotMeta};
 
 use super::StartError;
-use super::open::Home;
+use super::open::StorageLocation;
 use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
-use crate::state_machine::on_disk::{self, Held, Stored};
+use crate::state_machine::on_disk::{self, StoredRecords, StoredState};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
 use crate::state_machine::{MachineError, Owner, Sessions, StateMachine, check_version, freeze, load, save};
 
@@ -20,7 +20,7 @@ use crate::state_machine::{MachineError, Owner, Sessions, StateMachine, check_ve
 pub(super) fn recover(
     storage: &mut dyn LogStorage,
     group: GroupId,
-    home: &Home,
+    home: &StorageLocation,
     snapshots: &SnapshotStore,
 ) -> Result<RecoveredGroup, StartError> {
     let recovered = storage.recover(group)?;
@@ -44,7 +44,7 @@ pub(super) fn recover(
 fn check_repairable(
     recovered: &RecoveredGroup,
     snapshot: Option<&SnapshotMeta>,
-    home: &Home,
+    home: &StorageLocation,
 ) -> Result<(), StartError> {
     let Some(damage) = recovered.hard_state.damage.filter(|damage| *damage != DamageId::GIVEN_UP) else {
         return Ok(());
@@ -82,13 +82,13 @@ pub(super) struct OpenedGroup<S> {
 }
 
 /// How far a loaded state machine has applied the log, and what else belongs to its state.
-pub(super) struct Loaded {
+pub(super) struct LoadedMachine {
     /// The last entry that the state machine has applied, and the configuration at that entry.
     pub(super) covered: SnapshotMeta,
     /// The sessions of clients at that entry, with the answers that are remembered for them.
     pub(super) sessions: Sessions,
     /// Which position and configuration a state machine on disk has already stored. `None` if it has stored none.
-    pub(super) stored: Option<Stored>,
+    pub(super) stored: Option<StoredRecords>,
 }
 
 impl<S: StateMachine> OpenedGroup<S> {
@@ -96,15 +96,15 @@ impl<S: StateMachine> OpenedGroup<S> {
     /// can then continue from this snapshot, as if the leader had sent it.
     ///
     /// Returns whether it saved one. If so, [`recover`] the log again.
-    pub(super) fn save_what_the_log_lost(&mut self) -> Result<bool, StartError> {
-        if self.has_given_up() {
-            return self.save_what_was_given_up();
+    pub(super) fn snapshot_lost_entries(&mut self) -> Result<bool, StartError> {
+        if self.has_discarded_entries() {
+            return self.snapshot_discarded_entries();
         }
         let Self { machine, owner, recovered, snapshots } = self;
         if recovered.hard_state.damage.is_none() {
             return Ok(false);
         }
-        let Some(Held { covered, sessions }) = held(machine, owner)? else { return Ok(false) };
+        let Some(StoredState { covered, sessions }) = stored_state(machine, owner)? else { return Ok(false) };
         let newest = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
         // The state machine has applied only committed entries. If the log holds an entry of another term at this
         // index, that entry is outdated, and the committed one that replaced it is among the lost entries.
@@ -119,19 +119,19 @@ impl<S: StateMachine> OpenedGroup<S> {
 
     /// Loads the newest snapshot into the state machine, unless the state machine has stored at least as much itself.
     /// Fails if the log does not contain the entries that the state machine needs next.
-    pub(super) fn load(&mut self) -> Result<Loaded, StartError> {
-        let has_given_up = self.has_given_up();
+    pub(super) fn load(&mut self) -> Result<LoadedMachine, StartError> {
+        let has_given_up = self.has_discarded_entries();
         let Self { machine, owner, recovered, snapshots } = self;
         let newest = snapshots.newest();
         let snapshot = newest.as_ref().map(SnapshotFile::meta);
         let snapshot_index = snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
-        let held = held(machine, owner)?;
-        let stored = held.as_ref().map(|held| Stored::of(&held.covered));
+        let held = stored_state(machine, owner)?;
+        let stored = held.as_ref().map(|held| StoredRecords::of(&held.covered));
         let applied = match &held {
             Some(held) => held.covered.position.index,
             None => machine.durable_through().unwrap_or(LogIndex::ZERO),
         };
-        let (held, sessions) = held.map(|Held { covered, sessions }| (covered, sessions)).unzip();
+        let (held, sessions) = held.map(|StoredState { covered, sessions }| (covered, sessions)).unzip();
         let mut sessions = sessions.unwrap_or_default();
         if machine.on_disk().is_some() {
             sessions.note_changes();
@@ -142,12 +142,12 @@ impl<S: StateMachine> OpenedGroup<S> {
             }
             let known = machine.version();
             sessions.replace(load(machine, known, &mut file.body())?);
-            let mut loaded = Loaded { covered: file.meta().clone(), sessions, stored };
+            let mut loaded = LoadedMachine { covered: file.meta().clone(), sessions, stored };
             loaded.store_in(machine, owner)?;
             return Ok(loaded);
         }
         if let Some(file) = newest.as_ref().filter(|_| has_given_up && applied == snapshot_index) {
-            let mut loaded = Loaded { covered: file.meta().clone(), sessions, stored };
+            let mut loaded = LoadedMachine { covered: file.meta().clone(), sessions, stored };
             loaded.store_in(machine, owner)?;
             return Ok(loaded);
         }
@@ -163,11 +163,11 @@ impl<S: StateMachine> OpenedGroup<S> {
             }
             None => covered_by(&recovered.log, snapshot, applied)?,
         };
-        Ok(Loaded { covered, sessions, stored })
+        Ok(LoadedMachine { covered, sessions, stored })
     }
 }
 
-impl Loaded {
+impl LoadedMachine {
     /// Makes a loaded snapshot durable in a state machine on disk. Does nothing for a state machine in memory.
     fn store_in<S: StateMachine>(&mut self, machine: &mut S, owner: &Owner) -> Result<(), MachineError> {
         let Some(disk) = machine.on_disk() else { return Ok(()) };
@@ -178,9 +178,12 @@ impl Loaded {
 
 /// Returns the position and the sessions that a state machine on disk has stored. `None` if the state machine is in
 /// memory, is new, or stores no such records.
-pub(super) fn held<S: StateMachine>(machine: &mut S, owner: &Owner) -> Result<Option<Held>, MachineError> {
+pub(super) fn stored_state<S: StateMachine>(
+    machine: &mut S,
+    owner: &Owner,
+) -> Result<Option<StoredState>, MachineError> {
     let Some(disk) = machine.on_disk() else { return Ok(None) };
-    let Some(held) = on_disk::held(disk, owner)? else { return Ok(None) };
+    let Some(held) = on_disk::read_stored(disk, owner)? else { return Ok(None) };
     check_version(held.sessions.version(), machine.version()).map_err(|why| MachineError::Failed {
         action: "continue",
         source: io::Error::other(why + ": use a newer build"),

@@ -25,7 +25,7 @@ impl HostBuilder {
         let config = self.member.for_only_group();
         let host = self.launch(Some(GROUP)).await?;
         let started = host.start_only_group(GROUP, machine, config).await;
-        or_stop(&host, started).await
+        stop_on_error(&host, started).await
     }
 
     /// Starts a host without a group. Use the returned handle to create, open and destroy groups. They share one log,
@@ -40,7 +40,7 @@ impl HostBuilder {
     pub async fn start_host(self) -> Result<RaftHost, StartError> {
         let host = self.launch(None).await?;
         let connected = host.with_host(|host, _| host.connect()).await;
-        or_stop(&host, connected.and_then(|connected| Ok(connected?))).await?;
+        stop_on_error(&host, connected.and_then(|connected| Ok(connected?))).await?;
         Ok(host)
     }
 
@@ -68,7 +68,7 @@ impl HostBuilder {
 
 /// Returns the result of starting a host. If the start has failed, first stops the host, so that its directory and
 /// address are free.
-async fn or_stop<T>(host: &RaftHost, started: Result<T, GroupError>) -> Result<T, StartError> {
+async fn stop_on_error<T>(host: &RaftHost, started: Result<T, GroupError>) -> Result<T, StartError> {
     let error = match started {
         Ok(started) => return Ok(started),
         Err(error) => error,

@@ -7,9 +7,9 @@ use actix::prelude::*;
 use raft_actor_core::GroupId;
 
 use super::actor::HostActor;
-use super::given_up::accept;
-use super::group::NewGroup;
-use super::groups::Claim;
+use super::discarded_entries::accept;
+use super::group::GroupToStart;
+use super::groups::GroupClaim;
 use super::member_options::MemberConfig;
 use super::raft_host::RaftHost;
 use super::restore::{OpenedGroup, recover};
@@ -22,7 +22,7 @@ use crate::state_machine::snapshots::SnapshotStore;
 
 /// Whether a group stops together with its host, or on its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lifetime {
+pub(super) enum GroupLifetime {
     /// The group is the host's only one, and both stop together.
     WithHost,
     /// The group is one of several. It stops when its last handle is dropped, and leaves the host running.
@@ -37,28 +37,28 @@ impl RaftHost {
         group: GroupId,
         mut machine: S,
         config: MemberConfig,
-        mut claim: Claim,
-        lifetime: Lifetime,
+        mut claim: GroupClaim,
+        lifetime: GroupLifetime,
     ) -> Result<RaftHandle<S>, GroupError> {
         let home = &self.shared.home;
         let may_block = !home.is_memory() || machine.on_disk().is_some();
         let snapshots = {
             let home = home.clone();
-            self.off_thread(may_block, move || home.snapshots(group)).await?.map_err(StartError::from)?
+            self.run_blocking(may_block, move || home.snapshots(group)).await?.map_err(StartError::from)?
         };
         let recovered = self.recover(group, &snapshots).await?;
         let mut opened = OpenedGroup { machine, owner: home.owner(group), recovered, snapshots };
         if opened.recovered.hard_state.damage.is_some() {
             let is_saved;
-            let save = move || opened.save_what_the_log_lost().map(|is_saved| (opened, claim, is_saved));
-            (opened, claim, is_saved) = self.off_thread(may_block, save).await??;
+            let save = move || opened.snapshot_lost_entries().map(|is_saved| (opened, claim, is_saved));
+            (opened, claim, is_saved) = self.run_blocking(may_block, save).await??;
             if is_saved {
                 opened.recovered = self.recover(group, &opened.snapshots).await?;
             }
         }
         let load = move || opened.load().map(|loaded| (opened, claim, loaded));
-        let (mut opened, claim, loaded) = self.off_thread(may_block, load).await??;
-        if opened.has_given_up() {
+        let (mut opened, claim, loaded) = self.run_blocking(may_block, load).await??;
+        if opened.has_discarded_entries() {
             let hard_state = opened.recovered.hard_state;
             opened.recovered.hard_state = self.with_log(move |log| accept(log, group, hard_state)).await??;
         }
@@ -66,7 +66,7 @@ impl RaftHost {
         let starts = self.shared.starts.fetch_add(1, Ordering::Relaxed);
         let seed = self.shared.defaults.seed.wrapping_add(starts.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let hold = Arc::clone(&self.shared.hold);
-        let new = NewGroup { group, opened, loaded, config, seed, lifetime, hold };
+        let new = GroupToStart { group, opened, loaded, config, seed, lifetime, hold };
         let run = move |host: &mut HostActor, ctx: &mut Context<HostActor>| {
             // A host with only one group connects to others here, when that group is ready to run.
             host.connect()?;
@@ -85,7 +85,7 @@ impl RaftHost {
     }
 
     /// Runs work. If the work may block, and the host may start threads, runs it on a new thread.
-    async fn off_thread<T: Send + 'static>(
+    async fn run_blocking<T: Send + 'static>(
         &self,
         may_block: bool,
         work: impl FnOnce() -> T + Send + 'static,

@@ -28,11 +28,11 @@ pub(super) const JOIN_MAX: Duration = Duration::from_secs(10);
 /// The thread uses the tracing subscriber of the thread that spawned it.
 #[derive(Debug, Clone)]
 pub struct NodeThread {
-    inner: Arc<Inner>,
+    inner: Arc<ThreadState>,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct ThreadState {
     arbiter: ArbiterHandle,
     system: System,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -58,7 +58,7 @@ impl NodeThread {
         })?;
         let (arbiter, system) =
             ready.recv().map_err(|_| io::Error::other("the node thread ended before it had started"))?;
-        Ok(Self { inner: Arc::new(Inner { arbiter, system, thread: Mutex::new(Some(thread)) }) })
+        Ok(Self { inner: Arc::new(ThreadState { arbiter, system, thread: Mutex::new(Some(thread)) }) })
     }
 
     /// Runs `task` on the thread, within its System. Returns whether the thread still accepts tasks.
@@ -87,7 +87,7 @@ impl NodeThread {
     }
 }
 
-impl Drop for Inner {
+impl Drop for ThreadState {
     fn drop(&mut self) {
         self.system.stop();
     }
@@ -96,13 +96,13 @@ impl Drop for Inner {
 /// The threads that a host owns, and that end with it. A field is `None` if that part of the host runs on another
 /// thread.
 #[derive(Default)]
-pub(super) struct OwnThreads {
+pub(super) struct OwnedThreads {
     pub(super) log: Option<Arbiter>,
     pub(super) machines: Option<NodeThread>,
     pub(super) nodes: Option<NodeThread>,
 }
 
-impl OwnThreads {
+impl OwnedThreads {
     pub(super) fn is_empty(&self) -> bool {
         self.log.is_none() && self.machines.is_none() && self.nodes.is_none()
     }

@@ -14,19 +14,19 @@ use crate::busy_poll::Yielder;
 use crate::clock::{Clock, Work};
 use crate::scheduler::{Flush, Persisted, WakeScheduler};
 
-mod room;
+mod disk_space;
 
-use room::RoomWatch;
-pub(crate) use room::{RoomNews, Usage};
+use disk_space::SpaceMonitor;
+pub(crate) use disk_space::{SpaceNotice, SpaceUsage};
 
 /// How long the log must receive no writes before it does work that can wait, such as preparing a file for later
 /// entries.
 const IDLE_AFTER: Duration = Duration::from_millis(20);
 
 /// How long a log on its own thread waits for more writes that it can sync together. This is shorter than a sync.
-const GATHER_FOR: Duration = Duration::from_micros(100);
+const GROUP_COMMIT_DELAY: Duration = Duration::from_micros(100);
 /// Maximum number of times that a waiting log looks for more writes, in case the clock stands still.
-const LOOKS_MAX: usize = 10_000;
+const POLLS_MAX: usize = 10_000;
 
 /// A write that a node orders from the log. The log confirms it with [`Persisted`], sent to the group's [`LogClient`].
 #[derive(Debug)]
@@ -53,7 +53,7 @@ pub(crate) struct LogClient {
     pub(crate) group: GroupId,
     pub(crate) persisted: Arc<Recipient<Persisted>>,
     pub(crate) failed: Recipient<StorageFailed>,
-    pub(crate) room: Recipient<RoomNews>,
+    pub(crate) room: Recipient<SpaceNotice>,
 }
 
 /// Tells the log's actor that a group's node has stopped. The actor drops the group's writes that are not in the log
@@ -72,7 +72,7 @@ type LogWork = Box<dyn FnOnce(&mut dyn LogStorage) + Send>;
 /// Tells the log's actor that the log refused a write. The node had made it with a function call, without the actor.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-struct Refused(LogError);
+struct WriteRefused(LogError);
 
 /// Closes the log, after performing all writes that were ordered before.
 #[derive(Debug, Message)]
@@ -82,11 +82,11 @@ pub(crate) struct CloseLog;
 /// Asks the log to free the space it has reserved, because the disk is too full for something else, such as a snapshot.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) struct MakeRoom;
+pub(crate) struct ReleaseSpace;
 
 /// Data that a host's log shares with the nodes, which may run on other threads. Clones refer to the same data.
 #[derive(Clone, Default)]
-pub(crate) struct LogShare {
+pub(crate) struct SharedLogState {
     /// Writes that the nodes have ordered and the log has not taken yet. One `Flush` makes the log take all of them.
     orders: Arc<Mutex<Vec<Persist>>>,
     /// Tells the nodes which writes are durable.
@@ -94,7 +94,7 @@ pub(crate) struct LogShare {
     counters: Arc<LogCounters>,
 }
 
-impl LogShare {
+impl SharedLogState {
     pub(crate) fn new(scheduler: WakeScheduler) -> Self {
         Self { scheduler, ..Self::default() }
     }
@@ -105,11 +105,11 @@ impl LogShare {
     }
 
     /// Returns what a node needs to queue writes for the log's actor. `flush` is the address of that actor.
-    pub(crate) fn orders_to(&self, flush: Recipient<Flush>) -> LogOrders {
-        LogOrders::Sent { share: self.clone(), flush }
+    pub(crate) fn writer_to(&self, flush: Recipient<Flush>) -> LogWriter {
+        LogWriter::Sent { share: self.clone(), flush }
     }
 
-    fn orders(&self) -> MutexGuard<'_, Vec<Persist>> {
+    fn writer(&self) -> MutexGuard<'_, Vec<Persist>> {
         // No panic can leave the list half changed, so continue with a poisoned mutex.
         self.orders.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -117,11 +117,11 @@ impl LogShare {
 
 /// The way in which a node writes to its log: through the log's actor, or with a function call.
 #[derive(Clone)]
-pub(crate) enum LogOrders {
+pub(crate) enum LogWriter {
     /// The node queues its writes for the log's actor, which performs the writes of all nodes together.
     Sent {
         /// The data that the log shares with the nodes, including the queue of writes.
-        share: LogShare,
+        share: SharedLogState,
         /// The log's actor. It is notified when a write is added to the empty queue.
         flush: Recipient<Flush>,
     },
@@ -131,7 +131,7 @@ pub(crate) enum LogOrders {
         /// The log storage that the node writes to directly.
         storage: Rc<RefCell<Box<dyn LogStorage>>>,
         /// The log's actor, which stops the host if the log fails.
-        refused: RefusedBy,
+        refused: FailureRecipient,
         /// Whether the log has failed. After that, no write may be confirmed, because a confirmation also covers all
         /// earlier writes, and some of them are missing.
         has_failed: Rc<Cell<bool>>,
@@ -140,9 +140,9 @@ pub(crate) enum LogOrders {
 
 /// The log's actor, which must be told that the log has failed.
 #[derive(Clone)]
-pub(crate) struct RefusedBy(Recipient<Refused>);
+pub(crate) struct FailureRecipient(Recipient<WriteRefused>);
 
-impl LogOrders {
+impl LogWriter {
     /// Returns the free space of the log's disk in bytes, as measured during the last second. `None` if it is unknown.
     pub(crate) fn disk_free_bytes(&self) -> Option<u64> {
         match self {
@@ -152,10 +152,10 @@ impl LogOrders {
     }
 
     /// Orders a write. Returns its confirmation if it is durable at once. Otherwise [`Persisted`] follows later.
-    pub(crate) fn order(&self, Persist { group, seq, hard_state, log }: Persist) -> Option<Persisted> {
+    pub(crate) fn submit(&self, Persist { group, seq, hard_state, log }: Persist) -> Option<Persisted> {
         match self {
             Self::Sent { share, flush } => {
-                let mut orders = share.orders();
+                let mut orders = share.writer();
                 orders.push(Persist { group, seq, hard_state, log });
                 let is_first = orders.len() == 1;
                 drop(orders);
@@ -171,7 +171,7 @@ impl LogOrders {
                     Ok(()) => Some(Persisted { seq }),
                     Err(error) => {
                         has_failed.set(true);
-                        refused.0.do_send(Refused(error));
+                        refused.0.do_send(WriteRefused(error));
                         None
                     }
                 }
@@ -201,16 +201,16 @@ pub(crate) struct LogStorageActor {
     /// Number of entries in the previous write.
     entries_before: u64,
     /// Data that was written and whose sync is not finished. In a simulation, this sync takes virtual time.
-    syncing: Option<Written>,
-    share: LogShare,
+    syncing: Option<UnsyncedWrites>,
+    share: SharedLogState,
     idle_timer: Option<SpawnHandle>,
     /// Whether there were writes since the idle timer started.
     wrote_lately: bool,
-    watch: RoomWatch,
+    watch: SpaceMonitor,
 }
 
 /// Data that was written and not synced yet.
-struct Written {
+struct UnsyncedWrites {
     /// When the write to the log began, to measure how long it takes together with its sync.
     began: Time,
     newest: BTreeMap<GroupId, WriteSeq>,
@@ -218,7 +218,7 @@ struct Written {
 }
 
 impl LogStorageActor {
-    pub(crate) fn new(storage: Box<dyn LogStorage>, clock: Clock, share: LogShare) -> Self {
+    pub(crate) fn new(storage: Box<dyn LogStorage>, clock: Clock, share: SharedLogState) -> Self {
         Self {
             storage: Rc::new(RefCell::new(storage)),
             clock,
@@ -233,7 +233,7 @@ impl LogStorageActor {
             share,
             idle_timer: None,
             wrote_lately: false,
-            watch: RoomWatch::default(),
+            watch: SpaceMonitor::default(),
         }
     }
 
@@ -242,7 +242,7 @@ impl LogStorageActor {
         arbiter: &ArbiterHandle,
         storage: Box<dyn LogStorage>,
         clock: Clock,
-        share: LogShare,
+        share: SharedLogState,
     ) -> Addr<Self> {
         Self::start_in_arbiter(arbiter, move |_| {
             let mut log = Self::new(storage, clock, share);
@@ -252,17 +252,17 @@ impl LogStorageActor {
     }
 
     /// Starts the log on the nodes' thread. If the log needs no disk, nodes write to it with a function call.
-    pub(crate) fn start_here(self) -> (Addr<Self>, LogOrders) {
+    pub(crate) fn start_here(self) -> (Addr<Self>, LogWriter) {
         let here =
             (self.storage.borrow().is_volatile() && self.clock.takes_no_time()).then(|| Rc::clone(&self.storage));
         let share = self.share.clone();
         let actor = self.start();
         let orders = match here {
             Some(storage) => {
-                let refused = RefusedBy(actor.clone().recipient());
-                LogOrders::Here { storage, refused, has_failed: Rc::default() }
+                let refused = FailureRecipient(actor.clone().recipient());
+                LogWriter::Here { storage, refused, has_failed: Rc::default() }
             }
-            None => share.orders_to(actor.clone().recipient()),
+            None => share.writer_to(actor.clone().recipient()),
         };
         (actor, orders)
     }
@@ -270,22 +270,22 @@ impl LogStorageActor {
     /// Waits briefly for more writes if the queued ones have less than half as many entries as the previous write.
     /// Clients that were answered together send their next requests one after another. Syncing after the first few
     /// would make the rest wait for another sync.
-    fn gather(&mut self) {
-        let until = self.clock.now().after(GATHER_FOR);
+    fn wait_for_more_writes(&mut self) {
+        let until = self.clock.now().after(GROUP_COMMIT_DELAY);
         let is_little = || {
-            let ordered = LogCounts::entries(self.share.orders().iter().map(|order| order.log.as_ref()));
+            let ordered = LogCounts::entries(self.share.writer().iter().map(|order| order.log.as_ref()));
             0 < ordered && 2 * ordered < self.entries_before
         };
-        for _ in 0..LOOKS_MAX {
-            if !is_little() || self.clock.now() >= until || !self.yielder.give_way() {
+        for _ in 0..POLLS_MAX {
+            if !is_little() || self.clock.now() >= until || !self.yielder.try_yield() {
                 break;
             }
         }
     }
 
     /// Takes all writes that the nodes have queued.
-    fn take_orders(&mut self) {
-        let orders = std::mem::take(&mut *self.share.orders());
+    fn take_writes(&mut self) {
+        let orders = std::mem::take(&mut *self.share.writer());
         for order in std::mem::take(&mut self.early).into_iter().chain(orders) {
             if !self.clients.contains_key(&order.group) {
                 self.early.push(order);
@@ -303,21 +303,21 @@ impl LogStorageActor {
             return Ok(());
         }
         if self.is_alone {
-            self.gather();
+            self.wait_for_more_writes();
         }
-        self.take_orders();
+        self.take_writes();
         if self.queue.is_empty() {
             return Ok(());
         }
         self.wrote_lately = true;
         let began = self.clock.now();
         self.storage.borrow_mut().write(&self.queue)?;
-        self.tell_room();
+        self.report_space();
         self.watch.unmeasured_bytes += self.queue.iter().map(GroupWrite::entry_bytes).sum::<u64>();
         let counts = LogCounts::of_sync(&self.queue);
         self.entries_before = counts.entries;
         self.queue.clear();
-        self.syncing = Some(Written { began, newest: std::mem::take(&mut self.newest), counts });
+        self.syncing = Some(UnsyncedWrites { began, newest: std::mem::take(&mut self.newest), counts });
         let duration = self.clock.duration_of(Work::Sync);
         if duration.is_zero() {
             return self.sync();
@@ -326,14 +326,14 @@ impl LogStorageActor {
         let synced = async move { clock.sleep(duration).await }.into_actor(self);
         ctx.spawn(synced.map(|(), actor, ctx| {
             let outcome = actor.sync().and_then(|()| actor.flush(ctx));
-            actor.go_on(outcome, ctx);
+            actor.continue_work(outcome, ctx);
         }));
         Ok(())
     }
 
     /// Syncs what was written, and tells the nodes.
     fn sync(&mut self) -> Result<(), LogError> {
-        let Some(Written { began, newest, counts }) = self.syncing.take() else { return Ok(()) };
+        let Some(UnsyncedWrites { began, newest, counts }) = self.syncing.take() else { return Ok(()) };
         self.storage.borrow_mut().sync()?;
         self.share.counters.synced(counts, self.clock.now().since(began));
         let answers = newest.into_iter().filter_map(|(group, seq)| {
@@ -351,11 +351,11 @@ impl LogStorageActor {
         self.sync()
     }
 
-    fn go_on(&mut self, outcome: Result<(), LogError>, ctx: &mut Context<Self>) {
+    fn continue_work(&mut self, outcome: Result<(), LogError>, ctx: &mut Context<Self>) {
         match outcome {
             Ok(()) => {
                 self.schedule_idle(ctx);
-                self.watch_room_if_due(ctx);
+                self.watch_space_if_due(ctx);
             }
             Err(error) => self.fail(error, ctx),
         }
@@ -363,11 +363,11 @@ impl LogStorageActor {
 
     fn fail(&mut self, error: LogError, ctx: &mut Context<Self>) {
         tracing::error!(%error, "the log stops");
-        self.tell_clients(Some(Arc::new(error)));
+        self.notify_nodes(Some(Arc::new(error)));
         ctx.stop();
     }
 
-    fn tell_clients(&mut self, error: Option<Arc<LogError>>) {
+    fn notify_nodes(&mut self, error: Option<Arc<LogError>>) {
         for client in std::mem::take(&mut self.clients).into_values() {
             client.failed.do_send(StorageFailed { error: error.clone() });
         }
@@ -383,7 +383,7 @@ impl LogStorageActor {
             actor.idle_timer = None;
             // Do no deferred work in a short pause between two writes, because the next write would have to wait for
             // it.
-            let has_orders = !actor.share.orders().is_empty();
+            let has_orders = !actor.share.writer().is_empty();
             if std::mem::take(&mut actor.wrote_lately) || has_orders || actor.syncing.is_some() {
                 return actor.schedule_idle(ctx);
             }
@@ -403,14 +403,14 @@ impl Actor for LogStorageActor {
     fn started(&mut self, ctx: &mut Context<Self>) {
         ctx.set_mailbox_capacity(0);
         self.schedule_idle(ctx);
-        self.watch_room(ctx);
+        self.watch_space(ctx);
     }
 }
 
 /// Only notifies the nodes and never writes, because this also runs after a panic.
 impl Drop for LogStorageActor {
     fn drop(&mut self) {
-        self.tell_clients(None);
+        self.notify_nodes(None);
     }
 }
 
@@ -430,7 +430,7 @@ impl Handler<ForgetLogClient> for LogStorageActor {
     type Result = ();
 
     fn handle(&mut self, ForgetLogClient(group): ForgetLogClient, _: &mut Context<Self>) {
-        self.take_orders();
+        self.take_writes();
         self.early.retain(|order| order.group != group);
         self.clients.remove(&group);
     }
@@ -455,22 +455,22 @@ impl Handler<Flush> for LogStorageActor {
 
     fn handle(&mut self, _: Flush, ctx: &mut Context<Self>) {
         let outcome = self.flush(ctx);
-        self.go_on(outcome, ctx);
+        self.continue_work(outcome, ctx);
     }
 }
 
-impl Handler<Refused> for LogStorageActor {
+impl Handler<WriteRefused> for LogStorageActor {
     type Result = ();
 
-    fn handle(&mut self, Refused(error): Refused, ctx: &mut Context<Self>) {
+    fn handle(&mut self, WriteRefused(error): WriteRefused, ctx: &mut Context<Self>) {
         self.fail(error, ctx);
     }
 }
 
-impl Handler<MakeRoom> for LogStorageActor {
+impl Handler<ReleaseSpace> for LogStorageActor {
     type Result = ();
 
-    fn handle(&mut self, _: MakeRoom, ctx: &mut Context<Self>) {
+    fn handle(&mut self, _: ReleaseSpace, ctx: &mut Context<Self>) {
         let outcome = self.storage.borrow_mut().make_room();
         if let Err(error) = outcome {
             self.fail(error, ctx);

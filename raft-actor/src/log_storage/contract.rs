@@ -34,25 +34,25 @@ pub use model::Model;
 /// # Panics
 /// Panics if the log under test violates the contract.
 pub fn check<L: LogStorage>(mut open: impl FnMut(usize) -> L) {
-    let cases: &[fn(&mut Subject<'_, L>)] = &[
-        a_group_that_was_never_written_is_empty,
-        what_was_written_is_readable_at_once_and_in_order,
-        a_read_keeps_to_its_limits,
-        every_kind_of_payload_comes_back_as_it_was,
-        a_replacement_removes_what_follows,
+    let cases: &[fn(&mut LogUnderTest<'_, L>)] = &[
+        unwritten_group_is_empty,
+        writes_are_readable_at_once,
+        read_respects_limits,
+        payloads_round_trip,
+        overwrite_truncates_suffix,
         a_truncated_configuration_is_rolled_back,
-        a_reset_forgets_everything_and_goes_on_behind_the_snapshot,
-        a_purge_drops_the_beginning_and_keeps_the_rest,
-        a_hard_state_is_kept_and_the_last_one_counts,
+        reset_continues_after_snapshot,
+        purge_drops_only_prefix,
+        last_hard_state_wins,
         a_batch_takes_effect_in_order,
         groups_do_not_see_each_other,
-        a_group_that_was_destroyed_is_remembered_as_such,
+        destroyed_group_is_remembered,
         a_reader_works_while_the_owner_writes,
-        idle_work_comes_to_an_end_and_changes_nothing,
+        idle_work_ends_without_changes,
         random_writes_agree_with_the_model,
     ];
     for (place, case) in cases.iter().enumerate() {
-        case(&mut Subject::new(place, &mut open));
+        case(&mut LogUnderTest::new(place, &mut open));
     }
 }
 
@@ -80,7 +80,7 @@ fn hard_state(term: u64, vote: Option<u64>) -> HardState {
 }
 
 /// The log under test, and the model of its expected content.
-struct Subject<'a, L> {
+struct LogUnderTest<'a, L> {
     place: usize,
     open: &'a mut dyn FnMut(usize) -> L,
     log: Option<L>,
@@ -89,7 +89,7 @@ struct Subject<'a, L> {
 
 const GROUP: u64 = 7;
 
-impl<'a, L: LogStorage> Subject<'a, L> {
+impl<'a, L: LogStorage> LogUnderTest<'a, L> {
     fn new(place: usize, open: &'a mut dyn FnMut(usize) -> L) -> Self {
         let log = Some(open(place));
         Self { place, open, log, model: Model::default() }
@@ -134,13 +134,13 @@ impl<'a, L: LogStorage> Subject<'a, L> {
     }
 }
 
-fn a_group_that_was_never_written_is_empty<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn unwritten_group_is_empty<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     assert_eq!(subject.log().groups(), []);
     assert_eq!(subject.read(1, 10, u64::MAX), [0; 0]);
     subject.compare();
 }
 
-fn what_was_written_is_readable_at_once_and_in_order<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn writes_are_readable_at_once<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.change(LogWrite::Append(commands(1, 1..=3)));
     subject.change(LogWrite::Append(commands(1, 4..=4)));
     let mut pieces = commands(2, 5..=9);
@@ -151,7 +151,7 @@ fn what_was_written_is_readable_at_once_and_in_order<L: LogStorage>(subject: &mu
     subject.compare();
 }
 
-fn a_read_keeps_to_its_limits<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn read_respects_limits<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.change(LogWrite::Append(commands(1, 1..=6)));
     subject.change(LogWrite::Append(commands(1, 7..=10)));
     subject.change(LogWrite::Purge { through: LogIndex::new(2) });
@@ -166,7 +166,7 @@ fn a_read_keeps_to_its_limits<L: LogStorage>(subject: &mut Subject<'_, L>) {
     assert_eq!(subject.read(5, 10, two - 1), [5]);
 }
 
-fn every_kind_of_payload_comes_back_as_it_was<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn payloads_round_trip<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     let large = Bytes::from(vec![0xa5; 1 << 20]);
     let entries = [
         entry(1, 1, Payload::Noop),
@@ -180,7 +180,7 @@ fn every_kind_of_payload_comes_back_as_it_was<L: LogStorage>(subject: &mut Subje
     subject.compare();
 }
 
-fn a_replacement_removes_what_follows<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn overwrite_truncates_suffix<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.change(LogWrite::Append(commands(1, 1..=5)));
     subject.change(LogWrite::Append(commands(1, 6..=10)));
     subject.change(LogWrite::Replace(commands(2, 4..=5)));
@@ -192,7 +192,7 @@ fn a_replacement_removes_what_follows<L: LogStorage>(subject: &mut Subject<'_, L
     subject.compare();
 }
 
-fn a_truncated_configuration_is_rolled_back<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn a_truncated_configuration_is_rolled_back<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.change(LogWrite::Append([configuration(1, 1, 1..=3)].into_iter().collect()));
     subject.change(LogWrite::Append([configuration(1, 2, 1..=4)].into_iter().collect()));
     subject.change(LogWrite::Append(commands(1, 3..=5)));
@@ -202,7 +202,7 @@ fn a_truncated_configuration_is_rolled_back<L: LogStorage>(subject: &mut Subject
     assert_eq!(recovered.log.configuration_entry().0, LogIndex::new(1));
 }
 
-fn a_reset_forgets_everything_and_goes_on_behind_the_snapshot<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn reset_continues_after_snapshot<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     let at = |term, index| LogWrite::Reset { to: LogPosition::new(Term::new(term), LogIndex::new(index)) };
     subject.change(LogWrite::Append(commands(1, 1..=5)));
     subject.change(at(3, 100));
@@ -216,7 +216,7 @@ fn a_reset_forgets_everything_and_goes_on_behind_the_snapshot<L: LogStorage>(sub
     subject.compare();
 }
 
-fn a_purge_drops_the_beginning_and_keeps_the_rest<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn purge_drops_only_prefix<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.change(LogWrite::Append([configuration(1, 1, 1..=3)].into_iter().collect()));
     subject.change(LogWrite::Append(commands(1, 2..=10)));
     subject.change(LogWrite::Append(commands(2, 11..=20)));
@@ -231,7 +231,7 @@ fn a_purge_drops_the_beginning_and_keeps_the_rest<L: LogStorage>(subject: &mut S
     subject.compare();
 }
 
-fn a_hard_state_is_kept_and_the_last_one_counts<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn last_hard_state_wins<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.vote(GROUP, hard_state(1, Some(2)));
     subject.vote(GROUP, hard_state(2, None));
     let damaged = HardState { damage: Some(DamageId(u64::MAX)), ..hard_state(3, Some(1)) };
@@ -245,7 +245,7 @@ fn a_hard_state_is_kept_and_the_last_one_counts<L: LogStorage>(subject: &mut Sub
     subject.compare();
 }
 
-fn a_batch_takes_effect_in_order<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn a_batch_takes_effect_in_order<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     let write = |state, log| GroupWrite { group: GROUP.into(), hard_state: state, log: Some(log) };
     subject.write(&[]);
     subject.write(&[
@@ -263,7 +263,7 @@ fn a_batch_takes_effect_in_order<L: LogStorage>(subject: &mut Subject<'_, L>) {
     subject.compare();
 }
 
-fn groups_do_not_see_each_other<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn groups_do_not_see_each_other<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     let append = |group: u64, term, range| GroupWrite {
         group: group.into(),
         hard_state: Some(hard_state(term, Some(group))),
@@ -280,7 +280,7 @@ fn groups_do_not_see_each_other<L: LogStorage>(subject: &mut Subject<'_, L>) {
     assert!(none.is_empty(), "a group without a log has no entries");
 }
 
-fn a_group_that_was_destroyed_is_remembered_as_such<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn destroyed_group_is_remembered<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.change(LogWrite::Append(commands(1, 1..=5)));
     let other = GroupWrite { group: 8.into(), hard_state: None, log: Some(LogWrite::Append(commands(1, 1..=2))) };
     subject.write(&[GroupWrite::tombstone(GROUP.into()), other]);
@@ -289,7 +289,7 @@ fn a_group_that_was_destroyed_is_remembered_as_such<L: LogStorage>(subject: &mut
     assert!(is_destroyed(GROUP) && !is_destroyed(8) && !is_destroyed(9));
 }
 
-fn a_reader_works_while_the_owner_writes<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn a_reader_works_while_the_owner_writes<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.change(LogWrite::Append(commands(1, 1..=50)));
     let reader = subject.log().reader();
     let done = Arc::new(AtomicBool::new(false));
@@ -309,7 +309,7 @@ fn a_reader_works_while_the_owner_writes<L: LogStorage>(subject: &mut Subject<'_
     subject.compare();
 }
 
-fn idle_work_comes_to_an_end_and_changes_nothing<L: LogStorage>(subject: &mut Subject<'_, L>) {
+fn idle_work_ends_without_changes<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.change(LogWrite::Append(commands(1, 1..=3)));
     let calls = (0..1_000_000).take_while(|_| subject.log().idle().expect("idle work succeeds")).count();
     assert!(calls < 1_000_000, "idle work never ends");
@@ -318,8 +318,8 @@ fn idle_work_comes_to_an_end_and_changes_nothing<L: LogStorage>(subject: &mut Su
     subject.compare();
 }
 
-fn random_writes_agree_with_the_model<L: LogStorage>(subject: &mut Subject<'_, L>) {
-    let mut choices = Choices(0x5eed);
+fn random_writes_agree_with_the_model<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
+    let mut choices = SplitMix(0x5eed);
     for _ in 0..30 {
         for _ in 0..choices.below(12) {
             // Each write must fit the log as the previous write leaves it.
@@ -371,9 +371,9 @@ fn random_entries(term: u64, first: u64, below: &mut dyn FnMut(u64) -> u64) -> E
 }
 
 /// A small random number generator (splitmix64). It needs no dependency, and every run produces the same numbers.
-struct Choices(u64);
+struct SplitMix(u64);
 
-impl Choices {
+impl SplitMix {
     fn below(&mut self, n: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;

@@ -18,7 +18,7 @@ use super::disk::{self, Disk, HostDisk, Lock};
 use super::error::io_error;
 use super::identity::{self, Identity};
 
-pub(crate) use super::identity::Origin;
+pub(crate) use super::identity::DiskOrigin;
 
 pub(crate) const LOCK_FILE: &str = "lock";
 pub(crate) const IDENTITY_FILE: &str = "identity";
@@ -33,7 +33,7 @@ pub struct DataDirectory {
     path: PathBuf,
     disk: Arc<dyn Disk>,
     identity: Option<Identity>,
-    origin: Origin,
+    origin: DiskOrigin,
     _lock: Box<dyn Lock>,
 }
 
@@ -92,7 +92,7 @@ impl DataDirectory {
     }
 
     /// Returns how the directory came into its cluster.
-    pub(crate) fn origin(&self) -> &Origin {
+    pub(crate) fn origin(&self) -> &DiskOrigin {
         &self.origin
     }
 
@@ -104,12 +104,12 @@ impl DataDirectory {
     pub fn store(&mut self, identity: &Identity) -> Result<(), LogError> {
         // A directory that gets another id begins a new cluster, so its origin no longer applies.
         let is_same = self.identity.as_ref().is_some_and(|owner| owner.directory == identity.directory);
-        let origin = if is_same { self.origin.clone() } else { Origin::default() };
+        let origin = if is_same { self.origin.clone() } else { DiskOrigin::default() };
         self.store_with(identity, &origin)
     }
 
     /// Like [`store`](Self::store), together with a new origin.
-    pub(crate) fn store_with(&mut self, identity: &Identity, origin: &Origin) -> Result<(), LogError> {
+    pub(crate) fn store_with(&mut self, identity: &Identity, origin: &DiskOrigin) -> Result<(), LogError> {
         let mut identity = identity.clone();
         if let Some(owner) = &self.identity {
             owner.check_owner(&self.path, identity.node, &identity.cluster)?;
@@ -157,7 +157,7 @@ pub(crate) fn read_identity(disk: &dyn Disk, path: &Path) -> Result<Option<Ident
 }
 
 /// Like [`read_identity`], together with the origin.
-pub(crate) fn read_identity_file(disk: &dyn Disk, path: &Path) -> Result<Option<(Identity, Origin)>, LogError> {
+pub(crate) fn read_identity_file(disk: &dyn Disk, path: &Path) -> Result<Option<(Identity, DiskOrigin)>, LogError> {
     let file_path = path.join(IDENTITY_FILE);
     let file = disk::read_small(disk, &file_path, IDENTITY_BYTES_MAX).map_err(io_error("read", &file_path))?;
     file.map(|file| identity::decode(&file_path, &file)).transpose()

@@ -8,25 +8,25 @@ use std::fmt;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-mod gradual;
+#[cfg(unix)]
+mod descriptor_reserve;
+mod gradual_sync;
 #[cfg(unix)]
 mod read_only;
 #[cfg(unix)]
 mod real;
-#[cfg(unix)]
-mod reserve;
 #[cfg(not(unix))]
 mod unsupported;
 
-pub(crate) use gradual::GradualSync;
+#[cfg(unix)]
+pub(crate) use descriptor_reserve::HostDisk;
+#[cfg(unix)]
+pub(super) use descriptor_reserve::lacks_descriptors;
+pub(crate) use gradual_sync::GradualSync;
 #[cfg(unix)]
 pub(crate) use read_only::ReadOnlyDisk;
 #[cfg(unix)]
 pub use real::RealDisk;
-#[cfg(unix)]
-pub(crate) use reserve::HostDisk;
-#[cfg(unix)]
-pub(super) use reserve::lacks_descriptors;
 #[cfg(not(unix))]
 pub(super) use unsupported::lacks_descriptors;
 #[cfg(not(unix))]

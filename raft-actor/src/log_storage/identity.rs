@@ -77,7 +77,7 @@ impl Identity {
 /// builds skip them, and drop them when they write the file.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Origin {
+pub(crate) struct DiskOrigin {
     /// The founding that the directory belongs to. Once it is no longer pending, it never becomes another founding.
     pub(crate) founding: Founding,
     /// Whether the node has founded its cluster alone on this directory.
@@ -97,11 +97,11 @@ pub(crate) struct Origin {
 
 /// The content of the identity file.
 #[derive(Serialize)]
-struct Content<'a> {
+struct IdentityFile<'a> {
     #[serde(flatten)]
     identity: &'a Identity,
     #[serde(flatten)]
-    origin: &'a Origin,
+    origin: &'a DiskOrigin,
 }
 
 const MAGIC: &[u8; 8] = b"raft-id\n";
@@ -112,8 +112,8 @@ pub(super) const ADVICE: &str = "Remove this node from the cluster, let it join 
 
 /// Encodes the identity file: magic bytes, format version, length, MessagePack with named fields, and a CRC of
 /// everything before it.
-pub(super) fn encode(identity: &Identity, origin: &Origin) -> Vec<u8> {
-    let body = rmp_serde::to_vec_named(&Content { identity, origin })
+pub(super) fn encode(identity: &Identity, origin: &DiskOrigin) -> Vec<u8> {
+    let body = rmp_serde::to_vec_named(&IdentityFile { identity, origin })
         .expect("an identity has only fields that MessagePack can hold");
     let mut file = Vec::with_capacity(HEADER_BYTES + body.len() + 4);
     file.extend_from_slice(MAGIC);
@@ -124,7 +124,7 @@ pub(super) fn encode(identity: &Identity, origin: &Origin) -> Vec<u8> {
     file
 }
 
-pub(super) fn decode(path: &Path, file: &[u8]) -> Result<(Identity, Origin), LogError> {
+pub(super) fn decode(path: &Path, file: &[u8]) -> Result<(Identity, DiskOrigin), LogError> {
     let damaged =
         |offset: usize, what| LogError::Damaged { path: path.to_owned(), offset: offset as u64, what, advice: ADVICE };
     if file.get(..MAGIC.len()) != Some(MAGIC.as_slice()) {

@@ -14,19 +14,19 @@ use super::{GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup};
 /// A [`LogStorage`] in memory. It is volatile, so [`sync`](LogStorage::sync) does nothing.
 #[derive(Debug, Default)]
 pub struct MemoryLog {
-    shared: Arc<Shared>,
+    shared: Arc<MemoryLogState>,
 }
 
 /// The data that the log shares with its readers.
 #[derive(Debug, Default)]
-struct Shared {
-    groups: Mutex<BTreeMap<GroupId, Group>>,
+struct MemoryLogState {
+    groups: Mutex<BTreeMap<GroupId, GroupLog>>,
 }
 
-impl Shared {
+impl MemoryLogState {
     /// Locks the groups, even if the mutex is poisoned. A panic cannot leave a group inconsistent, because changes are
     /// made by single assignments that follow all assertions.
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, Group>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, GroupLog>> {
         self.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -45,7 +45,7 @@ impl LogStorage for MemoryLog {
     }
 
     fn recover(&mut self, group: GroupId) -> Result<RecoveredGroup, LogError> {
-        Ok(self.shared.lock().get(&group).unwrap_or(&Group::default()).recover())
+        Ok(self.shared.lock().get(&group).unwrap_or(&GroupLog::default()).recover())
     }
 
     fn write(&mut self, writes: &[GroupWrite]) -> Result<(), LogError> {
@@ -79,7 +79,7 @@ impl LogStorage for MemoryLog {
     }
 }
 
-impl LogReader for Shared {
+impl LogReader for MemoryLogState {
     fn read(&self, group: GroupId, from: LogIndex, through: LogIndex, bytes_max: u64) -> Result<Entries, LogError> {
         let found = self.lock().get(&group).map(|group| group.range(from, through)).unwrap_or_default();
         // Measure the entries only if there is a size limit, and after unlocking, because it takes a while.
@@ -106,7 +106,7 @@ fn cut_to_bytes(mut entries: Entries, bytes_max: u64) -> Entries {
 
 /// The log of one group.
 #[derive(Debug, Default)]
-struct Group {
+struct GroupLog {
     hard_state: HardState,
     /// The last entry that was purged or replaced by a snapshot. The log continues after it.
     base: LogPosition,
@@ -116,7 +116,7 @@ struct Group {
     pieces: VecDeque<Entries>,
 }
 
-impl Group {
+impl GroupLog {
     fn last(&self) -> LogPosition {
         self.pieces.back().and_then(Entries::last_position).unwrap_or(self.base)
     }

@@ -25,24 +25,24 @@ pub mod disk;
 mod error;
 mod identity;
 mod memory;
-mod relief;
+mod reclaim;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim_disk;
 mod wal;
 
 pub(crate) use actor::{
-    CloseLog, ForgetLogClient, LogClient, LogOrders, LogShare, LogStorageActor, MakeRoom, Persist, RoomNews,
-    StorageFailed, Usage, WithLog,
+    CloseLog, ForgetLogClient, LogClient, LogStorageActor, LogWriter, Persist, ReleaseSpace, SharedLogState,
+    SpaceNotice, SpaceUsage, StorageFailed, WithLog,
 };
 pub(crate) use cache::LogCache;
 pub(crate) use counts::LogCounters;
 pub use counts::LogCounts;
 pub use directory::DataDirectory;
 pub use error::LogError;
-pub(crate) use error::lacks_room;
+pub(crate) use error::lacks_space;
 pub use identity::Identity;
 pub use memory::MemoryLog;
-pub(crate) use wal::{Kept, Remains, Salvage, is_configured_in_snapshot, rewrite};
+pub(crate) use wal::{KeptGroup, SalvagedGroup, SalvagedLog, is_configured_in_snapshot, rewrite};
 pub use wal::{Wal, WalOptions};
 
 /// The durable logs and hard states of all groups of a host.

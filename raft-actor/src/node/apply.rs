@@ -252,7 +252,7 @@ fn halt(node: &mut RaftNode, index: LogIndex, reason: Arc<str>, ctx: &mut Contex
         "this node cannot decode entry {index} and applies nothing any more. It leaves leading to the others. \
          {CANNOT_APPLY_ADVICE}");
     let kind = EventKind::CannotApply { index, reason: reason.to_string() };
-    node.client_side.events.tell(node.raft.term(), node.clock.now(), vec![kind]);
+    node.client_side.events.publish(node.raft.term(), node.clock.now(), vec![kind]);
     node.parts.feed.halt(CannotApply::new(index, reason));
     node.parts.pending.applied(node.parts.feed.sent());
     feed_machine(node, ctx);

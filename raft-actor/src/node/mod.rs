@@ -33,7 +33,7 @@ use crate::callers::Failure;
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope};
 use crate::handle::StopReason;
-use crate::log_storage::{LogOrders, Persist, StorageFailed};
+use crate::log_storage::{LogWriter, Persist, StorageFailed};
 use crate::observer::Observer;
 use crate::replication::{PeerStream, SnapshotReceived, StreamContext, Unreadable};
 use crate::scheduler::{Persisted, WakeScheduler};
@@ -81,7 +81,7 @@ pub(crate) struct RaftNode {
     ids: RequestIds,
     observer: Option<Arc<dyn Observer>>,
     context: StreamContext,
-    storage: LogOrders,
+    storage: LogWriter,
     machine: MachineAddresses,
     streams: LiteMap<NodeId, PeerStream>,
     client_side: ClientSide,
@@ -183,7 +183,7 @@ impl RaftNode {
                 if let Some(write) = &log {
                     self.context.cache.borrow_mut().write(write);
                 }
-                let persisted = self.storage.order(Persist { group: self.group, seq, hard_state, log });
+                let persisted = self.storage.submit(Persist { group: self.group, seq, hard_state, log });
                 self.completions.persisted = persisted.or(self.completions.persisted);
             }
             Effect::Send { to, message } => {
@@ -256,7 +256,7 @@ impl RaftNode {
     /// Handles all deadlines that have passed, and sets the alarm for the next one. To be called at the end of every
     /// handler.
     fn run_timers(&mut self, ctx: &mut Context<Self>) {
-        busy_poll::stir();
+        busy_poll::note_activity();
         self.drain_completions(ctx);
         if self.stopped.is_some() {
             return;

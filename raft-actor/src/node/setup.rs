@@ -11,21 +11,21 @@ use raft_actor_core::{AutopilotRules, LogIndex, NodeId, Raft};
 use super::{ClientSide, GroupStopped, MembersChanged, Timer};
 use crate::handle::JoiningNode;
 use crate::latency::Histogram;
-use crate::log_storage::LogOrders;
+use crate::log_storage::LogWriter;
 use crate::observer::Observer;
 use crate::replication::StreamContext;
 use crate::scheduler::WakeScheduler;
-use crate::state_machine::{Apply, ApplyHere, Query, Restore, SharedSessions, TakeSnapshot};
+use crate::state_machine::{Apply, InlineMachine, Query, RestoreSnapshot, SharedSessions, TakeSnapshot};
 
 /// The state machine's actor, without the types that the application defines.
 #[derive(Clone)]
 pub(crate) struct MachineAddresses {
     /// Applies entries by a direct call instead of a message, for a fast state machine on the same thread.
-    pub(crate) inline: Option<Rc<dyn ApplyHere>>,
+    pub(crate) inline: Option<Rc<dyn InlineMachine>>,
     pub(crate) apply: Recipient<Apply>,
     pub(crate) query: Recipient<Query>,
     pub(crate) take_snapshot: Recipient<TakeSnapshot>,
-    pub(crate) restore: Recipient<Restore>,
+    pub(crate) restore: Recipient<RestoreSnapshot>,
 }
 
 /// Everything that the host passes to a new node.
@@ -33,7 +33,7 @@ pub(crate) struct NodeSetup {
     pub(crate) raft: Raft,
     pub(crate) observer: Option<Arc<dyn Observer>>,
     pub(crate) context: StreamContext,
-    pub(crate) storage: LogOrders,
+    pub(crate) storage: LogWriter,
     pub(crate) machine: MachineAddresses,
     pub(crate) client_side: ClientSide,
     pub(crate) timer: Timer,

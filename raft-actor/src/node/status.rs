@@ -9,7 +9,7 @@ use raft_actor_core::{LogPosition, NodeId, Role, Time};
 use super::parts::{Part, RoleChange};
 use super::{MembersChanged, NodeSetup, RaftNode};
 use crate::events::EventKind;
-use crate::handle::{BecameCandidate, BecameFollower, ListenFromStatus, Status};
+use crate::handle::{BecameCandidate, BecameFollower, Status, SubscribeWithStatus};
 
 /// Minimum interval between two updates of a busy node's status.
 const STATUS_EVERY: Duration = Duration::from_millis(10);
@@ -92,7 +92,7 @@ pub(super) fn warn_of_loss(node: &mut RaftNode, now: Time) {
         loss.member, loss.acknowledged, loss.holds, loss.member);
     let (acknowledged_index, holds_index) = (loss.acknowledged, loss.holds);
     let lost = EventKind::EntriesLost { peer: loss.member, acknowledged_index, holds_index };
-    node.client_side.events.tell(node.raft.term(), now, vec![lost]);
+    node.client_side.events.publish(node.raft.term(), now, vec![lost]);
 }
 
 /// Publishes the status at once.
@@ -128,10 +128,10 @@ pub(super) fn publish(node: &mut RaftNode) {
 
 /// Returns the status and all events after it. The node does this between two steps of the core. So the status contains
 /// the effect of an event, or the event is sent after the status, but never both.
-impl Handler<ListenFromStatus> for RaftNode {
+impl Handler<SubscribeWithStatus> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, ListenFromStatus { answer }: ListenFromStatus, _: &mut Context<Self>) {
+    fn handle(&mut self, SubscribeWithStatus { answer }: SubscribeWithStatus, _: &mut Context<Self>) {
         let events = self.client_side.events.listen();
         publish(self);
         let status = Arc::clone(&self.client_side.status.borrow());

@@ -8,7 +8,7 @@ use raft_actor_core::GroupId;
 use crate::log_storage::directory::{IDENTITY_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY};
 use crate::log_storage::disk::{Disk, copy};
 use crate::log_storage::{DataDirectory, LogError};
-use crate::state_machine::snapshots::SnapshotLeft;
+use crate::state_machine::snapshots::FoundSnapshot;
 
 /// Prefix of the names of the data directory's copies. A number follows.
 const PREFIX: &str = "before-recovery-";
@@ -40,10 +40,10 @@ fn find(disk: &dyn Disk, path: &Path) -> Result<(Option<PathBuf>, PathBuf), LogE
 /// Copies the identity file, the log and the snapshots into a directory below the data directory, and returns its path.
 /// The copy is a complete data directory. Snapshots never change, so they are hard-linked instead, if the file system
 /// supports that.
-pub(super) fn keep<'a>(
+pub(super) fn copy_directory<'a>(
     disk: &dyn Disk,
     path: &Path,
-    snapshots: impl Iterator<Item = (GroupId, &'a SnapshotLeft)>,
+    snapshots: impl Iterator<Item = (GroupId, &'a FoundSnapshot)>,
 ) -> Result<PathBuf, LogError> {
     let (_, target) = find(disk, path)?;
     let (wal, wal_copy) = (path.join(WAL_DIRECTORY), target.join(WAL_DIRECTORY));

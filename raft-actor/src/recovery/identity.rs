@@ -16,7 +16,7 @@ pub(crate) const TERMS_APART: u64 = 1_000_000;
 /// hosts of the old cluster are refused. It may vote at once, because there are no other founders to wait for.
 ///
 /// `seed` must be a new random number each time.
-pub(crate) fn new_beginning(node: NodeId, cluster: &str, seed: u64) -> Identity {
+pub(crate) fn new_cluster_identity(node: NodeId, cluster: &str, seed: u64) -> Identity {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let (directory, mut incarnation) = (DirectoryId(random.random()), Incarnation(random.random()));
     if is_founding(incarnation, cluster) {
@@ -50,10 +50,10 @@ mod tests {
     fn recovered_identity_differs_from_founded_one() {
         assert!(is_founding(founding("demo", b"members"), "demo"));
         for seed in 0..100 {
-            let identity = new_beginning(NodeId::new(1), "demo", seed);
+            let identity = new_cluster_identity(NodeId::new(1), "demo", seed);
             assert!(identity.confirmed && !is_founding(identity.incarnation, "demo"));
             assert_ne!(identity.incarnation, Incarnation::default());
-            let other = new_beginning(NodeId::new(1), "demo", seed + 1);
+            let other = new_cluster_identity(NodeId::new(1), "demo", seed + 1);
             assert!(other.incarnation != identity.incarnation && other.directory != identity.directory);
         }
     }

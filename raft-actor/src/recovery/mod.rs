@@ -5,29 +5,29 @@
 //!
 //! | file | what it is about |
 //! |---|---|
-//! | `survey` | reading a data directory without changing anything |
+//! | `contents` | reading a data directory without changing anything |
 //! | `inspection` | the result for people and programs |
-//! | `choice` | which entries of a group can be kept, and which are lost |
+//! | `kept_range` | which entries of a group can be kept, and which are lost |
 //! | `plan` | how all groups of a host go on |
 //! | `recover` | carrying that out, step by step |
 //! | `copy` | the copy of the data directory |
 //! | `identity` | the identity of a cluster that begins anew |
 //! | `numbering` | its first index and term |
 
-mod choice;
+mod contents;
 mod copy;
 mod error;
 pub(crate) mod identity;
 mod inspection;
+mod kept_range;
 pub(crate) mod numbering;
 mod plan;
 mod recover;
-mod survey;
 #[cfg(test)]
 mod tests;
 
+pub use contents::{inspect, inspect_on};
 pub use error::RecoveryError;
 pub use inspection::{DamageFound, GroupFound, IdentityFound, Inspection, SegmentFound, SnapshotFound};
 pub use plan::{GroupRecovery, Recovery};
 pub use recover::{plan, recover, recover_on};
-pub use survey::{inspect, inspect_on};

@@ -8,12 +8,12 @@ use litemap::LiteMap;
 use raft_actor_core::{Configuration, DamageId, GroupId, HardState, LogIndex, LogPosition, NodeId, Term};
 use serde::Serialize;
 
-use super::choice::{Choice, Outcome};
+use super::contents::DirectoryContents;
+use super::kept_range::{GroupOutcome, KeptRange};
 use super::numbering::term_above;
-use super::survey::Survey;
 use super::{DamageFound, RecoveryError};
-use crate::log_storage::directory::Origin;
-use crate::log_storage::{Identity, Kept, Remains, TOMBSTONE};
+use crate::log_storage::directory::DiskOrigin;
+use crate::log_storage::{Identity, KeptGroup, SalvagedGroup, TOMBSTONE};
 use crate::transport::DirectoryId;
 
 /// The report of a recovery, after which a node serves without the other members of its groups; see
@@ -68,8 +68,8 @@ pub(super) fn awaits_repair(hard_state: HardState) -> bool {
 }
 
 /// The recovery plan for all groups of a host.
-pub(super) struct Plan<'a> {
-    survey: &'a Survey,
+pub(super) struct RecoveryPlan<'a> {
+    survey: &'a DirectoryContents,
     identity: &'a Identity,
     groups: LiteMap<GroupId, GroupPlan<'a>>,
     /// The directory id that an interrupted recovery has written into the log.
@@ -80,7 +80,7 @@ pub(super) struct Plan<'a> {
 
 /// The recovery plan for one group.
 pub(super) struct GroupPlan<'a> {
-    pub(super) choice: Choice<'a>,
+    pub(super) choice: KeptRange<'a>,
     /// The configuration before the recovery.
     before: Configuration,
     /// The group's term after the recovery. It is so high that the old cluster never reaches it.
@@ -93,11 +93,11 @@ pub(super) struct GroupPlan<'a> {
     is_alone: bool,
 }
 
-impl<'a> Plan<'a> {
+impl<'a> RecoveryPlan<'a> {
     /// Plans the recovery. `now` raises the new term, see [`term_above`].
     pub(super) fn of(
-        survey: &'a Survey,
-        (identity, origin): (&'a Identity, &Origin),
+        survey: &'a DirectoryContents,
+        (identity, origin): (&'a Identity, &DiskOrigin),
         now: Option<SystemTime>,
     ) -> Result<Self, RecoveryError> {
         let mut groups = LiteMap::new_vec();
@@ -129,7 +129,7 @@ impl<'a> Plan<'a> {
     /// Returns whether the recovery has to write a new log, because the present one is damaged or has lost entries
     /// earlier.
     pub(super) fn needs_new_log(&self) -> bool {
-        let is_marked = |remains: &Remains| awaits_repair(remains.hard_state);
+        let is_marked = |remains: &SalvagedGroup| awaits_repair(remains.hard_state);
         !self.survey.log.damage.is_empty() || self.survey.log.groups.values().any(is_marked)
     }
 
@@ -144,7 +144,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Returns the content of a new log for all groups of the host.
-    pub(super) fn new_log(&self, directory: DirectoryId) -> LiteMap<GroupId, Kept<'a>> {
+    pub(super) fn new_log(&self, directory: DirectoryId) -> LiteMap<GroupId, KeptGroup<'a>> {
         let log = &self.survey.log;
         let all = log.groups.iter().map(|(id, remains)| {
             let Some(group) = self.groups.get(id) else {
@@ -152,11 +152,11 @@ impl<'a> Plan<'a> {
                 let base = if remains.is_destroyed() { TOMBSTONE } else { remains.base };
                 let through = base.index;
                 let hard_state = HardState { damage: None, ..remains.hard_state };
-                return (*id, Kept { hard_state, base, source: (log, remains), through, configuration: None });
+                return (*id, KeptGroup { hard_state, base, source: (log, remains), through, configuration: None });
             };
-            let Choice { source, base, through } = group.choice;
+            let KeptRange { source, base, through } = group.choice;
             let configuration = Some(group.configuration(self.identity.node, directory));
-            (*id, Kept { hard_state: group.hard_state(), base, source, through, configuration })
+            (*id, KeptGroup { hard_state: group.hard_state(), base, source, through, configuration })
         });
         let mut kept = LiteMap::new();
         all.for_each(|(id, group)| drop(kept.insert(id, group)));
@@ -192,14 +192,14 @@ impl<'a> Plan<'a> {
 impl<'a> GroupPlan<'a> {
     /// Plans the recovery of one group. Returns `None` if the node never had entries or a snapshot of it.
     fn of(
-        survey: &'a Survey,
+        survey: &'a DirectoryContents,
         id: GroupId,
-        remains: &'a Remains,
+        remains: &'a SalvagedGroup,
         node: NodeId,
         now: Option<SystemTime>,
     ) -> Result<Option<Self>, RecoveryError> {
-        let Outcome { choice, lost, may_have_lost_more, configuration: before, term } =
-            Outcome::of(survey, id, remains);
+        let GroupOutcome { choice, lost, may_have_lost_more, configuration: before, term } =
+            GroupOutcome::of(survey, id, remains);
         let choice = choice.ok_or(RecoveryError::StateLost { group: id, log_base: remains.base.index })?;
         if choice.last() == LogPosition::ZERO && lost.is_none() && !may_have_lost_more {
             return Ok(None);

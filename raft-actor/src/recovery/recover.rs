@@ -18,9 +18,9 @@ use std::time::SystemTime;
 
 use raft_actor_core::{Entries, Entry, LogPosition, LogWrite, Payload};
 
-use super::identity::new_beginning;
-use super::plan::{Plan, Recovery};
-use super::survey::Survey;
+use super::contents::DirectoryContents;
+use super::identity::new_cluster_identity;
+use super::plan::{Recovery, RecoveryPlan};
 use super::{RecoveryError, copy};
 use crate::log_storage::disk::{Disk, HostDisk, ReadOnlyDisk};
 use crate::log_storage::{
@@ -35,14 +35,14 @@ use crate::transport::DirectoryId;
 /// As for [`recover`].
 pub fn plan(path: impl AsRef<Path>) -> Result<Recovery, RecoveryError> {
     let (path, disk) = (path.as_ref(), ReadOnlyDisk);
-    if !Survey::is_there(&disk, path)? {
+    if !DirectoryContents::is_there(&disk, path)? {
         return Err(RecoveryError::NoData { path: path.to_owned() });
     }
-    let _lock = super::survey::lock(&disk, path)?.ok_or_else(|| LogError::Locked { path: path.to_owned() })?;
+    let _lock = super::contents::lock(&disk, path)?.ok_or_else(|| LogError::Locked { path: path.to_owned() })?;
     let (identity, origin) =
         read_identity_file(&disk, path)?.ok_or_else(|| RecoveryError::NoData { path: path.to_owned() })?;
-    let survey = Survey::read(&disk, path)?;
-    Ok(Plan::of(&survey, (&identity, &origin), None)?.report())
+    let survey = DirectoryContents::read(&disk, path)?;
+    Ok(RecoveryPlan::of(&survey, (&identity, &origin), None)?.report())
 }
 
 /// Lets a stopped node serve alone, after a majority of its cluster was lost for good. In every group of the host, the
@@ -83,13 +83,13 @@ fn recover_at(
     now: Option<SystemTime>,
 ) -> Result<Recovery, RecoveryError> {
     let no_data = || RecoveryError::NoData { path: path.to_owned() };
-    if !Survey::is_there(disk.as_ref(), path)? {
+    if !DirectoryContents::is_there(disk.as_ref(), path)? {
         return Err(no_data());
     }
     let mut directory = DataDirectory::open_on(Arc::clone(disk), path)?;
     let identity = directory.identity().cloned().ok_or_else(no_data)?;
-    let survey = Survey::read(disk.as_ref(), path)?;
-    let plan = Plan::of(&survey, (&identity, directory.origin()), now)?;
+    let survey = DirectoryContents::read(disk.as_ref(), path)?;
+    let plan = RecoveryPlan::of(&survey, (&identity, directory.origin()), now)?;
     let mut recovery = plan.report();
     if !plan.is_needed() {
         return Ok(recovery);
@@ -97,9 +97,9 @@ fn recover_at(
     let snapshots = survey.snapshots.iter().flat_map(|(group, all)| all.iter().map(|snapshot| (*group, snapshot)));
     recovery.copy = match plan.begun_with {
         Some(_) => copy::newest(disk.as_ref(), path)?,
-        None => Some(copy::keep(disk.as_ref(), path, snapshots.clone())?),
+        None => Some(copy::copy_directory(disk.as_ref(), path, snapshots.clone())?),
     };
-    let mut next = new_beginning(identity.node, &identity.cluster, seed);
+    let mut next = new_cluster_identity(identity.node, &identity.cluster, seed);
     next.directory = plan.begun_with.unwrap_or(next.directory);
     // Remove damaged snapshots, because a node refuses to start on one even if it does not need it. The copy of the
     // data directory still has the file.
@@ -120,7 +120,7 @@ fn recover_at(
 fn append(
     disk: &Arc<dyn Disk>,
     directory: &DataDirectory,
-    plan: &Plan<'_>,
+    plan: &RecoveryPlan<'_>,
     id: DirectoryId,
 ) -> Result<(), RecoveryError> {
     let node = directory.identity().expect("it was read").node;

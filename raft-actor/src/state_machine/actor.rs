@@ -9,12 +9,12 @@ use raft_actor_core::{Entries, LogIndex, LogPosition, SnapshotMeta};
 use tokio::sync::{oneshot, watch};
 
 use super::StateMachine;
-use super::on_disk::{Owner, Stored};
-use super::owned::Owned;
-use super::saving::Saving;
+use super::on_disk::{Owner, StoredRecords};
+use super::runner::MachineRunner;
+use super::saving::SnapshotFuture;
 use super::sessions::SharedSessions;
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
-use crate::callers::{Answers, Failure, StopReason};
+use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::{Clock, Work};
 use crate::latency::Histogram;
 use crate::state_machine::views::Views;
@@ -27,7 +27,7 @@ pub(crate) struct Apply {
     pub(crate) entries: Entries,
     /// The callers that wait for some of these entries, in ascending order of index. Each item holds the index of an
     /// entry, and the callers that wait for that entry and for those directly after it.
-    pub(crate) answers: Vec<(LogIndex, Answers)>,
+    pub(crate) answers: Vec<(LogIndex, AnswerSink)>,
 }
 
 /// Answers queries from the current state, after every `Apply` that was sent before.
@@ -35,7 +35,7 @@ pub(crate) struct Apply {
 #[rtype(result = "()")]
 pub(crate) struct Query {
     /// The callers that wait for answers, with their queries.
-    pub(crate) answers: Vec<Answers>,
+    pub(crate) answers: Vec<AnswerSink>,
 }
 
 /// Tells the node, once for each [`Apply`], that all entries through an index are applied and their callers answered.
@@ -71,7 +71,7 @@ pub(crate) enum StateMachineStopped {
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) enum TakeSnapshot {
-    /// The snapshot replaces the group's newest one. The node gets [`SnapshotNews`].
+    /// The snapshot replaces the group's newest one. The node gets [`SnapshotDone`].
     ForLog,
     /// The snapshot goes into this store in memory, for a backup that has no space on the disk. A state that is not in
     /// memory itself is refused, because it may be far too large.
@@ -81,16 +81,16 @@ pub(crate) enum TakeSnapshot {
 /// Adopts a received snapshot and loads it into the state machine, after every `Apply` that was sent before.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct Restore {
+pub(crate) struct RestoreSnapshot {
     /// The complete snapshot that was received from the leader.
     pub(crate) snapshot: ReceivedSnapshot,
 }
 
-/// Tells the node the outcome, once for each [`TakeSnapshot`] and each [`Restore`]. If a `Restore` fails, the node gets
+/// Tells the node the outcome, once for each [`TakeSnapshot`] and each [`RestoreSnapshot`]. If a `RestoreSnapshot` fails, the node gets
 /// [`StateMachineStopped`] instead.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
-pub(crate) enum SnapshotNews {
+pub(crate) enum SnapshotDone {
     /// The snapshot is durable.
     Taken(Box<SnapshotMeta>),
     /// No snapshot could be taken. The state machine continues.
@@ -101,10 +101,10 @@ pub(crate) enum SnapshotNews {
 
 /// Where the actor sends its reports. After the actor has ended, at most one last `StateMachineStopped` is sent.
 #[derive(Clone)]
-pub(crate) struct Feedback {
+pub(crate) struct MachineReports {
     pub(crate) applied: Recipient<Applied>,
     pub(crate) stopped: Recipient<StateMachineStopped>,
-    pub(crate) snapshots: Recipient<SnapshotNews>,
+    pub(crate) snapshots: Recipient<SnapshotDone>,
 }
 
 /// Everything that the actor needs besides the state machine.
@@ -116,12 +116,12 @@ pub(crate) struct MachineParts {
     /// The answers to the commands of clients up to that entry, in case a client repeats a command.
     pub(crate) sessions: SharedSessions,
     /// The applied entry and the configuration that a state machine on disk has last stored.
-    pub(crate) stored: Option<Stored>,
+    pub(crate) stored: Option<StoredRecords>,
     /// The group's snapshots.
     pub(crate) snapshots: SnapshotStore,
     /// Whether snapshots are written on this actor's thread, because no other thread may be started.
     pub(crate) saves_here: bool,
-    pub(crate) feedback: Feedback,
+    pub(crate) feedback: MachineReports,
     pub(crate) clock: Clock,
     /// Where the actor records how long the entries of each [`Apply`] take.
     pub(crate) apply_times: Arc<Histogram>,
@@ -133,8 +133,8 @@ pub(crate) struct MachineParts {
 /// Owns the state machine. Applies entries and answers queries in the order of its mailbox. Runs on a thread for state
 /// machines, or on the node's thread if the user has declared that `apply` is cheap.
 pub(crate) struct StateMachineActor {
-    pub(super) owned: Rc<RefCell<Place>>,
-    pub(super) feedback: Feedback,
+    pub(super) owned: Rc<RefCell<MachineSlot>>,
+    pub(super) feedback: MachineReports,
     pub(super) clock: Clock,
     /// Whether snapshots are written and loaded on this thread, because no other thread may be started.
     pub(super) saves_here: bool,
@@ -142,7 +142,7 @@ pub(crate) struct StateMachineActor {
 
 /// The state machine. `None` while it loads a snapshot on another thread: messages to the actor then wait, and the node
 /// sends no entries.
-pub(super) type Place = Option<Box<dyn AnyMachine>>;
+pub(super) type MachineSlot = Option<Box<dyn AnyMachine>>;
 
 /// A state machine of any type, with its sessions, snapshots and views. The compiler generates the code behind this
 /// trait again for each type of state machine, and the actor only once.
@@ -152,7 +152,7 @@ pub(super) trait AnyMachine: Send {
     fn apply_and_answer(&mut self, apply: Apply) -> Option<Applied>;
 
     /// Answers queries from the current state.
-    fn answer_queries(&mut self, callers: &mut Answers);
+    fn answer_queries(&mut self, callers: &mut AnswerSink);
 
     /// Publishes a view of the present state that callers can read on their own threads. Does so only if the state
     /// machine supports views and callers use them.
@@ -164,7 +164,7 @@ pub(super) trait AnyMachine: Send {
 
     /// Takes a read-only copy of the current state for a snapshot. Entries that are applied later are not part of it.
     /// The snapshot goes into the group's store, unless one `in_memory` is given.
-    fn begin_snapshot(&mut self, in_memory: Option<SnapshotStore>) -> Result<Saving, SnapshotError>;
+    fn begin_snapshot(&mut self, in_memory: Option<SnapshotStore>) -> Result<SnapshotFuture, SnapshotError>;
 
     /// Makes a received snapshot the newest one of this member, and loads it into the state machine. This takes longer
     /// for a larger state, but ends early if the group stops.
@@ -180,7 +180,7 @@ pub(super) trait AnyMachine: Send {
 
 /// A state machine on the node's own thread, if `apply` was declared cheap. The node applies committed entries with a
 /// function call, so that no thread has to be woken.
-pub(crate) trait ApplyHere {
+pub(crate) trait InlineMachine {
     /// Handles an [`Apply`] with a function call, before the messages that still wait in the actor's mailbox. Returns
     /// the report for the node. Returns `None` if the state machine has stopped, which the node learns from a
     /// `StateMachineStopped`.
@@ -191,15 +191,15 @@ impl StateMachineActor {
     /// Creates the actor. `views`: where it publishes views of the state for callers on other threads.
     pub(crate) fn new<S: StateMachine>(machine: S, views: Arc<Views<S>>, parts: MachineParts) -> Self {
         let (feedback, clock, saves_here) = (parts.feedback.clone(), parts.clock.clone(), parts.saves_here);
-        let mut owned = Box::new(Owned::new(machine, views, parts));
+        let mut owned = Box::new(MachineRunner::new(machine, views, parts));
         owned.publish_view();
         Self { owned: Rc::new(RefCell::new(Some(owned))), feedback, clock, saves_here }
     }
 
     /// Lets a node on this thread apply entries with a function call. Returns `None` if applying has to take virtual
     /// time in a simulation.
-    pub(crate) fn here(&self) -> Option<Rc<dyn ApplyHere>> {
-        self.clock.takes_no_time().then(|| Rc::clone(&self.owned) as Rc<dyn ApplyHere>)
+    pub(crate) fn inline(&self) -> Option<Rc<dyn InlineMachine>> {
+        self.clock.takes_no_time().then(|| Rc::clone(&self.owned) as Rc<dyn InlineMachine>)
     }
 
     /// Returns whether the node still runs. Once it has stopped, messages that still wait here must be ignored: the
@@ -209,7 +209,7 @@ impl StateMachineActor {
     }
 
     /// In a simulation, delays the next message by the virtual time that this work takes.
-    pub(super) fn take_time(&self, work: Work, ctx: &mut Context<Self>) {
+    pub(super) fn simulate_delay(&self, work: Work, ctx: &mut Context<Self>) {
         let duration = self.clock.duration_of(work);
         if !duration.is_zero() {
             let clock = self.clock.clone();
@@ -229,7 +229,7 @@ impl Handler<Apply> for StateMachineActor {
         if !self.has_node() {
             return;
         }
-        self.take_time(Work::Apply { entries: apply.entries.len() }, ctx);
+        self.simulate_delay(Work::Apply { entries: apply.entries.len() }, ctx);
         let applied = self.owned.apply_now(apply);
         if let Some(applied) = applied {
             self.feedback.applied.do_send(applied);
@@ -237,7 +237,7 @@ impl Handler<Apply> for StateMachineActor {
     }
 }
 
-impl ApplyHere for RefCell<Place> {
+impl InlineMachine for RefCell<MachineSlot> {
     fn apply_now(&self, apply: Apply) -> Option<Applied> {
         self.borrow_mut().as_mut()?.apply_and_answer(apply)
     }

@@ -57,7 +57,7 @@ pub struct Sequence<'a> {
 
 /// What a client sends with a command so that it is applied only once (§8, dissertation 6.3).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Once<'a> {
+pub(crate) struct SessionHeader<'a> {
     /// The client's name.
     pub(crate) client: &'a str,
     /// The number of the command. It is unique for the client and starts at 1.
@@ -69,7 +69,7 @@ pub(crate) struct Once<'a> {
     pub(crate) may_open: bool,
 }
 
-impl Once<'_> {
+impl SessionHeader<'_> {
     /// Returns whether the numbers are possible: `acknowledged` must be below `sequence`, because the client cannot
     /// have received the answer to a command that it is only sending now. Otherwise the new answer would count as
     /// forgotten already, and nothing would ever remove it.
@@ -82,7 +82,7 @@ impl Once<'_> {
 const CLOCK: &str = "\0clock";
 
 /// Creates an entry that only carries the log time.
-pub(crate) fn tick(given: Stamp) -> Vec<u8> {
+pub(crate) fn tick(given: LeaderStamp) -> Vec<u8> {
     let mut framed = Vec::with_capacity(SESSION_HEAD_BYTES + CLOCK.len());
     keep_alive(CLOCK, 0, &mut framed).expect("the name is short");
     stamp(&mut framed, given);
@@ -104,7 +104,7 @@ pub(crate) fn version_in(framed: &[u8]) -> Option<u32> {
 
 /// When the leader accepted a command, and how long its client is remembered after that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Stamp {
+pub(crate) struct LeaderStamp {
     /// The log time, in milliseconds.
     pub(crate) time_ms: u64,
     /// The lifetime of the session, in milliseconds of log time.
@@ -113,10 +113,10 @@ pub(crate) struct Stamp {
 
 /// A command in its log format, split into its parts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Framed<'a> {
+pub(crate) struct FramedCommand<'a> {
     /// The client and sequence number that identify the command, and the leader's time stamp. `None` for a command
     /// outside of sessions.
-    pub(crate) once: Option<(Once<'a>, Stamp)>,
+    pub(crate) once: Option<(SessionHeader<'a>, LeaderStamp)>,
     /// The state machine's own bytes. `None` if the entry only extends a session.
     pub(crate) command: Option<&'a [u8]>,
 }
@@ -127,8 +127,8 @@ pub(crate) fn begin_plain(out: &mut Vec<u8>) {
 }
 
 /// Writes the header of a command that must be applied only once. Returns `None` if the client's name is empty or too
-/// long, or if the numbers are not [plausible](Once::is_plausible).
-pub(crate) fn begin_once(once: &Once<'_>, out: &mut Vec<u8>) -> Option<()> {
+/// long, or if the numbers are not [plausible](SessionHeader::is_plausible).
+pub(crate) fn begin_in_session(once: &SessionHeader<'_>, out: &mut Vec<u8>) -> Option<()> {
     if !once.is_plausible() {
         return None;
     }
@@ -138,10 +138,10 @@ pub(crate) fn begin_once(once: &Once<'_>, out: &mut Vec<u8>) -> Option<()> {
 /// Writes an entry that extends a session by another lifetime, if the session exists. Returns `None` if the client's
 /// name is empty or too long.
 pub(crate) fn keep_alive(client: &str, acknowledged: u64, out: &mut Vec<u8>) -> Option<()> {
-    head_of_session(&Once { client, sequence: 0, acknowledged, may_open: false }, KEEP_ALIVE, out)
+    head_of_session(&SessionHeader { client, sequence: 0, acknowledged, may_open: false }, KEEP_ALIVE, out)
 }
 
-fn head_of_session(once: &Once<'_>, flags: u8, out: &mut Vec<u8>) -> Option<()> {
+fn head_of_session(once: &SessionHeader<'_>, flags: u8, out: &mut Vec<u8>) -> Option<()> {
     let length = u8::try_from(once.client.len()).ok().filter(|_| is_name(once.client))?;
     out.put_u8(SESSION);
     out.put_bytes(0, STAMP_BYTES);
@@ -164,7 +164,7 @@ pub(crate) fn wants_stamp(framed: &[u8]) -> bool {
 }
 
 /// Writes the leader's time stamp into a command that [needs it](wants_stamp).
-pub(crate) fn stamp(framed: &mut [u8], stamp: Stamp) {
+pub(crate) fn stamp(framed: &mut [u8], stamp: LeaderStamp) {
     if framed.len() < SESSION_HEAD_BYTES {
         return;
     }
@@ -174,7 +174,7 @@ pub(crate) fn stamp(framed: &mut [u8], stamp: Stamp) {
 }
 
 /// Returns the client that wants to open a session with this command, if there is one.
-pub(crate) fn begins(framed: &[u8]) -> Option<&str> {
+pub(crate) fn opening_client(framed: &[u8]) -> Option<&str> {
     if !wants_stamp(framed) || framed.get(FLAGS_AT)? & MAY_OPEN == 0 {
         return None;
     }
@@ -183,27 +183,27 @@ pub(crate) fn begins(framed: &[u8]) -> Option<&str> {
 
 /// Prevents the command from opening a session. If its client is unknown, the command is refused instead of being taken
 /// for the client's first one.
-pub(crate) fn forbid_to_begin(framed: &mut [u8]) {
+pub(crate) fn forbid_new_session(framed: &mut [u8]) {
     if let Some(flags) = framed.get_mut(FLAGS_AT) {
         *flags &= !MAY_OPEN;
     }
 }
 
 /// Splits a command into its parts. Returns `None` if the bytes are not a valid command.
-pub(crate) fn parse(framed: &[u8]) -> Option<Framed<'_>> {
+pub(crate) fn parse(framed: &[u8]) -> Option<FramedCommand<'_>> {
     let (tag, mut rest) = framed.split_first()?;
     match *tag {
-        PLAIN => Some(Framed { once: None, command: Some(rest) }),
+        PLAIN => Some(FramedCommand { once: None, command: Some(rest) }),
         SESSION if framed.len() >= SESSION_HEAD_BYTES => {
-            let stamp = Stamp { time_ms: rest.get_u64_le(), lifetime_ms: rest.get_u32_le() };
+            let stamp = LeaderStamp { time_ms: rest.get_u64_le(), lifetime_ms: rest.get_u32_le() };
             let flags = rest.get_u8();
             let (sequence, acknowledged) = (rest.get_u64_le(), rest.get_u64_le());
             let length = usize::from(rest.get_u8());
             let (name, command) = rest.split_at_checked(length)?;
             let client = std::str::from_utf8(name).ok().filter(|name| is_name(name))?;
-            let once = Once { client, sequence, acknowledged, may_open: flags & MAY_OPEN != 0 };
+            let once = SessionHeader { client, sequence, acknowledged, may_open: flags & MAY_OPEN != 0 };
             let command = if flags & KEEP_ALIVE == 0 { Some(command) } else { None };
-            Some(Framed { once: Some((once, stamp)), command })
+            Some(FramedCommand { once: Some((once, stamp)), command })
         }
         _ => None,
     }
@@ -222,13 +222,13 @@ pub(crate) fn plain<T: serde::Serialize>(command: &T) -> bytes::Bytes {
 mod tests {
     use super::*;
 
-    fn once() -> Once<'static> {
-        Once { client: "till-7", sequence: 12, acknowledged: 9, may_open: true }
+    fn once() -> SessionHeader<'static> {
+        SessionHeader { client: "till-7", sequence: 12, acknowledged: 9, may_open: true }
     }
 
     fn framed() -> Vec<u8> {
         let mut out = Vec::new();
-        begin_once(&once(), &mut out).unwrap();
+        begin_in_session(&once(), &mut out).unwrap();
         out.extend_from_slice(b"pay");
         out
     }
@@ -239,16 +239,16 @@ mod tests {
         begin_plain(&mut out);
         out.extend_from_slice(b"pay");
         assert_eq!(out.len(), 4);
-        assert_eq!(parse(&out), Some(Framed { once: None, command: Some(b"pay") }));
+        assert_eq!(parse(&out), Some(FramedCommand { once: None, command: Some(b"pay") }));
         assert!(!wants_stamp(&out));
     }
 
     #[test]
     fn session_command_round_trips_with_timestamp() {
-        let given = Stamp { time_ms: 1_234_567, lifetime_ms: 3_600_000 };
+        let given = LeaderStamp { time_ms: 1_234_567, lifetime_ms: 3_600_000 };
         let mut stamped = framed();
         stamp(&mut stamped, given);
-        assert_eq!(parse(&stamped), Some(Framed { once: Some((once(), given)), command: Some(b"pay") }));
+        assert_eq!(parse(&stamped), Some(FramedCommand { once: Some((once(), given)), command: Some(b"pay") }));
         assert!(wants_stamp(&stamped));
     }
 
@@ -256,10 +256,10 @@ mod tests {
     fn keep_alive_is_stamped_and_has_no_command() {
         let mut out = Vec::new();
         keep_alive("till-7", 9, &mut out).unwrap();
-        let given = Stamp { time_ms: 1, lifetime_ms: 2 };
+        let given = LeaderStamp { time_ms: 1, lifetime_ms: 2 };
         stamp(&mut out, given);
-        let once = Once { client: "till-7", sequence: 0, acknowledged: 9, may_open: false };
-        assert_eq!(parse(&out), Some(Framed { once: Some((once, given)), command: None }));
+        let once = SessionHeader { client: "till-7", sequence: 0, acknowledged: 9, may_open: false };
+        assert_eq!(parse(&out), Some(FramedCommand { once: Some((once, given)), command: None }));
     }
 
     /// Builds that do not know versions of commands call `parse` for every entry, and stop applying if it returns
@@ -280,7 +280,7 @@ mod tests {
         for length in 0..whole.len() - 3 {
             assert_eq!(parse(&whole[..length]), None, "{length} bytes");
             // Writing a time stamp into the truncated bytes must not panic either.
-            stamp(&mut whole[..length].to_vec(), Stamp::default());
+            stamp(&mut whole[..length].to_vec(), LeaderStamp::default());
         }
         assert_eq!(parse(&[7, 1, 2, 3]), None, "an unknown tag");
     }
@@ -289,15 +289,15 @@ mod tests {
     fn client_name_length_is_bounded() {
         let long = "x".repeat(CLIENT_BYTES_MAX + 1);
         for client in ["", &long] {
-            assert_eq!(begin_once(&Once { client, ..once() }, &mut Vec::new()), None);
+            assert_eq!(begin_in_session(&SessionHeader { client, ..once() }, &mut Vec::new()), None);
         }
-        assert_eq!(begin_once(&Once { client: &long[1..], ..once() }, &mut Vec::new()), Some(()));
+        assert_eq!(begin_in_session(&SessionHeader { client: &long[1..], ..once() }, &mut Vec::new()), Some(()));
     }
 
     #[test]
     fn client_cannot_ack_its_current_command() {
         for (sequence, acknowledged) in [(0, 0), (1, 1), (1, 100)] {
-            assert_eq!(begin_once(&Once { sequence, acknowledged, ..once() }, &mut Vec::new()), None);
+            assert_eq!(begin_in_session(&SessionHeader { sequence, acknowledged, ..once() }, &mut Vec::new()), None);
         }
     }
 }

@@ -17,9 +17,9 @@ mod actor;
 mod background;
 pub(crate) mod command;
 pub(crate) mod on_disk;
-mod owned;
 mod replies;
 mod requests;
+mod runner;
 mod saving;
 pub(crate) mod sessions;
 mod snapshot;
@@ -31,12 +31,12 @@ pub(crate) mod views;
 mod tests;
 
 pub(crate) use actor::{
-    Applied, Apply, ApplyHere, Feedback, MachineParts, Query, Restore, SnapshotNews, StateMachineActor,
-    StateMachineStopped, TakeSnapshot,
+    Applied, Apply, InlineMachine, MachineParts, MachineReports, Query, RestoreSnapshot, SnapshotDone,
+    StateMachineActor, StateMachineStopped, TakeSnapshot,
 };
 pub use on_disk::{MachineError, OnDisk, Owner, Records};
-pub(crate) use owned::{ask, check_version, panic_message};
-pub(crate) use requests::{Reads, Writes};
+pub(crate) use requests::{ReadRequests, WriteRequests};
+pub(crate) use runner::{check_version, panic_message, run_query};
 pub(crate) use saving::{freeze, load, save};
 pub(crate) use sessions::{Sessions, SharedSessions};
 pub use snapshot::Snapshot;

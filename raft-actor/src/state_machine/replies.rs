@@ -5,34 +5,34 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use raft_actor_core::LogIndex;
 
-use super::command::Stamp;
-use super::{StateMachine, Writes};
-use crate::callers::{Answers, Failure};
+use super::command::LeaderStamp;
+use super::{StateMachine, WriteRequests};
+use crate::callers::{AnswerSink, Failure};
 use crate::encoding::encode_to_bytes;
 
 /// The outcome of an entry with a command.
-pub(super) enum Outcome<S: StateMachine> {
+pub(super) enum CommandOutcome<S: StateMachine> {
     /// The response to a command that was applied, now or earlier. Includes the encoded response if that exists
     /// already, because a caller at another node needs it.
     Response(S::Response, Option<Bytes>),
     /// The entry had no command. It extended the lifetime of its session.
-    KeptAlive(Stamp),
+    KeptAlive(LeaderStamp),
     /// The command was not applied now, for this reason.
     Failed(Failure),
 }
 
 /// The callers that wait for the entries of a batch.
-pub(super) struct Replies<S: StateMachine> {
+pub(super) struct BatchReplies<S: StateMachine> {
     /// The callers without an answer, in ascending order of index. Each item holds the index of an entry, and the callers
     /// that wait for that entry and for those directly after it.
-    callers: VecDeque<(LogIndex, Answers)>,
+    callers: VecDeque<(LogIndex, AnswerSink)>,
     /// The outcomes that are held back until the end of the batch, because the view that other threads read does not
     /// contain these commands yet. `None` if there is no such view: each caller then gets its answer at once.
-    held: Option<Vec<(LogIndex, Outcome<S>)>>,
+    held: Option<Vec<(LogIndex, CommandOutcome<S>)>>,
 }
 
-impl<S: StateMachine> Replies<S> {
-    pub(super) fn new(callers: Vec<(LogIndex, Answers)>, has_view: bool) -> Self {
+impl<S: StateMachine> BatchReplies<S> {
+    pub(super) fn new(callers: Vec<(LogIndex, AnswerSink)>, has_view: bool) -> Self {
         let held = (has_view && !callers.is_empty()).then(Vec::new);
         Self { callers: VecDeque::from(callers), held }
     }
@@ -43,7 +43,7 @@ impl<S: StateMachine> Replies<S> {
     }
 
     /// Answers the caller that waits for the entry at `index`, if there is one. Call this for each command, in order.
-    pub(super) fn give(&mut self, index: LogIndex, outcome: Outcome<S>) {
+    pub(super) fn reply_to(&mut self, index: LogIndex, outcome: CommandOutcome<S>) {
         match &mut self.held {
             Some(held) => held.push((index, outcome)),
             None => self.send(index, outcome),
@@ -55,14 +55,16 @@ impl<S: StateMachine> Replies<S> {
         self.held.take().into_iter().flatten().for_each(|(index, outcome)| self.send(index, outcome));
     }
 
-    fn send(&mut self, index: LogIndex, outcome: Outcome<S>) {
+    fn send(&mut self, index: LogIndex, outcome: CommandOutcome<S>) {
         let next = self.callers.front_mut().filter(|(first, _)| *first <= index);
         let Some((_, callers)) = next else { return };
         match outcome {
-            Outcome::Response(_, Some(encoded)) if callers.is_next_remote() => callers.answer_encoded(Ok(encoded)),
-            Outcome::Response(response, _) => callers.answer::<Writes<S>>(response),
-            Outcome::KeptAlive(stamp) => callers.answer_encoded(encode_to_bytes(&stamp.lifetime_ms)),
-            Outcome::Failed(failure) => callers.fail_next(&failure),
+            CommandOutcome::Response(_, Some(encoded)) if callers.is_next_remote() => {
+                callers.answer_encoded(Ok(encoded))
+            }
+            CommandOutcome::Response(response, _) => callers.answer::<WriteRequests<S>>(response),
+            CommandOutcome::KeptAlive(stamp) => callers.answer_encoded(encode_to_bytes(&stamp.lifetime_ms)),
+            CommandOutcome::Failed(failure) => callers.fail_next(&failure),
         }
         if callers.is_empty() {
             self.callers.pop_front();

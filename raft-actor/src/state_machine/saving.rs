@@ -9,10 +9,10 @@ use std::sync::Arc;
 use actix::prelude::*;
 use raft_actor_core::{LogPosition, SnapshotMeta};
 
-use super::actor::{Feedback, Restore, SnapshotNews, StateMachineActor, TakeSnapshot};
+use super::actor::{MachineReports, RestoreSnapshot, SnapshotDone, StateMachineActor, TakeSnapshot};
 use super::background::in_background;
 use super::on_disk::{self, MachineError};
-use super::owned::{Owned, check_version, panic_message};
+use super::runner::{MachineRunner, check_version, panic_message};
 use super::sessions::Sessions;
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore, format_for};
 use super::{Snapshot, StateMachine};
@@ -21,11 +21,11 @@ use crate::clock::{Clock, Work};
 use crate::tasks::blocking;
 
 /// A future that writes a snapshot. Resolves to what the snapshot covers, or to the error.
-pub(super) type Saving = Pin<Box<dyn Future<Output = Result<SnapshotMeta, SnapshotError>>>>;
+pub(super) type SnapshotFuture = Pin<Box<dyn Future<Output = Result<SnapshotMeta, SnapshotError>>>>;
 
-impl<S: StateMachine> Owned<S> {
+impl<S: StateMachine> MachineRunner<S> {
     /// Takes a read-only copy of the current state for a snapshot. Entries that are applied later are not part of it.
-    pub(super) fn start_saving(&mut self, in_memory: Option<SnapshotStore>) -> Result<Saving, SnapshotError> {
+    pub(super) fn start_saving(&mut self, in_memory: Option<SnapshotStore>) -> Result<SnapshotFuture, SnapshotError> {
         if in_memory.is_some() && (self.machine.on_disk().is_some() || self.machine.durable_through().is_some()) {
             return Err(SnapshotError::Over { reason: "a state on disk is not copied into memory" });
         }
@@ -43,7 +43,7 @@ impl<S: StateMachine> Owned<S> {
         let snapshots = in_memory.unwrap_or_else(|| self.snapshots.clone());
         let (meta, sessions) = (self.covered.clone(), self.sessions.frozen());
         let save = Box::new(move || save::<S>(&snapshots, meta, &sessions, frozen));
-        Ok(if self.saves_here { save_here(save, self.clock.clone()) } else { save_elsewhere(save) })
+        Ok(if self.saves_here { save_inline(save, self.clock.clone()) } else { save_in_background(save) })
     }
 
     /// Makes a received snapshot the newest one of this member, and loads it into the state machine. This takes longer
@@ -56,12 +56,12 @@ impl<S: StateMachine> Owned<S> {
         let sessions = load(&mut self.machine, known, &mut self.snapshots.body(&file)).map_err(unusable)?;
         self.sessions.replace(sessions);
         self.covered = file.meta().clone();
-        self.keep_loaded().map_err(|error| StopReason::Machine(Arc::new(error)))?;
+        self.commit_loaded().map_err(|error| StopReason::Machine(Arc::new(error)))?;
         Ok(self.covered.position)
     }
 
     /// If the state machine is on disk, commits the state that it has loaded, and makes it durable.
-    fn keep_loaded(&mut self) -> Result<(), MachineError> {
+    fn commit_loaded(&mut self) -> Result<(), MachineError> {
         self.commit()?;
         // Without this sync, a crash could bring back an older state, while the entries after it may already be purged
         // from the log.
@@ -69,9 +69,9 @@ impl<S: StateMachine> Owned<S> {
     }
 }
 
-type Save = Box<dyn FnOnce() -> Result<SnapshotMeta, SnapshotError> + Send>;
+type SaveJob = Box<dyn FnOnce() -> Result<SnapshotMeta, SnapshotError> + Send>;
 
-fn save_here(save: Save, clock: Clock) -> Saving {
+fn save_inline(save: SaveJob, clock: Clock) -> SnapshotFuture {
     let duration = clock.duration_of(Work::Save);
     Box::pin(async move {
         if !duration.is_zero() {
@@ -81,7 +81,7 @@ fn save_here(save: Save, clock: Clock) -> Saving {
     })
 }
 
-fn save_elsewhere(save: Save) -> Saving {
+fn save_in_background(save: SaveJob) -> SnapshotFuture {
     let saved = blocking(move || in_background(save));
     Box::pin(async move { saved.await.unwrap_or(Err(SnapshotError::Over { reason: "its thread has ended" })) })
 }
@@ -146,21 +146,21 @@ fn panicked(action: &'static str, panic: &(dyn Any + Send)) -> SnapshotError {
     SnapshotError::Machine { action, source }
 }
 
-impl Feedback {
+impl MachineReports {
     pub(super) fn restored(&self, position: LogPosition) {
         tracing::info!(%position, "a snapshot was loaded");
-        self.snapshots.do_send(SnapshotNews::Restored(position));
+        self.snapshots.do_send(SnapshotDone::Restored(position));
     }
 
     fn snapshot_ended(&self, outcome: Result<SnapshotMeta, SnapshotError>) {
         let news = match outcome {
             Ok(meta) => {
                 tracing::debug!(position = %meta.position, "a snapshot was taken");
-                SnapshotNews::Taken(Box::new(meta))
+                SnapshotDone::Taken(Box::new(meta))
             }
             Err(error) => {
                 tracing::error!(%error, "no snapshot could be taken; the log grows until one can");
-                SnapshotNews::Failed(Arc::new(error))
+                SnapshotDone::Failed(Arc::new(error))
             }
         };
         self.snapshots.do_send(news);
@@ -193,14 +193,14 @@ impl Handler<TakeSnapshot> for StateMachineActor {
     }
 }
 
-impl Handler<Restore> for StateMachineActor {
+impl Handler<RestoreSnapshot> for StateMachineActor {
     type Result = ();
 
-    fn handle(&mut self, Restore { snapshot }: Restore, ctx: &mut Self::Context) {
+    fn handle(&mut self, RestoreSnapshot { snapshot }: RestoreSnapshot, ctx: &mut Self::Context) {
         if !self.has_node() {
             return;
         }
-        self.take_time(Work::Load, ctx);
+        self.simulate_delay(Work::Load, ctx);
         let Some(mut owned) = self.owned.take() else { return };
         match owned.halted() {
             // If the state machine stopped at an entry that this build cannot decode, it can continue now, because the

@@ -14,13 +14,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::command::{Once, Stamp};
-use crate::encoding::{counted, decode_record};
+use super::command::{LeaderStamp, SessionHeader};
+use crate::encoding::{counted_size, decode_record};
 
 mod evicted;
 mod shared;
 
-use evicted::Evicted;
+use evicted::EvictedClients;
 pub(crate) use shared::SharedSessions;
 
 /// Maximum number of clients that are remembered. Beyond it, the client that has been idle longest is evicted.
@@ -41,14 +41,14 @@ pub(crate) struct Sessions {
     /// The version of commands that the group uses. It never falls.
     version: u32,
     /// The clients by name. Snapshots that are being written share them, so a change copies the client first.
-    clients: BTreeMap<String, Arc<Client>>,
+    clients: BTreeMap<String, Arc<ClientSession>>,
     /// When each client is forgotten, in log time. The earliest comes first.
     ends: BTreeSet<(u64, String)>,
     bytes: u64,
     /// Clients that were evicted before their lifetime was over. [`look_up`](Self::look_up) does not depend on them, so
     /// a build that does not record them applies the log in the same way. The leader checks them before it lets a
     /// client open a session.
-    evicted: Arc<Evicted>,
+    evicted: Arc<EvictedClients>,
     /// The keys of the records that a state machine on disk has to store again. `None` if the state machine is not on
     /// disk.
     changed: Option<BTreeSet<SessionKey>>,
@@ -84,7 +84,7 @@ pub(crate) enum SessionValue {
 
 /// What is remembered of one client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Client {
+struct ClientSession {
     /// The client is forgotten once the log time is later than this.
     ends_ms: u64,
     /// All commands through this sequence number were answered, and their answers forgotten.
@@ -95,7 +95,7 @@ struct Client {
 
 /// Whether a command was applied before.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Seen {
+pub(crate) enum DuplicateCheck {
     /// The command is new. Apply it, then [remember](Sessions::remember) the answer.
     New,
     /// The command was applied before, with this answer.
@@ -106,13 +106,13 @@ pub(crate) enum Seen {
 
 /// The sessions, as a snapshot stores them.
 #[derive(Serialize)]
-struct Saving<'a> {
+struct SessionsToSave<'a> {
     time_ms: u64,
     /// The version of commands that the group uses. Builds that do not know this field refuse the snapshot, because its
     /// file has another format version.
     #[serde(skip_serializing_if = "is_zero")]
     version: u32,
-    clients: &'a BTreeMap<String, Arc<Client>>,
+    clients: &'a BTreeMap<String, Arc<ClientSession>>,
     /// The evicted clients. Earlier builds do not know this field, and skip it when they read a snapshot.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     evicted: &'a BTreeMap<u64, u64>,
@@ -120,11 +120,11 @@ struct Saving<'a> {
 
 /// The sessions, as they are read from a snapshot.
 #[derive(Deserialize)]
-struct Saved {
+struct SavedSessions {
     time_ms: u64,
     #[serde(default)]
     version: u32,
-    clients: BTreeMap<String, Arc<Client>>,
+    clients: BTreeMap<String, Arc<ClientSession>>,
     #[serde(default)]
     evicted: BTreeMap<u64, u64>,
 }
@@ -145,32 +145,32 @@ impl Sessions {
     }
 
     /// Returns whether a command was applied before. Its client is remembered for another lifetime from now on.
-    pub(crate) fn look_up(&mut self, once: &Once<'_>, stamp: Stamp) -> Seen {
+    pub(crate) fn look_up(&mut self, once: &SessionHeader<'_>, stamp: LeaderStamp) -> DuplicateCheck {
         self.time_ms = self.time_ms.max(stamp.time_ms);
         self.forget_ended();
         if once.may_open && !self.clients.contains_key(once.client) {
-            self.make_room();
-            let client = Client { ends_ms: 0, forgotten: 0, answers: BTreeMap::new() };
+            self.evict_to_fit();
+            let client = ClientSession { ends_ms: 0, forgotten: 0, answers: BTreeMap::new() };
             self.clients.insert(once.client.to_owned(), Arc::new(client));
             self.ends.insert((0, once.client.to_owned()));
             note(&mut self.changed, || SessionKey::Client(once.client.to_owned()));
         }
-        let Some(client) = self.heard_of(once.client, stamp) else { return Seen::Forgotten };
+        let Some(client) = self.touch(once.client, stamp) else { return DuplicateCheck::Forgotten };
         let seen = match client.answers.get(&once.sequence) {
-            Some(answer) if answer.is_empty() => Seen::Forgotten,
-            Some(answer) => Seen::Answered(answer.clone()),
-            None if once.sequence <= client.forgotten => Seen::Forgotten,
-            None => Seen::New,
+            Some(answer) if answer.is_empty() => DuplicateCheck::Forgotten,
+            Some(answer) => DuplicateCheck::Answered(answer.clone()),
+            None if once.sequence <= client.forgotten => DuplicateCheck::Forgotten,
+            None => DuplicateCheck::New,
         };
         self.forget_through(once.client, once.acknowledged);
         seen
     }
 
     /// Extends the session of a client by another lifetime. Returns whether the client is still remembered.
-    pub(crate) fn keep_alive(&mut self, once: &Once<'_>, stamp: Stamp) -> bool {
+    pub(crate) fn keep_alive(&mut self, once: &SessionHeader<'_>, stamp: LeaderStamp) -> bool {
         self.time_ms = self.time_ms.max(stamp.time_ms);
         self.forget_ended();
-        if self.heard_of(once.client, stamp).is_none() {
+        if self.touch(once.client, stamp).is_none() {
             return false;
         }
         self.forget_through(once.client, once.acknowledged);
@@ -178,7 +178,7 @@ impl Sessions {
     }
 
     /// Returns the client if it is remembered, and extends its session by another lifetime.
-    fn heard_of(&mut self, client: &str, stamp: Stamp) -> Option<&Client> {
+    fn touch(&mut self, client: &str, stamp: LeaderStamp) -> Option<&ClientSession> {
         let ends_ms = self.time_ms.saturating_add(u64::from(stamp.lifetime_ms));
         let known = self.clients.get_mut(client)?;
         // Most commands arrive within a millisecond of the previous one, so the end of their client's lifetime often
@@ -239,7 +239,7 @@ impl Sessions {
             if later_bytes <= BYTES_MAX {
                 later_bytes += size(answer);
             } else if !answer.is_empty() {
-                self.bytes -= counted(&std::mem::take(answer));
+                self.bytes -= counted_size(&std::mem::take(answer));
                 note(&mut self.changed, || SessionKey::Answer(name.clone(), *sequence));
             }
         }
@@ -278,7 +278,7 @@ impl Sessions {
         }
     }
 
-    fn make_room(&mut self) {
+    fn evict_to_fit(&mut self) {
         while self.clients.len() >= CLIENTS_MAX {
             self.evict_first();
         }
@@ -361,7 +361,7 @@ impl Sessions {
 
     /// Returns the number of clients and the total size of the answers in bytes. A state machine on disk stores both,
     /// so that missing records are detected.
-    pub(crate) fn extent(&self) -> (u64, u64) {
+    pub(crate) fn usage(&self) -> (u64, u64) {
         (self.clients.len() as u64, self.bytes)
     }
 
@@ -373,7 +373,7 @@ impl Sessions {
         for (key, value) in stored {
             match (key, value) {
                 (SessionKey::Client(name), SessionValue::Client { ends_ms, forgotten }) => {
-                    clients.insert(name, Arc::new(Client { ends_ms, forgotten, answers: BTreeMap::new() }));
+                    clients.insert(name, Arc::new(ClientSession { ends_ms, forgotten, answers: BTreeMap::new() }));
                 }
                 (SessionKey::Answer(name, sequence), SessionValue::Answer(answer)) => {
                     Arc::make_mut(clients.get_mut(&name)?).answers.insert(sequence, answer);
@@ -389,7 +389,7 @@ impl Sessions {
         Some(Self::of_clients(time_ms, clients, evicted))
     }
 
-    fn of_clients(time_ms: u64, clients: BTreeMap<String, Arc<Client>>, evicted: BTreeMap<u64, u64>) -> Self {
+    fn of_clients(time_ms: u64, clients: BTreeMap<String, Arc<ClientSession>>, evicted: BTreeMap<u64, u64>) -> Self {
         let ends = clients.iter().map(|(name, client)| (client.ends_ms, name.clone())).collect();
         let bytes = clients.values().map(|client| client.size()).sum();
         Self { time_ms, version: 0, clients, ends, bytes, evicted: Arc::new(evicted.into()), changed: None }
@@ -406,7 +406,7 @@ impl Sessions {
     /// MessagePack.
     pub(crate) fn save(&self, out: &mut dyn Write) -> io::Result<()> {
         let (time_ms, version, evicted) = (self.time_ms, self.version, self.evicted.all());
-        let saving = Saving { time_ms, version, clients: &self.clients, evicted };
+        let saving = SessionsToSave { time_ms, version, clients: &self.clients, evicted };
         let saved = rmp_serde::to_vec_named(&saving);
         let saved = saved.map_err(io::Error::other)?;
         out.write_all(&(saved.len() as u64).to_le_bytes())?;
@@ -419,12 +419,12 @@ impl Sessions {
         input.read_exact(&mut length)?;
         let mut saved = Vec::new();
         input.take(u64::from_le_bytes(length)).read_to_end(&mut saved)?;
-        let Saved { time_ms, version, clients, evicted } = decode_record(&saved).map_err(io::Error::other)?;
+        let SavedSessions { time_ms, version, clients, evicted } = decode_record(&saved).map_err(io::Error::other)?;
         Ok(Self { version, ..Self::of_clients(time_ms, clients, evicted) })
     }
 }
 
-impl Client {
+impl ClientSession {
     fn size(&self) -> u64 {
         self.answers.values().map(size).sum()
     }
@@ -442,7 +442,7 @@ fn is_zero(version: &u32) -> bool {
 }
 
 fn size(answer: &Bytes) -> u64 {
-    counted(answer) + ANSWER_OVERHEAD_BYTES
+    counted_size(answer) + ANSWER_OVERHEAD_BYTES
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use super::*;
 use crate::clock::Clock;
 use crate::encoding::{decode, encode_to_bytes};
 use crate::envelope::{Forward, ForwardKind};
-use crate::handle::{ClientQueue, Queue, QueueLimits, ReadError, StopReason, WriteError};
+use crate::handle::{ClientQueue, QueueLimits, ReadError, RequestQueue, StopReason, WriteError};
 use crate::state_machine::views::Consistency;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -27,8 +27,8 @@ const SECOND: Duration = Duration::from_secs(1);
 /// A list that fails when a command asks for it. It is neither `Unpin` nor `Sync`, because the framework must not
 /// require either.
 #[derive(Default)]
-struct List {
-    items: Vec<(u64, u64, Item)>,
+struct FailingList {
+    items: Vec<(u64, u64, LossyCommand)>,
     durable: Option<LogIndex>,
     asked: Cell<u32>,
     loaded_beside_actors: bool,
@@ -38,23 +38,23 @@ struct List {
 
 /// A command whose `note` is lost when it is encoded.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Item {
+struct LossyCommand {
     word: String,
     #[serde(skip)]
     note: u64,
 }
 
-fn item(word: &str) -> Item {
-    Item { word: word.to_owned(), note: 7 }
+fn item(word: &str) -> LossyCommand {
+    LossyCommand { word: word.to_owned(), note: 7 }
 }
 
-impl StateMachine for List {
-    type Command = Item;
-    type Response = (usize, Item);
+impl StateMachine for FailingList {
+    type Command = LossyCommand;
+    type Response = (usize, LossyCommand);
     type Query = usize;
     type Answer = Option<String>;
 
-    fn apply(&mut self, ctx: &mut ApplyContext<'_>, item: Item) -> (usize, Item) {
+    fn apply(&mut self, ctx: &mut ApplyContext<'_>, item: LossyCommand) -> (usize, LossyCommand) {
         assert_ne!(item.word, "panic", "asked to");
         self.items.push((ctx.index().get(), ctx.term().get(), item.clone()));
         (self.items.len(), item)
@@ -81,8 +81,8 @@ impl StateMachine for List {
     }
 }
 
-impl Snapshot for List {
-    type Frozen = Vec<(u64, u64, Item)>;
+impl Snapshot for FailingList {
+    type Frozen = Vec<(u64, u64, LossyCommand)>;
 
     fn freeze(&self) -> Self::Frozen {
         assert!(self.items.iter().all(|(.., item)| item.word != "no freeze"), "asked to");
@@ -111,31 +111,31 @@ mod views;
 
 /// Stands in for the node and records the messages that it receives.
 #[derive(Default)]
-struct Node {
+struct FakeNode {
     applied: Vec<u64>,
     stopped: Vec<StateMachineStopped>,
-    snapshots: Vec<SnapshotNews>,
+    snapshots: Vec<SnapshotDone>,
 }
 
-impl Actor for Node {
+impl Actor for FakeNode {
     type Context = Context<Self>;
 }
 
-impl Handler<Applied> for Node {
+impl Handler<Applied> for FakeNode {
     type Result = ();
     fn handle(&mut self, Applied { through, .. }: Applied, _: &mut Self::Context) {
         self.applied.push(through.get());
     }
 }
 
-impl Handler<SnapshotNews> for Node {
+impl Handler<SnapshotDone> for FakeNode {
     type Result = ();
-    fn handle(&mut self, news: SnapshotNews, _: &mut Context<Self>) {
+    fn handle(&mut self, news: SnapshotDone, _: &mut Context<Self>) {
         self.snapshots.push(news);
     }
 }
 
-impl Handler<StateMachineStopped> for Node {
+impl Handler<StateMachineStopped> for FakeNode {
     type Result = ();
     fn handle(&mut self, stopped: StateMachineStopped, _: &mut Self::Context) {
         self.stopped.push(stopped);
@@ -145,11 +145,11 @@ impl Handler<StateMachineStopped> for Node {
 /// Returns the recorded messages, after all earlier ones were handled.
 #[derive(Message)]
 #[rtype(result = "(Vec<u64>, Vec<StateMachineStopped>)")]
-struct Heard;
+struct TakeMessages;
 
-impl Handler<Heard> for Node {
-    type Result = MessageResult<Heard>;
-    fn handle(&mut self, _: Heard, _: &mut Self::Context) -> Self::Result {
+impl Handler<TakeMessages> for FakeNode {
+    type Result = MessageResult<TakeMessages>;
+    fn handle(&mut self, _: TakeMessages, _: &mut Self::Context) -> Self::Result {
         MessageResult((self.applied.clone(), self.stopped.clone()))
     }
 }
@@ -157,35 +157,35 @@ impl Handler<Heard> for Node {
 /// Stops the node, as when a group stops.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct End;
+struct StopFakeNode;
 
-impl Handler<End> for Node {
+impl Handler<StopFakeNode> for FakeNode {
     type Result = ();
-    fn handle(&mut self, _: End, ctx: &mut Self::Context) {
+    fn handle(&mut self, _: StopFakeNode, ctx: &mut Self::Context) {
         ctx.stop();
     }
 }
 
-struct Bench {
-    queue: Arc<Queue<List>>,
+struct Fixture {
+    queue: Arc<RequestQueue<FailingList>>,
     clients: ClientQueue,
     machine: Addr<StateMachineActor>,
-    node: Addr<Node>,
+    node: Addr<FakeNode>,
     snapshots: SnapshotStore,
 }
 
-fn start(machine: List) -> Bench {
-    let (queue, clients) = Queue::new(QueueLimits::default(), Clock::start());
-    let node = Node::default().start();
+fn start(machine: FailingList) -> Fixture {
+    let (queue, clients) = RequestQueue::new(QueueLimits::default(), Clock::start());
+    let node = FakeNode::default().start();
     let snapshots = SnapshotStore::in_memory(GroupId::new(1));
     let parts = parts(&node, machine.durable.unwrap_or(LogIndex::ZERO), snapshots.clone());
     let machine = StateMachineActor::new(machine, Arc::clone(queue.views()), parts).start();
-    Bench { queue, clients, machine, node, snapshots }
+    Fixture { queue, clients, machine, node, snapshots }
 }
 
-fn parts(node: &Addr<Node>, applied: LogIndex, snapshots: SnapshotStore) -> MachineParts {
+fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> MachineParts {
     let feedback =
-        Feedback { applied: node.clone().into(), stopped: node.clone().into(), snapshots: node.clone().into() };
+        MachineReports { applied: node.clone().into(), stopped: node.clone().into(), snapshots: node.clone().into() };
     let covered = SnapshotMeta {
         position: LogPosition::new(Term::new(3), applied),
         configuration: Configuration::default(),
@@ -205,13 +205,13 @@ fn parts(node: &Addr<Node>, applied: LogIndex, snapshots: SnapshotStore) -> Mach
     }
 }
 
-impl Bench {
+impl Fixture {
     /// Returns the messages that the node has received. First waits for the state machine, so that all earlier work is
     /// done.
-    async fn heard(&self) -> (Vec<u64>, Vec<StateMachineStopped>) {
+    async fn take_messages(&self) -> (Vec<u64>, Vec<StateMachineStopped>) {
         // Ignore an error: if the state machine's actor has ended, it sends no more messages.
         let _ = self.machine.send(Query { answers: Vec::new() }).await;
-        self.node.send(Heard).await.expect("the node runs")
+        self.node.send(TakeMessages).await.expect("the node runs")
     }
 
     fn batch(&self) -> crate::handle::ClientBatch {
@@ -223,7 +223,7 @@ impl Bench {
     }
 
     /// Commits all commands that were written, starting at index `first`.
-    fn commit(&self, first: u64) -> crate::callers::Waiting {
+    fn commit(&self, first: u64) -> crate::callers::WaitingCallers {
         let mut batch = self.batch().writes.expect("somebody wrote");
         let answers = vec![(LogIndex::new(first), batch.waiting.answers())];
         self.machine.do_send(Apply { entries: commands(first, batch.commands), answers });
@@ -252,7 +252,7 @@ fn command(word: &str) -> Bytes {
 
 #[actix_rt::test]
 async fn commands_are_applied_in_order_and_answered() {
-    let bench = start(List::default());
+    let bench = start(FailingList::default());
     let callers = ["a", "b", "c"].map(|word| bench.queue.write(item(word), SECOND));
     let waiting = bench.commit(5);
     for (n, caller) in (1..).zip(callers) {
@@ -260,12 +260,12 @@ async fn commands_are_applied_in_order_and_answered() {
     }
     assert!(waiting.is_answered());
     assert_eq!(bench.ask(1).await.expect("answered").as_deref(), Some("b 6@3"));
-    assert_eq!(bench.heard().await.0, [7]);
+    assert_eq!(bench.take_messages().await.0, [7]);
 }
 
 #[actix_rt::test]
 async fn origin_also_applies_command_decoded_from_log() {
-    let bench = start(List::default());
+    let bench = start(FailingList::default());
     let caller = bench.queue.write(item("a"), SECOND);
     let _waiting = bench.commit(1);
     let (_, applied) = caller.await.expect("answered");
@@ -274,7 +274,7 @@ async fn origin_also_applies_command_decoded_from_log() {
 
 #[actix_rt::test]
 async fn machine_sees_only_commands_of_mixed_entries() {
-    let bench = start(List::default());
+    let bench = start(FailingList::default());
     let callers = ["c", "d", "f"].map(|word| bench.queue.write(item(word), SECOND));
     let batch = bench.batch().writes.expect("writes");
     let (mut first, mut commands) = (batch.waiting, batch.commands.each().map(Payload::Command));
@@ -301,27 +301,27 @@ async fn machine_sees_only_commands_of_mixed_entries() {
     }
     assert_eq!(places, [2, 3, 5]);
     assert_eq!(bench.ask(0).await.expect("answered").as_deref(), Some("b 2@3"));
-    assert_eq!(bench.heard().await.0, [7]);
+    assert_eq!(bench.take_messages().await.0, [7]);
 }
 
 #[actix_rt::test]
 async fn entries_that_come_twice_are_applied_once() {
-    let bench = start(List::default());
+    let bench = start(FailingList::default());
     let entries = commands(1, vec![command("a"), command("b")]);
     for _ in 0..2 {
         bench.machine.do_send(Apply { entries: entries.clone(), answers: Vec::new() });
     }
     assert_eq!(bench.ask(2).await.expect("answered"), None);
-    assert_eq!(bench.heard().await.0, [2, 2]);
+    assert_eq!(bench.take_messages().await.0, [2, 2]);
 }
 
 /// Found by seed 11 of the simulated clusters. A message may still wait for the state machine when its group stops. It
 /// must not be handled then, because the group may already be destroyed, or may run again with another state machine.
 #[actix_rt::test]
 async fn backlog_of_stopped_group_is_not_applied() {
-    let bench = start(List::default());
+    let bench = start(FailingList::default());
     let caller = bench.queue.write(item("a"), SECOND);
-    bench.node.send(End).await.expect("it runs");
+    bench.node.send(StopFakeNode).await.expect("it runs");
     while bench.node.connected() {
         tokio::task::yield_now().await;
     }
@@ -333,7 +333,7 @@ async fn backlog_of_stopped_group_is_not_applied() {
 
 #[actix_rt::test]
 async fn disk_machine_does_not_reapply_durable_entries() {
-    let bench = start(List { durable: Some(LogIndex::new(2)), ..List::default() });
+    let bench = start(FailingList { durable: Some(LogIndex::new(2)), ..FailingList::default() });
     let entries = commands(1, vec![command("a"), command("b"), command("c")]);
     bench.machine.do_send(Apply { entries, answers: Vec::new() });
     assert_eq!(bench.ask(0).await.expect("answered").as_deref(), Some("c 3@3"));
@@ -342,7 +342,7 @@ async fn disk_machine_does_not_reapply_durable_entries() {
 /// The error names the index.
 #[actix_rt::test]
 async fn panic_in_apply_halts_machine_and_fails_callers() {
-    let bench = start(List::default());
+    let bench = start(FailingList::default());
     let callers = ["a", "panic", "c"].map(|word| bench.queue.write(item(word), SECOND));
     let waiting = bench.commit(4);
     let mut outcomes = Vec::new();
@@ -365,14 +365,14 @@ async fn panic_in_apply_halts_machine_and_fails_callers() {
     let _waiting = bench.commit(7);
     assert!(late.await.expect_err("nothing is applied any more").maybe_applied());
     assert!(matches!(bench.ask(0).await, Err(ReadError::NodeStopped { .. })), "the state may be half changed");
-    let (applied, stopped) = bench.heard().await;
+    let (applied, stopped) = bench.take_messages().await;
     assert!(applied.is_empty());
     assert!(matches!(stopped[..], [StateMachineStopped::Failed(StopReason::ApplyPanicked { .. })]), "{stopped:?}");
 }
 
 #[actix_rt::test]
 async fn undecodable_committed_command_is_never_skipped() {
-    let bench = start(List::default());
+    let bench = start(FailingList::default());
     let callers = ["a", "b", "c"].map(|word| bench.queue.write(item(word), SECOND));
     let mut batch = bench.batch().writes.expect("writes");
     let newer = |(at, command)| if at == 1 { Bytes::from_static(b"\xc1from a newer build") } else { command };
@@ -388,7 +388,7 @@ async fn undecodable_committed_command_is_never_skipped() {
     }
     assert!(matches!(bench.ask(0).await, Err(ReadError::CannotApply { .. })), "stale for good");
     bench.machine.do_send(Apply { entries: commands(4, vec![command("d")]), answers: Vec::new() });
-    let (applied, stopped) = bench.heard().await;
+    let (applied, stopped) = bench.take_messages().await;
     assert_eq!(applied, [1]);
     let [StateMachineStopped::Poisoned { index, error }] = &stopped[..] else { panic!("{stopped:?}") };
     assert_eq!(index.get(), 2);
@@ -397,7 +397,7 @@ async fn undecodable_committed_command_is_never_skipped() {
 
 #[actix_rt::test]
 async fn query_sees_all_earlier_applied_entries() {
-    let bench = start(List::default());
+    let bench = start(FailingList::default());
     for n in 0..50 {
         bench.machine.do_send(Apply { entries: commands(n + 1, vec![command("x")]), answers: Vec::new() });
         let answer = bench.ask(usize::try_from(n).expect("small")).await.expect("answered");
@@ -407,18 +407,18 @@ async fn query_sees_all_earlier_applied_entries() {
 
 #[actix_rt::test]
 async fn panic_in_query_fails_this_query_alone() {
-    let bench = start(List::default());
+    let bench = start(FailingList::default());
     bench.machine.do_send(Apply { entries: commands(1, vec![command("a")]), answers: Vec::new() });
     assert!(matches!(bench.ask(999).await, Err(ReadError::QueryPanicked {})));
     assert_eq!(bench.ask(0).await.expect("answered").as_deref(), Some("a 1@3"));
-    assert!(bench.heard().await.1.is_empty());
+    assert!(bench.take_messages().await.1.is_empty());
 }
 
 #[actix_rt::test]
 async fn forwarded_requests_get_encoded_responses() {
-    let bench = start(List::default());
+    let bench = start(FailingList::default());
     let (sender, receiver) = std::sync::mpsc::channel();
-    let outlet: crate::callers::Outlet = Arc::new(move |reply| drop(sender.send(reply)));
+    let outlet: crate::callers::ReplySink = Arc::new(move |reply| drop(sender.send(reply)));
     let forward = |kind, requests| Forward { id: 1, timeout_ms: 1000, kind, term: None, requests };
     let write = forward(ForwardKind::Write, vec![command("a")]);
     let now = raft_actor_core::Time::ZERO;
@@ -428,9 +428,9 @@ async fn forwarded_requests_get_encoded_responses() {
     let read = forward(ForwardKind::Read, vec![encode_to_bytes(&0_usize).expect("encodes")]);
     let mut reads = bench.clients.accept_forward(read, now, outlet).reads.expect("a read");
     bench.machine.do_send(Query { answers: vec![reads.answers()] });
-    bench.heard().await;
+    bench.take_messages().await;
     let mut outcomes = receiver.try_iter().map(|reply| reply.outcomes[0].clone().expect("answered"));
-    let (_, applied): (usize, Item) = decode(&outcomes.next().expect("of the write")).expect("a response");
+    let (_, applied): (usize, LossyCommand) = decode(&outcomes.next().expect("of the write")).expect("a response");
     assert_eq!(applied.word, "a");
     let answer: Option<String> = decode(&outcomes.next().expect("of the read")).expect("an answer");
     assert_eq!(answer.as_deref(), Some("a 1@3"));
@@ -438,11 +438,11 @@ async fn forwarded_requests_get_encoded_responses() {
 
 #[actix_rt::test]
 async fn lost_actor_is_reported_and_fails_callers() {
-    let bench = start(List::default());
+    let bench = start(FailingList::default());
     let arbiter = Arbiter::new();
     let parts = parts(&bench.node, LogIndex::ZERO, bench.snapshots.clone());
     let views = Arc::clone(bench.queue.views());
-    let new = move |_: &mut Context<_>| StateMachineActor::new(List::default(), views, parts);
+    let new = move |_: &mut Context<_>| StateMachineActor::new(FailingList::default(), views, parts);
     let machine = StateMachineActor::start_in_arbiter(&arbiter.handle(), new);
     arbiter.stop();
     arbiter.join().expect("its thread ends");
@@ -457,10 +457,10 @@ async fn lost_actor_is_reported_and_fails_callers() {
 
 #[actix_rt::test]
 async fn node_learns_of_machine_actor_exit() {
-    let Bench { node, machine, .. } = start(List::default());
+    let Fixture { node, machine, .. } = start(FailingList::default());
     drop(machine);
     loop {
-        let (_, stopped) = node.send(Heard).await.expect("the node runs");
+        let (_, stopped) = node.send(TakeMessages).await.expect("the node runs");
         if let [StateMachineStopped::Failed(StopReason::Lost { part })] = stopped[..] {
             assert_eq!(part, "state machine");
             return;

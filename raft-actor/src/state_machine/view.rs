@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::StateMachine;
 
 /// A function that answers queries from one state.
-type Answering<S> = dyn Fn(<S as StateMachine>::Query) -> <S as StateMachine>::Answer + Send + Sync;
+type QueryFn<S> = dyn Fn(<S as StateMachine>::Query) -> <S as StateMachine>::Answer + Send + Sync;
 
 /// The state of a state machine at one moment, for threads that read it while later commands are applied. A state machine
 /// publishes it with [`StateMachine::view`]. Clones share one view.
@@ -48,7 +48,7 @@ type Answering<S> = dyn Fn(<S as StateMachine>::Query) -> <S as StateMachine>::A
 /// # }
 /// ```
 pub struct View<S: StateMachine> {
-    answering: Arc<Answering<S>>,
+    answering: Arc<QueryFn<S>>,
 }
 
 impl<S: StateMachine> View<S> {

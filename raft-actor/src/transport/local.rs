@@ -27,12 +27,12 @@ use crate::registry::Registry;
 /// ```
 #[derive(Clone, Default)]
 pub struct LocalNetwork {
-    shared: Arc<Shared>,
+    shared: Arc<NetworkState>,
 }
 
 #[derive(Default)]
-struct Shared {
-    stations: Registry<NodeId, Arc<Station>>,
+struct NetworkState {
+    stations: Registry<NodeId, Arc<LocalHost>>,
     links: Mutex<Links>,
     /// Incremented whenever a link may have been lost. Hosts cache which others they reach, and discard the cache when
     /// this changes.
@@ -40,7 +40,7 @@ struct Shared {
 }
 
 /// A host on the network.
-struct Station {
+struct LocalHost {
     hello: Hello,
     inbound: Arc<dyn Inbound>,
 }
@@ -50,14 +50,14 @@ struct Links {
     /// Links that are cut, as (sender, receiver).
     cut: BTreeSet<(NodeId, NodeId)>,
     /// Pairs of hosts, each with its data directory at that time. The second host has admitted the first.
-    admitted: BTreeSet<(Seat, Seat)>,
+    admitted: BTreeSet<(NodeWithDisk, NodeWithDisk)>,
     /// Pairs of hosts, each with its data directory at that time. The second host has refused the first, which
     /// presented these credentials.
-    refused: LiteMap<(Seat, Seat), (Credentials, Refusal)>,
+    refused: LiteMap<(NodeWithDisk, NodeWithDisk), (Credentials, Refusal)>,
 }
 
 /// A node and its data directory.
-type Seat = (NodeId, DirectoryId);
+type NodeWithDisk = (NodeId, DirectoryId);
 
 impl LocalNetwork {
     /// Returns the transport of `node` on this network, for the host's builder.
@@ -119,7 +119,7 @@ impl LocalNetwork {
     /// receive all confirmations and refusals again.
     fn forget(&self, node: NodeId) {
         let mut links = self.links();
-        let is_of = |(a, b): &(Seat, Seat)| a.0 == node || b.0 == node;
+        let is_of = |(a, b): &(NodeWithDisk, NodeWithDisk)| a.0 == node || b.0 == node;
         links.admitted.retain(|seats| !is_of(seats));
         links.refused.retain(|seats, _| !is_of(seats));
         self.changed();
@@ -127,16 +127,17 @@ impl LocalNetwork {
 
     /// Forgets whether `node` and `peer` have admitted each other. They introduce themselves again with the next
     /// message.
-    fn part(&self, node: NodeId, peer: NodeId) {
+    fn forget_admissions(&self, node: NodeId, peer: NodeId) {
         let mut links = self.links();
-        let is_between = |(a, b): &(Seat, Seat)| (a.0, b.0) == (node, peer) || (a.0, b.0) == (peer, node);
+        let is_between =
+            |(a, b): &(NodeWithDisk, NodeWithDisk)| (a.0, b.0) == (node, peer) || (a.0, b.0) == (peer, node);
         links.admitted.retain(|seats| !is_between(seats));
         links.refused.retain(|seats, _| !is_between(seats));
         self.changed();
     }
 
     /// Introduces `sender` to `receiver`, unless that has happened already. Returns whether messages may pass.
-    fn introduce(&self, sender: &Station, receiver: &Station) -> bool {
+    fn introduce(&self, sender: &LocalHost, receiver: &LocalHost) -> bool {
         let link = (sender.hello.node, receiver.hello.node);
         let seats = ((link.0, sender.hello.directory), (link.1, receiver.hello.directory));
         {
@@ -198,7 +199,7 @@ pub struct LocalTransport {
 
 impl Transport for LocalTransport {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
-        let station = Arc::new(Station { hello, inbound });
+        let station = Arc::new(LocalHost { hello, inbound });
         let network = self.network;
         if network.shared.stations.get(&self.node).is_some() {
             let text = format!("node {} runs on this network already; stop that one first", self.node);
@@ -223,15 +224,15 @@ impl Transport for LocalTransport {
 
 struct LocalOutbound {
     network: LocalNetwork,
-    station: Arc<Station>,
+    station: Arc<LocalHost>,
     /// Hosts that this one has reached since the network last changed.
-    reached: RefCell<LiteMap<NodeId, Weak<Station>>>,
+    reached: RefCell<LiteMap<NodeId, Weak<LocalHost>>>,
     reached_at: Cell<u64>,
 }
 
 impl LocalOutbound {
     /// Returns the host `to` if an earlier message reached it and no link has changed since.
-    fn reached(&self, to: NodeId) -> Option<Arc<Station>> {
+    fn reached(&self, to: NodeId) -> Option<Arc<LocalHost>> {
         let changes = self.network.shared.changes.load(Ordering::Acquire);
         if self.reached_at.replace(changes) != changes {
             self.reached.borrow_mut().clear();
@@ -268,7 +269,7 @@ impl Outbound for LocalOutbound {
     }
 
     fn forget(&self, peer: NodeId) {
-        self.network.part(self.station.hello.node, peer);
+        self.network.forget_admissions(self.station.hello.node, peer);
     }
 }
 

@@ -13,7 +13,7 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::{Node, timeout_of};
+use super::{TargetNode, timeout_of};
 use crate::backup::{Backup, TakeBackupError};
 use crate::tasks::blocking;
 use crate::{NodeId, ReadError, TakeSnapshotError};
@@ -29,14 +29,14 @@ const PIECE_BYTES: usize = 256 << 10;
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// `GET /raft/backup`: the state of the group, as a file for `raftctl restore`.
-pub(super) async fn backup(http: HttpRequest, Node(node): Node) -> actix_web::Result<HttpResponse> {
+pub(super) async fn backup(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
     let patience = timeout_of(&http, TIMEOUT_MS_DEFAULT)?;
     let late = |_elapsed| TakeBackupError::Snapshot(TakeSnapshotError::TimedOut {});
     let backup = timeout(patience + LATE_MARGIN, node.with_timeout(patience).backup()).await.map_err(late)??;
     let size_bytes = backup.info().size_bytes;
     let mut response = HttpResponse::Ok();
     response.insert_header(ContentType::octet_stream());
-    Ok(response.body(SizedStream::new(size_bytes, pieces(backup, PIECE_TIMEOUT))))
+    Ok(response.body(SizedStream::new(size_bytes, chunks(backup, PIECE_TIMEOUT))))
 }
 
 /// `HEAD /raft/backup`: only the headers. They do not say the size, because that would take a snapshot.
@@ -46,12 +46,12 @@ pub(super) async fn head() -> HttpResponse {
 
 /// Returns the bytes of a backup. Ends early if the client takes longer than `patience` for a piece. The client notices,
 /// because the response is shorter than its header says.
-fn pieces(backup: Backup, patience: Duration) -> impl Stream<Item = io::Result<Bytes>> {
+fn chunks(backup: Backup, patience: Duration) -> impl Stream<Item = io::Result<Bytes>> {
     let (sender, receiver) = mpsc::channel(1);
     actix_rt::spawn(async move {
         let mut rest = Some(backup);
         while let Some(mut backup) = rest.take() {
-            let read = blocking(move || (next_piece(&mut backup), backup));
+            let read = blocking(move || (next_chunk(&mut backup), backup));
             // The read has no result if the server is shutting down.
             let Some((piece, backup)) = read.await else { return };
             // Drop the backup before its last piece is sent, so that the client can ask for another one at once.
@@ -71,7 +71,7 @@ fn pieces(backup: Backup, patience: Duration) -> impl Stream<Item = io::Result<B
     stream::unfold(receiver, |mut receiver| async move { Some((receiver.recv().await?, receiver)) })
 }
 
-fn next_piece(backup: &mut Backup) -> io::Result<Bytes> {
+fn next_chunk(backup: &mut Backup) -> io::Result<Bytes> {
     let mut piece = Vec::with_capacity(PIECE_BYTES);
     backup.take(PIECE_BYTES as u64).read_to_end(&mut piece)?;
     Ok(piece.into())
@@ -135,7 +135,7 @@ mod tests {
         for bytes in [10, PIECE_BYTES * 5] {
             let (backup, _) = backup(bytes);
             let size_bytes = backup.info().size_bytes;
-            assert_eq!(length(pieces(backup, PIECE_TIMEOUT)).await, size_bytes);
+            assert_eq!(length(chunks(backup, PIECE_TIMEOUT)).await, size_bytes);
         }
     }
 
@@ -143,7 +143,7 @@ mod tests {
     async fn stalled_client_blocks_no_other_backup() {
         let (backup, turns) = backup(PIECE_BYTES * 5);
         let size_bytes = backup.info().size_bytes;
-        let pieces = pieces(backup, Duration::from_millis(1));
+        let pieces = chunks(backup, Duration::from_millis(1));
         let _next = turns.acquire().await.expect("it is never closed");
         assert!(length(pieces).await < size_bytes, "the client notices that the rest is missing");
     }

@@ -11,39 +11,39 @@ use raft_actor_core::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::refusal::Refusal;
-use super::{Node, PageOptions};
+use super::bad_request::BadRequest;
+use super::{PageOptions, TargetNode};
 use crate::Status;
 use crate::events::Events;
-use crate::handle::Listener;
+use crate::handle::EventStreamFactory;
 
 /// Maximum time without data. After that, a comment is sent, which shows whether the connection still exists.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of waiting events that are sent together.
-const TOGETHER_MAX: u32 = 256;
+const BATCH_MAX: u32 = 256;
 /// A limit on events per second is applied to periods of this length. Once a stream has sent as many events as the
 /// limit allows for one period, it leaves out all others until the period is over.
 const WINDOW: Duration = Duration::from_millis(500);
 
 /// How long a rate-limited stream waits after an event, so that it sends the next ones together with it. Each message
 /// that a busy node sends takes a little time from its clients.
-const GATHER: Duration = Duration::from_millis(10);
+const BATCH_DELAY: Duration = Duration::from_millis(10);
 
 /// The query parameters of `GET /raft/events`.
 #[derive(Debug, Deserialize)]
-pub(super) struct Parameters {
+pub(super) struct EventsQuery {
     per_second: Option<u32>,
 }
 
 /// `GET /raft/events`: the present status of this node, and then everything that happens in it until it stops.
-pub(super) async fn events(http: HttpRequest, Node(node): Node) -> actix_web::Result<HttpResponse> {
-    let parameters = web::Query::<Parameters>::from_query(http.query_string());
+pub(super) async fn events(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
+    let parameters = web::Query::<EventsQuery>::from_query(http.query_string());
     let known = "per_second=EVENTS";
-    let parameters = parameters.map_err(|error| Refusal::of_parameter(&error, known))?;
-    let limit = parameters.per_second.map(|per_second| Limit::new(per_second.max(2)));
+    let parameters = parameters.map_err(|error| BadRequest::of_parameter(&error, known))?;
+    let limit = parameters.per_second.map(|per_second| RateLimit::new(per_second.max(2)));
     let http = http.app_data::<PageOptions>().map(|options| options.nodes().clone());
     // An open connection must not keep the node running. So the stream gets a listener, and no handle.
-    let source = Source { listener: node.listener(), http, events: None, limit };
+    let source = EventStream { listener: node.listener(), http, events: None, limit };
     Ok(headers().streaming(lines(source)))
 }
 
@@ -60,7 +60,7 @@ fn headers() -> HttpResponseBuilder {
 
 /// The node's status, sent as the first message of an event stream and again after events were left out.
 #[derive(Serialize)]
-struct Begin<'a> {
+struct InitialStatus<'a> {
     event: &'static str,
     #[serde(flatten)]
     status: &'a Status,
@@ -68,29 +68,29 @@ struct Begin<'a> {
 }
 
 /// Produces the lines of one event stream.
-struct Source {
-    listener: Listener,
+struct EventStream {
+    listener: EventStreamFactory,
     http: Option<BTreeMap<NodeId, String>>,
     /// The subscription to the node's events. `None` before the first status is sent, and while the rate limit leaves
     /// out events. Without a subscription, the node does not even create events.
     events: Option<Events>,
-    limit: Option<Limit>,
+    limit: Option<RateLimit>,
 }
 
 /// Limits how many events a stream sends.
-struct Limit {
+struct RateLimit {
     per_window: u32,
     left: u32,
     window_ends: Instant,
 }
 
-impl Limit {
+impl RateLimit {
     fn new(per_second: u32) -> Self {
         Self { per_window: per_second / 2, left: 0, window_ends: Instant::now() }
     }
 
     /// Begins the next period of length [`WINDOW`] if the present one is over.
-    fn renew(&mut self) {
+    fn roll_window(&mut self) {
         let now = Instant::now();
         if now >= self.window_ends {
             (self.left, self.window_ends) = (self.per_window, now + WINDOW);
@@ -98,17 +98,17 @@ impl Limit {
     }
 }
 
-impl Source {
+impl EventStream {
     /// Waits for the next lines. Returns `None` once the node has stopped.
     async fn next(&mut self) -> Option<Vec<u8>> {
         let Some(events) = &mut self.events else {
             if let Some(limit) = &mut self.limit {
                 tokio::time::sleep_until(limit.window_ends).await;
-                limit.renew();
+                limit.roll_window();
             }
             let (status, events) = self.listener.listen().await;
             self.events = Some(events);
-            return Some(line(&Begin { event: "status", status: &status, http: self.http.as_ref() }));
+            return Some(line(&InitialStatus { event: "status", status: &status, http: self.http.as_ref() }));
         };
         let mut lines = match tokio::time::timeout(SILENCE_MAX, events.next()).await {
             Ok(Some(event)) => line(&*event),
@@ -117,11 +117,11 @@ impl Source {
         };
         let more_max = match &mut self.limit {
             Some(limit) => {
-                tokio::time::sleep(GATHER).await;
-                limit.renew();
-                limit.left.min(TOGETHER_MAX) - 1
+                tokio::time::sleep(BATCH_DELAY).await;
+                limit.roll_window();
+                limit.left.min(BATCH_MAX) - 1
             }
-            None => TOGETHER_MAX - 1,
+            None => BATCH_MAX - 1,
         };
         let mut count = 1;
         for event in std::iter::from_fn(|| events.try_next()).take(more_max as usize) {
@@ -138,7 +138,7 @@ impl Source {
     }
 }
 
-fn lines(source: Source) -> impl Stream<Item = actix_web::Result<Bytes>> {
+fn lines(source: EventStream) -> impl Stream<Item = actix_web::Result<Bytes>> {
     stream::unfold(source, |mut source| async move {
         let lines = source.next().await?;
         Some((Ok(lines.into()), source))

@@ -7,8 +7,8 @@ use futures_util::future::join;
 use raft_actor_core::DiskSpace;
 use serde_json::json;
 
-use super::not_begun::wrong_cluster;
-use super::{Node, explained, timeout_of};
+use super::not_ready::wrong_cluster;
+use super::{TargetNode, explained, timeout_of};
 use crate::Status;
 
 #[cfg(test)]
@@ -20,10 +20,10 @@ const TIMEOUT_MS_DEFAULT: u64 = 900;
 /// `GET /health/live`: 200 as long as the node runs. If it does not, only a restart can help. A restart helps neither
 /// against a disk that hangs nor against one that is full, and the node goes on by itself when its disk does. So the disk
 /// does not matter here.
-pub(super) async fn live(Node(node): Node) -> HttpResponse {
+pub(super) async fn live(TargetNode(node): TargetNode) -> HttpResponse {
     match node.stopped().now_or_never() {
         None => HttpResponse::Ok().json(json!({ "node_id": node.status().node_id })),
-        Some(reason) => unwell("node_stopped", &format!("this node stopped: {reason}")),
+        Some(reason) => unhealthy_response("node_stopped", &format!("this node stopped: {reason}")),
     }
 }
 
@@ -31,28 +31,29 @@ pub(super) async fn live(Node(node): Node) -> HttpResponse {
 /// such a read: the leader confirms that a majority still follows it, and this node applies everything that is
 /// committed. In addition, the node's own disk has to confirm a write, and the node must be able to take entries and vote.
 /// Otherwise an upgrade that restarts one node after another would stop the next one too early.
-pub(super) async fn ready(http: HttpRequest, Node(node): Node) -> actix_web::Result<HttpResponse> {
+pub(super) async fn ready(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
     let timeout = timeout_of(&http, TIMEOUT_MS_DEFAULT)?;
-    if let Some((error, detail)) = trouble(&node.status()) {
-        return Ok(unwell(error, detail));
+    if let Some((error, detail)) = degraded_reason(&node.status()) {
+        return Ok(unhealthy_response(error, detail));
     }
     if let Some(detail) = wrong_cluster(&node) {
-        return Ok(unwell("wrong_cluster", &detail));
+        return Ok(unhealthy_response("wrong_cluster", &detail));
     }
     let disk = tokio::time::timeout(timeout, node.check_disk());
     let (read, disk) = join(node.with_timeout(timeout).read_barrier(), disk).await;
     read.map_err(explained(&node))?;
     Ok(match disk {
         Ok(Ok(())) => HttpResponse::Ok().json(json!({ "leader_id": node.status().leader_id })),
-        Ok(Err(error)) => unwell("disk", &error.to_string()),
-        Err(_elapsed) => {
-            unwell("disk", &format!("the disk of the data directory has not confirmed a write within {timeout:?}"))
-        }
+        Ok(Err(error)) => unhealthy_response("disk", &error.to_string()),
+        Err(_elapsed) => unhealthy_response(
+            "disk",
+            &format!("the disk of the data directory has not confirmed a write within {timeout:?}"),
+        ),
     })
 }
 
 /// Returns why a node is not a full member of its cluster at the moment, although it may answer reads.
-fn trouble(status: &Status) -> Option<(&'static str, &'static str)> {
+fn degraded_reason(status: &Status) -> Option<(&'static str, &'static str)> {
     if status.damaged {
         let detail = "the log of this node was damaged. The other nodes repair it; until that is done, it has no vote";
         return Some(("log_damaged", detail));
@@ -66,6 +67,6 @@ fn trouble(status: &Status) -> Option<(&'static str, &'static str)> {
     (status.disk_room == DiskSpace::Full).then_some(("disk_full", detail))
 }
 
-fn unwell(error: &str, detail: &str) -> HttpResponse {
+fn unhealthy_response(error: &str, detail: &str) -> HttpResponse {
     HttpResponse::build(StatusCode::SERVICE_UNAVAILABLE).json(json!({ "error": error, "detail": detail }))
 }

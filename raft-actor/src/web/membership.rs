@@ -9,8 +9,8 @@ use serde::Deserialize;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::json;
 
-use super::refusal::Refusal;
-use super::{Node, TIMEOUT_MS_DEFAULT, body_of, explained, timeout, timeout_of};
+use super::bad_request::BadRequest;
+use super::{TIMEOUT_MS_DEFAULT, TargetNode, body_of, explained, timeout, timeout_of};
 
 /// Maximum size of the body. This is enough for a thousand members.
 const BODY_BYTES_MAX: usize = 64 * 1024;
@@ -18,7 +18,7 @@ const BODY_BYTES_MAX: usize = 64 * 1024;
 /// The requested members of the cluster.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wanted {
+struct MembershipRequest {
     voters: Vec<NodeId>,
     #[serde(default)]
     learners: Vec<NodeId>,
@@ -26,7 +26,7 @@ struct Wanted {
     #[serde(default, deserialize_with = "unique")]
     peers: BTreeMap<String, String>,
     /// If set, change the membership only if the cluster has these members now, or is changing to them.
-    instead_of: Option<Former>,
+    instead_of: Option<ExpectedMembers>,
     /// Whether to change the membership even if the voters that are present would not be a majority afterwards.
     #[serde(default)]
     force: bool,
@@ -35,7 +35,7 @@ struct Wanted {
 /// The members that the cluster has according to the caller.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Former {
+struct ExpectedMembers {
     voters: Vec<NodeId>,
     #[serde(default)]
     learners: Vec<NodeId>,
@@ -44,9 +44,9 @@ struct Former {
 /// Reads a map and refuses duplicate keys. serde would use the last value, so a typing error could give a member the
 /// wrong address.
 fn unique<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
-    struct Unique;
+    struct UniqueKeyMap;
 
-    impl<'de> Visitor<'de> for Unique {
+    impl<'de> Visitor<'de> for UniqueKeyMap {
         type Value = BTreeMap<String, String>;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -65,19 +65,19 @@ fn unique<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String,
         }
     }
 
-    deserializer.deserialize_map(Unique)
+    deserializer.deserialize_map(UniqueKeyMap)
 }
 
 /// `POST /raft/membership`: 200 once the cluster has these members. Any node accepts the request.
 pub(super) async fn membership(
     http: HttpRequest,
-    Node(node): Node,
+    TargetNode(node): TargetNode,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
     let timeout = timeout_of(&http, TIMEOUT_MS_DEFAULT)?;
-    let bad = |detail: String| Refusal::Membership { detail };
+    let bad = |detail: String| BadRequest::Membership { detail };
     let body = body_of(body, BODY_BYTES_MAX, timeout, bad).await?;
-    let mut wanted: Wanted = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
+    let mut wanted: MembershipRequest = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let former = wanted.instead_of.take().map(|was| Membership::of_voters(was.voters).learners(was.learners));
     let is_forced = wanted.force;
     let wanted = check(wanted).map_err(bad)?;
@@ -93,22 +93,23 @@ pub(super) async fn membership(
 }
 
 /// `GET /raft/can-stop?id=2`: 200 if the cluster keeps a majority without that node. Any node accepts the request.
-pub(super) async fn can_stop(http: HttpRequest, Node(node): Node) -> actix_web::Result<HttpResponse> {
+pub(super) async fn can_stop(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Parameters {
+    struct MembershipQuery {
         id: u64,
         timeout_ms: Option<u64>,
     }
-    let parameters = web::Query::<Parameters>::from_query(http.query_string());
-    let parameters = parameters.map_err(|error| Refusal::of_parameter(&error, "id=NUMBER, timeout_ms=MILLISECONDS"))?;
+    let parameters = web::Query::<MembershipQuery>::from_query(http.query_string());
+    let parameters =
+        parameters.map_err(|error| BadRequest::of_parameter(&error, "id=NUMBER, timeout_ms=MILLISECONDS"))?;
     let in_time = node.with_timeout(timeout(parameters.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT))?);
     in_time.can_stop(parameters.id.into()).await.map_err(explained(&node))?;
     Ok(HttpResponse::Ok().json(json!({ "id": parameters.id, "can_stop": true })))
 }
 
 /// Finds mistakes that do not depend on the present membership or leader.
-fn check(Wanted { voters, learners, peers, .. }: Wanted) -> Result<Membership, String> {
+fn check(MembershipRequest { voters, learners, peers, .. }: MembershipRequest) -> Result<Membership, String> {
     let mut members = BTreeSet::new();
     for id in voters.iter().chain(&learners) {
         if id.get() == 0 {

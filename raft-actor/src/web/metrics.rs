@@ -6,12 +6,12 @@ use actix_web::body::BoxBody;
 use actix_web::{HttpRequest, HttpResponse, Responder};
 use raft_actor_core::{DiskSpace, LogIndex, NodeId, Role};
 
-use super::Node;
+use super::TargetNode;
 use crate::log_storage::LogCounts;
 use crate::{Latency, RaftAdmin, Status};
 
 /// `GET /raft/metrics`: the status as numbers. It never waits.
-pub(super) async fn metrics(Node(node): Node) -> Metrics {
+pub(super) async fn metrics(TargetNode(node): TargetNode) -> Metrics {
     Metrics::of(&node)
 }
 

@@ -37,21 +37,21 @@ use serde::Deserialize;
 use crate::{RaftAdmin, RaftHandle, StateMachine};
 
 mod backup;
+mod bad_request;
 mod events;
 mod health;
 mod membership;
 mod metrics;
-mod not_begun;
+mod not_ready;
 mod page;
-mod refusal;
 mod snapshot;
 mod status;
 mod transfer;
 
+use bad_request::BadRequest;
 pub use metrics::Metrics;
-pub use not_begun::explained;
+pub use not_ready::explained;
 pub use page::{PageOptions, page};
-use refusal::Refusal;
 
 const TIMEOUT_MS_DEFAULT: u64 = 5_000;
 const TIMEOUT_MS_MAX: u64 = 600_000;
@@ -79,29 +79,30 @@ const TIMEOUT_MS_MAX: u64 = 600_000;
 /// # }
 /// ```
 pub fn admin_routes<S: StateMachine>(config: &mut web::ServiceConfig) {
-    add_routes(config, Finder(|request| Ok(RaftHandle::<S>::extract(request).into_inner()?.admin())));
+    add_routes(config, NodeFinder(|request| Ok(RaftHandle::<S>::extract(request).into_inner()?.admin())));
 }
 
-fn add_routes(config: &mut web::ServiceConfig, finder: Finder) {
-    let live: Answer = |_, node, _| Box::pin(health::live(node).map(Ok));
-    let ready: Answer = |http, node, _| Box::pin(health::ready(http, node));
-    let status: Answer = |http, node, _| Box::pin(status::status(http, node));
-    let metrics: Answer = |http, node, _| {
+fn add_routes(config: &mut web::ServiceConfig, finder: NodeFinder) {
+    let live: HandlerFuture = |_, node, _| Box::pin(health::live(node).map(Ok));
+    let ready: HandlerFuture = |http, node, _| Box::pin(health::ready(http, node));
+    let status: HandlerFuture = |http, node, _| Box::pin(status::status(http, node));
+    let metrics: HandlerFuture = |http, node, _| {
         Box::pin(async move { Ok(metrics::metrics(node).await.respond_to(&http).map_into_boxed_body()) })
     };
-    let events: Answer = |http, node, _| Box::pin(events::events(http, node));
-    let backup: Answer = |http, node, _| Box::pin(backup::backup(http, node));
-    let can_stop: Answer = |http, node, _| Box::pin(membership::can_stop(http, node));
-    let read = |path, answer: Answer| shown(path, finder, web::get().to(answer), web::head().to(answer));
-    let posted = |path, answer: Answer| posted(path, finder, web::post().to(answer));
+    let events: HandlerFuture = |http, node, _| Box::pin(events::events(http, node));
+    let backup: HandlerFuture = |http, node, _| Box::pin(backup::backup(http, node));
+    let can_stop: HandlerFuture = |http, node, _| Box::pin(membership::can_stop(http, node));
+    let read =
+        |path, answer: HandlerFuture| cross_origin_get(path, finder, web::get().to(answer), web::head().to(answer));
+    let posted = |path, answer: HandlerFuture| post_resource(path, finder, web::post().to(answer));
     config
         .service(read("/health/live", live))
         .service(read("/health/ready", ready))
         .service(read("/raft/status", status))
         .service(read("/raft/metrics", metrics))
         .service(read("/raft/can-stop", can_stop))
-        .service(shown("/raft/events", finder, web::get().to(events), web::head().to(events::head)))
-        .service(fetched("/raft/backup", finder, web::get().to(backup), web::head().to(backup::head)))
+        .service(cross_origin_get("/raft/events", finder, web::get().to(events), web::head().to(events::head)))
+        .service(same_origin_get("/raft/backup", finder, web::get().to(backup), web::head().to(backup::head)))
         .service(posted("/raft/membership", |http, node, body| Box::pin(membership::membership(http, node, body))))
         .service(posted("/raft/snapshot", |http, node, _| Box::pin(snapshot::snapshot(http, node))))
         .service(posted("/raft/transfer", |http, node, body| Box::pin(transfer::transfer(http, node, body))));
@@ -109,68 +110,68 @@ fn add_routes(config: &mut web::ServiceConfig, finder: Finder) {
 
 /// The type of all route handlers. They share one type, because the compiler generates actix-web's code for a route
 /// again for each type.
-type Answer = fn(HttpRequest, Node, web::Payload) -> LocalBoxFuture<'static, Result<HttpResponse, Error>>;
+type HandlerFuture = fn(HttpRequest, TargetNode, web::Payload) -> LocalBoxFuture<'static, Result<HttpResponse, Error>>;
 
 /// Finds the node for a request, whatever the type of its state machine.
 #[derive(Clone, Copy)]
-struct Finder(fn(&HttpRequest) -> Result<RaftAdmin, Error>);
+struct NodeFinder(fn(&HttpRequest) -> Result<RaftAdmin, Error>);
 
 /// The Raft node that an HTTP request is for.
-struct Node(RaftAdmin);
+struct TargetNode(RaftAdmin);
 
-impl FromRequest for Node {
+impl FromRequest for TargetNode {
     type Error = Error;
     type Future = Ready<Result<Self, Error>>;
 
     fn from_request(request: &HttpRequest, _: &mut Payload) -> Self::Future {
-        let Finder(find) = request.app_data::<Finder>().expect("each of these resources has one");
+        let NodeFinder(find) = request.app_data::<NodeFinder>().expect("each of these resources has one");
         ready(find(request).map(Self))
     }
 }
 
 /// Returns a resource that can be read, also by [pages of other nodes](PageOptions). Load balancers use `HEAD`.
-fn shown(path: &str, finder: Finder, get: Route, head: Route) -> impl HttpServiceFactory + 'static {
-    fetched(path, finder, get, head).wrap(from_fn(page::readable))
+fn cross_origin_get(path: &str, finder: NodeFinder, get: Route, head: Route) -> impl HttpServiceFactory + 'static {
+    same_origin_get(path, finder, get, head).wrap(from_fn(page::allow_cross_origin))
 }
 
 /// Returns a resource that can be read, but not by pages of other nodes.
-fn fetched(path: &str, finder: Finder, get: Route, head: Route) -> Resource {
+fn same_origin_get(path: &str, finder: NodeFinder, get: Route, head: Route) -> Resource {
     let resource = resource(path, finder).route(get).route(head);
     resource.default_service(web::to(|| wrong_method("GET, HEAD")))
 }
 
 /// Returns a resource that accepts a body.
-fn posted(path: &str, finder: Finder, post: Route) -> Resource {
+fn post_resource(path: &str, finder: NodeFinder, post: Route) -> Resource {
     resource(path, finder).route(post).default_service(web::to(|| wrong_method("POST")))
 }
 
-fn resource(path: &str, finder: Finder) -> Resource {
+fn resource(path: &str, finder: NodeFinder) -> Resource {
     web::resource([path.to_owned(), format!("{path}/")]).app_data(finder)
 }
 
 async fn wrong_method(allowed: &'static str) -> HttpResponse {
-    let mut response = Refusal::WrongMethod { allowed }.error_response();
+    let mut response = BadRequest::WrongMethod { allowed }.error_response();
     response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
     response
 }
 
 /// Returns the timeout of a request that has no other parameter.
-fn timeout_of(request: &HttpRequest, default_ms: u64) -> Result<Duration, Refusal> {
+fn timeout_of(request: &HttpRequest, default_ms: u64) -> Result<Duration, BadRequest> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
-    struct Parameters {
+    struct TimeoutQuery {
         timeout_ms: Option<u64>,
     }
-    let parameters = web::Query::<Parameters>::from_query(request.query_string());
-    let parameters = parameters.map_err(|error| Refusal::of_parameter(&error, "timeout_ms=MILLISECONDS"))?;
+    let parameters = web::Query::<TimeoutQuery>::from_query(request.query_string());
+    let parameters = parameters.map_err(|error| BadRequest::of_parameter(&error, "timeout_ms=MILLISECONDS"))?;
     timeout(parameters.timeout_ms.unwrap_or(default_ms))
 }
 
-fn timeout(ms: u64) -> Result<Duration, Refusal> {
+fn timeout(ms: u64) -> Result<Duration, BadRequest> {
     if (1..=TIMEOUT_MS_MAX).contains(&ms) {
         return Ok(Duration::from_millis(ms));
     }
-    Err(Refusal::Parameter { detail: format!("timeout_ms goes from 1 to {TIMEOUT_MS_MAX}") })
+    Err(BadRequest::Parameter { detail: format!("timeout_ms goes from 1 to {TIMEOUT_MS_MAX}") })
 }
 
 /// Reads a short body within the timeout of the request. `bad` makes the error for an invalid body.
@@ -178,9 +179,9 @@ async fn body_of(
     body: web::Payload,
     bytes_max: usize,
     timeout: Duration,
-    bad: impl Fn(String) -> Refusal,
-) -> Result<web::Bytes, Refusal> {
-    let too_slow = |_elapsed| Refusal::BodyTooSlow { timeout_ms: timeout.as_millis() };
+    bad: impl Fn(String) -> BadRequest,
+) -> Result<web::Bytes, BadRequest> {
+    let too_slow = |_elapsed| BadRequest::BodyTooSlow { timeout_ms: timeout.as_millis() };
     let body = tokio::time::timeout(timeout, body.to_bytes_limited(bytes_max)).await.map_err(too_slow)?;
     body.map_err(|_| bad("the body is too long".to_owned()))?.map_err(|error| bad(error.to_string()))
 }

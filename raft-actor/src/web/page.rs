@@ -84,7 +84,7 @@ impl PageOptions {
         self
     }
 
-    /// Returns whether pages of this origin may read the node. Browsers send it as the header `Origin`.
+    /// Returns whether pages of this origin may read the node. Browsers send it as the header `DiskOrigin`.
     pub fn allows(&self, origin: &str) -> bool {
         self.origins.contains(origin)
     }
@@ -96,7 +96,7 @@ impl PageOptions {
 
     /// Returns the content security policy for the page. It is the one in the file, changed so that the page can
     /// connect only to the nodes.
-    fn policy(&self) -> String {
+    fn security_policy(&self) -> String {
         let own = PAGE.split_once(POLICY.0).and_then(|(_, rest)| rest.split_once(POLICY.1)).map(|(policy, _)| policy);
         let own = own.unwrap_or("default-src 'none'").split("; ").filter(|rule| !rule.starts_with("connect-src"));
         let nodes: String = self.nodes.values().filter_map(|url| origin_of(url)).map(|url| format!(" {url}")).collect();
@@ -124,14 +124,14 @@ async fn serve(request: HttpRequest) -> HttpResponse {
     response
         .insert_header(ETag(tag))
         .insert_header((CACHE_CONTROL, "no-cache"))
-        .insert_header((CONTENT_SECURITY_POLICY, options.policy()))
+        .insert_header((CONTENT_SECURITY_POLICY, options.security_policy()))
         .insert_header((X_CONTENT_TYPE_OPTIONS, "nosniff"));
     if is_known { response.finish() } else { response.content_type("text/html; charset=utf-8").body(page) }
 }
 
 /// Lets pages of the allowed origins read what a route answers to `GET`. Browsers do not let pages of other origins
 /// read it.
-pub(super) async fn readable(
+pub(super) async fn allow_cross_origin(
     request: ServiceRequest,
     next: Next<impl MessageBody>,
 ) -> Result<ServiceResponse<impl MessageBody>, Error> {
@@ -205,7 +205,7 @@ mod tests {
 
     #[actix_rt::test]
     async fn only_allowed_origins_read_and_only_with_get() {
-        let route = web::resource("/").wrap(from_fn(readable)).to(HttpResponse::Ok);
+        let route = web::resource("/").wrap(from_fn(allow_cross_origin)).to(HttpResponse::Ok);
         let app = init_service(App::new().app_data(nodes()).service(route)).await;
         for (request, origin, is_allowed) in [
             (TestRequest::get(), "http://a:8101", true),

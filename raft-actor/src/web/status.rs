@@ -6,15 +6,15 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use raft_actor_core::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::refusal::Refusal;
-use super::{Node, PageOptions, TIMEOUT_MS_DEFAULT, explained, timeout};
+use super::bad_request::BadRequest;
+use super::{PageOptions, TIMEOUT_MS_DEFAULT, TargetNode, explained, timeout};
 use crate::Status;
 use crate::handle::{Conflict, JoiningNode};
 
 /// The query parameters of `GET /raft/status`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Parameters {
+pub(super) struct StatusQuery {
     #[serde(default)]
     consistency: Freshness,
     timeout_ms: Option<u64>,
@@ -34,7 +34,7 @@ enum Freshness {
 
 /// The body of the response to `GET /raft/status`.
 #[derive(Serialize)]
-struct Answer<'a> {
+struct StatusResponse<'a> {
     #[serde(flatten)]
     status: &'a Status,
     /// The first members that this node has not met yet. A new cluster begins only after the node has met all of them.
@@ -44,7 +44,7 @@ struct Answer<'a> {
     /// Whether this node is not in the cluster that it is meant for.
     wrong_cluster: bool,
     /// The nodes of other clusters that this node has met lately.
-    conflicts: Vec<Explained>,
+    conflicts: Vec<ExplainedConflict>,
     /// The labels of the members.
     labels: BTreeMap<NodeId, BTreeMap<String, String>>,
     /// The HTTP addresses of the nodes, as far as the application has configured them.
@@ -53,17 +53,17 @@ struct Answer<'a> {
 
 /// A conflict, and its sentence for people.
 #[derive(Serialize)]
-struct Explained {
+struct ExplainedConflict {
     detail: String,
     #[serde(flatten)]
     conflict: Conflict,
 }
 
 /// `GET /raft/status`: the status of this node. It only waits, and can only fail, with `consistency=linearizable`.
-pub(super) async fn status(http: HttpRequest, Node(node): Node) -> actix_web::Result<HttpResponse> {
-    let parameters = web::Query::<Parameters>::from_query(http.query_string());
+pub(super) async fn status(http: HttpRequest, TargetNode(node): TargetNode) -> actix_web::Result<HttpResponse> {
+    let parameters = web::Query::<StatusQuery>::from_query(http.query_string());
     let known = "consistency=stale|linearizable and timeout_ms=MILLISECONDS";
-    let parameters = parameters.map_err(|error| Refusal::of_parameter(&error, known))?;
+    let parameters = parameters.map_err(|error| BadRequest::of_parameter(&error, known))?;
     match parameters.consistency {
         Freshness::Stale => {}
         Freshness::Linearizable => {
@@ -74,7 +74,7 @@ pub(super) async fn status(http: HttpRequest, Node(node): Node) -> actix_web::Re
     let http = http.app_data::<PageOptions>().map(PageOptions::nodes);
     let (status, labels) = (&node.status(), node.labels());
     let (waiting_for, joining) = (node.waiting_for(), node.joining());
-    let explain = |conflict: Conflict| Explained { detail: conflict.to_string(), conflict };
+    let explain = |conflict: Conflict| ExplainedConflict { detail: conflict.to_string(), conflict };
     let (wrong_cluster, conflicts) = (node.is_in_wrong_cluster(), node.conflicts().into_iter().map(explain).collect());
-    Ok(HttpResponse::Ok().json(Answer { status, waiting_for, joining, wrong_cluster, conflicts, labels, http }))
+    Ok(HttpResponse::Ok().json(StatusResponse { status, waiting_for, joining, wrong_cluster, conflicts, labels, http }))
 }

@@ -5,8 +5,8 @@ use raft_actor_core::NodeId;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::refusal::Refusal;
-use super::{Node, TIMEOUT_MS_DEFAULT, body_of, explained, timeout_of};
+use super::bad_request::BadRequest;
+use super::{TIMEOUT_MS_DEFAULT, TargetNode, body_of, explained, timeout_of};
 
 /// Maximum size of the body.
 const BODY_BYTES_MAX: usize = 1024;
@@ -14,20 +14,20 @@ const BODY_BYTES_MAX: usize = 1024;
 /// The requested leader. Without a node, the leader chooses one of the other voters.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wish {
+struct TransferRequest {
     to: Option<NodeId>,
 }
 
 /// `POST /raft/transfer` `{"to":2}`: 200 once that node is the leader. Any node accepts the request.
 pub(super) async fn transfer(
     http: HttpRequest,
-    Node(node): Node,
+    TargetNode(node): TargetNode,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
     let timeout = timeout_of(&http, TIMEOUT_MS_DEFAULT)?;
-    let bad = |detail: String| Refusal::Transfer { detail };
+    let bad = |detail: String| BadRequest::Transfer { detail };
     let body = body_of(body, BODY_BYTES_MAX, timeout, bad).await?;
-    let Wish { to } = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
+    let TransferRequest { to } = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let new = node.with_timeout(timeout).transfer_leadership(to).await.map_err(explained(&node))?;
     Ok(HttpResponse::Ok().json(json!({ "leader_id": new.leader, "term": new.term })))
 }

@@ -10,8 +10,8 @@ use crate::counter::Counter;
 /// callers must not have to wait for that.
 #[tokio::test]
 async fn deposed_leader_fails_callers_and_frees_capacity() {
-    const ROOM: u64 = 64;
-    let limits = QueueLimits { requests_max: ROOM, ..QueueLimits::default() };
+    const CAPACITY: u64 = 64;
+    let limits = QueueLimits { requests_max: CAPACITY, ..QueueLimits::default() };
     let cluster =
         LocalCluster::<Counter>::builder(3).queue_limits(limits).start(Counter::default).await.expect("starts");
     let leader = cluster.leader().await;
@@ -19,7 +19,7 @@ async fn deposed_leader_fails_callers_and_frees_capacity() {
     leader.write(1).await.expect("a majority runs");
     cluster.network().isolate(id);
     let patient = leader.with_timeout(Duration::from_secs(3600));
-    let lost: Vec<_> = (0..ROOM).map(|_| patient.write(1000)).collect();
+    let lost: Vec<_> = (0..CAPACITY).map(|_| patient.write(1000)).collect();
     let other = cluster.running().find(|node| node.status().node_id != id).expect("two others");
     other.with_timeout(Duration::from_secs(30)).write(1).await.expect("two of three elect a leader");
     cluster.network().rejoin(id);

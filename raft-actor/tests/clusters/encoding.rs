@@ -13,21 +13,21 @@ use raft_actor::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Stores each value at its position, and returns the previous value.
 #[derive(Clone, Serialize, Deserialize)]
-struct Shelf<T> {
+struct ValueStore<T> {
     things: BTreeMap<u8, T>,
 }
 
-impl<T> Default for Shelf<T> {
+impl<T> Default for ValueStore<T> {
     fn default() -> Self {
         Self { things: BTreeMap::new() }
     }
 }
 
-impl<T: Clone + Serialize + DeserializeOwned + Send + 'static> StateMachine for Shelf<T> {
+impl<T: Clone + Serialize + DeserializeOwned + Send + 'static> StateMachine for ValueStore<T> {
     type Command = (u8, T);
     type Response = Option<T>;
     type Query = Option<Option<u8>>;
@@ -49,7 +49,7 @@ impl<T: Clone + Serialize + DeserializeOwned + Send + 'static> StateMachine for 
 /// writes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind")]
-enum Thing {
+enum TrickyValue {
     Change {
         name: Option<Option<String>>,
         done: Option<()>,
@@ -57,36 +57,36 @@ enum Thing {
     Host {
         address: IpAddr,
         #[serde(flatten)]
-        rest: Rest,
+        rest: FlattenedFields,
     },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Rest {
+struct FlattenedFields {
     before: Option<Option<IpAddr>>,
 }
 
-fn things() -> Vec<Thing> {
+fn tricky_values() -> Vec<TrickyValue> {
     let address = IpAddr::from([10, 0, 0, 1]);
     vec![
-        Thing::Change { name: Some(None), done: Some(()) },
-        Thing::Change { name: None, done: None },
-        Thing::Change { name: Some(Some("a".to_owned())), done: Some(()) },
-        Thing::Host { address, rest: Rest { before: Some(None) } },
-        Thing::Host { address, rest: Rest { before: Some(Some(address)) } },
+        TrickyValue::Change { name: Some(None), done: Some(()) },
+        TrickyValue::Change { name: None, done: None },
+        TrickyValue::Change { name: Some(Some("a".to_owned())), done: Some(()) },
+        TrickyValue::Host { address, rest: FlattenedFields { before: Some(None) } },
+        TrickyValue::Host { address, rest: FlattenedFields { before: Some(Some(address)) } },
     ]
 }
 
 /// Plain MessagePack would lose these values.
 #[tokio::test]
 async fn tricky_values_survive_replication_and_restart() {
-    let builder = LocalCluster::<Shelf<Thing>>::builder(3).durable().snapshot_every(4).log_tail(0);
-    let mut cluster = builder.start(Shelf::default).await.expect("starts");
-    let things = things();
+    let builder = LocalCluster::<ValueStore<TrickyValue>>::builder(3).durable().snapshot_every(4).log_tail(0);
+    let mut cluster = builder.start(ValueStore::default).await.expect("starts");
+    let things = tricky_values();
     for round in 0..4 {
         // Write on each member, so that both the leader and followers accept commands, with and without a session.
         for id in cluster.ids() {
-            let raft = cluster.node(id).with_timeout(PATIENCE);
+            let raft = cluster.node(id).with_timeout(LONG_TIMEOUT);
             let session = raft.session();
             for (place, thing) in (0..).zip(&things) {
                 let command = (place, thing.clone());
@@ -96,10 +96,10 @@ async fn tricky_values_survive_replication_and_restart() {
             }
         }
     }
-    let last = cluster.node(1).with_timeout(PATIENCE).snapshot().await.expect("it can be read back");
+    let last = cluster.node(1).with_timeout(LONG_TIMEOUT).snapshot().await.expect("it can be read back");
     for id in cluster.ids() {
         cluster.node(id).watch().wait_for(|status| status.last_applied >= last).await.expect("it runs");
-        let covered = cluster.node(id).with_timeout(PATIENCE).snapshot().await.expect("it can be read back");
+        let covered = cluster.node(id).with_timeout(LONG_TIMEOUT).snapshot().await.expect("it can be read back");
         assert!(covered >= last, "on node {id}");
     }
     for id in cluster.ids() {
@@ -110,7 +110,7 @@ async fn tricky_values_survive_replication_and_restart() {
     }
     let expected: Vec<_> = things.iter().cloned().map(Some).collect();
     for id in cluster.ids() {
-        let raft = cluster.node(id).with_timeout(PATIENCE);
+        let raft = cluster.node(id).with_timeout(LONG_TIMEOUT);
         assert_eq!(raft.read(None).await.expect("a majority runs"), expected, "on node {id}");
         assert_eq!(raft.read_local(None).await.expect("it runs"), expected, "on node {id}");
         assert_eq!(raft.read(Some(None)).await.expect("a majority runs"), [None], "on node {id}");
@@ -120,9 +120,9 @@ async fn tricky_values_survive_replication_and_restart() {
 
 #[tokio::test]
 async fn repeated_response_equals_the_first() {
-    let cluster = LocalCluster::<Shelf<Option<Option<u8>>>>::start(3).await.expect("starts");
+    let cluster = LocalCluster::<ValueStore<Option<Option<u8>>>>::start(3).await.expect("starts");
     for id in cluster.ids() {
-        let raft = cluster.node(id).with_timeout(PATIENCE);
+        let raft = cluster.node(id).with_timeout(LONG_TIMEOUT);
         assert_eq!(raft.write_once("till", 1, (1, Some(None))).await.expect("it is written"), None, "at node {id}");
         assert_eq!(
             raft.write_once("till", 2, (1, None)).await.expect("it is written"),
@@ -136,14 +136,14 @@ async fn repeated_response_equals_the_first() {
 
 /// serde omits the value 0, and reads a missing value as 1.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-struct Other {
+struct LossyDefault {
     #[serde(skip_serializing_if = "is_zero", default = "one")]
     value: u64,
 }
 
 /// serde omits the value 0, and fails if a value is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-struct Missing {
+struct MissingField {
     #[serde(skip_serializing_if = "is_zero")]
     value: u64,
 }
@@ -158,7 +158,7 @@ fn one() -> u64 {
 
 /// The commands are plain numbers. Only the state cannot be read back.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Difference<T>(Vec<T>);
+struct UnreadableState<T>(Vec<T>);
 
 trait OfNumber: Clone + Default + Serialize + DeserializeOwned + Send + 'static {
     fn of(value: u64) -> Self;
@@ -183,9 +183,9 @@ macro_rules! of_number {
     )*};
 }
 
-of_number!(Other Missing);
+of_number!(LossyDefault MissingField);
 
-impl<T: OfNumber> StateMachine for Difference<T> {
+impl<T: OfNumber> StateMachine for UnreadableState<T> {
     type Command = u64;
     type Response = ();
     type Query = ();
@@ -200,18 +200,18 @@ impl<T: OfNumber> StateMachine for Difference<T> {
     }
 }
 
-async fn keeps_its_log<S>(machine: fn() -> S)
+async fn assert_log_is_kept<S>(machine: fn() -> S)
 where
     S: StateMachine<Command = u64, Response = (), Query = (), Answer = Vec<u64>>,
 {
     let builder = LocalCluster::<S>::builder(1).durable().snapshot_every(5).log_tail(0);
     let mut cluster = builder.start(machine).await.expect("starts");
-    let raft = cluster.node(1).with_timeout(PATIENCE);
+    let raft = cluster.node(1).with_timeout(LONG_TIMEOUT);
     let written: Vec<u64> = (0..20).rev().collect();
     for outcome in raft.write_many(written.clone()).await {
         outcome.expect("it is written");
     }
-    is_told_why(&raft).await;
+    assert_refused(&raft).await;
     let status = raft.status();
     assert_eq!(
         (status.snapshot_index, status.first_log_index),
@@ -220,11 +220,11 @@ where
     );
     cluster.stop(1).await;
     cluster.restart(1).await.expect("the log has everything");
-    assert_eq!(cluster.node(1).with_timeout(PATIENCE).read(()).await.expect("it runs"), written);
+    assert_eq!(cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("it runs"), written);
     cluster.shutdown().await;
 }
 
-async fn is_told_why<S: StateMachine>(raft: &RaftHandle<S>) {
+async fn assert_refused<S: StateMachine>(raft: &RaftHandle<S>) {
     let error = raft.snapshot().await.expect_err("it cannot be read back");
     let TakeSnapshotError::Failed(reason) = &error else { panic!("{error}") };
     assert!(matches!(**reason, SnapshotError::Machine { action: "read back", .. }), "{reason}");
@@ -232,16 +232,16 @@ async fn is_told_why<S: StateMachine>(raft: &RaftHandle<S>) {
 
 #[tokio::test]
 async fn log_is_kept_while_snapshot_does_not_round_trip() {
-    keeps_its_log(Difference::<Other>::default).await;
-    keeps_its_log(Difference::<Missing>::default).await;
-    keeps_its_log(ByHand::default).await;
+    assert_log_is_kept(UnreadableState::<LossyDefault>::default).await;
+    assert_log_is_kept(UnreadableState::<MissingField>::default).await;
+    assert_log_is_kept(CustomSnapshot::default).await;
 }
 
 /// Saves its numbers as single bytes, so larger ones are lost. Its own check can detect that.
 #[derive(Default)]
-struct ByHand(Vec<u64>);
+struct CustomSnapshot(Vec<u64>);
 
-impl StateMachine for ByHand {
+impl StateMachine for CustomSnapshot {
     type Command = u64;
     type Response = ();
     type Query = ();
@@ -256,7 +256,7 @@ impl StateMachine for ByHand {
     }
 }
 
-impl Snapshot for ByHand {
+impl Snapshot for CustomSnapshot {
     type Frozen = Vec<u64>;
 
     fn freeze(&self) -> Vec<u64> {
@@ -297,10 +297,10 @@ fn nested(levels: usize) -> Formula {
 
 #[tokio::test]
 async fn deeply_nested_command_crashes_no_member() {
-    let builder = LocalCluster::<Shelf<Formula>>::builder(3).durable().log_tail(0);
-    let mut cluster = builder.start(Shelf::default).await.expect("starts");
+    let builder = LocalCluster::<ValueStore<Formula>>::builder(3).durable().log_tail(0);
+    let mut cluster = builder.start(ValueStore::default).await.expect("starts");
     for id in cluster.ids() {
-        let raft = cluster.node(id).with_timeout(PATIENCE);
+        let raft = cluster.node(id).with_timeout(LONG_TIMEOUT);
         for levels in [10, 100, 1_000] {
             raft.write((0, nested(levels))).await.expect("it is written");
             let held = raft.write((0, nested(levels))).await.expect("it is written");
@@ -320,7 +320,7 @@ async fn deeply_nested_command_crashes_no_member() {
     for id in cluster.ids() {
         cluster.restart(id).await.expect("its snapshot can be read");
     }
-    let held = cluster.node(1).with_timeout(PATIENCE).read(None).await.expect("a majority runs");
+    let held = cluster.node(1).with_timeout(LONG_TIMEOUT).read(None).await.expect("a majority runs");
     assert!(held == [Some(nested(1_000))]);
     cluster.shutdown().await;
 }

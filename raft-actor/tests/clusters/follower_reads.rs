@@ -28,7 +28,7 @@ impl StateMachine for Sum {
     }
 }
 
-async fn each_answers_with_all_that_was_written(lease_drift_percent: Option<u8>) {
+async fn assert_reads_are_fresh(lease_drift_percent: Option<u8>) {
     let count = AtomicU64::new(0);
     let sum = move || Sum { of: count.fetch_add(1, Ordering::Relaxed) + 1, value: 0 };
     let builder = LocalCluster::<Sum>::builder(3);
@@ -48,10 +48,10 @@ async fn each_answers_with_all_that_was_written(lease_drift_percent: Option<u8>)
 
 #[actix_rt::test]
 async fn follower_read_is_local_and_linearizable() {
-    each_answers_with_all_that_was_written(None).await;
+    assert_reads_are_fresh(None).await;
 }
 
 #[actix_rt::test]
 async fn follower_read_uses_leaders_lease() {
-    each_answers_with_all_that_was_written(Some(10)).await;
+    assert_reads_are_fresh(Some(10)).await;
 }

@@ -12,9 +12,9 @@ use raft_actor::{RaftHost, WriteError};
 use crate::counter::Counter;
 
 /// A small file system in memory. It is unmounted when this is dropped.
-struct Mounted<'a>(&'a Path);
+struct TmpfsMount<'a>(&'a Path);
 
-impl<'a> Mounted<'a> {
+impl<'a> TmpfsMount<'a> {
     /// Returns `None` if this process may not mount a file system.
     fn new(place: &'a Path) -> Option<Self> {
         let mut mount = Command::new("mount");
@@ -23,7 +23,7 @@ impl<'a> Mounted<'a> {
     }
 }
 
-impl Drop for Mounted<'_> {
+impl Drop for TmpfsMount<'_> {
     fn drop(&mut self) {
         let _ = Command::new("umount").arg("-l").arg(self.0).output();
     }
@@ -39,7 +39,7 @@ fn fill(path: &Path) {
 #[tokio::test]
 async fn full_disk_refuses_writes_but_serves_reads() {
     let place = tempfile::tempdir().expect("a directory");
-    let Some(mounted) = Mounted::new(place.path()) else {
+    let Some(mounted) = TmpfsMount::new(place.path()) else {
         eprintln!("only root may mount a small disk; tests/tests/scenarios/disks.rs has the same on a simulated one");
         return;
     };

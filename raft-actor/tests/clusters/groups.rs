@@ -15,9 +15,9 @@ use crate::counter::Counter;
 
 /// A second type of state machine besides [`Counter`]. It remembers the last word.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Word(String);
+struct LastWord(String);
 
-impl StateMachine for Word {
+impl StateMachine for LastWord {
     type Command = String;
     type Response = String;
     type Query = ();
@@ -113,7 +113,7 @@ async fn groups_are_created_and_destroyed_at_run_time() {
     let hosts = Hosts::start().await;
     let counters = hosts.create::<Counter>(7).await;
     assert_eq!(counters[0].write(5).await.expect("a majority is there"), 5);
-    let words = hosts.create::<Word>(9).await;
+    let words = hosts.create::<LastWord>(9).await;
     assert_eq!(words[1].write("first".to_owned()).await.expect("a majority is there"), "");
     assert_eq!(counters[2].read(()).await.expect("a majority is there"), 5);
     assert_eq!(ids(&hosts.host(2).groups()), [(7, true), (9, true)]);
@@ -128,7 +128,7 @@ async fn groups_are_created_and_destroyed_at_run_time() {
 #[actix_rt::test]
 async fn groups_and_their_data_survive_restart() {
     let mut hosts = Hosts::start().await;
-    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<Word>(9).await);
+    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWord>(9).await);
     for round in 1..=20 {
         counters[0].write(1).await.expect("a majority is there");
         words[0].write(format!("word {round}")).await.expect("a majority is there");
@@ -144,7 +144,7 @@ async fn groups_and_their_data_survive_restart() {
     let again = hosts.host(1).create_group(7, Counter::default(), GroupOptions::default()).await;
     assert!(matches!(again, Err(GroupError::Exists { .. })), "what it voted there counts");
     let counters = hosts.open::<Counter>(7, &[1, 2, 3]).await;
-    let words = hosts.open::<Word>(9, &[1, 2, 3]).await;
+    let words = hosts.open::<LastWord>(9, &[1, 2, 3]).await;
     assert_eq!(counters[0].read(()).await.expect("a majority is there"), 20);
     assert_eq!(words[2].read(()).await.expect("a majority is there"), "word 20");
 }
@@ -152,7 +152,7 @@ async fn groups_and_their_data_survive_restart() {
 #[actix_rt::test]
 async fn group_stops_and_reopens_on_running_host() {
     let hosts = Hosts::start().await;
-    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<Word>(9).await);
+    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWord>(9).await);
     counters[0].write(5).await.expect("a majority is there");
     let mut members = counters;
     for round in 1..=5 {
@@ -192,7 +192,7 @@ async fn destroyed_group_stays_destroyed() {
 async fn host_leaves_and_joins_groups_independently() {
     let mut hosts = Hosts::start().await;
     hosts.restart(4).await;
-    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<Word>(9).await);
+    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWord>(9).await);
     counters[0].write(5).await.expect("a majority is there");
     let joined = hosts.host(4).create_group(7, Counter::default(), GroupOptions::default().join()).await;
     let joined = joined.expect("a new group");
@@ -254,7 +254,7 @@ async fn host_runs_while_any_handle_exists() {
 }
 
 /// Waits until the group is quiescent on all of these members.
-async fn at_rest<S: StateMachine>(members: &[RaftHandle<S>]) {
+async fn wait_until_quiescent<S: StateMachine>(members: &[RaftHandle<S>]) {
     for member in members {
         member.watch().wait_for(|status| status.rests).await.expect("it runs");
     }
@@ -280,7 +280,7 @@ async fn thousand_groups_elect_quiesce_and_serve() {
             assert_eq!(member.write(group).await.expect("a majority is there"), group * round);
         }
         for members in &groups {
-            at_rest(members).await;
+            wait_until_quiescent(members).await;
         }
     }
 }
@@ -294,7 +294,7 @@ async fn quiescent_groups_fail_over_on_host_loss() {
     }
     for members in &groups {
         members[0].write(1).await.expect("a majority is there");
-        at_rest(members).await;
+        wait_until_quiescent(members).await;
     }
     let lost = leader_of(&groups[0]).await;
     hosts.network.isolate(lost);
@@ -312,10 +312,10 @@ async fn quiescent_groups_fail_over_on_host_loss() {
 async fn quiescent_group_replaces_stopped_leader() {
     let hosts = Hosts::in_memory().await;
     let counters = hosts.create::<Counter>(7).await;
-    let words = hosts.create::<Word>(9).await;
+    let words = hosts.create::<LastWord>(9).await;
     counters[0].write(5).await.expect("a majority is there");
     words[0].write("there".to_owned()).await.expect("a majority is there");
-    at_rest(&counters).await;
+    wait_until_quiescent(&counters).await;
     let leader = leader_of(&counters).await;
     let (lost, rest): (Vec<_>, Vec<_>) =
         counters.into_iter().partition(|member| member.status().node_id.get() == leader);
@@ -325,14 +325,14 @@ async fn quiescent_group_replaces_stopped_leader() {
         member.watch().wait_for(elected).await.expect("it runs");
     }
     assert_eq!(rest[0].read(()).await.expect("two of three are there"), 5);
-    at_rest(&words).await;
+    wait_until_quiescent(&words).await;
 }
 
 /// A state machine that is slow.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Slow(u64);
+struct SlowMachine(u64);
 
-impl StateMachine for Slow {
+impl StateMachine for SlowMachine {
     type Command = u64;
     type Response = u64;
     type Query = ();
@@ -352,7 +352,7 @@ impl StateMachine for Slow {
 #[actix_rt::test]
 async fn slow_machine_costs_no_group_its_leader() {
     let hosts = Hosts::in_memory().await;
-    let (slow, counters) = (hosts.create::<Slow>(7).await, hosts.create::<Counter>(9).await);
+    let (slow, counters) = (hosts.create::<SlowMachine>(7).await, hosts.create::<Counter>(9).await);
     slow[0].write(0).await.expect("a majority is there");
     counters[0].write(1).await.expect("a majority is there");
     let terms = |members: &[RaftHandle<Counter>]| members.iter().map(|raft| raft.status().term).collect::<Vec<_>>();

@@ -36,13 +36,13 @@ async fn any_node_takes_writes_and_reads_in_a_tokio_test() {
 
 /// A minimal executor. The handle needs no runtime.
 fn futures_util_block_on<T>(future: impl Future<Output = T>) -> T {
-    struct Unpark(std::thread::Thread);
-    impl std::task::Wake for Unpark {
+    struct ThreadWaker(std::thread::Thread);
+    impl std::task::Wake for ThreadWaker {
         fn wake(self: std::sync::Arc<Self>) {
             self.0.unpark();
         }
     }
-    let waker = std::sync::Arc::new(Unpark(std::thread::current())).into();
+    let waker = std::sync::Arc::new(ThreadWaker(std::thread::current())).into();
     let mut future = std::pin::pin!(future);
     loop {
         if let std::task::Poll::Ready(done) = future.as_mut().poll(&mut std::task::Context::from_waker(&waker)) {
@@ -157,16 +157,16 @@ async fn node_stops_with_its_last_handle() {
 }
 
 #[derive(Default)]
-struct Herald {
+struct LeaderSubscriber {
     terms: Vec<u64>,
     heard: Option<tokio::sync::mpsc::UnboundedSender<u64>>,
 }
 
-impl actix::Actor for Herald {
+impl actix::Actor for LeaderSubscriber {
     type Context = actix::Context<Self>;
 }
 
-impl actix::Handler<BecameLeader> for Herald {
+impl actix::Handler<BecameLeader> for LeaderSubscriber {
     type Result = ();
 
     fn handle(&mut self, now: BecameLeader, _: &mut Self::Context) {
@@ -185,7 +185,7 @@ async fn subscribed_actor_learns_of_every_leader() {
     let first = cluster.leader().await.status();
     cluster.node(first.node_id).write(1).await.expect("it serves, so it has announced itself");
     let (heard, mut terms) = tokio::sync::mpsc::unbounded_channel();
-    let herald = Herald { heard: Some(heard), ..Herald::default() }.start();
+    let herald = LeaderSubscriber { heard: Some(heard), ..LeaderSubscriber::default() }.start();
     for node in cluster.running() {
         node.subscribe::<BecameLeader>(herald.clone());
     }

@@ -8,7 +8,7 @@ use raft_actor::{GroupOptions, HostBuilder, Membership, RaftHandle, RaftHost, Ro
 
 use crate::counter::Counter;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn at(ids: impl IntoIterator<Item = u64>) -> Vec<(u64, String)> {
     ids.into_iter().map(|id| (id, format!("local:{id}"))).collect()
@@ -19,11 +19,11 @@ fn host(network: &LocalNetwork, place: &Path, id: u64) -> HostBuilder {
 }
 
 async fn start(host: HostBuilder) -> RaftHandle<Counter> {
-    host.start(Counter::default()).await.expect("starts").with_timeout(PATIENCE)
+    host.start(Counter::default()).await.expect("starts").with_timeout(LONG_TIMEOUT)
 }
 
 async fn create(host: &RaftHost, group: u64, options: GroupOptions) -> RaftHandle<Counter> {
-    host.create_group(group, Counter::default(), options).await.expect("is created").with_timeout(PATIENCE)
+    host.create_group(group, Counter::default(), options).await.expect("is created").with_timeout(LONG_TIMEOUT)
 }
 
 #[tokio::test]
@@ -91,7 +91,7 @@ async fn new_disk_votes_only_in_group_that_added_it() {
     assert!(without_3.is_err() && two[1].status().role != Role::Leader, "{without_3:?}");
     network.rejoin(3);
     assert_eq!(two[1].read(()).await.expect("hosts 3 and 4 run"), 61);
-    assert!(two[0].with_timeout(PATIENCE).write(1).await.is_ok());
+    assert!(two[0].with_timeout(LONG_TIMEOUT).write(1).await.is_ok());
     network.isolate(4);
     let with_new_disk = two[0].with_timeout(Duration::from_secs(3)).write(1).await;
     assert!(with_new_disk.is_err(), "host 3 and the new disk are no majority");

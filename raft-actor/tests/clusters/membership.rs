@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use crate::counter::Counter;
 
 /// Long enough for the slowest machine. No test waits until this time has passed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn cluster(nodes: u64) -> LocalCluster<Counter> {
     let settings = Settings { election_timeout_ms_min: 500, heartbeat_ms: 50, ..Settings::default() };
@@ -32,7 +32,7 @@ fn ids(ids: &[u64]) -> Vec<NodeId> {
 }
 
 fn patient(raft: &RaftHandle<Counter>) -> RaftAdmin {
-    raft.admin().with_timeout(PATIENCE)
+    raft.admin().with_timeout(LONG_TIMEOUT)
 }
 
 /// Waits until a node's own log contains this membership, committed.
@@ -67,7 +67,7 @@ async fn joiner_catches_up_as_learner_then_votes() {
     // copy of the log.
     let leader = cluster.leader().await.status().node_id;
     cluster.stop(leader).await;
-    let written = cluster.node(4).with_timeout(PATIENCE).write(1).await;
+    let written = cluster.node(4).with_timeout(LONG_TIMEOUT).write(1).await;
     assert_eq!(written.expect("nobody is elected without its vote, nothing committed without its log"), 202);
     cluster.shutdown().await;
 }
@@ -115,14 +115,14 @@ async fn change_based_on_stale_membership_is_refused() {
 }
 
 /// The number of a client's writes by their outcome.
-struct Client {
+struct WriteCounts {
     acknowledged: u64,
     unknown: u64,
 }
 
 /// Writes one command after another, at each of the nodes in turn, until `stop` is set.
-async fn write_on(nodes: Vec<RaftHandle<Counter>>, stop: Arc<AtomicBool>, written: watch::Sender<u64>) -> Client {
-    let mut client = Client { acknowledged: 0, unknown: 0 };
+async fn write_on(nodes: Vec<RaftHandle<Counter>>, stop: Arc<AtomicBool>, written: watch::Sender<u64>) -> WriteCounts {
+    let mut client = WriteCounts { acknowledged: 0, unknown: 0 };
     let mut nodes = nodes.into_iter().cycle();
     while !stop.load(Ordering::SeqCst) {
         let node = nodes.next().expect("there are some").with_timeout(Duration::from_millis(300));
@@ -175,7 +175,7 @@ async fn replacing_all_members_under_load_loses_nothing() {
         acknowledged += client.acknowledged;
         unknown += client.unknown;
     }
-    let sum = cluster.node(5).with_timeout(PATIENCE).read(()).await.expect("a majority of the new ones runs");
+    let sum = cluster.node(5).with_timeout(LONG_TIMEOUT).read(()).await.expect("a majority of the new ones runs");
     assert!((acknowledged..=acknowledged + unknown).contains(&sum), "{acknowledged} + {unknown} became {sum}");
     cluster.shutdown().await;
 }
@@ -193,7 +193,7 @@ async fn leader_removes_itself_and_another_one_leads() {
     let removed = cluster.node(old).watch().wait_for(|status| status.role != Role::Leader).await.expect("it runs on");
     assert_eq!((removed.role, &removed.voters), (Role::Learner, &ids(&others)), "and says that it is out");
     for other in &others {
-        let written = cluster.node(*other).with_timeout(PATIENCE).write(1).await;
+        let written = cluster.node(*other).with_timeout(LONG_TIMEOUT).write(1).await;
         assert!(written.is_ok(), "{written:?}");
     }
     let leader = cluster.node(others[0]).status().leader_id.expect("it has just been written to");
@@ -212,7 +212,7 @@ async fn removed_node_keeps_running_and_reports_removal() {
     let status = sees(cluster.node(removed), &others, &[]).await;
     assert_eq!(status.role, Role::Learner);
     assert_eq!(cluster.node(removed).read_local(()).await.expect("needs nobody"), 0);
-    let written = cluster.node(removed).with_timeout(PATIENCE).write(1).await;
+    let written = cluster.node(removed).with_timeout(LONG_TIMEOUT).write(1).await;
     assert_eq!(written.expect("it still knows whom to ask"), 1);
     cluster.shutdown().await;
 }
@@ -239,7 +239,7 @@ async fn wiped_node_rejoins_after_remove_and_add() {
     let leader = cluster.leader().await.status().node_id;
     let other = (1..=3).map(NodeId::from).find(|id| *id != leader).expect("there are three");
     cluster.stop(other).await;
-    let written = cluster.node(4).with_timeout(PATIENCE).write(1).await;
+    let written = cluster.node(4).with_timeout(LONG_TIMEOUT).write(1).await;
     assert_eq!(written.expect("three of four are a majority, it among them"), 1);
     cluster.shutdown().await;
 }
@@ -257,7 +257,7 @@ async fn successive_disk_replacements_both_catch_up() {
     cluster.join(4).await.expect("starts");
     let all = membership(&[1, 2, 3, 4], &[]);
     patient(cluster.node(1)).change_membership(all.clone()).await.expect("from here on all disks are recorded");
-    let written = cluster.node(1).with_timeout(PATIENCE).write_many((0..200).map(|_| 1)).await;
+    let written = cluster.node(1).with_timeout(LONG_TIMEOUT).write_many((0..200).map(|_| 1)).await;
     assert!(written.iter().all(Result::is_ok), "a majority runs");
     for wiped in [2, 3] {
         cluster.stop(wiped).await;
@@ -270,7 +270,7 @@ async fn successive_disk_replacements_both_catch_up() {
         let node = patient(cluster.node(1));
         let leads = async { while node.transfer_leadership(NodeId::from(wiped)).await.is_err() {} };
         #[expect(clippy::disallowed_methods, reason = "this test runs in real time")]
-        let led = tokio::time::timeout(PATIENCE, leads);
+        let led = tokio::time::timeout(LONG_TIMEOUT, leads);
         led.await.expect("it has a vote and leads");
     }
     cluster.shutdown().await;
@@ -325,7 +325,7 @@ async fn uncommitted_change_of_deposed_leader_fails() {
     cluster.network().isolate(old);
     let others: Vec<u64> = (1..=3).filter(|id| *id != old.get()).collect();
     let asked = patient(cluster.node(old)).change_membership(membership(&[old.get()], &others));
-    let written = cluster.node(others[0]).with_timeout(PATIENCE).write(1).await;
+    let written = cluster.node(others[0]).with_timeout(LONG_TIMEOUT).write(1).await;
     assert!(written.is_ok(), "two of three elect a leader: {written:?}");
     cluster.network().rejoin(old);
     let told = asked.await.expect_err("another entry stands in its place");
@@ -357,7 +357,7 @@ async fn restart_takes_members_from_log() {
         cluster.join(id).await.expect("starts");
     }
     patient(cluster.node(1)).change_membership(membership(&[3, 4, 5], &[1])).await.expect("they are there");
-    let expected = cluster.node(3).with_timeout(PATIENCE).write(7).await.expect("a majority runs");
+    let expected = cluster.node(3).with_timeout(LONG_TIMEOUT).write(7).await.expect("a majority runs");
     for id in [3, 4, 5, 1] {
         sees(cluster.node(id), &[3, 4, 5], &[1]).await;
     }
@@ -368,7 +368,7 @@ async fn restart_takes_members_from_log() {
         cluster.restart(id).await.expect("its directory is free and whole");
     }
     let voters = ids(&[4, 5]);
-    let sum = cluster.node(1).with_timeout(PATIENCE).read(()).await.expect("4 and 5 are a majority of 3, 4 and 5");
+    let sum = cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("4 and 5 are a majority of 3, 4 and 5");
     assert_eq!(sum, expected);
     // Node 1 may lead for a moment: when it restarted, it could not know that the change to a learner was committed.
     let is_led = |status: &Status| status.leader_id.is_some_and(|leader| voters.contains(&leader));

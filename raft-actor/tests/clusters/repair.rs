@@ -10,7 +10,7 @@ use raft_actor::{LocalCluster, NodeId, StartError, StopReason};
 use crate::counter::Counter;
 
 /// A timeout that is longer than any step of these tests takes.
-const PATIENCE: Duration = Duration::from_secs(60);
+const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of writes in each test. It is high enough that the log stores the term and the vote again after its first
 /// records.
 const WRITES: u64 = 4_000;
@@ -47,7 +47,7 @@ async fn fill(cluster: &LocalCluster<Counter>) {
 }
 
 /// Waits until a server is repaired and has applied everything that was written.
-async fn is_whole(cluster: &LocalCluster<Counter>, node: u64) {
+async fn is_repaired(cluster: &LocalCluster<Counter>, node: u64) {
     let mut watch = cluster.node(node).watch();
     let is_back = watch.wait_for(|status| !status.damaged && status.last_applied.get() > WRITES).await;
     is_back.expect("it runs");
@@ -62,12 +62,12 @@ async fn bit_flip_in_log_is_repaired_automatically() {
         cluster.stop(node).await;
         flip(place.path(), node, 9_000);
         cluster.restart(node).await.expect("it is repaired by the others");
-        is_whole(&cluster, node).await;
-        let state = cluster.node(node).with_timeout(PATIENCE).read(()).await.expect("it is served");
+        is_repaired(&cluster, node).await;
+        let state = cluster.node(node).with_timeout(LONG_TIMEOUT).read(()).await.expect("it is served");
         assert_eq!(state, WRITES + node - 1);
         // The repaired server's copy of the log counts again, so one of the other servers can be stopped.
         cluster.stop(node % 3 + 1).await;
-        let written = cluster.node(node).with_timeout(PATIENCE).write(1).await.expect("two are a majority");
+        let written = cluster.node(node).with_timeout(LONG_TIMEOUT).write(1).await.expect("two are a majority");
         assert_eq!(written, WRITES + node);
         cluster.restart(node % 3 + 1).await.expect("it starts");
     }
@@ -87,7 +87,7 @@ async fn single_server_refuses_to_start_on_damaged_log() {
     assert!(advice.contains("no other voter"), "{advice}");
     flip(place.path(), 1, 9_000);
     cluster.restart(1).await.expect("nothing was changed");
-    assert_eq!(cluster.node(1).with_timeout(PATIENCE).read(()).await.expect("it decides alone"), WRITES);
+    assert_eq!(cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("it decides alone"), WRITES);
     cluster.shutdown().await;
 }
 
@@ -104,13 +104,17 @@ async fn leader_finding_damage_stops_and_is_repaired() {
     // After the restart, the leader has no entries in memory and must read them from the disk.
     cluster.stop(1).await;
     cluster.restart(1).await.expect("it starts");
-    is_whole(&cluster, 1).await;
+    is_repaired(&cluster, 1).await;
     while cluster.leader().await.status().node_id != 1.into() {
         // Server 1 may have to catch up before it can lead.
-        drop(cluster.leader().await.with_timeout(PATIENCE).transfer_leadership(NodeId::from(1)).await);
+        drop(cluster.leader().await.with_timeout(LONG_TIMEOUT).transfer_leadership(NodeId::from(1)).await);
     }
     flip(place.path(), 1, 9_000);
-    assert_eq!(cluster.node(1).with_timeout(PATIENCE).write(1).await.expect("two run"), WRITES + 1, "nobody noticed");
+    assert_eq!(
+        cluster.node(1).with_timeout(LONG_TIMEOUT).write(1).await.expect("two run"),
+        WRITES + 1,
+        "nobody noticed"
+    );
     cluster.restart(3).await.expect("it starts");
     let reason = cluster.node(1).stopped().await;
     assert!(matches!(&reason, StopReason::Log(error) if matches!(**error, LogError::Damaged { .. })), "{reason}");
@@ -118,12 +122,12 @@ async fn leader_finding_damage_stops_and_is_repaired() {
     let segment = segments(place.path(), 1)[0].display().to_string();
     assert!(words.contains(&format!("{segment} is damaged at byte ")), "{words}");
     assert!(words.contains("Start the node again"), "{words}");
-    is_whole(&cluster, 3).await;
-    let state = cluster.node(3).with_timeout(PATIENCE).read(()).await.expect("two are a majority");
+    is_repaired(&cluster, 3).await;
+    let state = cluster.node(3).with_timeout(LONG_TIMEOUT).read(()).await.expect("two are a majority");
     assert_eq!(state, WRITES + 1);
     cluster.restart(1).await.expect("it is repaired by the others");
-    is_whole(&cluster, 1).await;
-    let state = cluster.node(1).with_timeout(PATIENCE).read(()).await.expect("it is served");
+    is_repaired(&cluster, 1).await;
+    let state = cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("it is served");
     assert_eq!(state, WRITES + 1);
     cluster.shutdown().await;
 }

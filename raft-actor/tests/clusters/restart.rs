@@ -5,7 +5,7 @@ use raft_actor::{NodeThread, Placement, RaftHost};
 
 use crate::counter::Counter;
 
-async fn again_and_again(placement: Placement) {
+async fn restart_repeatedly(placement: Placement) {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     for run in 1..=20 {
         let host = RaftHost::builder()
@@ -25,16 +25,16 @@ async fn again_and_again(placement: Placement) {
 
 #[actix_rt::test]
 async fn host_on_current_thread_restarts_at_once() {
-    again_and_again(Placement::current_thread()).await;
+    restart_repeatedly(Placement::current_thread()).await;
 }
 
 #[actix_rt::test]
 async fn host_on_shared_thread_restarts_at_once() {
     let thread = NodeThread::spawn("shared").expect("a thread");
-    again_and_again(Placement::on_thread(&thread)).await;
+    restart_repeatedly(Placement::on_thread(&thread)).await;
 }
 
 #[actix_rt::test]
 async fn host_on_own_threads_restarts_at_once() {
-    again_and_again(Placement::own_threads()).await;
+    restart_repeatedly(Placement::own_threads()).await;
 }

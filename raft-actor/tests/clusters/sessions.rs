@@ -108,9 +108,9 @@ async fn idle_session_expires_with_an_error() {
 
 /// A state machine whose commands say how long the response has to be.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Reports(usize);
+struct SizedResponses(usize);
 
-impl StateMachine for Reports {
+impl StateMachine for SizedResponses {
     type Command = usize;
     type Response = String;
     type Query = ();
@@ -130,7 +130,7 @@ impl StateMachine for Reports {
 /// gets an error. The cluster cannot know whether the command was applied, so it must not treat it as new.
 #[tokio::test]
 async fn evicted_client_gets_error_and_no_reapply() {
-    let mut cluster = LocalCluster::<Reports>::start(3).await.expect("starts");
+    let mut cluster = LocalCluster::<SizedResponses>::start(3).await.expect("starts");
     let leader = cluster.leader().await.status().node_id;
     let raft = cluster.node(leader).with_timeout(Duration::from_secs(60));
     // If the first two commands come within the same millisecond, the client whose name sorts first is forgotten.

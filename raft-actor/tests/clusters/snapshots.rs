@@ -13,7 +13,7 @@ use raft_actor::{
 };
 use tokio::sync::Notify;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Adds up the amounts that it receives. It also counts the commands that this process has applied; that count is not
 /// part of its state.
@@ -26,15 +26,15 @@ struct Ledger {
 }
 
 /// An amount, and text that makes the command larger.
-type Line = (u64, String);
+type PaddedAmount = (u64, String);
 
 impl StateMachine for Ledger {
-    type Command = Line;
+    type Command = PaddedAmount;
     type Response = u64;
     type Query = ();
     type Answer = (u64, u64);
 
-    fn apply(&mut self, _: &mut ApplyContext<'_>, (amount, _): Line) -> u64 {
+    fn apply(&mut self, _: &mut ApplyContext<'_>, (amount, _): PaddedAmount) -> u64 {
         self.applied_here.fetch_add(1, Ordering::Relaxed);
         self.sum = self.sum.wrapping_mul(31).wrapping_add(amount);
         self.lines += 1;
@@ -67,7 +67,7 @@ impl Snapshot for Ledger {
 }
 
 async fn write(raft: &RaftHandle<Ledger>, lines: std::ops::Range<u64>, bytes: usize) {
-    let raft = raft.with_timeout(PATIENCE);
+    let raft = raft.with_timeout(LONG_TIMEOUT);
     let outcomes = raft.write_many(lines.map(|line| (line, "x".repeat(bytes)))).await;
     outcomes.into_iter().collect::<Result<Vec<_>, _>>().expect("everything is written");
 }
@@ -88,7 +88,7 @@ async fn restart_from_snapshot_skips_applied_entries() {
     for part in 0..WRITES / 100 {
         write(cluster.node(1 + part % 3), part * 100..(part + 1) * 100, 10).await;
     }
-    let state = cluster.node(1).with_timeout(PATIENCE).read(()).await.expect("a majority runs");
+    let state = cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("a majority runs");
     assert_eq!(state.1, WRITES);
     let mut last = LogIndex::ZERO;
     for id in cluster.ids() {
@@ -97,7 +97,7 @@ async fn restart_from_snapshot_skips_applied_entries() {
         // Snapshots have a low priority. If they have fallen behind, the next one would wait for another entry.
         node.watch().wait_for(|status| status.snapshot_index > LogIndex::ZERO).await.expect("it runs");
         if node.status().snapshot_index.get() <= WRITES - 500 {
-            node.with_timeout(PATIENCE).snapshot().await.expect("it is taken");
+            node.with_timeout(LONG_TIMEOUT).snapshot().await.expect("it is taken");
         }
         let status = node.watch().wait_for(|status| status.snapshot_index.get() > WRITES - 500).await.expect("it runs");
         assert!(status.first_log_index > LogIndex::new(1), "the log was purged: {status:?}");
@@ -118,7 +118,7 @@ async fn restart_from_snapshot_skips_applied_entries() {
     let again = AtomicU64::load(&applied, Ordering::Relaxed);
     assert!(again < 3 * 600, "{again} of {} were applied again", 3 * WRITES);
     write(cluster.node(2), WRITES..WRITES + 100, 10).await;
-    assert_eq!(cluster.node(3).with_timeout(PATIENCE).read(()).await.expect("a majority runs").1, WRITES + 100);
+    assert_eq!(cluster.node(3).with_timeout(LONG_TIMEOUT).read(()).await.expect("a majority runs").1, WRITES + 100);
     cluster.shutdown().await;
 }
 
@@ -129,7 +129,7 @@ async fn snapshot_waits_for_log_to_outgrow_last_one() {
     let builder = LocalCluster::<Ledger>::builder(1).durable().snapshot_every(10).snapshot_expansion(1_000);
     let mut cluster = builder.start(Ledger::default).await.expect("starts");
     write(cluster.node(1), 0..1, 10).await;
-    let first = cluster.node(1).with_timeout(PATIENCE).snapshot().await.expect("it is taken");
+    let first = cluster.node(1).with_timeout(LONG_TIMEOUT).snapshot().await.expect("it is taken");
     for _ in 0..2 {
         for line in 0..200 {
             write(cluster.node(1), line..line + 1, 10).await;
@@ -161,7 +161,7 @@ async fn snapshots_keep_disk_usage_bounded() {
                 write(node, 0..1, 0).await;
             }
         };
-        tokio::time::timeout(PATIENCE, catch_up).await.expect("the snapshots catch up");
+        tokio::time::timeout(LONG_TIMEOUT, catch_up).await.expect("the snapshots catch up");
         let (bytes, files) = size(&place.path().join("1/wal"));
         assert!(bytes <= 24 << 20, "{bytes} bytes in {files} files after {part} parts");
         let (bytes, files) = size(&place.path().join("1/snapshots/1"));
@@ -243,7 +243,7 @@ async fn damaged_or_missing_snapshot_is_refused_by_name() {
 
     std::fs::write(&file, &whole).expect("room");
     cluster.restart(1).await.expect("all is well again");
-    assert_eq!(cluster.node(1).with_timeout(PATIENCE).read(()).await.expect("it decides alone"), state);
+    assert_eq!(cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("it decides alone"), state);
     cluster.shutdown().await;
 }
 
@@ -268,8 +268,8 @@ async fn catches_up_by_snapshot(durable: bool) {
     }
     // The snapshots that the nodes take by themselves may be far behind, because they have a low priority.
     for node in 1..=if durable { 2 } else { 3 } {
-        cluster.node(node).with_timeout(PATIENCE).read(()).await.expect("a majority runs");
-        cluster.node(node).with_timeout(PATIENCE).snapshot().await.expect("it is taken");
+        cluster.node(node).with_timeout(LONG_TIMEOUT).read(()).await.expect("a majority runs");
+        cluster.node(node).with_timeout(LONG_TIMEOUT).snapshot().await.expect("it is taken");
     }
     let before = AtomicU64::load(&applied, Ordering::Relaxed);
     let late = if durable { 3 } else { 4 };
@@ -278,14 +278,14 @@ async fn catches_up_by_snapshot(durable: bool) {
     } else {
         cluster.join(late).await.expect("starts");
         let membership = Membership::of_voters([1, 2, 3]).learners([4]).address(4, "local:4");
-        let admin = cluster.node(1).admin().with_timeout(PATIENCE);
+        let admin = cluster.node(1).admin().with_timeout(LONG_TIMEOUT);
         admin.change_membership(membership).await.expect("a majority runs");
     }
     // Each of the 2 000 lines has an entry of its own, and the log also contains an entry of the leader.
     let mut leader = cluster.leader().await.watch();
     let through = leader.wait_for(|status| status.commit_index.get() > 2_000).await.expect("it runs").commit_index;
     catches_up(cluster.node(late), through).await;
-    let state = cluster.node(1).with_timeout(PATIENCE).read(()).await.expect("a majority runs");
+    let state = cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("a majority runs");
     assert_eq!(cluster.node(late).read_local(()).await.expect("it runs"), state);
     let status = cluster.node(late).status();
     assert!(status.snapshot_index.get() > 1_000, "{status:?}");
@@ -293,11 +293,11 @@ async fn catches_up_by_snapshot(durable: bool) {
     assert!(again < 1_000, "{again} were applied after it came");
     // The member continues after the received snapshot, and takes further ones itself.
     write(cluster.node(late), 2_000..2_200, 10).await;
-    let state = cluster.node(late).with_timeout(PATIENCE).read(()).await.expect("a majority runs");
+    let state = cluster.node(late).with_timeout(LONG_TIMEOUT).read(()).await.expect("a majority runs");
     assert_eq!(state.1, 2_200);
     if durable {
         cluster.restart(late).await.expect("its directory is free and whole");
-        let read = cluster.node(late).with_timeout(PATIENCE).read(()).await;
+        let read = cluster.node(late).with_timeout(LONG_TIMEOUT).read(()).await;
         assert_eq!(read.expect("a majority runs"), state);
     }
     cluster.shutdown().await;
@@ -338,33 +338,33 @@ async fn leader_retakes_damaged_snapshot_and_sends_it() {
     cluster.restart(3).await.expect("its directory is free and whole");
     let mut watch = cluster.node(3).watch();
     watch.wait_for(|status| status.snapshot_index >= covered).await.expect("it runs");
-    let state = leader.with_timeout(PATIENCE).read(()).await.expect("a majority runs");
-    assert_eq!(cluster.node(3).with_timeout(PATIENCE).read(()).await.expect("it is served"), state);
+    let state = leader.with_timeout(LONG_TIMEOUT).read(()).await.expect("a majority runs");
+    assert_eq!(cluster.node(3).with_timeout(LONG_TIMEOUT).read(()).await.expect("it is served"), state);
     // The new snapshot is intact, because the next start can load it.
     let id = leader.status().node_id;
     drop(leader);
     cluster.stop(id).await;
     cluster.restart(id).await.expect("nothing damaged is left");
-    assert_eq!(cluster.node(id).with_timeout(PATIENCE).read(()).await.expect("it is served"), state);
+    assert_eq!(cluster.node(id).with_timeout(LONG_TIMEOUT).read(()).await.expect("it is served"), state);
     cluster.shutdown().await;
 }
 
 /// A state whose loading can be delayed.
 #[derive(Default)]
-struct Slow {
+struct SlowLoader {
     lines: u64,
     /// Counts the existing instances of this type.
     _exists: Arc<()>,
-    loads: Arc<Loads>,
+    loads: Arc<LoadControl>,
 }
 
 #[derive(Default)]
-struct Loads {
+struct LoadControl {
     begun: Notify,
     may_end: AtomicBool,
 }
 
-impl StateMachine for Slow {
+impl StateMachine for SlowLoader {
     type Command = ();
     type Response = ();
     type Query = ();
@@ -379,7 +379,7 @@ impl StateMachine for Slow {
     }
 }
 
-impl Snapshot for Slow {
+impl Snapshot for SlowLoader {
     type Frozen = u64;
 
     fn freeze(&self) -> u64 {
@@ -404,10 +404,10 @@ impl Snapshot for Slow {
 
 /// Returns a cluster whose second node is about to load a snapshot from the leader, and the last index that the
 /// snapshot covers.
-async fn one_loads(loads: &Arc<Loads>, exists: &Arc<()>) -> (LocalCluster<Slow>, LogIndex) {
+async fn one_loads(loads: &Arc<LoadControl>, exists: &Arc<()>) -> (LocalCluster<SlowLoader>, LogIndex) {
     let (loads_too, exists) = (Arc::clone(loads), Arc::clone(exists));
-    let machine = move || Slow { lines: 0, _exists: Arc::clone(&exists), loads: Arc::clone(&loads_too) };
-    let builder = LocalCluster::<Slow>::builder(1).apply_inline().log_tail(0);
+    let machine = move || SlowLoader { lines: 0, _exists: Arc::clone(&exists), loads: Arc::clone(&loads_too) };
+    let builder = LocalCluster::<SlowLoader>::builder(1).apply_inline().log_tail(0);
     let mut cluster = builder.start(machine).await.expect("starts");
     cluster.node(1).write(()).await.expect("it decides alone");
     let covered = cluster.node(1).snapshot().await.expect("it is taken");
@@ -418,7 +418,7 @@ async fn one_loads(loads: &Arc<Loads>, exists: &Arc<()>) -> (LocalCluster<Slow>,
     (cluster, covered)
 }
 
-fn end_after(time: Duration, loads: Arc<Loads>) {
+fn end_after(time: Duration, loads: Arc<LoadControl>) {
     std::thread::spawn(move || {
         std::thread::sleep(time);
         loads.may_end.store(true, Ordering::Relaxed);
@@ -428,7 +428,7 @@ fn end_after(time: Duration, loads: Arc<Loads>) {
 /// A host that is restarted at once must not find the old state machine still using its files.
 #[tokio::test]
 async fn shutdown_waits_for_snapshot_load() {
-    let (loads, exists) = <(Arc<Loads>, Arc<()>)>::default();
+    let (loads, exists) = <(Arc<LoadControl>, Arc<()>)>::default();
     let (mut cluster, _) = one_loads(&loads, &exists).await;
     let before = Arc::strong_count(&exists);
     // The state machine ends its loading long after the rest of the node has ended.
@@ -440,7 +440,7 @@ async fn shutdown_waits_for_snapshot_load() {
 
 #[tokio::test]
 async fn snapshot_requested_during_load_is_not_older() {
-    let (loads, exists) = <(Arc<Loads>, Arc<()>)>::default();
+    let (loads, exists) = <(Arc<LoadControl>, Arc<()>)>::default();
     let (cluster, covered) = one_loads(&loads, &exists).await;
     end_after(Duration::from_millis(100), loads);
     assert!(cluster.node(2).snapshot().await.expect("it is in memory") >= covered);

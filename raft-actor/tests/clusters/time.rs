@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 /// Remembers the time of each command.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Times(Vec<Duration>);
+struct TimeRecorder(Vec<Duration>);
 
-impl StateMachine for Times {
+impl StateMachine for TimeRecorder {
     type Command = ();
     type Response = Duration;
     type Query = ();
@@ -27,7 +27,7 @@ impl StateMachine for Times {
 
 #[actix_rt::test]
 async fn members_see_same_monotonic_log_time() {
-    let cluster = LocalCluster::<Times>::start(3).await.expect("a cluster");
+    let cluster = LocalCluster::<TimeRecorder>::start(3).await.expect("a cluster");
     let raft = cluster.node(1);
     let begin = raft.write(()).await.expect("a majority runs");
     // Write until the log time has advanced by 50 ms. So the test needs no clock of its own.

@@ -8,7 +8,7 @@
 use raft_actor_core::{Configuration, Entries, EntryPacker, LogIndex, LogPosition, Run, Term};
 
 use super::frame::FrameWriter;
-use super::region::{Region, write_varint};
+use super::payload::{PayloadReader, write_varint};
 use super::{DecodeError, EncodeError};
 use crate::encoding::decode_record;
 
@@ -54,12 +54,12 @@ fn put(kind: u64, bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(bytes);
 }
 
-pub(super) fn read(prev: LogPosition, count: u32, mut region: Region<'_>) -> Result<Entries, DecodeError> {
+pub(super) fn read(prev: LogPosition, count: u32, mut region: PayloadReader<'_>) -> Result<Entries, DecodeError> {
     let mut left = u64::from(count);
     let Some(last) = prev.index.get().checked_add(left) else {
         return Err(DecodeError::Payload("the indexes exceed 64 bits"));
     };
-    let mut packer = EntryPacker::with_room(usize::try_from(count).unwrap_or(0), region.left());
+    let mut packer = EntryPacker::with_room(usize::try_from(count).unwrap_or(0), region.remaining());
     let mut term = prev.term.get();
     while left > 0 {
         let delta = region.varint()?;
@@ -78,7 +78,11 @@ pub(super) fn read(prev: LogPosition, count: u32, mut region: Region<'_>) -> Res
     Ok(packer.finish())
 }
 
-fn read_entry(position: LogPosition, region: &mut Region<'_>, packer: &mut EntryPacker) -> Result<(), DecodeError> {
+fn read_entry(
+    position: LogPosition,
+    region: &mut PayloadReader<'_>,
+    packer: &mut EntryPacker,
+) -> Result<(), DecodeError> {
     let tag = region.varint()?;
     let (length, kind) = (tag >> KIND_BITS, tag & ((1 << KIND_BITS) - 1));
     let bytes = region.take(length)?;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::frame::FrameWriter;
-use super::region::{Region, write_varint};
+use super::payload::{PayloadReader, write_varint};
 use super::{DecodeError, EncodeError};
 use crate::encoding::decode_record;
 use crate::envelope::ForwardError;
@@ -23,7 +23,7 @@ pub(super) fn write_requests(requests: &[Bytes], frame: &mut FrameWriter<'_>) ->
 
 pub(super) fn read_requests(count: u32, payload: &[u8]) -> Result<Vec<Bytes>, DecodeError> {
     let copy = copy_of(payload, count)?;
-    let mut region = Region::new(&copy, count)?;
+    let mut region = PayloadReader::new(&copy, count)?;
     let mut requests = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
     for _ in 0..count {
         let length = region.varint()?;
@@ -36,7 +36,7 @@ pub(super) fn read_requests(count: u32, payload: &[u8]) -> Result<Vec<Bytes>, De
 /// Copies the payload once, so that all items read from it share one allocation. Fails, before it copies, if the
 /// payload is too short for `count` items.
 fn copy_of(payload: &[u8], count: u32) -> Result<Bytes, DecodeError> {
-    Region::new(payload, count).map(|_| Bytes::copy_from_slice(payload))
+    PayloadReader::new(payload, count).map(|_| Bytes::copy_from_slice(payload))
 }
 
 pub(super) fn write_outcomes(
@@ -62,7 +62,7 @@ pub(super) fn write_outcomes(
 
 pub(super) fn read_outcomes(count: u32, payload: &[u8]) -> Result<Vec<Result<Bytes, ForwardError>>, DecodeError> {
     let copy = copy_of(payload, count)?;
-    let mut region = Region::new(&copy, count)?;
+    let mut region = PayloadReader::new(&copy, count)?;
     let mut outcomes = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
     for _ in 0..count {
         let tag = region.varint()?;

@@ -25,11 +25,11 @@ use super::{Body, Envelope, Forward, ForwardKind, ForwardReply, Pulse, SnapshotR
 mod entries;
 mod forward;
 pub mod frame;
-mod region;
+mod payload;
 mod snapshot;
 
 use frame::{Frame, FrameError, FrameWriter, TooLarge};
-use region::Region;
+use payload::PayloadReader;
 
 /// The newest version of the message format that this build speaks.
 pub const VERSION: u8 = 1;
@@ -47,7 +47,7 @@ pub const ITEMS_MAX: u32 = 1 << 20;
 /// the handshake of a transport.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-enum Kind {
+enum MessageKind {
     PreVote = 16,
     PreVoteReply = 17,
     RequestVote = 18,
@@ -62,7 +62,7 @@ enum Kind {
     Pulse = 64,
 }
 
-impl Kind {
+impl MessageKind {
     const ALL: [Self; 12] = [
         Self::PreVote,
         Self::PreVoteReply,
@@ -136,7 +136,7 @@ pub enum DecodeError {
 
 /// The header of every message. The type of `body` depends on the message's kind.
 #[derive(Debug, Serialize, Deserialize)]
-struct Header<M> {
+struct MessageHeader<M> {
     from: NodeId,
     to: NodeId,
     group: GroupId,
@@ -181,44 +181,44 @@ struct ForwardReplyHeader {
 /// # Errors
 /// If the frame would be too large, or if the entries are not consecutive. `out` is then unchanged.
 pub fn encode(envelope: &Envelope, frame_bytes_max: u32, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-    let writer = Writer { envelope, frame_bytes_max, out };
+    let writer = MessageWriter { envelope, frame_bytes_max, out };
     match &envelope.body {
-        Body::Raft(Message::PreVote(message)) => writer.write(Kind::PreVote, message),
-        Body::Raft(Message::PreVoteReply(message)) => writer.write(Kind::PreVoteReply, message),
-        Body::Raft(Message::RequestVote(message)) => writer.write(Kind::RequestVote, message),
-        Body::Raft(Message::RequestVoteReply(message)) => writer.write(Kind::RequestVoteReply, message),
+        Body::Raft(Message::PreVote(message)) => writer.write(MessageKind::PreVote, message),
+        Body::Raft(Message::PreVoteReply(message)) => writer.write(MessageKind::PreVoteReply, message),
+        Body::Raft(Message::RequestVote(message)) => writer.write(MessageKind::RequestVote, message),
+        Body::Raft(Message::RequestVoteReply(message)) => writer.write(MessageKind::RequestVoteReply, message),
         Body::Raft(Message::AppendEntries(message)) => writer.write_append_entries(message),
-        Body::Raft(Message::AppendEntriesReply(message)) => writer.write(Kind::AppendEntriesReply, message),
+        Body::Raft(Message::AppendEntriesReply(message)) => writer.write(MessageKind::AppendEntriesReply, message),
         Body::Raft(Message::InstallSnapshot(_)) => Err(EncodeError::NotForTheWire),
-        Body::Raft(Message::TimeoutNow(message)) => writer.write(Kind::TimeoutNow, message),
+        Body::Raft(Message::TimeoutNow(message)) => writer.write(MessageKind::TimeoutNow, message),
         Body::Forward(message) => writer.write_forward(message),
         Body::ForwardReply(message) => writer.write_forward_reply(message),
         Body::SnapshotChunk(message) => {
             let (header, bytes) = snapshot::split(message);
-            let mut frame = writer.begin(Kind::SnapshotChunk, header);
+            let mut frame = writer.begin(MessageKind::SnapshotChunk, header);
             frame.reserve(bytes.len())?;
             frame.payload().extend_from_slice(bytes);
             Ok(frame.finish()?)
         }
-        Body::SnapshotReply(message) => writer.write(Kind::SnapshotReply, message),
-        Body::Pulse(message) => writer.write(Kind::Pulse, message),
+        Body::SnapshotReply(message) => writer.write(MessageKind::SnapshotReply, message),
+        Body::Pulse(message) => writer.write(MessageKind::Pulse, message),
     }
 }
 
-struct Writer<'a> {
+struct MessageWriter<'a> {
     envelope: &'a Envelope,
     frame_bytes_max: u32,
     out: &'a mut Vec<u8>,
 }
 
-impl<'a> Writer<'a> {
-    fn begin<M: Serialize>(self, kind: Kind, body: M) -> FrameWriter<'a> {
+impl<'a> MessageWriter<'a> {
+    fn begin<M: Serialize>(self, kind: MessageKind, body: M) -> FrameWriter<'a> {
         let Envelope { from, to, group, .. } = *self.envelope;
-        let header = Header { from, to, group, body };
+        let header = MessageHeader { from, to, group, body };
         FrameWriter::begin(self.out, VERSION, kind.byte(), &header, self.frame_bytes_max)
     }
 
-    fn write<M: Serialize>(self, kind: Kind, message: &M) -> Result<(), EncodeError> {
+    fn write<M: Serialize>(self, kind: MessageKind, message: &M) -> Result<(), EncodeError> {
         Ok(self.begin(kind, message).finish()?)
     }
 
@@ -226,7 +226,7 @@ impl<'a> Writer<'a> {
         let AppendEntries { term, prev, ref entries, commit, round, rest, repair } = *message;
         let count = items(entries.len())?;
         let header = AppendEntriesHeader { term, prev, commit, round, count, rest, repair };
-        let mut frame = self.begin(Kind::AppendEntries, header);
+        let mut frame = self.begin(MessageKind::AppendEntries, header);
         entries::write(prev, entries, &mut frame)?;
         Ok(frame.finish()?)
     }
@@ -234,7 +234,7 @@ impl<'a> Writer<'a> {
     fn write_forward(self, message: &Forward) -> Result<(), EncodeError> {
         let Forward { id, timeout_ms, kind, term, ref requests } = *message;
         let count = items(requests.len())?;
-        let mut frame = self.begin(Kind::Forward, ForwardHeader { id, timeout_ms, kind, term, count });
+        let mut frame = self.begin(MessageKind::Forward, ForwardHeader { id, timeout_ms, kind, term, count });
         forward::write_requests(requests, &mut frame)?;
         Ok(frame.finish()?)
     }
@@ -242,7 +242,7 @@ impl<'a> Writer<'a> {
     fn write_forward_reply(self, message: &ForwardReply) -> Result<(), EncodeError> {
         let ForwardReply { id, first, ref outcomes } = *message;
         let count = items(outcomes.len())?;
-        let mut frame = self.begin(Kind::ForwardReply, ForwardReplyHeader { id, first, count });
+        let mut frame = self.begin(MessageKind::ForwardReply, ForwardReplyHeader { id, first, count });
         forward::write_outcomes(outcomes, &mut frame)?;
         Ok(frame.finish()?)
     }
@@ -259,22 +259,24 @@ fn items(count: usize) -> Result<u32, EncodeError> {
 /// used.
 pub fn decode(bytes: &[u8]) -> Result<Envelope, DecodeError> {
     let frame = Frame::parse(bytes, VERSION)?;
-    let kind = Kind::from_byte(frame.kind).ok_or(DecodeError::UnknownKind { kind: frame.kind })?;
+    let kind = MessageKind::from_byte(frame.kind).ok_or(DecodeError::UnknownKind { kind: frame.kind })?;
     match kind {
-        Kind::PreVote => read(&frame, |m: PreVote| Ok(Body::Raft(Message::PreVote(m)))),
-        Kind::PreVoteReply => read(&frame, |m: PreVoteReply| Ok(Body::Raft(Message::PreVoteReply(m)))),
-        Kind::RequestVote => read(&frame, |m: RequestVote| Ok(Body::Raft(Message::RequestVote(m)))),
-        Kind::RequestVoteReply => read(&frame, |m: RequestVoteReply| Ok(Body::Raft(Message::RequestVoteReply(m)))),
-        Kind::AppendEntries => read(&frame, |m| read_append_entries(m, frame.payload)),
-        Kind::AppendEntriesReply => {
+        MessageKind::PreVote => read(&frame, |m: PreVote| Ok(Body::Raft(Message::PreVote(m)))),
+        MessageKind::PreVoteReply => read(&frame, |m: PreVoteReply| Ok(Body::Raft(Message::PreVoteReply(m)))),
+        MessageKind::RequestVote => read(&frame, |m: RequestVote| Ok(Body::Raft(Message::RequestVote(m)))),
+        MessageKind::RequestVoteReply => {
+            read(&frame, |m: RequestVoteReply| Ok(Body::Raft(Message::RequestVoteReply(m))))
+        }
+        MessageKind::AppendEntries => read(&frame, |m| read_append_entries(m, frame.payload)),
+        MessageKind::AppendEntriesReply => {
             read(&frame, |m: AppendEntriesReply| Ok(Body::Raft(Message::AppendEntriesReply(m))))
         }
-        Kind::TimeoutNow => read(&frame, |m: TimeoutNow| Ok(Body::Raft(Message::TimeoutNow(m)))),
-        Kind::Forward => read(&frame, |m| read_forward(m, frame.payload)),
-        Kind::ForwardReply => read(&frame, |m| read_forward_reply(m, frame.payload)),
-        Kind::SnapshotChunk => read(&frame, |m| Ok(Body::SnapshotChunk(snapshot::join(m, frame.payload)?))),
-        Kind::SnapshotReply => read(&frame, |m: SnapshotReply| Ok(Body::SnapshotReply(snapshot::sound(m)?))),
-        Kind::Pulse => read(&frame, |m: Pulse| Ok(Body::Pulse(m))),
+        MessageKind::TimeoutNow => read(&frame, |m: TimeoutNow| Ok(Body::Raft(Message::TimeoutNow(m)))),
+        MessageKind::Forward => read(&frame, |m| read_forward(m, frame.payload)),
+        MessageKind::ForwardReply => read(&frame, |m| read_forward_reply(m, frame.payload)),
+        MessageKind::SnapshotChunk => read(&frame, |m| Ok(Body::SnapshotChunk(snapshot::join(m, frame.payload)?))),
+        MessageKind::SnapshotReply => read(&frame, |m: SnapshotReply| Ok(Body::SnapshotReply(snapshot::sound(m)?))),
+        MessageKind::Pulse => read(&frame, |m: Pulse| Ok(Body::Pulse(m))),
     }
 }
 
@@ -282,13 +284,13 @@ fn read<M: DeserializeOwned>(
     frame: &Frame<'_>,
     body: impl FnOnce(M) -> Result<Body, DecodeError>,
 ) -> Result<Envelope, DecodeError> {
-    let header: Header<M> = frame.header()?;
+    let header: MessageHeader<M> = frame.header()?;
     Ok(Envelope { from: header.from, to: header.to, group: header.group, body: body(header.body)? })
 }
 
 fn read_append_entries(header: AppendEntriesHeader, payload: &[u8]) -> Result<Body, DecodeError> {
     let AppendEntriesHeader { term, prev, commit, round, count, rest, repair } = header;
-    let entries = entries::read(prev, count, Region::new(payload, count)?)?;
+    let entries = entries::read(prev, count, PayloadReader::new(payload, count)?)?;
     Ok(Body::Raft(Message::AppendEntries(AppendEntries { term, prev, entries, commit, round, rest, repair })))
 }
 

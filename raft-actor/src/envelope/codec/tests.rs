@@ -84,8 +84,8 @@ fn forged_append(prev: LogPosition, count: u32, payload: &[u8]) -> Result<Envelo
         rest: false,
         repair: None,
     };
-    let header = Header { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(3), body };
-    decode(super::tests::body(&forged(Kind::AppendEntries.byte(), &header, payload)))
+    let header = MessageHeader { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(3), body };
+    decode(super::tests::body(&forged(MessageKind::AppendEntries.byte(), &header, payload)))
 }
 
 #[test]
@@ -143,10 +143,10 @@ fn bogus_counts_are_refused_before_allocation() {
     // A run of entries, and a single entry, whose encoded length is larger than the payload.
     for number in [2, u64::from(u32::MAX), u64::MAX] {
         let mut run = vec![0];
-        region::write_varint(&mut run, number);
+        payload::write_varint(&mut run, number);
         forged_append(LogPosition::ZERO, 1, &run).unwrap_err();
         let mut item = vec![0, 1];
-        region::write_varint(&mut item, number << 2);
+        payload::write_varint(&mut item, number << 2);
         forged_append(LogPosition::ZERO, 1, &item).unwrap_err();
     }
 }
@@ -199,7 +199,7 @@ fn unknown_kind_and_version_differ_from_damage() {
 #[test]
 fn header_fields_of_a_later_build_are_skipped() {
     #[derive(Serialize)]
-    struct Later {
+    struct NewerHeader {
         body: BTreeMap<&'static str, u64>,
         added: Vec<Vec<u64>>,
         from: u64,
@@ -207,12 +207,12 @@ fn header_fields_of_a_later_build_are_skipped() {
         to: u64,
     }
     let body = BTreeMap::from([("term", 4), ("granted_until", 8)]);
-    let mut later = Later { body, added: vec![vec![1, 2]], from: 1, group: 3, to: 2 };
-    let kind = Kind::PreVoteReply.byte();
+    let mut later = NewerHeader { body, added: vec![vec![1, 2]], from: 1, group: 3, to: 2 };
+    let kind = MessageKind::PreVoteReply.byte();
     // A missing field that this build needs is an error. An additional field is not.
     decode(super::tests::body(&forged(kind, &later, &[]))).unwrap_err();
     later.body = BTreeMap::from([("id", 1), ("first", 0), ("count", 0), ("more", 2)]);
-    let reply = decode(super::tests::body(&forged(Kind::ForwardReply.byte(), &later, &[]))).unwrap();
+    let reply = decode(super::tests::body(&forged(MessageKind::ForwardReply.byte(), &later, &[]))).unwrap();
     assert_eq!(reply, envelope(Body::ForwardReply(ForwardReply { id: 1, first: 0, outcomes: vec![] })));
 }
 
@@ -220,14 +220,14 @@ fn header_fields_of_a_later_build_are_skipped() {
 #[test]
 fn configuration_is_compatible_with_earlier_build() {
     #[derive(Serialize, Deserialize)]
-    struct Earlier {
+    struct OlderHeader {
         voters: BTreeSet<NodeId>,
         addresses: BTreeMap<NodeId, String>,
     }
     let unrecorded = Configuration::of_voters([(NodeId::from(1), "a:1")]);
     let mut ours = unrecorded.clone();
     ours.directories.insert(NodeId::from(1), DirectoryId(7));
-    let as_earlier: Earlier = rmp_serde::from_slice(&rmp_serde::to_vec_named(&ours).unwrap()).unwrap();
+    let as_earlier: OlderHeader = rmp_serde::from_slice(&rmp_serde::to_vec_named(&ours).unwrap()).unwrap();
     let theirs = rmp_serde::to_vec_named(&as_earlier).unwrap();
     assert_eq!(rmp_serde::from_slice::<Configuration>(&theirs).unwrap(), unrecorded);
     assert_eq!(rmp_serde::to_vec_named(&unrecorded).unwrap(), theirs, "what is not recorded takes no room");
@@ -237,7 +237,7 @@ fn configuration_is_compatible_with_earlier_build() {
 fn endless_header_nesting_does_not_overflow_stack() {
     // A map with one unknown field, which holds deeply nested arrays.
     let header = [&[0x81, 0xa1, b'x'][..], &[0x91; 1 << 20]].concat();
-    let mut bytes = vec![VERSION, Kind::PreVote.byte()];
+    let mut bytes = vec![VERSION, MessageKind::PreVote.byte()];
     bytes.extend_from_slice(&u32::try_from(header.len()).unwrap().to_be_bytes());
     bytes.extend_from_slice(&header);
     bytes.extend_from_slice(&crc32fast::hash(&bytes).to_be_bytes());
@@ -247,10 +247,10 @@ fn endless_header_nesting_does_not_overflow_stack() {
 #[test]
 fn reason_of_a_later_build_counts_as_unknown() {
     let body = ForwardReplyHeader { id: 1, first: 0, count: 1 };
-    let header = Header { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(3), body };
+    let header = MessageHeader { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(3), body };
     let mut payload = rmp_serde::to_vec_named("QuotaExceeded").unwrap();
     payload.insert(0, u8::try_from(payload.len() << 1 | 1).unwrap());
-    let reply = decode(super::tests::body(&forged(Kind::ForwardReply.byte(), &header, &payload))).unwrap();
+    let reply = decode(super::tests::body(&forged(MessageKind::ForwardReply.byte(), &header, &payload))).unwrap();
     let outcomes = vec![Err(ForwardError::Unknown)];
     assert_eq!(reply, envelope(Body::ForwardReply(ForwardReply { id: 1, first: 0, outcomes })));
 }

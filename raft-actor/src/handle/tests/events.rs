@@ -7,18 +7,18 @@ use raft_actor_core::Term;
 
 use crate::handle::{BecameCandidate, BecameFollower, BecameLeader, NodeStopped, StopReason, Subscriptions};
 
-type Heard = Arc<Mutex<Vec<String>>>;
+type ReceivedEvent = Arc<Mutex<Vec<String>>>;
 
 /// Records the events that it receives.
-struct Listener(Heard);
+struct EventRecorder(ReceivedEvent);
 
-impl Actor for Listener {
+impl Actor for EventRecorder {
     type Context = Context<Self>;
 }
 
 macro_rules! hears {
     ($event:ident) => {
-        impl Handler<$event> for Listener {
+        impl Handler<$event> for EventRecorder {
             type Result = ();
             fn handle(&mut self, event: $event, _: &mut Self::Context) {
                 self.0.lock().expect("no panic").push(format!("{event:?}"));
@@ -36,11 +36,11 @@ hears!(NodeStopped);
 /// messages.
 #[derive(Message)]
 #[rtype(result = "usize")]
-struct Count;
+struct CountEvents;
 
-impl Handler<Count> for Listener {
+impl Handler<CountEvents> for EventRecorder {
     type Result = usize;
-    fn handle(&mut self, _: Count, _: &mut Self::Context) -> usize {
+    fn handle(&mut self, _: CountEvents, _: &mut Self::Context) -> usize {
         self.0.lock().expect("no panic").len()
     }
 }
@@ -59,8 +59,8 @@ fn follower(term: u64) -> BecameFollower {
 
 #[actix_rt::test]
 async fn subscriber_gets_only_its_events_in_order() {
-    let (subscriptions, heard) = (Subscriptions::default(), Heard::default());
-    let listener = Listener(heard.clone()).start();
+    let (subscriptions, heard) = (Subscriptions::default(), ReceivedEvent::default());
+    let listener = EventRecorder(heard.clone()).start();
     subscriptions.subscribe::<BecameLeader>(listener.clone().into());
     subscriptions.subscribe::<NodeStopped>(listener.clone().into());
     subscriptions.publish(&follower(1));
@@ -69,7 +69,7 @@ async fn subscriber_gets_only_its_events_in_order() {
     subscriptions.publish(&follower(3));
     subscriptions.publish(&leader(4));
     subscriptions.publish(&NodeStopped { reason: StopReason::ShutDown });
-    assert_eq!(listener.send(Count).await.expect("it listens"), 3);
+    assert_eq!(listener.send(CountEvents).await.expect("it listens"), 3);
     let heard = heard.lock().expect("no panic");
     assert_eq!(heard[..2], ["BecameLeader { term: Term(2) }", "BecameLeader { term: Term(4) }"]);
     assert!(heard[2].starts_with("NodeStopped"));
@@ -78,25 +78,25 @@ async fn subscriber_gets_only_its_events_in_order() {
 #[actix_rt::test]
 async fn late_subscriber_gets_current_state_at_once() {
     let subscriptions = Subscriptions::default();
-    let listener = Listener(Heard::default()).start();
+    let listener = EventRecorder(ReceivedEvent::default()).start();
     subscriptions.subscribe::<BecameLeader>(listener.clone().into());
-    assert_eq!(listener.send(Count).await.expect("it listens"), 0, "nothing is known yet");
+    assert_eq!(listener.send(CountEvents).await.expect("it listens"), 0, "nothing is known yet");
     subscriptions.publish(&leader(2));
-    let late = Listener(Heard::default()).start();
+    let late = EventRecorder(ReceivedEvent::default()).start();
     subscriptions.subscribe::<BecameFollower>(late.clone().into());
-    assert_eq!(late.send(Count).await.expect("it listens"), 0, "it is not a follower");
+    assert_eq!(late.send(CountEvents).await.expect("it listens"), 0, "it is not a follower");
     subscriptions.subscribe::<BecameLeader>(late.clone().into());
-    assert_eq!(late.send(Count).await.expect("it listens"), 1);
+    assert_eq!(late.send(CountEvents).await.expect("it listens"), 1);
 }
 
 /// A subscription does not keep its actor alive.
 #[actix_rt::test]
 async fn subscription_ends_with_its_actor() {
-    let (subscriptions, heard) = (Subscriptions::default(), Heard::default());
-    let listener = Listener(heard.clone()).start();
+    let (subscriptions, heard) = (Subscriptions::default(), ReceivedEvent::default());
+    let listener = EventRecorder(heard.clone()).start();
     let weak = listener.downgrade();
     subscriptions.subscribe::<BecameLeader>(listener.clone().into());
-    assert_eq!(listener.send(Count).await.expect("it listens"), 0);
+    assert_eq!(listener.send(CountEvents).await.expect("it listens"), 0);
     drop(listener);
     while weak.upgrade().is_some() || Arc::strong_count(&heard) > 1 {
         tokio::task::yield_now().await;

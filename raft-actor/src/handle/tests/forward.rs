@@ -4,11 +4,11 @@ use bytes::Bytes;
 use raft_actor_core::Time;
 
 use super::support::*;
-use crate::callers::{Failure, Waiting};
+use crate::callers::{Failure, WaitingCallers};
 use crate::encoding::encode_to_bytes;
 use crate::envelope::{Forward, ForwardError, ForwardKind, ForwardReply};
 use crate::handle::{ReadError, WriteError};
-use crate::state_machine::command::{Once, begin_once, plain};
+use crate::state_machine::command::{SessionHeader, begin_in_session, plain};
 use crate::state_machine::views::Consistency;
 
 const NOT_LEADER: ForwardError = ForwardError::NotLeader { leader: None };
@@ -60,7 +60,7 @@ fn unappended_command_is_returned_for_retry() {
     let unknown = error(callers.remove(4));
     assert!(unknown.maybe_applied(), "{unknown}");
     let outcomes: Vec<_> =
-        callers.iter_mut().map(|caller| look(caller).map(|outcome| outcome.expect("answered"))).collect();
+        callers.iter_mut().map(|caller| poll_once(caller).map(|outcome| outcome.expect("answered"))).collect();
     assert_eq!(outcomes, [None, Some(1), Some(2), Some(2), Some(6)]);
     assert_eq!(waiting.len(), 7, "the others keep their numbers");
     waiting.answer_encoded(0, vec![Ok(encoded(0_u64))]);
@@ -99,22 +99,22 @@ fn forwarded_responses_free_queue_capacity() {
     let _third = queue.word("one place is free");
     assert!(matches!(error(queue.word("only one")), WriteError::Overloaded {}));
     drop(forwarded);
-    let _fourth = look(&mut queue.word("two places were free")).is_none();
+    let _fourth = poll_once(&mut queue.word("two places were free")).is_none();
     assert!(waiting.is_empty());
 }
 
 #[test]
 fn leader_answers_remote_callers_by_number() {
-    let (outlet, replies) = outlet();
-    let mut waiting = Waiting::remote(9, 0, far(), vec![Bytes::new(); 6], outlet);
+    let (outlet, replies) = reply_sink();
+    let mut waiting = WaitingCallers::remote(9, 0, far_deadline(), vec![Bytes::new(); 6], outlet);
     let mut first = waiting.split_to(2);
     let mut answers = first.answers();
-    answers.answer::<W>(10);
-    answers.answer::<W>(11);
+    answers.answer::<WordWrites>(10);
+    answers.answer::<WordWrites>(11);
     first.complete();
     waiting.split_to(1).fail(Failure::NoLeader { leader: Some(2.into()) });
     let mut expiring = waiting.split_to(1);
-    expiring.expire(far(), Failure::TimedOut { maybe_applied: true });
+    expiring.expire(far_deadline(), Failure::TimedOut { maybe_applied: true });
     expiring.fail(Failure::Overloaded);
     drop(waiting);
     let replies = replies.lock().expect("no panic").clone();
@@ -133,11 +133,11 @@ fn leader_answers_remote_callers_by_number() {
 /// A message with a hundred large answers would exceed the transport's limit, and none of them would arrive.
 #[test]
 fn large_responses_are_split_across_messages() {
-    let (outlet, replies) = outlet();
-    let mut waiting = Waiting::remote(9, 0, far(), vec![Bytes::new(); 10], outlet);
+    let (outlet, replies) = reply_sink();
+    let mut waiting = WaitingCallers::remote(9, 0, far_deadline(), vec![Bytes::new(); 10], outlet);
     let mut answers = waiting.answers();
     let large = "x".repeat(700 << 10);
-    (0..10).for_each(|_| answers.answer::<R>(Some(large.clone())));
+    (0..10).for_each(|_| answers.answer::<WordReads>(Some(large.clone())));
     let replies = replies.lock().expect("no panic");
     let places: Vec<_> = replies.iter().map(|reply| (reply.first, reply.outcomes.len())).collect();
     assert_eq!(places, [(0, 2), (2, 2), (4, 2), (6, 2), (8, 2)]);
@@ -145,29 +145,29 @@ fn large_responses_are_split_across_messages() {
 
 #[test]
 fn responses_after_deadline_are_not_sent_twice() {
-    let (outlet, replies) = outlet();
-    let mut waiting = Waiting::remote(9, 0, Time::from_millis(1), vec![Bytes::new(); 2], outlet);
+    let (outlet, replies) = reply_sink();
+    let mut waiting = WaitingCallers::remote(9, 0, Time::from_millis(1), vec![Bytes::new(); 2], outlet);
     let mut answers = waiting.answers();
-    waiting.expire(far(), timed_out());
-    answers.answer::<W>(10);
-    answers.answer::<W>(11);
+    waiting.expire(far_deadline(), timed_out());
+    answers.answer::<WordWrites>(10);
+    answers.answer::<WordWrites>(11);
     assert_eq!(replies.lock().expect("no panic").len(), 1);
 }
 
 #[test]
 fn leader_decodes_or_refuses_forwarded_query() {
     let (_queue, node) = words();
-    let (outlet, replies) = outlet();
+    let (outlet, replies) = reply_sink();
     let requests = vec![encoded(5_u64), Bytes::from_static(b"\xc1"), encoded(6_u64)];
     let mut waiting =
         node.accept_forward(forward(ForwardKind::Read, requests), Time::ZERO, outlet).reads.expect("reads");
     let mut answers = waiting.answers();
-    assert_eq!(answers.input::<R>(), Some(5));
-    answers.answer::<R>(Some("five".to_owned()));
-    assert_eq!(answers.input::<R>(), None);
+    assert_eq!(answers.input::<WordReads>(), Some(5));
+    answers.answer::<WordReads>(Some("five".to_owned()));
+    assert_eq!(answers.input::<WordReads>(), None);
     answers.skip();
-    assert_eq!(answers.input::<R>(), Some(6));
-    answers.answer::<R>(None);
+    assert_eq!(answers.input::<WordReads>(), Some(6));
+    answers.answer::<WordReads>(None);
     assert!(waiting.is_answered());
     let mut replies = replies.lock().expect("no panic").clone();
     replies.sort_by_key(|reply| reply.first);
@@ -178,7 +178,7 @@ fn leader_decodes_or_refuses_forwarded_query() {
 #[test]
 fn leader_refuses_forwarded_non_commands() {
     let (_queue, node) = words();
-    let (outlet, replies) = outlet();
+    let (outlet, replies) = reply_sink();
     let nonsense = Bytes::from_static(b"\xc1");
     let requests = vec![nonsense.clone(), plain(&"a"), plain(&"b"), nonsense, plain(&"c")];
     let batch = node.accept_forward(forward(ForwardKind::Write, requests), Time::ZERO, outlet);
@@ -207,11 +207,11 @@ fn leader_refuses_forwarded_non_commands() {
 #[test]
 fn client_acking_unsent_command_is_refused() {
     let (_queue, node) = words();
-    let (outlet, replies) = outlet();
+    let (outlet, replies) = reply_sink();
     let framed = |sequence: u64| {
-        let once = Once { client: "mallory", sequence: 101, acknowledged: 100, may_open: true };
+        let once = SessionHeader { client: "mallory", sequence: 101, acknowledged: 100, may_open: true };
         let mut framed = Vec::new();
-        begin_once(&once, &mut framed).expect("plausible");
+        begin_in_session(&once, &mut framed).expect("plausible");
         // Overwrite the command's sequence number, which comes after the tag, the time stamp and the flags.
         framed[14..22].copy_from_slice(&sequence.to_le_bytes());
         framed.extend_from_slice(&encoded("a"));
@@ -226,7 +226,7 @@ fn client_acking_unsent_command_is_refused() {
 #[test]
 fn forwarded_requests_use_queue_capacity() {
     let (queue, node) = limited(2, 1 << 20);
-    let (outlet, replies) = outlet();
+    let (outlet, replies) = reply_sink();
     let too_many = forward(ForwardKind::Write, vec![plain(&"a"); 3]);
     assert!(node.accept_forward(too_many, Time::ZERO, outlet.clone()).is_empty());
     assert_eq!(replies.lock().expect("no panic")[0].outcomes, vec![Err(ForwardError::Overloaded); 3]);
@@ -234,14 +234,14 @@ fn forwarded_requests_use_queue_capacity() {
     let batch = node.accept_forward(fits, Time::ZERO, outlet);
     assert!(matches!(error(queue.word("full")), WriteError::Overloaded {}));
     drop(batch);
-    assert!(look(&mut queue.word("room again")).is_none());
+    assert!(poll_once(&mut queue.word("room again")).is_none());
 }
 
 #[test]
 fn closed_queue_takes_no_forwarded_requests() {
     let (_queue, node) = words();
     node.close(Failure::ShuttingDown);
-    let (outlet, replies) = outlet();
+    let (outlet, replies) = reply_sink();
     let one = forward(ForwardKind::Read, vec![encoded(1_u64)]);
     assert!(node.accept_forward(one, Time::ZERO, outlet).is_empty());
     assert_eq!(replies.lock().expect("no panic")[0].outcomes, [Err(ForwardError::ShuttingDown)]);

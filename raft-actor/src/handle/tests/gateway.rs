@@ -4,10 +4,10 @@ use actix::prelude::*;
 
 use super::support::*;
 use crate::callers::Failure;
-use crate::handle::queue::Queue;
+use crate::handle::queue::RequestQueue;
 use crate::handle::{ClientQueue, Gateway, Read, ReadError, Write, WriteError};
 
-fn gateway() -> (Addr<Gateway<Words>>, std::sync::Arc<Queue<Words>>, ClientQueue) {
+fn gateway() -> (Addr<Gateway<WordList>>, std::sync::Arc<RequestQueue<WordList>>, ClientQueue) {
     let (queue, node) = words();
     (Gateway::new(queue.clone()).start(), queue, node)
 }
@@ -22,7 +22,7 @@ async fn gateway_answers_like_the_handle() {
     let request = gateway.send(Write("word".to_owned()));
     let node = async {
         let mut waiting = batch(&node).await.writes.expect("a write").waiting;
-        waiting.answers().answer::<W>(5);
+        waiting.answers().answer::<WordWrites>(5);
         waiting.complete();
     };
     let (answer, ()) = tokio::join!(request, node);
@@ -36,8 +36,8 @@ async fn query_to_the_gateway_is_linearizable() {
     let node = async {
         let mut waiting = batch(&node).await.reads.expect("a linearizable read");
         let mut answers = waiting.answers();
-        assert_eq!(answers.input::<R>(), Some(3));
-        answers.answer::<R>(Some("three".to_owned()));
+        assert_eq!(answers.input::<WordReads>(), Some(3));
+        answers.answer::<WordReads>(Some("three".to_owned()));
     };
     let (answer, ()) = tokio::join!(request, node);
     assert_eq!(answer.expect("the gateway runs").expect("answered").as_deref(), Some("three"));
@@ -75,15 +75,15 @@ async fn fire_and_forget_command_is_written() {
 
 /// A value that panics when it is encoded.
 #[derive(Clone, Default, serde::Deserialize)]
-struct Explosive;
+struct PanicsOnEncode;
 
-impl serde::Serialize for Explosive {
+impl serde::Serialize for PanicsOnEncode {
     fn serialize<S: serde::Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {
         panic!("asked to")
     }
 }
 
-impl crate::StateMachine for Explosive {
+impl crate::StateMachine for PanicsOnEncode {
     type Command = Self;
     type Response = ();
     type Query = ();
@@ -94,9 +94,10 @@ impl crate::StateMachine for Explosive {
 
 #[actix_rt::test]
 async fn gateway_survives_panic_in_encoding() {
-    let (queue, node) = Queue::<Explosive>::new(crate::handle::QueueLimits::default(), crate::clock::Clock::start());
+    let (queue, node) =
+        RequestQueue::<PanicsOnEncode>::new(crate::handle::QueueLimits::default(), crate::clock::Clock::start());
     let gateway = Gateway::new(queue).start();
-    assert!(gateway.send(Write(Explosive)).await.is_err(), "told that there will be no answer");
+    assert!(gateway.send(Write(PanicsOnEncode)).await.is_err(), "told that there will be no answer");
     let request = gateway.send(Read(()));
     let gone = async { drop(batch(&node).await) };
     let (read, ()) = tokio::join!(request, gone);

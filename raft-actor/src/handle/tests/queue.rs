@@ -12,7 +12,7 @@ use crate::callers::Failure;
 use crate::clock::Clock;
 use crate::encoding::decode;
 use crate::envelope::{Forward, ForwardError, ForwardKind};
-use crate::handle::queue::Queue;
+use crate::handle::queue::RequestQueue;
 use crate::handle::{QueueLimits, ReadError, WriteError};
 use crate::state_machine::command::plain;
 use crate::state_machine::views::Consistency;
@@ -91,7 +91,7 @@ fn items_after_iterator_end_are_not_written() {
 #[test]
 fn only_push_into_empty_queue_wakes_node() {
     let (queue, node) = words();
-    let wakes = Arc::new(Wakes::default());
+    let wakes = Arc::new(CountingWaker::default());
     let waker = Waker::from(Arc::clone(&wakes));
     let mut cx = Context::from_waker(&waker);
     assert!(node.poll_batch(&mut cx).is_pending());
@@ -110,7 +110,7 @@ fn only_push_into_empty_queue_wakes_node() {
 #[test]
 fn node_sees_more_requests_or_is_woken() {
     let (queue, node) = words();
-    let wakes = Arc::new(Wakes::default());
+    let wakes = Arc::new(CountingWaker::default());
     let waker = Waker::from(Arc::clone(&wakes));
     let mut cx = Context::from_waker(&waker);
     let _caller = queue.word("a");
@@ -151,7 +151,7 @@ fn full_queue_refuses_until_requests_complete() {
     let mut waiting = batch.waiting;
     waiting.split_to(1).complete();
     let mut kept = queue.word("room for one");
-    assert!(look(&mut kept).is_none());
+    assert!(poll_once(&mut kept).is_none());
     assert!(matches!(error(queue.word("and no more")), WriteError::Overloaded {}));
 }
 
@@ -165,7 +165,7 @@ fn queue_capacity_is_also_counted_in_bytes() {
     let first = waiting.split_to(3);
     first.complete();
     let more: Vec<_> = (0..4).map(|_| queue.word(&word)).collect();
-    let refused = more.into_iter().map(|mut caller| look(&mut caller).is_some()).collect::<Vec<_>>();
+    let refused = more.into_iter().map(|mut caller| poll_once(&mut caller).is_some()).collect::<Vec<_>>();
     assert_eq!(refused, [false, false, false, true]);
 }
 
@@ -184,7 +184,7 @@ fn oversized_command_is_refused_even_if_forwarded() {
     let word = "x".repeat(8 << 20);
     let refused = error(queue.word(&word));
     assert!(matches!(refused, WriteError::TooLarge { bytes_max, .. } if bytes_max == 8 << 20), "{refused}");
-    let (outlet, replies) = outlet();
+    let (outlet, replies) = reply_sink();
     let requests = vec![plain(&word)];
     let forward = Forward { id: 1, timeout_ms: 1000, kind: ForwardKind::Write, term: None, requests };
     assert!(node.accept_forward(forward, Time::ZERO, outlet).writes.is_none());
@@ -205,7 +205,7 @@ fn closing_fails_queued_and_later_requests() {
 #[test]
 fn closing_wakes_the_node_so_that_its_stream_ends() {
     let (_queue, node) = words();
-    let wakes = Arc::new(Wakes::default());
+    let wakes = Arc::new(CountingWaker::default());
     let waker = Waker::from(Arc::clone(&wakes));
     assert!(node.poll_batch(&mut Context::from_waker(&waker)).is_pending());
     node.close(Failure::ShuttingDown);
@@ -238,9 +238,9 @@ fn expired_command_leaves_queue_order_intact() {
     let timeouts = [0, 7200, 0, 0, 7200].map(Duration::from_secs);
     let words = ["a", "b", "c", "d", "e"];
     let callers = std::array::from_fn::<_, 5, _>(|n| queue.write(words[n].to_owned(), timeouts[n]));
-    assert!(node.earliest_deadline() < far());
-    node.expire(far());
-    assert!(node.earliest_deadline() > far());
+    assert!(node.earliest_deadline() < far_deadline());
+    node.expire(far_deadline());
+    assert!(node.earliest_deadline() > far_deadline());
     let last = [queue.word("f"), queue.word("g"), queue.word("h")];
 
     let (first, second) = (node.writes(), node.writes());
@@ -259,7 +259,7 @@ fn expired_reads_leave_the_queue() {
     let (queue, node) = words();
     let expired = queue.read(0, Consistency::Linearizable, Duration::ZERO);
     let local = queue.read(1, Consistency::Local, Duration::ZERO);
-    node.expire(far());
+    node.expire(far_deadline());
     assert!(matches!(now(expired), Err(ReadError::TimedOut {})));
     assert!(matches!(now(local), Err(ReadError::TimedOut {})));
     assert!(node.batch().is_none());
@@ -283,7 +283,7 @@ fn each_poll_returns_a_limited_batch() {
 #[test]
 fn batch_is_limited_in_bytes_but_never_empty() {
     let limits = QueueLimits { command_bytes_max: 16 << 20, ..QueueLimits::default() };
-    let (queue, node) = Queue::<Words>::new(limits, Clock::start());
+    let (queue, node) = RequestQueue::<WordList>::new(limits, Clock::start());
     let large = "x".repeat(5 << 20);
     let larger = "x".repeat(9 << 20);
     let _callers: Vec<_> = [&large, &large, &larger].map(|word| queue.word(word)).into();
@@ -296,7 +296,7 @@ fn batch_is_limited_in_bytes_but_never_empty() {
 /// A command that no member could decode, because it has `skip_serializing_if` without `default`. This mistake is easy
 /// to make.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct OneWay {
+struct UndecodableCommand {
     #[serde(skip_serializing_if = "is_zero")]
     value: u64,
 }
@@ -305,7 +305,7 @@ fn is_zero(value: &u64) -> bool {
     *value == 0
 }
 
-impl StateMachine for OneWay {
+impl StateMachine for UndecodableCommand {
     type Command = Self;
     type Response = ();
     type Query = ();
@@ -316,17 +316,17 @@ impl StateMachine for OneWay {
 
 #[test]
 fn undecodable_command_never_reaches_log() {
-    let (queue, node) = Queue::<OneWay>::new(QueueLimits::default(), Clock::start());
-    let refused = now(queue.write(OneWay { value: 0 }, SECOND));
+    let (queue, node) = RequestQueue::<UndecodableCommand>::new(QueueLimits::default(), Clock::start());
+    let refused = now(queue.write(UndecodableCommand { value: 0 }, SECOND));
     assert!(matches!(refused, Err(WriteError::BadRequest { reason: Some(_) })));
-    let _fine = queue.write(OneWay { value: 1 }, SECOND);
+    let _fine = queue.write(UndecodableCommand { value: 1 }, SECOND);
     assert!(node.writes().commands.iter().eq([b"\0\x81\xa5value\x01"]));
 }
 
 /// A value whose `Serialize` implementation itself writes to the queue.
-struct Recursive(Arc<Queue<Words>>);
+struct ReentrantCommand(Arc<RequestQueue<WordList>>);
 
-impl Serialize for Recursive {
+impl Serialize for ReentrantCommand {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         drop(self.0.word("inner"));
         serializer.serialize_unit()
@@ -337,7 +337,7 @@ impl Serialize for Recursive {
 fn encoding_runs_outside_the_lock() {
     let (queue, node) = words();
     let mut out = Vec::new();
-    crate::encoding::encode_into(&Recursive(Arc::clone(&queue)), &mut out).expect("encodes");
+    crate::encoding::encode_into(&ReentrantCommand(Arc::clone(&queue)), &mut out).expect("encodes");
     assert_eq!(node.writes().commands.len(), 1);
 }
 
@@ -347,5 +347,5 @@ fn maximum_timeout_still_has_a_deadline() {
     let mut caller = queue.write(String::new(), Duration::MAX);
     let waiting = node.writes().waiting;
     assert!(waiting.earliest_deadline() < raft_actor_core::Time::NEVER, "never is for those nobody waits for");
-    assert!(look(&mut caller).is_none());
+    assert!(poll_once(&mut caller).is_none());
 }

@@ -12,23 +12,23 @@ use tokio::sync::{Semaphore, watch};
 
 use super::support::*;
 use crate::events::EventFeed;
-use crate::handle::ListenFromStatus;
+use crate::handle::SubscribeWithStatus;
 use crate::handle::gateway::{QueuedRead, QueuedWrite};
 use crate::handle::{
     AskForSnapshot, AskForSnapshotFile, AwaitBarrier, ChangeMembership, ClientQueue, Gateway, HandleParts, HostControl,
-    NodeFace, PendingRead, PendingWrite, PendingWrites, RaftAdmin, RaftHandle, SessionNames, Status, StatusWatch,
-    StopReason, Subscriptions, TransferLeadership,
+    NodeChannels, PendingRead, PendingWrite, PendingWrites, RaftAdmin, RaftHandle, SessionNameGenerator, Status,
+    StatusWatch, StopReason, Subscriptions, TransferLeadership,
 };
 use crate::latency::GroupLatencies;
 
 /// A stand-in for the host that only counts how often it is shut down and dropped.
 #[derive(Default)]
-struct Host {
+struct FakeHost {
     shutdowns: Arc<AtomicUsize>,
     drops: Arc<AtomicUsize>,
 }
 
-impl HostControl for Host {
+impl HostControl for FakeHost {
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         self.shutdowns.fetch_add(1, Ordering::SeqCst);
         Box::pin(std::future::ready(()))
@@ -39,63 +39,63 @@ impl HostControl for Host {
     }
 }
 
-impl Drop for Host {
+impl Drop for FakeHost {
     fn drop(&mut self) {
         self.drops.fetch_add(1, Ordering::SeqCst);
     }
 }
 
 /// A node that drops all requests without answering them.
-struct Deaf;
+struct UnresponsiveNode;
 
-impl Actor for Deaf {
+impl Actor for UnresponsiveNode {
     type Context = Context<Self>;
 }
 
-impl Handler<ChangeMembership> for Deaf {
+impl Handler<ChangeMembership> for UnresponsiveNode {
     type Result = ();
 
     fn handle(&mut self, _: ChangeMembership, _: &mut Context<Self>) {}
 }
 
-impl Handler<AskForSnapshot> for Deaf {
+impl Handler<AskForSnapshot> for UnresponsiveNode {
     type Result = ();
 
     fn handle(&mut self, _: AskForSnapshot, _: &mut Context<Self>) {}
 }
 
-impl Handler<AskForSnapshotFile> for Deaf {
+impl Handler<AskForSnapshotFile> for UnresponsiveNode {
     type Result = ();
 
     fn handle(&mut self, _: AskForSnapshotFile, _: &mut Context<Self>) {}
 }
 
-impl Handler<AwaitBarrier> for Deaf {
+impl Handler<AwaitBarrier> for UnresponsiveNode {
     type Result = ();
 
     fn handle(&mut self, _: AwaitBarrier, _: &mut Context<Self>) {}
 }
 
-impl Handler<ListenFromStatus> for Deaf {
+impl Handler<SubscribeWithStatus> for UnresponsiveNode {
     type Result = ();
 
-    fn handle(&mut self, _: ListenFromStatus, _: &mut Context<Self>) {}
+    fn handle(&mut self, _: SubscribeWithStatus, _: &mut Context<Self>) {}
 }
 
-impl Handler<TransferLeadership> for Deaf {
+impl Handler<TransferLeadership> for UnresponsiveNode {
     type Result = ();
 
     fn handle(&mut self, _: TransferLeadership, _: &mut Context<Self>) {}
 }
 
-struct Parts {
-    raft: RaftHandle<Words>,
+struct TestParts {
+    raft: RaftHandle<WordList>,
     node: ClientQueue,
     status: watch::Sender<Arc<Status>>,
     stopped: watch::Sender<Option<StopReason>>,
     shutdowns: Arc<AtomicUsize>,
     drops: Arc<AtomicUsize>,
-    deaf: Addr<Deaf>,
+    deaf: Addr<UnresponsiveNode>,
 }
 
 fn core_status(role: Role) -> raft_actor_core::Status {
@@ -134,14 +134,14 @@ fn status(role: Role) -> Arc<Status> {
 }
 
 /// Must be called within an actix System, because it starts an actor.
-fn parts() -> Parts {
+fn parts() -> TestParts {
     let (queue, node) = words();
-    let host = Host::default();
+    let host = FakeHost::default();
     let (shutdowns, drops) = (host.shutdowns.clone(), host.drops.clone());
     let (status, status_receiver) = watch::channel(status(Role::Follower));
     let (stopped, stopped_receiver) = watch::channel(None);
-    let deaf = Deaf.start();
-    let face = NodeFace {
+    let deaf = UnresponsiveNode.start();
+    let face = NodeChannels {
         conflicts: Arc::new(crate::host::Conflicts::new(crate::clock::Clock::start())),
         latencies: GroupLatencies::default(),
         waiting_for: Box::new(|| None),
@@ -167,14 +167,14 @@ fn parts() -> Parts {
         queue,
         gateway: Mutex::default(),
         node: Arc::new(face),
-        sessions: Arc::new(SessionNames::new(7, Duration::from_secs(3_600))),
+        sessions: Arc::new(SessionNameGenerator::new(7, Duration::from_secs(3_600))),
     });
-    Parts { raft, node, status, stopped, shutdowns, drops, deaf }
+    TestParts { raft, node, status, stopped, shutdowns, drops, deaf }
 }
 
 /// Returns a handle of a node that does nothing.
 #[cfg(feature = "actix-web")]
-pub(super) fn handle() -> RaftHandle<Words> {
+pub(super) fn handle() -> RaftHandle<WordList> {
     parts().raft
 }
 
@@ -183,16 +183,16 @@ fn handles_and_their_futures_are_send() {
     fn shared<T: Send + Sync + Unpin + 'static>() {}
     fn sent<T: Send + Unpin + 'static>() {}
     fn sent_value<T: Send + 'static>(_: &T) {}
-    shared::<RaftHandle<Words>>();
+    shared::<RaftHandle<WordList>>();
     shared::<RaftAdmin>();
     shared::<StatusWatch>();
-    sent::<PendingWrite<Words>>();
-    sent::<PendingWrites<Words>>();
-    sent::<PendingRead<Words>>();
-    shared::<Addr<Gateway<Words>>>();
-    sent::<QueuedWrite<Words>>();
-    sent::<QueuedRead<Words>>();
-    fn futures(raft: &RaftHandle<Words>) {
+    sent::<PendingWrite<WordList>>();
+    sent::<PendingWrites<WordList>>();
+    sent::<PendingRead<WordList>>();
+    shared::<Addr<Gateway<WordList>>>();
+    sent::<QueuedWrite<WordList>>();
+    sent::<QueuedRead<WordList>>();
+    fn futures(raft: &RaftHandle<WordList>) {
         sent_value(&raft.shutdown());
         sent_value(&raft.stopped());
         sent_value(&raft.change_membership(Membership::default()));
@@ -202,7 +202,7 @@ fn handles_and_their_futures_are_send() {
 
 #[actix_rt::test]
 async fn requests_are_enqueued_at_the_call() {
-    let Parts { raft, node, .. } = parts();
+    let TestParts { raft, node, .. } = parts();
     let (write, read, local) = (raft.write("a".to_owned()), raft.read(0), raft.read_local(0));
     let batch = node.batch().expect("they are in line");
     assert!(batch.writes.is_some() && batch.reads.is_some() && batch.local_reads.is_some());
@@ -212,7 +212,7 @@ async fn requests_are_enqueued_at_the_call() {
 
 #[actix_rt::test]
 async fn batch_of_writes_has_ordered_outcomes() {
-    let Parts { raft, node, .. } = parts();
+    let TestParts { raft, node, .. } = parts();
     let writes = raft.write_many(["a", "b", "c", "d"].map(str::to_owned));
     let mut waiting = node.writes().waiting;
     answer(waiting.split_to(2), 1);
@@ -225,7 +225,7 @@ async fn batch_of_writes_has_ordered_outcomes() {
 
 #[actix_rt::test]
 async fn handle_with_other_deadline_uses_same_node() {
-    let Parts { raft, node, .. } = parts();
+    let TestParts { raft, node, .. } = parts();
     let _default = raft.write("five seconds".to_owned());
     let default = node.writes().waiting.earliest_deadline();
     let _short = raft.with_timeout(Duration::ZERO).clone().write("none".to_owned());
@@ -237,7 +237,7 @@ async fn handle_with_other_deadline_uses_same_node() {
 
 #[actix_rt::test]
 async fn status_is_latest_and_can_be_awaited() {
-    let Parts { raft, status: sender, stopped, .. } = parts();
+    let TestParts { raft, status: sender, stopped, .. } = parts();
     assert_eq!(raft.status().role, Role::Follower);
     let mut watch = raft.watch();
     sender.send_replace(status(Role::Leader));
@@ -302,7 +302,7 @@ fn status_serializes_like_status_page() {
 
 #[actix_rt::test]
 async fn waiting_for_stop_returns_the_reason() {
-    let Parts { raft, stopped, .. } = parts();
+    let TestParts { raft, stopped, .. } = parts();
     let (before, after) = (raft.stopped(), raft.stopped());
     stopped.send_replace(Some(StopReason::ShutDown));
     assert!(matches!(before.await, StopReason::ShutDown));
@@ -313,14 +313,14 @@ async fn waiting_for_stop_returns_the_reason() {
 
 #[actix_rt::test]
 async fn node_vanishing_silently_counts_as_lost() {
-    let Parts { raft, stopped, .. } = parts();
+    let TestParts { raft, stopped, .. } = parts();
     drop(stopped);
     assert!(matches!(raft.stopped().await, StopReason::Lost { part: "node" }));
 }
 
 #[actix_rt::test]
 async fn host_stops_with_last_handle_despite_waiters() {
-    let Parts { raft, drops, shutdowns, stopped, .. } = parts();
+    let TestParts { raft, drops, shutdowns, stopped, .. } = parts();
     let (clone, admin, waiting, shutdown) = (raft.clone(), raft.admin(), raft.stopped(), raft.shutdown());
     assert_eq!(shutdowns.load(Ordering::SeqCst), 1, "begun at the call");
     drop(raft);
@@ -335,7 +335,7 @@ async fn host_stops_with_last_handle_despite_waiters() {
 
 #[actix_rt::test]
 async fn unanswered_membership_change_gets_a_reason() {
-    let Parts { raft, stopped, deaf, .. } = parts();
+    let TestParts { raft, stopped, deaf, .. } = parts();
     let asked = raft.change_membership(Membership::of_voters([1, 2]));
     let reason = || StopReason::Broken { violation: "x".into() };
     stopped.send_replace(Some(reason()));

@@ -11,8 +11,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::support::*;
-use crate::callers::permits::Amount;
-use crate::callers::{Answers, Failure, Waiting};
+use crate::callers::permits::RequestLoad;
+use crate::callers::{AnswerSink, Failure, WaitingCallers};
 use crate::handle::queue::AnyQueue;
 use crate::handle::{ClientQueue, QueueLimits};
 use crate::state_machine::views::Consistency;
@@ -22,16 +22,16 @@ const ROUNDS: u64 = 150;
 const BURST: u64 = 40;
 
 /// Callers that another thread answers.
-struct Task {
-    part: Waiting,
-    answers: Answers,
+struct AnswerTask {
+    part: WaitingCallers,
+    answers: AnswerSink,
     writes: bool,
 }
 
 /// Acts as a node that splits its callers into parts, and answers, fails, expires or drops the parts at random.
-fn moody_node(node: &ClientQueue, rng: &mut StdRng, elsewhere: &Sender<Task>) -> bool {
+fn random_node(node: &ClientQueue, rng: &mut StdRng, elsewhere: &Sender<AnswerTask>) -> bool {
     if rng.random_bool(0.05) {
-        node.expire(if rng.random_bool(0.5) { far() } else { raft_actor_core::Time::ZERO });
+        node.expire(if rng.random_bool(0.5) { far_deadline() } else { raft_actor_core::Time::ZERO });
     }
     let batch = match node.poll_batch(&mut std::task::Context::from_waker(std::task::Waker::noop())) {
         Poll::Ready(Some(batch)) => batch,
@@ -49,44 +49,44 @@ fn moody_node(node: &ClientQueue, rng: &mut StdRng, elsewhere: &Sender<Task>) ->
     for (writes, mut waiting) in writes.into_iter().chain(reads) {
         while !waiting.is_empty() {
             let n = rng.random_range(1..=waiting.len());
-            settle_somehow(waiting.split_to(n), writes, rng, elsewhere);
+            settle_randomly(waiting.split_to(n), writes, rng, elsewhere);
         }
     }
     true
 }
 
-fn settle_somehow(mut part: Waiting, writes: bool, rng: &mut StdRng, elsewhere: &Sender<Task>) {
+fn settle_randomly(mut part: WaitingCallers, writes: bool, rng: &mut StdRng, elsewhere: &Sender<AnswerTask>) {
     match rng.random_range(0..6) {
         0 => drop(part),
         1 => part.fail(Failure::Overloaded),
         2 => {
-            part.expire(far(), timed_out());
+            part.expire(far_deadline(), timed_out());
             part.fail(Failure::Unknown);
         }
         3 => drop(part.answers()),
         _ => {
             // Another thread answers these callers, while the node may time them out.
             let answers = part.answers();
-            elsewhere.send(Task { part, answers, writes }).expect("the other thread outlives this one");
+            elsewhere.send(AnswerTask { part, answers, writes }).expect("the other thread outlives this one");
         }
     }
 }
 
 /// Acts as the state machine's thread: answers some callers and drops the others.
-fn answer_somehow(Task { mut part, mut answers, writes }: Task, rng: &mut StdRng) {
+fn answer_randomly(AnswerTask { mut part, mut answers, writes }: AnswerTask, rng: &mut StdRng) {
     let expiring = rng.random_bool(0.3);
     let n = rng.random_range(0..=answers.len());
     for _ in 0..n {
         if writes {
-            answers.answer::<W>(1);
-        } else if let Some(query) = answers.input::<R>() {
-            answers.answer::<R>(Some(query.to_string()));
+            answers.answer::<WordWrites>(1);
+        } else if let Some(query) = answers.input::<WordReads>() {
+            answers.answer::<WordReads>(Some(query.to_string()));
         } else {
             answers.skip();
         }
     }
     if expiring {
-        part.expire(far(), timed_out());
+        part.expire(far_deadline(), timed_out());
     }
     if answers.is_empty() {
         part.complete();
@@ -98,15 +98,15 @@ fn answer_somehow(Task { mut part, mut answers, writes }: Task, rng: &mut StdRng
 fn every_caller_gets_exactly_one_outcome() {
     for seed in 0..8 {
         let limits = QueueLimits { requests_max: CLIENTS * BURST - 20, bytes_max: 1 << 20, ..QueueLimits::default() };
-        let (queue, node) = crate::handle::Queue::<Words>::new(limits, crate::clock::Clock::start());
+        let (queue, node) = crate::handle::RequestQueue::<WordList>::new(limits, crate::clock::Clock::start());
         let outcomes = AtomicU64::new(0);
         let done = AtomicBool::new(false);
         thread::scope(|scope| {
-            let (sender, receiver) = std::sync::mpsc::channel::<Task>();
+            let (sender, receiver) = std::sync::mpsc::channel::<AnswerTask>();
             scope.spawn(move || {
                 let mut rng = StdRng::seed_from_u64(seed + 1000);
                 for task in receiver {
-                    answer_somehow(task, &mut rng);
+                    answer_randomly(task, &mut rng);
                 }
             });
             let clients: Vec<_> = (0..CLIENTS)
@@ -124,7 +124,7 @@ fn every_caller_gets_exactly_one_outcome() {
             let node = scope.spawn(move || {
                 let mut rng = StdRng::seed_from_u64(seed);
                 while !done.load(Ordering::Acquire) {
-                    moody_node(&node, &mut rng, &sender);
+                    random_node(&node, &mut rng, &sender);
                 }
             });
             for client in clients {
@@ -134,12 +134,12 @@ fn every_caller_gets_exactly_one_outcome() {
             node.join().expect("the node");
         });
         assert_eq!(outcomes.into_inner(), CLIENTS * ROUNDS * BURST);
-        assert_eq!(queue.in_use(), Amount::default(), "with seed {seed}");
+        assert_eq!(queue.in_use(), RequestLoad::default(), "with seed {seed}");
     }
 }
 
 /// Sends a burst of writes and reads, drops some of the futures, and waits for the others.
-fn client_round(queue: &crate::handle::Queue<Words>, outcomes: &AtomicU64, rng: &mut StdRng) {
+fn client_round(queue: &crate::handle::RequestQueue<WordList>, outcomes: &AtomicU64, rng: &mut StdRng) {
     let timeout = if rng.random_bool(0.2) { Duration::ZERO } else { Duration::from_secs(7200) };
     let mut writes = Vec::new();
     let mut reads = Vec::new();
@@ -204,7 +204,7 @@ fn closing_under_load_answers_every_caller() {
             drop(node);
             drop(taken);
         });
-        assert_eq!(queue.in_use(), Amount::default());
+        assert_eq!(queue.in_use(), RequestLoad::default());
         assert!(!queue.close(Failure::ShuttingDown), "closed once and for all");
     }
 }

@@ -10,20 +10,20 @@ use std::time::Duration;
 use raft_actor_core::Time;
 use serde::{Deserialize, Serialize};
 
-use crate::callers::slots::Pending;
-use crate::callers::{Failure, Outlet, Waiting};
+use crate::callers::slots::CallerFuture;
+use crate::callers::{Failure, ReplySink, WaitingCallers};
 use crate::clock::Clock;
 use crate::envelope::ForwardReply;
-use crate::handle::queue::Queue;
+use crate::handle::queue::RequestQueue;
 use crate::handle::{ClientBatch, ClientQueue, QueueLimits, WriteBatch, WriteError};
-use crate::state_machine::{Reads, Writes};
+use crate::state_machine::{ReadRequests, WriteRequests};
 use crate::{ApplyContext, StateMachine};
 
 /// A list of words. Writing a word returns the number of words, and a query returns the word at an index.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Words(Vec<String>);
+pub(super) struct WordList(Vec<String>);
 
-impl StateMachine for Words {
+impl StateMachine for WordList {
     type Command = String;
     type Response = u64;
     type Query = u64;
@@ -39,25 +39,25 @@ impl StateMachine for Words {
     }
 }
 
-pub(super) type W = Writes<Words>;
-pub(super) type R = Reads<Words>;
+pub(super) type WordWrites = WriteRequests<WordList>;
+pub(super) type WordReads = ReadRequests<WordList>;
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 
-pub(super) fn words() -> (Arc<Queue<Words>>, ClientQueue) {
-    Queue::new(QueueLimits::default(), Clock::start())
+pub(super) fn words() -> (Arc<RequestQueue<WordList>>, ClientQueue) {
+    RequestQueue::new(QueueLimits::default(), Clock::start())
 }
 
-pub(super) fn limited(requests_max: u64, bytes_max: u64) -> (Arc<Queue<Words>>, ClientQueue) {
-    Queue::new(QueueLimits { requests_max, bytes_max, ..QueueLimits::default() }, Clock::start())
+pub(super) fn limited(requests_max: u64, bytes_max: u64) -> (Arc<RequestQueue<WordList>>, ClientQueue) {
+    RequestQueue::new(QueueLimits { requests_max, bytes_max, ..QueueLimits::default() }, Clock::start())
 }
 
-impl Queue<Words> {
-    pub(super) fn word(&self, word: &str) -> Pending<W> {
+impl RequestQueue<WordList> {
+    pub(super) fn word(&self, word: &str) -> CallerFuture<WordWrites> {
         self.write(word.to_owned(), SECOND)
     }
 
-    pub(super) fn words(&self, n: usize) -> Vec<Pending<W>> {
+    pub(super) fn words(&self, n: usize) -> Vec<CallerFuture<WordWrites>> {
         (0..n).map(|n| self.word(&n.to_string())).collect()
     }
 }
@@ -75,22 +75,22 @@ impl ClientQueue {
         self.batch().and_then(|batch| batch.writes).expect("somebody wrote")
     }
 
-    pub(super) fn reads(&self) -> Waiting {
+    pub(super) fn reads(&self) -> WaitingCallers {
         self.batch().and_then(|batch| batch.reads).expect("somebody reads")
     }
 }
 
 /// Answers each of these callers with a number: the first with `from`, the next with `from + 1`, and so on.
-pub(super) fn answer(mut waiting: Waiting, from: u64) {
+pub(super) fn answer(mut waiting: WaitingCallers, from: u64) {
     let mut answers = waiting.answers();
     for n in from..from + answers.len() as u64 {
-        answers.answer::<W>(n);
+        answers.answer::<WordWrites>(n);
     }
     waiting.complete();
 }
 
 /// Polls once, with a waker that does nothing.
-pub(super) fn look<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
+pub(super) fn poll_once<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
     match Pin::new(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => Some(output),
         Poll::Pending => None,
@@ -99,22 +99,22 @@ pub(super) fn look<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
 
 /// Returns the output of a future that must be ready.
 pub(super) fn now<F: Future + Unpin>(mut future: F) -> F::Output {
-    look(&mut future).expect("it is ready")
+    poll_once(&mut future).expect("it is ready")
 }
 
-pub(super) fn error(mut pending: Pending<W>) -> WriteError {
-    look(&mut pending).expect("it is ready").expect_err("it failed")
+pub(super) fn error(mut pending: CallerFuture<WordWrites>) -> WriteError {
+    poll_once(&mut pending).expect("it is ready").expect_err("it failed")
 }
 
 /// An executor without a timer, a reactor or spawning.
 pub(super) fn block_on<F: Future>(future: F) -> F::Output {
-    struct Unpark(Thread);
-    impl Wake for Unpark {
+    struct ThreadWaker(Thread);
+    impl Wake for ThreadWaker {
         fn wake(self: Arc<Self>) {
             self.0.unpark();
         }
     }
-    let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
+    let waker = Waker::from(Arc::new(ThreadWaker(std::thread::current())));
     let mut future = pin!(future);
     loop {
         match future.as_mut().poll(&mut Context::from_waker(&waker)) {
@@ -126,22 +126,22 @@ pub(super) fn block_on<F: Future>(future: F) -> F::Output {
 
 /// A waker that counts how often it was woken.
 #[derive(Default)]
-pub(super) struct Wakes(AtomicUsize);
+pub(super) struct CountingWaker(AtomicUsize);
 
-impl Wakes {
+impl CountingWaker {
     pub(super) fn count(&self) -> usize {
         self.0.load(Ordering::SeqCst)
     }
 }
 
-impl Wake for Wakes {
+impl Wake for CountingWaker {
     fn wake(self: Arc<Self>) {
         self.0.fetch_add(1, Ordering::SeqCst);
     }
 }
 
 /// Returns a function that stands in for sending replies to another node, and the list in which it stores them.
-pub(super) fn outlet() -> (Outlet, Arc<Mutex<Vec<ForwardReply>>>) {
+pub(super) fn reply_sink() -> (ReplySink, Arc<Mutex<Vec<ForwardReply>>>) {
     let replies = Arc::<Mutex<Vec<ForwardReply>>>::default();
     let kept = Arc::clone(&replies);
     (Arc::new(move |reply| kept.lock().expect("no panic").push(reply)), replies)
@@ -151,6 +151,6 @@ pub(super) fn timed_out() -> Failure {
     Failure::TimedOut { maybe_applied: true }
 }
 
-pub(super) fn far() -> Time {
+pub(super) fn far_deadline() -> Time {
     Time::from_millis(3_600_000)
 }

@@ -1,4 +1,4 @@
-//! Tests of `Waiting`, in which a node keeps the callers that wait for an answer.
+//! Tests of `WaitingCallers`, in which a node keeps the callers that wait for an answer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::support::*;
 use crate::callers::Failure;
 use crate::clock::Clock;
-use crate::handle::queue::Queue;
+use crate::handle::queue::RequestQueue;
 use crate::handle::{QueueLimits, ReadError, WriteError};
-use crate::state_machine::Reads;
+use crate::state_machine::ReadRequests;
 use crate::state_machine::views::Consistency;
 use crate::{ApplyContext, StateMachine};
 
@@ -46,10 +46,10 @@ fn first_outcome_wins() {
     let callers = queue.words(3);
     let mut waiting = node.writes().waiting;
     let mut answers = waiting.answers();
-    answers.answer::<W>(0);
-    waiting.expire(far(), timed_out());
-    answers.answer::<W>(1);
-    answers.answer::<W>(2);
+    answers.answer::<WordWrites>(0);
+    waiting.expire(far_deadline(), timed_out());
+    answers.answer::<WordWrites>(1);
+    answers.answer::<WordWrites>(2);
     waiting.fail(Failure::Unknown);
     let outcomes: Vec<_> = callers.into_iter().map(|caller| now(caller).ok()).collect();
     assert_eq!(outcomes, [Some(0), None, None]);
@@ -82,11 +82,11 @@ fn expiry_fails_only_due_callers_and_keeps_slots() {
     let timeouts = [0, 7200, 0, 7200].map(Duration::from_secs);
     let callers = timeouts.map(|timeout| queue.write(String::new(), timeout));
     let mut waiting = node.writes().waiting;
-    assert!(waiting.earliest_deadline() < far());
-    assert!(waiting.latest_deadline() > far());
-    waiting.expire(far(), timed_out());
+    assert!(waiting.earliest_deadline() < far_deadline());
+    assert!(waiting.latest_deadline() > far_deadline());
+    waiting.expire(far_deadline(), timed_out());
     assert_eq!(waiting.len(), 4);
-    assert!(waiting.earliest_deadline() > far());
+    assert!(waiting.earliest_deadline() > far_deadline());
     answer(waiting, 10);
     let outcomes = callers.map(|caller| now(caller).map_err(|error| error.maybe_applied()));
     assert!(matches!(outcomes, [Err(true), Ok(11), Err(true), Ok(13)]), "{outcomes:?}");
@@ -99,10 +99,10 @@ fn earliest_deadline_is_never_late() {
     let mut waiting = node.writes().waiting;
     let earliest = waiting.earliest_deadline();
     let mut answers = waiting.answers();
-    answers.answer::<W>(0);
-    answers.answer::<W>(1);
+    answers.answer::<WordWrites>(0);
+    answers.answer::<WordWrites>(1);
     assert_eq!(waiting.earliest_deadline(), earliest, "it may be stale");
-    waiting.expire(far(), timed_out());
+    waiting.expire(far_deadline(), timed_out());
     assert_eq!(waiting.earliest_deadline(), Time::NEVER);
 }
 
@@ -112,10 +112,10 @@ fn capacity_returns_once_when_all_are_answered() {
     let _callers = queue.words(2);
     let mut waiting = node.writes().waiting;
     let mut answers = waiting.answers();
-    answers.answer::<W>(0);
+    answers.answer::<WordWrites>(0);
     assert!(!waiting.is_answered());
     assert!(matches!(error(queue.word("still full")), WriteError::Overloaded {}));
-    answers.answer::<W>(1);
+    answers.answer::<WordWrites>(1);
     assert!(waiting.is_answered());
     let _more = queue.words(2);
     waiting.complete();
@@ -141,7 +141,7 @@ fn dropped_answers_fail_their_callers() {
     let callers = queue.words(3);
     let mut waiting = node.writes().waiting;
     let mut answers = waiting.answers();
-    answers.answer::<W>(0);
+    answers.answer::<WordWrites>(0);
     drop(answers);
     assert!(waiting.is_answered());
     let outcomes: Vec<_> = callers.into_iter().map(|caller| now(caller).ok()).collect();
@@ -152,7 +152,7 @@ fn dropped_answers_fail_their_callers() {
 fn caller_is_woken_through_its_latest_waker() {
     let (queue, node) = words();
     let mut caller = queue.word("a");
-    let (old, new) = (Arc::new(Wakes::default()), Arc::new(Wakes::default()));
+    let (old, new) = (Arc::new(CountingWaker::default()), Arc::new(CountingWaker::default()));
     for wakes in [&old, &new] {
         let waker = Waker::from(Arc::clone(wakes));
         assert!(std::pin::Pin::new(&mut caller).poll(&mut Context::from_waker(&waker)).is_pending());
@@ -168,8 +168,8 @@ fn query_is_answered_from_the_slot_it_waits_in() {
     let reader = queue.read(42, Consistency::Linearizable, SECOND);
     let mut waiting = node.reads();
     let mut answers = waiting.answers();
-    assert_eq!(answers.input::<R>(), Some(42));
-    answers.answer::<R>(Some("answer".to_owned()));
+    assert_eq!(answers.input::<WordReads>(), Some(42));
+    answers.answer::<WordReads>(Some("answer".to_owned()));
     assert_eq!(now(reader).expect("answered").as_deref(), Some("answer"));
 }
 
@@ -180,14 +180,14 @@ fn abandoned_query_is_not_run() {
     let expired = queue.read(2, Consistency::Linearizable, Duration::ZERO);
     let asked = queue.read(3, Consistency::Linearizable, Duration::from_secs(7200));
     let mut waiting = node.reads();
-    waiting.expire(far(), timed_out());
+    waiting.expire(far_deadline(), timed_out());
     let mut answers = waiting.answers();
     let mut inputs = Vec::new();
     while !answers.is_empty() {
-        match answers.input::<R>() {
+        match answers.input::<WordReads>() {
             Some(input) => {
                 inputs.push(input);
-                answers.answer::<R>(None);
+                answers.answer::<WordReads>(None);
             }
             None => answers.skip(),
         }
@@ -199,55 +199,55 @@ fn abandoned_query_is_not_run() {
 
 /// A state machine whose queries and answers are counted while they are alive.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Counted;
+struct CountingMachine;
 
 static ALIVE: AtomicUsize = AtomicUsize::new(0);
 
 #[derive(Serialize, Deserialize)]
-struct Tracked;
+struct TrackedValue;
 
-impl Tracked {
+impl TrackedValue {
     fn new() -> Self {
         ALIVE.fetch_add(1, Ordering::SeqCst);
         Self
     }
 }
 
-impl Drop for Tracked {
+impl Drop for TrackedValue {
     fn drop(&mut self) {
         ALIVE.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
-impl StateMachine for Counted {
+impl StateMachine for CountingMachine {
     type Command = ();
     type Response = ();
-    type Query = Tracked;
-    type Answer = Tracked;
+    type Query = TrackedValue;
+    type Answer = TrackedValue;
     fn apply(&mut self, _: &mut ApplyContext<'_>, (): ()) {}
-    fn query(&self, query: Tracked) -> Tracked {
+    fn query(&self, query: TrackedValue) -> TrackedValue {
         query
     }
 }
 
 #[test]
 fn abandoned_queries_and_answers_are_freed_at_once() {
-    let (queue, node) = Queue::<Counted>::new(QueueLimits::default(), Clock::start());
-    let mut kept = queue.read(Tracked::new(), Consistency::Local, SECOND); // keeps the page of all slots alive
-    let fetched_never = queue.read(Tracked::new(), Consistency::Local, SECOND);
-    let failed = queue.read(Tracked::new(), Consistency::Local, SECOND);
+    let (queue, node) = RequestQueue::<CountingMachine>::new(QueueLimits::default(), Clock::start());
+    let mut kept = queue.read(TrackedValue::new(), Consistency::Local, SECOND); // keeps the page of all slots alive
+    let fetched_never = queue.read(TrackedValue::new(), Consistency::Local, SECOND);
+    let failed = queue.read(TrackedValue::new(), Consistency::Local, SECOND);
     let mut waiting = node.batch().and_then(|batch| batch.local_reads).expect("reads");
     let mut answers = waiting.answers();
-    drop(answers.input::<Reads<Counted>>());
-    answers.answer::<Reads<Counted>>(Tracked::new());
-    drop(answers.input::<Reads<Counted>>());
-    answers.answer::<Reads<Counted>>(Tracked::new());
+    drop(answers.input::<ReadRequests<CountingMachine>>());
+    answers.answer::<ReadRequests<CountingMachine>>(TrackedValue::new());
+    drop(answers.input::<ReadRequests<CountingMachine>>());
+    answers.answer::<ReadRequests<CountingMachine>>(TrackedValue::new());
     assert_eq!(ALIVE.load(Ordering::SeqCst), 3, "two answers and a query");
     drop(fetched_never);
     assert_eq!(ALIVE.load(Ordering::SeqCst), 2);
     waiting.fail(Failure::Unknown);
     assert_eq!(ALIVE.load(Ordering::SeqCst), 1);
     drop(failed);
-    assert!(look(&mut kept).expect("ready").is_ok());
+    assert!(poll_once(&mut kept).expect("ready").is_ok());
     assert_eq!(ALIVE.load(Ordering::SeqCst), 0);
 }

@@ -75,14 +75,14 @@ async fn handle_is_extracted_from_either_app_data_kind() {
         TestRequest::default().app_data(raft.clone()).to_http_request(),
         TestRequest::default().app_data(web::Data::new(raft)).to_http_request(),
     ] {
-        drop(RaftHandle::<Words>::extract(&request).await.expect("it is in the application's data"));
+        drop(RaftHandle::<WordList>::extract(&request).await.expect("it is in the application's data"));
     }
 }
 
 #[actix_rt::test]
 async fn missing_app_data_is_named_in_error() {
     let request = TestRequest::default().to_http_request();
-    let error = RaftHandle::<Words>::extract(&request).await.expect_err("nobody put it there");
+    let error = RaftHandle::<WordList>::extract(&request).await.expect_err("nobody put it there");
     assert!(error.to_string().contains("app_data"));
     assert_eq!(error.as_response_error().status_code(), StatusCode::INTERNAL_SERVER_ERROR);
 }

@@ -5,11 +5,11 @@
 //! argument). That disk is, in this order:
 //!
 //! 1. the one that the group's latest configuration records,
-//! 2. the one that this host knew before another group gave the node a new disk ([`Origin::bound`]),
+//! 2. the one that this host knew before another group gave the node a new disk ([`DiskOrigin::bound`]),
 //! 3. the one with which this host has met the node ([`Identity::peers`]).
 //!
 //! The third is shared by all groups, so that a thousand groups cost no more writes than one. Before it is replaced,
-//! [`Bindings::to_keep`] names the groups that store it as their second. So the disk to which a group has bound a voter
+//! [`DiskBindings::to_keep`] names the groups that store it as their second. So the disk to which a group has bound a voter
 //! changes only with that group's own log.
 //!
 //! Each group's core ignores the replies of other disks by itself. To refuse their connections as well tells the
@@ -21,11 +21,11 @@ use litemap::LiteMap;
 use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 
 use crate::log_storage::Identity;
-use crate::log_storage::directory::Origin;
+use crate::log_storage::directory::DiskOrigin;
 
 /// The members of a group, as this host's log has them.
 #[derive(Debug)]
-pub(super) struct Members {
+pub(super) struct GroupMembers {
     /// The members of the committed configuration and of later ones, which may still be committed.
     pub(super) all: BTreeSet<NodeId>,
     /// The index of the latest configuration, and whether it is known to be committed.
@@ -38,13 +38,13 @@ pub(super) struct Members {
 }
 
 /// Everything that a host knows about the disks of others.
-pub(super) struct Bindings<'a> {
-    pub(super) groups: &'a LiteMap<GroupId, Members>,
+pub(super) struct DiskBindings<'a> {
+    pub(super) groups: &'a LiteMap<GroupId, GroupMembers>,
     pub(super) identity: &'a Identity,
-    pub(super) origin: &'a Origin,
+    pub(super) origin: &'a DiskOrigin,
 }
 
-impl Bindings<'_> {
+impl DiskBindings<'_> {
     /// Returns the disk with which `node` counts in `group` as long as no configuration records one.
     pub(super) fn first(&self, group: GroupId, node: NodeId) -> Option<DirectoryId> {
         let kept = self.origin.bound.get(&group).and_then(|bound| bound.get(&node));
@@ -62,13 +62,14 @@ impl Bindings<'_> {
     /// `configured` has the configurations that name this directory in the node's own log. If one of them is later than
     /// ours, our log is outdated: we were away for long, or have joined and still replay old entries. The node may then
     /// be the leader that we need. `answers` is the disk with which the node answers this host at present.
-    pub(super) fn objection(
+    pub(super) fn conflicting_disk(
         &self,
         (node, directory): (NodeId, DirectoryId),
         configured: &BTreeMap<GroupId, LogIndex>,
         answers: Option<DirectoryId>,
     ) -> Option<DirectoryId> {
-        let is_later = |(group, theirs)| self.groups.get(group).is_some_and(|ours: &Members| ours.latest.lt(theirs));
+        let is_later =
+            |(group, theirs)| self.groups.get(group).is_some_and(|ours: &GroupMembers| ours.latest.lt(theirs));
         if configured.iter().any(is_later) {
             return None;
         }
@@ -86,7 +87,7 @@ impl Bindings<'_> {
     /// Returns the groups that have to keep the disk with which this host knows `node`, before that is replaced. These
     /// are the groups in which the node is a voter without a record, or may be one again if entries are overwritten.
     pub(super) fn to_keep(&self, node: NodeId) -> Vec<GroupId> {
-        let is_recorded = |members: &Members| members.is_committed && members.directories.contains_key(&node);
+        let is_recorded = |members: &GroupMembers| members.is_committed && members.directories.contains_key(&node);
         let unrecorded = self.groups.iter().filter(|(_, members)| members.all.contains(&node) && !is_recorded(members));
         unrecorded.map(|(group, _)| *group).collect()
     }

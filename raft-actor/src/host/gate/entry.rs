@@ -10,14 +10,14 @@ use std::sync::atomic::Ordering;
 
 use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 
-use super::founding::{self, Evidence, History, UNKNOWN};
-use super::{Gate, Orders, PEERS_MAX, State};
+use super::founding::{self, FoundingEvidence, LogHistory, UNKNOWN};
+use super::{AdmissionGate, GateActions, GateState, PEERS_MAX};
 use crate::node::Suffrage;
 use crate::transport::{Credentials, Founding, Hello};
 
 /// What this host has learned about its own founding in this run.
 #[derive(Default)]
-pub(super) struct Progress {
+pub(super) struct FoundingProgress {
     /// The founders that have recorded this host's directory, each with the id of its own directory at that time.
     confirmed_by: BTreeMap<NodeId, DirectoryId>,
     /// Hosts that were admitted before this host knew that they belong to another founding.
@@ -30,7 +30,7 @@ pub(super) struct Progress {
     is_listening: bool,
 }
 
-impl Progress {
+impl FoundingProgress {
     /// Records that a host was admitted.
     pub(super) fn introduced(&mut self, node: NodeId) {
         self.strangers.remove(&node);
@@ -40,7 +40,7 @@ impl Progress {
 
 /// The role of a message's sender. It matters to a host that does not know its founding yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sender {
+pub(crate) enum SenderRole {
     /// The message is of a kind that only a leader sends.
     Leader,
     /// The message is of a kind that only a candidate sends.
@@ -48,7 +48,7 @@ pub(crate) enum Sender {
     Any,
 }
 
-impl State {
+impl GateState {
     fn is_pending(&self) -> bool {
         self.origin.founding == Founding::Pending
     }
@@ -69,7 +69,7 @@ impl State {
     }
 
     /// Takes over the founding of another host, in memory.
-    fn take_over(&mut self, theirs: &History) {
+    fn adopt_founding(&mut self, theirs: &LogHistory) {
         if self.identity.incarnation == UNKNOWN {
             self.identity.incarnation = theirs.incarnation;
         }
@@ -84,28 +84,28 @@ impl State {
     }
 
     /// Returns the orders after this host has entered a founding: it parts from the hosts of all others.
-    fn entered(&mut self) -> Orders {
+    fn entered(&mut self) -> GateActions {
         let strangers = self.admitted.iter().filter(|(node, peer)| !self.may_share_founding(**node, &peer.history));
         let strangers: BTreeSet<NodeId> = strangers.map(|(node, _)| *node).collect();
         self.admitted.retain(|node, _| !strangers.contains(node));
         let disconnect = strangers.iter().map(|node| (*node, None)).collect();
         self.entry.strangers.extend(strangers);
-        Orders { tell_groups: true, disconnect, stop_for: None }
+        GateActions { tell_groups: true, disconnect, stop_for: None }
     }
 
     /// Handles a host of another founding that may `claim` this node as a member. Stops this host, durably, if it has
     /// founded a second cluster.
-    pub(super) fn hear_claim(&mut self, by: NodeId, claim: Option<usize>) -> Orders {
+    pub(super) fn on_claim(&mut self, by: NodeId, claim: Option<usize>) -> GateActions {
         // A member of both clusters may be on an old volume, as after a new installation. So several founders stop only
         // for hosts that were added to the other cluster.
         let is_founder = self.origin.founded_alone || (self.is_first_directory() && !self.is_member(by));
         let may_stop = is_founder && self.origin.stopped_by.is_none() && !self.closed;
         let Some(members) = claim.filter(|_| may_stop && self.entry.claims.len() < PEERS_MAX) else {
-            return Orders::default();
+            return GateActions::default();
         };
         self.entry.claims.insert(by, members);
         if !founding::is_second_founding(self.origin.founded_alone && self.is_alone(), &self.entry.claims) {
-            return Orders::default();
+            return GateActions::default();
         }
         self.stop_for(by)
     }
@@ -130,56 +130,56 @@ impl State {
     }
 
     /// Stops this host for good, because a member has shown that the cluster has gone on without this directory.
-    pub(super) fn stop_for(&mut self, by: NodeId) -> Orders {
+    pub(super) fn stop_for(&mut self, by: NodeId) -> GateActions {
         self.origin.stopped_by = Some(by);
         // Stop despite an error. After a restart, the other host connects again.
         self.store_or_log("record on its disk that it must not serve again");
-        Orders { stop_for: Some(by), ..Orders::default() }
+        GateActions { stop_for: Some(by), ..GateActions::default() }
     }
 }
 
-impl Gate {
+impl AdmissionGate {
     /// Returns whether the directory of an admitted host may be recorded. A recorded directory is evidence of a common
     /// founding, so a host without a founding records only those that may still found the cluster with it.
-    pub(super) fn may_record(&self, state: &State, node: NodeId, theirs: &History) -> bool {
+    pub(super) fn may_record(&self, state: &GateState, node: NodeId, theirs: &LogHistory) -> bool {
         !state.is_pending()
             || match theirs.evidence {
-                Evidence::Full(_) => !theirs.has_begun_without(self.hello.directory),
-                Evidence::EarlierBuild { .. } | Evidence::Missing => self.founders.contains(&node),
+                FoundingEvidence::Full(_) => !theirs.has_begun_without(self.hello.directory),
+                FoundingEvidence::EarlierBuild { .. } | FoundingEvidence::Missing => self.founders.contains(&node),
             }
     }
 
     /// Processes the message that another host has recorded our directory.
-    pub(crate) fn confirmed(&self, by: &Hello) -> Orders {
+    pub(crate) fn confirmed(&self, by: &Hello) -> GateActions {
         let mut state = self.state();
         if state.identity.confirmed || !self.founders.contains(&by.node) {
-            return Orders::default();
+            return GateActions::default();
         }
         if state.identity.peers.get(&by.node).is_some_and(|known| *known != by.directory) {
             // That host's disk was wiped since we met it. If that happens again, it forgets the id of our data
             // directory. So do not count its confirmation that it has recorded this id.
             tracing::warn!(node = %self.hello.node, by = %by.node, "this peer has another data directory than when this node met it, so it does not count as met");
-            return Orders::default();
+            return GateActions::default();
         }
         let is_news = state.entry.confirmed_by.insert(by.node, by.directory).is_none();
         let orders = self.begin_if_all_have_met(&mut state);
         if is_news && !state.identity.confirmed {
-            tracing::info!(node = %self.hello.node, waiting_for = ?self.missing(&state), "a new cluster begins when all its first members have met; waiting for these");
+            tracing::info!(node = %self.hello.node, waiting_for = ?self.missing_founders(&state), "a new cluster begins when all its first members have met; waiting for these");
         }
         self.is_undecided.store(state.is_undecided(), Ordering::Release);
         orders
     }
 
     /// Gives this founder its vote if it has admitted all other founders, and all of them have recorded its directory.
-    pub(super) fn begin_if_all_have_met(&self, state: &mut State) -> Orders {
-        if state.identity.confirmed || self.founders.is_empty() || !self.missing(state).is_empty() {
-            return Orders::default();
+    pub(super) fn begin_if_all_have_met(&self, state: &mut GateState) -> GateActions {
+        if state.identity.confirmed || self.founders.is_empty() || !self.missing_founders(state).is_empty() {
+            return GateActions::default();
         }
         let (own, others) = (self.hello.directory, state.entry.confirmed_by.clone());
-        let histories: Vec<History> = others.keys().map(|founder| state.admitted[founder].history.clone()).collect();
-        let begin = |state: &mut State| {
+        let histories: Vec<LogHistory> = others.keys().map(|founder| state.admitted[founder].history.clone()).collect();
+        let begin = |state: &mut GateState| {
             match founding::begun_among(own, &histories) {
-                Some(begun) => state.take_over(begun),
+                Some(begun) => state.adopt_founding(begun),
                 None if state.is_pending() => {
                     state.origin.founding = Founding::Directories(others.values().copied().chain([own]).collect());
                 }
@@ -192,14 +192,14 @@ impl Gate {
         };
         // After an error, the next contact with any founder tries again.
         if !state.store_change("record on its disk that all first members have met, so it has no vote yet", begin) {
-            return Orders::default();
+            return GateActions::default();
         }
         tracing::info!(node = %self.hello.node, "all first members have met");
         state.entered()
     }
 
     /// Returns the founders that have not met this host in both directions.
-    fn missing(&self, state: &State) -> Vec<u64> {
+    fn missing_founders(&self, state: &GateState) -> Vec<u64> {
         let has_met = |founder: &NodeId| {
             let admitted = state.admitted.get(founder).map(|peer| peer.history.directory);
             admitted.is_some() && admitted == state.entry.confirmed_by.get(founder).copied()
@@ -210,12 +210,12 @@ impl Gate {
 
     /// Returns the founders that this host still waits for.
     pub(crate) fn waiting_for(&self) -> Vec<u64> {
-        self.missing(&self.state())
+        self.missing_founders(&self.state())
     }
 
     /// Like [`waiting_for`](Self::waiting_for), but never blocks. Returns `None` while the disk is being written.
     pub(crate) fn waiting_for_now(&self) -> Option<Vec<u64>> {
-        self.state.try_lock().ok().map(|state| self.missing(&state))
+        self.state.try_lock().ok().map(|state| self.missing_founders(&state))
     }
 
     /// Sets whether this host, a single founder, listens for members of an existing cluster. Meanwhile it has no vote.
@@ -225,8 +225,8 @@ impl Gate {
 
     /// Handles the refusal of a host that knows this node with another disk. Earlier builds show in this way that they
     /// have this node as a member.
-    pub(crate) fn refused_as_wiped(&self, by: NodeId) -> Orders {
-        self.state().hear_claim(by, Some(usize::MAX))
+    pub(crate) fn refused_as_wiped(&self, by: NodeId) -> GateActions {
+        self.state().on_claim(by, Some(usize::MAX))
     }
 
     /// Records that a group starts with an empty log, so that this directory is not among its founders.
@@ -246,7 +246,7 @@ impl Gate {
         Suffrage { is_granted, has_joined: state.has_joined(group) }
     }
 
-    /// Returns whether each incoming message must be checked with [`takes_from`](Self::takes_from). Nearly always
+    /// Returns whether each incoming message must be checked with [`accepts_from`](Self::accepts_from). Nearly always
     /// `false`.
     pub(crate) fn is_undecided(&self) -> bool {
         self.is_undecided.load(Ordering::Acquire)
@@ -254,46 +254,46 @@ impl Gate {
 
     /// Returns whether a message may be processed, although its sender may have been admitted before this host knew its
     /// own founding.
-    pub(crate) fn takes_from(&self, peer: NodeId, sender: Sender) -> (bool, Orders) {
+    pub(crate) fn accepts_from(&self, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
         let mut state = self.state();
         let verdict = match state.admitted.get(&peer) {
             Some(_) if state.is_pending() || state.identity.incarnation == UNKNOWN => {
                 Self::learn(&mut state, peer, sender)
             }
             // The sender was admitted in an earlier run, if at all, so nothing is known about its founding.
-            None if state.is_pending() => (false, Orders::default()),
-            Some(_) | None => (!state.entry.strangers.contains(&peer), Orders::default()),
+            None if state.is_pending() => (false, GateActions::default()),
+            Some(_) | None => (!state.entry.strangers.contains(&peer), GateActions::default()),
         };
         self.is_undecided.store(state.is_undecided(), Ordering::Release);
         verdict
     }
 
     /// Takes over the founding of a message's sender, if the message would make this host a part of it.
-    fn learn(state: &mut State, peer: NodeId, sender: Sender) -> (bool, Orders) {
+    fn learn(state: &mut GateState, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
         let (address, theirs) = (state.admitted[&peer].address.clone(), state.admitted[&peer].history.clone());
         // A host that has joined the cluster may found groups, and then votes in them before it has heard any leader.
         let may_vote = state.identity.confirmed && state.groups.values().any(|members| members.latest > LogIndex::ZERO);
-        let nothing = Orders::default();
-        if *theirs.founding() == Founding::Pending && sender == Sender::Leader {
+        let nothing = GateActions::default();
+        if *theirs.founding() == Founding::Pending && sender == SenderRole::Leader {
             // The leader has entered its founding since it connected, so it has to introduce itself again. If it still
             // has none after that, it leads a group of hosts that have all joined, and have met no other.
             return match state.entry.asked_again.get(&peer) {
                 Some(has_answered) => (*has_answered, nothing),
                 None => {
                     state.entry.asked_again.insert(peer, false);
-                    (false, Orders { disconnect: [(peer, Some(address))].into(), ..nothing })
+                    (false, GateActions { disconnect: [(peer, Some(address))].into(), ..nothing })
                 }
             };
         }
         let is_news =
             if state.is_pending() { *theirs.founding() != Founding::Pending } else { theirs.incarnation != UNKNOWN };
-        if !is_news || !(sender == Sender::Leader || (may_vote && state.is_pending())) {
+        if !is_news || !(sender == SenderRole::Leader || (may_vote && state.is_pending())) {
             // A candidate of an old cluster could raise this host's term, which disturbs the leader that adds it. No
             // election needs its vote yet.
-            return (may_vote || sender != Sender::Candidate, nothing);
+            return (may_vote || sender != SenderRole::Candidate, nothing);
         }
-        let enter = |state: &mut State| {
-            state.take_over(&theirs);
+        let enter = |state: &mut GateState| {
+            state.adopt_founding(&theirs);
             state.set_peer(peer, theirs.directory);
         };
         if !state.store_change("record on its disk to which cluster it belongs, so it takes no entries", enter) {

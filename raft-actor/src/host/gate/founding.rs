@@ -22,7 +22,7 @@
 //!
 //! A single founder cannot tell a new cluster from a lost disk. It learns the truth when a member of the existing
 //! cluster connects to it, and then has to stop: see [`is_second_founding`]. Several founders wait for each other, so one
-//! that has lost its disk sees that the cluster has [begun without it](History::has_begun_without). If all of them have
+//! that has lost its disk sees that the cluster has [begun without it](LogHistory::has_begun_without). If all of them have
 //! lost their disks, they found a second cluster, and stop for a majority of members that were added later.
 //!
 //! A copy of a directory from when its node was the only member also serves alone: see [`is_older_copy`].
@@ -39,15 +39,15 @@ pub(super) const UNKNOWN: Incarnation = Incarnation(0);
 
 /// What a host says about the history of its log.
 #[derive(Debug, Clone)]
-pub(super) struct History {
+pub(super) struct LogHistory {
     pub(super) directory: DirectoryId,
     pub(super) incarnation: Incarnation,
-    pub(super) evidence: Evidence,
+    pub(super) evidence: FoundingEvidence,
 }
 
 /// What a host can say about its founding.
 #[derive(Debug, Clone)]
-pub(super) enum Evidence {
+pub(super) enum FoundingEvidence {
     Full(Ancestry),
     /// The host runs a build that knows no foundings. `is_named`: a configuration in its log names its directory.
     EarlierBuild {
@@ -57,24 +57,24 @@ pub(super) enum Evidence {
     Missing,
 }
 
-impl History {
+impl LogHistory {
     /// Returns the history of a host that introduces itself.
     pub(super) fn of(hello: &Hello, credentials: Option<&Credentials>) -> Self {
         // An incarnation that the host has learned since its start is in the credentials.
         let learned = credentials.map_or(UNKNOWN, |credentials| credentials.incarnation);
         let incarnation = if hello.incarnation == UNKNOWN { learned } else { hello.incarnation };
         let evidence = match credentials {
-            Some(Credentials { ancestry: Some(ancestry), .. }) => Evidence::Full(ancestry.clone()),
-            Some(credentials) => Evidence::EarlierBuild { is_named: !credentials.configured.is_empty() },
-            None => Evidence::Missing,
+            Some(Credentials { ancestry: Some(ancestry), .. }) => FoundingEvidence::Full(ancestry.clone()),
+            Some(credentials) => FoundingEvidence::EarlierBuild { is_named: !credentials.configured.is_empty() },
+            None => FoundingEvidence::Missing,
         };
         Self { directory: hello.directory, incarnation, evidence }
     }
 
     fn ancestry(&self) -> Option<&Ancestry> {
         match &self.evidence {
-            Evidence::Full(ancestry) => Some(ancestry),
-            Evidence::EarlierBuild { .. } | Evidence::Missing => None,
+            FoundingEvidence::Full(ancestry) => Some(ancestry),
+            FoundingEvidence::EarlierBuild { .. } | FoundingEvidence::Missing => None,
         }
     }
 
@@ -86,9 +86,9 @@ impl History {
     /// Returns whether the host has no entries of any founding, so that it may enter any.
     fn is_blank(&self) -> bool {
         match &self.evidence {
-            Evidence::Full(ancestry) => ancestry.founding == Founding::Pending,
-            Evidence::EarlierBuild { is_named } => self.incarnation == UNKNOWN && !is_named,
-            Evidence::Missing => self.incarnation == UNKNOWN,
+            FoundingEvidence::Full(ancestry) => ancestry.founding == Founding::Pending,
+            FoundingEvidence::EarlierBuild { is_named } => self.incarnation == UNKNOWN && !is_named,
+            FoundingEvidence::Missing => self.incarnation == UNKNOWN,
         }
     }
 
@@ -123,7 +123,7 @@ impl History {
 }
 
 /// Returns whether host `node` may belong to the same founding as this host.
-pub(super) fn may_be_same(cluster: &str, ours: &History, node: NodeId, theirs: &History) -> bool {
+pub(super) fn may_be_same(cluster: &str, ours: &LogHistory, node: NodeId, theirs: &LogHistory) -> bool {
     let are_both_known = ours.incarnation != UNKNOWN && theirs.incarnation != UNKNOWN;
     if are_both_known && ours.incarnation != theirs.incarnation {
         return false;
@@ -138,7 +138,7 @@ pub(super) fn may_be_same(cluster: &str, ours: &History, node: NodeId, theirs: &
     }
     match (ours.founding(), theirs.founding()) {
         (Founding::Directories(ours), Founding::Directories(theirs)) => !ours.is_disjoint(theirs),
-        _ if matches!(theirs.evidence, Evidence::Missing) => true,
+        _ if matches!(theirs.evidence, FoundingEvidence::Missing) => true,
         (Founding::Unrecorded, Founding::Unrecorded) => {
             // Hosts that have no group in common may know nothing of each other. But hosts of two foundings with the
             // same members know the same nodes with different directories.
@@ -154,21 +154,21 @@ pub(super) fn may_be_same(cluster: &str, ours: &History, node: NodeId, theirs: &
 
 /// Returns the history that a founder takes over when all other `founders` have met it. `None` if all of them are new,
 /// so that they found the cluster now, on their directories.
-pub(super) fn begun_among(own: DirectoryId, founders: &[History]) -> Option<&History> {
+pub(super) fn begun_among(own: DirectoryId, founders: &[LogHistory]) -> Option<&LogHistory> {
     let begun = founders.iter().filter(|founder| *founder.founding() != Founding::Pending);
     begun.max_by_key(|founder| (founder.has_begun_without(own), *founder.founding() != Founding::Unrecorded))
 }
 
 /// Returns the number of members in the cluster of a host of another founding, if `own` is one of them. Returns
 /// [`usize::MAX`] if the host does not say how many there are.
-pub(super) fn claim_on(own: NodeId, theirs: &History) -> Option<usize> {
+pub(super) fn claim_on(own: NodeId, theirs: &LogHistory) -> Option<usize> {
     match &theirs.evidence {
-        Evidence::Full(Ancestry { founding, peers }) => {
+        FoundingEvidence::Full(Ancestry { founding, peers }) => {
             (*founding != Founding::Pending && peers.contains_key(&own)).then_some(peers.len() + 1)
         }
         // An earlier build does not name its members, but a member connects only to nodes that it knows.
-        Evidence::EarlierBuild { is_named } => is_named.then_some(usize::MAX),
-        Evidence::Missing => None,
+        FoundingEvidence::EarlierBuild { is_named } => is_named.then_some(usize::MAX),
+        FoundingEvidence::Missing => None,
     }
 }
 

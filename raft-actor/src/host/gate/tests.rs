@@ -2,8 +2,8 @@
 
 use super::*;
 
+mod foundings;
 mod groups;
-mod lives;
 
 const CLUSTER: &str = "c";
 const GROUP: GroupId = GroupId::new(1);
@@ -16,7 +16,7 @@ const NOTHING: Credentials = Credentials {
     ancestry: None,
 };
 
-impl Gate {
+impl AdmissionGate {
     fn judge(&self, other: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
         self.admit(other, Some(credentials), None).0
     }
@@ -31,8 +31,8 @@ impl Gate {
         self.suffrage(GROUP).is_granted
     }
 
-    fn takes(&self, peer: NodeId, sender: Sender) -> (bool, BTreeSet<NodeId>) {
-        let (takes, orders) = self.takes_from(peer, sender);
+    fn takes(&self, peer: NodeId, sender: SenderRole) -> (bool, BTreeSet<NodeId>) {
+        let (takes, orders) = self.accepts_from(peer, sender);
         (takes, orders.disconnect.into_keys().collect())
     }
 
@@ -42,8 +42,8 @@ impl Gate {
     }
 }
 
-fn pending() -> Origin {
-    Origin { founding: Founding::Pending, ..Origin::default() }
+fn pending() -> DiskOrigin {
+    DiskOrigin { founding: Founding::Pending, ..DiskOrigin::default() }
 }
 
 fn founders(count: u64) -> BTreeSet<NodeId> {
@@ -66,20 +66,20 @@ fn identity() -> Identity {
     Identity::new(hello.node, CLUSTER, hello.incarnation, hello.directory)
 }
 
-/// Returns the `Gate`, which admits other hosts, of node 1 of three. Its identity is in memory.
-fn gate() -> Gate {
-    Gate::new(hello(1, 11), founders(3), (identity(), Origin::default()), None)
+/// Returns the `AdmissionGate`, which admits other hosts, of node 1 of three. Its identity is in memory.
+fn gate() -> AdmissionGate {
+    AdmissionGate::new(hello(1, 11), founders(3), (identity(), DiskOrigin::default()), None)
 }
 
-/// Returns the `Gate`, which admits other hosts, of node 1 of three. Its identity is in this directory.
-fn gate_in(path: &std::path::Path) -> Gate {
+/// Returns the `AdmissionGate`, which admits other hosts, of node 1 of three. Its identity is in this directory.
+fn gate_in(path: &std::path::Path) -> AdmissionGate {
     let mut directory = DataDirectory::open(path).expect("opens");
     let identity = directory.identity().cloned().unwrap_or_else(|| {
         let identity = identity();
         directory.store(&identity).expect("stores");
         identity
     });
-    Gate::new(hello(1, 11), founders(3), (identity, directory.origin().clone()), Some(directory))
+    AdmissionGate::new(hello(1, 11), founders(3), (identity, directory.origin().clone()), Some(directory))
 }
 
 #[test]
@@ -132,9 +132,9 @@ fn joiner_without_founding_is_admitted() {
 #[test]
 fn host_without_log_reports_its_wait_reason() {
     let gate = gate();
-    gate.follow(&recorded(0, &[], &[]));
+    gate.on_members_changed(&recorded(0, &[], &[]));
     assert_eq!(gate.presents(), Credentials { joining: [GROUP].into(), ..NOTHING });
-    gate.follow(&recorded(5, &[2, 3], &[]));
+    gate.on_members_changed(&recorded(5, &[2, 3], &[]));
     assert_eq!(gate.presents(), NOTHING, "it may have been removed again, which must last");
 }
 
@@ -185,7 +185,7 @@ fn unrecorded_confirmation_is_retried() {
     assert!(!gate.is_confirmed_by(&hello(3, 33)), "nothing can be recorded");
     assert!(!gate.has_suffrage());
     assert_eq!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Busy));
-    assert!(!gate.met().contains_key(&3.into()), "what could not be recorded was not recorded");
+    assert!(!gate.known_directories().contains_key(&3.into()), "what could not be recorded was not recorded");
     std::fs::rename(&away, &path).expect("moves back");
     assert!(gate.is_confirmed_by(&hello(3, 33)));
 }
@@ -221,19 +221,19 @@ fn members(committed: u64, left: &[u64], members: &[u64]) -> MembersChanged {
 fn readded_wiped_node_is_bound_to_new_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
-    gate.follow(&members(1, &[], &[1, 2, 3]));
+    gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.judge(&hello(3, 33), &NOTHING).expect("a member");
     assert!(matches!(gate.judge(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })));
-    gate.follow(&members(5, &[3], &[1, 2]));
+    gate.on_members_changed(&members(5, &[3], &[1, 2]));
     gate.judge(&hello(3, 33), &NOTHING).expect("the old one may still run");
     gate.judge(&hello(3, 34), &NOTHING).expect("its votes do not count as long as it is no member");
-    gate.follow(&members(7, &[], &[1, 2, 3]));
+    gate.on_members_changed(&members(7, &[], &[1, 2, 3]));
     gate.judge(&hello(3, 34), &NOTHING).expect("the disk that it had when it was added");
     assert!(matches!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
     drop(gate);
     let gate = gate_in(place.path());
-    assert_eq!(gate.configured(GROUP), LogIndex::new(7));
-    gate.follow(&members(7, &[], &[1, 2, 3]));
+    assert_eq!(gate.configuration_index(GROUP), LogIndex::new(7));
+    gate.on_members_changed(&members(7, &[], &[1, 2, 3]));
     assert!(
         matches!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })),
         "it is remembered over a restart"
@@ -243,9 +243,9 @@ fn readded_wiped_node_is_bound_to_new_disk() {
 #[test]
 fn quickly_readded_member_is_recorded_again() {
     let gate = gate();
-    gate.follow(&members(1, &[], &[1, 2, 3]));
+    gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.judge(&hello(3, 33), &NOTHING).expect("a member");
-    gate.follow(&members(7, &[3], &[1, 2, 3]));
+    gate.on_members_changed(&members(7, &[3], &[1, 2, 3]));
     gate.judge(&hello(3, 34), &NOTHING).expect("with the disk that it was added with");
     assert!(matches!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
 }
@@ -257,29 +257,29 @@ fn quickly_readded_member_is_recorded_again() {
 fn host_changing_groups_introduces_itself_again() {
     let gate = gate();
     let other = MembersChanged { group: GroupId::new(2), ..members(3, &[], &[1, 2, 3]) };
-    gate.follow(&members(1, &[], &[1, 2, 3]));
+    gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.judge(&hello(3, 33), &NOTHING).expect("a member");
-    assert_eq!(gate.follow(&members(5, &[3], &[1, 2])), [].into());
-    assert!(!gate.met().contains_key(&3.into()));
-    assert_eq!(gate.follow(&other), [3.into()].into(), "its connection is that of before");
-    assert_eq!(gate.follow(&other), [].into(), "once");
+    assert_eq!(gate.on_members_changed(&members(5, &[3], &[1, 2])), [].into());
+    assert!(!gate.known_directories().contains_key(&3.into()));
+    assert_eq!(gate.on_members_changed(&other), [3.into()].into(), "its connection is that of before");
+    assert_eq!(gate.on_members_changed(&other), [].into(), "once");
     gate.judge(&hello(3, 33), &NOTHING).expect("a member");
-    assert!(gate.met().contains_key(&3.into()));
+    assert!(gate.known_directories().contains_key(&3.into()));
 }
 
 #[test]
 fn host_remaining_in_one_group_stays_known() {
     let gate = gate();
     let other = |left: &[u64], of: &[u64]| MembersChanged { group: GroupId::new(2), ..members(3, left, of) };
-    gate.follow(&members(1, &[], &[1, 2, 3]));
-    gate.follow(&other(&[], &[1, 2, 3]));
+    gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
+    gate.on_members_changed(&other(&[], &[1, 2, 3]));
     gate.judge(&hello(3, 33), &NOTHING).expect("a member");
-    gate.follow(&members(5, &[3], &[1, 2]));
+    gate.on_members_changed(&members(5, &[3], &[1, 2]));
     assert!(
         matches!(gate.judge(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })),
         "its votes count in the other group"
     );
-    gate.follow(&other(&[3], &[1, 2]));
+    gate.on_members_changed(&other(&[3], &[1, 2]));
     gate.judge(&hello(3, 34), &NOTHING).expect("its votes do not count any more");
 }
 
@@ -295,12 +295,12 @@ fn recorded(committed: u64, of: &[u64], directories: &[(u64, u64)]) -> MembersCh
 fn recorded_disk_wins_over_observed_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
-    gate.follow(&members(1, &[], &[1, 2, 3, 4]));
+    gate.on_members_changed(&members(1, &[], &[1, 2, 3, 4]));
     gate.judge(&hello(2, 22), &NOTHING).expect("a member");
     gate.judge(&hello(3, 34), &NOTHING).expect("whichever comes first");
     let recorded = recorded(5, &[1, 2, 3, 4], &[(1, 11), (2, 22), (3, 33), (4, 44)]);
-    assert_eq!(gate.follow(&recorded), [3.into()].into(), "the one that is connected is another one");
-    let lets_in_those_only = |gate: Gate| {
+    assert_eq!(gate.on_members_changed(&recorded), [3.into()].into(), "the one that is connected is another one");
+    let lets_in_those_only = |gate: AdmissionGate| {
         let wiped = |node: u64, known| Err(Refusal::Wiped { node: NodeId::from(node), known: DirectoryId(known) });
         assert_eq!(gate.judge(&hello(3, 34), &NOTHING), wiped(3, 33));
         assert_eq!(gate.judge(&hello(4, 45), &NOTHING), wiped(4, 44), "this host has not met it");
@@ -309,18 +309,20 @@ fn recorded_disk_wins_over_observed_disk() {
     };
     lets_in_those_only(gate);
     let restarted = gate_in(place.path());
-    restarted.follow(&recorded);
+    restarted.on_members_changed(&recorded);
     lets_in_those_only(restarted);
 }
 
 #[test]
 fn group_gets_observed_disks_not_recorded_ones() {
     let gate = gate();
-    gate.follow(&members(1, &[], &[1, 2, 3]));
+    gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.judge(&hello(3, 34), &NOTHING).expect("whichever comes first");
     gate.judge(&hello(9, 99), &NOTHING).expect("a stranger");
-    gate.follow(&recorded(5, &[1, 2, 3], &[(2, 22), (3, 33)]));
-    let met = |gate: &Gate| gate.met().into_iter().map(|(id, met)| (id.get(), met.0)).collect::<Vec<_>>();
+    gate.on_members_changed(&recorded(5, &[1, 2, 3], &[(2, 22), (3, 33)]));
+    let met = |gate: &AdmissionGate| {
+        gate.known_directories().into_iter().map(|(id, met)| (id.get(), met.0)).collect::<Vec<_>>()
+    };
     assert_eq!(met(&gate), [(2, 22), (3, 34), (9, 99)]);
     gate.judge(&hello(3, 33), &NOTHING).expect("the one that counts");
     assert_eq!(met(&gate), [(2, 22), (3, 33), (9, 99)]);
@@ -332,7 +334,7 @@ fn confirming_founder_counts_as_met() {
     let gate = gate();
     gate.is_confirmed_by(&hello(2, 22));
     assert!(gate.is_confirmed_by(&hello(3, 33)));
-    assert_eq!(gate.met().len(), 2);
+    assert_eq!(gate.known_directories().len(), 2);
     assert!(matches!(gate.judge(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
 }
 
@@ -348,14 +350,14 @@ fn stale_log_does_not_block_member_with_new_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     let old = |index| recorded(index, &[1, 2, 3], &[(2, 22), (3, 33)]);
-    gate.follow(&old(5));
+    gate.on_members_changed(&old(5));
     let wiped = Err(Refusal::Wiped { node: NodeId::from(2), known: DirectoryId(22) });
     assert_eq!(gate.judge(&hello(2, 23), &NOTHING), wiped, "it may just be wiped");
     assert_eq!(gate.judge(&hello(2, 23), &shows(5)), wiped, "no later than what we know");
     assert_eq!(gate.judge(&hello(2, 23), &shows(9)), Ok(()));
-    assert_eq!(gate.follow(&old(7)), [].into(), "history closes no connection");
+    assert_eq!(gate.on_members_changed(&old(7)), [].into(), "history closes no connection");
     assert_eq!(gate.judge(&hello(2, 23), &shows(9)), Ok(()), "nor does it keep anybody out");
-    gate.follow(&recorded(9, &[1, 2, 3], &[(2, 23), (3, 33)]));
+    gate.on_members_changed(&recorded(9, &[1, 2, 3], &[(2, 23), (3, 33)]));
     assert!(matches!(gate.judge(&hello(2, 22), &shows(7)), Err(Refusal::Wiped { .. })), "the old disk comes back");
     gate.judge(&hello(2, 23), &NOTHING).expect("the one that counts");
 }
@@ -366,29 +368,29 @@ fn joiner_keeps_leader_while_replaying_old_members() {
     gate.judge(&hello(2, 23), &shows(9)).expect("nothing is known yet");
     for index in 1..9 {
         let history = recorded(index, &[1, 2, 3], &[(1, 10), (2, 22)]);
-        assert_eq!(gate.follow(&history), [].into(), "at {index}");
+        assert_eq!(gate.on_members_changed(&history), [].into(), "at {index}");
     }
     assert_eq!(
         gate.presents(),
         Credentials { joining: [GROUP].into(), ..NOTHING },
         "it has another directory than the last one names"
     );
-    gate.follow(&recorded(10, &[1, 2, 3], &[(1, 11), (2, 23)]));
+    gate.on_members_changed(&recorded(10, &[1, 2, 3], &[(1, 11), (2, 23)]));
     assert_eq!(gate.presents(), shows(10));
 }
 
 /// Identifies a cluster that was recovered from the original cluster, which the hosts of [`hello`] belong to.
 const RECOVERED: Incarnation = Incarnation(5);
 
-/// Returns the `Gate`, which admits other hosts, of a host that has joined. Its identity is in this directory.
-fn joined(path: &std::path::Path) -> Gate {
+/// Returns the `AdmissionGate`, which admits other hosts, of a host that has joined. Its identity is in this directory.
+fn joined(path: &std::path::Path) -> AdmissionGate {
     let mut directory = DataDirectory::open(path).expect("opens");
     let hello = Hello { incarnation: Incarnation::default(), ..hello(4, 44) };
     let new = Identity { confirmed: true, ..Identity::new(hello.node, CLUSTER, hello.incarnation, hello.directory) };
     let identity = directory.identity().cloned().unwrap_or(new);
     let origin = if directory.identity().is_some() { directory.origin().clone() } else { pending() };
     directory.store_with(&identity, &origin).expect("stores");
-    Gate::new(
+    AdmissionGate::new(
         Hello { incarnation: identity.incarnation, ..hello },
         BTreeSet::new(),
         (identity, origin),
@@ -404,9 +406,9 @@ fn joiner_accepts_entries_of_one_history_only() {
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
     gate.judge(&recovered, &NOTHING).expect("it knows no history yet");
     gate.judge(&hello(3, 33), &NOTHING).expect("it knows no history yet");
-    assert_eq!(gate.takes(3.into(), Sender::Candidate), (false, BTreeSet::new()), "its vote would not count");
-    assert_eq!(gate.takes(1.into(), Sender::Leader), (true, [3.into()].into()), "it follows the first leader");
-    assert!(!gate.takes(3.into(), Sender::Leader).0, "messages of others may still be on their way");
+    assert_eq!(gate.takes(3.into(), SenderRole::Candidate), (false, BTreeSet::new()), "its vote would not count");
+    assert_eq!(gate.takes(1.into(), SenderRole::Leader), (true, [3.into()].into()), "it follows the first leader");
+    assert!(!gate.takes(3.into(), SenderRole::Leader).0, "messages of others may still be on their way");
     assert_eq!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation));
     gate.judge(&recovered, &NOTHING).expect("a member");
     assert_eq!(gate.presents().incarnation, RECOVERED, "its hello does not say so before the next start");
@@ -421,8 +423,8 @@ fn joiner_accepts_entries_of_one_history_only() {
 fn recovered_cluster_refuses_unknown_history() {
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
     let identity = Identity::new(recovered.node, CLUSTER, RECOVERED, recovered.directory);
-    let gate = Gate::new(recovered, BTreeSet::new(), (identity, Origin::default()), None);
-    gate.follow(&recorded(5, &[1, 5], &[(5, 55)]));
+    let gate = AdmissionGate::new(recovered, BTreeSet::new(), (identity, DiskOrigin::default()), None);
+    gate.on_members_changed(&recorded(5, &[1, 5], &[(5, 55)]));
     let joined = |node, directory| Hello { incarnation: Incarnation::default(), ..hello(node, directory) };
     gate.judge(&joined(4, 44), &NOTHING).expect("it has no entries, so it may join");
     assert_eq!(gate.judge(&joined(4, 44), &shows(9)), Err(Refusal::Incarnation));
@@ -430,6 +432,6 @@ fn recovered_cluster_refuses_unknown_history() {
     let learned = Credentials { incarnation: RECOVERED, ..shows(9) };
     gate.judge(&joined(4, 44), &learned).expect("it belongs to this cluster");
     // In a cluster that was never recovered, there is no other history.
-    let founded = Gate::new(hello(1, 11), founders(3), (self::identity(), Origin::default()), None);
+    let founded = AdmissionGate::new(hello(1, 11), founders(3), (self::identity(), DiskOrigin::default()), None);
     founded.judge(&joined(4, 44), &shows(9)).expect("a member that joined");
 }

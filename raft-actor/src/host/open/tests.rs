@@ -20,7 +20,7 @@ pub(in crate::host) struct OpenedHost {
 }
 
 fn open_with(mut builder: HostBuilder) -> Result<OpenedHost, StartError> {
-    let Opened { identity, directory, mut storage, home, .. } = open(&mut builder, Some(GROUP))?;
+    let HostStorage { identity, directory, mut storage, home, .. } = open(&mut builder, Some(GROUP))?;
     let snapshots = home.snapshots(GROUP)?;
     let recovered = recover(storage.as_mut(), GROUP, &home, &snapshots)?;
     Ok(OpenedHost { identity, storage, recovered, snapshots, _directory: directory })

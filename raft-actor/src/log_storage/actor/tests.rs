@@ -10,12 +10,12 @@ use crate::clock::TimeSource;
 use crate::log_storage::{LogReader, MemoryLog, RecoveredGroup};
 
 /// A log that claims to be durable and records the calls that it receives.
-struct Noting {
+struct RecordingLog {
     log: MemoryLog,
     calls: Arc<Mutex<Vec<&'static str>>>,
 }
 
-impl LogStorage for Noting {
+impl LogStorage for RecordingLog {
     fn groups(&self) -> Vec<GroupId> {
         self.log.groups()
     }
@@ -39,41 +39,41 @@ impl LogStorage for Noting {
 }
 
 /// Stands in for the node that uses the log.
-struct Member;
+struct FakeNode;
 
-impl Actor for Member {
+impl Actor for FakeNode {
     type Context = Context<Self>;
 }
 
-impl Handler<Persisted> for Member {
+impl Handler<Persisted> for FakeNode {
     type Result = ();
     fn handle(&mut self, _: Persisted, _: &mut Context<Self>) {}
 }
 
-impl Handler<StorageFailed> for Member {
+impl Handler<StorageFailed> for FakeNode {
     type Result = ();
     fn handle(&mut self, _: StorageFailed, _: &mut Context<Self>) {}
 }
 
-impl Handler<RoomNews> for Member {
+impl Handler<SpaceNotice> for FakeNode {
     type Result = ();
-    fn handle(&mut self, _: RoomNews, _: &mut Context<Self>) {}
+    fn handle(&mut self, _: SpaceNotice, _: &mut Context<Self>) {}
 }
 
 /// Returns where the log sends its answers to the node of group 1.
-fn client_of(member: &Addr<Member>) -> LogClient {
+fn client_of(member: &Addr<FakeNode>) -> LogClient {
     let (persisted, failed, room) =
         (member.clone().recipient(), member.clone().recipient(), member.clone().recipient());
     LogClient { group: 1.into(), persisted: Arc::new(persisted), failed, room }
 }
 
 /// A log without a disk that refuses its first write.
-struct RefusesOnce {
+struct LogRefusingOnce {
     log: MemoryLog,
     has_refused: bool,
 }
 
-impl LogStorage for RefusesOnce {
+impl LogStorage for LogRefusingOnce {
     fn groups(&self) -> Vec<GroupId> {
         self.log.groups()
     }
@@ -96,11 +96,11 @@ impl LogStorage for RefusesOnce {
 
 #[actix_rt::test]
 async fn failed_log_confirms_no_further_writes() {
-    let storage = RefusesOnce { log: MemoryLog::new(), has_refused: false };
-    let (_, orders) = LogStorageActor::new(Box::new(storage), Clock::start(), LogShare::default()).start_here();
+    let storage = LogRefusingOnce { log: MemoryLog::new(), has_refused: false };
+    let (_, orders) = LogStorageActor::new(Box::new(storage), Clock::start(), SharedLogState::default()).start_here();
     let order = |seq| {
         let hard_state = Some(HardState { term: Term::new(seq), vote: None, damage: None });
-        orders.order(Persist { group: 1.into(), seq: WriteSeq::new(seq), hard_state, log: None })
+        orders.submit(Persist { group: 1.into(), seq: WriteSeq::new(seq), hard_state, log: None })
     };
     assert!(order(1).is_none());
     assert!(order(2).is_none(), "it would confirm the one before");
@@ -112,28 +112,28 @@ async fn only_diskless_log_is_written_synchronously() {
     let hard_state = HardState { term: Term::new(4), vote: None, damage: None };
     let write = || Persist { group: 1.into(), seq, hard_state: Some(hard_state), log: None };
     let (_, orders) =
-        LogStorageActor::new(Box::new(MemoryLog::new()), Clock::start(), LogShare::default()).start_here();
-    assert!(orders.order(write()).is_some_and(|persisted| persisted.seq == seq));
-    let LogOrders::Here { storage, .. } = &orders else { panic!("it is volatile") };
+        LogStorageActor::new(Box::new(MemoryLog::new()), Clock::start(), SharedLogState::default()).start_here();
+    assert!(orders.submit(write()).is_some_and(|persisted| persisted.seq == seq));
+    let LogWriter::Here { storage, .. } = &orders else { panic!("it is volatile") };
     assert_eq!(storage.borrow_mut().recover(1.into()).unwrap().hard_state, hard_state);
-    let durable = Noting { log: MemoryLog::new(), calls: Arc::default() };
-    let (_, orders) = LogStorageActor::new(Box::new(durable), Clock::start(), LogShare::default()).start_here();
-    assert!(orders.order(write()).is_none());
+    let durable = RecordingLog { log: MemoryLog::new(), calls: Arc::default() };
+    let (_, orders) = LogStorageActor::new(Box::new(durable), Clock::start(), SharedLogState::default()).start_here();
+    assert!(orders.submit(write()).is_none());
 }
 
 #[actix_rt::test]
 async fn write_before_group_registration_is_executed() {
-    let share = LogShare::default();
+    let share = SharedLogState::default();
     let calls = Arc::<Mutex<Vec<&'static str>>>::default();
-    let log = Noting { log: MemoryLog::new(), calls: Arc::clone(&calls) };
+    let log = RecordingLog { log: MemoryLog::new(), calls: Arc::clone(&calls) };
     let addr = LogStorageActor::new(Box::new(log), Clock::start(), share.clone()).start();
-    let orders = share.orders_to(addr.clone().recipient());
+    let orders = share.writer_to(addr.clone().recipient());
     let hard_state = Some(HardState { term: Term::new(1), vote: None, damage: None });
-    orders.order(Persist { group: 1.into(), seq: WriteSeq::new(1), hard_state, log: None });
+    orders.submit(Persist { group: 1.into(), seq: WriteSeq::new(1), hard_state, log: None });
     // The log's actor does not perform this write yet, because it does not know where to send the confirmation.
     addr.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read().writes, 0);
-    let client = Member.start();
+    let client = FakeNode.start();
     addr.send(client_of(&client)).await.expect("it runs");
     addr.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read().writes, 1);
@@ -145,19 +145,19 @@ fn background_work_does_not_delay_writes() {
     actix_rt::System::with_tokio_rt(move || paused().expect("a runtime")).block_on(async {
         let clock = Clock::start();
         let calls = Arc::<Mutex<Vec<&'static str>>>::default();
-        let share = LogShare::default();
+        let share = SharedLogState::default();
         let log = LogStorageActor::new(
-            Box::new(Noting { log: MemoryLog::new(), calls: Arc::clone(&calls) }),
+            Box::new(RecordingLog { log: MemoryLog::new(), calls: Arc::clone(&calls) }),
             clock.clone(),
             share.clone(),
         );
         let addr = log.start();
-        let client = Member.start();
-        let orders = share.orders_to(addr.clone().recipient());
+        let client = FakeNode.start();
+        let orders = share.writer_to(addr.clone().recipient());
         addr.do_send(client_of(&client));
         for seq in 1..=200 {
             let hard_state = Some(HardState { term: Term::new(seq), vote: None, damage: None });
-            orders.order(Persist { group: 1.into(), seq: WriteSeq::new(seq), hard_state, log: None });
+            orders.submit(Persist { group: 1.into(), seq: WriteSeq::new(seq), hard_state, log: None });
             clock.sleep(Duration::from_millis(5)).await;
         }
         assert_eq!(*calls.lock().unwrap(), ["write"; 200]);
@@ -170,11 +170,11 @@ fn background_work_does_not_delay_writes() {
 /// A clock that always shows the same time. The next call that reads it runs `then`, so that a test can act while the
 /// log waits.
 #[derive(Default)]
-struct Watched {
+struct HookedClock {
     then: Mutex<Option<Box<dyn FnOnce() + Send>>>,
 }
 
-impl TimeSource for Watched {
+impl TimeSource for HookedClock {
     fn now(&self) -> Time {
         let then = self.then.lock().unwrap().take();
         then.into_iter().for_each(|act| act());
@@ -188,12 +188,12 @@ impl TimeSource for Watched {
 
 #[actix_rt::test]
 async fn log_thread_waits_briefly_to_batch_writes() {
-    let (watched, share, arbiter) = (Arc::<Watched>::default(), LogShare::default(), Arbiter::new());
+    let (watched, share, arbiter) = (Arc::<HookedClock>::default(), SharedLogState::default(), Arbiter::new());
     let clock = Clock::of(watched.clone());
     let log = LogStorageActor::start_alone(&arbiter.handle(), Box::new(MemoryLog::new()), clock, share.clone());
-    let client = Member.start();
+    let client = FakeNode.start();
     log.send(client_of(&client)).await.expect("it runs");
-    let orders = share.orders_to(log.clone().recipient());
+    let orders = share.writer_to(log.clone().recipient());
     let append = |indices: std::ops::RangeInclusive<u64>| {
         let seq = WriteSeq::new(*indices.end());
         let noops = indices.map(|index| Entry {
@@ -202,16 +202,16 @@ async fn log_thread_waits_briefly_to_batch_writes() {
         });
         Persist { group: 1.into(), seq, hard_state: None, log: Some(LogWrite::Append(noops.collect())) }
     };
-    orders.order(append(1..=8));
+    orders.submit(append(1..=8));
     log.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read(), LogCounts { syncs: 1, writes: 1, entries: 8, ..LogCounts::default() });
     let (same, late) = (share.clone(), append(10..=12));
-    *watched.then.lock().unwrap() = Some(Box::new(move || same.orders().push(late)));
-    orders.order(append(9..=9));
+    *watched.then.lock().unwrap() = Some(Box::new(move || same.writer().push(late)));
+    orders.submit(append(9..=9));
     log.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read(), LogCounts { syncs: 2, writes: 3, entries: 12, ..LogCounts::default() });
     // Now no more writes arrive, and the clock still does not advance. The log must stop waiting all the same.
-    orders.order(append(13..=13));
+    orders.submit(append(13..=13));
     log.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read(), LogCounts { syncs: 3, writes: 4, entries: 13, ..LogCounts::default() });
 }

@@ -14,8 +14,8 @@ fn temporary() -> tempfile::TempDir {
     tempfile::tempdir().expect("the machine has room for a temporary directory")
 }
 
-fn origin() -> Origin {
-    Origin {
+fn origin() -> DiskOrigin {
+    DiskOrigin {
         founding: crate::transport::Founding::Directories([DirectoryId(5), DirectoryId(u64::MAX)].into()),
         founded_alone: true,
         stopped_by: Some(2.into()),

@@ -46,12 +46,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use raft_actor_core::SeededRng;
 use rand::RngExt;
 
-use self::names::{FileId, Names};
-use self::pages::Pages;
-use self::process::Process;
+use self::namespace::{FileId, Namespace};
+use self::pages::FileContent;
+use self::process::ProcessDisk;
 use super::disk::Disk;
 
-mod names;
+mod namespace;
 mod pages;
 mod process;
 #[cfg(test)]
@@ -60,21 +60,21 @@ mod tests;
 /// The disk of one machine. Clones refer to the same disk. It outlives processes and crashes.
 #[derive(Clone)]
 pub struct SimDisk {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<DiskState>>,
 }
 
 #[derive(Clone)]
-struct State {
+struct DiskState {
     rng: SeededRng,
     takes_no_time: bool,
     /// The number of the process that may use the disk. All earlier processes are dead.
     process: u64,
     died_of_order: bool,
-    names: Names,
-    files: BTreeMap<FileId, File>,
+    names: Namespace,
+    files: BTreeMap<FileId, FileState>,
     last_file: FileId,
     locks: BTreeSet<PathBuf>,
-    orders: Orders,
+    orders: PendingFaults,
     /// Number of bytes that can still be written, if that is limited.
     room: Option<u64>,
     /// Maximum total size of all files in bytes, if that is limited.
@@ -89,8 +89,8 @@ struct State {
 }
 
 #[derive(Clone, Default)]
-struct File {
-    pages: Pages,
+struct FileState {
+    pages: FileContent,
     /// Number of open handles of the current process.
     opened: u32,
     /// The version of the disk when content of this file last became durable.
@@ -99,7 +99,7 @@ struct File {
 
 /// Faults that a test has ordered and that have not happened yet.
 #[derive(Debug, Clone, Default)]
-struct Orders {
+struct PendingFaults {
     changes_before_death: Option<u32>,
     syncs_before_failure: Option<u32>,
     fails_next_read: bool,
@@ -169,16 +169,16 @@ impl fmt::Debug for SimDisk {
 impl SimDisk {
     /// Creates an empty disk. `seed` determines all its random choices.
     pub fn new(seed: u64) -> Self {
-        let state = State {
+        let state = DiskState {
             rng: SeededRng::from_seed(seed),
             takes_no_time: false,
             process: 0,
             died_of_order: false,
-            names: Names::default(),
+            names: Namespace::default(),
             files: BTreeMap::new(),
             last_file: 0,
             locks: BTreeSet::new(),
-            orders: Orders::default(),
+            orders: PendingFaults::default(),
             room: None,
             quota: None,
             happened: Happened::default(),
@@ -201,12 +201,12 @@ impl SimDisk {
     pub fn fork(&self) -> Self {
         let mut state = self.state().clone();
         state.end_process();
-        state.orders = Orders::default();
+        state.orders = PendingFaults::default();
         (state.room, state.quota) = (None, None);
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, DiskState> {
         // A poisoned mutex means that a test panicked. The disk is still usable, so continue.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -217,7 +217,7 @@ impl SimDisk {
         let mut state = self.state();
         state.end_process();
         state.died_of_order = false;
-        Arc::new(Process { disk: self.clone(), number: state.process })
+        Arc::new(ProcessDisk { disk: self.clone(), number: state.process })
     }
 
     /// Kills the process. The page cache stays, and the locks are released.
@@ -280,7 +280,7 @@ impl SimDisk {
         let mut state = self.state();
         state.kill_process();
         state.happened.wipes += u64::from(!state.names.cached().is_empty());
-        state.names = Names::default();
+        state.names = Namespace::default();
         state.files.clear();
         state.names_changed();
         state.emptied_version = state.version;
@@ -305,7 +305,7 @@ impl SimDisk {
     /// Cancels all faults that were ordered and have not happened, including the death of the process. Without this,
     /// they persist across processes and crashes. Limits of the space stay.
     pub fn clear_orders(&self) {
-        self.state().orders = Orders::default();
+        self.state().orders = PendingFaults::default();
     }
 
     /// Limits the number of bytes that can still be written, or removes that limit. Overwriting also uses up space, as
@@ -376,19 +376,19 @@ impl SimDisk {
     }
 }
 
-impl State {
+impl DiskState {
     fn new_file(&mut self) -> FileId {
         self.last_file += 1;
-        self.files.insert(self.last_file, File::default());
+        self.files.insert(self.last_file, FileState::default());
         self.last_file
     }
 
-    fn file_mut(&mut self, id: FileId) -> &mut File {
+    fn file_mut(&mut self, id: FileId) -> &mut FileState {
         self.files.get_mut(&id).expect("a file with a name or a handle is there")
     }
 
     /// Returns how many of `count` bytes can be written to a file at `offset`.
-    fn fitting(&self, id: FileId, offset: u64, count: usize) -> usize {
+    fn bytes_that_fit(&self, id: FileId, offset: u64, count: usize) -> usize {
         let mut fitting = self.room.unwrap_or(u64::MAX);
         if let Some(quota) = self.quota {
             let length = self.files[&id].pages.length() as u64;
@@ -425,7 +425,7 @@ impl State {
     fn sync_names(&mut self, directory: &Path) {
         if self.names.sync(directory) {
             self.names_changed();
-            self.forget_nameless();
+            self.free_unlinked_files();
         }
     }
 
@@ -438,7 +438,7 @@ impl State {
         self.process += 1;
         self.locks.clear();
         self.files.values_mut().for_each(|file| file.opened = 0);
-        self.forget_nameless();
+        self.free_unlinked_files();
     }
 
     fn kill_process(&mut self) {
@@ -466,7 +466,7 @@ impl State {
     }
 
     /// Frees files that no name and no open handle refers to.
-    fn forget_nameless(&mut self) {
+    fn free_unlinked_files(&mut self) {
         let names = &self.names;
         self.files.retain(|id, file| file.opened > 0 || names.leads_to(*id));
     }

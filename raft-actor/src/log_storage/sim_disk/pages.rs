@@ -7,13 +7,13 @@ pub(super) const SECTOR_BYTES: usize = 512;
 
 /// A set of sector numbers: a bitmap that remembers which part of it is in use.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Sectors {
+pub(super) struct SectorSet {
     words: Vec<u64>,
     /// All words of the bitmap outside of this range are zero.
     touched: Range<usize>,
 }
 
-impl Sectors {
+impl SectorSet {
     fn insert(&mut self, sectors: Range<usize>) {
         if sectors.is_empty() {
             return;
@@ -56,18 +56,18 @@ impl Sectors {
 
 /// The content of a file.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Pages {
+pub(super) struct FileContent {
     /// The content that programs see, in the page cache.
     cached: Vec<u8>,
     /// The content on the disk. It is never longer than `cached`.
     durable: Vec<u8>,
     /// Sectors that were written and not synced.
-    dirty: Sectors,
+    dirty: SectorSet,
     /// Sectors that a failed sync has marked as clean although they are not on the disk.
-    stray: Sectors,
+    stray: SectorSet,
 }
 
-impl Pages {
+impl FileContent {
     pub(super) fn length(&self) -> usize {
         self.cached.len()
     }
@@ -111,7 +111,7 @@ impl Pages {
     pub(super) fn sync(&mut self) {
         let Self { cached, durable, dirty, stray } = self;
         dirty.drain(|sector| {
-            keep(cached, durable, sector);
+            persist_sector(cached, durable, sector);
             stray.remove(sector);
         });
         durable.resize(cached.len(), 0);
@@ -130,7 +130,7 @@ impl Pages {
         let (mut lost, mut kept) = (Vec::new(), 0);
         dirty.drain(|sector| {
             if keeps() {
-                keep(cached, durable, sector);
+                persist_sector(cached, durable, sector);
                 stray.remove(sector);
                 kept += 1;
             } else {
@@ -144,7 +144,7 @@ impl Pages {
         lost.sort_unstable();
         lost.dedup();
         for sector in lost {
-            losses += u64::from(lose(cached, durable, sector));
+            losses += u64::from(revert_sector(cached, durable, sector));
         }
         cached.truncate(durable.len());
         (losses, kept)
@@ -167,7 +167,7 @@ impl Pages {
 }
 
 /// Writes a sector to the disk.
-fn keep(cached: &[u8], durable: &mut Vec<u8>, sector: usize) {
+fn persist_sector(cached: &[u8], durable: &mut Vec<u8>, sector: usize) {
     let range = sector * SECTOR_BYTES..((sector + 1) * SECTOR_BYTES).min(cached.len());
     if durable.len() < range.end {
         durable.resize(range.end, 0);
@@ -176,7 +176,7 @@ fn keep(cached: &[u8], durable: &mut Vec<u8>, sector: usize) {
 }
 
 /// Restores a sector to its content on the disk. Returns whether that differs from the page cache.
-fn lose(cached: &mut [u8], durable: &[u8], sector: usize) -> bool {
+fn revert_sector(cached: &mut [u8], durable: &[u8], sector: usize) -> bool {
     let start = sector * SECTOR_BYTES;
     let written = &mut cached[start..];
     let stored = durable.get(start..).unwrap_or_default();

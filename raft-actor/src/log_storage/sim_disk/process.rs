@@ -5,33 +5,33 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::MutexGuard;
 
-use super::names::{FileId, NameChange};
-use super::{SimDisk, State};
+use super::namespace::{FileId, NameChange};
+use super::{DiskState, SimDisk};
 use crate::log_storage::disk::{Disk, DiskFile, Lock};
 
 /// A process. It is dead once it was killed or another process has started.
 #[derive(Clone)]
-pub(super) struct Process {
+pub(super) struct ProcessDisk {
     pub(super) disk: SimDisk,
     pub(super) number: u64,
 }
 
-impl fmt::Debug for Process {
+impl fmt::Debug for ProcessDisk {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "process {} on {:?}", self.number, self.disk)
     }
 }
 
-impl Process {
+impl ProcessDisk {
     /// Returns the state of the disk. Fails if the process is dead.
-    fn state(&self) -> io::Result<MutexGuard<'_, State>> {
+    fn state(&self) -> io::Result<MutexGuard<'_, DiskState>> {
         let state = self.disk.state();
         if state.process == self.number { Ok(state) } else { Err(dead()) }
     }
 
     /// Returns the state of the disk for a change, and whether the process dies during this change because a test has
     /// ordered that. The caller then decides which part of the change still happens.
-    fn change(&self) -> io::Result<(MutexGuard<'_, State>, bool)> {
+    fn change(&self) -> io::Result<(MutexGuard<'_, DiskState>, bool)> {
         let mut state = self.state()?;
         let dies = match &mut state.orders.changes_before_death {
             None => false,
@@ -48,7 +48,7 @@ impl Process {
         Ok((state, dies))
     }
 
-    fn change_name(&self, change: impl FnOnce(&mut State) -> io::Result<NameChange>) -> io::Result<()> {
+    fn change_name(&self, change: impl FnOnce(&mut DiskState) -> io::Result<NameChange>) -> io::Result<()> {
         let (mut state, dies) = self.change()?;
         if dies {
             return Err(dead());
@@ -58,7 +58,7 @@ impl Process {
         Ok(())
     }
 
-    fn file(&self, state: &mut State, id: FileId) -> Box<dyn DiskFile> {
+    fn file(&self, state: &mut DiskState, id: FileId) -> Box<dyn DiskFile> {
         state.file_mut(id).opened += 1;
         Box::new(SimFile { process: self.clone(), id })
     }
@@ -68,7 +68,7 @@ fn dead() -> io::Error {
     io::Error::other("the process is dead")
 }
 
-impl Disk for Process {
+impl Disk for ProcessDisk {
     fn takes_no_time(&self) -> bool {
         self.disk.state().takes_no_time
     }
@@ -140,7 +140,7 @@ impl Disk for Process {
 
 #[derive(Debug)]
 struct SimLock {
-    process: Process,
+    process: ProcessDisk,
     path: PathBuf,
 }
 
@@ -158,7 +158,7 @@ impl Drop for SimLock {
 
 #[derive(Debug)]
 struct SimFile {
-    process: Process,
+    process: ProcessDisk,
     id: FileId,
 }
 
@@ -186,7 +186,7 @@ impl DiskFile for SimFile {
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let (mut state, dies) = self.process.change()?;
-        let count = state.fitting(self.id, offset, if dies { bytes.len() / 2 } else { bytes.len() });
+        let count = state.bytes_that_fit(self.id, offset, if dies { bytes.len() / 2 } else { bytes.len() });
         state.room = state.room.map(|room| room - count as u64);
         state.file_mut(self.id).pages.write(&bytes[..count], offset);
         if dies {

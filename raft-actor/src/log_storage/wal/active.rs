@@ -4,14 +4,14 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::batch::{Batch, Label};
-use super::files::{Files, Spare};
-use super::index::Index;
-use super::record::{HEADER_BYTES, Header, Kind, LAST};
-use super::segment::{Beginning, FORMAT_VERSION, Segment};
+use super::batch::{Label, RecordBatch};
+use super::files::{SpareFile, WalDirectory};
+use super::index::WalIndex;
+use super::record::{HEADER_BYTES, LAST, RecordHeader, RecordKind};
+use super::segment::{FORMAT_VERSION, Segment, SegmentHeader};
 use crate::log_storage::LogError;
 use crate::log_storage::disk::DiskFile;
-use crate::log_storage::error::{io_error, lacks_room};
+use crate::log_storage::error::{io_error, lacks_space};
 
 /// How far zeros are written ahead of small batches. A sync into blocks that were written before takes much less time
 /// than a sync that makes the file grow. The next sync also waits for the zeros, so more of them would be a longer pause.
@@ -25,7 +25,7 @@ pub(super) static ZEROS: [u8; 256 << 10] = [0; 256 << 10];
 
 /// The last segment of the log, and where to write next.
 #[derive(Debug)]
-pub(super) struct Active {
+pub(super) struct ActiveSegment {
     pub(super) segment: Arc<Segment>,
     /// Length of the file in bytes. All of them were written before, as zeros or when the file was an earlier segment.
     pub(super) length: u64,
@@ -37,12 +37,12 @@ pub(super) struct Active {
     pub(super) next_batch: u32,
     /// The resource that the operating system has refused, if any. The log then writes only what is necessary, and
     /// nothing in advance.
-    pub(super) shortage: Shortage,
+    pub(super) shortage: MissingResource,
 }
 
 /// A resource that the operating system has refused to a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum Shortage {
+pub(super) enum MissingResource {
     /// No resource was refused.
     #[default]
     None,
@@ -52,7 +52,7 @@ pub(super) enum Shortage {
     FileSize(u64),
 }
 
-impl Shortage {
+impl MissingResource {
     /// Returns which resource was short when a write failed with `error`. `bytes` is the largest size that the file can
     /// have.
     fn of(error: &LogError, bytes: u64) -> Self {
@@ -65,7 +65,7 @@ impl Shortage {
 
 /// How a new segment continues the log.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Link {
+pub(super) struct SegmentLink {
     /// The number of the new segment.
     pub(super) number: u32,
     /// The offset at which the previous segment ends, if there is one.
@@ -75,17 +75,17 @@ pub(super) struct Link {
 }
 
 /// A record to copy from an old segment: the fields of its header that describe the content, and its payload.
-pub(super) type Carried = (Label, Vec<u8>);
+pub(super) type CopiedRecord = (Label, Vec<u8>);
 
-impl Active {
+impl ActiveSegment {
     /// Creates a segment with two batches: the encoded `beginning`, and one with the records `carried`. Returns the
     /// segment and the second batch in encoded form. Both are durable before the file gets its final name.
     pub(super) fn begin(
-        files: &Files,
-        spare: Option<Spare>,
-        link: Link,
+        files: &WalDirectory,
+        spare: Option<SpareFile>,
+        link: SegmentLink,
         beginning: &[u8],
-        carried: &[Carried],
+        carried: &[CopiedRecord],
     ) -> Result<(Self, Vec<u8>), LogError> {
         let prepared = Self::prepare(files, spare, link, beginning, carried)?;
         files.publish_next(link.number)?;
@@ -94,11 +94,11 @@ impl Active {
 
     /// Like [`begin`](Self::begin), but keeps the temporary name, so that the segment is not part of the log yet.
     pub(super) fn prepare(
-        files: &Files,
-        spare: Option<Spare>,
-        link: Link,
+        files: &WalDirectory,
+        spare: Option<SpareFile>,
+        link: SegmentLink,
         beginning: &[u8],
-        carried: &[Carried],
+        carried: &[CopiedRecord],
     ) -> Result<(Self, Vec<u8>), LogError> {
         let path = files.path_of(link.number);
         let too_large = |_| too_large(&path);
@@ -107,7 +107,7 @@ impl Active {
         file.write_at(beginning, 0).map_err(io_error("write to", &path))?;
         let segment = Arc::new(Segment { number: link.number, path, file });
         let (length, first_batch) = (length.max(end), link.first_batch);
-        let mut active = Self { segment, length, end, first_batch, next_batch: 1, shortage: Shortage::None };
+        let mut active = Self { segment, length, end, first_batch, next_batch: 1, shortage: MissingResource::None };
         let mut buffer = Vec::new();
         if !carried.is_empty() {
             active.encode(&mut buffer, &|batch| {
@@ -123,19 +123,19 @@ impl Active {
     }
 
     /// Encodes the next batch into `buffer`. `fill` adds its records. If it adds none, the buffer stays empty.
-    pub(super) fn encode(&self, buffer: &mut Vec<u8>, fill: &dyn Fn(&mut Batch<'_>)) {
-        let mut batch = Batch::begin(buffer, self.end, self.segment.number, self.next_batch);
+    pub(super) fn encode(&self, buffer: &mut Vec<u8>, fill: &dyn Fn(&mut RecordBatch<'_>)) {
+        let mut batch = RecordBatch::begin(buffer, self.end, self.segment.number, self.next_batch);
         fill(&mut batch);
         batch.finish();
     }
 
     /// Returns whether a batch of this size fits into the segment, with space for the seal that ends the segment. The
     /// first batch of a segment may exceed `limit_bytes`.
-    pub(super) fn has_room_for(&self, bytes: usize, limit_bytes: u64) -> bool {
+    pub(super) fn has_space_for(&self, bytes: usize, limit_bytes: u64) -> bool {
         let end = self.end + bytes as u64 + HEADER_BYTES as u64;
         let limit_bytes = match self.shortage {
-            Shortage::FileSize(bytes) => limit_bytes.min(bytes),
-            Shortage::None | Shortage::Disk => limit_bytes,
+            MissingResource::FileSize(bytes) => limit_bytes.min(bytes),
+            MissingResource::None | MissingResource::Disk => limit_bytes,
         };
         end <= limit_bytes || (self.next_batch == 1 && end <= u64::from(u32::MAX))
     }
@@ -144,14 +144,14 @@ impl Active {
     /// `Some` if there is no space for the batch, which is then not part of the log; see [`undo`](Self::undo).
     pub(super) fn write(&mut self, batch: &[u8], limit_bytes: u64) -> Result<Option<LogError>, LogError> {
         match self.segment.file.write_at(batch, self.end).map_err(io_error("write to", &self.segment.path)) {
-            Err(error) if error.is_lack_of_room() => return Ok(Some(error)),
+            Err(error) if error.is_out_of_space() => return Ok(Some(error)),
             written => written?,
         }
         self.end += batch.len() as u64;
         self.next_batch += 1;
         if self.end > self.length {
             self.length = self.end;
-            if batch.len() < SMALL_BATCH_BYTES && self.shortage == Shortage::None {
+            if batch.len() < SMALL_BATCH_BYTES && self.shortage == MissingResource::None {
                 self.extend(ZERO_AHEAD_BYTES, limit_bytes)?;
             }
         }
@@ -164,16 +164,16 @@ impl Active {
         let before = self.length;
         match write_zeros(self.segment.file.as_ref(), &self.segment.path, before, bytes, limit_bytes) {
             Ok(length) => self.length = length,
-            Err(error) if error.is_lack_of_room() => self.ran_out_of_room(&error)?,
+            Err(error) if error.is_out_of_space() => self.mark_out_of_space(&error)?,
             Err(error) => return Err(error),
         }
         Ok(self.length > before)
     }
 
     /// Records that there was no space for zeros in advance, and frees the space of those that were written.
-    pub(super) fn ran_out_of_room(&mut self, error: &LogError) -> Result<(), LogError> {
+    pub(super) fn mark_out_of_space(&mut self, error: &LogError) -> Result<(), LogError> {
         let Segment { path, file, .. } = self.segment.as_ref();
-        self.shortage = Shortage::of(error, file.length().map_err(io_error("measure", path))?);
+        self.shortage = MissingResource::of(error, file.length().map_err(io_error("measure", path))?);
         tracing::warn!(%error, "the log goes on without room prepared ahead; free space, or raise the quota");
         truncate(file.as_ref(), path, self.length)
     }
@@ -183,7 +183,7 @@ impl Active {
     pub(super) fn undo(&mut self, batch_bytes: usize, error: &LogError) -> Result<(), LogError> {
         let Segment { path, file, .. } = self.segment.as_ref();
         // If the file has reached its maximum size, recording that makes the log continue in the next segment.
-        self.shortage = Shortage::of(error, self.end);
+        self.shortage = MissingResource::of(error, self.end);
         truncate(file.as_ref(), path, self.end)?;
         // Not every file system can truncate, so overwrite the remains with zeros.
         let left = file.length().map_err(io_error("measure", path))?.saturating_sub(self.end);
@@ -207,8 +207,8 @@ impl Active {
     }
 
     /// Returns how the next segment continues the log.
-    pub(super) fn link_after(&self) -> Link {
-        Link {
+    pub(super) fn link_after(&self) -> SegmentLink {
+        SegmentLink {
             number: self.segment.number.checked_add(1).expect("four thousand million segments outlast any disk"),
             previous_end: Some(u32::try_from(self.end).expect("a batch beyond 4 GiB is refused")),
             first_batch: self.first_batch + u64::from(self.next_batch),
@@ -220,7 +220,7 @@ impl Active {
 /// systems.
 fn truncate(file: &dyn DiskFile, path: &Path, length: u64) -> Result<(), LogError> {
     match file.truncate(length) {
-        Err(error) if !lacks_room(&error) => Err(io_error("truncate", path)(error)),
+        Err(error) if !lacks_space(&error) => Err(io_error("truncate", path)(error)),
         Ok(()) | Err(_) => Ok(()),
     }
 }
@@ -246,12 +246,12 @@ pub(super) fn write_zeros(
 /// Writes a seal at the end of a segment. It says that another segment follows. If that one is missing, the log is
 /// damaged.
 pub(super) fn seal(segment: &Segment, end: u32, batch: u32) -> Result<(), LogError> {
-    let header = Header {
+    let header = RecordHeader {
         payload_crc: 0,
         length: 0,
         epoch: segment.number,
         batch,
-        kind: Kind::Seal,
+        kind: RecordKind::Seal,
         flags: LAST,
         group: 0,
         term: 0,
@@ -261,14 +261,14 @@ pub(super) fn seal(segment: &Segment, end: u32, batch: u32) -> Result<(), LogErr
         Ok(()) => segment.file.sync_data().map_err(io_error("sync", &segment.path)),
         // Ignore the lack of space. The log does not depend on the seal, the record that ends a segment, and the next
         // opening writes it again.
-        Err(error) if lacks_room(&error) => Ok(()),
+        Err(error) if lacks_space(&error) => Ok(()),
         Err(error) => Err(io_error("write to", &segment.path)(error)),
     }
 }
 
 /// Encodes the first batch of a segment: how the segment continues the log, and the state of all groups.
-pub(super) fn encode_beginning(link: Link, index: &Index) -> Vec<u8> {
-    let beginning = Beginning {
+pub(super) fn encode_beginning(link: SegmentLink, index: &WalIndex) -> Vec<u8> {
+    let beginning = SegmentHeader {
         version: FORMAT_VERSION,
         first_batch: link.first_batch,
         previous_end: link.previous_end,
@@ -276,11 +276,11 @@ pub(super) fn encode_beginning(link: Link, index: &Index) -> Vec<u8> {
     };
     let encoded = rmp_serde::to_vec_named(&beginning).expect("numbers can be encoded");
     let mut buffer = Vec::new();
-    let mut batch = Batch::begin(&mut buffer, 0, link.number, 0);
-    batch.record(Label::of_segment(Kind::Segment, u64::from(link.number)), &encoded);
+    let mut batch = RecordBatch::begin(&mut buffer, 0, link.number, 0);
+    batch.record(Label::of_segment(RecordKind::Segment, u64::from(link.number)), &encoded);
     for (id, group) in &index.groups {
         let encoded = rmp_serde::to_vec_named(&group.shape).expect("a shape is plain data");
-        let label = Label { group: id.get(), ..Label::of_segment(Kind::GroupState, 0) };
+        let label = Label { group: id.get(), ..Label::of_segment(RecordKind::GroupState, 0) };
         batch.record(label, &encoded);
     }
     batch.finish();

@@ -5,12 +5,12 @@
 
 use raft_actor_core::{Entries, GroupId, HardState, LogIndex, LogPosition, LogWrite, Run};
 
-use super::record::{DAMAGED, HEADER_BYTES, Header, Kind, LAST, MOVED, VOTED};
+use super::record::{DAMAGED, HEADER_BYTES, LAST, MOVED, RecordHeader, RecordKind, VOTED};
 use crate::log_storage::GroupWrite;
 
 /// A batch that is being encoded for a certain place in a segment.
 #[derive(Debug)]
-pub(super) struct Batch<'a> {
+pub(super) struct RecordBatch<'a> {
     buffer: &'a mut Vec<u8>,
     /// Offset in the file at which the buffer will be written.
     start: u64,
@@ -23,7 +23,7 @@ pub(super) struct Batch<'a> {
 /// The fields of a record's header that describe its content.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Label {
-    pub(super) kind: Kind,
+    pub(super) kind: RecordKind,
     pub(super) flags: u8,
     pub(super) group: u64,
     pub(super) term: u64,
@@ -32,12 +32,12 @@ pub(super) struct Label {
 
 impl Label {
     /// Returns the header fields for a record that concerns the segment and no group.
-    pub(super) const fn of_segment(kind: Kind, index: u64) -> Self {
+    pub(super) const fn of_segment(kind: RecordKind, index: u64) -> Self {
         Self { kind, flags: 0, group: 0, term: 0, index }
     }
 }
 
-impl<'a> Batch<'a> {
+impl<'a> RecordBatch<'a> {
     /// Starts batch number `batch` of segment number `epoch`, which will be written at offset `start`. Empties the
     /// buffer.
     pub(super) fn begin(buffer: &'a mut Vec<u8>, start: u64, epoch: u32, batch: u32) -> Self {
@@ -57,17 +57,17 @@ impl<'a> Batch<'a> {
             Some(LogWrite::Append(entries)) => self.entries(group, entries),
             Some(LogWrite::Replace(entries)) => {
                 let first = entries.first_index().expect("a replacement is never empty");
-                self.mark(group, Kind::Truncate, 0, first.prev());
+                self.mark(group, RecordKind::Truncate, 0, first.prev());
                 self.entries(group, entries);
             }
-            Some(LogWrite::Reset { to }) => self.mark(group, Kind::Reset, to.term.get(), to.index),
-            Some(LogWrite::Purge { through }) => self.mark(group, Kind::Purge, 0, *through),
+            Some(LogWrite::Reset { to }) => self.mark(group, RecordKind::Reset, to.term.get(), to.index),
+            Some(LogWrite::Purge { through }) => self.mark(group, RecordKind::Purge, 0, *through),
         }
     }
 
     /// Adds a list of all groups with their hard states. These are then known even if earlier records are damaged.
-    pub(super) fn restate(&mut self, hard_states: &[(GroupId, HardState)]) {
-        self.record(Label::of_segment(Kind::Barrier, hard_states.len() as u64), &[]);
+    pub(super) fn add_hard_states(&mut self, hard_states: &[(GroupId, HardState)]) {
+        self.record(Label::of_segment(RecordKind::Barrier, hard_states.len() as u64), &[]);
         hard_states.iter().for_each(|(group, hard_state)| self.hard_state(*group, *hard_state));
     }
 
@@ -77,11 +77,11 @@ impl<'a> Batch<'a> {
         let damaged = if damage.is_some() { DAMAGED } else { 0 };
         let damage = damage.map(|damage| damage.0.to_le_bytes());
         let label =
-            Label { kind: Kind::HardState, flags: voted | damaged, group: group.get(), term: term.get(), index };
+            Label { kind: RecordKind::HardState, flags: voted | damaged, group: group.get(), term: term.get(), index };
         self.record(label, damage.as_ref().map_or(&[], |number| number.as_slice()));
     }
 
-    fn mark(&mut self, group: GroupId, kind: Kind, term: u64, index: LogIndex) {
+    fn mark(&mut self, group: GroupId, kind: RecordKind, term: u64, index: LogIndex) {
         self.record(Label { kind, flags: 0, group: group.get(), term, index: index.get() }, &[]);
     }
 
@@ -92,10 +92,10 @@ impl<'a> Batch<'a> {
             assert_eq!(Some(index), expected, "entries must follow on");
             expected = Some(run.last().index.next());
             let mut label =
-                Label { kind: Kind::Noop, flags: 0, group: group.get(), term: term.get(), index: index.get() };
+                Label { kind: RecordKind::Noop, flags: 0, group: group.get(), term: term.get(), index: index.get() };
             match run {
                 Run::Commands(_, commands) => {
-                    label.kind = Kind::Command;
+                    label.kind = RecordKind::Command;
                     for command in commands.iter() {
                         self.record(label, command);
                         label.index = label.index.saturating_add(1);
@@ -104,21 +104,21 @@ impl<'a> Batch<'a> {
                 Run::Noop(_) => self.record(label, &[]),
                 Run::Configuration(_, configuration) => {
                     let encoded = rmp_serde::to_vec_named(configuration).expect("a configuration is plain data");
-                    self.record(Label { kind: Kind::Configuration, ..label }, &encoded);
+                    self.record(Label { kind: RecordKind::Configuration, ..label }, &encoded);
                 }
             }
         }
     }
 
     /// Adds a copy of an entry that an older segment contains.
-    pub(super) fn moved(&mut self, mut label: Label, payload: &[u8]) {
+    pub(super) fn add_moved_entry(&mut self, mut label: Label, payload: &[u8]) {
         label.flags |= MOVED;
         self.record(label, payload);
     }
 
     /// Adds a record.
     pub(super) fn record(&mut self, label: Label, payload: &[u8]) {
-        let header = Header {
+        let header = RecordHeader {
             payload_crc: crc32fast::hash(payload),
             length: u32::try_from(payload.len()).expect("commands are limited to far less than 4 GiB"),
             epoch: self.epoch,
@@ -143,7 +143,7 @@ impl<'a> Batch<'a> {
             return;
         }
         let place = &mut self.buffer[self.last_record..];
-        let mut header = Header::decode_trusted(place).expect("the last record was encoded here");
+        let mut header = RecordHeader::decode_trusted(place).expect("the last record was encoded here");
         header.flags |= LAST;
         place[..HEADER_BYTES].copy_from_slice(&header.encode(offset));
     }

@@ -4,14 +4,14 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::segment::{FileName, LOCK_NAME, NEXT_NAME, RESERVE_NAME, Segment, aside_name, segment_name, spare_name};
+use super::segment::{LOCK_NAME, NEXT_NAME, RESERVE_NAME, Segment, WalFileName, aside_name, segment_name, spare_name};
 use crate::log_storage::LogError;
 use crate::log_storage::disk::{Disk, DiskFile, Lock};
 use crate::log_storage::error::io_error;
 
 /// The directory of the log.
 #[derive(Debug)]
-pub(super) struct Files {
+pub(super) struct WalDirectory {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
     _lock: Box<dyn Lock>,
@@ -19,7 +19,7 @@ pub(super) struct Files {
 
 /// A file that the next segment reuses.
 #[derive(Debug)]
-pub(super) struct Spare {
+pub(super) struct SpareFile {
     pub(super) name: String,
     pub(super) file: Box<dyn DiskFile>,
     /// Number of bytes of the spare file that were already written, so that writing there again needs no allocation.
@@ -28,7 +28,7 @@ pub(super) struct Spare {
 
 /// The numbers of the files in the directory, by kind.
 #[derive(Debug, Default)]
-pub(super) struct Survey {
+pub(super) struct FileListing {
     /// Numbers of the segments, ascending.
     pub(super) segments: Vec<u32>,
     /// Numbers of the spare files, ascending.
@@ -37,7 +37,7 @@ pub(super) struct Survey {
     pub(super) aside: Vec<u32>,
 }
 
-impl Files {
+impl WalDirectory {
     /// Creates the directory if needed, and locks it.
     pub(super) fn open(disk: Arc<dyn Disk>, directory: PathBuf) -> Result<Self, LogError> {
         disk.create_directory(&directory).map_err(io_error("create the directory", &directory))?;
@@ -54,15 +54,15 @@ impl Files {
 
     /// Lists the directory, and removes unfinished files of an interrupted run. Also syncs the directory, because a
     /// name that was given just before a crash of the process could still be lost in a crash of the machine.
-    pub(super) fn survey(&self) -> Result<Survey, LogError> {
-        let mut survey = Survey::default();
+    pub(super) fn list_files(&self) -> Result<FileListing, LogError> {
+        let mut survey = FileListing::default();
         for name in self.disk.list(&self.directory).map_err(io_error("list", &self.directory))? {
-            match FileName::parse(&name) {
-                FileName::Segment(number) => survey.segments.push(number),
-                FileName::Spare(number) => survey.spares.push(number),
-                FileName::Aside(number) => survey.aside.push(number),
-                FileName::Temporary => self.remove(&name)?,
-                FileName::Foreign => {}
+            match WalFileName::parse(&name) {
+                WalFileName::Segment(number) => survey.segments.push(number),
+                WalFileName::Spare(number) => survey.spares.push(number),
+                WalFileName::Aside(number) => survey.aside.push(number),
+                WalFileName::Temporary => self.remove(&name)?,
+                WalFileName::Foreign => {}
             }
         }
         survey.segments.sort_unstable();
@@ -89,21 +89,21 @@ impl Files {
         Ok(Segment { number, path, file })
     }
 
-    pub(super) fn open_spare(&self, number: u32) -> Result<Spare, LogError> {
+    pub(super) fn open_spare(&self, number: u32) -> Result<SpareFile, LogError> {
         let path = self.directory.join(spare_name(number));
         let file = self.disk.open(&path).map_err(io_error("open", &path))?;
         let length = file.length().map_err(io_error("measure", &path))?;
-        Ok(Spare { name: spare_name(number), file, length })
+        Ok(SpareFile { name: spare_name(number), file, length })
     }
 
-    pub(super) fn create_spare(&self) -> Result<Spare, LogError> {
+    pub(super) fn create_spare(&self) -> Result<SpareFile, LogError> {
         let path = self.directory.join(spare_name(0));
         let file = self.disk.create_ahead(&path).map_err(io_error("create", &path))?;
-        Ok(Spare { name: spare_name(0), file, length: 0 })
+        Ok(SpareFile { name: spare_name(0), file, length: 0 })
     }
 
     /// Opens or creates the file that reserves space for a full disk, and allocates its space.
-    pub(super) fn open_reserve(&self, bytes: u64) -> io::Result<Spare> {
+    pub(super) fn open_reserve(&self, bytes: u64) -> io::Result<SpareFile> {
         let path = self.directory.join(RESERVE_NAME);
         let file = match self.disk.open(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => self.disk.create_ahead(&path)?,
@@ -115,7 +115,7 @@ impl Files {
             self.disk.remove(&path)?;
             return Err(error);
         }
-        Ok(Spare { name: RESERVE_NAME.to_owned(), length: file.length()?, file })
+        Ok(SpareFile { name: RESERVE_NAME.to_owned(), length: file.length()?, file })
     }
 
     /// Turns the file that reserves space for a full disk into a spare file, which the next segment can reuse. Returns
@@ -141,7 +141,7 @@ impl Files {
 
     /// Returns a file for the next segment, and its length. The file has a temporary name, so it is not part of the log
     /// yet.
-    pub(super) fn prepare_next(&self, spare: Option<Spare>) -> Result<(Box<dyn DiskFile>, u64), LogError> {
+    pub(super) fn prepare_next(&self, spare: Option<SpareFile>) -> Result<(Box<dyn DiskFile>, u64), LogError> {
         let path = self.directory.join(NEXT_NAME);
         let Some(spare) = spare else {
             return Ok((self.disk.create(&path).map_err(io_error("create", &path))?, 0));
@@ -160,12 +160,12 @@ impl Files {
     }
 
     /// Turns an obsolete segment into a spare file for a later one.
-    pub(super) fn keep_as_spare(&self, segment: Segment) -> Result<Spare, LogError> {
+    pub(super) fn keep_as_spare(&self, segment: Segment) -> Result<SpareFile, LogError> {
         let length = segment.file.length().map_err(io_error("measure", &segment.path))?;
         let name = spare_name(segment.number);
         self.rename(&segment_name(segment.number), &name)?;
         self.sync_directory()?;
-        Ok(Spare { name, file: segment.file, length })
+        Ok(SpareFile { name, file: segment.file, length })
     }
 
     /// Removes an obsolete segment. Makes this durable at once, so that a crash never brings back an earlier segment

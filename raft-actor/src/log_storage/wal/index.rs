@@ -9,21 +9,21 @@ use std::sync::Arc;
 
 use raft_actor_core::{Configuration, DamageId, Entry, GroupId, HardState, Log, LogIndex, LogPosition, NodeId, Term};
 
-use super::record::{self, DAMAGED, Header, Kind, MOVED, VOTED};
+use super::record::{self, DAMAGED, MOVED, RecordHeader, RecordKind, VOTED};
 use super::segment::Segment;
-use super::shape::Shape;
+use super::shape::LogShape;
 use crate::encoding::decode_record;
 
 /// The location of a record within its segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Location {
+pub(super) struct RecordLocation {
     /// Offset of the record's header.
     pub(super) offset: u32,
     /// Length of the record's payload.
     pub(super) length: u32,
 }
 
-impl Location {
+impl RecordLocation {
     /// Returns the size of the record in bytes.
     pub(super) const fn record_bytes(self) -> u64 {
         record::record_bytes(self.length)
@@ -32,25 +32,25 @@ impl Location {
 
 /// Consecutive entries of a group in one segment.
 #[derive(Debug)]
-pub(super) struct Run {
+pub(super) struct EntryRun {
     /// The segment that contains the entries. `None` only while the log is being opened: the entries were in a segment
     /// that was removed, and their copies in a later segment have not been read yet.
     pub(super) segment: Option<Arc<Segment>>,
     /// Index of the first entry.
     pub(super) first: LogIndex,
     /// The location of each entry. Never empty.
-    pub(super) locations: VecDeque<Location>,
+    pub(super) locations: VecDeque<RecordLocation>,
     /// Total size of the entries' records, in bytes.
     bytes: u64,
 }
 
-impl Run {
-    fn of_one(segment: Arc<Segment>, first: LogIndex, location: Location) -> Self {
+impl EntryRun {
+    fn of_one(segment: Arc<Segment>, first: LogIndex, location: RecordLocation) -> Self {
         Self { segment: Some(segment), first, locations: VecDeque::from([location]), bytes: location.record_bytes() }
     }
 
     fn missing(first: LogIndex, count: usize) -> Self {
-        let nowhere = Location { offset: 0, length: 0 };
+        let nowhere = RecordLocation { offset: 0, length: 0 };
         Self { segment: None, first, locations: VecDeque::from(vec![nowhere; count]), bytes: 0 }
     }
 
@@ -63,7 +63,7 @@ impl Run {
         self.segment.as_ref().is_some_and(|own| own.number == segment.number)
     }
 
-    fn push(&mut self, location: Location) {
+    fn push(&mut self, location: RecordLocation) {
         self.bytes += location.record_bytes();
         self.locations.push_back(location);
     }
@@ -96,15 +96,15 @@ impl Run {
 
 /// The log of one group.
 #[derive(Debug, Default)]
-pub(super) struct Group {
-    pub(super) shape: Shape,
+pub(super) struct GroupIndex {
+    pub(super) shape: LogShape,
     /// The group's entries after the last purged one, in ascending order and without a gap.
-    runs: VecDeque<Run>,
+    runs: VecDeque<EntryRun>,
 }
 
-impl Group {
+impl GroupIndex {
     /// Returns the runs with entries at or above `from`.
-    pub(super) fn runs_from(&self, from: LogIndex) -> impl Iterator<Item = &Run> {
+    pub(super) fn runs_from(&self, from: LogIndex) -> impl Iterator<Item = &EntryRun> {
         let start = self.runs.partition_point(|run| run.end() <= from);
         self.runs.range(start..)
     }
@@ -125,10 +125,10 @@ impl Group {
         log
     }
 
-    fn append(&mut self, position: LogPosition, segment: &Arc<Segment>, location: Location) {
+    fn append(&mut self, position: LogPosition, segment: &Arc<Segment>, location: RecordLocation) {
         match self.runs.back_mut() {
             Some(run) if run.is_in(segment) => run.push(location),
-            _ => self.runs.push_back(Run::of_one(Arc::clone(segment), position.index, location)),
+            _ => self.runs.push_back(EntryRun::of_one(Arc::clone(segment), position.index, location)),
         }
     }
 
@@ -169,7 +169,7 @@ impl Group {
     /// Records the new location of an entry that was copied to a later segment. The entries of a run are copied in
     /// ascending order. So this entry is usually the first one left in its run, and joins the end of the run before,
     /// which contains the earlier copies.
-    fn relocate(&mut self, index: LogIndex, segment: &Arc<Segment>, location: Location) {
+    fn relocate(&mut self, index: LogIndex, segment: &Arc<Segment>, location: RecordLocation) {
         let mut at = self.runs.partition_point(|run| run.end() <= index);
         let run = &mut self.runs[at];
         if run.is_in(segment) {
@@ -189,7 +189,7 @@ impl Group {
         }
         match at.checked_sub(1).map(|before| &mut self.runs[before]) {
             Some(before) if before.is_in(segment) => before.push(location),
-            _ => self.runs.insert(at, Run::of_one(Arc::clone(segment), index, location)),
+            _ => self.runs.insert(at, EntryRun::of_one(Arc::clone(segment), index, location)),
         }
     }
 }
@@ -203,7 +203,7 @@ pub(super) fn size_bytes(configuration: Option<&Configuration>, length: u32) -> 
 ///
 /// # Errors
 /// Returns the reason if the record cannot be decoded.
-pub(super) fn hard_state(header: &Header, payload: &[u8]) -> Result<HardState, &'static str> {
+pub(super) fn hard_state(header: &RecordHeader, payload: &[u8]) -> Result<HardState, &'static str> {
     let vote = (header.flags & VOTED != 0).then(|| NodeId::from(header.index));
     let number = || payload.try_into().map_err(|_| "the number of a damage cannot be decoded");
     let number: Option<[u8; 8]> = (header.flags & DAMAGED != 0).then(number).transpose()?;
@@ -213,11 +213,11 @@ pub(super) fn hard_state(header: &Header, payload: &[u8]) -> Result<HardState, &
 
 /// The entries of all groups and their locations.
 #[derive(Debug, Default)]
-pub(super) struct Index {
-    pub(super) groups: BTreeMap<GroupId, Group>,
+pub(super) struct WalIndex {
+    pub(super) groups: BTreeMap<GroupId, GroupIndex>,
 }
 
-impl Index {
+impl WalIndex {
     /// Updates the index with a record.
     ///
     /// # Errors
@@ -226,59 +226,60 @@ impl Index {
         &mut self,
         segment: &Arc<Segment>,
         offset: u32,
-        header: &Header,
+        header: &RecordHeader,
         payload: &[u8],
     ) -> Result<(), &'static str> {
         let (term, index) = (Term::new(header.term), LogIndex::new(header.index));
         let position = LogPosition::new(term, index);
-        let location = Location { offset, length: header.length };
-        if matches!(header.kind, Kind::Segment | Kind::GroupState | Kind::Barrier | Kind::Seal) {
+        let location = RecordLocation { offset, length: header.length };
+        if matches!(header.kind, RecordKind::Segment | RecordKind::GroupState | RecordKind::Barrier | RecordKind::Seal)
+        {
             return Ok(());
         }
         let group = self.groups.entry(header.group.into()).or_default();
         match header.kind {
-            Kind::HardState => group.shape.hard_state = hard_state(header, payload)?,
-            Kind::Noop | Kind::Command | Kind::Configuration if header.flags & MOVED != 0 => {
+            RecordKind::HardState => group.shape.hard_state = hard_state(header, payload)?,
+            RecordKind::Noop | RecordKind::Command | RecordKind::Configuration if header.flags & MOVED != 0 => {
                 if group.shape.term_at(index) != Some(term) || index <= group.shape.base.index {
                     return Err("an entry is moved that is not in the log");
                 }
                 group.relocate(index, segment, location);
             }
-            Kind::Noop | Kind::Command | Kind::Configuration => {
-                let configuration = (header.kind == Kind::Configuration)
+            RecordKind::Noop | RecordKind::Command | RecordKind::Configuration => {
+                let configuration = (header.kind == RecordKind::Configuration)
                     .then(|| decode_record(payload))
                     .transpose()
                     .map_err(|_| "a configuration cannot be decoded")?;
                 group.shape.append(position, configuration)?;
                 group.append(position, segment, location);
             }
-            Kind::Truncate => {
+            RecordKind::Truncate => {
                 group.shape.truncate_after(index)?;
                 group.truncate_after(index);
             }
-            Kind::Purge => {
+            RecordKind::Purge => {
                 group.shape.purge(index)?;
                 group.purge(index);
             }
-            Kind::Reset => group.reset(position),
-            Kind::Segment | Kind::GroupState | Kind::Barrier | Kind::Seal => {}
+            RecordKind::Reset => group.reset(position),
+            RecordKind::Segment | RecordKind::GroupState | RecordKind::Barrier | RecordKind::Seal => {}
         }
         Ok(())
     }
 
     /// Adds a group from its state at the beginning of the oldest segment. Its earlier entries were in segments that no
     /// longer exist. Those that are still part of the log must follow as copies.
-    pub(super) fn restore(&mut self, group: GroupId, shape: Shape) -> Result<(), &'static str> {
+    pub(super) fn restore(&mut self, group: GroupId, shape: LogShape) -> Result<(), &'static str> {
         let count = usize::try_from(shape.last.since(shape.base.index)).unwrap_or(usize::MAX);
-        let runs = (count > 0).then(|| Run::missing(shape.base.index.next(), count)).into_iter().collect();
-        if self.groups.insert(group, Group { shape, runs }).is_some() {
+        let runs = (count > 0).then(|| EntryRun::missing(shape.base.index.next(), count)).into_iter().collect();
+        if self.groups.insert(group, GroupIndex { shape, runs }).is_some() {
             return Err("a group is restated twice");
         }
         Ok(())
     }
 
     /// Checks that the state of a group at the beginning of a later segment matches the records before that segment.
-    pub(super) fn confirm(&self, group: GroupId, shape: &Shape) -> Result<(), &'static str> {
+    pub(super) fn confirm(&self, group: GroupId, shape: &LogShape) -> Result<(), &'static str> {
         match self.groups.get(&group) {
             Some(known) if known.shape == *shape => Ok(()),
             Some(_) | None => Err("a segment begins with another state than the one before ends with"),
@@ -309,7 +310,7 @@ impl Index {
 
     /// Returns the locations of the entries in `segment`, group by group, up to `bytes_max` bytes of records but at
     /// least one.
-    pub(super) fn entries_in(&self, segment: &Segment, bytes_max: u64) -> Vec<Location> {
+    pub(super) fn entries_in(&self, segment: &Segment, bytes_max: u64) -> Vec<RecordLocation> {
         let mut found = Vec::new();
         let mut bytes = 0;
         let runs = self.groups.values().flat_map(|group| &group.runs);

@@ -24,8 +24,8 @@
 //! | `active` | the segment that is written to, and how a new one starts |
 //! | `shape`, `index` | the terms and configurations of a log; the locations of its entries |
 //! | `scan`, `open` | reading through a segment; opening the log |
-//! | `mend`, `repairers` | repairing a damaged log; whether other voters can do that |
-//! | `salvage`, `remains` | reading what is left of a log, whatever is damaged |
+//! | `repair`, `repairers` | repairing a damaged log; whether other voters can do that |
+//! | `salvage`, `salvaged_group` | reading what is left of a log, whatever is damaged |
 //! | `rewrite` | a new log from what is left |
 //! | `recycle` | moving entries and recycling segments |
 //! | `room` | space in reserve for a full disk |
@@ -43,17 +43,17 @@ mod active;
 mod batch;
 mod files;
 mod index;
-mod mend;
 mod open;
 mod options;
 mod reader;
 mod record;
 mod recycle;
-mod remains;
+mod repair;
 mod repairers;
+mod reserve;
 mod rewrite;
-mod room;
 mod salvage;
+mod salvaged_group;
 mod scan;
 mod segment;
 mod shape;
@@ -62,20 +62,20 @@ mod shrink;
 mod tests;
 
 pub use options::WalOptions;
-pub(crate) use remains::Remains;
 pub(crate) use repairers::is_configured_in_snapshot;
-pub(crate) use rewrite::{Kept, rewrite};
-pub(crate) use salvage::Salvage;
+pub(crate) use rewrite::{KeptGroup, rewrite};
+pub(crate) use salvage::SalvagedLog;
+pub(crate) use salvaged_group::SalvagedGroup;
 
-use self::active::{Active, Shortage};
-use self::batch::{Batch, Label};
-use self::files::{Files, Spare};
-use self::index::Index;
-use self::open::Opened;
-use self::reader::Shared;
-use self::record::{Header, Kind};
+use self::active::{ActiveSegment, MissingResource};
+use self::batch::{Label, RecordBatch};
+use self::files::{SpareFile, WalDirectory};
+use self::index::WalIndex;
+use self::open::OpenedWal;
+use self::reader::ReaderState;
+use self::record::{RecordHeader, RecordKind};
 use self::recycle::IDLE_AHEAD_BYTES;
-use self::room::Reserve;
+use self::reserve::SpaceReserve;
 use self::segment::Segment;
 use super::disk::{Disk, HostDisk};
 use super::{GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup};
@@ -92,19 +92,19 @@ const RESTATEMENTS_APART: u64 = 16;
 const BUFFER_KEPT_BYTES: usize = 8 << 20;
 
 /// An entry to copy to the end of the log, so that its old segment can be removed.
-type Moved = (Label, Bytes);
+type EntryToMove = (Label, Bytes);
 
 /// A durable [`LogStorage`] that consists of segment files in a directory.
 #[derive(Debug)]
 pub struct Wal {
-    files: Files,
+    files: WalDirectory,
     /// Size at which a segment is full, in bytes.
     limit_bytes: u64,
-    shared: Arc<Shared>,
+    shared: Arc<ReaderState>,
     /// The segments before the active one, oldest first, each with the offset at which it ends.
     older: VecDeque<(Arc<Segment>, u64)>,
-    active: Active,
-    spare: Option<Spare>,
+    active: ActiveSegment,
+    spare: Option<SpareFile>,
     /// The batch being encoded. The buffer is reused for every batch.
     buffer: Vec<u8>,
     /// Number of bytes written since the last record that lists the hard states of all groups.
@@ -117,7 +117,7 @@ pub struct Wal {
     /// Whether the entries of the oldest segment are being copied to the end of the log, so that the segment can be
     /// removed.
     is_moving: bool,
-    reserve: Reserve,
+    reserve: SpaceReserve,
     /// How much space there was for more entries when it was last measured, or when a batch last did not fit.
     room: DiskSpace,
     /// The free space of the disk in bytes when it was last measured.
@@ -163,19 +163,19 @@ impl Wal {
     /// # Errors
     /// Fails for the same reasons as [`open`](Self::open).
     pub fn open_on(disk: Arc<dyn Disk>, directory: impl Into<PathBuf>, options: WalOptions) -> Result<Self, LogError> {
-        let files = Files::open(disk, directory.into())?;
+        let files = WalDirectory::open(disk, directory.into())?;
         let opened = match open::open(&files, &options) {
             // After a crash, the log continues in a new file. If the disk is full, use the file that reserves space for
             // this case.
-            Err(error) if error.is_lack_of_room() && files.release_reserve()? => open::open(&files, &options),
+            Err(error) if error.is_out_of_space() && files.release_reserve()? => open::open(&files, &options),
             opened => opened,
         };
-        let Opened { index, older, active, spare, is_settled } = opened?;
+        let OpenedWal { index, older, active, spare, is_settled } = opened?;
         let unrestated_bytes = active.end;
         let mut wal = Self {
             files,
             limit_bytes: options.segment_limit_bytes(),
-            shared: Arc::new(Shared::new(index, options.repair)),
+            shared: Arc::new(ReaderState::new(index, options.repair)),
             older,
             active,
             spare,
@@ -184,13 +184,13 @@ impl Wal {
             is_unsynced: false,
             is_settled,
             is_moving: false,
-            reserve: Reserve::Missing,
+            reserve: SpaceReserve::Missing,
             room: DiskSpace::Enough,
             free_bytes: 0,
             is_scarce: false,
             is_lending: false,
         };
-        wal.retire(usize::MAX)?;
+        wal.recycle_segments(usize::MAX)?;
         wal.is_moving = wal.should_move();
         Ok(wal)
     }
@@ -198,7 +198,7 @@ impl Wal {
     /// Runs an operation. If it fails or panics, the log stops for good.
     fn step<T>(&mut self, step: impl FnOnce(&mut Self) -> Result<T, LogError>) -> Result<T, LogError> {
         self.shared.check_running()?;
-        let mut sentinel = Sentinel { shared: Arc::clone(&self.shared), is_armed: true };
+        let mut sentinel = FailureGuard { shared: Arc::clone(&self.shared), is_armed: true };
         let result = step(self);
         sentinel.is_armed = result.is_err();
         result
@@ -207,18 +207,18 @@ impl Wal {
     /// Appends a batch after the last one, in a new segment if the active one is full, and adds its records to the
     /// index. Returns `Some` if there is no space for the batch; the log then holds the same records as before. After
     /// any other error, the log has to be opened again to find out what it holds.
-    fn append(&mut self, fill: &dyn Fn(&mut Batch<'_>)) -> Result<Option<LogError>, LogError> {
+    fn append(&mut self, fill: &dyn Fn(&mut RecordBatch<'_>)) -> Result<Option<LogError>, LogError> {
         assert!(!self.is_unsynced, "a batch is written only after the sync of the one before");
         self.active.encode(&mut self.buffer, fill);
         if self.buffer.is_empty() {
             return Ok(None);
         }
-        if !self.active.has_room_for(self.buffer.len(), self.limit_bytes) {
-            if let Some(no_room) = self.roll()? {
+        if !self.active.has_space_for(self.buffer.len(), self.limit_bytes) {
+            if let Some(no_room) = self.roll_segment()? {
                 return Ok(Some(no_room));
             }
             self.active.encode(&mut self.buffer, fill);
-            if !self.active.has_room_for(self.buffer.len(), self.limit_bytes) {
+            if !self.active.has_space_for(self.buffer.len(), self.limit_bytes) {
                 return Err(active::too_large(&self.active.segment.path));
             }
         }
@@ -229,7 +229,7 @@ impl Wal {
         self.unrestated_bytes += self.buffer.len() as u64;
         self.is_unsynced = true;
         self.is_settled = false;
-        take_in(&mut self.shared.index(), &self.active.segment, start, &self.buffer)
+        index_batch(&mut self.shared.index(), &self.active.segment, start, &self.buffer)
             .expect("a batch was checked before it was encoded");
         if self.buffer.capacity() > BUFFER_KEPT_BYTES {
             self.buffer = Vec::new();
@@ -239,9 +239,9 @@ impl Wal {
 
     /// Like [`append`](Self::append), for records that the log can do without. If there is no space for them, removes
     /// what was written of them, frees all other space that is not needed, and returns `false`.
-    fn append_if_it_fits(&mut self, fill: &dyn Fn(&mut Batch<'_>)) -> Result<bool, LogError> {
+    fn append_if_it_fits(&mut self, fill: &dyn Fn(&mut RecordBatch<'_>)) -> Result<bool, LogError> {
         let Some(no_room) = self.append(fill)? else { return Ok(true) };
-        self.give_room_back()?;
+        self.remove_spare_files()?;
         self.active.undo(self.buffer.len(), &no_room)?;
         Ok(false)
     }
@@ -271,7 +271,7 @@ impl Wal {
         Ok(())
     }
 
-    fn rest(&mut self) -> Result<bool, LogError> {
+    fn idle_step(&mut self) -> Result<bool, LogError> {
         self.sync_batch()?;
         let moves = self.next_moves(&[])?;
         if !moves.is_empty() {
@@ -280,25 +280,26 @@ impl Wal {
         // Do one piece of work at a time, because a write may be waiting.
         if !self.is_settled {
             return match self.hard_states_if_due(0) {
-                Some(hard_states) => self.restate(&hard_states),
-                None => self.settle(),
+                Some(hard_states) => self.rewrite_hard_states(&hard_states),
+                None => self.write_barrier(),
             };
         }
-        Ok(self.tidy()? || self.may_move())
+        Ok(self.do_idle_work()? || self.may_move())
     }
 
     /// Writes and syncs copies of old entries. Returns whether there was space for them.
-    fn append_moves(&mut self, moves: &[Moved]) -> Result<bool, LogError> {
-        let is_moved =
-            self.append_if_it_fits(&|batch| moves.iter().for_each(|(label, payload)| batch.moved(*label, payload)))?;
+    fn append_moves(&mut self, moves: &[EntryToMove]) -> Result<bool, LogError> {
+        let is_moved = self.append_if_it_fits(&|batch| {
+            moves.iter().for_each(|(label, payload)| batch.add_moved_entry(*label, payload))
+        })?;
         self.sync_batch()?;
         Ok(is_moved)
     }
 
     /// Writes the hard states (term and vote) of all groups again, so that earlier damage can be repaired. Returns
     /// whether there was space for this.
-    fn restate(&mut self, hard_states: &[(GroupId, HardState)]) -> Result<bool, LogError> {
-        let is_restated = self.append_if_it_fits(&|batch| batch.restate(hard_states))?;
+    fn rewrite_hard_states(&mut self, hard_states: &[(GroupId, HardState)]) -> Result<bool, LogError> {
+        let is_restated = self.append_if_it_fits(&|batch| batch.add_hard_states(hard_states))?;
         self.sync_batch()?;
         if is_restated {
             self.unrestated_bytes = 0;
@@ -308,20 +309,21 @@ impl Wal {
 
     /// Writes a barrier: a record that shows that the batch before it was durable. Damage to that batch then no longer
     /// looks like an interrupted write. Returns whether there was space for the barrier.
-    fn settle(&mut self) -> Result<bool, LogError> {
-        self.is_settled = self.append_if_it_fits(&|batch| batch.record(Label::of_segment(Kind::Barrier, 0), &[]))?;
+    fn write_barrier(&mut self) -> Result<bool, LogError> {
+        self.is_settled =
+            self.append_if_it_fits(&|batch| batch.record(Label::of_segment(RecordKind::Barrier, 0), &[]))?;
         self.sync_batch()?;
         Ok(self.is_settled)
     }
 }
 
 /// Stops the log if an operation fails or panics.
-struct Sentinel {
-    shared: Arc<Shared>,
+struct FailureGuard {
+    shared: Arc<ReaderState>,
     is_armed: bool,
 }
 
-impl Drop for Sentinel {
+impl Drop for FailureGuard {
     fn drop(&mut self) {
         if self.is_armed {
             self.shared.stop();
@@ -340,7 +342,7 @@ impl LogStorage for Wal {
         let recovered = match index.groups.get(&group) {
             Some(group) => RecoveredGroup { hard_state: group.shape.hard_state, log: group.recover() },
             None => {
-                let nothing = index::Group::default();
+                let nothing = index::GroupIndex::default();
                 RecoveredGroup { hard_state: nothing.shape.hard_state, log: nothing.recover() }
             }
         };
@@ -361,17 +363,17 @@ impl LogStorage for Wal {
                 wal.unrestated_bytes = 0;
             }
             let is_written = wal.append_if_it_fits(&|batch| {
-                restated.iter().for_each(|hard_states| batch.restate(hard_states));
+                restated.iter().for_each(|hard_states| batch.add_hard_states(hard_states));
                 // Add the copies of old entries before the new writes, because a write may remove the same entries from
                 // the log.
-                moves.iter().for_each(|(label, payload)| batch.moved(*label, payload));
+                moves.iter().for_each(|(label, payload)| batch.add_moved_entry(*label, payload));
                 writes.iter().for_each(|write| batch.write(write));
             })?;
             if is_written {
                 return Ok(());
             }
             wal.unrestated_bytes = unrestated_bytes;
-            let only_writes = |batch: &mut Batch<'_>| writes.iter().for_each(|write| batch.write(write));
+            let only_writes = |batch: &mut RecordBatch<'_>| writes.iter().for_each(|write| batch.write(write));
             let Some(no_room) = wal.append(&only_writes)? else { return Ok(()) };
             wal.continue_in_reserve(no_room)?;
             wal.append(&only_writes)?.map_or(Ok(()), Err)
@@ -393,7 +395,7 @@ impl LogStorage for Wal {
     /// Does one piece of work that can wait: copies entries out of an old segment, writes all hard states again, writes
     /// a barrier after the last batch, or prepares zeros.
     fn idle(&mut self) -> Result<bool, LogError> {
-        self.step(Self::rest)
+        self.step(Self::idle_step)
     }
 
     fn room(&self) -> DiskSpace {
@@ -407,13 +409,13 @@ impl LogStorage for Wal {
 
     fn make_room(&mut self) -> Result<(), LogError> {
         self.step(|wal| {
-            if wal.active.shortage == Shortage::None {
-                wal.active.shortage = Shortage::Disk;
+            if wal.active.shortage == MissingResource::None {
+                wal.active.shortage = MissingResource::Disk;
             }
             if !wal.is_unsynced {
-                wal.retire(usize::MAX)?;
+                wal.recycle_segments(usize::MAX)?;
             }
-            wal.give_room_back()?;
+            wal.remove_spare_files()?;
             wal.active.shorten(IDLE_AHEAD_BYTES)
         })
     }
@@ -442,9 +444,9 @@ impl LogStorage for Wal {
             // the last time.
             if wal.unrestated_bytes > record::record_bytes(0) {
                 let hard_states = wal.hard_states();
-                wal.restate(&hard_states)?;
+                wal.rewrite_hard_states(&hard_states)?;
             }
-            if !wal.is_settled && !wal.settle()? {
+            if !wal.is_settled && !wal.write_barrier()? {
                 tracing::warn!("there is no room to seal the log; all that was acknowledged is in it");
             }
             Ok(())
@@ -453,9 +455,9 @@ impl LogStorage for Wal {
 }
 
 /// Adds the records of an encoded batch, which is written at `start` of `segment`, to the index.
-fn take_in(index: &mut Index, segment: &Arc<Segment>, start: u64, batch: &[u8]) -> Result<(), &'static str> {
+fn index_batch(index: &mut WalIndex, segment: &Arc<Segment>, start: u64, batch: &[u8]) -> Result<(), &'static str> {
     let mut rest = batch;
-    while let Some(header) = Header::decode_trusted(rest) {
+    while let Some(header) = RecordHeader::decode_trusted(rest) {
         let offset = start + (batch.len() - rest.len()) as u64;
         let offset = u32::try_from(offset).map_err(|_| "a record lies beyond 4 GiB")?;
         let payload = &rest[record::HEADER_BYTES..][..header.length as usize];
@@ -470,7 +472,7 @@ fn take_in(index: &mut Index, segment: &Arc<Segment>, start: u64, batch: &[u8]) 
 ///
 /// # Panics
 /// Panics if a write of the batch does not fit the log of its group.
-fn check(index: &Index, writes: &[GroupWrite]) {
+fn check(index: &WalIndex, writes: &[GroupWrite]) {
     let mut bounds: BTreeMap<GroupId, (LogIndex, LogIndex)> = BTreeMap::new();
     for write in writes {
         let group = write.group;

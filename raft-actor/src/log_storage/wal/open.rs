@@ -16,60 +16,60 @@ use raft_actor_core::GroupId;
 use serde::Deserialize;
 
 use super::WalOptions;
-use super::active::{Active, Carried, Link, Shortage, encode_beginning, seal};
+use super::active::{ActiveSegment, CopiedRecord, MissingResource, SegmentLink, encode_beginning, seal};
 use super::batch::Label;
-use super::files::{Files, Spare, Survey};
-use super::index::Index;
-use super::record::{HEADER_BYTES, Header, Kind, LAST};
-use super::scan::{Scanner, Tail};
-use super::segment::{Beginning, FORMAT_VERSION, Segment};
-use super::shape::Shape;
-use super::{damaged, mend};
+use super::files::{FileListing, SpareFile, WalDirectory};
+use super::index::WalIndex;
+use super::record::{HEADER_BYTES, LAST, RecordHeader, RecordKind};
+use super::scan::{SegmentScanner, SegmentTail};
+use super::segment::{FORMAT_VERSION, Segment, SegmentHeader};
+use super::shape::LogShape;
+use super::{damaged, repair};
 use crate::encoding::decode_record;
 use crate::log_storage::LogError;
 use crate::log_storage::error::io_error;
 
 /// The state of a log after opening it.
 #[derive(Debug)]
-pub(super) struct Opened {
-    pub(super) index: Index,
+pub(super) struct OpenedWal {
+    pub(super) index: WalIndex,
     /// The segments before the active one, oldest first, each with the offset at which it ends.
     pub(super) older: VecDeque<(Arc<Segment>, u64)>,
-    pub(super) active: Active,
-    pub(super) spare: Option<Spare>,
+    pub(super) active: ActiveSegment,
+    pub(super) spare: Option<SpareFile>,
     /// Whether the last batch is a barrier: a record that shows that the batches before it were durable.
     pub(super) is_settled: bool,
 }
 
 /// A segment that is about to be read.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct FoundSegment {
     pub(super) segment: Arc<Segment>,
-    pub(super) scanner: Scanner,
-    pub(super) beginning: Beginning,
+    pub(super) scanner: SegmentScanner,
+    pub(super) beginning: SegmentHeader,
 }
 
-pub(super) fn open(files: &Files, options: &WalOptions) -> Result<Opened, LogError> {
-    match open_whole(files, options) {
+pub(super) fn open(files: &WalDirectory, options: &WalOptions) -> Result<OpenedWal, LogError> {
+    match open_intact(files, options) {
         Err(damage @ LogError::Damaged { .. }) if options.repair => {
-            mend::mend(files, options, damage)?;
-            open_whole(files, options)
+            repair::repair(files, options, damage)?;
+            open_intact(files, options)
         }
         other => other,
     }
 }
 
 /// Opens a log. Fails if it is damaged, without repairing it.
-fn open_whole(files: &Files, options: &WalOptions) -> Result<Opened, LogError> {
-    let mut survey = files.survey()?;
-    mend::set_rest_aside(files, &mut survey)?;
+fn open_intact(files: &WalDirectory, options: &WalOptions) -> Result<OpenedWal, LogError> {
+    let mut survey = files.list_files()?;
+    repair::set_rest_aside(files, &mut survey)?;
     let spare = take_spare(files, &survey)?;
     if survey.segments.is_empty() {
         return begin(files, options, &survey, spare);
     }
     let mut found = find_segments(files, &survey.segments)?;
     let mut last = found.pop().expect("there is at least one segment");
-    let mut index = Index::default();
+    let mut index = WalIndex::default();
     let mut older = VecDeque::new();
     for at in 0..found.len() {
         let next = found.get(at + 1).unwrap_or(&last).beginning.clone();
@@ -81,7 +81,7 @@ fn open_whole(files: &Files, options: &WalOptions) -> Result<Opened, LogError> {
     if let Some(active) = continue_in(&mut last, &tail)? {
         read(&mut index, &mut last, is_oldest, tail.end)?;
         check_complete(files, &index)?;
-        return Ok(Opened { index, older, active, spare, is_settled: true });
+        return Ok(OpenedWal { index, older, active, spare, is_settled: true });
     }
     let is_settled = tail.batch == 0;
     let start = if is_settled { tail.end } else { tail.batch_start };
@@ -89,29 +89,34 @@ fn open_whole(files: &Files, options: &WalOptions) -> Result<Opened, LogError> {
     let active = carry_over(files, spare, &mut index, &mut last, start, &tail)?;
     check_complete(files, &index)?;
     older.push_back((last.segment, start));
-    Ok(Opened { index, older, active, spare: None, is_settled })
+    Ok(OpenedWal { index, older, active, spare: None, is_settled })
 }
 
 /// Creates a new log.
-fn begin(files: &Files, options: &WalOptions, survey: &Survey, spare: Option<Spare>) -> Result<Opened, LogError> {
+fn begin(
+    files: &WalDirectory,
+    options: &WalOptions,
+    survey: &FileListing,
+    spare: Option<SpareFile>,
+) -> Result<OpenedWal, LogError> {
     if !options.create {
         return Err(damaged(files.directory(), 0, "the log that was here is gone"));
     }
     let number = survey.spares.last().map_or(1, |spare| spare.saturating_add(1));
-    let index = Index::default();
-    let link = Link { number, previous_end: None, first_batch: 1 };
-    let (active, _) = Active::begin(files, spare, link, &encode_beginning(link, &index), &[])?;
-    Ok(Opened { index, older: VecDeque::new(), active, spare: None, is_settled: true })
+    let index = WalIndex::default();
+    let link = SegmentLink { number, previous_end: None, first_batch: 1 };
+    let (active, _) = ActiveSegment::begin(files, spare, link, &encode_beginning(link, &index), &[])?;
+    Ok(OpenedWal { index, older: VecDeque::new(), active, spare: None, is_settled: true })
 }
 
 /// Keeps one spare file, if there are any, and removes the others.
-fn take_spare(files: &Files, survey: &Survey) -> Result<Option<Spare>, LogError> {
+fn take_spare(files: &WalDirectory, survey: &FileListing) -> Result<Option<SpareFile>, LogError> {
     let Some((kept, others)) = survey.spares.split_last() else { return Ok(None) };
     others.iter().try_for_each(|number| files.remove_spare(*number))?;
     files.open_spare(*kept).map(Some)
 }
 
-fn find_segments(files: &Files, numbers: &[u32]) -> Result<Vec<Found>, LogError> {
+fn find_segments(files: &WalDirectory, numbers: &[u32]) -> Result<Vec<FoundSegment>, LogError> {
     for pair in numbers.windows(2) {
         if pair[0] + 1 != pair[1] {
             return Err(damaged(&files.path_of(pair[0] + 1), 0, "the segment is missing"));
@@ -121,19 +126,19 @@ fn find_segments(files: &Files, numbers: &[u32]) -> Result<Vec<Found>, LogError>
         .iter()
         .map(|number| {
             let segment = Arc::new(files.open_segment(*number)?);
-            let mut scanner = Scanner::new(&segment)?;
+            let mut scanner = SegmentScanner::new(&segment)?;
             let beginning = read_beginning(&segment, &mut scanner)?;
-            Ok(Found { segment, scanner, beginning })
+            Ok(FoundSegment { segment, scanner, beginning })
         })
         .collect()
 }
 
-pub(super) fn read_beginning(segment: &Segment, scanner: &mut Scanner) -> Result<Beginning, LogError> {
+pub(super) fn read_beginning(segment: &Segment, scanner: &mut SegmentScanner) -> Result<SegmentHeader, LogError> {
     #[derive(Deserialize)]
-    struct Versioned {
+    struct VersionField {
         version: u32,
     }
-    let epoch = Header::decode(scanner.bytes(0, HEADER_BYTES)?, 0).map(|header| header.epoch);
+    let epoch = RecordHeader::decode(scanner.bytes(0, HEADER_BYTES)?, 0).map(|header| header.epoch);
     let Some((header, payload)) = scanner.record(0)? else {
         let what = match epoch {
             Some(other) if other != segment.number => "the segment carries another number: it was renamed or copied",
@@ -142,10 +147,10 @@ pub(super) fn read_beginning(segment: &Segment, scanner: &mut Scanner) -> Result
         return Err(damaged(&segment.path, 0, what));
     };
     let undecodable = |_| damaged(&segment.path, 0, "the beginning of the segment cannot be decoded");
-    if header.kind != Kind::Segment {
+    if header.kind != RecordKind::Segment {
         return Err(damaged(&segment.path, 0, "the segment does not begin as one"));
     }
-    let version = decode_record::<Versioned>(payload).map_err(undecodable)?.version;
+    let version = decode_record::<VersionField>(payload).map_err(undecodable)?.version;
     if version != FORMAT_VERSION {
         let path = segment.path.clone();
         return Err(LogError::Version { path, found: version, supported: FORMAT_VERSION });
@@ -155,7 +160,12 @@ pub(super) fn read_beginning(segment: &Segment, scanner: &mut Scanner) -> Result
 
 /// Reads a segment that has a successor. All of it was durable before the successor was created. Returns the offset at
 /// which it ends.
-fn read_older(index: &mut Index, found: &mut Found, is_oldest: bool, next: &Beginning) -> Result<u64, LogError> {
+fn read_older(
+    index: &mut WalIndex,
+    found: &mut FoundSegment,
+    is_oldest: bool,
+    next: &SegmentHeader,
+) -> Result<u64, LogError> {
     let path = found.segment.path.clone();
     let end = next.previous_end.ok_or_else(|| damaged(&path, 0, "the segment after it begins a log of its own"))?;
     let tail = read(index, found, is_oldest, u64::from(end))?;
@@ -167,18 +177,23 @@ fn read_older(index: &mut Index, found: &mut Found, is_oldest: bool, next: &Begi
     }
     // Write the seal, the record that ends a segment, if it is missing. This happens if a crash came after the next
     // segment was created, and before this one was sealed.
-    if !matches!(found.scanner.record(end)?, Some((header, _)) if header.kind == Kind::Seal) {
+    if !matches!(found.scanner.record(end)?, Some((header, _)) if header.kind == RecordKind::Seal) {
         seal(&found.segment, end, tail.next_batch())?;
     }
     Ok(u64::from(end))
 }
 
 /// Adds the records of a segment before offset `limit` to the index.
-pub(super) fn read(index: &mut Index, found: &mut Found, is_oldest: bool, limit: u64) -> Result<Tail, LogError> {
+pub(super) fn read(
+    index: &mut WalIndex,
+    found: &mut FoundSegment,
+    is_oldest: bool,
+    limit: u64,
+) -> Result<SegmentTail, LogError> {
     let segment = Arc::clone(&found.segment);
     let mut groups = 0;
     let tail = found.scanner.walk(limit, |offset, header, payload| {
-        let taken = if header.kind == Kind::GroupState {
+        let taken = if header.kind == RecordKind::GroupState {
             groups += 1;
             restate(index, header.group.into(), payload, is_oldest)
         } else {
@@ -194,21 +209,21 @@ pub(super) fn read(index: &mut Index, found: &mut Found, is_oldest: bool, limit:
     Ok(tail)
 }
 
-fn restate(index: &mut Index, group: GroupId, payload: &[u8], is_oldest: bool) -> Result<(), &'static str> {
-    let shape: Shape = decode_record(payload).map_err(|_| "the state of a group cannot be decoded")?;
+fn restate(index: &mut WalIndex, group: GroupId, payload: &[u8], is_oldest: bool) -> Result<(), &'static str> {
+    let shape: LogShape = decode_record(payload).map_err(|_| "the state of a group cannot be decoded")?;
     if is_oldest { index.restore(group, shape) } else { index.confirm(group, &shape) }
 }
 
 /// Finds the end of the last segment. Fails if the data after it is damaged, and not just the rest of an interrupted
 /// write.
-fn find_tail(files: &Files, last: &mut Found) -> Result<Tail, LogError> {
+fn find_tail(files: &WalDirectory, last: &mut FoundSegment) -> Result<SegmentTail, LogError> {
     let path = &last.segment.path;
     let tail = last.scanner.walk(u64::MAX, |_, _, _| Ok(()))?;
     let tail = tail.ok_or_else(|| damaged(path, 0, "the segment does not begin as one"))?;
     if tail.batch == 0 && !tail.is_complete {
         return Err(damaged(path, tail.end, "the beginning of the segment cannot be read"));
     }
-    if tail.last.kind == Kind::Seal {
+    if tail.last.kind == RecordKind::Seal {
         return Err(damaged(&files.path_of(last.segment.number.saturating_add(1)), 0, "the segment is missing"));
     }
     if last.scanner.find_batch(tail.end, tail.next_batch() + 1)?.is_some() {
@@ -226,8 +241,8 @@ fn find_tail(files: &Files, last: &mut Found) -> Result<Tail, LogError> {
 /// The barrier is written again, because it may not be durable. The space for the next record's header is overwritten
 /// with zeros, because an interrupted write may have left the beginning of a header there, and zeros that are written
 /// later could complete it.
-fn continue_in(last: &mut Found, tail: &Tail) -> Result<Option<Active>, LogError> {
-    let is_barrier = tail.last.kind == Kind::Barrier && tail.batch_start + HEADER_BYTES as u64 == tail.end;
+fn continue_in(last: &mut FoundSegment, tail: &SegmentTail) -> Result<Option<ActiveSegment>, LogError> {
+    let is_barrier = tail.last.kind == RecordKind::Barrier && tail.batch_start + HEADER_BYTES as u64 == tail.end;
     let is_clean = tail.is_complete && (is_barrier || tail.batch == 0);
     if !is_clean || last.scanner.find_batch(tail.end, 0)?.is_some() {
         return Ok(None);
@@ -243,47 +258,47 @@ fn continue_in(last: &mut Found, tail: &Tail) -> Result<Option<Active>, LogError
         segment.file.write_at(&bytes, start).map_err(io_error("write to", &segment.path))?;
         segment.file.sync_data().map_err(io_error("sync", &segment.path))?;
     }
-    Ok(Some(Active {
+    Ok(Some(ActiveSegment {
         segment,
         length: last.scanner.length(),
         end: tail.end,
         first_batch: last.beginning.first_batch,
         next_batch: tail.next_batch(),
-        shortage: Shortage::None,
+        shortage: MissingResource::None,
     }))
 }
 
 /// Continues the log in a new segment, which replaces everything after offset `start` of the last one. Copies the valid
 /// records after that offset into the new segment.
 fn carry_over(
-    files: &Files,
-    spare: Option<Spare>,
-    index: &mut Index,
-    last: &mut Found,
+    files: &WalDirectory,
+    spare: Option<SpareFile>,
+    index: &mut WalIndex,
+    last: &mut FoundSegment,
     start: u64,
-    tail: &Tail,
-) -> Result<Active, LogError> {
-    let mut carried: Vec<Carried> = Vec::new();
+    tail: &SegmentTail,
+) -> Result<ActiveSegment, LogError> {
+    let mut carried: Vec<CopiedRecord> = Vec::new();
     let mut offset = start;
     while offset < tail.end {
         let place = u32::try_from(offset).expect("the walk came by here");
         let record = last.scanner.record(place)?;
         let (header, payload) =
             record.ok_or_else(|| damaged(&last.segment.path, offset, "a record changed while it was read"))?;
-        let Header { kind, flags, group, term, index, .. } = header;
+        let RecordHeader { kind, flags, group, term, index, .. } = header;
         carried.push((Label { kind, flags: flags & !LAST, group, term, index }, payload.to_vec()));
         offset += header.record_bytes();
     }
     let batches = if start == tail.end { tail.next_batch() } else { tail.batch };
     let previous_end = u32::try_from(start).expect("the walk came by here");
-    let link = Link {
+    let link = SegmentLink {
         number: last.segment.number.checked_add(1).expect("four thousand million segments outlast any disk"),
         previous_end: Some(previous_end),
         first_batch: last.beginning.first_batch + u64::from(batches),
     };
-    let (active, buffer) = Active::begin(files, spare, link, &encode_beginning(link, index), &carried)?;
+    let (active, buffer) = ActiveSegment::begin(files, spare, link, &encode_beginning(link, index), &carried)?;
     let first = active.end - buffer.len() as u64;
-    super::take_in(index, &active.segment, first, &buffer)
+    super::index_batch(index, &active.segment, first, &buffer)
         .map_err(|what| damaged(&active.segment.path, first, what))?;
     // The seal, which ends the old segment, overwrites the first of the copied records. They are not needed there any
     // more.
@@ -292,7 +307,7 @@ fn carry_over(
 }
 
 /// Fails if an entry of the log was not found.
-fn check_complete(files: &Files, index: &Index) -> Result<(), LogError> {
+fn check_complete(files: &WalDirectory, index: &WalIndex) -> Result<(), LogError> {
     match index.first_missing() {
         None => Ok(()),
         Some(_) => Err(damaged(files.directory(), 0, "entries are missing: the oldest segment was removed")),

@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use raft_actor_core::{Entries, EntryPacker, GroupId, LogIndex, LogPosition, Term};
 
-use super::index::{Index, Location, size_bytes};
-use super::mend;
-use super::record::{HEADER_BYTES, Header, Kind};
+use super::index::{RecordLocation, WalIndex, size_bytes};
+use super::record::{HEADER_BYTES, RecordHeader, RecordKind};
+use super::repair;
 use super::segment::Segment;
 use crate::encoding::decode_record;
 use crate::log_storage::error::io_error;
@@ -24,22 +24,22 @@ const SPAN_BYTES_MAX: u64 = 1 << 20;
 
 /// The data that the log shares with its readers.
 #[derive(Debug, Default)]
-pub(super) struct Shared {
-    index: Mutex<Index>,
+pub(super) struct ReaderState {
+    index: Mutex<WalIndex>,
     /// Set by the first failure. Every later operation fails.
     stopped: AtomicBool,
     /// Whether opening the log again repairs damage.
     repair: bool,
 }
 
-impl Shared {
-    pub(super) fn new(index: Index, repair: bool) -> Self {
+impl ReaderState {
+    pub(super) fn new(index: WalIndex, repair: bool) -> Self {
         Self { index: Mutex::new(index), stopped: AtomicBool::new(false), repair }
     }
 
     /// Locks the index, even if the mutex is poisoned. A panic that left the index half changed has also stopped the
     /// writer, and readers verify what they read.
-    pub(super) fn index(&self) -> MutexGuard<'_, Index> {
+    pub(super) fn index(&self) -> MutexGuard<'_, WalIndex> {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -52,14 +52,18 @@ impl Shared {
     }
 
     /// Creates the error for an entry whose durable record has changed.
-    fn unreadable(&self, segment: &Segment, location: Location) -> LogError {
-        let advice = mend::advice_while_running(&self.index(), self.repair);
+    fn unreadable(&self, segment: &Segment, location: RecordLocation) -> LogError {
+        let advice = repair::advice_while_running(&self.index(), self.repair);
         let (path, offset) = (segment.path.clone(), u64::from(location.offset));
         LogError::Damaged { path, offset, what: "an entry is not what was written", advice }
     }
 
     /// Reads one complete record, to copy it to another place.
-    pub(super) fn read_record(&self, segment: &Segment, location: Location) -> Result<(Header, Bytes), LogError> {
+    pub(super) fn read_record(
+        &self,
+        segment: &Segment,
+        location: RecordLocation,
+    ) -> Result<(RecordHeader, Bytes), LogError> {
         let mut buffer = vec![0; to_usize(location.record_bytes())];
         let read = segment.file.read_at(&mut buffer, u64::from(location.offset));
         let read = read.map_err(io_error("read", &segment.path))?;
@@ -70,9 +74,9 @@ impl Shared {
     }
 
     /// Returns the locations of the entries from `from` to `through`, as far as they exist and fit into `bytes_max`.
-    fn plan(&self, group: GroupId, from: LogIndex, through: LogIndex, bytes_max: u64) -> Vec<Span> {
+    fn plan(&self, group: GroupId, from: LogIndex, through: LogIndex, bytes_max: u64) -> Vec<ReadSpan> {
         let index = self.index();
-        let mut spans: Vec<Span> = Vec::new();
+        let mut spans: Vec<ReadSpan> = Vec::new();
         let Some(group) = index.groups.get(&group) else { return spans };
         if from <= group.shape.base.index {
             return spans;
@@ -90,7 +94,7 @@ impl Shared {
                 }
                 match spans.last_mut() {
                     Some(span) if span.takes(segment, *location) => span.locations.push(*location),
-                    _ => spans.push(Span::new(Arc::clone(segment), next, *location)),
+                    _ => spans.push(ReadSpan::new(Arc::clone(segment), next, *location)),
                 }
                 next = next.next();
             }
@@ -99,7 +103,7 @@ impl Shared {
     }
 }
 
-impl LogReader for Shared {
+impl LogReader for ReaderState {
     fn read(&self, group: GroupId, from: LogIndex, through: LogIndex, bytes_max: u64) -> Result<Entries, LogError> {
         self.check_running()?;
         let mut found = Entries::new();
@@ -112,14 +116,14 @@ impl LogReader for Shared {
 
 /// Consecutive entries that are read with one call.
 #[derive(Debug)]
-struct Span {
+struct ReadSpan {
     segment: Arc<Segment>,
     first: LogIndex,
-    locations: Vec<Location>,
+    locations: Vec<RecordLocation>,
 }
 
-impl Span {
-    fn new(segment: Arc<Segment>, first: LogIndex, location: Location) -> Self {
+impl ReadSpan {
+    fn new(segment: Arc<Segment>, first: LogIndex, location: RecordLocation) -> Self {
         Self { segment, first, locations: vec![location] }
     }
 
@@ -132,7 +136,7 @@ impl Span {
         u64::from(last.offset) + last.record_bytes()
     }
 
-    fn takes(&self, segment: &Arc<Segment>, location: Location) -> bool {
+    fn takes(&self, segment: &Arc<Segment>, location: RecordLocation) -> bool {
         let end = u64::from(location.offset) + location.record_bytes();
         Arc::ptr_eq(segment, &self.segment)
             && u64::from(location.offset) >= self.end()
@@ -140,7 +144,7 @@ impl Span {
             && end - self.start() <= SPAN_BYTES_MAX
     }
 
-    fn read(&self, group: GroupId, log: &Shared) -> Result<Entries, LogError> {
+    fn read(&self, group: GroupId, log: &ReaderState) -> Result<Entries, LogError> {
         let length = usize::try_from(self.end() - self.start()).expect("a segment is smaller than memory");
         let mut buffer = vec![0; length];
         let read = self.segment.file.read_at(&mut buffer, self.start());
@@ -162,7 +166,7 @@ impl Span {
 /// is not the entry of `group` at `index`.
 fn read_entry(
     segment: &Segment,
-    location: Location,
+    location: RecordLocation,
     group: GroupId,
     index: LogIndex,
     record: &[u8],
@@ -174,23 +178,23 @@ fn read_entry(
     }
     let position = LogPosition::new(Term::new(header.term), index);
     match header.kind {
-        Kind::Noop => packer.noop(position),
-        Kind::Command => packer.at(position).copy(payload),
-        Kind::Configuration => packer.configuration(position, decode_record(payload).ok()?),
-        Kind::Segment
-        | Kind::GroupState
-        | Kind::HardState
-        | Kind::Truncate
-        | Kind::Reset
-        | Kind::Purge
-        | Kind::Barrier
-        | Kind::Seal => return None,
+        RecordKind::Noop => packer.noop(position),
+        RecordKind::Command => packer.at(position).copy(payload),
+        RecordKind::Configuration => packer.configuration(position, decode_record(payload).ok()?),
+        RecordKind::Segment
+        | RecordKind::GroupState
+        | RecordKind::HardState
+        | RecordKind::Truncate
+        | RecordKind::Reset
+        | RecordKind::Purge
+        | RecordKind::Barrier
+        | RecordKind::Seal => return None,
     }
     Some(())
 }
 
-fn checked<'a>(segment: &Segment, location: Location, record: &'a [u8]) -> Option<(Header, &'a [u8])> {
-    let header = Header::decode(record, location.offset)?;
+fn checked<'a>(segment: &Segment, location: RecordLocation, record: &'a [u8]) -> Option<(RecordHeader, &'a [u8])> {
+    let header = RecordHeader::decode(record, location.offset)?;
     let end = HEADER_BYTES + to_usize(u64::from(header.length));
     if header.epoch != segment.number || header.length != location.length || record.len() < end {
         return None;

@@ -30,7 +30,7 @@ pub(super) const HEADER_BYTES: usize = 48;
 /// The kinds of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub(super) enum Kind {
+pub(super) enum RecordKind {
     /// Starts a segment. Holds the format version, the end of the previous segment, and the number of the first batch.
     Segment = 1,
     /// The state of a group's log without its entries. After `Segment`, there is one of these for each group.
@@ -57,7 +57,7 @@ pub(super) enum Kind {
     Seal = 11,
 }
 
-impl Kind {
+impl RecordKind {
     const fn from_byte(byte: u8) -> Option<Self> {
         Some(match byte {
             1 => Self::Segment,
@@ -87,19 +87,19 @@ pub(super) const DAMAGED: u8 = 8;
 
 /// The header of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Header {
+pub(super) struct RecordHeader {
     pub(super) payload_crc: u32,
     pub(super) length: u32,
     pub(super) epoch: u32,
     pub(super) batch: u32,
-    pub(super) kind: Kind,
+    pub(super) kind: RecordKind,
     pub(super) flags: u8,
     pub(super) group: u64,
     pub(super) term: u64,
     pub(super) index: u64,
 }
 
-impl Header {
+impl RecordHeader {
     /// Encodes the header of a record at `offset`.
     #[inline]
     pub(super) fn encode(&self, offset: u32) -> [u8; HEADER_BYTES] {
@@ -134,7 +134,7 @@ impl Header {
             length: read_u32(bytes, 8),
             epoch: read_u32(bytes, 12),
             batch: read_u32(bytes, 16),
-            kind: Kind::from_byte(bytes[20])?,
+            kind: RecordKind::from_byte(bytes[20])?,
             flags: bytes[21],
             group: read_u64(bytes, 24),
             term: read_u64(bytes, 32),
@@ -164,7 +164,7 @@ pub(super) const fn record_bytes(length: u32) -> u64 {
 
 /// Returns whether a header of segment number `epoch` could begin here. This is much faster than verifying the CRC.
 pub(super) fn may_be_header(bytes: &[u8], epoch: u32) -> bool {
-    bytes.len() >= HEADER_BYTES && read_u32(bytes, 12) == epoch && Kind::from_byte(bytes[20]).is_some()
+    bytes.len() >= HEADER_BYTES && read_u32(bytes, 12) == epoch && RecordKind::from_byte(bytes[20]).is_some()
 }
 
 /// Stores `value` at `at`. An array of known size costs one instruction, and a slice may cost a call of `memcpy`.

@@ -7,9 +7,9 @@
 
 use std::sync::Arc;
 
-use super::active::{Active, Shortage, encode_beginning, seal, write_zeros};
+use super::active::{ActiveSegment, MissingResource, encode_beginning, seal, write_zeros};
 use super::batch::Label;
-use super::{Moved, Wal};
+use super::{EntryToMove, Wal};
 use crate::log_storage::disk::lacks_descriptors;
 use crate::log_storage::error::io_error;
 use crate::log_storage::{GroupWrite, LogError};
@@ -28,20 +28,20 @@ const SLACK_SEGMENTS: u64 = 4;
 
 impl Wal {
     /// Starts the next segment. Returns `Some` if there is no space for one; the log then continues where it was.
-    pub(super) fn roll(&mut self) -> Result<Option<LogError>, LogError> {
+    pub(super) fn roll_segment(&mut self) -> Result<Option<LogError>, LogError> {
         // Recycle only the one segment that is needed now, because writes wait meanwhile. Other obsolete ones are
         // recycled when later segments start, unless the log becomes idle or too large.
-        self.retire(1)?;
+        self.recycle_segments(1)?;
         let link = self.active.link_after();
         let beginning = encode_beginning(link, &self.shared.index());
-        let next = match Active::prepare(&self.files, self.spare.take(), link, &beginning, &[]) {
-            Err(error) if error.is_lack_of_room() => return Ok(Some(error)),
+        let next = match ActiveSegment::prepare(&self.files, self.spare.take(), link, &beginning, &[]) {
+            Err(error) if error.is_out_of_space() => return Ok(Some(error)),
             prepared => prepared?.0,
         };
         self.files.publish_next(link.number)?;
         let full = std::mem::replace(&mut self.active, next);
         if self.is_scarce {
-            self.active.shortage = Shortage::Disk;
+            self.active.shortage = MissingResource::Disk;
         }
         self.unrestated_bytes = 0;
         let end = link.previous_end.expect("the link leads from the full segment");
@@ -55,7 +55,7 @@ impl Wal {
     /// Recycles the oldest segments that are not needed any more, at most `count_max`, and returns their number. All
     /// writes must have been synced, because the records that make a segment obsolete must be durable before it is
     /// removed.
-    pub(super) fn retire(&mut self, count_max: usize) -> Result<usize, LogError> {
+    pub(super) fn recycle_segments(&mut self, count_max: usize) -> Result<usize, LogError> {
         assert!(!self.is_unsynced, "a segment may only go after what replaces it is durable");
         for count in 0..count_max {
             let Some((segment, end)) = self.older.pop_front() else { return Ok(count) };
@@ -66,7 +66,7 @@ impl Wal {
                     return Ok(count);
                 }
             };
-            if self.spare.is_none() && end <= self.limit_bytes && self.active.shortage != Shortage::Disk {
+            if self.spare.is_none() && end <= self.limit_bytes && self.active.shortage != MissingResource::Disk {
                 self.spare = Some(self.files.keep_as_spare(segment)?);
             } else {
                 self.files.remove_segment(segment.number)?;
@@ -91,19 +91,19 @@ impl Wal {
 
     /// Returns whether entries are being copied out of the oldest segment, and there is space for the copies.
     pub(super) fn may_move(&self) -> bool {
-        self.is_moving && self.active.shortage == Shortage::None
+        self.is_moving && self.active.shortage == MissingResource::None
     }
 
     /// Returns the next entries of the oldest segment that are to be copied with a batch of `writes`. They have twice
     /// as many bytes as the writes, so that old segments are emptied faster than new ones are filled.
-    pub(super) fn next_moves(&mut self, writes: &[GroupWrite]) -> Result<Vec<Moved>, LogError> {
+    pub(super) fn next_moves(&mut self, writes: &[GroupWrite]) -> Result<Vec<EntryToMove>, LogError> {
         if !self.may_move() {
             return Ok(Vec::new());
         }
         let moves =
             self.read_oldest(MOVE_BYTES_MIN.max(2 * writes.iter().map(GroupWrite::entry_bytes).sum::<u64>()))?;
         if moves.is_empty() {
-            self.retire(1)?;
+            self.recycle_segments(1)?;
             self.is_moving = self.should_move();
         }
         Ok(moves)
@@ -111,7 +111,7 @@ impl Wal {
 
     /// Returns the next entries of the oldest segment, up to `bytes_max` bytes but at least one. Returns none if that
     /// is the active segment.
-    pub(super) fn read_oldest(&self, bytes_max: u64) -> Result<Vec<Moved>, LogError> {
+    pub(super) fn read_oldest(&self, bytes_max: u64) -> Result<Vec<EntryToMove>, LogError> {
         let Some((oldest, _)) = self.older.front() else { return Ok(Vec::new()) };
         let locations = self.shared.index().entries_in(oldest, bytes_max);
         locations
@@ -126,11 +126,11 @@ impl Wal {
     }
 
     /// Does one piece of work that can wait. Returns whether there is more to do.
-    pub(super) fn tidy(&mut self) -> Result<bool, LogError> {
-        if self.retire(1)? > 0 {
+    pub(super) fn do_idle_work(&mut self) -> Result<bool, LogError> {
+        if self.recycle_segments(1)? > 0 {
             return Ok(true);
         }
-        if self.active.shortage != Shortage::None {
+        if self.active.shortage != MissingResource::None {
             return Ok(false);
         }
         let ahead = self.limit_bytes.min(self.active.end + IDLE_AHEAD_BYTES);
@@ -140,21 +140,21 @@ impl Wal {
                 Ok(()) => Ok(true),
                 // There was no space for the zeros. Some file systems allocate it only during the sync. Nothing is
                 // lost, because only zeros were written since the last sync.
-                Err(error) if error.is_lack_of_room() => {
+                Err(error) if error.is_out_of_space() => {
                     self.active.length = length;
-                    self.active.ran_out_of_room(&error).map(|()| false)
+                    self.active.mark_out_of_space(&error).map(|()| false)
                 }
                 Err(error) => Err(error),
             };
         }
         // A log that is hardly used does not need space for a second segment.
-        if self.active.shortage != Shortage::None || self.active.end < self.limit_bytes / 2 {
+        if self.active.shortage != MissingResource::None || self.active.end < self.limit_bytes / 2 {
             return Ok(false);
         }
         match self.prepare_spare() {
-            Err(error) if error.is_lack_of_room() => {
-                self.active.shortage = Shortage::Disk;
-                self.give_room_back()?;
+            Err(error) if error.is_out_of_space() => {
+                self.active.shortage = MissingResource::Disk;
+                self.remove_spare_files()?;
                 Ok(false)
             }
             Err(LogError::Io { source, .. }) if lacks_descriptors(&source) => Ok(false),
@@ -163,9 +163,9 @@ impl Wal {
     }
 
     /// Removes all files that are not part of the log, so that their space can be used for entries.
-    pub(super) fn give_room_back(&mut self) -> Result<(), LogError> {
+    pub(super) fn remove_spare_files(&mut self) -> Result<(), LogError> {
         self.spare = None;
-        let survey = self.files.survey()?;
+        let survey = self.files.list_files()?;
         survey.spares.iter().try_for_each(|number| self.files.remove_spare(*number))?;
         survey.aside.iter().try_for_each(|number| self.files.remove_aside(*number))
     }

@@ -9,18 +9,18 @@
 use litemap::LiteMap;
 use raft_actor_core::{DamageId, GroupId};
 
-use super::files::Files;
-use super::remains::Remains;
-use super::salvage::Salvage;
+use super::files::WalDirectory;
+use super::salvage::SalvagedLog;
+use super::salvaged_group::SalvagedGroup;
 use crate::log_storage::directory::read_identity;
 use crate::log_storage::{Identity, LogError};
 
-/// The bit of a [`DamageId`] that stands for [`Repairers::InSnapshot`]. The number of a segment is below it.
+/// The bit of a [`DamageId`] that stands for [`RepairSources::InSnapshot`]. The number of a segment is below it.
 const IN_SNAPSHOT: u64 = 1 << 32;
 
 /// The members that could repair the log of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Repairers {
+pub(super) enum RepairSources {
     /// There are other voters, or there may be.
     Others,
     /// This node is the only voter.
@@ -30,8 +30,8 @@ pub(super) enum Repairers {
 }
 
 /// Reads a damaged log, and returns who could repair each of its groups.
-pub(super) fn of_groups(files: &Files) -> Result<LiteMap<GroupId, Repairers>, LogError> {
-    let log = Salvage::read(files.disk(), files.directory())?;
+pub(super) fn of_groups(files: &WalDirectory) -> Result<LiteMap<GroupId, RepairSources>, LogError> {
+    let log = SalvagedLog::read(files.disk(), files.directory())?;
     // A log that is opened outside of a data directory has no owner.
     let owner = files.directory().parent().and_then(|path| read_identity(files.disk(), path).ok().flatten());
     let mut all = LiteMap::new();
@@ -41,26 +41,26 @@ pub(super) fn of_groups(files: &Files) -> Result<LiteMap<GroupId, Repairers>, Lo
     Ok(all)
 }
 
-fn of_group(remains: &Remains, owner: Option<&Identity>) -> Repairers {
+fn of_group(remains: &SalvagedGroup, owner: Option<&Identity>) -> RepairSources {
     let (configuration, is_last) = remains.last_configuration();
     let knows_others = configuration.members().len() > 1 || owner.is_some_and(|owner| !owner.peers.is_empty());
     let was_cut =
         remains.hard_state.damage.is_some_and(|id| id != DamageId::GIVEN_UP && !is_configured_in_snapshot(id));
     let mut single_voters = configuration.voter_sets().filter(|set| set.len() == 1);
     if remains.is_destroyed() || was_cut || (!is_last && knows_others) {
-        Repairers::Others
+        RepairSources::Others
     } else if configuration.voters.is_empty() {
-        Repairers::InSnapshot
+        RepairSources::InSnapshot
     } else if single_voters.any(|set| owner.is_none_or(|owner| set.contains(&owner.node))) {
-        Repairers::None
+        RepairSources::None
     } else {
-        Repairers::Others
+        RepairSources::Others
     }
 }
 
 /// Returns the id of the damage after which the log begins again in the segment `number`.
-pub(super) fn damage_id(number: u32, repairers: Option<Repairers>) -> DamageId {
-    DamageId(u64::from(number) | if repairers == Some(Repairers::InSnapshot) { IN_SNAPSHOT } else { 0 })
+pub(super) fn damage_id(number: u32, repairers: Option<RepairSources>) -> DamageId {
+    DamageId(u64::from(number) | if repairers == Some(RepairSources::InSnapshot) { IN_SNAPSHOT } else { 0 })
 }
 
 /// Returns whether the log had no configuration when it was cut because of this damage.

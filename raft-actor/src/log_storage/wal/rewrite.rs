@@ -9,16 +9,16 @@ use std::sync::Arc;
 use litemap::LiteMap;
 use raft_actor_core::{Configuration, GroupId, HardState, LogIndex, LogPosition};
 
-use super::active::{Active, Link, encode_beginning, too_large};
+use super::active::{ActiveSegment, SegmentLink, encode_beginning, too_large};
 use super::batch::Label;
 use super::damaged;
-use super::files::Files;
-use super::index::Index;
-use super::record::{HEADER_BYTES, Header, Kind, LAST, MOVED};
-use super::remains::Remains;
-use super::salvage::Salvage;
-use super::scan::Scanner;
-use super::shape::Shape;
+use super::files::WalDirectory;
+use super::index::WalIndex;
+use super::record::{HEADER_BYTES, LAST, MOVED, RecordHeader, RecordKind};
+use super::salvage::SalvagedLog;
+use super::salvaged_group::SalvagedGroup;
+use super::scan::SegmentScanner;
+use super::shape::LogShape;
 use crate::log_storage::LogError;
 use crate::log_storage::disk::Disk;
 
@@ -27,12 +27,12 @@ const BATCH_BYTES: usize = 4 << 20;
 
 /// The hard state and the entries of one group that the rewritten log keeps.
 #[derive(Debug)]
-pub(crate) struct Kept<'a> {
+pub(crate) struct KeptGroup<'a> {
     pub(crate) hard_state: HardState,
     /// The last entry before the beginning of the rewritten log.
     pub(crate) base: LogPosition,
     /// The old log that the entries come from, and the readable part of this group in it.
-    pub(crate) source: (&'a Salvage, &'a Remains),
+    pub(crate) source: (&'a SalvagedLog, &'a SalvagedGroup),
     /// The last entry of the old log that the new one contains.
     pub(crate) through: LogIndex,
     /// A configuration to append after the kept entries, in the term of the hard state.
@@ -40,7 +40,7 @@ pub(crate) struct Kept<'a> {
 }
 
 /// The header fields and the payload of a record for the rewritten log.
-type Record = (Label, Vec<u8>);
+type RecordToWrite = (Label, Vec<u8>);
 
 /// Writes a new log in `directory`, and removes the old one. All entries that are kept must be readable.
 ///
@@ -50,26 +50,26 @@ type Record = (Label, Vec<u8>);
 pub(crate) fn rewrite(
     disk: &Arc<dyn Disk>,
     directory: &Path,
-    groups: &LiteMap<GroupId, Kept<'_>>,
+    groups: &LiteMap<GroupId, KeptGroup<'_>>,
 ) -> Result<(), LogError> {
-    let files = Files::open(Arc::clone(disk), directory.to_owned())?;
-    let survey = files.survey()?;
+    let files = WalDirectory::open(Arc::clone(disk), directory.to_owned())?;
+    let survey = files.list_files()?;
     let number = survey.segments.iter().chain(&survey.spares).chain(&survey.aside).max().copied().unwrap_or_default();
     let number = number.checked_add(1).expect("four thousand million segments outlast any disk");
-    let mut index = Index::default();
+    let mut index = WalIndex::default();
     for (id, kept) in groups {
         let restored = kept.shape().and_then(|shape| index.restore(*id, shape));
         restored.expect("the kept entries follow on, and every group comes once");
     }
-    let link = Link { number, previous_end: None, first_batch: 1 };
-    let (active, _) = Active::prepare(&files, None, link, &encode_beginning(link, &index), &[])?;
-    let mut next = Next { active, records: Vec::new(), bytes: 0 };
+    let link = SegmentLink { number, previous_end: None, first_batch: 1 };
+    let (active, _) = ActiveSegment::prepare(&files, None, link, &encode_beginning(link, &index), &[])?;
+    let mut next = SegmentWriter { active, records: Vec::new(), bytes: 0 };
     for (id, kept) in groups {
-        kept.carry(*id, &mut next)?;
+        kept.copy_entries(*id, &mut next)?;
     }
     next.write()?;
     // End with a barrier: a record that shows that everything before it was durable.
-    next.add((Label::of_segment(Kind::Barrier, 0), Vec::new()))?;
+    next.add((Label::of_segment(RecordKind::Barrier, 0), Vec::new()))?;
     next.write()?;
     files.publish_next(number)?;
     files.set_aside(&survey.segments)?;
@@ -77,14 +77,14 @@ pub(crate) fn rewrite(
 }
 
 /// The segment that is being written, and the records of its next batch.
-struct Next {
-    active: Active,
-    records: Vec<Record>,
+struct SegmentWriter {
+    active: ActiveSegment,
+    records: Vec<RecordToWrite>,
     bytes: usize,
 }
 
-impl Next {
-    fn add(&mut self, record: Record) -> Result<(), LogError> {
+impl SegmentWriter {
+    fn add(&mut self, record: RecordToWrite) -> Result<(), LogError> {
         self.bytes += HEADER_BYTES + record.1.len();
         self.records.push(record);
         if self.bytes >= BATCH_BYTES { self.write() } else { Ok(()) }
@@ -112,16 +112,16 @@ impl Next {
     }
 }
 
-impl Kept<'_> {
+impl KeptGroup<'_> {
     /// Returns the term and index of the configuration entry that is appended after the kept entries.
     fn added_at(&self) -> LogPosition {
         LogPosition::new(self.hard_state.term, self.through.next())
     }
 
     /// Returns the state of the group at the end of the new log.
-    fn shape(&self) -> Result<Shape, &'static str> {
+    fn shape(&self) -> Result<LogShape, &'static str> {
         let remains = self.source.1;
-        let mut shape = Shape::default();
+        let mut shape = LogShape::default();
         shape.reset(self.base);
         shape.hard_state = self.hard_state;
         shape.base_configuration = remains.configuration(self.base.index).clone();
@@ -138,22 +138,22 @@ impl Kept<'_> {
     }
 
     /// Copies the entries of the group `id` to the new log.
-    fn carry(&self, id: GroupId, next: &mut Next) -> Result<(), LogError> {
+    fn copy_entries(&self, id: GroupId, next: &mut SegmentWriter) -> Result<(), LogError> {
         let (salvage, remains) = self.source;
-        let mut open: Option<(u32, Scanner)> = None;
+        let mut open: Option<(u32, SegmentScanner)> = None;
         let mut index = self.base.index;
         while index < self.through {
             index = index.next();
-            let place = remains.place(index).expect("only entries that can be read are kept");
+            let place = remains.location_of(index).expect("only entries that can be read are kept");
             let segment = salvage.segment(place.segment).expect("the entry was found there");
             let mut scanner = match open.take().filter(|(number, _)| *number == place.segment) {
                 Some((_, scanner)) => scanner,
-                None => Scanner::new(segment)?,
+                None => SegmentScanner::new(segment)?,
             };
             let offset = place.location.offset;
             let changed = || damaged(&segment.path, u64::from(offset), "a record changed while it was read");
             let (header, payload) = scanner.record(offset)?.ok_or_else(changed)?;
-            let Header { kind, flags, group, term, index, .. } = header;
+            let RecordHeader { kind, flags, group, term, index, .. } = header;
             next.add((Label { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()))?;
             open = Some((place.segment, scanner));
         }
@@ -161,7 +161,7 @@ impl Kept<'_> {
             let LogPosition { term, index } = self.added_at();
             let (group, term, index) = (id.get(), term.get(), index.get());
             let encoded = rmp_serde::to_vec_named(configuration).expect("a configuration is plain data");
-            next.add((Label { kind: Kind::Configuration, flags: MOVED, group, term, index }, encoded))?;
+            next.add((Label { kind: RecordKind::Configuration, flags: MOVED, group, term, index }, encoded))?;
         }
         Ok(())
     }

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use litemap::LiteMap;
 use raft_actor_core::{GroupId, LogIndex};
 
-use super::index::Location;
+use super::index::RecordLocation;
 use super::open::read_beginning;
-use super::record::{HEADER_BYTES, Header, Kind};
-use super::remains::{Place, Remains};
-use super::scan::Scanner;
-use super::segment::{Beginning, FileName, Segment, aside_name, segment_name};
-use super::shape::Shape;
+use super::record::{HEADER_BYTES, RecordHeader, RecordKind};
+use super::salvaged_group::{SalvagedGroup, SalvagedLocation};
+use super::scan::SegmentScanner;
+use super::segment::{Segment, SegmentHeader, WalFileName, aside_name, segment_name};
+use super::shape::LogShape;
 use crate::encoding::decode_record;
 use crate::log_storage::LogError;
 use crate::log_storage::disk::Disk;
@@ -27,13 +27,13 @@ const DAMAGE_MAX: usize = 1_000;
 
 /// Everything that can still be read of a log, and where the log is damaged.
 #[derive(Debug, Default)]
-pub(crate) struct Salvage {
+pub(crate) struct SalvagedLog {
     /// The segments that belong to the log, oldest first.
-    pub(crate) segments: Vec<SegmentLeft>,
+    pub(crate) segments: Vec<SalvagedSegment>,
     /// The locations that cannot be read although they were durable, in the order of the log.
-    pub(crate) damage: Vec<DamagedPlace>,
+    pub(crate) damage: Vec<DamageLocation>,
     /// For each group, its hard state and entries as far as they can be read.
-    pub(crate) groups: LiteMap<GroupId, Remains>,
+    pub(crate) groups: LiteMap<GroupId, SalvagedGroup>,
     /// Number of holes: places at which records of an unknown kind are lost.
     pub(crate) holes: u32,
     /// Whether the log ends without the barrier that follows the last write. A crash leaves it so, but so does the loss
@@ -43,7 +43,7 @@ pub(crate) struct Salvage {
 
 /// A segment of a log that may be damaged, and which entries were found in it.
 #[derive(Debug)]
-pub(crate) struct SegmentLeft {
+pub(crate) struct SalvagedSegment {
     pub(super) segment: Arc<Segment>,
     /// Size of the file in bytes.
     pub(crate) length: u64,
@@ -55,7 +55,7 @@ pub(crate) struct SegmentLeft {
 
 /// A location in a segment that cannot be read although it was durable.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct DamagedPlace {
+pub(crate) struct DamageLocation {
     pub(crate) path: PathBuf,
     /// Position of the damage, in bytes from the start of the file.
     pub(crate) offset: u64,
@@ -63,26 +63,26 @@ pub(crate) struct DamagedPlace {
     pub(crate) what: &'static str,
 }
 
-impl SegmentLeft {
+impl SalvagedSegment {
     pub(crate) fn path(&self) -> &Path {
         &self.segment.path
     }
 }
 
 /// A segment that is about to be read, and its beginning if that is intact.
-struct Found {
+struct FoundSegment {
     segment: Arc<Segment>,
-    beginning: Option<Beginning>,
+    beginning: Option<SegmentHeader>,
 }
 
-impl Salvage {
+impl SalvagedLog {
     /// Reads the log in `directory`. Returns an empty one if there is none.
     ///
     /// # Errors
     /// [`LogError::Version`] if a newer build wrote the log. [`LogError::Io`].
     pub(crate) fn read(disk: &dyn Disk, directory: &Path) -> Result<Self, LogError> {
-        Self::read_those(disk, directory, |name| match FileName::parse(name) {
-            FileName::Segment(number) => Some((number, segment_name(number))),
+        Self::read_those(disk, directory, |name| match WalFileName::parse(name) {
+            WalFileName::Segment(number) => Some((number, segment_name(number))),
             _ => None,
         })
     }
@@ -92,8 +92,8 @@ impl Salvage {
     /// # Errors
     /// Fails for the same reasons as [`read`](Self::read).
     pub(crate) fn read_aside(disk: &dyn Disk, directory: &Path) -> Result<Self, LogError> {
-        Self::read_those(disk, directory, |name| match FileName::parse(name) {
-            FileName::Aside(number) => Some((number, aside_name(number))),
+        Self::read_those(disk, directory, |name| match WalFileName::parse(name) {
+            WalFileName::Aside(number) => Some((number, aside_name(number))),
             _ => None,
         })
     }
@@ -111,7 +111,7 @@ impl Salvage {
         chosen.sort_unstable();
         let mut found = Vec::new();
         for (number, name) in chosen {
-            found.push(Found::open(disk, number, directory.join(name))?);
+            found.push(FoundSegment::open(disk, number, directory.join(name))?);
         }
         // If the log was repaired, it begins with the last segment that has no predecessor.
         let begins_at = found.iter().rposition(|found| found.continues_nothing()).unwrap_or(0);
@@ -121,7 +121,7 @@ impl Salvage {
     }
 
     /// Reads the segments of a log in order.
-    fn follow(&mut self, found: &[Found], directory: &Path) -> Result<(), LogError> {
+    fn follow(&mut self, found: &[FoundSegment], directory: &Path) -> Result<(), LogError> {
         // Whether to adopt the state of the groups from the beginning of the next segment. That is needed after damage,
         // and for the first segment, which has no records before it.
         let mut is_doubtful = true;
@@ -153,13 +153,13 @@ impl Salvage {
         self.groups.iter_mut().for_each(|(_, remains)| remains.pass_hole());
     }
 
-    fn group(&mut self, id: GroupId) -> &mut Remains {
+    fn group(&mut self, id: GroupId) -> &mut SalvagedGroup {
         let holes = self.holes;
-        self.groups.entry(id).or_insert_with(|| Remains::after_holes(holes))
+        self.groups.entry(id).or_insert_with(|| SalvagedGroup::after_holes(holes))
     }
 
     fn is_damaged(&mut self, path: &Path, offset: u64, what: &'static str) {
-        let place = DamagedPlace { path: path.to_owned(), offset, what };
+        let place = DamageLocation { path: path.to_owned(), offset, what };
         if self.damage.len() < DAMAGE_MAX && self.damage.last() != Some(&place) {
             self.damage.push(place);
         }
@@ -167,11 +167,11 @@ impl Salvage {
 
     /// Reads one segment. `end` is the offset at which it ends, if the next segment says so. Returns whether a seal,
     /// the record that ends a segment, was found before that offset.
-    fn scan(&mut self, found: &Found, end: Option<u32>, is_doubtful: &mut bool) -> Result<bool, LogError> {
+    fn scan(&mut self, found: &FoundSegment, end: Option<u32>, is_doubtful: &mut bool) -> Result<bool, LogError> {
         let segment = &found.segment;
-        let mut scanner = Scanner::new(segment)?;
+        let mut scanner = SegmentScanner::new(segment)?;
         let length = scanner.length();
-        self.segments.push(SegmentLeft { segment: Arc::clone(segment), length, end: 0, entries: BTreeMap::new() });
+        self.segments.push(SalvagedSegment { segment: Arc::clone(segment), length, end: 0, entries: BTreeMap::new() });
         let limit = end.map_or(u64::MAX, u64::from);
         let restates = *is_doubtful;
         *is_doubtful = found.beginning.is_none();
@@ -181,13 +181,13 @@ impl Salvage {
         while offset < limit {
             let Ok(place) = u32::try_from(offset) else { break };
             let record = scanner.record(place)?;
-            let fits = |header: &Header| header.batch == batch || (is_after_damage && header.batch > batch);
+            let fits = |header: &RecordHeader| header.batch == batch || (is_after_damage && header.batch > batch);
             if let Some((header, payload)) = record.filter(|(header, _)| fits(header)) {
-                if header.kind == Kind::Seal {
+                if header.kind == RecordKind::Seal {
                     return Ok(true);
                 }
-                self.take(segment.number, place, &header, Some(payload), restates && header.batch == 0);
-                self.is_unsettled = !header.is_last() || (header.batch > 0 && header.kind != Kind::Barrier);
+                self.apply_record(segment.number, place, &header, Some(payload), restates && header.batch == 0);
+                self.is_unsettled = !header.is_last() || (header.batch > 0 && header.kind != RecordKind::Barrier);
                 offset += header.record_bytes();
                 (batch, is_after_damage) = (next_batch(&header), false);
                 self.ends_at(offset);
@@ -203,12 +203,12 @@ impl Salvage {
                 self.is_damaged(&segment.path, offset, "a record of an earlier batch cannot be read");
             }
             *is_doubtful = true;
-            let header = Header::decode(scanner.bytes(offset, HEADER_BYTES)?, place);
+            let header = RecordHeader::decode(scanner.bytes(offset, HEADER_BYTES)?, place);
             let header = header.filter(|header| header.epoch == segment.number && fits(header));
             if let Some(header) = header.filter(|header| offset + header.record_bytes() <= length) {
                 // Only the record's payload is damaged, so its header shows which entry is lost.
-                self.take(segment.number, place, &header, None, false);
-                if header.kind == Kind::GroupState && restates {
+                self.apply_record(segment.number, place, &header, None, false);
+                if header.kind == RecordKind::GroupState && restates {
                     self.group(header.group.into()).pass_hole();
                 }
                 offset += header.record_bytes();
@@ -234,17 +234,24 @@ impl Salvage {
     }
 
     /// Processes a record. `payload` is `None` if only the header can be read.
-    fn take(&mut self, segment: u32, offset: u32, header: &Header, payload: Option<&[u8]>, restates: bool) {
+    fn apply_record(
+        &mut self,
+        segment: u32,
+        offset: u32,
+        header: &RecordHeader,
+        payload: Option<&[u8]>,
+        restates: bool,
+    ) {
         let id = GroupId::from(header.group);
         match header.kind {
-            Kind::Segment | Kind::Barrier | Kind::Seal => {}
-            Kind::GroupState if !restates => {}
-            Kind::GroupState => {
-                if let Some(shape) = payload.and_then(|payload| decode_record::<Shape>(payload).ok()) {
+            RecordKind::Segment | RecordKind::Barrier | RecordKind::Seal => {}
+            RecordKind::GroupState if !restates => {}
+            RecordKind::GroupState => {
+                if let Some(shape) = payload.and_then(|payload| decode_record::<LogShape>(payload).ok()) {
                     self.group(id).restate(&shape);
                 }
             }
-            Kind::Noop | Kind::Command | Kind::Configuration => {
+            RecordKind::Noop | RecordKind::Command | RecordKind::Configuration => {
                 if let Some(current) = self.segments.last_mut() {
                     let index = LogIndex::new(header.index);
                     let (first, last) = current.entries.entry(id).or_insert((index, index));
@@ -252,15 +259,15 @@ impl Salvage {
                 }
                 self.give(id, segment, offset, header, payload);
             }
-            Kind::HardState | Kind::Truncate | Kind::Reset | Kind::Purge => {
+            RecordKind::HardState | RecordKind::Truncate | RecordKind::Reset | RecordKind::Purge => {
                 self.give(id, segment, offset, header, payload);
             }
         }
     }
 
-    fn give(&mut self, id: GroupId, segment: u32, offset: u32, header: &Header, payload: Option<&[u8]>) {
-        let place = Place { segment, location: Location { offset, length: header.length } };
-        self.group(id).take(place, header, payload);
+    fn give(&mut self, id: GroupId, segment: u32, offset: u32, header: &RecordHeader, payload: Option<&[u8]>) {
+        let place = SalvagedLocation { segment, location: RecordLocation { offset, length: header.length } };
+        self.group(id).apply_record(place, header, payload);
     }
 
     /// Returns the segment with this number.
@@ -269,11 +276,11 @@ impl Salvage {
     }
 }
 
-impl Found {
+impl FoundSegment {
     fn open(disk: &dyn Disk, number: u32, path: PathBuf) -> Result<Self, LogError> {
         let file = disk.open(&path).map_err(io_error("open", &path))?;
         let segment = Arc::new(Segment { number, path, file });
-        let beginning = match read_beginning(&segment, &mut Scanner::new(&segment)?) {
+        let beginning = match read_beginning(&segment, &mut SegmentScanner::new(&segment)?) {
             Ok(beginning) => Some(beginning),
             Err(LogError::Damaged { .. }) => None,
             Err(error) => return Err(error),
@@ -287,6 +294,6 @@ impl Found {
 }
 
 /// Returns the batch that the record after this one must belong to.
-fn next_batch(header: &Header) -> u32 {
+fn next_batch(header: &RecordHeader) -> u32 {
     if header.is_last() { header.batch.saturating_add(1) } else { header.batch }
 }

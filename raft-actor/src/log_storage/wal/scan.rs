@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use super::record::{self, HEADER_BYTES, Header};
+use super::record::{self, HEADER_BYTES, RecordHeader};
 use super::segment::Segment;
 use crate::log_storage::LogError;
 use crate::log_storage::error::io_error;
@@ -14,7 +14,7 @@ const WINDOW_BYTES: usize = 1 << 20;
 
 /// Reads a segment from front to back.
 #[derive(Debug)]
-pub(super) struct Scanner {
+pub(super) struct SegmentScanner {
     segment: Arc<Segment>,
     length: u64,
     window: Vec<u8>,
@@ -23,7 +23,7 @@ pub(super) struct Scanner {
 
 /// Where the valid records of a segment end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Tail {
+pub(super) struct SegmentTail {
     /// Offset after the last valid record.
     pub(super) end: u64,
     /// Offset at which the last batch begins.
@@ -33,18 +33,18 @@ pub(super) struct Tail {
     /// Whether the last batch is complete: its final record was found.
     pub(super) is_complete: bool,
     /// The header of the last valid record.
-    pub(super) last: Header,
+    pub(super) last: RecordHeader,
 }
 
-impl Tail {
+impl SegmentTail {
     /// Returns the number of the only batch that the next record can belong to.
     pub(super) const fn next_batch(&self) -> u32 {
         if self.is_complete { self.batch + 1 } else { self.batch }
     }
 
-    /// Returns this `Tail` as it is after one more record, which has the given `header` and belongs to
+    /// Returns this `SegmentTail` as it is after one more record, which has the given `header` and belongs to
     /// [`next_batch`](Self::next_batch).
-    fn after(&self, header: Header) -> Self {
+    fn after(&self, header: RecordHeader) -> Self {
         Self {
             end: self.end + header.record_bytes(),
             batch_start: if self.is_complete { self.end } else { self.batch_start },
@@ -55,7 +55,7 @@ impl Tail {
     }
 }
 
-impl Scanner {
+impl SegmentScanner {
     pub(super) fn new(segment: &Arc<Segment>) -> Result<Self, LogError> {
         let length = segment.file.length().map_err(io_error("measure", &segment.path))?;
         Ok(Self { segment: Arc::clone(segment), length, window: Vec::new(), window_start: 0 })
@@ -74,9 +74,9 @@ impl Scanner {
     pub(super) fn walk(
         &mut self,
         limit: u64,
-        mut take: impl FnMut(u32, &Header, &[u8]) -> Result<(), LogError>,
-    ) -> Result<Option<Tail>, LogError> {
-        let mut tail: Option<Tail> = None;
+        mut take: impl FnMut(u32, &RecordHeader, &[u8]) -> Result<(), LogError>,
+    ) -> Result<Option<SegmentTail>, LogError> {
+        let mut tail: Option<SegmentTail> = None;
         loop {
             let (offset, batch) = tail.map_or((0, 0), |tail| (tail.end, tail.next_batch()));
             if offset >= limit {
@@ -90,7 +90,7 @@ impl Scanner {
             take(place, &header, payload)?;
             tail = Some(match tail {
                 Some(tail) => tail.after(header),
-                None => Tail {
+                None => SegmentTail {
                     end: header.record_bytes(),
                     batch_start: 0,
                     batch: header.batch,
@@ -102,10 +102,10 @@ impl Scanner {
     }
 
     /// Reads the record at offset `place`. Returns `None` if there is no valid one.
-    pub(super) fn record(&mut self, place: u32) -> Result<Option<(Header, &[u8])>, LogError> {
+    pub(super) fn record(&mut self, place: u32) -> Result<Option<(RecordHeader, &[u8])>, LogError> {
         let offset = u64::from(place);
         let epoch = self.segment.number;
-        let Some(header) = Header::decode(self.bytes(offset, HEADER_BYTES)?, place) else { return Ok(None) };
+        let Some(header) = RecordHeader::decode(self.bytes(offset, HEADER_BYTES)?, place) else { return Ok(None) };
         let length = header.length as usize;
         let available = self.length.saturating_sub(offset);
         if header.epoch != epoch || u64::from(header.length) + HEADER_BYTES as u64 > available {
@@ -136,7 +136,7 @@ impl Scanner {
                     continue;
                 }
                 let at = offset + place as u64;
-                let header = u32::try_from(at).ok().and_then(|at| Header::decode(candidate, at));
+                let header = u32::try_from(at).ok().and_then(|at| RecordHeader::decode(candidate, at));
                 if header.is_some_and(|header| header.batch >= batch) {
                     return Ok(Some(at));
                 }

@@ -25,7 +25,7 @@ pub(super) struct Segment {
 
 /// The payload of the first record of a segment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Beginning {
+pub(super) struct SegmentHeader {
     /// Format version of this segment.
     pub(super) version: u32,
     /// Number of the segment's first batch, counted from the beginning of the log.
@@ -51,7 +51,7 @@ pub(super) const LOCK_NAME: &str = "lock";
 
 /// The kinds of files in the directory, by their names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FileName {
+pub(super) enum WalFileName {
     /// The segment with this number.
     Segment(u32),
     /// A file that can be reused, with its last number as a segment.
@@ -64,7 +64,7 @@ pub(super) enum FileName {
     Foreign,
 }
 
-impl FileName {
+impl WalFileName {
     pub(super) fn parse(name: &str) -> Self {
         if Path::new(name).extension().is_some_and(|extension| extension == "tmp") {
             return Self::Temporary;

@@ -6,7 +6,7 @@
 
 use super::Wal;
 use super::active::encode_beginning;
-use super::room::Reserve;
+use super::reserve::SpaceReserve;
 use crate::log_storage::LogError;
 
 /// Maximum number of bytes that are copied for each byte that this frees.
@@ -16,18 +16,18 @@ impl Wal {
     /// Does one piece of work that frees space. Returns whether there was any.
     pub(super) fn give_space_back(&mut self) -> Result<bool, LogError> {
         self.sync_batch()?;
-        Ok(self.retire(usize::MAX)? > 0 || self.drop_prepared()? || self.empty_oldest()?)
+        Ok(self.recycle_segments(usize::MAX)? > 0 || self.drop_prepared()? || self.empty_oldest()?)
     }
 
     /// Frees the space that only makes later writes faster.
     fn drop_prepared(&mut self) -> Result<bool, LogError> {
         // Without a complete reserve, the rest of the active segment may be what is left of it.
-        let has_reserve = matches!(self.reserve, Reserve::Ready(_) | Reserve::Unsupported);
+        let has_reserve = matches!(self.reserve, SpaceReserve::Ready(_) | SpaceReserve::Unsupported);
         let has_zeros = has_reserve && self.active.length > self.active.end;
         if !self.is_scarce || (self.spare.is_none() && !has_zeros) {
             return Ok(false);
         }
-        self.give_room_back()?;
+        self.remove_spare_files()?;
         if has_zeros {
             self.active.shorten(0)?;
         }
@@ -50,7 +50,7 @@ impl Wal {
         // A copy that stops halfway only takes space. And votes must fit until the segment is removed.
         let fits = |bytes: u64, space: u64| bytes + beginning_bytes + piece_bytes / 4 <= space;
         let Some((oldest, _)) = self.older.front() else {
-            return Ok(fits(live_bytes, self.free_bytes) && self.roll()?.is_none());
+            return Ok(fits(live_bytes, self.free_bytes) && self.roll_segment()?.is_none());
         };
         let entries = self.shared.index().entries_in(oldest, u64::MAX);
         let copied_bytes = entries.iter().map(|entry| entry.record_bytes()).sum();

@@ -14,10 +14,10 @@ mod corruption;
 mod directory;
 mod disk;
 mod faults;
-mod mending;
+mod full_disk;
 mod random;
 mod recycling;
-mod room;
+mod repair;
 mod tail;
 
 /// Size of a segment in bytes. It is so small that a new segment starts after a few batches.
@@ -62,12 +62,12 @@ pub(super) fn segments(directory: &Path) -> Vec<PathBuf> {
 
 /// A record in a segment: its offset and its header.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct RecordLocation {
     pub(super) offset: usize,
-    pub(super) header: Header,
+    pub(super) header: RecordHeader,
 }
 
-impl Place {
+impl RecordLocation {
     /// Returns the offset after the payload.
     pub(super) fn end(&self) -> usize {
         self.offset + record::HEADER_BYTES + self.header.length as usize
@@ -75,11 +75,11 @@ impl Place {
 }
 
 /// Decodes all records of a segment.
-pub(super) fn records(segment: &[u8]) -> Vec<Place> {
+pub(super) fn records(segment: &[u8]) -> Vec<RecordLocation> {
     let mut found = Vec::new();
     let mut offset = 0;
-    while let Some(header) = segment.get(offset..).and_then(|rest| Header::decode(rest, offset as u32)) {
-        found.push(Place { offset, header });
+    while let Some(header) = segment.get(offset..).and_then(|rest| RecordHeader::decode(rest, offset as u32)) {
+        found.push(RecordLocation { offset, header });
         offset += header.record_bytes() as usize;
     }
     found

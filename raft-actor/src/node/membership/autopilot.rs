@@ -10,7 +10,7 @@ use raft_actor_core::{
 
 use super::changes;
 use super::changes::Change;
-use crate::handle::{Asker, JoiningNode, Purpose};
+use crate::handle::{ChangePurpose, JoiningNode, Responder};
 use crate::node::parts::Part;
 use crate::node::{NodeSetup, RaftNode};
 
@@ -80,9 +80,9 @@ fn begin(node: &mut RaftNode, wanted: Membership, now: Time, ctx: &mut Context<R
         tracing::info!(node = %node.context.node, group = %node.group, ?voters, ?learners,
             "changes the members without an operator");
     }
-    let (instead_of, purpose) = (Some(next_membership(latest)), Purpose::Change(ChangeOrigin::Automatic));
+    let (instead_of, purpose) = (Some(next_membership(latest)), ChangePurpose::Change(ChangeOrigin::Automatic));
     let deadline = now.after(node.raft.settings().election_timeout_min() * 2);
-    let change = Change { wanted, instead_of, purpose, deadline, asker: Asker::here().0 };
+    let change = Change { wanted, instead_of, purpose, deadline, responder: Responder::local().0 };
     node.wake_group(ctx);
     changes::begin(node, Box::new(change), ctx);
 }

@@ -17,7 +17,7 @@ use raft_actor_core::{
 use super::removal;
 use crate::callers::Failure;
 use crate::envelope::{Forward, ForwardError};
-use crate::handle::{Asker, ChangeMembership, MembershipError, Purpose, StopReason, decode_wanted};
+use crate::handle::{ChangeMembership, ChangePurpose, MembershipError, Responder, StopReason, decode_wanted};
 use crate::node::parts::Part;
 use crate::node::requests::leader_request::LeaderRequest;
 use crate::node::requests::{forwarding, incoming};
@@ -32,14 +32,14 @@ pub(crate) struct Change {
     pub(crate) wanted: Membership,
     /// If set, the change is refused unless the group has this membership, or a change to it is in progress.
     pub(crate) instead_of: Option<Membership>,
-    pub(crate) purpose: Purpose,
+    pub(crate) purpose: ChangePurpose,
     pub(crate) deadline: Time,
-    pub(crate) asker: Asker<Result<LogPosition, MembershipError>>,
+    pub(crate) responder: Responder<Result<LogPosition, MembershipError>>,
 }
 
 impl Change {
     pub(crate) fn answer(self, outcome: Result<LogPosition, MembershipError>) {
-        self.asker.answer(outcome);
+        self.responder.answer(outcome);
     }
 
     /// Tells the caller that the deadline has passed, although the change may have begun. `latest`: the configuration
@@ -77,7 +77,7 @@ impl Changes {
 
     /// Returns whether an automatic change waits for the answers of the members.
     pub(super) fn is_checking_own_change(&self) -> bool {
-        self.checking.iter().any(|(_, change)| change.purpose == Purpose::Change(ChangeOrigin::Automatic))
+        self.checking.iter().any(|(_, change)| change.purpose == ChangePurpose::Change(ChangeOrigin::Automatic))
     }
 }
 
@@ -114,7 +114,7 @@ impl Part for Changes {
                     node.parts.changes.checking.extend(undecided.map(|change| (check, change)));
                 }
                 // This node no longer leads. The next leader makes its own automatic changes.
-                None if change.purpose == Purpose::Change(ChangeOrigin::Automatic) => {}
+                None if change.purpose == ChangePurpose::Change(ChangeOrigin::Automatic) => {}
                 // It has stepped down by itself, because no majority answers. Answer as for a change that is lost.
                 None if node.raft.vote() == Some(node.context.node) => {
                     change.answer(Err(Failure::NoLeader { leader: None }.into()));
@@ -165,19 +165,19 @@ fn decide(
         return None;
     }
     let outcome: Option<Result<(), Shortfall>> = match change.purpose {
-        Purpose::AskToStop(id) => {
+        ChangePurpose::AskToStop(id) => {
             presence.and_then(|presence| presence.allows_stop(log.configurations_from(commit), id))
         }
-        Purpose::Change(origin) if !origin.needs_check(latest, &change.wanted.voters) => Some(Ok(())),
-        Purpose::Change(origin) => {
+        ChangePurpose::Change(origin) if !origin.needs_check(latest, &change.wanted.voters) => Some(Ok(())),
+        ChangePurpose::Change(origin) => {
             presence.and_then(|presence| presence.allows_change(latest, &change.wanted.voters, origin))
         }
     };
     match (outcome, change.purpose) {
         (None, _) => return Some(change),
         (Some(Err(shortfall)), _) => change.answer(Err(MembershipError::MajorityAtRisk { shortfall })),
-        (Some(Ok(())), Purpose::Change(origin)) => propose(node, change, origin, ctx),
-        (Some(Ok(())), Purpose::AskToStop(id)) => {
+        (Some(Ok(())), ChangePurpose::Change(origin)) => propose(node, change, origin, ctx),
+        (Some(Ok(())), ChangePurpose::AskToStop(id)) => {
             let is_member = log.members_from(commit).contains(&id);
             change.answer(if is_member { Ok(log.configured_at()) } else { Err(MembershipError::Outdated {}) });
         }
@@ -203,7 +203,7 @@ pub(crate) fn answered(node: &mut RaftNode, outcome: Result<LogPosition, Members
     match outcome {
         Ok(first) => node.parts.changes.begun.push((first, change)),
         // The autopilot decides again, perhaps at another leader.
-        Err(_) if change.purpose == Purpose::Change(ChangeOrigin::Automatic) => {}
+        Err(_) if change.purpose == ChangePurpose::Change(ChangeOrigin::Automatic) => {}
         // The leader has not committed its no-op yet, or is transferring its leadership. Neither takes long, so try
         // again soon.
         Err(MembershipRefusal::NotReady | MembershipRefusal::HandingOver) => {
@@ -257,7 +257,7 @@ pub(crate) fn resolve(node: &mut RaftNode) {
 /// The leader of `term` will not answer whether it has begun this change. Keeps the change until the log of the
 /// next leader shows that.
 pub(crate) fn doubt(node: &mut RaftNode, term: Term, change: Box<Change>) {
-    if matches!(change.purpose, Purpose::AskToStop(_)) {
+    if matches!(change.purpose, ChangePurpose::AskToStop(_)) {
         return forwarding::park_for_retry(node, LeaderRequest::Change(change));
     }
     if removal::is_removed(node) {
@@ -289,7 +289,7 @@ fn resolve_doubted(node: &mut RaftNode) {
 /// is in this node's log. Otherwise returns it: it is not sent again, because that could undo another change that
 /// was made since.
 pub(crate) fn watch_if_begun(node: &mut RaftNode, change: Box<Change>) -> Option<Box<Change>> {
-    if matches!(change.purpose, Purpose::AskToStop(_)) {
+    if matches!(change.purpose, ChangePurpose::AskToStop(_)) {
         forwarding::park_for_retry(node, LeaderRequest::Change(change));
         return None;
     }
@@ -306,18 +306,18 @@ pub(crate) fn accept_forwarded(node: &mut RaftNode, origin: NodeId, forward: For
         return incoming::refuse(node, origin, &forward, ForwardError::BadRequest);
     };
     let timeout = Duration::from_millis(u64::from(forward.timeout_ms));
-    let asker = Asker::remote(forward.id, incoming::outlet(node, origin));
-    accept(node, ChangeMembership { wanted, instead_of, purpose, timeout, asker }, ctx);
+    let responder = Responder::remote(forward.id, incoming::outlet(node, origin));
+    accept(node, ChangeMembership { wanted, instead_of, purpose, timeout, responder }, ctx);
 }
 
 fn accept(node: &mut RaftNode, request: ChangeMembership, ctx: &mut Context<RaftNode>) {
-    let ChangeMembership { wanted, instead_of, purpose, timeout, asker } = request;
+    let ChangeMembership { wanted, instead_of, purpose, timeout, responder } = request;
     let waiting = node.parts.forwarding.count(|request| matches!(request, LeaderRequest::Change(_)));
     if waiting + node.parts.changes.len() >= CHANGES_MAX {
-        return asker.answer(Err(MembershipError::InProgress {}));
+        return responder.answer(Err(MembershipError::InProgress {}));
     }
     let deadline = node.clock.now().after(timeout);
-    let change = Change { wanted, instead_of, purpose, deadline, asker };
+    let change = Change { wanted, instead_of, purpose, deadline, responder };
     requests::dispatch(node, LeaderRequest::Change(Box::new(change)), ctx);
 }
 

@@ -7,7 +7,7 @@ use raft_actor_core::{Input, LogPosition, NodeId, ProposalId, Time, TransferOutc
 
 use crate::callers::Failure;
 use crate::envelope::{Forward, ForwardError};
-use crate::handle::{Asker, Leadership, StopReason, TransferError, TransferLeadership, decode_transfer};
+use crate::handle::{Leadership, Responder, StopReason, TransferError, TransferLeadership, decode_transfer};
 use crate::node::parts::Part;
 use crate::node::requests::incoming;
 use crate::node::requests::leader_request::LeaderRequest;
@@ -23,12 +23,12 @@ pub(crate) struct Transfer {
     pub(crate) deadline: Time,
     /// The leader that was asked for this transfer and may have begun it.
     pub(crate) asked: Option<NodeId>,
-    pub(crate) asker: Asker<Result<Leadership, TransferError>>,
+    pub(crate) responder: Responder<Result<Leadership, TransferError>>,
 }
 
 impl Transfer {
     pub(crate) fn answer(self, outcome: Result<Leadership, TransferError>) {
-        self.asker.answer(outcome);
+        self.responder.answer(outcome);
     }
 
     /// Answers the caller, because another leader was elected meanwhile. That is a success if the caller wanted this
@@ -127,18 +127,18 @@ pub(crate) fn accept_forwarded(node: &mut RaftNode, origin: NodeId, forward: For
         return incoming::refuse(node, origin, &forward, ForwardError::BadRequest);
     };
     let timeout = Duration::from_millis(u64::from(forward.timeout_ms));
-    let asker = Asker::remote(forward.id, incoming::outlet(node, origin));
-    accept(node, TransferLeadership { to, timeout, asker }, ctx);
+    let responder = Responder::remote(forward.id, incoming::outlet(node, origin));
+    accept(node, TransferLeadership { to, timeout, responder }, ctx);
 }
 
 fn accept(node: &mut RaftNode, request: TransferLeadership, ctx: &mut Context<RaftNode>) {
-    let TransferLeadership { to, timeout, asker } = request;
+    let TransferLeadership { to, timeout, responder } = request;
     let waiting = node.parts.forwarding.count(|request| matches!(request, LeaderRequest::Transfer(_)));
     if waiting + node.parts.leadership.begun.len() >= TRANSFERS_MAX {
-        return asker.answer(Err(TransferError::NoLeader { leader: node.raft.leader(), is_member: true }));
+        return responder.answer(Err(TransferError::NoLeader { leader: node.raft.leader(), is_member: true }));
     }
     let deadline = node.clock.now().after(timeout);
-    requests::dispatch(node, LeaderRequest::Transfer(Transfer { to, deadline, asked: None, asker }), ctx);
+    requests::dispatch(node, LeaderRequest::Transfer(Transfer { to, deadline, asked: None, responder }), ctx);
 }
 
 impl Handler<TransferLeadership> for RaftNode {

@@ -30,7 +30,7 @@ use super::leader_request::LeaderRequest;
 use super::pending::decode_read_index;
 use super::reads;
 use super::reply_timeouts::ReplyTimeouts;
-use crate::callers::{Failure, Waiting};
+use crate::callers::{Failure, WaitingCallers};
 use crate::envelope::{Body, Forward, ForwardError, ForwardReply};
 use crate::handle::{CannotApply, Leadership, StopReason, WriteBatch, change_from_wire, transfer_from_wire};
 use crate::node::membership::leadership::Transfer;
@@ -369,7 +369,7 @@ fn commands_answered(
     let first = usize::try_from(first).unwrap_or(usize::MAX);
     if let Some(failure) = disk_space::disk_full_at_leader(node, &outcomes) {
         let end = first.saturating_add(outcomes.len()).min(batch.waiting.len());
-        return batch.waiting.take_out(first.min(end)..end).fail(failure);
+        return batch.waiting.remove_at(first.min(end)..end).fail(failure);
     }
     let retry = batch.waiting.answer_encoded(first, outcomes).retry;
     if retry.is_empty() {
@@ -385,7 +385,7 @@ fn commands_answered(
 /// Handles the read index that the leader has told for reads of this node.
 fn read_index_answered(
     node: &mut RaftNode,
-    waiting: Waiting,
+    waiting: WaitingCallers,
     by_lease: bool,
     answer: Result<Bytes, ForwardError>,
     ctx: &mut Context<RaftNode>,
@@ -424,7 +424,7 @@ fn expire_requests(node: &mut RaftNode, now: Time) {
             LeaderRequest::Write(ref mut batch) => {
                 has_writes = true;
                 for run in session_ranges(&batch.commands) {
-                    batch.waiting.take_out(run).fail(Failure::Unknown);
+                    batch.waiting.remove_at(run).fail(Failure::Unknown);
                 }
                 if !batch.waiting.is_empty() {
                     node.parts.forwarding.keep_forwarded(id, Forwarded { overdue_at: Time::NEVER, ..forwarded });

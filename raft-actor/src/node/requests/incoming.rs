@@ -7,7 +7,7 @@ use actix::prelude::*;
 use raft_actor_core::{NodeId, Role};
 
 use super::{accept_batch, reads};
-use crate::callers::Outlet;
+use crate::callers::ReplySink;
 use crate::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
 use crate::node::membership::{changes, leadership};
 use crate::node::messages::SendEnvelope;
@@ -80,7 +80,7 @@ fn serve_remote_client(node: &mut RaftNode, request: ClientRequest, ctx: &mut Co
 }
 
 /// Accepts requests whose callers are at another node, or are remote clients.
-fn accept_forward(node: &mut RaftNode, forward: Forward, outlet: Outlet, ctx: &mut Context<RaftNode>) {
+fn accept_forward(node: &mut RaftNode, forward: Forward, outlet: ReplySink, ctx: &mut Context<RaftNode>) {
     let batch = node.client_side.queue.accept_forward(forward, node.clock.now(), outlet);
     accept_batch(node, batch, ctx);
 }
@@ -93,7 +93,7 @@ pub(crate) fn refuse(node: &mut RaftNode, origin: NodeId, forward: &Forward, err
 
 /// Returns a function that sends answers to the node `origin`, which forwarded the requests. Any thread may call
 /// it.
-pub(crate) fn outlet(node: &RaftNode, origin: NodeId) -> Outlet {
+pub(crate) fn outlet(node: &RaftNode, origin: NodeId) -> ReplySink {
     let (from, group) = (node.context.node, node.group);
     let addr = node.address.clone();
     Arc::new(move |reply| {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use raft_actor_core::{Configuration, NodeId, Time};
 
-use crate::callers::{Failure, Waiting};
+use crate::callers::{Failure, WaitingCallers};
 use crate::envelope::ForwardKind;
 use crate::handle::{TransferError, WriteBatch, encode_transfer, encode_wanted};
 use crate::node::membership::changes::Change;
@@ -15,7 +15,7 @@ pub(crate) enum LeaderRequest {
     Write(WriteBatch),
     /// Callers of linearizable reads. The queries stay with the callers until the state machine answers them.
     /// `by_lease`: the leader may rely on its lease instead of asking a majority.
-    Read { waiting: Waiting, by_lease: bool },
+    Read { waiting: WaitingCallers, by_lease: bool },
     /// A request to change the membership. Boxed, because it is much larger than the other requests.
     Change(Box<Change>),
     /// A request to transfer the leadership.
@@ -27,8 +27,8 @@ impl LeaderRequest {
     pub(crate) fn is_remote(&self) -> bool {
         match self {
             Self::Write(WriteBatch { waiting, .. }) | Self::Read { waiting, .. } => waiting.is_remote(),
-            Self::Change(change) => change.asker.is_remote(),
-            Self::Transfer(transfer) => transfer.asker.is_remote(),
+            Self::Change(change) => change.responder.is_remote(),
+            Self::Transfer(transfer) => transfer.responder.is_remote(),
         }
     }
 
@@ -99,7 +99,7 @@ impl LeaderRequest {
         let failure = Failure::NoLeader { leader };
         match self {
             // These callers learn that nothing was applied, so their commands must not be applied later.
-            Self::Write(batch) => batch.expire_out(now, &failure).map(Self::Write),
+            Self::Write(batch) => batch.remove_expired(now, &failure).map(Self::Write),
             Self::Read { mut waiting, by_lease } => {
                 waiting.expire(now, failure);
                 (waiting.earliest_deadline() != Time::NEVER).then_some(Self::Read { waiting, by_lease })

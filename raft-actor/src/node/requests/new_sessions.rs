@@ -63,14 +63,14 @@ impl NewSessions {
     pub(super) fn check(&mut self, framed: &mut [u8], time_ms: u64, is_applying: bool) {
         let is_first = !std::mem::replace(&mut self.has_session_commands, true);
         let is_current = is_first && self.last <= self.applied;
-        let Some(client) = command::begins(framed) else { return };
+        let Some(client) = command::opening_client(framed) else { return };
         let may_begin =
             is_applying && !self.names.contains(client) && self.sessions.lock().may_begin(client, time_ms, is_current);
         if may_begin {
             self.names.insert(client.to_owned());
             self.proposing.push(client.to_owned());
         } else {
-            command::forbid_to_begin(framed);
+            command::forbid_new_session(framed);
         }
     }
 
@@ -107,7 +107,7 @@ impl NewSessions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state_machine::command::{Once, Stamp, begin_once};
+    use crate::state_machine::command::{LeaderStamp, SessionHeader, begin_in_session};
     use crate::state_machine::{Sessions, command};
 
     struct Leader {
@@ -124,15 +124,16 @@ mod tests {
         /// Returns whether the first command of a client may begin a session if it is proposed now.
         fn lets_begin(&mut self, client: &str, time_ms: u64) -> bool {
             let mut framed = Vec::new();
-            begin_once(&Once { client, sequence: 1, acknowledged: 0, may_open: true }, &mut framed).unwrap();
-            command::stamp(&mut framed, Stamp { time_ms, lifetime_ms: 10 });
+            begin_in_session(&SessionHeader { client, sequence: 1, acknowledged: 0, may_open: true }, &mut framed)
+                .unwrap();
+            command::stamp(&mut framed, LeaderStamp { time_ms, lifetime_ms: 10 });
             self.new_sessions.check(&mut framed, time_ms, true);
-            command::begins(&framed).is_some()
+            command::opening_client(&framed).is_some()
         }
 
         fn applies(&mut self, client: &str, time_ms: u64, index: u64) {
-            let once = Once { client, sequence: 1, acknowledged: 0, may_open: true };
-            self.sessions.look_up(&once, Stamp { time_ms, lifetime_ms: 10 });
+            let once = SessionHeader { client, sequence: 1, acknowledged: 0, may_open: true };
+            self.sessions.look_up(&once, LeaderStamp { time_ms, lifetime_ms: 10 });
             self.new_sessions.applied(LogIndex::new(index));
         }
     }

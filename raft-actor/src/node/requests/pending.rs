@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use raft_actor_core::{Entries, LogIndex, LogPosition, ReadId, Term, Time};
 
-use crate::callers::{Answers, Failure, Waiting};
+use crate::callers::{AnswerSink, Failure, WaitingCallers};
 use crate::handle::StopReason;
 use crate::node::parts::Part;
 use crate::node::{NodeSetup, RaftNode};
@@ -22,7 +22,7 @@ use crate::state_machine::Applied;
 struct Proposed {
     /// The term and index of the first command.
     first: LogPosition,
-    waiting: Waiting,
+    waiting: WaitingCallers,
 }
 
 impl Proposed {
@@ -46,16 +46,16 @@ impl Proposed {
 pub(crate) struct PendingRequests {
     proposed: VecDeque<Proposed>,
     /// Reads whose read index the core has yet to confirm.
-    asked: BTreeMap<ReadId, Waiting>,
+    asked: BTreeMap<ReadId, WaitingCallers>,
     /// The reads in `asked` that other nodes have forwarded. Those nodes answer the reads themselves, and only need the
     /// read index from this one.
     indexes: BTreeSet<ReadId>,
     /// Reads that wait until the state machine has been given the entry with this index.
-    confirmed: Vec<(LogIndex, Waiting)>,
+    confirmed: Vec<(LogIndex, WaitingCallers)>,
     /// The callers of commands that were given to the state machine, with the index of their last command.
-    applying: VecDeque<(LogIndex, Waiting)>,
+    applying: VecDeque<(LogIndex, WaitingCallers)>,
     /// Reads that were given to the state machine, oldest first.
-    querying: VecDeque<Waiting>,
+    querying: VecDeque<WaitingCallers>,
     /// A lower bound for the deadlines of all waiting callers.
     earliest_deadline: Time,
 }
@@ -73,7 +73,7 @@ impl PendingRequests {
         }
     }
 
-    fn note_deadline(&mut self, waiting: &Waiting) {
+    fn note_deadline(&mut self, waiting: &WaitingCallers) {
         self.earliest_deadline = self.earliest_deadline.min(waiting.earliest_deadline());
     }
 
@@ -81,11 +81,11 @@ impl PendingRequests {
     pub(crate) fn is_empty(&self) -> bool {
         let has_writes = !self.proposed.is_empty() || !self.applying.is_empty();
         let has_reads = !self.asked.is_empty() || !self.confirmed.is_empty();
-        !has_writes && !has_reads && self.querying.iter().all(Waiting::is_answered)
+        !has_writes && !has_reads && self.querying.iter().all(WaitingCallers::is_answered)
     }
 
     /// Adds the callers of commands that were appended to the log. `first`: the term and index of the first command.
-    pub(super) fn propose(&mut self, first: LogPosition, waiting: Waiting) {
+    pub(super) fn propose(&mut self, first: LogPosition, waiting: WaitingCallers) {
         if waiting.is_empty() {
             return;
         }
@@ -94,13 +94,13 @@ impl PendingRequests {
     }
 
     /// Adds reads whose read index the core has to confirm.
-    pub(super) fn ask(&mut self, id: ReadId, waiting: Waiting) {
+    pub(super) fn ask(&mut self, id: ReadId, waiting: WaitingCallers) {
         self.note_deadline(&waiting);
         self.asked.insert(id, waiting);
     }
 
     /// Adds the request of another node for a read index.
-    pub(super) fn ask_for_index(&mut self, id: ReadId, waiting: Waiting) {
+    pub(super) fn ask_for_index(&mut self, id: ReadId, waiting: WaitingCallers) {
         self.ask(id, waiting);
         self.indexes.insert(id);
     }
@@ -118,33 +118,33 @@ impl PendingRequests {
     }
 
     /// Adds reads that this node answers once all entries through `index` are applied.
-    pub(super) fn wait_for_index(&mut self, index: LogIndex, waiting: Waiting) {
+    pub(super) fn wait_for_index(&mut self, index: LogIndex, waiting: WaitingCallers) {
         self.note_deadline(&waiting);
         self.confirmed.push((index, waiting));
     }
 
     /// Removes reads that the core cannot confirm.
-    pub(super) fn refuse(&mut self, id: ReadId) -> Option<Waiting> {
+    pub(super) fn refuse(&mut self, id: ReadId) -> Option<WaitingCallers> {
         self.indexes.remove(&id);
         self.asked.remove(&id)
     }
 
     /// Removes the reads whose read index is after `last`.
-    pub(super) fn take_unreadable(&mut self, last: LogIndex) -> Vec<Waiting> {
+    pub(super) fn take_unreadable(&mut self, last: LogIndex) -> Vec<WaitingCallers> {
         self.confirmed.extract_if(.., |(index, _)| *index > last).map(|(_, waiting)| waiting).collect()
     }
 
     /// Removes the reads that may be answered once all entries through `sent` are applied.
-    pub(super) fn take_readable(&mut self, sent: LogIndex) -> Vec<Waiting> {
+    pub(super) fn take_readable(&mut self, sent: LogIndex) -> Vec<WaitingCallers> {
         self.confirmed.extract_if(.., |(index, _)| *index <= sent).map(|(_, waiting)| waiting).collect()
     }
 
     /// Records reads that are now given to the state machine. Returns the handle through which it answers their
     /// callers.
-    pub(super) fn query(&mut self, mut waiting: Waiting) -> Answers {
+    pub(super) fn query(&mut self, mut waiting: WaitingCallers) -> AnswerSink {
         self.note_deadline(&waiting);
-        while self.querying.front().is_some_and(Waiting::is_answered) {
-            self.querying.pop_front().into_iter().for_each(Waiting::complete);
+        while self.querying.front().is_some_and(WaitingCallers::is_answered) {
+            self.querying.pop_front().into_iter().for_each(WaitingCallers::complete);
         }
         let answers = waiting.answers();
         self.querying.push_back(waiting);
@@ -158,7 +158,7 @@ impl PendingRequests {
     /// another term, the command was certainly not applied, and its caller learns that (§8). The same is true for
     /// commands at later indexes whose term is older than that of the last entry, because terms in a log never
     /// decrease.
-    pub(crate) fn apply(&mut self, entries: &Entries) -> Vec<(LogIndex, Answers)> {
+    pub(crate) fn apply(&mut self, entries: &Entries) -> Vec<(LogIndex, AnswerSink)> {
         let (Some(first), Some(last)) = (entries.first_index(), entries.last_position()) else {
             return Vec::new();
         };
@@ -203,7 +203,7 @@ impl PendingRequests {
         let unknown = Failure::TimedOut { maybe_applied: true };
         let unread = Failure::TimedOut { maybe_applied: false };
         let mut earliest = Time::NEVER;
-        let mut expire_callers = |waiting: &mut Waiting, failure: &Failure| {
+        let mut expire_callers = |waiting: &mut WaitingCallers, failure: &Failure| {
             waiting.expire(now, failure.clone());
             earliest = earliest.min(waiting.earliest_deadline());
         };
@@ -270,7 +270,7 @@ pub(super) fn decode_read_index(answer: &[u8]) -> Option<(Term, LogIndex)> {
     Some((Term::new(u64::from_le_bytes(*term)), LogIndex::new(u64::from_le_bytes(index))))
 }
 
-fn count(waiting: &Waiting) -> u64 {
+fn count(waiting: &WaitingCallers) -> u64 {
     u64::try_from(waiting.len()).unwrap_or(u64::MAX)
 }
 

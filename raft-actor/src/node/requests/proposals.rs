@@ -9,7 +9,7 @@ use raft_actor_core::{Commands, Input, LogIndex, LogPosition, ProposalId, Propos
 use super::commit_times::CommitTimes;
 use super::leader_request::LeaderRequest;
 use super::new_sessions::NewSessions;
-use crate::callers::{Failure, Waiting};
+use crate::callers::{Failure, WaitingCallers};
 use crate::handle::{BecameLeader, WriteBatch};
 use crate::node::parts::{Part, RoleChange};
 use crate::node::snapshots::disk_space;
@@ -29,7 +29,7 @@ pub(crate) struct Proposals {
 /// Commands that were passed to the core, which has yet to append or refuse them.
 struct Proposing {
     /// The callers that have sent these commands.
-    waiting: Waiting,
+    waiting: WaitingCallers,
     /// Whether the node has inserted an entry before these commands that tells the state machine the time.
     has_tick: bool,
     /// When the commands were passed to the consensus core.

@@ -6,7 +6,7 @@ use raft_actor_core::{Input, LogIndex, NodeId, ReadId};
 
 use super::leader_request::LeaderRequest;
 use super::{forwarding, incoming};
-use crate::callers::{Failure, Waiting};
+use crate::callers::{Failure, WaitingCallers};
 use crate::envelope::{Forward, ForwardKind};
 use crate::node::RaftNode;
 use crate::state_machine::Query;
@@ -63,7 +63,7 @@ pub(crate) fn fail_unreadable(node: &mut RaftNode) {
 }
 
 /// Gives reads to the state machine, which answers their callers.
-pub(super) fn query(node: &mut RaftNode, reads: Vec<Waiting>) {
+pub(super) fn query(node: &mut RaftNode, reads: Vec<WaitingCallers>) {
     let answers = reads.into_iter().map(|waiting| node.parts.pending.query(waiting)).collect();
     node.machine.query.do_send(Query { answers });
 }

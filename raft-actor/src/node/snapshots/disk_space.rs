@@ -11,7 +11,7 @@ use raft_actor_core::{CommandPacker, DiskSpace, Input, Role, Time};
 use crate::callers::Failure;
 use crate::envelope::ForwardError;
 use crate::handle::WriteBatch;
-use crate::log_storage::{RoomNews, Usage};
+use crate::log_storage::{SpaceNotice, SpaceUsage};
 use crate::node::membership::leadership;
 use crate::node::parts::{Part, RoleChange};
 use crate::node::{NodeSetup, RaftNode, snapshots, status};
@@ -25,7 +25,7 @@ const FREEING_BYTES_MAX: usize = 4 << 10;
 /// What a node does for the space of its host's disk.
 pub(crate) struct DiskUsage {
     /// Where the log's actor reads how much space this group takes up.
-    usage: Arc<Usage>,
+    usage: Arc<SpaceUsage>,
     /// Whether the log's actor waits for the snapshot that is being taken.
     is_freeing: bool,
     /// When a leader whose disk is nearly full next tries to transfer its leadership.
@@ -124,23 +124,23 @@ pub(crate) fn disk_full_at_leader<T>(node: &RaftNode, outcomes: &[Result<T, Forw
     disk_full_failure(node).filter(|_| outcomes.iter().all(is_overloaded))
 }
 
-impl Handler<RoomNews> for RaftNode {
+impl Handler<SpaceNotice> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, news: RoomNews, ctx: &mut Context<Self>) {
+    fn handle(&mut self, news: SpaceNotice, ctx: &mut Context<Self>) {
         match news {
-            RoomNews::Watched(usage) => {
+            SpaceNotice::Watched(usage) => {
                 self.parts.disk_space.usage = usage;
                 snapshots::report_size(self);
                 return report_log_size(self);
             }
-            RoomNews::Allowance(bytes) => return self.raft.set_allowance(bytes),
-            RoomNews::Changed(room) => {
+            SpaceNotice::Allowance(bytes) => return self.raft.set_allowance(bytes),
+            SpaceNotice::Changed(room) => {
                 self.raft.set_disk_space(room);
                 self.parts.disk_space.transfer_at = Time::ZERO;
                 status::publish(self);
             }
-            RoomNews::FreeLog { tail_bytes_max } => {
+            SpaceNotice::FreeLog { tail_bytes_max } => {
                 free_log(self, tail_bytes_max, ctx);
                 self.parts.status.mark_stale();
             }

@@ -12,7 +12,7 @@ use super::{NodeSetup, RaftNode, status};
 use crate::handle::{AskForSnapshot, AskForSnapshotFile, StopReason, TakeSnapshotError};
 use crate::replication::run_blocking;
 use crate::state_machine::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotFile, SnapshotId, SnapshotStore};
-use crate::state_machine::{Applied, Restore, SharedSessions, SnapshotNews, TakeSnapshot};
+use crate::state_machine::{Applied, RestoreSnapshot, SharedSessions, SnapshotDone, TakeSnapshot};
 use crate::tasks::blocking;
 
 pub(super) mod disk_space;
@@ -130,7 +130,7 @@ pub(crate) fn install(node: &mut RaftNode, position: LogPosition, ctx: &mut Cont
     // Give the state machine no entries until the snapshot is loaded. The snapshot covers the next ones, which may
     // be gone from the log by then.
     node.parts.feed.hold();
-    node.machine.restore.do_send(Restore { snapshot });
+    node.machine.restore.do_send(RestoreSnapshot { snapshot });
 }
 
 /// Drops a received snapshot that the core does not need.
@@ -193,24 +193,24 @@ pub(crate) fn order_for_callers(node: &mut RaftNode, ctx: &mut Context<RaftNode>
     }
 }
 
-impl Handler<SnapshotNews> for RaftNode {
+impl Handler<SnapshotDone> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, news: SnapshotNews, ctx: &mut Context<Self>) {
+    fn handle(&mut self, news: SnapshotDone, ctx: &mut Context<Self>) {
         report_size(self);
         match news {
-            SnapshotNews::Taken(meta) => {
+            SnapshotDone::Taken(meta) => {
                 let through = meta.position.index;
                 self.parts.snapshots.is_taking = false;
                 self.step(Input::SnapshotTaken(*meta), ctx);
                 ended(self, Ok(through), ctx);
             }
-            SnapshotNews::Failed(error) => {
+            SnapshotDone::Failed(error) => {
                 self.parts.snapshots.is_taking = false;
                 self.step(Input::SnapshotFailed, ctx);
                 ended(self, Err(TakeSnapshotError::Failed(Arc::clone(&error))), ctx);
             }
-            SnapshotNews::Restored(position) => installed(self, position, ctx),
+            SnapshotDone::Restored(position) => installed(self, position, ctx),
         }
         self.parts.status.mark_stale();
         self.run_timers(ctx);

@@ -14,7 +14,7 @@ use crate::node::parts::{Part, RoleChange};
 use crate::node::requests::proposals;
 use crate::node::{NodeSetup, RaftNode};
 use crate::state_machine::Applied;
-use crate::state_machine::command::{self, Stamp};
+use crate::state_machine::command::{self, LeaderStamp};
 
 /// Maximum age of the last time stamp in the log, in milliseconds, when the leader appends commands that have no stamp
 /// of their own. If the stamp is older, the leader first appends an entry with a new one.
@@ -100,8 +100,8 @@ impl LogTime {
     }
 
     /// A leader that cannot apply its no-op does not know the time. It stamps 0, which leaves the log time as it is.
-    fn stamp_at(&self, now: Time) -> Stamp {
-        Stamp { time_ms: self.clock.stamp(now).map_or(0, millis), lifetime_ms: self.lifetime_ms }
+    fn stamp_at(&self, now: Time) -> LeaderStamp {
+        LeaderStamp { time_ms: self.clock.stamp(now).map_or(0, millis), lifetime_ms: self.lifetime_ms }
     }
 
     /// Stamps the commands of sessions, and passes each of them to `then` with its time in milliseconds.
@@ -204,7 +204,7 @@ pub(crate) fn record_if_idle(node: &mut RaftNode, now: Time, ctx: &mut Context<R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state_machine::command::{Once, begin_once, begin_plain, parse};
+    use crate::state_machine::command::{SessionHeader, begin_in_session, begin_plain, parse};
 
     fn at_ms(ms: u64) -> Time {
         Time::from_micros(ms * 1_000)
@@ -218,7 +218,8 @@ mod tests {
 
     fn of_session() -> Vec<u8> {
         let mut framed = Vec::new();
-        begin_once(&Once { client: "a", sequence: 1, acknowledged: 0, may_open: true }, &mut framed).unwrap();
+        begin_in_session(&SessionHeader { client: "a", sequence: 1, acknowledged: 0, may_open: true }, &mut framed)
+            .unwrap();
         framed
     }
 

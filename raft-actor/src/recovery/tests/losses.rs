@@ -14,7 +14,7 @@ const GROUPS: [u64; 3] = [1, 2, 3];
 
 /// The history of one group. A log is the list of the terms of its entries, also of those that a snapshot covers.
 #[derive(Default)]
-struct Past {
+struct GroupHistory {
     log: Vec<u64>,
     /// The log before each truncation and reset.
     earlier: Vec<Vec<u64>>,
@@ -23,7 +23,7 @@ struct Past {
     covered: usize,
 }
 
-impl Past {
+impl GroupHistory {
     /// Returns a term above `floor` that no leader has had. It may be lower than that of the entries that it replaces.
     fn new_term(&mut self, floor: u64, random: &mut ChaCha8Rng) -> u64 {
         let term = (floor + random.random_range(1..6)..).find(|term| !self.terms.contains(term)).expect("there is one");
@@ -80,19 +80,19 @@ impl Past {
 }
 
 /// Writes a random history. Group 3 falls idle early, so that long histories move its entries.
-fn history(random: &mut ChaCha8Rng) -> (SimDisk, BTreeMap<u64, Past>) {
+fn history(random: &mut ChaCha8Rng) -> (SimDisk, BTreeMap<u64, GroupHistory>) {
     let disk = written(&[]);
     let process = disk.process();
     let open = || Wal::open_on(Arc::clone(&process), Path::new(DATA).join("wal"), options()).expect("the log opens");
     let (mut wal, mut pasts) = (open(), BTreeMap::new());
-    let write = |wal: &mut Wal, group: u64, past: &Past, log: LogWrite| {
+    let write = |wal: &mut Wal, group: u64, past: &GroupHistory, log: LogWrite| {
         let term = Term::new(*past.terms.last().expect("there is one"));
         let hard_state = Some(HardState { term, vote: None, damage: None }).filter(|_| past.log.len() % 3 == 1);
         wal.write(&[GroupWrite { group: group.into(), hard_state, log: Some(log) }]).expect("a write");
         wal.sync().expect("a sync");
     };
     for group in GROUPS {
-        let past = Past { log: vec![1], terms: [1].into(), ..Past::default() };
+        let past = GroupHistory { log: vec![1], terms: [1].into(), ..GroupHistory::default() };
         let first = Entry { position: past.position(1), payload: Payload::Configuration(Box::new(of(1..=3))) };
         write(&mut wal, group, &past, LogWrite::Append(Entries::from(vec![first])));
         pasts.insert(group, past);
@@ -121,7 +121,7 @@ fn lose(disk: &SimDisk, file: &Path, sector: u64) {
 }
 
 /// Returns the terms of the entries that a recovered group applies, and checks their commands.
-fn recovered_log(wal: &mut Wal, group: u64, past: &Past) -> Vec<u64> {
+fn recovered_log(wal: &mut Wal, group: u64, past: &GroupHistory) -> Vec<u64> {
     let log = wal.recover(group.into()).expect("a group").log;
     assert!(past.covered == 0 || log.contains(past.position(past.covered)), "the log continues the snapshot");
     let mut terms = past.log[..past.covered].to_vec();
@@ -136,7 +136,7 @@ fn recovered_log(wal: &mut Wal, group: u64, past: &Past) -> Vec<u64> {
 
 /// How often each outcome was seen.
 #[derive(Debug, Default)]
-struct Seen {
+struct OutcomeCounts {
     whole: u32,
     exact_losses: u32,
     earlier_logs: u32,
@@ -144,7 +144,7 @@ struct Seen {
 }
 
 /// Recovers a damaged disk. `is_end_hit` says whether the last sector of the log is among the lost ones.
-fn check(disk: &SimDisk, pasts: &BTreeMap<u64, Past>, is_end_hit: bool, case: &str, seen: &mut Seen) {
+fn check(disk: &SimDisk, pasts: &BTreeMap<u64, GroupHistory>, is_end_hit: bool, case: &str, seen: &mut OutcomeCounts) {
     let found = inspect_on(&disk.process(), DATA).expect("it can be read");
     let recovery = match recover_now(disk) {
         Ok(recovery) => recovery,
@@ -181,7 +181,7 @@ fn check(disk: &SimDisk, pasts: &BTreeMap<u64, Past>, is_end_hit: bool, case: &s
 /// The recovered log has existed before, and each loss is reported.
 #[test]
 fn any_sector_loss_recovers_a_real_log() {
-    let mut seen = Seen::default();
+    let mut seen = OutcomeCounts::default();
     for seed in 0..SEEDS {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let (whole, pasts) = history(&mut random);

@@ -10,7 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bytes::Bytes;
 use raft_actor_core::{LogIndex, LogPosition, SnapshotMeta};
 
-use super::owned::panic_message;
+use super::runner::panic_message;
 use super::sessions::Sessions;
 
 mod records;
@@ -18,7 +18,7 @@ mod records;
 mod tests;
 
 pub use crate::machine_errors::on_disk::{MachineError, Owner};
-pub(crate) use records::Stored;
+pub(crate) use records::StoredRecords;
 
 /// Storage of a state machine that keeps its state in a database or in files of its own.
 ///
@@ -175,11 +175,11 @@ pub trait OnDisk {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Records {
     through: LogIndex,
-    changes: Changes,
+    changes: RecordChanges,
 }
 
 /// Keys with their new values. `None` means that the record must be removed.
-type Changes = Vec<(Vec<u8>, Option<Bytes>)>;
+type RecordChanges = Vec<(Vec<u8>, Option<Bytes>)>;
 
 impl Records {
     /// Returns the keys to write with their values, and the keys to remove with `None`.
@@ -196,7 +196,7 @@ impl Records {
 
 /// What a state machine on disk has stored for the framework.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Held {
+pub(crate) struct StoredState {
     /// The last entry that the state machine has applied, and the configuration at that entry.
     pub(crate) covered: SnapshotMeta,
     /// The answers to the commands of clients up to that entry, in case a client repeats a command.
@@ -204,8 +204,8 @@ pub(crate) struct Held {
 }
 
 /// Reads what the state machine has stored. Returns `None` if it is new.
-pub(crate) fn held(disk: &dyn OnDisk, owner: &Owner) -> Result<Option<Held>, MachineError> {
-    let records = guarded("give back the records that were stored with it", || disk.records())?;
+pub(crate) fn read_stored(disk: &dyn OnDisk, owner: &Owner) -> Result<Option<StoredState>, MachineError> {
+    let records = catch_panic("give back the records that were stored with it", || disk.records())?;
     records::read(records, owner)
 }
 
@@ -216,27 +216,27 @@ pub(crate) fn commit(
     owner: &Owner,
     covered: &SnapshotMeta,
     mut sessions: impl DerefMut<Target = Sessions>,
-    stored: &mut Option<Stored>,
+    stored: &mut Option<StoredRecords>,
 ) -> Result<(), MachineError> {
-    let now = Stored::of(covered);
+    let now = StoredRecords::of(covered);
     if *stored == Some(now) || covered.position == LogPosition::ZERO {
         return Ok(());
     }
     let changes = records::changes(owner, covered, &mut sessions, *stored)?;
     drop(sessions);
     let records = Records { through: covered.position.index, changes };
-    guarded("commit", || disk.commit(&records))?;
+    catch_panic("commit", || disk.commit(&records))?;
     *stored = Some(now);
     Ok(())
 }
 
 /// Makes all commits durable.
 pub(crate) fn sync(disk: &mut dyn OnDisk) -> Result<(), MachineError> {
-    guarded("sync", || disk.sync())
+    catch_panic("sync", || disk.sync())
 }
 
 /// Turns a panic in the user's code into an error.
-fn guarded<T>(action: &'static str, work: impl FnOnce() -> io::Result<T>) -> Result<T, MachineError> {
+fn catch_panic<T>(action: &'static str, work: impl FnOnce() -> io::Result<T>) -> Result<T, MachineError> {
     let source = match catch_unwind(AssertUnwindSafe(work)) {
         Ok(Ok(done)) => return Ok(done),
         Ok(Err(source)) => source,

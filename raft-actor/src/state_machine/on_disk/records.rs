@@ -20,7 +20,7 @@ use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMet
 use serde::{Deserialize, Serialize};
 
 use super::super::sessions::{SessionKey, SessionValue, Sessions};
-use super::{Changes, Held, MachineError, Owner};
+use super::{MachineError, Owner, RecordChanges, StoredState};
 use crate::encoding::decode_record;
 
 /// The newest format version of the records that this build writes and reads. It is written for groups that use a
@@ -41,19 +41,19 @@ const HEAD_BYTES: usize = 1 + 6 * 8;
 
 /// Which records are already stored, to skip those that have not changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Stored {
+pub(crate) struct StoredRecords {
     position: LogPosition,
     configured_at: LogPosition,
 }
 
-impl Stored {
+impl StoredRecords {
     pub(crate) fn of(covered: &SnapshotMeta) -> Self {
         Self { position: covered.position, configured_at: covered.configured_at }
     }
 }
 
 /// The content of record 0, which is written with every batch of commands.
-struct Head {
+struct HeadRecord {
     owner: Owner,
     position: LogPosition,
     time_ms: u64,
@@ -71,7 +71,7 @@ struct MembersToStore<'a> {
 }
 
 #[derive(Deserialize)]
-struct Members {
+struct StoredMembers {
     configuration: Configuration,
     configured_at: LogPosition,
 }
@@ -81,17 +81,17 @@ pub(super) fn changes(
     owner: &Owner,
     covered: &SnapshotMeta,
     sessions: &mut Sessions,
-    stored: Option<Stored>,
-) -> Result<Changes, MachineError> {
+    stored: Option<StoredRecords>,
+) -> Result<RecordChanges, MachineError> {
     let SnapshotMeta { position, configuration, configured_at } = covered;
     let (owner, position) = (owner.clone(), *position);
-    let (time_ms, extent, commands_version) = (sessions.time_ms(), sessions.extent(), sessions.version());
+    let (time_ms, extent, commands_version) = (sessions.time_ms(), sessions.usage(), sessions.version());
     let version = match (commands_version, sessions.has_evicted()) {
         (1.., _) => VERSION,
         (0, true) => VERSION_WITH_EVICTED,
         (0, false) => VERSION_PLAIN,
     };
-    let head = Head { owner, position, time_ms, extent, version, commands_version };
+    let head = HeadRecord { owner, position, time_ms, extent, version, commands_version };
     let mut changes = vec![(vec![HEAD], Some(head.encode()))];
     if stored.is_none_or(|stored| stored.configured_at != *configured_at) {
         let members = rmp_serde::to_vec_named(&MembersToStore { configuration, configured_at: *configured_at });
@@ -107,14 +107,14 @@ pub(super) fn changes(
 }
 
 /// Decodes the complete set of records. Returns `None` if there are none.
-pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &Owner) -> Result<Option<Held>, MachineError> {
+pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &Owner) -> Result<Option<StoredState>, MachineError> {
     if records.is_empty() {
         return Ok(None);
     }
     let damaged = |what| MachineError::Records { what };
     // Check record 0 first, because a later version may have other kinds of records.
     let head = records.iter().find(|(key, _)| *key == [HEAD]);
-    let head = Head::decode(&head.ok_or(damaged("the first one is missing"))?.1)?;
+    let head = HeadRecord::decode(&head.ok_or(damaged("the first one is missing"))?.1)?;
     if head.owner != *owner {
         return Err(MachineError::OtherGroup { found: head.owner, expected: owner.clone() });
     }
@@ -123,7 +123,7 @@ pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &Owner) -> Result<Op
         match key.split_first() {
             Some((&HEAD, [])) => {}
             Some((&MEMBERS, [])) => {
-                let decoded = decode_record::<Members>(&value);
+                let decoded = decode_record::<StoredMembers>(&value);
                 members = Some(decoded.map_err(|_| damaged("the list of the members cannot be decoded"))?);
             }
             Some((&kind, rest)) => {
@@ -137,18 +137,19 @@ pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &Owner) -> Result<Op
     let sessions = Sessions::of_stored(head.time_ms, sessions);
     let mut sessions = sessions.ok_or(damaged("an answer belongs to no client"))?;
     sessions.raise_version(head.commands_version);
-    if sessions.extent() != head.extent {
+    if sessions.usage() != head.extent {
         return Err(damaged("there are more or fewer sessions than there were"));
     }
-    let Members { configuration, configured_at } = members.ok_or(damaged("the list of the members is missing"))?;
+    let StoredMembers { configuration, configured_at } =
+        members.ok_or(damaged("the list of the members is missing"))?;
     let covered = SnapshotMeta { position: head.position, configuration, configured_at };
     if configured_at > covered.position || covered.position == LogPosition::ZERO {
         return Err(damaged("they contradict each other"));
     }
-    Ok(Some(Held { covered, sessions }))
+    Ok(Some(StoredState { covered, sessions }))
 }
 
-impl Head {
+impl HeadRecord {
     fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(HEAD_BYTES);
         let Self { owner, position, time_ms, extent: (clients, bytes), version, commands_version } = self;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use raft_actor_core::{Configuration, GroupId, Term};
 
-use super::super::command::{CLIENT_BYTES_MAX, Once, Stamp};
-use super::super::sessions::Seen;
+use super::super::command::{CLIENT_BYTES_MAX, LeaderStamp, SessionHeader};
+use super::super::sessions::DuplicateCheck;
 use super::records::VERSION;
 use super::*;
 
@@ -25,7 +25,7 @@ const VERSION_2: [&str; 5] = [
 
 /// Stores records in memory, and fails if the test asks for it.
 #[derive(Debug, Default)]
-struct Keeper {
+struct MemoryRecords {
     records: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Number of records that the last commit wrote.
     written: usize,
@@ -33,7 +33,7 @@ struct Keeper {
     fails: Option<&'static str>,
 }
 
-impl Keeper {
+impl MemoryRecords {
     fn answer(&self) -> io::Result<()> {
         match self.fails {
             None => Ok(()),
@@ -43,7 +43,7 @@ impl Keeper {
     }
 }
 
-impl OnDisk for Keeper {
+impl OnDisk for MemoryRecords {
     fn commit(&mut self, records: &Records) -> io::Result<()> {
         self.answer()?;
         (self.written, self.removed) = (0, 0);
@@ -74,11 +74,11 @@ impl OnDisk for Keeper {
 }
 
 /// A state machine on disk, and what the framework knows about it in memory.
-struct Whole {
-    keeper: Keeper,
+struct MachineWithState {
+    keeper: MemoryRecords,
     covered: SnapshotMeta,
     sessions: Sessions,
-    stored: Option<Stored>,
+    stored: Option<StoredRecords>,
 }
 
 fn at(index: u64) -> LogPosition {
@@ -89,18 +89,18 @@ fn members(ids: &[u64]) -> Configuration {
     Configuration::of_voters(ids.iter().map(|id| ((*id).into(), "somewhere")))
 }
 
-impl Whole {
+impl MachineWithState {
     fn new() -> Self {
         let covered = SnapshotMeta { position: at(1), configuration: members(&[1, 2]), configured_at: at(1) };
         let mut sessions = Sessions::default();
         sessions.note_changes();
-        Self { keeper: Keeper::default(), covered, sessions, stored: None }
+        Self { keeper: MemoryRecords::default(), covered, sessions, stored: None }
     }
 
     fn once(&mut self, client: &str, sequence: u64, acknowledged: u64, time_ms: u64) {
-        let once = Once { client, sequence, acknowledged, may_open: acknowledged == 0 };
-        let stamp = Stamp { time_ms, lifetime_ms: 1_000 };
-        if self.sessions.look_up(&once, stamp) == Seen::New {
+        let once = SessionHeader { client, sequence, acknowledged, may_open: acknowledged == 0 };
+        let stamp = LeaderStamp { time_ms, lifetime_ms: 1_000 };
+        if self.sessions.look_up(&once, stamp) == DuplicateCheck::New {
             self.sessions.remember(client, sequence, Bytes::from(format!("answer {sequence}")));
         }
     }
@@ -112,20 +112,20 @@ impl Whole {
 
     /// Checks that a restart would restore the last applied entry, the members and the sessions.
     fn check(&self) {
-        let held = held(&self.keeper, &owner()).expect("they are right").expect("something was committed");
+        let held = read_stored(&self.keeper, &owner()).expect("they are right").expect("something was committed");
         assert_eq!(held.covered, self.covered);
         let mut expected = Vec::new();
         let mut found = Vec::new();
         self.sessions.save(&mut expected).expect("there is room");
         held.sessions.save(&mut found).expect("there is room");
         assert_eq!(found, expected);
-        assert_eq!(held.sessions.extent(), self.sessions.extent());
+        assert_eq!(held.sessions.usage(), self.sessions.usage());
     }
 }
 
 #[test]
 fn batch_without_sessions_costs_one_small_record() {
-    let mut whole = Whole::new();
+    let mut whole = MachineWithState::new();
     whole.commit(2).expect("it works");
     assert_eq!(whole.keeper.written, 2, "the members as well, once");
     for index in 3..10 {
@@ -138,7 +138,7 @@ fn batch_without_sessions_costs_one_small_record() {
 
 #[test]
 fn empty_batch_is_not_committed() {
-    let mut whole = Whole::new();
+    let mut whole = MachineWithState::new();
     whole.commit(2).expect("it works");
     whole.keeper.fails = Some("asked to");
     whole.commit(2).expect("it was not even asked");
@@ -146,7 +146,7 @@ fn empty_batch_is_not_committed() {
 
 #[test]
 fn session_command_stores_only_its_own_record() {
-    let mut whole = Whole::new();
+    let mut whole = MachineWithState::new();
     for client in 0..100 {
         whole.once(&format!("c{client}"), 1, 0, 0);
     }
@@ -159,7 +159,7 @@ fn session_command_stores_only_its_own_record() {
 
 #[test]
 fn stored_sessions_always_match_memory() {
-    let mut whole = Whole::new();
+    let mut whole = MachineWithState::new();
     // In random order, clients open sessions, get answers, acknowledge them, repeat commands and are forgotten, and the
     // members change.
     let mut chance = 1_u64;
@@ -181,7 +181,7 @@ fn stored_sessions_always_match_memory() {
         }
         if draw(20) == 0 {
             // Replace the sessions as if a snapshot of another member, with other clients, were loaded.
-            let mut others = Whole::new();
+            let mut others = MachineWithState::new();
             (0..draw(5)).for_each(|client| others.once(&format!("c{client}"), 1, 0, time_ms));
             whole.sessions.replace(others.sessions);
         }
@@ -194,28 +194,28 @@ fn stored_sessions_always_match_memory() {
 
 #[test]
 fn longest_name_of_a_client_is_stored() {
-    let mut whole = Whole::new();
+    let mut whole = MachineWithState::new();
     whole.once(&"x".repeat(CLIENT_BYTES_MAX), u64::MAX, 0, 0);
     whole.commit(2).expect("it works");
     whole.check();
 }
 
 /// Returns the error at the next start, after `damage` has changed the records.
-fn refusal(whole: &Whole, damage: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) -> Option<MachineError> {
-    let mut keeper = Keeper { records: whole.keeper.records.clone(), ..Keeper::default() };
+fn refusal(whole: &MachineWithState, damage: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) -> Option<MachineError> {
+    let mut keeper = MemoryRecords { records: whole.keeper.records.clone(), ..MemoryRecords::default() };
     damage(&mut keeper.records);
-    held(&keeper, &owner()).err()
+    read_stored(&keeper, &owner()).err()
 }
 
 #[test]
 fn altered_records_are_refused_without_panic() {
-    let mut whole = Whole::new();
+    let mut whole = MachineWithState::new();
     whole.once("a", 1, 0, 5);
     whole.once("b", 1, 0, 5);
     whole.commit(2).expect("it works");
     let records = &whole.keeper.records;
     assert!(refusal(&whole, |_| ()).is_none());
-    assert!(matches!(held(&Keeper::default(), &owner()), Ok(None)), "a new machine");
+    assert!(matches!(read_stored(&MemoryRecords::default(), &owner()), Ok(None)), "a new machine");
     for key in records.keys() {
         let error = refusal(&whole, |records| drop(records.remove(key)));
         assert!(matches!(error, Some(MachineError::Records { .. })), "without {key:?}: {error:?}");
@@ -237,18 +237,18 @@ fn altered_records_are_refused_without_panic() {
 /// Builds that do not know evicted clients can open the records as long as there are none.
 #[test]
 fn only_evictions_raise_record_version() {
-    let mut whole = Whole::new();
+    let mut whole = MachineWithState::new();
     whole.once("a", 1, 0, 5);
     whole.commit(2).expect("it works");
     assert_eq!(whole.keeper.records[&vec![0]][0], 1);
     for client in ["b", "c"] {
-        let once = Once { client, sequence: 1, acknowledged: 0, may_open: true };
-        assert_eq!(whole.sessions.look_up(&once, Stamp { time_ms: 6, lifetime_ms: 1_000 }), Seen::New);
+        let once = SessionHeader { client, sequence: 1, acknowledged: 0, may_open: true };
+        assert_eq!(whole.sessions.look_up(&once, LeaderStamp { time_ms: 6, lifetime_ms: 1_000 }), DuplicateCheck::New);
         whole.sessions.remember(client, 1, Bytes::from(vec![0; 40 << 20]));
     }
     whole.commit(3).expect("it works");
     assert_eq!(whole.keeper.records[&vec![0]][0], 2);
-    let held = held(&whole.keeper, &owner()).expect("they are right").expect("something was committed");
+    let held = read_stored(&whole.keeper, &owner()).expect("they are right").expect("something was committed");
     assert!(!held.sessions.may_begin("a", 7, true) && held.sessions.may_begin("d", 7, true));
     whole.once("d", 1, 0, 5_000);
     whole.commit(4).expect("it works");
@@ -259,10 +259,10 @@ fn only_evictions_raise_record_version() {
 /// The records are those that the first build with version 2 wrote.
 #[test]
 fn records_of_version_2_are_read() {
-    let mut whole = Whole::new();
+    let mut whole = MachineWithState::new();
     for client in ["a", "b"] {
-        let once = Once { client, sequence: 1, acknowledged: 0, may_open: true };
-        assert_eq!(whole.sessions.look_up(&once, Stamp { time_ms: 6, lifetime_ms: 1_000 }), Seen::New);
+        let once = SessionHeader { client, sequence: 1, acknowledged: 0, may_open: true };
+        assert_eq!(whole.sessions.look_up(&once, LeaderStamp { time_ms: 6, lifetime_ms: 1_000 }), DuplicateCheck::New);
         whole.sessions.remember(client, 1, Bytes::from(vec![0; 40 << 20]));
     }
     whole.once("b", 2, 1, 7);
@@ -277,7 +277,7 @@ fn records_of_version_2_are_read() {
         })
         .collect();
     assert_eq!(written, VERSION_2);
-    let held = held(&whole.keeper, &owner()).expect("they are right").expect("something was committed");
+    let held = read_stored(&whole.keeper, &owner()).expect("they are right").expect("something was committed");
     assert!(!held.sessions.may_begin("a", 7, true) && held.sessions.may_begin("c", 7, true));
 }
 
@@ -285,14 +285,14 @@ fn records_of_version_2_are_read() {
 /// another way.
 #[test]
 fn command_version_survives_restart() {
-    let mut whole = Whole::new();
+    let mut whole = MachineWithState::new();
     whole.once("a", 1, 0, 5);
     whole.commit(2).expect("it works");
     assert_eq!(whole.keeper.records[&vec![0]][0], 1);
     whole.sessions.raise_version(7);
     whole.commit(3).expect("it works");
     assert_eq!(whole.keeper.records[&vec![0]][0], 3);
-    let held = held(&whole.keeper, &owner()).expect("they are right").expect("something was committed");
+    let held = read_stored(&whole.keeper, &owner()).expect("they are right").expect("something was committed");
     assert_eq!(held.sessions.version(), 7);
     whole.check();
     let cut = refusal(&whole, |records| records.get_mut(&vec![0]).expect("it is there").truncate(51));
@@ -301,7 +301,7 @@ fn command_version_survives_restart() {
 
 #[test]
 fn records_of_later_version_or_other_group_fail() {
-    let mut whole = Whole::new();
+    let mut whole = MachineWithState::new();
     whole.commit(2).expect("it works");
     let later = refusal(&whole, |records| {
         records.insert(vec![77], Vec::new());
@@ -309,7 +309,7 @@ fn records_of_later_version_or_other_group_fail() {
     });
     assert!(matches!(later, Some(MachineError::Version { found: 4, supported: 3 })), "{later:?}");
     for other in [Owner { group: GroupId::new(4), ..owner() }, Owner { cluster: "shop".into(), ..owner() }] {
-        let error = held(&whole.keeper, &other).expect_err("it is another's");
+        let error = read_stored(&whole.keeper, &other).expect_err("it is another's");
         let said = format!("holds the state of group 3 of the cluster \"bank\", not of {other}; start each");
         assert!(error.to_string().contains(&said), "{error}");
     }
@@ -318,13 +318,13 @@ fn records_of_later_version_or_other_group_fail() {
 #[test]
 fn machine_failure_names_the_operation() {
     for (fails, said) in [("no room", "no room"), ("panic", "it panicked: asked to")] {
-        let mut whole = Whole::new();
+        let mut whole = MachineWithState::new();
         whole.keeper.fails = Some(fails);
         let error = whole.commit(2).expect_err("asked to");
         assert_eq!(error.to_string(), format!("the state machine cannot commit: {said}"));
         let error = sync(&mut whole.keeper).expect_err("asked to");
         assert!(error.to_string().ends_with(said), "{error}");
-        assert!(held(&whole.keeper, &owner()).is_err());
+        assert!(read_stored(&whole.keeper, &owner()).is_err());
         // The records of a failed commit do not count as stored.
         whole.keeper.fails = None;
         assert_eq!(whole.stored, None);

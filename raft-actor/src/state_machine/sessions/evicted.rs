@@ -12,20 +12,20 @@ const EVICTED_MAX: usize = 1 << 19;
 
 /// The evicted clients, by the hash of their names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Evicted {
+pub(super) struct EvictedClients {
     /// The end of each client's lifetime, in milliseconds of log time, by hash.
     ends: BTreeMap<u64, u64>,
     /// The evicted clients as pairs of the end of their lifetime and the hash of their name, earliest end first.
     order: BTreeSet<(u64, u64)>,
 }
 
-impl From<BTreeMap<u64, u64>> for Evicted {
+impl From<BTreeMap<u64, u64>> for EvictedClients {
     fn from(ends: BTreeMap<u64, u64>) -> Self {
         Self { order: ends.iter().map(|(hash, ends_ms)| (*ends_ms, *hash)).collect(), ends }
     }
 }
 
-impl Evicted {
+impl EvictedClients {
     /// Returns the end of each client's lifetime, by the hash of its name.
     pub(super) fn all(&self) -> &BTreeMap<u64, u64> {
         &self.ends

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-use super::{Seen, Sessions};
-use crate::state_machine::command::{Once, Stamp};
+use super::{DuplicateCheck, Sessions};
+use crate::state_machine::command::{LeaderStamp, SessionHeader};
 
 /// The shared sessions. Clones refer to the same sessions.
 #[derive(Debug, Clone)]
@@ -29,12 +29,12 @@ impl SharedSessions {
     }
 
     /// See [`Sessions::look_up`].
-    pub(crate) fn look_up(&self, once: &Once<'_>, stamp: Stamp) -> Seen {
+    pub(crate) fn look_up(&self, once: &SessionHeader<'_>, stamp: LeaderStamp) -> DuplicateCheck {
         self.lock().look_up(once, stamp)
     }
 
     /// See [`Sessions::keep_alive`].
-    pub(crate) fn keep_alive(&self, once: &Once<'_>, stamp: Stamp) -> bool {
+    pub(crate) fn keep_alive(&self, once: &SessionHeader<'_>, stamp: LeaderStamp) -> bool {
         self.lock().keep_alive(once, stamp)
     }
 

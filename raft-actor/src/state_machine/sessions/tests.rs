@@ -2,20 +2,20 @@ use super::*;
 
 const LIFETIME_MS: u32 = 1_000;
 
-fn at(time_ms: u64) -> Stamp {
-    Stamp { time_ms, lifetime_ms: LIFETIME_MS }
+fn at(time_ms: u64) -> LeaderStamp {
+    LeaderStamp { time_ms, lifetime_ms: LIFETIME_MS }
 }
 
 /// Looks up a command as a session would send it. The client has all answers before `first_outstanding`.
-fn ask(sessions: &mut Sessions, client: &str, sequence: u64, first_outstanding: u64, time_ms: u64) -> Seen {
+fn ask(sessions: &mut Sessions, client: &str, sequence: u64, first_outstanding: u64, time_ms: u64) -> DuplicateCheck {
     let acknowledged = first_outstanding - 1;
-    let once = Once { client, sequence, acknowledged, may_open: acknowledged == 0 };
+    let once = SessionHeader { client, sequence, acknowledged, may_open: acknowledged == 0 };
     sessions.look_up(&once, at(time_ms))
 }
 
 /// Applies a new command and remembers its answer.
 fn apply(sessions: &mut Sessions, client: &str, sequence: u64, first_outstanding: u64, time_ms: u64) {
-    assert_eq!(ask(sessions, client, sequence, first_outstanding, time_ms), Seen::New);
+    assert_eq!(ask(sessions, client, sequence, first_outstanding, time_ms), DuplicateCheck::New);
     sessions.remember(client, sequence, answer(sequence));
 }
 
@@ -27,8 +27,8 @@ fn answer(sequence: u64) -> Bytes {
 fn duplicate_gets_first_response() {
     let mut sessions = Sessions::default();
     apply(&mut sessions, "a", 1, 1, 0);
-    assert_eq!(ask(&mut sessions, "a", 1, 1, 10), Seen::Answered(answer(1)));
-    assert_eq!(ask(&mut sessions, "b", 1, 1, 10), Seen::New, "of another client");
+    assert_eq!(ask(&mut sessions, "a", 1, 1, 10), DuplicateCheck::Answered(answer(1)));
+    assert_eq!(ask(&mut sessions, "b", 1, 1, 10), DuplicateCheck::New, "of another client");
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn pipelined_commands_are_remembered_in_any_order() {
         apply(&mut sessions, "a", sequence, 1, 0);
     }
     for sequence in 1..=4 {
-        assert_eq!(ask(&mut sessions, "a", sequence, 1, 0), Seen::Answered(answer(sequence)));
+        assert_eq!(ask(&mut sessions, "a", sequence, 1, 0), DuplicateCheck::Answered(answer(sequence)));
     }
 }
 
@@ -48,8 +48,8 @@ fn acked_command_is_forgotten_and_not_reapplied() {
     apply(&mut sessions, "a", 1, 1, 0);
     apply(&mut sessions, "a", 2, 1, 0);
     apply(&mut sessions, "a", 3, 3, 0);
-    assert_eq!(ask(&mut sessions, "a", 2, 1, 0), Seen::Forgotten, "a copy that was late");
-    assert_eq!(ask(&mut sessions, "a", 3, 3, 0), Seen::Answered(answer(3)));
+    assert_eq!(ask(&mut sessions, "a", 2, 1, 0), DuplicateCheck::Forgotten, "a copy that was late");
+    assert_eq!(ask(&mut sessions, "a", 3, 3, 0), DuplicateCheck::Answered(answer(3)));
     assert_eq!(sessions.bytes, size(&answer(3)));
 }
 
@@ -58,11 +58,11 @@ fn session_expires_by_log_time() {
     let mut sessions = Sessions::default();
     apply(&mut sessions, "a", 1, 1, 0);
     apply(&mut sessions, "b", 1, 1, u64::from(LIFETIME_MS));
-    assert_eq!(ask(&mut sessions, "a", 2, 2, u64::from(LIFETIME_MS)), Seen::New, "in the last moment");
+    assert_eq!(ask(&mut sessions, "a", 2, 2, u64::from(LIFETIME_MS)), DuplicateCheck::New, "in the last moment");
     apply(&mut sessions, "c", 1, 1, 5 * u64::from(LIFETIME_MS));
     assert_eq!(sessions.len(), 1);
-    assert_eq!(ask(&mut sessions, "a", 3, 3, 0), Seen::Forgotten);
-    assert_eq!(ask(&mut sessions, "b", 1, 1, 0), Seen::New, "it has no answer yet, so it may begin anew");
+    assert_eq!(ask(&mut sessions, "a", 3, 3, 0), DuplicateCheck::Forgotten);
+    assert_eq!(ask(&mut sessions, "b", 1, 1, 0), DuplicateCheck::New, "it has no answer yet, so it may begin anew");
 }
 
 #[test]
@@ -70,10 +70,10 @@ fn keep_alive_renews_session_and_its_responses() {
     let mut sessions = Sessions::default();
     apply(&mut sessions, "a", 1, 1, 0);
     apply(&mut sessions, "a", 2, 1, 0);
-    let sign = |acknowledged| Once { client: "a", sequence: 0, acknowledged, may_open: false };
+    let sign = |acknowledged| SessionHeader { client: "a", sequence: 0, acknowledged, may_open: false };
     let lifetime_ms = u64::from(LIFETIME_MS);
     assert!(sessions.keep_alive(&sign(1), at(lifetime_ms)));
-    assert_eq!(ask(&mut sessions, "a", 2, 2, 2 * lifetime_ms), Seen::Answered(answer(2)));
+    assert_eq!(ask(&mut sessions, "a", 2, 2, 2 * lifetime_ms), DuplicateCheck::Answered(answer(2)));
     assert_eq!(sessions.bytes, size(&answer(2)), "what it has is forgotten");
     assert!(!sessions.keep_alive(&sign(2), at(3 * lifetime_ms + 1)), "too late");
     assert!(sessions.clients.is_empty() && sessions.ends.is_empty(), "nobody is remembered for a sign of life");
@@ -96,19 +96,19 @@ fn responses_per_client_are_bounded() {
         apply(&mut sessions, "a", sequence, 1, 0);
     }
     assert_eq!(sessions.clients["a"].answers.len(), ANSWERS_MAX);
-    assert_eq!(ask(&mut sessions, "a", 10, 1, 0), Seen::Forgotten);
-    assert_eq!(ask(&mut sessions, "a", 11, 1, 0), Seen::Answered(answer(11)));
+    assert_eq!(ask(&mut sessions, "a", 10, 1, 0), DuplicateCheck::Forgotten);
+    assert_eq!(ask(&mut sessions, "a", 11, 1, 0), DuplicateCheck::Answered(answer(11)));
 }
 
 #[test]
 fn client_limit_evicts_longest_idle_client() {
     let mut sessions = Sessions::default();
     let mut begin = |client: &str, time_ms| {
-        let once = Once { client, sequence: 1, acknowledged: 0, may_open: true };
-        sessions.look_up(&once, Stamp { time_ms, lifetime_ms: u32::MAX })
+        let once = SessionHeader { client, sequence: 1, acknowledged: 0, may_open: true };
+        sessions.look_up(&once, LeaderStamp { time_ms, lifetime_ms: u32::MAX })
     };
     let count = CLIENTS_MAX as u64;
-    (0..count).for_each(|number| assert_eq!(begin(&format!("c{number}"), number), Seen::New));
+    (0..count).for_each(|number| assert_eq!(begin(&format!("c{number}"), number), DuplicateCheck::New));
     begin("c0", count);
     begin("one more", count);
     assert_eq!(sessions.len(), CLIENTS_MAX);
@@ -120,7 +120,7 @@ fn total_response_bytes_are_bounded() {
     let mut sessions = Sessions::default();
     for number in 0..10_u64 {
         let client = format!("c{number}");
-        assert_eq!(ask(&mut sessions, &client, 1, 1, number), Seen::New);
+        assert_eq!(ask(&mut sessions, &client, 1, 1, number), DuplicateCheck::New);
         sessions.remember(&client, 1, Bytes::from(vec![0; 10 << 20]));
         assert!(sessions.bytes <= BYTES_MAX);
     }
@@ -131,7 +131,7 @@ fn total_response_bytes_are_bounded() {
 fn apply_unconfirmed(sessions: &mut Sessions, sequences: impl IntoIterator<Item = u64>) -> Bytes {
     let large = Bytes::from(vec![0; 10 << 20]);
     for sequence in sequences {
-        assert_eq!(ask(sessions, "a", sequence, 1, 0), Seen::New);
+        assert_eq!(ask(sessions, "a", sequence, 1, 0), DuplicateCheck::New);
         sessions.remember("a", sequence, large.clone());
     }
     large
@@ -147,10 +147,13 @@ fn dropping_oldest_responses_reapplies_nothing() {
         assert!(sessions.bytes <= BYTES_MAX + size(&large));
         stored.extend(sessions.take_changes().into_iter().map(|(key, value)| (key, value.expect("none is removed"))));
     }
-    assert_eq!(Sessions::of_stored(0, stored).unwrap().extent(), sessions.extent(), "the records on disk follow");
+    assert_eq!(Sessions::of_stored(0, stored).unwrap().usage(), sessions.usage(), "the records on disk follow");
     for sequence in 2..=20 {
         let seen = ask(&mut sessions, "a", sequence, 1, 0);
-        assert!(if sequence < 14 { seen == Seen::Forgotten } else { matches!(seen, Seen::Answered(_)) }, "{sequence}");
+        assert!(
+            if sequence < 14 { seen == DuplicateCheck::Forgotten } else { matches!(seen, DuplicateCheck::Answered(_)) },
+            "{sequence}"
+        );
     }
 }
 
@@ -159,7 +162,7 @@ fn dropping_oldest_responses_reapplies_nothing() {
 fn emptied_responses_affect_no_apply_or_eviction() {
     let mut sessions = Sessions::default();
     apply_unconfirmed(&mut sessions, 2..=20);
-    assert_eq!(ask(&mut sessions, "a", 1, 1, 0), Seen::New, "a delayed command");
+    assert_eq!(ask(&mut sessions, "a", 1, 1, 0), DuplicateCheck::New, "a delayed command");
     apply(&mut sessions, "b", 1, 1, 1);
     assert!(!sessions.clients.contains_key("a"), "it was above the limit");
 }
@@ -185,7 +188,7 @@ fn snapshot_carries_all_sessions() {
 
 /// Opens a session whose first command gets an answer of the given size in bytes.
 fn apply_large(sessions: &mut Sessions, client: &str, time_ms: u64, bytes: usize) {
-    assert_eq!(ask(sessions, client, 1, 1, time_ms), Seen::New);
+    assert_eq!(ask(sessions, client, 1, 1, time_ms), DuplicateCheck::New);
     sessions.remember(client, 1, Bytes::from(vec![0; bytes]));
 }
 
@@ -214,7 +217,7 @@ fn evicted_client_cannot_reopen_within_lifetime() {
 /// as new.
 #[test]
 fn full_eviction_list_refuses_new_clients() {
-    let mut evicted = Evicted::default();
+    let mut evicted = EvictedClients::default();
     for number in 0.. {
         if evicted.is_full() {
             break;
@@ -236,11 +239,11 @@ fn snapshot_carries_evicted_clients() {
     let mut sessions = Sessions::default();
     apply(&mut sessions, "a", 1, 1, 0);
     #[derive(Serialize)]
-    struct Earlier<'a> {
+    struct OlderFormat<'a> {
         time_ms: u64,
-        clients: &'a BTreeMap<String, Arc<Client>>,
+        clients: &'a BTreeMap<String, Arc<ClientSession>>,
     }
-    let earlier = rmp_serde::to_vec_named(&Earlier { time_ms: 0, clients: &sessions.clients }).unwrap();
+    let earlier = rmp_serde::to_vec_named(&OlderFormat { time_ms: 0, clients: &sessions.clients }).unwrap();
     assert_eq!(saved(&sessions)[8..], earlier);
     apply_large(&mut sessions, "b", 1, BYTES_MAX as usize);
     let loaded = Sessions::load(&mut saved(&sessions).as_slice()).unwrap();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_actor_core::{GroupId, SnapshotMeta};
 
-use super::format::{Block, Flaw, Parser, VERSION, VERSION_AT};
+use super::format::{FormatError, SnapshotParser, VERSION, VERSION_AT, VerifiedBlock};
 use super::id::SnapshotId;
 use crate::log_storage::disk::{Disk, DiskFile};
 use crate::machine_errors::snapshot::{SnapshotError, io_error};
@@ -26,10 +26,10 @@ const IS_REPLACED: &str = "It is not sent to anybody; another one is taken in it
 /// if a newer snapshot has replaced it and removed its name.
 #[derive(Clone)]
 pub(crate) struct SnapshotFile {
-    inner: Arc<Inner>,
+    inner: Arc<OpenSnapshot>,
 }
 
-struct Inner {
+struct OpenSnapshot {
     id: SnapshotId,
     meta: SnapshotMeta,
     path: PathBuf,
@@ -51,7 +51,7 @@ impl SnapshotFile {
         group: GroupId,
         file: Box<dyn DiskFile>,
     ) -> Self {
-        Self { inner: Arc::new(Inner { id, meta, path, group, file }) }
+        Self { inner: Arc::new(OpenSnapshot { id, meta, path, group, file }) }
     }
 
     /// Opens a file, and reads all of it to verify it.
@@ -98,7 +98,7 @@ impl SnapshotFile {
     /// # Errors
     /// [`SnapshotError::Damaged`] if the content has changed, [`SnapshotError::Io`].
     pub(crate) fn verify(&self) -> Result<(), SnapshotError> {
-        let Inner { id, meta: _, path, group, file } = &*self.inner;
+        let OpenSnapshot { id, meta: _, path, group, file } = &*self.inner;
         match verify(file.as_ref(), path, *group, *id) {
             Ok(_) => Ok(()),
             Err(SnapshotError::Damaged { path, offset, what, advice: _ }) => {
@@ -128,13 +128,13 @@ impl SnapshotFile {
 
     /// Returns the state machine's part of the file. Every byte is verified before it is returned. Damage that appeared
     /// after the file was opened causes an error.
-    pub(crate) fn body(&self) -> Body {
-        Body { file: self.clone(), state: BodyState::Begin }
+    pub(crate) fn body(&self) -> BodyReader {
+        BodyReader { file: self.clone(), state: BodyState::Begin }
     }
 }
 
 /// Reads the state machine's part of a snapshot; see [`SnapshotFile::body`].
-pub(crate) struct Body {
+pub(crate) struct BodyReader {
     file: SnapshotFile,
     state: BodyState,
 }
@@ -142,30 +142,30 @@ pub(crate) struct Body {
 enum BodyState {
     Begin,
     /// The block that the parser read last, and how many of its bytes were returned.
-    Block(Box<Parser>, usize),
+    Block(Box<SnapshotParser>, usize),
     Over,
     /// Reading has failed. The position in the file is unknown after that, so nothing more can be read.
     Failed,
 }
 
-impl Body {
+impl BodyReader {
     /// Reads the next block of the state machine's part.
-    fn advance(&mut self) -> Result<(), Flaw> {
+    fn advance(&mut self) -> Result<(), FormatError> {
         let file = self.file.inner.file.as_ref();
         let mut parser = match std::mem::replace(&mut self.state, BodyState::Failed) {
-            BodyState::Begin => Box::new(Parser::begin(file)?),
+            BodyState::Begin => Box::new(SnapshotParser::begin(file)?),
             BodyState::Block(parser, _) => parser,
             BodyState::Over | BodyState::Failed => return Ok(()),
         };
         self.state = match parser.next(file)? {
-            Block::Machine => BodyState::Block(parser, 0),
-            Block::End(_) => BodyState::Over,
+            VerifiedBlock::Machine => BodyState::Block(parser, 0),
+            VerifiedBlock::End(_) => BodyState::Over,
         };
         Ok(())
     }
 }
 
-impl Read for Body {
+impl Read for BodyReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if buffer.is_empty() {
             return Ok(0);
@@ -185,9 +185,9 @@ impl Read for Body {
             }
             match self.advance() {
                 Ok(()) => {}
-                Err(Flaw::Io(error)) => return Err(error),
+                Err(FormatError::Io(error)) => return Err(error),
                 Err(flaw) => {
-                    let error = of_flaw(flaw, &self.file.inner.path);
+                    let error = from_format_error(flaw, &self.file.inner.path);
                     return Err(io::Error::new(io::ErrorKind::InvalidData, error));
                 }
             }
@@ -202,19 +202,19 @@ pub(super) fn verify(
     group: GroupId,
     id: SnapshotId,
 ) -> Result<SnapshotMeta, SnapshotError> {
-    let parser = Parser::begin(file).map_err(|flaw| of_flaw(flaw, path))?;
+    let parser = SnapshotParser::begin(file).map_err(|flaw| from_format_error(flaw, path))?;
     verify_rest(parser, file, path, group, id)
 }
 
 /// Like [`verify`], for a file whose first parts were verified by this parser.
 pub(super) fn verify_rest(
-    mut parser: Parser,
+    mut parser: SnapshotParser,
     file: &dyn DiskFile,
     path: &Path,
     group: GroupId,
     id: SnapshotId,
 ) -> Result<SnapshotMeta, SnapshotError> {
-    let found = parser.verify(file).map_err(|flaw| of_flaw(flaw, path))?;
+    let found = parser.verify(file).map_err(|flaw| from_format_error(flaw, path))?;
     if parser.header().group != group {
         return Err(damaged(path, 0, "it is the snapshot of another group"));
     }
@@ -228,10 +228,10 @@ fn damaged(path: &Path, offset: u64, what: &'static str) -> SnapshotError {
     SnapshotError::Damaged { path: path.to_owned(), offset, what, advice: ADVICE }
 }
 
-pub(super) fn of_flaw(flaw: Flaw, path: &Path) -> SnapshotError {
+pub(super) fn from_format_error(flaw: FormatError, path: &Path) -> SnapshotError {
     match flaw {
-        Flaw::Io(source) => io_error("read", path)(source),
-        Flaw::Damaged { offset, what } => damaged(path, offset, what),
-        Flaw::Version { found } => SnapshotError::Version { path: path.to_owned(), found, supported: VERSION },
+        FormatError::Io(source) => io_error("read", path)(source),
+        FormatError::Damaged { offset, what } => damaged(path, offset, what),
+        FormatError::Version { found } => SnapshotError::Version { path: path.to_owned(), found, supported: VERSION },
     }
 }

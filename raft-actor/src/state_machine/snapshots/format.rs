@@ -44,20 +44,20 @@ const KIND_END: u32 = 3;
 
 /// The header at the beginning of the file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Header {
+pub(super) struct SnapshotHeader {
     pub(super) group: GroupId,
     pub(super) meta: SnapshotMeta,
 }
 
 /// Why a file cannot be read.
 #[derive(Debug)]
-pub(super) enum Flaw {
+pub(super) enum FormatError {
     Io(io::Error),
     Damaged { offset: u64, what: &'static str },
     Version { found: u32 },
 }
 
-impl From<io::Error> for Flaw {
+impl From<io::Error> for FormatError {
     fn from(error: io::Error) -> Self {
         Self::Io(error)
     }
@@ -69,7 +69,7 @@ pub(crate) fn format_for(commands_version: u32) -> u32 {
 }
 
 /// Writes a snapshot file from beginning to end.
-pub(super) struct Writer<'a> {
+pub(super) struct SnapshotWriter<'a> {
     file: &'a dyn DiskFile,
     meta: SnapshotMeta,
     /// Number of bytes written so far.
@@ -82,9 +82,9 @@ pub(super) struct Writer<'a> {
     pub(super) failed: Option<io::Error>,
 }
 
-impl<'a> Writer<'a> {
+impl<'a> SnapshotWriter<'a> {
     pub(super) fn begin(file: &'a dyn DiskFile, group: GroupId, meta: &SnapshotMeta, version: u32) -> io::Result<Self> {
-        let header = Header { group, meta: meta.clone() };
+        let header = SnapshotHeader { group, meta: meta.clone() };
         let header = rmp_serde::to_vec_named(&header).map_err(io::Error::other)?;
         let mut start = Vec::with_capacity(PREAMBLE_BYTES + header.len() + 4);
         start.extend_from_slice(MAGIC);
@@ -141,7 +141,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-impl Write for Writer<'_> {
+impl Write for SnapshotWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let room = BLOCK_HEADER_BYTES + BLOCK_BYTES - self.block.len();
         let count = room.min(bytes.len());
@@ -168,8 +168,8 @@ fn block_crc(offset: u64, length_kind_and_content: &[u8]) -> u32 {
 
 /// A block with a valid CRC.
 #[derive(Debug)]
-pub(super) enum Block {
-    /// A block of the state machine's part. [`Parser::content`] returns its content.
+pub(super) enum VerifiedBlock {
+    /// A block of the state machine's part. [`SnapshotParser::content`] returns its content.
     Machine,
     /// The end of the file. Nothing follows it.
     End(SnapshotId),
@@ -177,8 +177,8 @@ pub(super) enum Block {
 
 /// Reads a snapshot file from beginning to end and verifies every part.
 #[derive(Debug)]
-pub(super) struct Parser {
-    header: Header,
+pub(super) struct SnapshotParser {
+    header: SnapshotHeader,
     /// Everything before this offset is valid.
     offset: u64,
     whole: Hasher,
@@ -186,10 +186,10 @@ pub(super) struct Parser {
     raw: Vec<u8>,
 }
 
-impl Parser {
+impl SnapshotParser {
     /// Reads the header.
-    pub(super) fn begin(file: &dyn DiskFile) -> Result<Self, Flaw> {
-        let damaged = |offset: usize, what| Flaw::Damaged { offset: offset as u64, what };
+    pub(super) fn begin(file: &dyn DiskFile) -> Result<Self, FormatError> {
+        let damaged = |offset: usize, what| FormatError::Damaged { offset: offset as u64, what };
         let mut raw = Vec::new();
         if !read_to(file, 0, &mut raw, PREAMBLE_BYTES)? {
             return Err(damaged(raw.len(), "the file is cut short"));
@@ -211,7 +211,7 @@ impl Parser {
         // Check the version only after the CRC, so that a flipped bit is not mistaken for a newer version.
         let version = number_at(&raw, 8);
         if !(VERSION_PLAIN..=VERSION).contains(&version) {
-            return Err(Flaw::Version { found: version });
+            return Err(FormatError::Version { found: version });
         }
         let header = decode_record(&raw[PREAMBLE_BYTES..end])
             .map_err(|_| damaged(PREAMBLE_BYTES, "the header cannot be decoded"))?;
@@ -221,9 +221,9 @@ impl Parser {
     }
 
     /// Reads the next block.
-    pub(super) fn next(&mut self, file: &dyn DiskFile) -> Result<Block, Flaw> {
+    pub(super) fn next(&mut self, file: &dyn DiskFile) -> Result<VerifiedBlock, FormatError> {
         let offset = self.offset;
-        let damaged = |offset: u64, what| Flaw::Damaged { offset, what };
+        let damaged = |offset: u64, what| FormatError::Damaged { offset, what };
         self.raw.clear();
         if !read_to(file, offset, &mut self.raw, BLOCK_HEADER_BYTES)? {
             return Err(damaged(offset + self.raw.len() as u64, "the file is cut short"));
@@ -242,14 +242,14 @@ impl Parser {
         self.whole.update(&self.raw);
         self.offset += self.raw.len() as u64;
         match number_at(&self.raw, 8) {
-            KIND_MACHINE => Ok(Block::Machine),
-            KIND_END => self.end(file, offset, before).map(Block::End),
+            KIND_MACHINE => Ok(VerifiedBlock::Machine),
+            KIND_END => self.end(file, offset, before).map(VerifiedBlock::End),
             _ => Err(damaged(offset, "the block is of an unknown kind")),
         }
     }
 
-    fn end(&self, file: &dyn DiskFile, offset: u64, before: Hasher) -> Result<SnapshotId, Flaw> {
-        let damaged = |offset: u64, what| Err(Flaw::Damaged { offset, what });
+    fn end(&self, file: &dyn DiskFile, offset: u64, before: Hasher) -> Result<SnapshotId, FormatError> {
+        let damaged = |offset: u64, what| Err(FormatError::Damaged { offset, what });
         if self.content().len() != END_BYTES {
             return damaged(offset, "the last block has the wrong size");
         }
@@ -265,15 +265,15 @@ impl Parser {
     }
 
     /// Reads and verifies the rest of the file.
-    pub(super) fn verify(&mut self, file: &dyn DiskFile) -> Result<SnapshotId, Flaw> {
+    pub(super) fn verify(&mut self, file: &dyn DiskFile) -> Result<SnapshotId, FormatError> {
         loop {
-            if let Block::End(id) = self.next(file)? {
+            if let VerifiedBlock::End(id) = self.next(file)? {
                 return Ok(id);
             }
         }
     }
 
-    pub(super) fn header(&self) -> &Header {
+    pub(super) fn header(&self) -> &SnapshotHeader {
         &self.header
     }
 

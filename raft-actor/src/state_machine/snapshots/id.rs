@@ -6,7 +6,7 @@ pub use crate::envelope::SnapshotId;
 
 /// The meaning of a file name in the snapshot directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FileName {
+pub(super) enum SnapshotFileName {
     /// A complete, durable snapshot.
     Whole(SnapshotId),
     /// A snapshot that is being received.
@@ -41,17 +41,17 @@ impl SnapshotId {
     }
 
     /// Returns the file's name once it is durable.
-    pub(super) fn whole_name(&self) -> String {
+    pub(super) fn final_name(&self) -> String {
         format!("{}.snapshot", self.stem())
     }
 
     /// Returns the file's name while it is being received.
-    pub(super) fn received_name(&self) -> String {
+    pub(super) fn receiving_name(&self) -> String {
         format!("received-{}.tmp", self.stem())
     }
 }
 
-impl FileName {
+impl SnapshotFileName {
     pub(super) fn parse(name: &str) -> Self {
         if let Some(id) = name.strip_suffix(".snapshot").and_then(SnapshotId::parse) {
             return Self::Whole(id);
@@ -65,6 +65,6 @@ impl FileName {
 }
 
 /// Returns the temporary name of the `n`th file that this process writes.
-pub(super) fn written_name(n: u64) -> String {
+pub(super) fn writing_name(n: u64) -> String {
     format!("written-{n}.tmp")
 }

@@ -14,28 +14,28 @@
 //! | `store` | the snapshots of one group: open, write, receive, adopt |
 //! | `file` | a complete snapshot, to be sent or loaded |
 //! | `partial` | a snapshot that is being received |
-//! | `growing` | verifies a snapshot while it is still being written |
+//! | `verifier` | verifies a snapshot while it is still being written |
 //! | `format` | the format of the file |
 //! | `id` | file names |
-//! | `survey` | which snapshots there are, for a node that does not run |
+//! | `inspect` | which snapshots there are, for a node that does not run |
 
 mod file;
 mod format;
-mod growing;
 mod id;
-mod margin;
+mod inspect;
 mod memory_disk;
 mod partial;
+mod space_margin;
 mod store;
-mod survey;
 #[cfg(test)]
 mod tests;
+mod verifier;
 
 pub use crate::machine_errors::snapshot::SnapshotError;
 pub(crate) use file::SnapshotFile;
 pub(crate) use format::{VERSION as SNAPSHOT_FORMAT, format_for};
-pub(crate) use growing::GrowingSnapshot;
 pub use id::SnapshotId;
+pub(crate) use inspect::{FoundSnapshot, list_snapshots};
 pub(crate) use partial::{PartialSnapshot, ReceivedSnapshot};
 pub(crate) use store::SnapshotStore;
-pub(crate) use survey::{SnapshotLeft, survey};
+pub(crate) use verifier::IncrementalVerifier;

@@ -8,17 +8,17 @@ use raft_actor_core::SnapshotMeta;
 
 use super::SnapshotError;
 use super::file::verify;
-use super::format::{Block, Flaw, Parser};
+use super::format::{FormatError, SnapshotParser, VerifiedBlock};
 use super::id::SnapshotId;
-use super::store::Shared;
+use super::store::StoreState;
 use crate::log_storage::disk::{DiskFile, GradualSync};
 use crate::machine_errors::snapshot::{io_error, remove_useless};
 
 /// The snapshots that a store receives. At most one is being received. Complete ones wait until they are adopted or
 /// dropped.
 #[derive(Debug, Default)]
-pub(super) struct Receptions {
-    current: Option<Reception>,
+pub(super) struct IncomingSnapshots {
+    current: Option<IncomingSnapshot>,
     complete: Vec<SnapshotId>,
     /// A snapshot that an earlier process has received in part. How much of its file is valid is not known yet.
     leftover: Option<SnapshotId>,
@@ -26,14 +26,14 @@ pub(super) struct Receptions {
 }
 
 #[derive(Debug)]
-struct Reception {
+struct IncomingSnapshot {
     id: SnapshotId,
     received: u64,
     /// Identifies the [`PartialSnapshot`] that receives this snapshot now. No other one may continue.
     owner: u64,
 }
 
-impl Receptions {
+impl IncomingSnapshots {
     pub(super) fn new(leftover: Option<SnapshotId>) -> Self {
         Self { leftover, ..Self::default() }
     }
@@ -50,17 +50,17 @@ const COMPLETE: SnapshotError =
     SnapshotError::Over { reason: "the snapshot is complete and waits for its installation" };
 
 /// Starts to receive a snapshot, or continues an earlier reception.
-pub(super) fn receive(shared: &Arc<Shared>, id: SnapshotId) -> Result<PartialSnapshot, SnapshotError> {
+pub(super) fn receive(shared: &Arc<StoreState>, id: SnapshotId) -> Result<PartialSnapshot, SnapshotError> {
     let mut receptions = shared.receptions();
     shared.check_open()?;
     if receptions.complete.contains(&id) {
         return Err(COMPLETE);
     }
-    let path = shared.directory.join(id.received_name());
+    let path = shared.directory.join(id.receiving_name());
     let disk = shared.disk.as_ref();
     let others = [receptions.current.take_if(|current| current.id != id).map(|current| current.id)];
     for other in others.into_iter().chain([receptions.leftover.take_if(|left| *left != id)]).flatten() {
-        remove_useless(disk, &shared.directory.join(other.received_name()));
+        remove_useless(disk, &shared.directory.join(other.receiving_name()));
     }
     let open = || disk.open(&path).map_err(io_error("open", &path));
     let leftover = receptions.leftover.take();
@@ -75,7 +75,7 @@ pub(super) fn receive(shared: &Arc<Shared>, id: SnapshotId) -> Result<PartialSna
     };
     receptions.last_owner += 1;
     let owner = receptions.last_owner;
-    receptions.current = Some(Reception { id, received, owner });
+    receptions.current = Some(IncomingSnapshot { id, received, owner });
     drop(receptions);
     let sync = GradualSync::default();
     Ok(PartialSnapshot { shared: Arc::clone(shared), id, path, file, sync, received, owner })
@@ -84,10 +84,10 @@ pub(super) fn receive(shared: &Arc<Shared>, id: SnapshotId) -> Result<PartialSna
 /// Determines how much of a file from an earlier process is valid. A crash may have damaged its end, so only complete
 /// blocks count. Everything after them is received again.
 fn salvage(file: &dyn DiskFile, id: SnapshotId) -> std::io::Result<u64> {
-    let mut parser = match Parser::begin(file) {
+    let mut parser = match SnapshotParser::begin(file) {
         Ok(parser) => parser,
-        Err(Flaw::Io(error)) => return Err(error),
-        Err(Flaw::Damaged { .. } | Flaw::Version { .. }) => return Ok(0),
+        Err(FormatError::Io(error)) => return Err(error),
+        Err(FormatError::Damaged { .. } | FormatError::Version { .. }) => return Ok(0),
     };
     loop {
         // Write the valid part again. If a sync failed earlier, the page cache may treat its pages as clean, and a
@@ -98,16 +98,16 @@ fn salvage(file: &dyn DiskFile, id: SnapshotId) -> std::io::Result<u64> {
         }
         file.write_at(raw, end - raw.len() as u64)?;
         match parser.next(file) {
-            Ok(Block::Machine) => {}
-            Ok(Block::End(found)) if found == id => {
+            Ok(VerifiedBlock::Machine) => {}
+            Ok(VerifiedBlock::End(found)) if found == id => {
                 let (raw, end) = parser.raw();
                 file.write_at(raw, end - raw.len() as u64)?;
                 return Ok(end);
             }
             // The file is complete, but its content does not match its name. Receive it again from the beginning.
-            Ok(Block::End(_)) => return Ok(0),
-            Err(Flaw::Io(error)) => return Err(error),
-            Err(Flaw::Damaged { .. } | Flaw::Version { .. }) => return Ok(parser.raw().1),
+            Ok(VerifiedBlock::End(_)) => return Ok(0),
+            Err(FormatError::Io(error)) => return Err(error),
+            Err(FormatError::Damaged { .. } | FormatError::Version { .. }) => return Ok(parser.raw().1),
         }
     }
 }
@@ -115,7 +115,7 @@ fn salvage(file: &dyn DiskFile, id: SnapshotId) -> std::io::Result<u64> {
 /// A snapshot that was received in part. After it was dropped, the reception can be
 /// [continued](super::SnapshotStore::receive), even by a later process.
 pub(crate) struct PartialSnapshot {
-    shared: Arc<Shared>,
+    shared: Arc<StoreState>,
     id: SnapshotId,
     path: PathBuf,
     file: Box<dyn DiskFile>,
@@ -160,7 +160,7 @@ impl PartialSnapshot {
             .map_err(io_error("write to", &self.path))
             .inspect_err(|error| self.shared.has_failed(error))?;
         if let Err(error) = self.sync.wrote(self.file.as_ref(), news.len()) {
-            self.begin_anew();
+            self.restart();
             return Err(io_error("sync", &self.path)(error));
         }
         self.received = end;
@@ -171,7 +171,7 @@ impl PartialSnapshot {
     }
 
     /// Removes the file after a failed sync, because any part of it may be lost. The next reception begins at its start.
-    fn begin_anew(&self) {
+    fn restart(&self) {
         let mut receptions = self.shared.receptions();
         if receptions.is_owned_by(self.owner) && !self.shared.is_closed() {
             receptions.current = None;
@@ -213,7 +213,7 @@ impl PartialSnapshot {
 
 /// A complete snapshot that is verified and durable, but not adopted yet. Dropping it deletes the file.
 pub(crate) struct ReceivedSnapshot {
-    shared: Arc<Shared>,
+    shared: Arc<StoreState>,
     id: SnapshotId,
     meta: SnapshotMeta,
     path: PathBuf,

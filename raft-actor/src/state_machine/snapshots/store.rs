@@ -10,14 +10,14 @@ use raft_actor_core::{GroupId, SnapshotMeta};
 
 use super::SnapshotError;
 use super::file::SnapshotFile;
-use super::format::Writer;
+use super::format::SnapshotWriter;
 #[cfg(test)]
 use super::format::format_for;
-use super::id::{FileName, SnapshotId, written_name};
-use super::margin::WithMargin;
+use super::id::{SnapshotFileName, SnapshotId, writing_name};
 use super::memory_disk::MemoryDisk;
-use super::partial::{PartialSnapshot, ReceivedSnapshot, Receptions, receive};
-use crate::log_storage::MakeRoom;
+use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
+use super::space_margin::FileWithMargin;
+use crate::log_storage::ReleaseSpace;
 use crate::log_storage::disk::{Disk, DiskFile};
 use crate::machine_errors::snapshot::{io_error, remove_useless};
 
@@ -25,24 +25,24 @@ use crate::machine_errors::snapshot::{io_error, remove_useless};
 /// same store, and any thread may use it.
 #[derive(Debug, Clone)]
 pub(crate) struct SnapshotStore {
-    shared: Arc<Shared>,
+    shared: Arc<StoreState>,
 }
 
 /// The shared part of a [`SnapshotStore`]. To hold several of its locks, take `publishing` first.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(super) struct StoreState {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) directory: PathBuf,
     pub(super) group: GroupId,
     newest: Mutex<Option<SnapshotFile>>,
-    receptions: Mutex<Receptions>,
+    receptions: Mutex<IncomingSnapshots>,
     /// Locked while files are renamed or removed. Contains the number of files that this process has written.
     publishing: Mutex<u64>,
     /// Whether the store was closed. Changed only while all locks are held, so it cannot change while any of them is
     /// held.
     is_closed: AtomicBool,
     /// The log on the same disk. It is asked to free reserved space when the disk is too full for a snapshot.
-    log: Mutex<Option<WeakRecipient<MakeRoom>>>,
+    log: Mutex<Option<WeakRecipient<ReleaseSpace>>>,
 }
 
 /// The error of operations on a closed store. Another host may use the directory by then.
@@ -53,8 +53,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Shared {
-    pub(super) fn receptions(&self) -> MutexGuard<'_, Receptions> {
+impl StoreState {
+    pub(super) fn receptions(&self) -> MutexGuard<'_, IncomingSnapshots> {
         lock(&self.receptions)
     }
 
@@ -69,10 +69,10 @@ impl Shared {
 
     /// Reacts to a failed write. If the disk was full, asks the log to free space for the next snapshot.
     pub(super) fn has_failed(&self, error: &SnapshotError) {
-        if error.is_lack_of_room()
+        if error.is_out_of_space()
             && let Some(log) = lock(&self.log).as_ref().and_then(WeakRecipient::upgrade)
         {
-            log.do_send(MakeRoom);
+            log.do_send(ReleaseSpace);
         }
     }
 
@@ -86,7 +86,7 @@ impl Shared {
     ) -> Result<SnapshotFile, SnapshotError> {
         let _publishing = lock(&self.publishing);
         self.check_open()?;
-        let path = self.directory.join(id.whole_name());
+        let path = self.directory.join(id.final_name());
         self.disk.rename(temporary, &path).map_err(io_error("rename", temporary))?;
         if let Err(source) = self.disk.sync_directory(&self.directory) {
             // If the file cannot be removed, a restart may find it. That does no harm, because it is complete and
@@ -108,9 +108,9 @@ impl Shared {
 }
 
 /// Writes the content of a snapshot.
-type Fill<'a> = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + 'a>;
+type WriteContent<'a> = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + 'a>;
 /// Reads a new snapshot back to verify it, before it replaces the older ones.
-type Check<'a> = Box<dyn FnOnce(&mut dyn Read) -> Result<(), SnapshotError> + 'a>;
+type VerifyContent<'a> = Box<dyn FnOnce(&mut dyn Read) -> Result<(), SnapshotError> + 'a>;
 
 impl SnapshotStore {
     /// Opens a directory, and creates it if needed. Verifies the newest snapshot, and removes files that a crash has
@@ -127,11 +127,11 @@ impl SnapshotStore {
         disk.sync_directory(directory).map_err(io_error("sync", directory))?;
         let (mut whole, mut received, mut useless) = (Vec::new(), Vec::new(), Vec::new());
         for name in names {
-            match FileName::parse(&name) {
-                FileName::Whole(id) => whole.push(id),
-                FileName::Received(id) => received.push(id),
-                FileName::Written => useless.push(name),
-                FileName::Foreign => {}
+            match SnapshotFileName::parse(&name) {
+                SnapshotFileName::Whole(id) => whole.push(id),
+                SnapshotFileName::Received(id) => received.push(id),
+                SnapshotFileName::Written => useless.push(name),
+                SnapshotFileName::Foreign => {}
             }
         }
         SnapshotId::sort(&mut whole);
@@ -142,22 +142,22 @@ impl SnapshotStore {
         let is_useful = |id: &SnapshotId| newest.is_none_or(|newest| newest.position.index < id.position.index);
         let leftover = received.pop_if(|id| is_useful(id));
         let newest = match newest {
-            Some(id) => Some(SnapshotFile::open(disk.as_ref(), &directory.join(id.whole_name()), group, id)?),
+            Some(id) => Some(SnapshotFile::open(disk.as_ref(), &directory.join(id.final_name()), group, id)?),
             None => None,
         };
-        useless.extend(whole.iter().map(SnapshotId::whole_name));
-        useless.extend(received.iter().map(SnapshotId::received_name));
+        useless.extend(whole.iter().map(SnapshotId::final_name));
+        useless.extend(received.iter().map(SnapshotId::receiving_name));
         for name in useless {
             let path = directory.join(name);
             disk.remove(&path).map_err(io_error("remove", &path))?;
         }
-        Ok(Self::new(disk, directory, group, newest, Receptions::new(leftover)))
+        Ok(Self::new(disk, directory, group, newest, IncomingSnapshots::new(leftover)))
     }
 
     /// Creates a store in memory, for a host that keeps no data on disk.
     pub(crate) fn in_memory(group: GroupId) -> Self {
         let directory = Path::new("snapshots");
-        Self::new(Arc::new(MemoryDisk::default()), directory, group, None, Receptions::default())
+        Self::new(Arc::new(MemoryDisk::default()), directory, group, None, IncomingSnapshots::default())
     }
 
     fn new(
@@ -165,9 +165,9 @@ impl SnapshotStore {
         directory: &Path,
         group: GroupId,
         newest: Option<SnapshotFile>,
-        receptions: Receptions,
+        receptions: IncomingSnapshots,
     ) -> Self {
-        let shared = Shared {
+        let shared = StoreState {
             disk,
             directory: directory.to_owned(),
             group,
@@ -181,7 +181,7 @@ impl SnapshotStore {
     }
 
     /// Sets the log that is asked to free space when the disk is too full for a snapshot.
-    pub(crate) fn shares_disk_with(&self, log: WeakRecipient<MakeRoom>) {
+    pub(crate) fn shares_disk_with(&self, log: WeakRecipient<ReleaseSpace>) {
         *lock(&self.shared.log) = Some(log);
     }
 
@@ -222,23 +222,23 @@ impl SnapshotStore {
         &self,
         meta: &SnapshotMeta,
         format: u32,
-        fill: Fill<'_>,
-        check: Check<'_>,
+        fill: WriteContent<'_>,
+        check: VerifyContent<'_>,
     ) -> Result<SnapshotFile, SnapshotError> {
         let shared = &self.shared;
         let (mut temporary, path, file) = {
             let mut written = lock(&shared.publishing);
             shared.check_open()?;
             *written += 1;
-            let path = shared.directory.join(written_name(*written));
+            let path = shared.directory.join(writing_name(*written));
             let file = shared.disk.create(&path).map_err(io_error("create", &path))?;
-            (Temporary { shared, path: Some(path.clone()) }, path, file)
+            (TemporaryFile { shared, path: Some(path.clone()) }, path, file)
         };
         let path = &path;
-        let with_margin = WithMargin::new(file.as_ref(), shared.disk.as_ref(), &shared.directory);
-        let writer = Writer::begin(&with_margin, shared.group, meta, format);
+        let with_margin = FileWithMargin::new(file.as_ref(), shared.disk.as_ref(), &shared.directory);
+        let writer = SnapshotWriter::begin(&with_margin, shared.group, meta, format);
         let mut writer = writer.map_err(io_error("write to", path))?;
-        if let Err(source) = fill(&mut UnlessClosed { shared, inner: &mut writer }) {
+        if let Err(source) = fill(&mut CancellableIo { shared, inner: &mut writer }) {
             shared.check_open()?;
             return Err(match writer.failed {
                 Some(source) => io_error("write to", path)(source),
@@ -260,7 +260,7 @@ impl SnapshotStore {
 
     /// Returns the state machine's part of a snapshot. Reading fails once this store is closed.
     pub(crate) fn body(&self, file: &SnapshotFile) -> impl Read {
-        UnlessClosed { shared: &self.shared, inner: file.body() }
+        CancellableIo { shared: &self.shared, inner: file.body() }
     }
 
     /// Closes the store. After this returns, no file in the directory is created, renamed or removed through this
@@ -294,12 +294,12 @@ impl SnapshotStore {
 }
 
 /// Reads or writes a state, and fails as soon as the store is closed. So saving or loading a large state ends early.
-struct UnlessClosed<'a, T> {
-    shared: &'a Shared,
+struct CancellableIo<'a, T> {
+    shared: &'a StoreState,
     inner: T,
 }
 
-impl<T: Write> Write for UnlessClosed<'_, T> {
+impl<T: Write> Write for CancellableIo<'_, T> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.shared.check_open().map_err(io::Error::other)?;
         self.inner.write(bytes)
@@ -310,7 +310,7 @@ impl<T: Write> Write for UnlessClosed<'_, T> {
     }
 }
 
-impl<T: Read> Read for UnlessClosed<'_, T> {
+impl<T: Read> Read for CancellableIo<'_, T> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         self.shared.check_open().map_err(io::Error::other)?;
         self.inner.read(bytes)
@@ -318,13 +318,13 @@ impl<T: Read> Read for UnlessClosed<'_, T> {
 }
 
 /// Removes an unfinished file when dropped.
-struct Temporary<'a> {
-    shared: &'a Shared,
+struct TemporaryFile<'a> {
+    shared: &'a StoreState,
     /// Path of the unfinished file. `None` once the file has its final name.
     path: Option<PathBuf>,
 }
 
-impl Drop for Temporary<'_> {
+impl Drop for TemporaryFile<'_> {
     fn drop(&mut self) {
         let _publishing = lock(&self.shared.publishing);
         if let Some(path) = self.path.as_ref().filter(|_| !self.shared.is_closed()) {

@@ -75,12 +75,12 @@ fn replaced_snapshot_stays_readable_while_held() {
     assert!(store.newest().is_none());
     let held = write(&store, 5, 200_000).unwrap();
     let newer = write(&store, 6, 10).unwrap();
-    assert_eq!(names(process.as_ref()), [newer.id().whole_name()]);
+    assert_eq!(names(process.as_ref()), [newer.id().final_name()]);
     assert!(body(&held).unwrap() == state(5, 200_000));
     // A snapshot that was started earlier and completed later is not the newest one.
     write(&store, 4, 10).unwrap();
     assert_eq!(store.newest().unwrap().id(), newer.id());
-    assert_eq!(names(process.as_ref()), [newer.id().whole_name()]);
+    assert_eq!(names(process.as_ref()), [newer.id().final_name()]);
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn snapshot_replaces_one_at_same_position() {
     assert_eq!(write(&store, 5, 1000).unwrap().id(), first.id(), "the same bytes, the same name");
     let other = store.write(&meta(5), |out| out.write_all(b"saved in another order")).unwrap();
     assert_ne!(other.id(), first.id());
-    assert_eq!(names(process.as_ref()), [other.id().whole_name()]);
+    assert_eq!(names(process.as_ref()), [other.id().final_name()]);
     assert_eq!(body(&store.newest().unwrap()).unwrap(), b"saved in another order");
 }
 
@@ -110,7 +110,7 @@ fn failed_save_leaves_no_file() {
     let panics = AssertUnwindSafe(|| store.write(&meta(6), |_| panic!("asked to")));
     let panicked = std::panic::catch_unwind(panics);
     assert!(panicked.is_err());
-    assert_eq!(names(process.as_ref()), [before.id().whole_name()]);
+    assert_eq!(names(process.as_ref()), [before.id().final_name()]);
     assert_eq!(store.newest().unwrap().id(), before.id());
 }
 
@@ -156,5 +156,5 @@ fn closed_store_renames_and_removes_no_file() {
     assert!(matches!(store.adopt(received), Err(SnapshotError::Over { .. })));
     assert!(matches!(receive(), Err(SnapshotError::Over { .. })));
     drop(before);
-    assert_eq!(names(process.as_ref()), [newer.id().whole_name(), sent.id().received_name()]);
+    assert_eq!(names(process.as_ref()), [newer.id().final_name(), sent.id().receiving_name()]);
 }

@@ -4,14 +4,14 @@ use std::sync::Mutex;
 use std::task::{Context, Poll, Wake, Waker};
 
 use super::*;
-use crate::callers::slots::Pending;
-use crate::callers::{Failure, Waiting};
+use crate::callers::slots::CallerFuture;
+use crate::callers::{Failure, WaitingCallers};
 
-fn start_with_views() -> Bench {
-    start(List { has_views: true, ..List::default() })
+fn start_with_views() -> Fixture {
+    start(FailingList { has_views: true, ..FailingList::default() })
 }
 
-impl Bench {
+impl Fixture {
     /// Returns the result of a stale read, if it needs neither the node nor the actor.
     fn look(&self, index: usize) -> Option<Result<Option<String>, ReadError>> {
         look(&self.queue, index)
@@ -20,11 +20,11 @@ impl Bench {
     async fn has_applied(&self, first: u64, words: &[&str]) {
         let entries = commands(first, words.iter().map(|word| command(word)).collect::<Vec<_>>());
         self.machine.do_send(Apply { entries, answers: Vec::new() });
-        self.heard().await;
+        self.take_messages().await;
     }
 }
 
-fn look(queue: &Queue<List>, index: usize) -> Option<Result<Option<String>, ReadError>> {
+fn look(queue: &RequestQueue<FailingList>, index: usize) -> Option<Result<Option<String>, ReadError>> {
     let mut read = queue.read(index, Consistency::Local, SECOND);
     match std::pin::Pin::new(&mut read).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(answer) => Some(answer),
@@ -38,11 +38,11 @@ async fn stale_read_uses_latest_view_without_node() {
     assert!(matches!(bench.look(0), Some(Ok(None))), "the machine had a view before its first command");
     bench.has_applied(1, &["a", "b"]).await;
     assert!(matches!(bench.look(1), Some(Ok(Some(word))) if word == "b in a view"));
-    assert!(start(List::default()).look(0).is_none(), "a machine without views answers itself");
+    assert!(start(FailingList::default()).look(0).is_none(), "a machine without views answers itself");
 }
 
 /// Reads from the view at the moment when a writer is told that its command was applied.
-struct ReadsWhenWoken(Arc<Queue<List>>, Mutex<Vec<Option<String>>>);
+struct ReadsWhenWoken(Arc<RequestQueue<FailingList>>, Mutex<Vec<Option<String>>>);
 
 impl Wake for ReadsWhenWoken {
     fn wake(self: Arc<Self>) {
@@ -61,7 +61,7 @@ async fn view_contains_command_before_its_response() {
         assert!(std::pin::Pin::new(caller).poll(&mut Context::from_waker(&waker)).is_pending());
     }
     let _waiting = bench.commit(1);
-    bench.heard().await;
+    bench.take_messages().await;
     for (n, caller) in (1..).zip(callers) {
         assert_eq!(caller.await.expect("answered").0, n);
     }
@@ -69,22 +69,22 @@ async fn view_contains_command_before_its_response() {
     assert_eq!(seen, vec![Some("a in a view".to_owned()); 2]);
 }
 
-impl Bench {
+impl Fixture {
     /// Returns a linearizable read of the first word, which the actor has handled while the caller waited.
-    async fn confirmed_read(&self) -> Pending<Reads<List>> {
+    async fn confirmed_read(&self) -> CallerFuture<ReadRequests<FailingList>> {
         let mut read = self.queue.read(0, Consistency::Linearizable, SECOND);
         assert!(is_pending(&mut read), "a view alone answers no linearizable read");
         self.answer(self.batch().reads).await;
         read
     }
 
-    async fn answer(&self, waiting: Option<Waiting>) {
+    async fn answer(&self, waiting: Option<WaitingCallers>) {
         let mut waiting = waiting.expect("a read waits");
         self.machine.send(Query { answers: vec![waiting.answers()] }).await.expect("the actor runs");
     }
 }
 
-fn is_pending(read: &mut Pending<Reads<List>>) -> bool {
+fn is_pending(read: &mut CallerFuture<ReadRequests<FailingList>>) -> bool {
     std::pin::Pin::new(read).poll(&mut Context::from_waker(Waker::noop())).is_pending()
 }
 
@@ -105,7 +105,7 @@ async fn confirmed_reads_are_answered_after_actor_exit() {
     for _ in 0..100 {
         reads.push(bench.confirmed_read().await);
     }
-    let Bench { queue, clients: _clients, machine, .. } = bench;
+    let Fixture { queue, clients: _clients, machine, .. } = bench;
     drop(machine);
     while look(&queue, 0).is_some() {
         tokio::task::yield_now().await;
@@ -175,7 +175,7 @@ async fn node_refusing_requests_also_refuses_view_reads() {
 
 #[actix_rt::test]
 async fn actor_exit_withdraws_its_view() {
-    let Bench { queue, clients: _clients, machine, .. } = start_with_views();
+    let Fixture { queue, clients: _clients, machine, .. } = start_with_views();
     drop(machine);
     while look(&queue, 0).is_some() {
         tokio::task::yield_now().await;
@@ -185,6 +185,6 @@ async fn actor_exit_withdraws_its_view() {
 /// Programs may call `catch_unwind` on their requests.
 const _: () = {
     const fn is<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
-    is::<crate::handle::PendingRead<List>>();
-    is::<crate::handle::PendingWrite<List>>();
+    is::<crate::handle::PendingRead<FailingList>>();
+    is::<crate::handle::PendingWrite<FailingList>>();
 };

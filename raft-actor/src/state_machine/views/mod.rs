@@ -37,7 +37,7 @@ use tokio::sync::watch;
 
 use crate::callers::slots::Outcome;
 use crate::clock::Clock;
-use crate::state_machine::{Reads, StateMachine, View, ask};
+use crate::state_machine::{ReadRequests, StateMachine, View, run_query};
 
 mod lease;
 mod publisher;
@@ -46,7 +46,7 @@ mod publisher;
 mod tests;
 
 pub(crate) use lease::SharedLease;
-pub(crate) use publisher::Publisher;
+pub(crate) use publisher::ViewPublisher;
 
 /// The kinds of reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub(crate) enum Consistency {
 
 /// The latest view of a group's state machine, and what callers need to read from it.
 pub(crate) struct Views<S: StateMachine> {
-    latest: ArcSwapOption<Published<S>>,
+    latest: ArcSwapOption<PublishedView<S>>,
     /// Whether a caller has looked for a view since the state machine's actor asked last.
     is_read: AtomicBool,
     /// Whether the node accepts requests. If not, reads go to the node's queue, which refuses them with the reason.
@@ -67,7 +67,7 @@ pub(crate) struct Views<S: StateMachine> {
     lease: SharedLease,
 }
 
-struct Published<S: StateMachine> {
+struct PublishedView<S: StateMachine> {
     view: View<S>,
     /// The last entry that is part of the view.
     through: LogIndex,
@@ -93,7 +93,7 @@ impl<S: StateMachine> Views<S> {
         query: S::Query,
         consistency: Consistency,
         clock: &Clock,
-    ) -> Result<Outcome<Reads<S>>, S::Query> {
+    ) -> Result<Outcome<ReadRequests<S>>, S::Query> {
         if !self.is_read.load(Ordering::Relaxed) {
             self.is_read.store(true, Ordering::Relaxed);
         }
@@ -101,20 +101,20 @@ impl<S: StateMachine> Views<S> {
             return Err(query);
         }
         let latest = self.latest.load();
-        let Some(Published { view, through, .. }) = latest.as_deref() else { return Err(query) };
+        let Some(PublishedView { view, through, .. }) = latest.as_deref() else { return Err(query) };
         if consistency == Consistency::Lease && !self.lease.covers(*through, clock) {
             return Err(query);
         }
-        Ok(ask(|| view.query(query)).map_err(Into::into))
+        Ok(run_query(|| view.query(query)).map_err(Into::into))
     }
 
     /// Answers a query that the state machine's actor has given back to its caller. `take` takes it out of its slot.
-    pub(crate) fn answer_confirmed(&self, take: impl FnOnce() -> S::Query) -> Outcome<Reads<S>> {
+    pub(crate) fn answer_confirmed(&self, take: impl FnOnce() -> S::Query) -> Outcome<ReadRequests<S>> {
         // Take the view first, because it is not withdrawn while the query is in its slot.
         let latest = self.latest.load();
         let query = take();
-        let Published { view, .. } = latest.as_deref().expect("returned queries are answered before a withdrawal");
-        ask(|| view.query(query)).map_err(Into::into)
+        let PublishedView { view, .. } = latest.as_deref().expect("returned queries are answered before a withdrawal");
+        run_query(|| view.query(query)).map_err(Into::into)
     }
 
     /// Answers no more reads, because the node refuses requests from now on.

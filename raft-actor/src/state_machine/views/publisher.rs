@@ -6,16 +6,16 @@ use std::sync::Arc;
 use raft_actor_core::LogIndex;
 use tokio::sync::watch;
 
-use super::{Published, Views};
-use crate::callers::Answers;
-use crate::callers::slots::Returned;
-use crate::state_machine::{Reads, StateMachine, panic_message};
+use super::{PublishedView, Views};
+use crate::callers::AnswerSink;
+use crate::callers::slots::ReturnedQueries;
+use crate::state_machine::{ReadRequests, StateMachine, panic_message};
 
 /// Number of consecutive unread views after which the state machine's actor stops publishing views.
 const UNREAD_MAX: u32 = 256;
 
 /// Publishes the views of one state machine. Dropping it withdraws the last one.
-pub(crate) struct Publisher<S: StateMachine> {
+pub(crate) struct ViewPublisher<S: StateMachine> {
     views: Arc<Views<S>>,
     /// Keeps a channel open until neither the state machine nor a view of it exists any more. A view may keep a
     /// database open that the next state machine needs.
@@ -25,12 +25,12 @@ pub(crate) struct Publisher<S: StateMachine> {
     /// Number of consecutive views that no caller has read.
     unread: u32,
     /// The queries that were given back to their callers since the last withdrawal.
-    returned: Returned,
+    returned: ReturnedQueries,
 }
 
-impl<S: StateMachine> Publisher<S> {
+impl<S: StateMachine> ViewPublisher<S> {
     pub(crate) fn new(views: Arc<Views<S>>, exists: watch::Sender<()>) -> Self {
-        Self { views, exists: Arc::new(exists), has_view: false, unread: 0, returned: Returned::default() }
+        Self { views, exists: Arc::new(exists), has_view: false, unread: 0, returned: ReturnedQueries::default() }
     }
 
     /// Returns whether callers can read from a view now. If so, the answers to later commands must wait until a view
@@ -40,8 +40,8 @@ impl<S: StateMachine> Publisher<S> {
     }
 
     /// Lets the next caller answer its confirmed read from the view, if that is possible. Returns whether it is.
-    pub(crate) fn give_back(&mut self, callers: &mut Answers) -> bool {
-        self.has_view && callers.give_back::<Reads<S>>(&mut self.returned)
+    pub(crate) fn return_query(&mut self, callers: &mut AnswerSink) -> bool {
+        self.has_view && callers.return_query::<ReadRequests<S>>(&mut self.returned)
     }
 
     /// Publishes the present state of the machine, if it has views and callers read them. `through`: the last entry that it
@@ -58,7 +58,7 @@ impl<S: StateMachine> Publisher<S> {
             None
         });
         let Some(view) = view else { return self.withdraw() };
-        let published = Published { view, through, _exists: Arc::clone(&self.exists) };
+        let published = PublishedView { view, through, _exists: Arc::clone(&self.exists) };
         self.views.latest.store(Some(Arc::new(published)));
         if !std::mem::replace(&mut self.has_view, true) {
             self.views.lease.want();
@@ -68,13 +68,13 @@ impl<S: StateMachine> Publisher<S> {
     /// Removes the published view, so that the state machine's actor answers all reads.
     pub(crate) fn withdraw(&mut self) {
         if std::mem::take(&mut self.has_view) {
-            self.returned.answer::<Reads<S>>(&|query| self.views.answer_confirmed(|| query));
+            self.returned.answer::<ReadRequests<S>>(&|query| self.views.answer_confirmed(|| query));
             self.views.latest.store(None);
         }
     }
 }
 
-impl<S: StateMachine> Drop for Publisher<S> {
+impl<S: StateMachine> Drop for ViewPublisher<S> {
     fn drop(&mut self) {
         self.withdraw();
     }

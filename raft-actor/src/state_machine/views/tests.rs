@@ -12,12 +12,12 @@ use crate::clock::{Clock, TimeSource, Work};
 
 /// A clock that the test sets, in milliseconds.
 #[derive(Default)]
-struct Hands {
+struct ManualClock {
     now: AtomicU64,
     suspended: AtomicU64,
 }
 
-impl TimeSource for Hands {
+impl TimeSource for ManualClock {
     fn now(&self) -> Time {
         Time::from_millis(self.now.load(Ordering::Relaxed))
     }
@@ -34,8 +34,8 @@ impl TimeSource for Hands {
 }
 
 /// Returns a lease until 800 ms under which entry 5 is committed, and a clock.
-fn lease() -> (SharedLease, Arc<Hands>, Clock) {
-    let (lease, hands) = (SharedLease::default(), Arc::<Hands>::default());
+fn lease() -> (SharedLease, Arc<ManualClock>, Clock) {
+    let (lease, hands) = (SharedLease::default(), Arc::<ManualClock>::default());
     let clock = Clock::of(Arc::clone(&hands) as _);
     lease.commit(LogIndex::new(5));
     lease.extend(Time::from_millis(800));

@@ -74,7 +74,7 @@ impl Leader {
     pub(super) fn requests_quiescence(&mut self, common: &CommonState) -> bool {
         let is_idle = match self.quiescence {
             Quiescence::Active { since } => {
-                common.settings.quiesce_after().is_some_and(|rest_after| common.now.since(since) >= rest_after)
+                common.settings.quiesce_after().is_some_and(|quiesce_after| common.now.since(since) >= quiesce_after)
             }
             Quiescence::Requested { .. } => true,
             Quiescence::Reached => {

@@ -91,16 +91,16 @@ fn changed_reply_byte_stays_within_snapshot() {
 #[test]
 fn snapshot_reply_of_later_build_is_refused() {
     #[derive(Serialize)]
-    struct Later {
+    struct NewerHeader {
         id: SnapshotId,
         round: Round,
         received: u64,
         outcome: &'static str,
     }
     for (outcome, known) in [("Paused", false), ("Continue", true)] {
-        let later = Later { id: id(9), round: Round::ZERO, received: 1, outcome };
-        let header = Header { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(3), body: later };
-        let frame = forged(Kind::SnapshotReply.byte(), &header, &[]);
+        let later = NewerHeader { id: id(9), round: Round::ZERO, received: 1, outcome };
+        let header = MessageHeader { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(3), body: later };
+        let frame = forged(MessageKind::SnapshotReply.byte(), &header, &[]);
         assert_eq!(decode(super::body(&frame)).is_ok(), known, "{outcome}");
     }
 }

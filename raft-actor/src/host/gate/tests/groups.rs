@@ -5,10 +5,10 @@ use super::*;
 const OTHER: GroupId = GroupId::new(2);
 
 /// Returns the gate of a host on which node 3, with disk 33, is a first member of two groups.
-fn in_two_groups(path: &std::path::Path) -> Gate {
+fn in_two_groups(path: &std::path::Path) -> AdmissionGate {
     let gate = gate_in(path);
-    gate.follow(&members(1, &[], &[1, 2, 3]));
-    gate.follow(&MembersChanged { group: OTHER, ..members(1, &[], &[1, 2, 3]) });
+    gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
+    gate.on_members_changed(&MembersChanged { group: OTHER, ..members(1, &[], &[1, 2, 3]) });
     gate
 }
 
@@ -24,13 +24,13 @@ fn disk_admitted_by_one_group_is_no_voter_of_other() {
     gate.judge(&hello(3, 33), &NOTHING).expect("a member");
     let waits = Credentials { joining: [GROUP, OTHER].into(), ..NOTHING };
     assert!(matches!(gate.judge(&hello(3, 34), &waits), Err(Refusal::Wiped { .. })));
-    gate.follow(&members(5, &[3], &[1, 2]));
-    assert_eq!(gate.follow(&with_learner(6, 3)), [3.into()].into(), "it was refused, and has to ask again");
+    gate.on_members_changed(&members(5, &[3], &[1, 2]));
+    assert_eq!(gate.on_members_changed(&with_learner(6, 3)), [3.into()].into(), "it was refused, and has to ask again");
     gate.judge(&hello(3, 34), &waits).expect("a learner may have any disk");
     assert_eq!((gate.replaced_in(GROUP).len(), gate.replaced_in(OTHER).len()), (0, 1));
     drop(gate);
     let gate = in_two_groups(place.path());
-    assert_eq!(gate.meeting(OTHER, 3.into(), DirectoryId(34)).bound, DirectoryId(33), "also after a restart");
+    assert_eq!(gate.peer_info(OTHER, 3.into(), DirectoryId(34)).bound, DirectoryId(33), "also after a restart");
 }
 
 #[test]
@@ -39,13 +39,13 @@ fn proof_for_one_group_rebinds_no_other() {
     let gate = in_two_groups(place.path());
     gate.judge(&hello(3, 33), &NOTHING).expect("a member");
     gate.judge(&hello(3, 34), &shows(9)).expect("our log of the first group is behind");
-    assert_eq!(gate.meeting(OTHER, 3.into(), DirectoryId(34)).bound, DirectoryId(33));
+    assert_eq!(gate.peer_info(OTHER, 3.into(), DirectoryId(34)).bound, DirectoryId(33));
 }
 
 #[test]
 fn learner_disk_changes_only_if_old_one_is_silent() {
     let gate = gate();
-    gate.follow(&with_learner(5, 4));
+    gate.on_members_changed(&with_learner(5, 4));
     gate.judge(&hello(4, 44), &NOTHING).expect("a member");
     let refused = gate.admit(&hello(4, 45), Some(&NOTHING), Some(DirectoryId(44))).0;
     assert_eq!(refused, Err(Refusal::Wiped { node: 4.into(), known: DirectoryId(44) }));

@@ -9,13 +9,13 @@ use crate::log_storage::disk::{DiskFile, Lock, RealDisk};
 /// The machine's file system with planned failures. It records the operations on files.
 #[derive(Debug, Clone, Default)]
 pub(super) struct FaultyDisk {
-    plan: Arc<Mutex<Plan>>,
+    plan: Arc<Mutex<FaultPlan>>,
     /// Whether to skip syncs of files. Tests see the same content, because they read it from the page cache.
     is_lazy: bool,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Plan {
+pub(super) struct FaultPlan {
     /// Number of syncs that still succeed before all others fail.
     pub(super) syncs_left: Option<u32>,
     /// Number of bytes that can still be written. A write beyond that is carried out in part.
@@ -29,7 +29,7 @@ pub(super) struct Plan {
 #[derive(Debug)]
 struct FaultyFile {
     file: Box<dyn DiskFile>,
-    plan: Arc<Mutex<Plan>>,
+    plan: Arc<Mutex<FaultPlan>>,
     is_lazy: bool,
 }
 
@@ -39,7 +39,7 @@ impl FaultyDisk {
         Self { is_lazy: true, ..Self::default() }
     }
 
-    pub(super) fn plan(&self) -> std::sync::MutexGuard<'_, Plan> {
+    pub(super) fn plan(&self) -> std::sync::MutexGuard<'_, FaultPlan> {
         self.plan.lock().unwrap()
     }
 

@@ -11,29 +11,29 @@ enum Step {
     /// Writes a batch and syncs it. The random numbers in this step determine its content.
     Write(Vec<u64>),
     /// Writes a batch, then crashes before the sync.
-    Crash(Vec<u64>, Ending),
+    Crash(Vec<u64>, CrashKind),
     /// Lets the log do this many steps of the work that it defers until it is idle.
     Idle(usize),
     /// Closes and opens the log.
     Reopen,
     /// Makes the process die after `after` changes to the disk, or with `is_sync` makes a sync fail after `after`
     /// syncs. This may happen in any later step.
-    Fault { after: u32, is_sync: bool, ending: Ending },
+    Fault { after: u32, is_sync: bool, ending: CrashKind },
     /// Limits the space for new data to this many bytes.
-    Room { bytes: u64, ending: Ending },
+    Room { bytes: u64, ending: CrashKind },
 }
 
 /// Whether only the process or the whole machine goes down after a failure.
 #[derive(Debug, Clone, Copy)]
-enum Ending {
+enum CrashKind {
     /// The process ends, and the page cache stays.
     Process,
     /// The machine crashes. The bits of `kept` determine which of the unsynced sectors stay.
     Machine { kept: u64 },
 }
 
-fn ending() -> impl Strategy<Value = Ending> {
-    prop_oneof![Just(Ending::Process), any::<u64>().prop_map(|kept| Ending::Machine { kept })]
+fn ending() -> impl Strategy<Value = CrashKind> {
+    prop_oneof![Just(CrashKind::Process), any::<u64>().prop_map(|kept| CrashKind::Machine { kept })]
 }
 
 fn choices() -> impl Strategy<Value = Vec<u64>> {
@@ -104,16 +104,16 @@ fn prefixes(model: &Model, writes: &[GroupWrite]) -> Vec<Model> {
 }
 
 /// A log on a simulated disk, and its expected content.
-struct Run {
+struct RandomRun {
     disk: SimDisk,
     wal: Option<Wal>,
     model: Model,
     /// Writes that were started and not acknowledged.
     pending: Vec<GroupWrite>,
-    ending: Ending,
+    ending: CrashKind,
 }
 
-impl Run {
+impl RandomRun {
     fn open(disk: &SimDisk) -> Result<Wal, LogError> {
         Wal::open_on(disk.process(), "/wal", options(SMALL))
     }
@@ -172,8 +172,8 @@ impl Run {
         self.disk.set_quota(None);
         for death in [Some(second % 16), None] {
             match self.ending {
-                Ending::Process => self.disk.kill_process(),
-                Ending::Machine { kept } => {
+                CrashKind::Process => self.disk.kill_process(),
+                CrashKind::Machine { kept } => {
                     self.disk.crash_machine_keeping(Keep::Bits(kept));
                 }
             }
@@ -218,8 +218,8 @@ impl Run {
 
 fn run(steps: &[Step]) {
     let disk = SimDisk::new(0);
-    let wal = Some(Run::open(&disk).expect("an empty disk takes a log"));
-    let mut run = Run { disk, wal, model: Model::default(), pending: Vec::new(), ending: Ending::Process };
+    let wal = Some(RandomRun::open(&disk).expect("an empty disk takes a log"));
+    let mut run = RandomRun { disk, wal, model: Model::default(), pending: Vec::new(), ending: CrashKind::Process };
     for (number, step) in steps.iter().enumerate() {
         match run.step(step) {
             Ok(()) => {

@@ -132,19 +132,19 @@ fn moving_a_long_run_takes_linear_time() {
     let directory = temporary();
     let wal = Wal::open(directory.path(), options(1 << 30)).unwrap();
     let count: u64 = 400_000;
-    let mut index = Index::default();
+    let mut index = WalIndex::default();
     let from = Arc::clone(&wal.active.segment);
     let to = Arc::new(Segment {
         number: 2,
         path: from.path.clone(),
         file: crate::log_storage::disk::RealDisk.open(&from.path).unwrap(),
     });
-    let header = |flags, index| Header {
+    let header = |flags, index| RecordHeader {
         payload_crc: 0,
         length: 0,
         epoch: 1,
         batch: 1,
-        kind: Kind::Noop,
+        kind: RecordKind::Noop,
         flags,
         group: 1,
         term: 1,

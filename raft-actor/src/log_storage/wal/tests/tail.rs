@@ -21,19 +21,20 @@ fn written(directory: &Path) -> Vec<u8> {
     bytes
 }
 
-fn is_entry(place: &Place) -> bool {
-    matches!(place.header.kind, Kind::Noop | Kind::Command | Kind::Configuration)
+fn is_entry(place: &RecordLocation) -> bool {
+    matches!(place.header.kind, RecordKind::Noop | RecordKind::Command | RecordKind::Configuration)
 }
 
 /// Returns the last entry before the first record that is not complete.
-fn last_whole(places: &[Place], bytes: &[u8], torn: &[u8]) -> u64 {
-    let is_whole = |place: &&Place| torn.get(place.offset..place.end()) == bytes.get(place.offset..place.end());
+fn last_intact(places: &[RecordLocation], bytes: &[u8], torn: &[u8]) -> u64 {
+    let is_whole =
+        |place: &&RecordLocation| torn.get(place.offset..place.end()) == bytes.get(place.offset..place.end());
     let whole = places.iter().take_while(is_whole);
     whole.filter(|place| is_entry(place)).map(|place| place.header.index).last().unwrap_or(0)
 }
 
 /// Returns the offset after the first batch of the segment.
-fn body_start(places: &[Place]) -> usize {
+fn body_start(places: &[RecordLocation]) -> usize {
     places.iter().find(|place| place.header.batch == 1).unwrap().offset
 }
 
@@ -49,7 +50,7 @@ fn log_cut_anywhere_keeps_earlier_records() {
                 torn.resize(bytes.len(), 0);
             }
             // If only zeros at the end of a record were cut off, filling up with zeros has completed the record again.
-            let expected = last_whole(&places, &bytes, &torn);
+            let expected = last_intact(&places, &bytes, &torn);
             let mut wal = open_with(directory.path(), FIRST_SEGMENT, &torn)
                 .unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
             assert_eq!(last_index(&mut wal), expected, "cut at {cut}");
@@ -208,7 +209,7 @@ fn huge_length_is_torn_tail_and_allocates_nothing() {
     raw[last.offset + 8..last.offset + 12].fill(0xff);
     // `raw` has a wrong length, which the header's CRC reveals. `valid` has a wrong length and a matching CRC.
     let mut valid = bytes.clone();
-    let header = Header { length: u32::MAX, ..last.header }.encode(last.offset as u32);
+    let header = RecordHeader { length: u32::MAX, ..last.header }.encode(last.offset as u32);
     valid[last.offset..last.offset + record::HEADER_BYTES].copy_from_slice(&header);
     for bytes in [raw, valid] {
         let mut wal = open_with(directory.path(), FIRST_SEGMENT, &bytes).unwrap();

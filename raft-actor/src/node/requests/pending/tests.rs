@@ -10,8 +10,8 @@ use raft_actor_core::{Entry, Payload};
 use super::*;
 use crate::WriteError;
 use crate::clock::Clock;
-use crate::handle::{ClientQueue, Queue, QueueLimits};
-use crate::state_machine::Writes;
+use crate::handle::{ClientQueue, QueueLimits, RequestQueue};
+use crate::state_machine::WriteRequests;
 
 #[derive(Clone, serde::Serialize, serde::Deserialize)]
 struct NoopMachine;
@@ -32,7 +32,7 @@ type Caller = Pin<Box<dyn Future<Output = Result<u64, WriteError>>>>;
 const HOUR: Duration = Duration::from_secs(3600);
 
 struct Node {
-    queue: Arc<Queue<NoopMachine>>,
+    queue: Arc<RequestQueue<NoopMachine>>,
     face: ClientQueue,
     requests: PendingRequests,
 }
@@ -40,7 +40,7 @@ struct Node {
 impl Node {
     fn new() -> Self {
         let limits = QueueLimits { requests_max: 100, ..QueueLimits::default() };
-        let (queue, face) = Queue::<NoopMachine>::new(limits, Clock::start());
+        let (queue, face) = RequestQueue::<NoopMachine>::new(limits, Clock::start());
         Self { queue, face, requests: PendingRequests::new() }
     }
 
@@ -68,7 +68,7 @@ impl Node {
                 if answers.is_empty() {
                     break;
                 }
-                answers.answer::<Writes<NoopMachine>>(answer);
+                answers.answer::<WriteRequests<NoopMachine>>(answer);
             }
         }
         self.requests.applied(through);

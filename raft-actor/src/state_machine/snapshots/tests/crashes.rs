@@ -4,7 +4,7 @@
 use super::*;
 use crate::log_storage::sim_disk::SimDisk;
 
-const KEEPS: [Option<Keep>; 6] = [
+const CRASH_MODES: [Option<Keep>; 6] = [
     // Only the process dies. The machine keeps running.
     None,
     Some(Keep::Nothing),
@@ -25,7 +25,7 @@ fn check(disk: &SimDisk, was_told: bool, length: usize) {
     assert!(index == 6 || (index == 5 && !was_told), "found {index}, told of 6: {was_told}");
     assert!(body(&newest).unwrap() == state(index, length));
     let names = names(process.as_ref());
-    let others: Vec<_> = names.iter().filter(|name| **name != newest.id().whole_name()).collect();
+    let others: Vec<_> = names.iter().filter(|name| **name != newest.id().final_name()).collect();
     assert!(others.iter().all(|name| name.starts_with("received-")), "{others:?}");
     // New snapshots can still be written after the crash.
     write(&store, 7, length).unwrap();
@@ -34,8 +34,8 @@ fn check(disk: &SimDisk, was_told: bool, length: usize) {
 
 /// Runs `work`, which stores a snapshot at index 6 and returns whether it is durable. Kills the process in every change
 /// that `work` makes to the disk.
-fn die_in_every_change(length: usize, work: impl Fn(&SnapshotStore) -> bool) {
-    for keep in KEEPS {
+fn crash_at_every_step(length: usize, work: impl Fn(&SnapshotStore) -> bool) {
+    for keep in CRASH_MODES {
         let mut changes = 0;
         loop {
             let disk = SimDisk::new(u64::from(changes));
@@ -70,7 +70,7 @@ fn disk_is_through(changes: u32, length: usize, work: &impl Fn(&SnapshotStore) -
 
 #[test]
 fn snapshot_write_is_atomic_across_crashes() {
-    die_in_every_change(150_000, |store| write(store, 6, 150_000).is_ok());
+    crash_at_every_step(150_000, |store| write(store, 6, 150_000).is_ok());
 }
 
 #[test]
@@ -84,14 +84,14 @@ fn snapshot_receive_is_atomic_across_crashes() {
         }
         store.adopt(partial.finish()?).map(drop)
     };
-    die_in_every_change(150_000, |store| receive(store).is_ok());
+    crash_at_every_step(150_000, |store| receive(store).is_ok());
 }
 
 #[test]
 fn resumed_receive_is_atomic_across_crashes() {
     let file = write(&SnapshotStore::in_memory(GROUP), 6, 150_000).unwrap();
     let bytes = file.read_at(0, usize::MAX).unwrap();
-    for keep in KEEPS {
+    for keep in CRASH_MODES {
         for changes in 0..20 {
             let disk = SimDisk::new(u64::from(changes));
             let store = open(&disk).unwrap();
@@ -122,7 +122,7 @@ fn resumed_receive_is_atomic_across_crashes() {
 #[test]
 fn crash_while_opening_store_loses_nothing() {
     for changes in 0..8 {
-        for keep in KEEPS {
+        for keep in CRASH_MODES {
             let disk = SimDisk::new(3);
             let store = open(&disk).unwrap();
             write(&store, 5, 1000).unwrap();

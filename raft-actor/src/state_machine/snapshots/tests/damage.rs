@@ -5,7 +5,7 @@ use super::*;
 fn written(disk: &SimDisk, length: usize) -> (PathBuf, Vec<u8>) {
     let file = write(&open(disk).unwrap(), 5, length).unwrap();
     let bytes = file.read_at(0, usize::MAX).unwrap().to_vec();
-    (directory().join(file.id().whole_name()), bytes)
+    (directory().join(file.id().final_name()), bytes)
 }
 
 /// Replaces a file durably.
@@ -120,7 +120,7 @@ fn foreign_snapshot_files_get_distinct_errors() {
     assert!(error.to_string().contains("another group"), "{error}");
 
     let renamed = SnapshotId { position: LogPosition::new(Term::new(3), LogIndex::new(6)), size_bytes: 1, checksum: 0 };
-    let renamed = directory().join(renamed.whole_name());
+    let renamed = directory().join(renamed.final_name());
     let process = disk.process();
     process.rename(&path, &renamed).unwrap();
     process.sync_directory(&directory()).unwrap();

@@ -35,7 +35,7 @@ fn received_chunks_form_a_durable_snapshot() {
     let found = SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap().newest().unwrap();
     assert_eq!((found.id(), found.meta()), (file.id(), &meta(9)));
     assert!(body(&found).unwrap() == state(9, LENGTH));
-    assert_eq!(names(process.as_ref()), [file.id().whole_name()]);
+    assert_eq!(names(process.as_ref()), [file.id().final_name()]);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn one_snapshot_is_received_at_a_time() {
     let mut first = store.receive(file.id()).unwrap();
     first.append(0, &bytes[..1000]).unwrap();
     let mut second = store.receive(other.id()).unwrap();
-    assert_eq!(names(process.as_ref()), [other.id().received_name()], "the first is gone");
+    assert_eq!(names(process.as_ref()), [other.id().receiving_name()], "the first is gone");
     let over = first.append(1000, &bytes[1000..2000]);
     assert!(matches!(over, Err(SnapshotError::Over { .. })), "{over:?}");
     second.append(0, &other.read_at(0, usize::MAX).unwrap()).unwrap();
@@ -145,7 +145,7 @@ fn one_snapshot_is_received_at_a_time() {
     // The next start removes files that will never be installed.
     let process = disk.process();
     SnapshotStore::open(Arc::clone(&process), &directory(), GROUP).unwrap();
-    assert_eq!(names(process.as_ref()), [other.id().whole_name()]);
+    assert_eq!(names(process.as_ref()), [other.id().final_name()]);
 }
 
 #[test]

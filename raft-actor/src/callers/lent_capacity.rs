@@ -1,0 +1,35 @@
+//! The queue capacity of callers that the state machine's actor may answer.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use super::permits::Permit;
+
+/// Shared by a [`WaitingCallers`](super::WaitingCallers) and its [`AnswerSink`](super::AnswerSink), so that either of them can release the
+/// capacity.
+#[derive(Default)]
+pub(crate) struct LentCapacity {
+    permit: Mutex<Option<Permit>>,
+    answered: AtomicBool,
+}
+
+impl LentCapacity {
+    pub(crate) fn holding(permit: Permit) -> Self {
+        Self { permit: Mutex::new(Some(permit)), ..Self::default() }
+    }
+
+    /// Returns whether all callers have been answered.
+    pub(crate) fn is_finished(&self) -> bool {
+        self.answered.load(Ordering::Acquire)
+    }
+
+    /// Notes that all callers have been answered, and releases their capacity without waiting for the node.
+    pub(crate) fn finish(&self) {
+        self.answered.store(true, Ordering::Release);
+        self.give_back();
+    }
+
+    pub(crate) fn give_back(&self) {
+        drop(self.permit.lock().unwrap_or_else(PoisonError::into_inner).take());
+    }
+}

@@ -1,0 +1,240 @@
+//! One interface for callers that wait at this node and callers that wait at another node.
+
+use std::any::Any;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
+use raft_actor_core::Time;
+
+use super::Failure;
+use super::request::RequestKind;
+use super::slots::SlotPage;
+use crate::encoding::decode;
+use crate::envelope::{ForwardError, ForwardReply};
+
+/// A page of slots in which callers wait, as the node uses it. The node does not know the type of the requests.
+pub(crate) trait AnySlotPage: Any + Send + Sync {
+    /// Fails the callers that wait in the slots `start..end`.
+    fn fail(&self, start: usize, end: usize, failure: &Failure);
+    /// Fails the callers in the slots `start..end` whose deadline has passed, and adds the indexes of their slots to
+    /// `expired`. Returns the earliest deadline of the other callers.
+    fn expire(&self, start: usize, end: usize, now: Time, failure: &Failure, expired: &mut Vec<usize>) -> Time;
+    /// Returns the size in bytes of the requests in `start..end`.
+    fn bytes(&self, start: usize, end: usize) -> u64;
+    /// Settles the slot of one caller with an encoded answer from another node.
+    fn settle_encoded(&self, index: usize, answer: &[u8]);
+}
+
+impl<R: RequestKind> AnySlotPage for SlotPage<R> {
+    fn fail(&self, start: usize, end: usize, failure: &Failure) {
+        for index in start..end {
+            self.settle(index, || Err(failure.clone().into()));
+        }
+    }
+
+    fn expire(&self, start: usize, end: usize, now: Time, failure: &Failure, expired: &mut Vec<usize>) -> Time {
+        let mut earliest = Time::NEVER;
+        for index in start..end {
+            match SlotPage::expire(self, index, now, || Err(failure.clone().into())) {
+                Ok(()) => expired.push(index),
+                Err(deadline) => earliest = earliest.min(deadline),
+            }
+        }
+        earliest
+    }
+
+    fn bytes(&self, start: usize, end: usize) -> u64 {
+        SlotPage::bytes(self, start, end)
+    }
+
+    fn settle_encoded(&self, index: usize, answer: &[u8]) {
+        let outcome = match decode::<R::Output>(answer) {
+            Ok(output) => Ok(output),
+            Err(error) => {
+                // The leader has answered the request, but this build cannot decode the answer.
+                tracing::warn!(%error, "an answer from the leader cannot be decoded; do all members run the same build?");
+                Err(Failure::Unknown.into())
+            }
+        };
+        self.settle(index, || outcome);
+    }
+}
+
+/// Sends answers to callers at another node. Must not block.
+pub(crate) type ReplySink = Arc<dyn Fn(ForwardReply) + Send + Sync>;
+
+/// The callers of one [`Forward`](crate::envelope::Forward), at the node that serves it. Like a local caller in a page
+/// of slots, each of them gets exactly one outcome: the first.
+pub(crate) struct RemoteCallers {
+    forward_id: u64,
+    /// The position of the first caller's request within the `Forward` message.
+    first: u32,
+    bytes_through: Vec<u64>,
+    /// The encoded request of each caller. It is empty for writes. `None` means that the caller has its outcome.
+    open: Mutex<Vec<Option<Bytes>>>,
+    outlet: ReplySink,
+}
+
+impl RemoteCallers {
+    pub(crate) fn new(
+        forward_id: u64,
+        first: u32,
+        requests: Vec<Bytes>,
+        bytes_each: impl Iterator<Item = u64>,
+        outlet: ReplySink,
+    ) -> Self {
+        let bytes_through = bytes_each
+            .scan(0, |sum, bytes| {
+                *sum += bytes;
+                Some(*sum)
+            })
+            .collect();
+        Self { forward_id, first, bytes_through, open: Mutex::new(requests.into_iter().map(Some).collect()), outlet }
+    }
+
+    pub(crate) fn bytes(&self, start: usize, end: usize) -> u64 {
+        let before = |index: usize| index.checked_sub(1).map_or(0, |before| self.bytes_through[before]);
+        before(end) - before(start)
+    }
+
+    /// Returns the encoded request, if its caller has no outcome yet.
+    pub(crate) fn request(&self, index: usize) -> Option<Bytes> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)[index].clone()
+    }
+
+    /// Fails the callers in `start..end` that have no outcome yet.
+    pub(crate) fn fail(&self, start: usize, end: usize, error: ForwardError) {
+        self.settle(start, (start..end).map(|_| Err(error)).collect());
+    }
+
+    /// Gives these outcomes to the callers from `start` on, except those that already have one. Sends one message for
+    /// each run of consecutive callers.
+    pub(crate) fn settle(&self, start: usize, outcomes: Vec<Result<Bytes, ForwardError>>) {
+        let mut replies = Vec::with_capacity(1);
+        {
+            let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut run: Option<ForwardReply> = None;
+            for (index, outcome) in (start..).zip(outcomes) {
+                if open[index].take().is_none() {
+                    replies.extend(run.take());
+                    continue;
+                }
+                run.get_or_insert_with(|| ForwardReply {
+                    id: self.forward_id,
+                    first: self.first.saturating_add(u32::try_from(index).unwrap_or(u32::MAX)),
+                    outcomes: Vec::new(),
+                })
+                .outcomes
+                .push(outcome);
+            }
+            replies.extend(run);
+        }
+        for reply in replies {
+            (self.outlet)(reply);
+        }
+    }
+}
+
+/// The callers to which a range of slots belongs.
+#[derive(Clone)]
+pub(crate) enum SlotOwner {
+    Local(Arc<dyn AnySlotPage>),
+    Remote(Arc<RemoteCallers>),
+    /// These callers were removed by [`WaitingCallers::remove_at`](super::waiting::WaitingCallers::remove_at). The gap remains, so that
+    /// the positions of the other callers do not change.
+    Gone,
+}
+
+/// A range of consecutive callers that wait in the same page of slots.
+#[derive(Clone)]
+pub(crate) struct SlotRange {
+    pub(crate) callers: SlotOwner,
+    pub(crate) start: usize,
+    pub(crate) end: usize,
+    /// A lower bound for the deadlines of these callers. It need not be exact, because the caller with the earliest
+    /// deadline may already have its outcome.
+    pub(crate) earliest: Time,
+    /// An upper bound for the deadlines of these callers.
+    pub(crate) latest: Time,
+}
+
+impl SlotRange {
+    pub(crate) fn len(&self) -> usize {
+        self.end - self.start
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        match &self.callers {
+            SlotOwner::Local(page) => page.bytes(self.start, self.end),
+            SlotOwner::Remote(page) => page.bytes(self.start, self.end),
+            SlotOwner::Gone => 0,
+        }
+    }
+
+    pub(crate) fn is_gone(&self) -> bool {
+        match self.callers {
+            SlotOwner::Gone => true,
+            SlotOwner::Local(_) | SlotOwner::Remote(_) => false,
+        }
+    }
+
+    pub(crate) fn is_remote(&self) -> bool {
+        match self.callers {
+            SlotOwner::Remote(_) => true,
+            SlotOwner::Local(_) | SlotOwner::Gone => false,
+        }
+    }
+
+    pub(crate) fn fail(&self, failure: &Failure) {
+        match &self.callers {
+            SlotOwner::Local(page) => page.fail(self.start, self.end, failure),
+            SlotOwner::Remote(page) => page.fail(self.start, self.end, failure.to_wire()),
+            SlotOwner::Gone => {}
+        }
+    }
+
+    /// Fails one caller.
+    pub(crate) fn fail_one(&self, index: usize, failure: &Failure) {
+        match &self.callers {
+            SlotOwner::Local(page) => page.fail(index, index + 1, failure),
+            SlotOwner::Remote(page) => page.fail(index, index + 1, failure.to_wire()),
+            SlotOwner::Gone => {}
+        }
+    }
+
+    /// Fails the callers whose deadline has passed, and returns their positions within the segment.
+    pub(crate) fn expire(&mut self, now: Time, failure: &Failure) -> Vec<usize> {
+        let mut expired = Vec::new();
+        if self.earliest > now {
+            return expired;
+        }
+        self.earliest = match &self.callers {
+            SlotOwner::Local(page) => page.expire(self.start, self.end, now, failure, &mut expired),
+            // All callers of a Forward have the same deadline.
+            SlotOwner::Remote(page) => {
+                page.fail(self.start, self.end, failure.to_wire());
+                expired.extend(self.start..self.end);
+                Time::NEVER
+            }
+            SlotOwner::Gone => Time::NEVER,
+        };
+        expired.iter_mut().for_each(|index| *index -= self.start);
+        expired
+    }
+
+    /// Settles one caller with an encoded answer from another node.
+    pub(crate) fn settle_encoded(&self, index: usize, answer: Bytes) {
+        match &self.callers {
+            SlotOwner::Local(page) => page.settle_encoded(index, &answer),
+            SlotOwner::Remote(page) => page.settle(index, vec![Ok(answer)]),
+            SlotOwner::Gone => {}
+        }
+    }
+
+    /// Splits off the first `n` slots.
+    pub(crate) fn split_to(&mut self, n: usize) -> Self {
+        let first = Self { end: self.start + n, ..self.clone() };
+        self.start += n;
+        first
+    }
+}

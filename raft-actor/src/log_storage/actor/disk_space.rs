@@ -1,0 +1,207 @@
+//! Watches the free space of the log's disk. Tells the nodes when they must take no more commands, and when they have to
+//! free their logs. The module `relief` decides the latter.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use actix::prelude::*;
+use raft_actor_core::{DiskSpace, GroupId};
+
+use super::{LogClient, LogStorageActor};
+use crate::log_storage::LogError;
+use crate::log_storage::reclaim::{GroupSpace, MeasuredSpace, ReclaimAttempt, SpaceReclaimer, allowance_bytes};
+
+/// Time between two measurements of the free space.
+const MEASURE_EVERY: Duration = Duration::from_secs(1);
+/// Time between two measurements while space is being freed.
+const MEASURE_SOON: Duration = Duration::from_millis(50);
+/// The free space is also measured whenever this fraction of the log's reserve was written. A fast disk can take more
+/// than the whole reserve in a second.
+const MEASUREMENTS_PER_RESERVE: u64 = 8;
+/// Maximum number of steps by which the log shrinks while writes wait. Freeing the active segment takes three, and only
+/// the last one gives space back.
+const SHRINK_STEPS_MAX: u32 = 4;
+
+/// What the log tells a node about the space of its disk.
+#[derive(Debug, Clone, Message)]
+#[rtype(result = "()")]
+pub(crate) enum SpaceNotice {
+    /// The node is to report here how much space its group takes up.
+    Watched(Arc<SpaceUsage>),
+    /// How much space the log has for more entries.
+    Changed(DiskSpace),
+    /// Number of bytes of commands that the group may store from now on, although the disk is full.
+    Allowance(u64),
+    /// The node is to take a snapshot, purge its log except for this tail, and then call [`SpaceUsage::attempt_ended`].
+    FreeLog { tail_bytes_max: u64 },
+}
+
+/// The space that a group takes up. Its node writes it, and the log's actor reads it.
+#[derive(Debug, Default)]
+pub(crate) struct SpaceUsage {
+    /// Size of the applied entries in the log.
+    pub(crate) log_bytes: AtomicU64,
+    /// Size of the newest snapshot.
+    pub(crate) snapshot_bytes: AtomicU64,
+    is_freeing: AtomicBool,
+    has_failed: AtomicBool,
+}
+
+impl SpaceUsage {
+    /// Reports the outcome of [`SpaceNotice::FreeLog`]. The sizes must be up to date.
+    pub(crate) fn attempt_ended(&self, has_failed: bool) {
+        self.has_failed.store(has_failed, Ordering::Relaxed);
+        self.is_freeing.store(false, Ordering::Release);
+    }
+
+    fn read(&self, group: GroupId) -> GroupSpace {
+        let attempt = match (self.is_freeing.load(Ordering::Acquire), self.has_failed.load(Ordering::Relaxed)) {
+            (true, _) => ReclaimAttempt::UnderWay,
+            (false, true) => ReclaimAttempt::Failed,
+            (false, false) => ReclaimAttempt::Succeeded,
+        };
+        let [log_bytes, snapshot_bytes] = [&self.log_bytes, &self.snapshot_bytes].map(|n| n.load(Ordering::Relaxed));
+        GroupSpace { group, log_bytes, snapshot_bytes, attempt }
+    }
+}
+
+/// What the log's actor knows about the space of its disk.
+#[derive(Default)]
+pub(super) struct SpaceMonitor {
+    /// How much space there is for more entries, as the nodes were last told.
+    room: DiskSpace,
+    /// The allowance that the nodes were last told since the room changed.
+    allowance_bytes: Option<u64>,
+    usages: BTreeMap<GroupId, Arc<SpaceUsage>>,
+    relief: SpaceReclaimer,
+    /// Size of the entries that were written since the last measurement.
+    pub(super) unmeasured_bytes: u64,
+    /// The timer of the next measurement. `None` if the log does not know its free space.
+    timer: Option<SpawnHandle>,
+}
+
+impl LogStorageActor {
+    /// Begins to watch the space of a group that has started.
+    pub(super) fn watch_group(&mut self, client: &LogClient) {
+        let usage = Arc::<SpaceUsage>::default();
+        self.watch.usages.insert(client.group, Arc::clone(&usage));
+        client.room.do_send(SpaceNotice::Watched(usage));
+        if self.watch.room != DiskSpace::Enough {
+            client.room.do_send(SpaceNotice::Changed(self.watch.room));
+        }
+        self.watch.allowance_bytes.into_iter().for_each(|bytes| client.room.do_send(SpaceNotice::Allowance(bytes)));
+    }
+
+    /// Measures the free space if much was written since the last time, or if a write has found too little.
+    pub(super) fn watch_space_if_due(&mut self, ctx: &mut Context<Self>) {
+        let is_due = match self.watch.timer {
+            Some(_) => self.watch.unmeasured_bytes > self.storage.borrow().reserve_bytes() / MEASUREMENTS_PER_RESERVE,
+            None => self.watch.room != DiskSpace::Enough,
+        };
+        if is_due {
+            self.watch_space(ctx);
+        }
+    }
+
+    /// Measures the free space now and from then on once a second, if the log knows it. Frees space if it is short.
+    pub(super) fn watch_space(&mut self, ctx: &mut Context<Self>) {
+        if let Some(timer) = self.watch.timer.take() {
+            ctx.cancel_future(timer);
+        }
+        let Some(disk) = self.measure() else { return self.report_space() };
+        let is_busy = match self.reclaim_space(disk) {
+            Ok(is_busy) => is_busy,
+            Err(error) => return self.fail(error, ctx),
+        };
+        let (clock, wait) = (self.clock.clone(), if is_busy { MEASURE_SOON } else { MEASURE_EVERY });
+        let later = async move { clock.sleep(wait).await }.into_actor(self);
+        self.watch.timer = Some(ctx.spawn(later.map(|(), actor, ctx| {
+            actor.watch.timer = None;
+            // A sync also notices a deleted log. Without this one, an idle node would go on counting as a voter.
+            let synced = if actor.syncing.is_none() { actor.storage.borrow_mut().sync() } else { Ok(()) };
+            match synced {
+                Ok(()) => actor.watch_space(ctx),
+                Err(error) => actor.fail(error, ctx),
+            }
+        })));
+    }
+
+    /// Returns `None` if the log knows of no limit to its space.
+    fn measure(&mut self) -> Option<MeasuredSpace> {
+        let mut storage = self.storage.borrow_mut();
+        let (free_bytes, room) = (storage.measure_room(), storage.room());
+        self.share.counters.measured(free_bytes);
+        self.watch.unmeasured_bytes = 0;
+        let free_bytes = free_bytes.or((room != DiskSpace::Enough).then_some(0))?;
+        Some(MeasuredSpace { room, free_bytes, unit_bytes: storage.reserve_bytes() })
+    }
+
+    /// Frees space as far as necessary, and tells the nodes the outcome. Returns whether there may be more to do soon.
+    fn reclaim_space(&mut self, mut disk: MeasuredSpace) -> Result<bool, LogError> {
+        let runs = |group: &GroupId| self.clients.get(group).is_some_and(|client| client.room.connected());
+        self.watch.usages.retain(|group, _| runs(group));
+        let groups: Vec<GroupSpace> = self.watch.usages.iter().map(|(group, usage)| usage.read(*group)).collect();
+        let mut steps = 0;
+        while steps < SHRINK_STEPS_MAX && disk.is_short(&groups) && self.storage.borrow_mut().shrink()? {
+            disk = self.measure().unwrap_or(disk);
+            steps += 1;
+        }
+        let was_under_way = self.watch.relief.is_in_progress();
+        let plan = self.watch.relief.plan(self.clock.now(), &disk, &groups);
+        self.storage.borrow_mut().lend_reserve(plan.lends_reserve)?;
+        self.report_space();
+        for group in plan.groups {
+            tracing::info!(%group, free_bytes = disk.free_bytes, "the disk is short of space; a snapshot frees the log");
+            self.watch.usages[&group].is_freeing.store(true, Ordering::Release);
+            self.clients[&group].room.do_send(SpaceNotice::FreeLog { tail_bytes_max: plan.tail_bytes_max });
+        }
+        self.report_allowance(disk.free_bytes);
+        Ok(steps > 0 || was_under_way || self.watch.relief.is_in_progress())
+    }
+
+    /// Tells the nodes if the log's space for more entries has changed since they were last told.
+    pub(super) fn report_space(&mut self) {
+        let room = self.storage.borrow().room();
+        if std::mem::replace(&mut self.watch.room, room) == room {
+            return;
+        }
+        let free_bytes = self.share.counters.read().disk_free_bytes;
+        match room {
+            DiskSpace::Enough => tracing::info!(free_bytes, "the disk has space again; this node takes commands again"),
+            DiskSpace::Low => tracing::error!(
+                free_bytes,
+                "the disk is nearly full: this node takes no more commands from clients, and leaves leading to others. \
+                 If no snapshot ends that, free some space or enlarge the disk; it notices that by itself"
+            ),
+            DiskSpace::Full => tracing::error!(
+                free_bytes,
+                "the disk is full: this node stores only what the cluster cannot do without, in the space that it had \
+                 reserved. If no snapshot ends that, free some space or enlarge the disk; it notices that by itself"
+            ),
+        }
+        self.notify_all(&SpaceNotice::Changed(room));
+        self.watch.allowance_bytes = None;
+        self.report_allowance(0);
+    }
+
+    /// Tells the nodes how many commands they may store on a full disk, if that has changed.
+    fn report_allowance(&mut self, free_bytes: u64) {
+        if self.watch.room != DiskSpace::Full {
+            return;
+        }
+        // A snapshot that is being written may take the free space.
+        let free_bytes = if self.watch.relief.is_in_progress() { 0 } else { free_bytes };
+        let storage = self.storage.borrow();
+        let left_bytes = storage.reserve_left_bytes().saturating_add(free_bytes);
+        let bytes = allowance_bytes(left_bytes, storage.reserve_bytes(), self.clients.len());
+        if self.watch.allowance_bytes.replace(bytes) != Some(bytes) {
+            self.notify_all(&SpaceNotice::Allowance(bytes));
+        }
+    }
+
+    fn notify_all(&self, news: &SpaceNotice) {
+        self.clients.values().for_each(|client| client.room.do_send(news.clone()));
+    }
+}

@@ -1,0 +1,221 @@
+//! Reads a data directory without changing anything.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use litemap::{Entry, LiteMap};
+use raft_actor_core::{GroupId, SnapshotMeta};
+
+use super::RecoveryError;
+use super::inspection::{DamageFound, GroupFound, IdentityFound, Inspection, SegmentFound, SnapshotFound};
+use super::kept_range::GroupOutcome;
+use super::plan::awaits_repair;
+use crate::log_storage::directory::{LOCK_FILE, SNAPSHOTS_DIRECTORY, WAL_DIRECTORY, read_identity};
+use crate::log_storage::disk::{Disk, Lock, ReadOnlyDisk};
+use crate::log_storage::{DataDirectory, Identity, LogError, SalvagedGroup, SalvagedLog};
+use crate::state_machine::SnapshotError;
+use crate::state_machine::snapshots::{FoundSnapshot, list_snapshots};
+
+/// Shows what the data directory of a stopped node holds: who owns it, the groups with their terms, members and
+/// entries, the files of the log, the snapshots, and everything that is damaged.
+///
+/// Nothing is changed, so it also works on a directory that a node refuses to open, and on a disk that is mounted
+/// read-only. If a process uses the directory, only the identity is shown. While this function reads, no node can start
+/// there.
+///
+/// # Errors
+/// [`RecoveryError::NoData`] if this is no data directory. [`LogError::Version`] if a newer build wrote it. Errors of
+/// the operating system.
+pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoveryError> {
+    let (path, disk) = (path.as_ref(), ReadOnlyDisk);
+    if !DirectoryContents::is_there(&disk, path)? {
+        return Err(RecoveryError::NoData { path: path.to_owned() });
+    }
+    match lock(&disk, path)? {
+        Some(_lock) => Ok(DirectoryContents::read(&disk, path)?.inspection()),
+        None => {
+            let identity = read_identity(&disk, path).ok().flatten();
+            Ok(Inspection { in_use: true, ..Inspection::of(path, identity.as_ref()) })
+        }
+    }
+}
+
+/// Like [`inspect`], on a given disk instead of the machine's file system, and without a lock: no process may use the
+/// directory.
+///
+/// # Errors
+/// As for [`inspect`].
+pub fn inspect_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>) -> Result<Inspection, RecoveryError> {
+    let path = path.as_ref();
+    if !DirectoryContents::is_there(disk.as_ref(), path)? {
+        return Err(RecoveryError::NoData { path: path.to_owned() });
+    }
+    Ok(DirectoryContents::read(disk.as_ref(), path)?.inspection())
+}
+
+pub(super) fn lock(disk: &dyn Disk, path: &Path) -> Result<Option<Box<dyn Lock>>, LogError> {
+    let file = path.join(LOCK_FILE);
+    disk.lock(&file).map_err(|source| LogError::Io { action: "lock", path: file, source })
+}
+
+/// Everything that a data directory holds.
+pub(super) struct DirectoryContents {
+    path: PathBuf,
+    pub(super) identity: Result<Option<Identity>, LogError>,
+    pub(super) log: SalvagedLog,
+    /// The log as it was before its last repair. Empty unless that repair is still in progress.
+    pub(super) before_repair: SalvagedLog,
+    /// The snapshots of each group, newest first.
+    pub(super) snapshots: LiteMap<GroupId, Vec<FoundSnapshot>>,
+}
+
+impl DirectoryContents {
+    /// Returns whether `path` contains the data of a node.
+    pub(super) fn is_there(disk: &dyn Disk, path: &Path) -> Result<bool, LogError> {
+        let names = match disk.list(path) {
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => return Ok(false),
+            Err(source) => return Err(LogError::Io { action: "list", path: path.to_owned(), source }),
+            Ok(names) => names,
+        };
+        Ok(names.iter().any(|name| name == crate::log_storage::directory::IDENTITY_FILE || name == WAL_DIRECTORY))
+    }
+
+    pub(super) fn read(disk: &dyn Disk, path: &Path) -> Result<Self, RecoveryError> {
+        let identity = match read_identity(disk, path) {
+            Err(error @ (LogError::Io { .. } | LogError::Version { .. })) => return Err(error.into()),
+            identity => identity,
+        };
+        let wal = path.join(WAL_DIRECTORY);
+        let mut log = SalvagedLog::read(disk, &wal)?;
+        let is_marked = log.groups.values().any(|remains| awaits_repair(remains.hard_state));
+        let before_repair = if is_marked { SalvagedLog::read_aside(disk, &wal)? } else { SalvagedLog::default() };
+        let mut snapshots = LiteMap::new_vec();
+        for group in groups_with_snapshots(disk, path)?.into_iter().chain(log.groups.keys().copied()) {
+            if let Entry::Vacant(place) = snapshots.entry(group) {
+                place.insert(list_snapshots(disk, &DataDirectory::snapshots_of(path, group), group)?);
+            }
+        }
+        // If all records of a group are lost, only its snapshot shows that it exists.
+        for (group, _) in snapshots.iter().filter(|(_, all)| !all.is_empty() && !log.damage.is_empty()) {
+            let holes = log.holes.max(1);
+            log.groups.entry(*group).or_insert_with(|| SalvagedGroup::after_holes(holes));
+        }
+        Ok(Self { path: path.to_owned(), identity, log, before_repair, snapshots })
+    }
+
+    /// Returns what the newest readable snapshot of a group covers.
+    pub(super) fn newest_intact(&self, group: GroupId) -> Option<&SnapshotMeta> {
+        self.snapshots.get(&group)?.iter().find_map(|snapshot| snapshot.meta.as_ref().ok())
+    }
+
+    fn inspection(&self) -> Inspection {
+        let identity = self.identity.as_ref().ok().and_then(Option::as_ref);
+        let segments = self.log.segments.iter().map(|left| SegmentFound {
+            file: left.path().to_owned(),
+            bytes: left.length,
+            used_bytes: left.end,
+            entries: left.entries.clone(),
+        });
+        Inspection {
+            groups: self.log.groups.iter().map(|(group, remains)| self.group(*group, remains)).collect(),
+            segments: segments.collect(),
+            damage: self.damage(),
+            ends_abruptly: self.log.is_unsettled,
+            ..Inspection::of(&self.path, identity)
+        }
+    }
+
+    /// Returns everything that cannot be read although it was durable.
+    pub(super) fn damage(&self) -> Vec<DamageFound> {
+        let in_log = self.log.damage.iter().map(|place| DamageFound {
+            file: place.path.clone(),
+            byte: place.offset,
+            what: place.what.to_owned(),
+        });
+        let in_snapshots = self.snapshots.values().flatten().filter_map(|snapshot| match &snapshot.meta {
+            Ok(_) => None,
+            Err(error) => Some(damage_in(&snapshot.path, error)),
+        });
+        let in_identity = self.identity.as_ref().err().and_then(|error| match error {
+            LogError::Damaged { path, offset, what, .. } => {
+                Some(DamageFound { file: path.clone(), byte: *offset, what: (*what).to_owned() })
+            }
+            _ => None,
+        });
+        in_identity.into_iter().chain(in_log).chain(in_snapshots).collect()
+    }
+
+    fn group(&self, group: GroupId, remains: &SalvagedGroup) -> GroupFound {
+        let GroupOutcome { choice, lost: not_kept, may_have_lost_more, configuration, .. } =
+            GroupOutcome::of(self, group, remains);
+        let last = choice.map_or(remains.base, |choice| choice.last());
+        let mut lost = choice.map_or(remains, |choice| choice.source.1).lost();
+        if let Some((first, last)) = not_kept
+            && !lost.iter().any(|(from, to)| (*from..=*to).contains(&first))
+        {
+            lost.retain(|(from, _)| *from < first);
+            lost.push((first, last));
+        }
+        let snapshots = self.snapshots.get(&group).into_iter().flatten().map(|snapshot| SnapshotFound {
+            file: snapshot.path.clone(),
+            bytes: snapshot.id.size_bytes,
+            last_index: snapshot.id.position.index,
+            last_term: snapshot.id.position.term,
+            is_intact: snapshot.meta.is_ok(),
+        });
+        GroupFound {
+            group,
+            is_destroyed: remains.is_destroyed(),
+            term: remains.hard_state.term,
+            vote: remains.hard_state.vote,
+            voters: configuration.voters,
+            voters_outgoing: configuration.voters_outgoing,
+            learners: configuration.learners,
+            first_log_index: remains.base.index.next(),
+            last_log_index: last.index,
+            last_log_term: last.term,
+            snapshots: snapshots.collect(),
+            lost,
+            may_have_lost_more: may_have_lost_more && !remains.is_destroyed(),
+            awaits_repair: awaits_repair(remains.hard_state),
+        }
+    }
+}
+
+impl Inspection {
+    fn of(path: &Path, identity: Option<&Identity>) -> Self {
+        Self {
+            path: path.to_owned(),
+            in_use: false,
+            identity: identity.map(|identity| IdentityFound {
+                node_id: identity.node,
+                cluster: identity.cluster.clone(),
+                incarnation: identity.incarnation,
+                directory_id: identity.directory,
+            }),
+            groups: Vec::new(),
+            segments: Vec::new(),
+            damage: Vec::new(),
+            ends_abruptly: false,
+        }
+    }
+}
+
+fn damage_in(path: &Path, error: &SnapshotError) -> DamageFound {
+    let (byte, what) = match error {
+        SnapshotError::Damaged { offset, what, .. } => (*offset, (*what).to_owned()),
+        error => (0, error.to_string()),
+    };
+    DamageFound { file: path.to_owned(), byte, what }
+}
+
+/// Returns the groups that have a directory for snapshots.
+fn groups_with_snapshots(disk: &dyn Disk, path: &Path) -> Result<Vec<GroupId>, LogError> {
+    let directory = path.join(SNAPSHOTS_DIRECTORY);
+    match disk.list(&directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        Err(source) => Err(LogError::Io { action: "list", path: directory, source }),
+        Ok(names) => Ok(names.iter().filter_map(|name| name.parse().ok().map(GroupId::new)).collect()),
+    }
+}

@@ -1,0 +1,344 @@
+//! A state machine with its sessions, snapshots and views: applies entries and answers queries.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_actor_core::{Entries, LogIndex, LogPosition, Run, SnapshotMeta};
+
+use super::actor::{AnyMachine, Applied, Apply, MachineParts, MachineReports, StateMachineStopped};
+use super::command::{self, LeaderStamp, SessionHeader};
+use super::on_disk::{self, MachineError, Owner, StoredRecords};
+use super::replies::{BatchReplies, CommandOutcome};
+use super::saving::SnapshotFuture;
+use super::sessions::{DuplicateCheck, SharedSessions};
+use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
+use super::{ApplyContext, ReadRequests, StateMachine};
+use crate::callers::{AnswerSink, Failure, StopReason};
+use crate::clock::Clock;
+use crate::encoding::{decode, encode_answer, to_remember};
+use crate::latency::Histogram;
+use crate::state_machine::views::{ViewPublisher, Views};
+
+/// How long the state machine may take for the entries of one [`Apply`] before a warning is logged.
+const SLOW: Duration = Duration::from_secs(1);
+
+/// The user's state machine, with its sessions, snapshots and views.
+pub(super) struct MachineRunner<S: StateMachine> {
+    pub(super) owner: Owner,
+    pub(super) machine: S,
+    /// What a snapshot taken now would cover. Its position is that of the last entry applied or currently being
+    /// applied.
+    pub(super) covered: SnapshotMeta,
+    pub(super) sessions: SharedSessions,
+    /// The log time of the entry that is being applied, in milliseconds. This copy of the time in `sessions` can be
+    /// read without locking them.
+    time_ms: u64,
+    /// The version of commands that the group uses at the entry that is being applied. Copied from `sessions`, like
+    /// `time_ms`.
+    version: u32,
+    /// The applied entry and the configuration that a state machine on disk has last stored.
+    pub(super) stored: Option<StoredRecords>,
+    pub(super) snapshots: SnapshotStore,
+    pub(super) saves_here: bool,
+    /// Set when the state machine must not be used any more. Every later caller gets this error.
+    pub(super) halted: Option<Failure>,
+    pub(super) feedback: MachineReports,
+    pub(super) clock: Clock,
+    apply_times: Arc<Histogram>,
+    /// Declared after `machine`, because fields are dropped in the order of their declaration. So the channel that tells
+    /// whether the state machine exists closes only when it no longer does.
+    publisher: ViewPublisher<S>,
+}
+
+impl<S: StateMachine> MachineRunner<S> {
+    pub(super) fn new(machine: S, views: Arc<Views<S>>, parts: MachineParts) -> Self {
+        let MachineParts { owner, covered, sessions, stored, snapshots, saves_here, feedback, clock, .. } = parts;
+        Self {
+            owner,
+            machine,
+            covered,
+            sessions,
+            time_ms: 0,
+            version: 0,
+            stored,
+            snapshots,
+            saves_here,
+            halted: None,
+            feedback,
+            clock,
+            apply_times: parts.apply_times,
+            publisher: ViewPublisher::new(views, parts.exists),
+        }
+    }
+
+    fn applied(&self) -> LogIndex {
+        self.covered.position.index
+    }
+
+    /// Applies the entries in order, and stops at the first one that cannot be applied. A panic in the user's code
+    /// propagates to the caller.
+    fn apply(&mut self, entries: &Entries, replies: &mut BatchReplies<S>) -> Result<(), HaltReason> {
+        (self.time_ms, self.version) = self.sessions.time_and_version();
+        // Skip earlier entries. A state machine on disk or a loaded snapshot already contains them, or they were sent
+        // twice.
+        for run in entries.range(self.applied().next(), LogIndex::new(u64::MAX)).runs() {
+            let mut position = run.first();
+            match run {
+                Run::Commands(_, commands) => {
+                    for command in commands.iter() {
+                        let before = std::mem::replace(&mut self.covered.position, position);
+                        if let Err(halt) = self.apply_command(position, command, replies) {
+                            // This entry was not applied, so do not report it as applied.
+                            self.covered.position = before;
+                            return Err(halt);
+                        }
+                        position.index = position.index.next();
+                    }
+                }
+                // The state machine does not see no-ops. They only matter to the log.
+                Run::Noop(_) => self.covered.position = position,
+                // The state machine does not see configurations either, but a snapshot has to contain the members.
+                Run::Configuration(_, configuration) => {
+                    self.covered.position = position;
+                    self.covered.configuration.clone_from(configuration);
+                    self.covered.configured_at = position;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn apply_command(
+        &mut self,
+        position: LogPosition,
+        command: &[u8],
+        replies: &mut BatchReplies<S>,
+    ) -> Result<(), HaltReason> {
+        let poison = |error: String| HaltReason::Poison { index: position.index, error };
+        if let Some(version) = command::version_in(command) {
+            check_version(version, self.machine.version()).map_err(poison)?;
+            self.version = self.sessions.raise_version(version);
+            return Ok(());
+        }
+        let framed =
+            command::parse(command).ok_or_else(|| poison("it is no command, or one of a newer build".to_owned()))?;
+        // Decode the command from the log's bytes even on the node that encoded it. If the encoding loses something,
+        // all members then still apply the same command.
+        let command =
+            framed.command.map(decode::<S::Command>).transpose().map_err(|error| poison(error.to_string()))?;
+        if let Some((_, stamp)) = &framed.once {
+            self.time_ms = self.time_ms.max(stamp.time_ms);
+        }
+        let outcome = match (framed.once, command) {
+            (None, Some(command)) => CommandOutcome::Response(self.apply_to_machine(position, command)?, None),
+            (Some((once, stamp)), Some(command)) => {
+                self.apply_once(&once, stamp, position, command, replies.has_callers())?
+            }
+            (Some((once, stamp)), None) if self.sessions.keep_alive(&once, stamp) => CommandOutcome::KeptAlive(stamp),
+            (Some(_), None) => CommandOutcome::Failed(Failure::SessionExpired),
+            (None, None) => return Err(poison("neither a command nor a session".to_owned())),
+        };
+        replies.reply_to(position.index, outcome);
+        Ok(())
+    }
+
+    fn apply_to_machine(&mut self, position: LogPosition, command: S::Command) -> Result<S::Response, HaltReason> {
+        let mut ctx = ApplyContext::new(position, Duration::from_millis(self.time_ms), self.version);
+        let response = self.machine.apply(&mut ctx, command);
+        match ctx.failed {
+            None => Ok(response),
+            Some(source) => Err(HaltReason::Failed(MachineError::Apply { index: position.index, source })),
+        }
+    }
+
+    /// Applies a command of a session, unless it was applied before. `is_awaited`: whether a caller may wait for it.
+    fn apply_once(
+        &mut self,
+        once: &SessionHeader<'_>,
+        stamp: LeaderStamp,
+        position: LogPosition,
+        command: S::Command,
+        is_awaited: bool,
+    ) -> Result<CommandOutcome<S>, HaltReason> {
+        Ok(match self.sessions.look_up(once, stamp) {
+            DuplicateCheck::New => {
+                let mut response = self.apply_to_machine(position, command)?;
+                let answer = encode_answer(&mut response);
+                let for_caller = answer.as_ref().ok().filter(|_| is_awaited).cloned();
+                // An answer that cannot be encoded cannot be repeated. A client that retries is told that the outcome
+                // is unknown.
+                self.sessions.remember(once.client, once.sequence, to_remember(&mut response, answer));
+                CommandOutcome::Response(response, for_caller)
+            }
+            DuplicateCheck::Answered(answer) => decode(&answer)
+                .map_or(CommandOutcome::Failed(Failure::Unknown), |response| CommandOutcome::Response(response, None)),
+            DuplicateCheck::Forgotten => CommandOutcome::Failed(Failure::SessionExpired),
+        })
+    }
+
+    /// Lets a state machine on disk commit the applied entries in one transaction, together with the records that it
+    /// needs after a restart.
+    pub(super) fn commit(&mut self) -> Result<(), MachineError> {
+        let Some(disk) = self.machine.on_disk() else { return Ok(()) };
+        on_disk::commit(disk, &self.owner, &self.covered, self.sessions.lock(), &mut self.stored)
+    }
+
+    fn report(&self) -> Applied {
+        let (time_ms, version) = self.sessions.time_and_version();
+        Applied { through: self.applied(), time_ms, version }
+    }
+
+    /// Stops the group because the state machine's own storage failed.
+    pub(super) fn fail(&mut self, error: MachineError) {
+        tracing::error!(%error, "the state machine cannot go on; this group stops");
+        self.stop(StopReason::Machine(Arc::new(error)));
+    }
+
+    pub(super) fn stop(&mut self, reason: StopReason) {
+        let failure = Failure::NodeStopped { reason: reason.clone(), maybe_applied: true };
+        self.halt(failure, StateMachineStopped::Failed(reason));
+    }
+
+    /// Stops using the state machine for good.
+    pub(super) fn halt(&mut self, failure: Failure, news: StateMachineStopped) {
+        self.halted = Some(failure);
+        self.publisher.withdraw();
+        self.feedback.stopped.do_send(news);
+    }
+}
+
+impl<S: StateMachine> AnyMachine for MachineRunner<S> {
+    fn publish_view(&mut self) {
+        self.publisher.publish(&self.machine, self.covered.position.index);
+    }
+
+    fn publish_missing_view(&mut self) {
+        if !self.publisher.has_view() && self.halted.is_none() {
+            self.publish_view();
+        }
+    }
+
+    fn apply_and_answer(&mut self, Apply { entries, answers }: Apply) -> Option<Applied> {
+        let mut replies = BatchReplies::new(answers, self.publisher.has_view());
+        if self.halted.is_none() {
+            let began = self.clock.now();
+            let applied = catch_unwind(AssertUnwindSafe(|| self.apply(&entries, &mut replies)));
+            // Never commit a batch that failed in part, because it is unknown which part took effect.
+            let committed = match &applied {
+                Ok(Ok(()) | Err(HaltReason::Poison { .. })) => self.commit(),
+                Ok(Err(HaltReason::Failed(_))) | Err(_) => Ok(()),
+            };
+            let took = self.clock.now().since(began);
+            self.apply_times.record(took, 1);
+            warn_if_slow(self.applied(), entries.len(), took);
+            match (&applied, &committed) {
+                (Ok(Ok(())), Ok(())) => self.publish_view(),
+                _ => self.publisher.withdraw(),
+            }
+            replies.send_held();
+            match (applied, committed) {
+                (_, Err(error)) | (Ok(Err(HaltReason::Failed(error))), Ok(())) => self.fail(error),
+                // Every caller waits for one of these entries, so all callers have been answered. If any were left,
+                // dropping `replies` would send them an error.
+                (Ok(Ok(())), Ok(())) => return Some(self.report()),
+                (Ok(Err(HaltReason::Poison { index, error })), Ok(())) => {
+                    tracing::error!(%index, %error, "this build cannot decode a committed command, which another build has written; this node applies nothing any more until it is updated");
+                    self.feedback.applied.do_send(self.report());
+                    let news = StateMachineStopped::Poisoned { index, error: error.into() };
+                    self.halt(Failure::CannotApply { index }, news);
+                }
+                (Err(panic), Ok(())) => {
+                    let (index, message) = (self.applied(), Arc::from(panic_message(&*panic)));
+                    tracing::error!(%index, %message, "the state machine panicked in apply; this group stops");
+                    self.stop(StopReason::ApplyPanicked { index, message });
+                }
+            }
+        }
+        if let Some(failure) = &self.halted {
+            replies.fail_rest(failure);
+        }
+        None
+    }
+
+    fn answer_queries(&mut self, callers: &mut AnswerSink) {
+        while !callers.is_empty() {
+            // Let the caller answer its query from the published view. The view contains everything that was applied,
+            // so it is at least as new as the present state.
+            if self.publisher.return_query(callers) {
+                continue;
+            }
+            let Some(query) = callers.input::<ReadRequests<S>>() else {
+                callers.skip();
+                continue;
+            };
+            match run_query(|| self.machine.query(query)) {
+                Ok(answer) => callers.answer::<ReadRequests<S>>(answer),
+                Err(failure) => callers.fail_next(&failure),
+            }
+        }
+    }
+
+    fn begin_snapshot(&mut self, in_memory: Option<SnapshotStore>) -> Result<SnapshotFuture, SnapshotError> {
+        self.start_saving(in_memory)
+    }
+
+    fn restore(&mut self, received: ReceivedSnapshot) -> Result<LogPosition, StopReason> {
+        self.adopt(received)
+    }
+
+    fn restored(&mut self, outcome: Result<LogPosition, StopReason>) {
+        match outcome {
+            Ok(position) => {
+                self.halted = None;
+                self.publish_view();
+                self.feedback.restored(position);
+            }
+            Err(reason) => self.stop(reason),
+        }
+    }
+
+    fn halted(&self) -> Option<&Failure> {
+        self.halted.as_ref()
+    }
+}
+
+/// Why the state machine applies no more entries.
+enum HaltReason {
+    /// This build cannot decode a committed command.
+    Poison { index: LogIndex, error: String },
+    /// The state machine's own storage failed.
+    Failed(MachineError),
+}
+
+fn warn_if_slow(through: LogIndex, entries: usize, took: Duration) {
+    if took >= SLOW {
+        tracing::warn!(%through, entries, ?took, "the state machine is slow: all later commands and queries wait for it. \
+            Let apply do less at a time, and nothing that waits");
+    }
+}
+
+/// Fails if the group uses a version of commands that the state machine does not understand. `known`: the version that it
+/// understands.
+pub(crate) fn check_version(in_use: u32, known: u32) -> Result<(), String> {
+    if in_use <= known {
+        return Ok(());
+    }
+    Err(format!("the group uses version {in_use} of its commands, and this build knows them up to version {known}"))
+}
+
+/// Calls the user's code for a query. If it panics, only this query fails.
+pub(crate) fn run_query<A>(query: impl FnOnce() -> A) -> Result<A, Failure> {
+    // `query` borrows the state immutably, so a panic in it cannot have changed the state.
+    catch_unwind(AssertUnwindSafe(query)).map_err(|panic| {
+        tracing::error!(message = panic_message(&*panic), "the state machine panicked on a query");
+        Failure::QueryPanicked
+    })
+}
+
+/// Returns the message of a panic.
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&'static str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("(no message)")
+}

@@ -1,0 +1,70 @@
+//! Explains why a new cluster or a new node does not serve requests yet.
+
+use actix_web::body::MessageBody;
+use actix_web::error::InternalError;
+use actix_web::http::StatusCode;
+use actix_web::{HttpResponse, ResponseError};
+use serde_json::Value;
+
+use crate::RaftAdmin;
+
+/// Converts errors of a node to HTTP responses, for `map_err` in a handler. If a new cluster has not begun yet, the
+/// `detail` of the response says so and names the missing members. If the node waits to be added to a cluster, it says
+/// that. Without this, it would only say that there is no leader, although a majority may run.
+///
+/// ```
+/// use actix_web::{HttpResponse, web};
+/// use raft_actor::RaftHandle;
+/// use raft_actor::web::explained;
+/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+///
+/// async fn add(raft: RaftHandle<Counter>, amount: web::Path<u64>) -> actix_web::Result<HttpResponse> {
+///     let value = raft.write(*amount).await.map_err(explained(&raft.admin()))?;
+///     Ok(HttpResponse::Ok().json(value))
+/// }
+/// # fn main() {}
+/// ```
+pub fn explained<E>(node: &RaftAdmin) -> impl Fn(E) -> actix_web::Error
+where
+    E: ResponseError + 'static,
+{
+    move |error| {
+        let status = error.status_code();
+        let Some(reason) = (status == StatusCode::SERVICE_UNAVAILABLE).then(|| not_ready_reason(node)).flatten() else {
+            return error.into();
+        };
+        let body = error.error_response().into_body().try_into_bytes().unwrap_or_default();
+        let Ok(Value::Object(mut body)) = serde_json::from_slice(&body) else { return error.into() };
+        body.insert("detail".to_owned(), reason.into());
+        InternalError::from_response(error, HttpResponse::build(status).json(body)).into()
+    }
+}
+
+/// Returns which node refuses this one and what to do, if this one is in the wrong cluster.
+pub(super) fn wrong_cluster(node: &RaftAdmin) -> Option<String> {
+    node.is_in_wrong_cluster().then(|| node.conflicts().first().map(ToString::to_string)).flatten()
+}
+
+/// Returns why a new cluster or a new node does not serve requests yet. `None` if the cluster has begun and the node
+/// belongs to it, as far as this node knows.
+fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
+    let missing: Vec<String> = node.waiting_for().iter().map(ToString::to_string).collect();
+    if !missing.is_empty() {
+        return Some(format!(
+            "this cluster has not begun yet: at the first start all its first members have to run at the same time, \
+             and this node has not met node {}. Start what is missing; if it runs, its log says why the two do not meet",
+            missing.join(", ")
+        ));
+    }
+    let status = node.status();
+    if let Some(reason) = wrong_cluster(node).filter(|_| status.leader_id.is_none()) {
+        return Some(format!("there is no leader, and {reason}"));
+    }
+    (status.voters.is_empty() && status.learners.is_empty()).then(|| {
+        let id = status.node_id;
+        format!(
+            "this node belongs to no cluster yet. Add it through a member: raftctl --node URL add {id}=HOST:PORT. Only \
+             if the cluster is new, found it: raftctl init"
+        )
+    })
+}
