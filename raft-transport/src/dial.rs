@@ -18,7 +18,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::names::Names;
+use crate::resolver::Resolver;
 
 /// How long an attempt may take before the next address is tried in parallel (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -26,23 +26,23 @@ const HEAD_START: Duration = Duration::from_millis(250);
 const ADDRESSES_MAX: usize = 16;
 
 /// Opens a connection to one address.
-type Open = dyn Fn(SocketAddr) -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync;
+type ConnectFn = dyn Fn(SocketAddr) -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync;
 
 /// Looks up names and opens connections.
 #[derive(Clone)]
 pub(crate) struct Dialer {
-    names: Names,
-    open: Arc<Open>,
+    names: Resolver,
+    open: Arc<ConnectFn>,
 }
 
 impl Dialer {
     /// Uses the names and the network of the operating system.
     pub(crate) fn of_system() -> Self {
-        Self::of(Names::of_system(), |address| TcpStream::connect(address).boxed())
+        Self::of(Resolver::of_system(), |address| TcpStream::connect(address).boxed())
     }
 
     pub(crate) fn of(
-        names: Names,
+        names: Resolver,
         open: impl Fn(SocketAddr) -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync + 'static,
     ) -> Self {
         Self { names, open: Arc::new(open) }
@@ -50,11 +50,15 @@ impl Dialer {
 
     /// Begins to connect to these addresses, each `HOST:PORT`, in their order. Each look-up and each connection may
     /// take `connect_timeout`.
-    pub(crate) fn dial(&self, addresses: impl IntoIterator<Item = String>, connect_timeout: Duration) -> Dial<'_> {
-        Dial {
+    pub(crate) fn dial(
+        &self,
+        addresses: impl IntoIterator<Item = String>,
+        connect_timeout: Duration,
+    ) -> DialAttempts<'_> {
+        DialAttempts {
             dialer: self,
             connect_timeout,
-            waiting: addresses.into_iter().map(Place::new).collect(),
+            waiting: addresses.into_iter().map(Candidate::new).collect(),
             tried: Vec::new(),
             running: FuturesUnordered::new(),
             next_at: Instant::now(),
@@ -78,14 +82,14 @@ impl fmt::Debug for Dialer {
 
 /// An address to try.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct Candidate {
     /// The address as the caller wrote it.
     given: String,
     /// The IP address and port. `None` until the name was looked up.
     pub(crate) address: Option<SocketAddr>,
 }
 
-impl Place {
+impl Candidate {
     pub(crate) fn new(given: String) -> Self {
         Self { address: given.parse().ok(), given }
     }
@@ -105,7 +109,7 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Candidate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.address {
             Some(address) if address.to_string() != self.given => write!(f, "{} ({address})", self.given),
@@ -126,25 +130,25 @@ pub(crate) enum DialError {
 }
 
 /// The result of a look-up or of an attempt to connect.
-enum Step {
-    Found(Place, Result<Vec<SocketAddr>, DialError>),
-    Opened(Place, Result<TcpStream, DialError>),
+enum DialEvent {
+    Found(Candidate, Result<Vec<SocketAddr>, DialError>),
+    Opened(Candidate, Result<TcpStream, DialError>),
 }
 
 /// The attempts to connect to one node. Dropping it cancels those in progress.
-pub(crate) struct Dial<'a> {
+pub(crate) struct DialAttempts<'a> {
     dialer: &'a Dialer,
     connect_timeout: Duration,
-    waiting: VecDeque<Place>,
+    waiting: VecDeque<Candidate>,
     tried: Vec<SocketAddr>,
-    running: FuturesUnordered<BoxFuture<'a, Step>>,
+    running: FuturesUnordered<BoxFuture<'a, DialEvent>>,
     /// When to try the next address in parallel.
     next_at: Instant,
 }
 
-impl Dial<'_> {
+impl DialAttempts<'_> {
     /// Returns the next address that has answered or failed, or `None` if all have.
-    pub(crate) async fn next(&mut self) -> Option<(Place, Result<TcpStream, DialError>)> {
+    pub(crate) async fn next(&mut self) -> Option<(Candidate, Result<TcpStream, DialError>)> {
         loop {
             if self.running.is_empty() {
                 self.begin_next();
@@ -162,18 +166,18 @@ impl Dial<'_> {
                 }
             };
             match step {
-                Step::Found(Place { given, .. }, Ok(addresses)) => {
-                    for address in by_turns(addresses).into_iter().rev() {
-                        self.waiting.push_front(Place { given: given.clone(), address: Some(address) });
+                DialEvent::Found(Candidate { given, .. }, Ok(addresses)) => {
+                    for address in interleave_ip_versions(addresses).into_iter().rev() {
+                        self.waiting.push_front(Candidate { given: given.clone(), address: Some(address) });
                     }
                     self.begin_next();
                 }
-                Step::Found(place, Err(error)) | Step::Opened(place, Err(error)) => {
+                DialEvent::Found(place, Err(error)) | DialEvent::Opened(place, Err(error)) => {
                     // This attempt has failed, so begin the next one at once instead of after the head start.
                     self.begin_next();
                     return Some((place, Err(error)));
                 }
-                Step::Opened(place, Ok(stream)) => return Some((place, Ok(stream))),
+                DialEvent::Opened(place, Ok(stream)) => return Some((place, Ok(stream))),
             }
         }
     }
@@ -188,14 +192,14 @@ impl Dial<'_> {
                 Some(address) => {
                     self.tried.push(address);
                     let opening = self.dialer.open(address, limit);
-                    async move { Step::Opened(place, opening.await) }.boxed()
+                    async move { DialEvent::Opened(place, opening.await) }.boxed()
                 }
                 None => async move {
                     let found = match timeout(limit, names.resolve(&place.given)).await {
                         Ok(found) => found.map_err(DialError::Io),
                         Err(_) => Err(DialError::NameTimedOut(limit)),
                     };
-                    Step::Found(place, found)
+                    DialEvent::Found(place, found)
                 }
                 .boxed(),
             };
@@ -208,7 +212,7 @@ impl Dial<'_> {
 
 /// Alternates between the two versions of IP, so that a broken route of one version costs only one head start (RFC
 /// 8305, section 4).
-fn by_turns(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+fn interleave_ip_versions(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let count = addresses.len();
     let first_is_ipv6 = addresses.first().is_some_and(SocketAddr::is_ipv6);
     let (first, second): (Vec<_>, Vec<_>) =

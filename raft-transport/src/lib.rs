@@ -15,8 +15,8 @@ mod backoff;
 pub mod client;
 pub mod descriptors;
 mod dial;
-mod names;
-mod pipe;
+mod resolver;
+mod shared_writer;
 mod stream;
 pub mod tcp;
 #[cfg(feature = "tls")]

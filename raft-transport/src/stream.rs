@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
-use crate::tls::{Opener, Session, TlsStream};
+use crate::tls::{Decryptor, Session, TlsStream};
 
 /// A TCP connection, with or without TLS. The `match` in each method costs nothing compared with the system call that
 /// follows.
@@ -24,15 +24,15 @@ impl Stream {
     ///
     /// # Errors
     /// If the other side has sent data that TLS does not allow.
-    pub(crate) fn into_split(self) -> io::Result<(Reader, Writer)> {
+    pub(crate) fn into_split(self) -> io::Result<(ReadHalf, WriteHalf)> {
         match self {
             Self::Plain(stream) => {
                 let (reader, half) = stream.into_split();
-                Ok((Reader::Plain(reader), Writer { half, session: None }))
+                Ok((ReadHalf::Plain(reader), WriteHalf { half, session: None }))
             }
             Self::Tls(stream) => {
                 let (reader, half, session) = stream.into_split()?;
-                Ok((Reader::Tls(reader), Writer { half, session: Some(session) }))
+                Ok((ReadHalf::Tls(reader), WriteHalf { half, session: Some(session) }))
             }
         }
     }
@@ -72,15 +72,15 @@ impl AsyncWrite for Stream {
 
 /// Lets two futures of one task use a connection at the same time: one reads, the other one writes.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Half<'a>(pub(crate) &'a RefCell<Stream>);
+pub(crate) struct StreamHalf<'a>(pub(crate) &'a RefCell<Stream>);
 
-impl AsyncRead for Half<'_> {
+impl AsyncRead for StreamHalf<'_> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut *self.0.borrow_mut()).poll_read(cx, buffer)
     }
 }
 
-impl AsyncWrite for Half<'_> {
+impl AsyncWrite for StreamHalf<'_> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut *self.0.borrow_mut()).poll_write(cx, bytes)
     }
@@ -96,12 +96,12 @@ impl AsyncWrite for Half<'_> {
 
 /// The half of a connection that its task reads.
 #[derive(Debug)]
-pub(crate) enum Reader {
+pub(crate) enum ReadHalf {
     Plain(OwnedReadHalf),
-    Tls(Opener),
+    Tls(Decryptor),
 }
 
-impl AsyncRead for Reader {
+impl AsyncRead for ReadHalf {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Plain(reader) => Pin::new(reader).poll_read(cx, buffer),
@@ -113,7 +113,7 @@ impl AsyncRead for Reader {
 /// The half of a connection that any thread can write to. With a TLS session, everything that is written to `half` has
 /// to be encrypted by the session first.
 #[derive(Debug)]
-pub(crate) struct Writer {
+pub(crate) struct WriteHalf {
     pub(crate) half: OwnedWriteHalf,
     pub(crate) session: Option<Session>,
 }

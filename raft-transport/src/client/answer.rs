@@ -11,20 +11,20 @@ use tokio::sync::oneshot;
 
 use super::error::RemoteError;
 use super::requests::Outcome;
-use super::{Core, SessionHold};
+use super::{ClientConnection, SessionGuard};
 
 /// The answer to a request in progress. Dropping it does not cancel the request. It works on any runtime.
 #[must_use = "the request was sent, but only the future returns its outcome"]
 pub struct RemoteAnswer<T> {
-    state: State,
+    state: AnswerState,
     is_write: bool,
     /// Keeps the client and the session alive while a caller waits.
-    _core: Arc<Core>,
-    _session: Option<Arc<SessionHold>>,
+    _core: Arc<ClientConnection>,
+    _session: Option<Arc<SessionGuard>>,
     decode: fn(&[u8]) -> Result<T, Malformed>,
 }
 
-enum State {
+enum AnswerState {
     Waiting(oneshot::Receiver<Outcome>),
     /// The request was not accepted. `None` once the error has been returned.
     Refused(Option<RemoteError>),
@@ -32,14 +32,14 @@ enum State {
 
 impl<T: DeserializeOwned + Send> RemoteAnswer<T> {
     pub(super) fn new(
-        core: Arc<Core>,
-        session: Option<Arc<SessionHold>>,
+        core: Arc<ClientConnection>,
+        session: Option<Arc<SessionGuard>>,
         is_write: bool,
         pushed: Result<oneshot::Receiver<Outcome>, RemoteError>,
     ) -> Self {
         let state = match pushed {
-            Ok(receiver) => State::Waiting(receiver),
-            Err(error) => State::Refused(Some(error)),
+            Ok(receiver) => AnswerState::Waiting(receiver),
+            Err(error) => AnswerState::Refused(Some(error)),
         };
         Self { state, is_write, _core: core, _session: session, decode: remote::decode_answer }
     }
@@ -54,10 +54,10 @@ impl<T: DeserializeOwned> Future for RemoteAnswer<T> {
         let this = self.get_mut();
         let maybe_applied = this.is_write;
         let outcome = match &mut this.state {
-            State::Waiting(receiver) => {
+            AnswerState::Waiting(receiver) => {
                 ready!(Pin::new(receiver).poll(cx)).unwrap_or(Err(RemoteError::Closed { maybe_applied }))
             }
-            State::Refused(error) => Err(error.take().expect("a future is not polled after it was ready")),
+            AnswerState::Refused(error) => Err(error.take().expect("a future is not polled after it was ready")),
         };
         let decode =
             |answer: bytes::Bytes| (this.decode)(&answer).map_err(|_| RemoteError::BadAnswer { maybe_applied });

@@ -16,25 +16,25 @@ use tokio_util::codec::FramedRead;
 
 use super::error::AttemptError;
 use super::options::ClientOptions;
-use super::requests::Requests;
+use super::requests::PendingRequests;
 use crate::backoff::Backoff;
 use crate::dial::{DialError, Dialer};
-use crate::pipe::Pipe;
-use crate::stream::{Reader, Stream};
-use crate::tcp::frames::Frames;
+use crate::shared_writer::SharedWriter;
+use crate::stream::{ReadHalf, Stream};
+use crate::tcp::frames::FrameDecoder;
 use crate::tcp::handshake::{self, ClientWelcome};
-use crate::tcp::receive::give_back;
+use crate::tcp::receive::shrink_buffer;
 use crate::tcp::socket;
 use crate::tls::{Tls, TlsProblem};
 
 /// How long to wait for the answers of a node that no longer leads.
-const FAREWELL_MAX: Duration = Duration::from_millis(200);
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(200);
 /// Size of the buffer for one read from the socket.
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// The state that the task and all handles of a client share.
-pub(super) struct Shared {
-    requests: Mutex<Requests>,
+pub(super) struct ClientState {
+    requests: Mutex<PendingRequests>,
     /// Notified when there is something to send, or a reason to connect to another node.
     news: Notify,
     /// Notified when the next deadline is earlier than before.
@@ -47,8 +47,13 @@ pub(super) struct Shared {
     tls: Option<Tls>,
 }
 
-impl Shared {
-    pub(super) fn new(cluster: String, options: Arc<ClientOptions>, requests: Requests, tls: Option<Tls>) -> Self {
+impl ClientState {
+    pub(super) fn new(
+        cluster: String,
+        options: Arc<ClientOptions>,
+        requests: PendingRequests,
+        tls: Option<Tls>,
+    ) -> Self {
         let (news, alarm, attempts) = (Notify::new(), Notify::new(), watch::Sender::new(false));
         let (requests, dialer) = (Mutex::new(requests), Dialer::of_system());
         Self { requests, news, alarm, attempts, options, cluster, dialer, tls }
@@ -56,12 +61,12 @@ impl Shared {
 
     /// Calls `change` on the locked set of unanswered requests. Outcomes are delivered to callers after the lock is
     /// released, because a waker may run arbitrary code.
-    pub(super) fn with<R>(&self, change: impl FnOnce(&mut Requests) -> R) -> R {
+    pub(super) fn with<R>(&self, change: impl FnOnce(&mut PendingRequests) -> R) -> R {
         let mut requests = self.lock();
-        let before = requests.alarm();
+        let before = requests.next_deadline();
         let result = change(&mut requests);
         let settled = requests.take_settled();
-        let is_earlier = requests.alarm().is_some_and(|alarm| before.is_none_or(|before| alarm < before));
+        let is_earlier = requests.next_deadline().is_some_and(|alarm| before.is_none_or(|before| alarm < before));
         let is_leaving = requests.is_leaving();
         drop(requests);
         if is_earlier {
@@ -86,7 +91,7 @@ impl Shared {
         self.attempts.subscribe()
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, Requests> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, PendingRequests> {
         // If a thread has panicked while it held this lock, the state is still consistent, because no code of the user
         // runs under the lock.
         self.requests.lock().unwrap_or_else(PoisonError::into_inner)
@@ -98,32 +103,32 @@ impl Shared {
 }
 
 /// Answers all callers when the task ends, for whatever reason.
-struct Sentinel(Arc<Shared>);
+struct ExitGuard(Arc<ClientState>);
 
-impl Drop for Sentinel {
+impl Drop for ExitGuard {
     fn drop(&mut self) {
         self.0.close();
     }
 }
 
 /// Processes the requests until the task is aborted.
-pub(super) async fn run(shared: Arc<Shared>) {
-    let sentinel = Sentinel(shared);
+pub(super) async fn run(shared: Arc<ClientState>) {
+    let sentinel = ExitGuard(shared);
     tokio::select! {
         biased;
-        () = travel(&sentinel.0) => {}
-        _ = keep_time(&sentinel.0) => {}
-        _ = renew(&sentinel.0) => {}
+        () = connect_loop(&sentinel.0) => {}
+        _ = run_timers(&sentinel.0) => {}
+        _ = renew_certificate(&sentinel.0) => {}
     }
 }
 
-async fn keep_time(shared: &Shared) -> Infallible {
+async fn run_timers(shared: &ClientState) -> Infallible {
     loop {
-        let alarm = shared.lock().alarm();
+        let alarm = shared.lock().next_deadline();
         match alarm {
             Some(at) if at <= Instant::now() => shared.with(|requests| {
                 let now = Instant::now();
-                requests.on_time(now);
+                requests.on_timer(now);
                 requests.flush(now);
             }),
             Some(at) => tokio::select! {
@@ -136,7 +141,7 @@ async fn keep_time(shared: &Shared) -> Infallible {
 }
 
 /// Keeps the certificate up to date, if there is one.
-async fn renew(shared: &Shared) -> Infallible {
+async fn renew_certificate(shared: &ClientState) -> Infallible {
     match &shared.tls {
         Some(tls) => tls.clone().renew().await,
         None => std::future::pending().await,
@@ -144,10 +149,10 @@ async fn renew(shared: &Shared) -> Infallible {
 }
 
 /// Connects to one node after another. Ends only if there is no address.
-async fn travel(shared: &Shared) {
+async fn connect_loop(shared: &ClientState) {
     let ClientOptions { retry_delay_min, retry_delay_max, .. } = *shared.options;
     let mut wait = Backoff::new(retry_delay_min, retry_delay_max);
-    while let Some(address) = shared.with(Requests::next_address) {
+    while let Some(address) = shared.with(PendingRequests::next_address) {
         match open(shared, &address).await {
             Ok((stream, welcome)) => {
                 let node = welcome.hello.node;
@@ -177,12 +182,12 @@ async fn travel(shared: &Shared) {
 
 /// Connects to the node at `address`. If a name stands for several addresses, the first one at which a node accepts the
 /// client is used.
-async fn open(shared: &Shared, address: &str) -> Result<(Stream, ClientWelcome), AttemptError> {
+async fn open(shared: &ClientState, address: &str) -> Result<(Stream, ClientWelcome), AttemptError> {
     let mut dial = shared.dialer.dial([address.to_owned()], shared.options.connect_timeout);
     let mut failure = None;
     while let Some((_, opened)) = dial.next().await {
         let introduced = match opened {
-            Ok(stream) => introduce(shared, stream).await,
+            Ok(stream) => handshake(shared, stream).await,
             Err(error) => Err(error.into()),
         };
         match introduced {
@@ -198,7 +203,7 @@ async fn open(shared: &Shared, address: &str) -> Result<(Stream, ClientWelcome),
 }
 
 /// Establishes TLS if this client uses it, and introduces the client.
-async fn introduce(shared: &Shared, stream: TcpStream) -> Result<(Stream, ClientWelcome), AttemptError> {
+async fn handshake(shared: &ClientState, stream: TcpStream) -> Result<(Stream, ClientWelcome), AttemptError> {
     let ClientOptions { connect_timeout, handshake_timeout: limit, stall_timeout, .. } = *shared.options;
     let prepare = |stream: &TcpStream| socket::prepare(stream, stall_timeout).map_err(DialError::Io);
     prepare(&stream)?;
@@ -221,7 +226,7 @@ async fn introduce(shared: &Shared, stream: TcpStream) -> Result<(Stream, Client
 }
 
 /// Sends the client's greeting, waits until the node accepts it, and checks the certificate of the node.
-async fn greet(shared: &Shared, mut stream: Stream) -> Result<(Stream, ClientWelcome), AttemptError> {
+async fn greet(shared: &ClientState, mut stream: Stream) -> Result<(Stream, ClientWelcome), AttemptError> {
     let limit = shared.options.handshake_timeout;
     let greeting = timeout(limit, handshake::greet_as_client(&mut stream, &shared.cluster)).await;
     let welcome = greeting.map_err(|_| AttemptError::Unanswered(limit))??;
@@ -232,7 +237,7 @@ async fn greet(shared: &Shared, mut stream: Stream) -> Result<(Stream, ClientWel
 }
 
 /// Sends requests to this node until there is a better one to use. Returns an error if the connection breaks first.
-async fn serve(shared: &Shared, stream: Stream, node: NodeId) -> Option<io::Error> {
+async fn serve(shared: &ClientState, stream: Stream, node: NodeId) -> Option<io::Error> {
     let options = &shared.options;
     let (reader, writer) = match stream.into_split() {
         Ok(halves) => halves,
@@ -240,14 +245,14 @@ async fn serve(shared: &Shared, stream: Stream, node: NodeId) -> Option<io::Erro
     };
     // The connection's write buffer needs no limit of its own, because the client already limits the total size of all
     // requests.
-    let pipe = Arc::new(Pipe::new(writer, usize::MAX, options.frame_bytes_max));
+    let pipe = Arc::new(SharedWriter::new(writer, usize::MAX, options.frame_bytes_max));
     shared.with(|requests| requests.connected(node, Arc::clone(&pipe), Instant::now()));
     shared.attempts.send_replace(true);
     let why = tokio::select! {
         biased;
         Err(error) = read(shared, reader) => Some(error),
         Err(error) = pipe.run(options.stall_timeout) => Some(error),
-        () = send_until_it_is_time_to_go(shared) => None,
+        () = send_until_leaving(shared) => None,
     };
     pipe.close();
     shared.with(|requests| requests.disconnected(Instant::now()));
@@ -255,8 +260,9 @@ async fn serve(shared: &Shared, stream: Stream, node: NodeId) -> Option<io::Erro
 }
 
 /// Reads answers.
-async fn read(shared: &Shared, reader: Reader) -> io::Result<Infallible> {
-    let mut reader = FramedRead::with_capacity(reader, Frames::new(shared.options.frame_bytes_max), READ_BUFFER_BYTES);
+async fn read(shared: &ClientState, reader: ReadHalf) -> io::Result<Infallible> {
+    let mut reader =
+        FramedRead::with_capacity(reader, FrameDecoder::new(shared.options.frame_bytes_max), READ_BUFFER_BYTES);
     while let Some(frame) = reader.next().await {
         let frame = frame?;
         match codec::decode(&frame) {
@@ -272,14 +278,14 @@ async fn read(shared: &Shared, reader: Reader) -> io::Result<Infallible> {
         }
         let bytes = frame.len();
         drop(frame);
-        give_back(reader.read_buffer_mut(), bytes);
+        shrink_buffer(reader.read_buffer_mut(), bytes);
     }
     Err(io::Error::other("closed by the node"))
 }
 
 /// Sends requests that arrive while others are in progress. All that are waiting are sent together. Ends when the
 /// client should change to another node.
-async fn send_until_it_is_time_to_go(shared: &Shared) {
+async fn send_until_leaving(shared: &ClientState) {
     loop {
         shared.news.notified().await;
         shared.with(|requests| requests.flush(Instant::now()));
@@ -293,5 +299,5 @@ async fn send_until_it_is_time_to_go(shared: &Shared) {
         }
     };
     // If no answers come in time, the client repeats the requests at the next node.
-    let _ = timeout(FAREWELL_MAX, answered).await;
+    let _ = timeout(DRAIN_TIMEOUT, answered).await;
 }

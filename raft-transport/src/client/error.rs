@@ -20,7 +20,7 @@ pub enum RemoteError {
     #[non_exhaustive]
     TimedOut {
         /// What the request was waiting for when the deadline passed.
-        trouble: Trouble,
+        trouble: WaitingFor,
         /// Whether the request may have been applied, or may still be applied.
         maybe_applied: bool,
     },
@@ -99,7 +99,7 @@ fn advice(maybe_applied: bool) -> &'static str {
 /// What a request was waiting for when its deadline passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Trouble {
+pub enum WaitingFor {
     /// No node could be reached.
     #[error("no node could be reached; check that they run and that the addresses are right")]
     Unconnected,

@@ -27,8 +27,8 @@ use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
+mod address_book;
 mod answer;
-mod book;
 mod builder;
 mod driver;
 mod error;
@@ -38,12 +38,15 @@ mod session;
 
 pub use answer::{RemoteAnswer, RemoteAnswers};
 pub use builder::ClientBuilder;
-pub use error::{AttemptError, ConnectError, RemoteError, Trouble};
+// The former name. A type alias would break `use Trouble::*`.
+#[doc(hidden)]
+pub use error::WaitingFor as Trouble;
+pub use error::{AttemptError, ConnectError, RemoteError, WaitingFor};
 pub use options::ClientOptions;
 
-use book::AddressBook;
-use driver::Shared;
-use requests::{Outcome, Request, Requests, Waiter};
+use address_book::AddressBook;
+use driver::ClientState;
+use requests::{Outcome, PendingRequest, PendingRequests, Waiter};
 
 /// Maximum duration until a deadline. It is so long that it makes no difference, and cannot overflow the clock.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);
@@ -54,7 +57,7 @@ fn after(duration: Duration, since: Instant) -> Instant {
 }
 
 /// Maximum size of everything in a frame that is not the request itself, such as headers.
-const FRAME_ROOM_BYTES: u32 = 4096;
+const FRAME_OVERHEAD_BYTES: u32 = 4096;
 
 /// A client for a service that uses a cluster without running a node. It is cheap to clone, `Send` and `Sync`. All
 /// clones share one connection and one session.
@@ -90,38 +93,38 @@ const FRAME_ROOM_BYTES: u32 = 4096;
 /// # }
 /// ```
 pub struct RemoteClient<S: StateMachine> {
-    core: Arc<Core>,
-    session: Option<Arc<SessionHold>>,
+    core: Arc<ClientConnection>,
+    session: Option<Arc<SessionGuard>>,
     timeout: Duration,
     machine: PhantomData<fn() -> S>,
 }
 
 /// The connection of a client. It closes when the last handle and the last future are dropped.
-struct Core {
-    shared: Arc<Shared>,
+struct ClientConnection {
+    shared: Arc<ClientState>,
     task: AbortHandle,
 }
 
-impl Drop for Core {
+impl Drop for ClientConnection {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
 /// Keeps a session open while a handle or a future uses it.
-struct SessionHold {
-    shared: Arc<Shared>,
+struct SessionGuard {
+    shared: Arc<ClientState>,
     id: u64,
 }
 
-impl SessionHold {
-    fn new(shared: &Arc<Shared>) -> Arc<Self> {
-        let id = shared.with(Requests::open_session);
+impl SessionGuard {
+    fn new(shared: &Arc<ClientState>) -> Arc<Self> {
+        let id = shared.with(PendingRequests::open_session);
         Arc::new(Self { shared: Arc::clone(shared), id })
     }
 }
 
-impl Drop for SessionHold {
+impl Drop for SessionGuard {
     fn drop(&mut self) {
         self.shared.with(|requests| requests.close_session(self.id, Instant::now()));
     }
@@ -170,19 +173,19 @@ impl<S: StateMachine> RemoteClient<S> {
         let ClientBuilder { cluster, addresses, options, tls, .. } = builder;
         let deadline = after(options.timeout, Instant::now());
         let options = Arc::new(options);
-        let requests = Requests::new(Arc::clone(&options), AddressBook::new(addresses));
-        let shared = Arc::new(Shared::new(cluster, options, requests, tls));
+        let requests = PendingRequests::new(Arc::clone(&options), AddressBook::new(addresses));
+        let shared = Arc::new(ClientState::new(cluster, options, requests, tls));
         let mut attempts = shared.attempts();
         let task = tokio::spawn(driver::run(Arc::clone(&shared))).abort_handle();
-        let core = Arc::new(Core { shared, task });
+        let core = Arc::new(ClientConnection { shared, task });
         while !*attempts.borrow_and_update() {
-            if core.shared.lock().book.is_hopeless()
+            if core.shared.lock().book.all_failed_for_good()
                 || !matches!(timeout_at(deadline, attempts.changed()).await, Ok(Ok(())))
             {
                 return Err(ConnectError::new(core.shared.lock().book.failures()));
             }
         }
-        let (session, timeout) = (Some(SessionHold::new(&core.shared)), core.shared.options.timeout);
+        let (session, timeout) = (Some(SessionGuard::new(&core.shared)), core.shared.options.timeout);
         Ok(Self { core, session, timeout, machine: PhantomData })
     }
 
@@ -235,7 +238,7 @@ impl<S: StateMachine> RemoteClient<S> {
     /// a time, and further ones wait. Commands in another session do not wait for these.
     #[must_use]
     pub fn session(&self) -> Self {
-        Self { session: Some(SessionHold::new(&self.core.shared)), ..self.clone() }
+        Self { session: Some(SessionGuard::new(&self.core.shared)), ..self.clone() }
     }
 
     /// Returns a client with the same connection and without a session. Its commands are smaller, and the cluster
@@ -272,7 +275,7 @@ impl<S: StateMachine> RemoteClient<S> {
         Q: Serialize + DeserializeOwned + Send,
     {
         let encoded = remote::encode_request(request).map_err(|_| RemoteError::BadRequest {})?;
-        let bytes_max = u64::from(self.core.shared.options.frame_bytes_max.saturating_sub(FRAME_ROOM_BYTES));
+        let bytes_max = u64::from(self.core.shared.options.frame_bytes_max.saturating_sub(FRAME_OVERHEAD_BYTES));
         let bytes = encoded.len() as u64;
         if bytes > bytes_max { Err(RemoteError::TooLarge { bytes, bytes_max }) } else { Ok(encoded) }
     }
@@ -289,7 +292,7 @@ impl<S: StateMachine> RemoteClient<S> {
             let is_idle = requests.is_idle();
             let mut push = |bytes| {
                 let (sender, receiver): (oneshot::Sender<Outcome>, _) = oneshot::channel();
-                let request = Request::new(kind, bytes, after(self.timeout, now), Waiter::Caller(sender));
+                let request = PendingRequest::new(kind, bytes, after(self.timeout, now), Waiter::Caller(sender));
                 requests.push(request, session).map(|()| receiver)
             };
             let pushed: Vec<_> = encoded.into_iter().map(|bytes| bytes.and_then(&mut push)).collect();

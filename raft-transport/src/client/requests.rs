@@ -1,7 +1,7 @@
 //! All unanswered requests of a client.
 //!
 //! A request is in exactly one place. It waits for a sequence number in its session, waits to be sent, is in progress,
-//! or was sent back and waits for its next attempt. It leaves through [`Requests::settle`], once.
+//! or was sent back and waits for its next attempt. It leaves through [`PendingRequests::settle`], once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,14 +13,14 @@ use raft_actor::{NodeId, remote};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::address_book::AddressBook;
 use super::after;
-use super::book::AddressBook;
-use super::error::{RemoteError, Trouble};
+use super::error::{RemoteError, WaitingFor};
 use super::options::ClientOptions;
-use super::session::{Number, Session};
+use super::session::{SequenceNumber, Session};
 use crate::backoff::Backoff;
-use crate::pipe::{Pipe, Untaken};
-use crate::tcp::NOBODY;
+use crate::shared_writer::{PushError, SharedWriter};
+use crate::tcp::CLIENT_NODE_ID;
 
 /// Maximum total size of the requests in one message. A larger request is sent alone.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
@@ -28,7 +28,7 @@ const MESSAGE_BYTES_MAX: usize = 1 << 20;
 const MESSAGE_REQUESTS_MAX: usize = 4_096;
 /// How often a request is repeated after its outcome became unknown. Each time, the command may be appended to the log
 /// again. It is applied only once, but takes up space in the log.
-const DOUBTS_MAX: u32 = 16;
+const UNKNOWN_OUTCOMES_MAX: u32 = 16;
 /// How long an unreachable node is avoided, even if another node names it as the leader.
 const AVOID_FOR: Duration = Duration::from_secs(1);
 
@@ -43,19 +43,19 @@ const REDIRECTS_MAX: u32 = 3;
 pub(super) type Outcome = Result<Bytes, RemoteError>;
 
 /// A request of a caller.
-pub(super) struct Request {
+pub(super) struct PendingRequest {
     pub(super) kind: ForwardKind,
     /// The encoded command or query.
     pub(super) bytes: Bytes,
     /// The session and the sequence number of the command.
-    pub(super) number: Option<Number>,
+    pub(super) number: Option<SequenceNumber>,
     pub(super) deadline: Instant,
     pub(super) waiter: Waiter,
     /// Number of attempts whose outcome is unknown.
     doubts: u32,
     first_sent_at: Option<Instant>,
     /// Why the latest attempt brought no answer. Reported to the caller if the deadline passes.
-    trouble: Option<Trouble>,
+    trouble: Option<WaitingFor>,
 }
 
 /// The receiver of a request's outcome.
@@ -68,7 +68,7 @@ pub(super) enum Waiter {
     },
 }
 
-impl Request {
+impl PendingRequest {
     pub(super) fn new(kind: ForwardKind, bytes: Bytes, deadline: Instant, waiter: Waiter) -> Self {
         Self { kind, bytes, number: None, deadline, waiter, doubts: 0, first_sent_at: None, trouble: None }
     }
@@ -81,22 +81,22 @@ impl Request {
     /// Returns whether the request can safely be repeated although an earlier attempt may have been applied.
     fn may_be_repeated(&self) -> bool {
         let is_sign = matches!(self.waiter, Waiter::Sign { .. });
-        (self.kind != ForwardKind::Write || self.number.is_some() || is_sign) && self.doubts < DOUBTS_MAX
+        (self.kind != ForwardKind::Write || self.number.is_some() || is_sign) && self.doubts < UNKNOWN_OUTCOMES_MAX
     }
 }
 
 /// Requests that were sent in one message.
-struct Flight {
+struct InflightBatch {
     sent_at: Instant,
     /// The requests. Answered ones are `None`.
-    requests: Vec<Option<Request>>,
+    requests: Vec<Option<PendingRequest>>,
     left: usize,
 }
 
 /// The connection that requests are sent over.
-struct Line {
+struct ActiveConnection {
     node: NodeId,
-    pipe: Arc<Pipe>,
+    pipe: Arc<SharedWriter>,
     /// Whether the client will leave this node once the requests in progress are answered.
     leaving: bool,
     /// When the node last answered, or when the connection was opened.
@@ -113,21 +113,21 @@ pub(super) enum Destination {
 }
 
 /// All unanswered requests. Each is in exactly one place; see the module documentation.
-pub(super) struct Requests {
+pub(super) struct PendingRequests {
     options: Arc<ClientOptions>,
     pub(super) book: AddressBook,
     pub(super) sessions: BTreeMap<u64, Session>,
     next_session: u64,
     next_flight: u64,
     /// Requests to send: commands, linearizable reads, local reads.
-    queues: [VecDeque<Request>; 3],
-    parked: Vec<Request>,
+    queues: [VecDeque<PendingRequest>; 3],
+    parked: Vec<PendingRequest>,
     retry_at: Option<Instant>,
     retry: Backoff,
     /// Whether the latest answer said that there is no known leader.
     leaderless: bool,
-    flights: BTreeMap<u64, Flight>,
-    line: Option<Line>,
+    flights: BTreeMap<u64, InflightBatch>,
+    line: Option<ActiveConnection>,
     patience: Duration,
     /// The node to which the client should change.
     destination: Option<Destination>,
@@ -138,12 +138,12 @@ pub(super) struct Requests {
     closed: bool,
     /// Outcomes to deliver after the lock is released.
     settled: Vec<(oneshot::Sender<Outcome>, Outcome)>,
-    /// When the background task has to call `on_time` next, which handles deadlines and delays. `None` if there are
+    /// When the background task has to call `on_timer` next, which handles deadlines and delays. `None` if there are
     /// none.
     alarm: Option<Instant>,
 }
 
-impl Requests {
+impl PendingRequests {
     pub(super) fn new(options: Arc<ClientOptions>, book: AddressBook) -> Self {
         Self {
             retry: Backoff::new(options.retry_delay_min, options.retry_delay_max),
@@ -178,7 +178,7 @@ impl Requests {
     }
 
     /// Accepts a request. Returns an error if a limit is exceeded or the client is closed.
-    pub(super) fn push(&mut self, mut request: Request, session: Option<u64>) -> Result<(), RemoteError> {
+    pub(super) fn push(&mut self, mut request: PendingRequest, session: Option<u64>) -> Result<(), RemoteError> {
         let bytes = request.bytes.len();
         if self.closed {
             return Err(RemoteError::Closed { maybe_applied: false });
@@ -202,8 +202,8 @@ impl Requests {
         Ok(())
     }
 
-    fn queue(&mut self, request: Request) {
-        self.queues[place(request.kind)].push_back(request);
+    fn queue(&mut self, request: PendingRequest) {
+        self.queues[queue_index(request.kind)].push_back(request);
     }
 
     /// Returns whether no request is in progress. Then a new request should be sent at once. Otherwise it should wait,
@@ -248,23 +248,23 @@ impl Requests {
         let id = self.next_flight;
         let forward = Forward { id, timeout_ms, kind: first.kind, term: None, requests: framed };
         let (to, group) = (line.node, self.options.group);
-        let sent = line.pipe.push(&Envelope { from: NOBODY, to, group, body: Body::Forward(forward) });
+        let sent = line.pipe.push(&Envelope { from: CLIENT_NODE_ID, to, group, body: Body::Forward(forward) });
         let left = requests.len();
-        let flight = Flight { sent_at: now, requests, left };
+        let flight = InflightBatch { sent_at: now, requests, left };
         match sent {
             Ok(()) => {
                 self.flights.insert(id, flight);
                 self.wake_at(after(self.patience, now));
             }
             // The connection is closed or its buffer is full. The background task notices that too, and connects again.
-            Err(Untaken::Closed | Untaken::Full) => {
+            Err(PushError::Closed | PushError::Full) => {
                 self.line = None;
                 for mut request in flight.requests.into_iter().flatten() {
                     request.doubts -= 1;
                     self.queue(request);
                 }
             }
-            Err(Untaken::Unsendable(_)) => {
+            Err(PushError::Unsendable(_)) => {
                 let (bytes, bytes_max) = (bytes as u64, self.options.frame_bytes_max.into());
                 for mut request in flight.requests.into_iter().flatten() {
                     request.doubts -= 1;
@@ -275,7 +275,7 @@ impl Requests {
     }
 
     /// Returns the encoded request with its header, or `None` if its session has ended.
-    fn frame(&self, request: &Request, now: Instant) -> Option<Bytes> {
+    fn frame(&self, request: &PendingRequest, now: Instant) -> Option<Bytes> {
         match (request.kind, &request.number, &request.waiter) {
             (ForwardKind::Write, Some(number), Waiter::Caller(_)) => {
                 let mut sequence = self.sessions.get(&number.session)?.sequence(number)?;
@@ -303,11 +303,11 @@ impl Requests {
             if flight.left == 0 {
                 self.flights.remove(&id);
             }
-            self.judge(request, outcome, now);
+            self.classify_answer(request, outcome, now);
         }
     }
 
-    fn judge(&mut self, mut request: Request, outcome: Result<Bytes, ForwardError>, now: Instant) {
+    fn classify_answer(&mut self, mut request: PendingRequest, outcome: Result<Bytes, ForwardError>, now: Instant) {
         match outcome {
             Ok(answer) => {
                 self.retry.reset();
@@ -318,16 +318,16 @@ impl Requests {
             }
             Err(ForwardError::NotLeader { leader }) => {
                 request.doubts -= 1;
-                self.follow(leader, request, now);
+                self.follow_redirect(leader, request, now);
             }
             Err(ForwardError::ShuttingDown) => {
                 request.doubts -= 1;
                 self.leaderless = true;
-                self.park(request, Trouble::NoLeader, now);
+                self.retry_later(request, WaitingFor::NoLeader, now);
             }
             Err(ForwardError::Overloaded) => {
                 request.doubts -= 1;
-                self.park(request, Trouble::Overloaded, now);
+                self.retry_later(request, WaitingFor::Overloaded, now);
             }
             Err(ForwardError::BadRequest) => self.settle(request, Err(RemoteError::BadRequest {}), now),
             Err(ForwardError::SessionExpired) => {
@@ -341,7 +341,7 @@ impl Requests {
     }
 
     /// Handles the answer of a node that is not the leader. The answer may name the leader.
-    fn follow(&mut self, leader: Option<NodeId>, request: Request, now: Instant) {
+    fn follow_redirect(&mut self, leader: Option<NodeId>, request: PendingRequest, now: Instant) {
         let here = self.line.as_ref().map(|line| line.node);
         let since = now.checked_sub(AVOID_FOR).unwrap_or(now);
         let leader = leader.filter(|leader| Some(*leader) != here && self.redirects < REDIRECTS_MAX);
@@ -355,15 +355,15 @@ impl Requests {
             }
             None => {
                 self.leaderless = true;
-                self.park(request, Trouble::NoLeader, now);
+                self.retry_later(request, WaitingFor::NoLeader, now);
             }
         }
     }
 
     /// Handles an unknown outcome: repeats the request if that is safe.
-    fn repeat(&mut self, request: Request, now: Instant) {
+    fn repeat(&mut self, request: PendingRequest, now: Instant) {
         if request.may_be_repeated() {
-            self.park(request, Trouble::Unanswered, now);
+            self.retry_later(request, WaitingFor::Unanswered, now);
         } else {
             let maybe_applied = request.maybe_applied();
             self.settle(request, Err(RemoteError::Unknown { maybe_applied }), now);
@@ -371,7 +371,7 @@ impl Requests {
     }
 
     /// Sends the request again after a delay.
-    fn park(&mut self, mut request: Request, trouble: Trouble, now: Instant) {
+    fn retry_later(&mut self, mut request: PendingRequest, trouble: WaitingFor, now: Instant) {
         request.trouble = Some(trouble);
         self.parked.push(request);
         if self.retry_at.is_none() {
@@ -382,7 +382,7 @@ impl Requests {
     }
 
     /// Removes a request, and keeps its outcome for the caller.
-    fn settle(&mut self, request: Request, outcome: Outcome, now: Instant) {
+    fn settle(&mut self, request: PendingRequest, outcome: Outcome, now: Instant) {
         self.count -= 1;
         self.bytes -= request.bytes.len();
         if let Some(number) = &request.number {
@@ -390,18 +390,18 @@ impl Requests {
         }
         match request.waiter {
             Waiter::Caller(caller) => self.settled.push((caller, outcome)),
-            Waiter::Sign { session, client } => self.sign_settled(session, &client, &outcome, now),
+            Waiter::Sign { session, client } => self.keep_alive_done(session, &client, &outcome, now),
         }
     }
 
-    fn done(&mut self, number: &Number, outcome: &Outcome, now: Instant) {
+    fn done(&mut self, number: &SequenceNumber, outcome: &Outcome, now: Instant) {
         let Some(session) = self.sessions.get_mut(&number.session) else { return };
         let answered_at = outcome.is_ok().then_some(now);
         session.done(number, answered_at);
         if matches!(outcome, Err(RemoteError::SessionExpired { .. })) {
             session.expired(number.client());
         }
-        let due = session.sign_due();
+        let due = session.keep_alive_due();
         let released = session.release(number.session);
         released.into_iter().for_each(|request| self.queue(request));
         if let Some(due) = due {
@@ -409,21 +409,21 @@ impl Requests {
         }
     }
 
-    fn sign_settled(&mut self, id: u64, client: &str, outcome: &Outcome, now: Instant) {
+    fn keep_alive_done(&mut self, id: u64, client: &str, outcome: &Outcome, now: Instant) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let lifetime_ms = outcome.as_ref().ok().and_then(|answer| remote::decode::<u32>(answer).ok());
-        session.sign_answered(client, now, lifetime_ms.map(|ms| Duration::from_millis(ms.into())));
+        session.keep_alive_answered(client, now, lifetime_ms.map(|ms| Duration::from_millis(ms.into())));
         if matches!(outcome, Err(RemoteError::SessionExpired { .. })) {
             session.expired(client);
         }
-        if let Some(due) = session.sign_due() {
+        if let Some(due) = session.keep_alive_due() {
             self.wake_at(due);
         }
     }
 
     /// Sends the waiting requests over a new connection.
-    pub(super) fn connected(&mut self, node: NodeId, pipe: Arc<Pipe>, now: Instant) {
-        self.line = Some(Line { node, pipe, leaving: false, heard_at: now });
+    pub(super) fn connected(&mut self, node: NodeId, pipe: Arc<SharedWriter>, now: Instant) {
+        self.line = Some(ActiveConnection { node, pipe, leaving: false, heard_at: now });
         self.destination = None;
         self.flush(now);
     }
@@ -474,7 +474,7 @@ impl Requests {
         self.closed = true;
         self.line = None;
         let held = self.sessions.values_mut().flat_map(|session| std::mem::take(session.held_mut()));
-        let mut all: Vec<Request> = held.collect();
+        let mut all: Vec<PendingRequest> = held.collect();
         all.extend(self.queues.iter_mut().flat_map(std::mem::take));
         all.append(&mut self.parked);
         let flights = std::mem::take(&mut self.flights).into_values();
@@ -490,8 +490,8 @@ impl Requests {
         std::mem::take(&mut self.settled)
     }
 
-    /// Returns when the background task has to call `on_time` next, if that is known.
-    pub(super) fn alarm(&self) -> Option<Instant> {
+    /// Returns when the background task has to call `on_timer` next, if that is known.
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.alarm
     }
 
@@ -500,10 +500,10 @@ impl Requests {
     }
 }
 
-mod time;
+mod timers;
 
 /// Returns the index of the queue for this kind of request.
-fn place(kind: ForwardKind) -> usize {
+fn queue_index(kind: ForwardKind) -> usize {
     match kind {
         ForwardKind::Write => 0,
         ForwardKind::Read | ForwardKind::LeaseRead => 1,

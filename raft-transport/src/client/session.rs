@@ -7,13 +7,13 @@ use std::time::Duration;
 use raft_actor::remote::{SESSION_WINDOW, Sequence};
 use tokio::time::Instant;
 
-use super::requests::Request;
+use super::requests::PendingRequest;
 
 /// How long a session must be idle before its first sign of life, a message that keeps the session from expiring. The
 /// answer contains the lifetime of sessions, from which the client computes when to send the next ones.
-const FIRST_SIGN_AFTER: Duration = Duration::from_secs(1);
+const FIRST_KEEP_ALIVE_AFTER: Duration = Duration::from_secs(1);
 /// Minimum time between two signs of life, the messages that keep an idle session from expiring.
-const SIGN_EVERY_MIN: Duration = Duration::from_millis(100);
+const KEEP_ALIVE_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// A session and its commands.
 pub(super) struct Session {
@@ -21,17 +21,17 @@ pub(super) struct Session {
     next: u64,
     outstanding: BTreeSet<u64>,
     /// Commands that wait for a sequence number, because too many others are in progress.
-    held: VecDeque<Request>,
+    held: VecDeque<PendingRequest>,
     /// When the cluster last confirmed that it knows the session. `None` if it never did.
     known_at: Option<Instant>,
     sign_every: Duration,
     /// The state of the message that keeps the idle session from expiring: none is pending, one waits for its answer,
     /// or the last one was lost at a given time.
-    sign: Sign,
+    sign: KeepAlive,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Sign {
+enum KeepAlive {
     None,
     UnderWay,
     LostAt(Instant),
@@ -39,7 +39,7 @@ enum Sign {
 
 /// The sequence number of a command.
 #[derive(Debug, Clone)]
-pub(super) struct Number {
+pub(super) struct SequenceNumber {
     /// The id of the session within this client.
     pub(super) session: u64,
     /// The name of the session in the cluster.
@@ -47,7 +47,7 @@ pub(super) struct Number {
     sequence: u64,
 }
 
-impl Number {
+impl SequenceNumber {
     /// Returns the name of the session in the cluster.
     pub(super) fn client(&self) -> &str {
         &self.client
@@ -62,8 +62,8 @@ impl Session {
             outstanding: BTreeSet::new(),
             held: VecDeque::new(),
             known_at: None,
-            sign_every: FIRST_SIGN_AFTER,
-            sign: Sign::None,
+            sign_every: FIRST_KEEP_ALIVE_AFTER,
+            sign: KeepAlive::None,
         }
     }
 
@@ -73,23 +73,23 @@ impl Session {
 
     /// Returns the next sequence number. Returns `None` while too many commands are in progress, because the cluster
     /// remembers only a limited number of answers for each session.
-    pub(super) fn number(&mut self, session: u64) -> Option<Number> {
+    pub(super) fn number(&mut self, session: u64) -> Option<SequenceNumber> {
         if self.next - self.first_outstanding() >= SESSION_WINDOW {
             return None;
         }
         let sequence = self.next;
         self.next += 1;
         self.outstanding.insert(sequence);
-        Some(Number { session, client: Arc::clone(&self.name), sequence })
+        Some(SequenceNumber { session, client: Arc::clone(&self.name), sequence })
     }
 
     /// Keeps a command until a sequence number is available for it.
-    pub(super) fn hold(&mut self, request: Request) {
+    pub(super) fn hold(&mut self, request: PendingRequest) {
         self.held.push_back(request);
     }
 
     /// Returns the commands for which sequence numbers are available now.
-    pub(super) fn release(&mut self, session: u64) -> Vec<Request> {
+    pub(super) fn release(&mut self, session: u64) -> Vec<PendingRequest> {
         let mut released = Vec::new();
         while !self.held.is_empty()
             && let Some(number) = self.number(session)
@@ -102,12 +102,12 @@ impl Session {
     }
 
     /// Returns the commands that wait for a sequence number.
-    pub(super) fn held_mut(&mut self) -> &mut VecDeque<Request> {
+    pub(super) fn held_mut(&mut self) -> &mut VecDeque<PendingRequest> {
         &mut self.held
     }
 
     /// Returns the header of a command, or `None` if its session has ended.
-    pub(super) fn sequence<'a>(&self, number: &'a Number) -> Option<Sequence<'a>> {
+    pub(super) fn sequence<'a>(&self, number: &'a SequenceNumber) -> Option<Sequence<'a>> {
         (number.client == self.name).then(|| Sequence {
             client: &number.client,
             sequence: number.sequence,
@@ -118,7 +118,7 @@ impl Session {
 
     /// Records that the client no longer waits for the answer to the command with this sequence number. `answered_at`
     /// is set if the answer has arrived.
-    pub(super) fn done(&mut self, number: &Number, answered_at: Option<Instant>) {
+    pub(super) fn done(&mut self, number: &SequenceNumber, answered_at: Option<Instant>) {
         if number.client == self.name {
             self.outstanding.remove(&number.sequence);
             self.known_at = answered_at.or(self.known_at);
@@ -135,38 +135,38 @@ impl Session {
 
     /// Begins a sign of life, the message that keeps an idle session from expiring, if one is due. Returns the
     /// session's name and the sequence number up to which all answers have arrived.
-    pub(super) fn begin_sign(&mut self, now: Instant) -> Option<(Arc<str>, u64)> {
-        (self.sign_due()? <= now).then(|| {
-            self.sign = Sign::UnderWay;
+    pub(super) fn begin_keep_alive(&mut self, now: Instant) -> Option<(Arc<str>, u64)> {
+        (self.keep_alive_due()? <= now).then(|| {
+            self.sign = KeepAlive::UnderWay;
             (Arc::clone(&self.name), self.first_outstanding() - 1)
         })
     }
 
     /// Returns when to send the next message that keeps the idle session from expiring. Returns `None` if the cluster
     /// does not know the session, or if commands keep it alive.
-    pub(super) fn sign_due(&self) -> Option<Instant> {
+    pub(super) fn keep_alive_due(&self) -> Option<Instant> {
         let known_at = self.known_at.filter(|_| self.outstanding.is_empty())?;
         match self.sign {
-            Sign::None => Some(known_at + self.sign_every),
-            Sign::LostAt(at) => Some(at + FIRST_SIGN_AFTER.min(self.sign_every)),
-            Sign::UnderWay => None,
+            KeepAlive::None => Some(known_at + self.sign_every),
+            KeepAlive::LostAt(at) => Some(at + FIRST_KEEP_ALIVE_AFTER.min(self.sign_every)),
+            KeepAlive::UnderWay => None,
         }
     }
 
     /// Records the answer to a sign of life, which contains the lifetime of sessions. `None` means that the answer was
     /// lost.
-    pub(super) fn sign_answered(&mut self, client: &str, now: Instant, lifetime: Option<Duration>) {
+    pub(super) fn keep_alive_answered(&mut self, client: &str, now: Instant, lifetime: Option<Duration>) {
         if *client != *self.name {
             return;
         }
         match lifetime {
             Some(lifetime) => {
-                self.sign = Sign::None;
+                self.sign = KeepAlive::None;
                 self.known_at = Some(now);
                 // With three signs of life in each lifetime, the session survives if two of them are lost.
-                self.sign_every = (lifetime / 3).max(SIGN_EVERY_MIN);
+                self.sign_every = (lifetime / 3).max(KEEP_ALIVE_INTERVAL_MIN);
             }
-            None => self.sign = Sign::LostAt(now),
+            None => self.sign = KeepAlive::LostAt(now),
         }
     }
 }
@@ -180,7 +180,7 @@ fn random_name() -> Arc<str> {
 mod tests {
     use super::*;
 
-    fn acknowledged(session: &Session, number: &Number) -> (u64, u64, bool) {
+    fn acknowledged(session: &Session, number: &SequenceNumber) -> (u64, u64, bool) {
         let said = session.sequence(number).unwrap();
         (said.sequence, said.acknowledged, said.may_open)
     }
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn command_acks_received_responses() {
         let mut session = Session::new();
-        let numbers: Vec<Number> = (0..3).map(|_| session.number(0).unwrap()).collect();
+        let numbers: Vec<SequenceNumber> = (0..3).map(|_| session.number(0).unwrap()).collect();
         assert_eq!(acknowledged(&session, &numbers[2]), (3, 0, true));
         session.done(&numbers[1], Some(Instant::now()));
         assert_eq!(acknowledged(&session, &numbers[2]), (3, 0, false), "the first is still in progress");
@@ -210,7 +210,7 @@ mod tests {
     #[test]
     fn numbered_commands_fit_remembered_responses() {
         let mut session = Session::new();
-        let numbers: Vec<Number> = std::iter::from_fn(|| session.number(0)).take(5_000).collect();
+        let numbers: Vec<SequenceNumber> = std::iter::from_fn(|| session.number(0)).take(5_000).collect();
         assert_eq!(numbers.len() as u64, SESSION_WINDOW);
         session.done(&numbers[1], None);
         assert!(session.number(0).is_none(), "the first is still to be remembered");
@@ -238,16 +238,16 @@ mod tests {
     fn idle_session_sends_keep_alives_by_lifetime() {
         let mut session = Session::new();
         let start = Instant::now();
-        assert_eq!(session.sign_due(), None, "the cluster does not know it");
+        assert_eq!(session.keep_alive_due(), None, "the cluster does not know it");
         let first = session.number(0).unwrap();
         session.done(&first, Some(start));
-        let due = session.sign_due().unwrap();
-        assert_eq!(session.begin_sign(start), None, "not yet");
-        let (name, acknowledged) = session.begin_sign(due).unwrap();
-        assert_eq!((acknowledged, session.begin_sign(due)), (1, None), "one at a time");
-        session.sign_answered(&name, due, None);
-        assert!(session.sign_due().unwrap() > due, "lost: again in a moment");
-        session.sign_answered(&name, due, Some(Duration::from_secs(30)));
-        assert_eq!(session.sign_due(), Some(due + Duration::from_secs(10)));
+        let due = session.keep_alive_due().unwrap();
+        assert_eq!(session.begin_keep_alive(start), None, "not yet");
+        let (name, acknowledged) = session.begin_keep_alive(due).unwrap();
+        assert_eq!((acknowledged, session.begin_keep_alive(due)), (1, None), "one at a time");
+        session.keep_alive_answered(&name, due, None);
+        assert!(session.keep_alive_due().unwrap() > due, "lost: again in a moment");
+        session.keep_alive_answered(&name, due, Some(Duration::from_secs(30)));
+        assert_eq!(session.keep_alive_due(), Some(due + Duration::from_secs(10)));
     }
 }

@@ -10,7 +10,7 @@ pub(crate) const BLACK_HOLE: SocketAddr = SocketAddr::new(std::net::IpAddr::V6(I
 
 /// Returns a dialer that knows the name `node:1`, which stands for these addresses.
 pub(crate) fn dialer(addresses: Vec<SocketAddr>) -> Dialer {
-    let names = Names::of(move |name| match name {
+    let names = Resolver::of(move |name| match name {
         "node:1" => Ok(addresses.clone()),
         _ => Err(io::Error::new(io::ErrorKind::NotFound, "no such name")),
     });
@@ -62,6 +62,6 @@ async fn every_address_that_fails_is_named_once_with_reason() {
 fn ipv4_and_ipv6_alternate() {
     let v4 = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let v6 = |port| SocketAddr::from((Ipv6Addr::LOCALHOST, port));
-    assert_eq!(by_turns(vec![v6(1), v6(2), v6(3), v4(4)]), [v6(1), v4(4), v6(2), v6(3)]);
-    assert_eq!(by_turns(vec![v4(1), v4(2), v6(3)]), [v4(1), v6(3), v4(2)]);
+    assert_eq!(interleave_ip_versions(vec![v6(1), v6(2), v6(3), v4(4)]), [v6(1), v4(4), v6(2), v6(3)]);
+    assert_eq!(interleave_ip_versions(vec![v4(1), v4(2), v6(3)]), [v4(1), v6(3), v4(2)]);
 }

@@ -11,18 +11,18 @@ use std::rc::Rc;
 use raft_actor::transport::Hello;
 use tokio::time::timeout;
 
-use super::link::{self, Link};
-use super::{Count, Shared};
-use crate::stream::{Half, Stream};
+use super::link::{self, PeerLink};
+use super::{Count, TransportState};
+use crate::stream::{Stream, StreamHalf};
 
 /// Runs one connection, from the first message in the queue to the last.
-pub(super) async fn run(link: Rc<Link>, shared: Rc<Shared>) {
+pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
     let pause = match link::connect(&link, &shared, &mut false).await {
         Ok((stream, hello, place)) => match serve(&link, &shared, stream, &hello).await {
             Ok(()) => {
                 tracing::debug!(peer = %link.peer, "closed the connection for snapshots, which was idle");
                 shared.counters.one(Count::BulkClosedIdle);
-                return shared.bulk_is_over(&link);
+                return shared.remove_bulk_link(&link);
             }
             Err(error) => {
                 tracing::info!(peer = %link.peer, address = %place, %error, "connection for snapshots lost");
@@ -39,28 +39,28 @@ pub(super) async fn run(link: Rc<Link>, shared: Rc<Shared>) {
     // The waiting messages are lost, and so are those that are sent before the next attempt to connect.
     link.queue.borrow_mut().set_open(false);
     tokio::time::sleep(pause).await;
-    shared.bulk_is_over(&link);
+    shared.remove_bulk_link(&link);
 }
 
 /// Writes the messages in the queue until it has been empty for a while.
-async fn serve(link: &Link, shared: &Shared, stream: Stream, hello: &Hello) -> io::Result<()> {
+async fn serve(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello) -> io::Result<()> {
     shared.counters.one(Count::BulkConnected);
     tracing::debug!(peer = %link.peer, "connected for snapshots");
     shared.inbound.confirmed(hello);
     let stream = RefCell::new(stream);
     tokio::select! {
         biased;
-        Err(error) = link::hung_up(Half(&stream)) => Err(error),
-        written = write(link, shared, Half(&stream)) => written,
+        Err(error) = link::wait_for_close(StreamHalf(&stream)) => Err(error),
+        written = write(link, shared, StreamHalf(&stream)) => written,
     }
 }
 
-async fn write(link: &Link, shared: &Shared, mut writer: Half<'_>) -> io::Result<()> {
+async fn write(link: &PeerLink, shared: &TransportState, mut writer: StreamHalf<'_>) -> io::Result<()> {
     let mut buffer = Vec::new();
     loop {
         buffer = link.queue.borrow_mut().take(buffer);
         if buffer.is_empty() {
-            let filled = timeout(shared.options.bulk_idle_timeout, link.filled()).await;
+            let filled = timeout(shared.options.bulk_idle_timeout, link.wait_for_messages()).await;
             if filled.is_err() && link.queue.borrow().bytes() == 0 {
                 return Ok(());
             }

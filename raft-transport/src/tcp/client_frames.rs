@@ -16,27 +16,27 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-use super::frames::{Cut, Frames};
-use super::receive::{READ_BUFFER_BYTES, Reason};
+use super::frames::{FrameDecoder, FrameSplit};
+use super::receive::{CloseReason, READ_BUFFER_BYTES};
 
 /// How long a large frame may take while others wait for memory.
-pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const FRAME_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Size of a frame up to which a client needs no memory from the shared budget.
 const SMALL_BYTES: usize = 2 * READ_BUFFER_BYTES;
 
 /// The memory that all large frames of clients share.
 #[derive(Debug)]
-pub(super) struct Budget {
+pub(super) struct MemoryBudget {
     bytes_max: usize,
     patience: Duration,
-    state: RefCell<State>,
+    state: RefCell<BudgetState>,
     /// Notified when memory becomes free, when another frame becomes the oldest, or when one begins to wait.
     changed: Notify,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct BudgetState {
     /// The memory of each frame, oldest first.
     frames: LiteMap<u64, usize>,
     next: u64,
@@ -44,18 +44,18 @@ struct State {
     waiting: usize,
 }
 
-impl Budget {
+impl MemoryBudget {
     /// Creates a budget. The oldest frame may exceed `bytes_max`.
     pub(super) fn new(bytes_max: usize, patience: Duration) -> Rc<Self> {
         Rc::new(Self { bytes_max, patience, state: RefCell::default(), changed: Notify::new() })
     }
 
-    fn begin(self: &Rc<Self>) -> Claim {
+    fn begin(self: &Rc<Self>) -> MemoryClaim {
         let mut state = self.state.borrow_mut();
         let id = state.next;
         state.next += 1;
         state.frames.insert(id, 0);
-        Claim { budget: Rc::clone(self), id, late_at: Cell::new(Instant::now() + self.patience) }
+        MemoryClaim { budget: Rc::clone(self), id, late_at: Cell::new(Instant::now() + self.patience) }
     }
 
     /// Lets a frame use this many bytes of the shared memory budget in total, if possible. Returns whether it may.
@@ -73,37 +73,37 @@ impl Budget {
 
 /// The memory of one frame. Dropping it returns the memory to the budget.
 #[derive(Debug)]
-pub(super) struct Claim {
-    budget: Rc<Budget>,
+pub(super) struct MemoryClaim {
+    budget: Rc<MemoryBudget>,
     id: u64,
     /// When the frame begins to count as slow.
     late_at: Cell<Instant>,
 }
 
 /// Counts a frame as waiting for memory while this value exists.
-struct Waiting<'a>(&'a Budget);
+struct WaitGuard<'a>(&'a MemoryBudget);
 
-impl<'a> Waiting<'a> {
-    fn new(budget: &'a Budget) -> Self {
+impl<'a> WaitGuard<'a> {
+    fn new(budget: &'a MemoryBudget) -> Self {
         budget.state.borrow_mut().waiting += 1;
         budget.changed.notify_waiters();
         Self(budget)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         self.0.state.borrow_mut().waiting -= 1;
     }
 }
 
-impl Claim {
+impl MemoryClaim {
     /// Waits until the frame may use `bytes` in total.
     async fn grow(&self, bytes: usize) {
         if self.budget.grant(self.id, bytes) {
             return;
         }
-        let _waiting = Waiting::new(&self.budget);
+        let _waiting = WaitGuard::new(&self.budget);
         loop {
             let changed = self.budget.changed.notified();
             if self.budget.grant(self.id, bytes) {
@@ -128,7 +128,7 @@ impl Claim {
     }
 }
 
-impl Drop for Claim {
+impl Drop for MemoryClaim {
     fn drop(&mut self) {
         self.budget.state.borrow_mut().frames.remove(&self.id);
         self.budget.changed.notify_waiters();
@@ -136,25 +136,25 @@ impl Drop for Claim {
 }
 
 /// Reads the frames of one client.
-pub(super) struct ClientFrames<R> {
+pub(super) struct ClientFrameReader<R> {
     reader: R,
-    frames: Frames,
+    frames: FrameDecoder,
     buffer: BytesMut,
-    budget: Rc<Budget>,
+    budget: Rc<MemoryBudget>,
     /// The part of the shared memory that the current frame uses, if the frame is large.
-    claim: Option<Claim>,
+    claim: Option<MemoryClaim>,
 }
 
-impl<R: AsyncRead + Unpin> ClientFrames<R> {
-    pub(super) fn new(reader: R, frames: Frames, budget: Rc<Budget>) -> Self {
+impl<R: AsyncRead + Unpin> ClientFrameReader<R> {
+    pub(super) fn new(reader: R, frames: FrameDecoder, budget: Rc<MemoryBudget>) -> Self {
         Self { reader, frames, buffer: BytesMut::new(), budget, claim: None }
     }
 
     /// Returns the next frame and its memory. The caller keeps the memory until the host has accepted the frame.
-    pub(super) async fn next(&mut self) -> Result<(BytesMut, Option<Claim>), Reason> {
+    pub(super) async fn next(&mut self) -> Result<(BytesMut, Option<MemoryClaim>), CloseReason> {
         loop {
-            let room = match self.frames.cut(&mut self.buffer).map_err(|_| Reason::FrameTooLarge)? {
-                Cut::Whole(frame) => {
+            let room = match self.frames.cut(&mut self.buffer).map_err(|_| CloseReason::FrameTooLarge)? {
+                FrameSplit::Whole(frame) => {
                     let claim = self.claim.take();
                     if claim.is_some() {
                         // Copy the data that follows the frame. Otherwise it would keep the frame's whole memory in
@@ -163,7 +163,7 @@ impl<R: AsyncRead + Unpin> ClientFrames<R> {
                     }
                     return Ok((frame, claim));
                 }
-                Cut::Part(room) => room,
+                FrameSplit::Part(room) => room,
             };
             let bytes = self.buffer.len() + room;
             if bytes > SMALL_BYTES {
@@ -177,16 +177,16 @@ impl<R: AsyncRead + Unpin> ClientFrames<R> {
                     () = claim.is_too_slow() => {
                         // Release the memory, because other frames are waiting for it.
                         (self.claim, self.buffer) = (None, BytesMut::new());
-                        return Err(Reason::SlowFrame);
+                        return Err(CloseReason::SlowFrame);
                     }
                 },
                 None => self.reader.read_buf(&mut self.buffer).await,
             };
             match read {
-                Ok(0) if self.buffer.is_empty() => return Err(Reason::ByPeer(None)),
-                Ok(0) => return Err(Reason::ByPeer(Some(io::ErrorKind::UnexpectedEof.into()))),
+                Ok(0) if self.buffer.is_empty() => return Err(CloseReason::ByPeer(None)),
+                Ok(0) => return Err(CloseReason::ByPeer(Some(io::ErrorKind::UnexpectedEof.into()))),
                 Ok(_) => {}
-                Err(error) => return Err(Reason::ByPeer(Some(error))),
+                Err(error) => return Err(CloseReason::ByPeer(Some(error))),
             }
         }
     }
@@ -201,10 +201,10 @@ mod tests {
 
     const FRAME: usize = 1 << 20;
 
-    fn frames(budget: &Rc<Budget>) -> (tokio::io::DuplexStream, ClientFrames<tokio::io::DuplexStream>) {
+    fn frames(budget: &Rc<MemoryBudget>) -> (tokio::io::DuplexStream, ClientFrameReader<tokio::io::DuplexStream>) {
         let (client, host) = tokio::io::duplex(2 * FRAME);
         let limit = u32::try_from(FRAME).unwrap();
-        (client, ClientFrames::new(host, Frames::new(limit), Rc::clone(budget)))
+        (client, ClientFrameReader::new(host, FrameDecoder::new(limit), Rc::clone(budget)))
     }
 
     async fn send(client: &mut tokio::io::DuplexStream, bytes: usize) {
@@ -215,7 +215,7 @@ mod tests {
     /// Every client that keeps sending gets its frame through.
     #[tokio::test]
     async fn partial_client_frames_share_one_budget() {
-        let budget = Budget::new(FRAME, Duration::from_secs(600));
+        let budget = MemoryBudget::new(FRAME, Duration::from_secs(600));
         let mut clients: Vec<_> = (0..50).map(|_| frames(&budget)).collect();
         for (client, frames) in &mut clients {
             send(client, FRAME / 2).await;
@@ -233,14 +233,14 @@ mod tests {
 
     #[tokio::test]
     async fn slow_client_is_disconnected_when_others_wait() {
-        let budget = Budget::new(FRAME, Duration::ZERO);
+        let budget = MemoryBudget::new(FRAME, Duration::ZERO);
         let ((mut slow, mut from_slow), (mut quick, mut from_quick)) = (frames(&budget), frames(&budget));
         send(&mut slow, FRAME - 1).await;
         send(&mut quick, FRAME).await;
         let slow_one = async { from_slow.next().await.map(|_| ()) };
         let quick_one = async { from_quick.next().await.map(|(frame, _)| frame.len()) };
         let (slow_one, quick_one) = tokio::join!(slow_one, quick_one);
-        assert!(matches!(slow_one, Err(Reason::SlowFrame)), "{slow_one:?}");
+        assert!(matches!(slow_one, Err(CloseReason::SlowFrame)), "{slow_one:?}");
         assert_eq!(quick_one.expect("there is memory now"), FRAME);
     }
 }

@@ -16,18 +16,18 @@ use raft_actor::transport::{ClientRequest, Credit};
 use raft_actor::{GroupId, NodeId};
 use tokio::time::timeout;
 
-use super::client_frames::ClientFrames;
-use super::frames::Frames;
-use super::receive::{self, Reason};
-use super::{Count, Shared, TcpCounters, handshake};
-use crate::pipe::{Pipe, Untaken};
-use crate::stream::{Reader, Stream};
+use super::client_frames::ClientFrameReader;
+use super::frames::FrameDecoder;
+use super::receive::{self, CloseReason};
+use super::{Count, TcpCounters, TransportState, handshake};
+use crate::shared_writer::{PushError, SharedWriter};
+use crate::stream::{ReadHalf, Stream};
 
 /// The node id that stands for a client in messages.
-pub(crate) const NOBODY: NodeId = NodeId::new(0);
+pub(crate) const CLIENT_NODE_ID: NodeId = NodeId::new(0);
 
 /// Runs the connection of a client after it was accepted.
-pub(super) async fn serve(shared: &Rc<Shared>, mut stream: Stream, address: SocketAddr) {
+pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, address: SocketAddr) {
     let members = shared.outgoing.borrow().known().into_iter();
     let welcome = handshake::welcome_client(&mut stream, &shared.hello, members);
     if !matches!(timeout(shared.options.handshake_timeout, welcome).await, Ok(Ok(()))) {
@@ -39,12 +39,13 @@ pub(super) async fn serve(shared: &Rc<Shared>, mut stream: Stream, address: Sock
         Ok(halves) => halves,
         Err(error) => return tracing::debug!(%address, %error, "closed the connection of a client"),
     };
-    let pipe = Arc::new(Pipe::new(writer, shared.options.client_queue_bytes_max, shared.options.frame_bytes_max));
+    let pipe =
+        Arc::new(SharedWriter::new(writer, shared.options.client_queue_bytes_max, shared.options.frame_bytes_max));
     let reason = tokio::select! {
         biased;
         Err(error) = pipe.run(shared.options.stall_timeout) => match error.kind() {
-            io::ErrorKind::TimedOut => Reason::SlowClient,
-            _ => Reason::ByPeer(Some(error)),
+            io::ErrorKind::TimedOut => CloseReason::SlowClient,
+            _ => CloseReason::ByPeer(Some(error)),
         },
         reason = read(shared, reader, &pipe) => reason,
     };
@@ -55,13 +56,13 @@ pub(super) async fn serve(shared: &Rc<Shared>, mut stream: Stream, address: Sock
 }
 
 /// Passes the client's requests to the host until the connection ends.
-async fn read(shared: &Shared, reader: Reader, pipe: &Arc<Pipe>) -> Reason {
-    let frames = Frames::new(shared.options.frame_bytes_max);
-    let mut reader = ClientFrames::new(reader, frames, Rc::clone(&shared.clients_frames));
+async fn read(shared: &TransportState, reader: ReadHalf, pipe: &Arc<SharedWriter>) -> CloseReason {
+    let frames = FrameDecoder::new(shared.options.frame_bytes_max);
+    let mut reader = ClientFrameReader::new(reader, frames, Rc::clone(&shared.clients_frames));
     loop {
         // While a client does not read its answers, no further request is read from it, and no memory is reserved for
         // one.
-        pipe.has_room().await;
+        pipe.has_capacity().await;
         let (frame, _claim) = match reader.next().await {
             Ok(frame) => frame,
             Err(reason) => return reason,
@@ -75,7 +76,7 @@ async fn read(shared: &Shared, reader: Reader, pipe: &Arc<Pipe>) -> Reason {
             Ok(envelope) => {
                 let cost = receive::cost(shared, bytes, &envelope);
                 let Envelope { group, body: Body::Forward(forward), .. } = envelope else {
-                    return Reason::Presumptuous;
+                    return CloseReason::Presumptuous;
                 };
                 let credit = Arc::clone(&shared.clients_credit).acquire_many_owned(cost).await;
                 shared.counters.one(Count::MessagesIn);
@@ -83,7 +84,7 @@ async fn read(shared: &Shared, reader: Reader, pipe: &Arc<Pipe>) -> Reason {
                 shared.inbound.asked(request, Credit::new(credit.expect("a credit is never closed")));
             }
             Err(error) => {
-                if let Some(reason) = receive::judge(shared, error) {
+                if let Some(reason) = receive::check_frame(shared, error) {
                     return reason;
                 }
                 tokio::task::yield_now().await;
@@ -92,7 +93,7 @@ async fn read(shared: &Shared, reader: Reader, pipe: &Arc<Pipe>) -> Reason {
     }
 }
 
-fn ask(shared: &Shared, group: GroupId, forward: Forward, pipe: &Arc<Pipe>) -> ClientRequest {
+fn ask(shared: &TransportState, group: GroupId, forward: Forward, pipe: &Arc<SharedWriter>) -> ClientRequest {
     let (node, pipe, counters) = (shared.hello.node, Arc::clone(pipe), Arc::clone(&shared.counters));
     let home = thread::current().id();
     let replies = move |reply| answer((&pipe, home), &counters, (node, group), reply);
@@ -101,19 +102,19 @@ fn ask(shared: &Shared, group: GroupId, forward: Forward, pipe: &Arc<Pipe>) -> C
 
 /// Writes an answer to the client. Called on the thread that has the answer. `home` is the thread of the connection.
 fn answer(
-    (pipe, home): (&Pipe, ThreadId),
+    (pipe, home): (&SharedWriter, ThreadId),
     counters: &TcpCounters,
     (from, group): (NodeId, GroupId),
     reply: ForwardReply,
 ) {
-    let envelope = |reply| Envelope { from, to: NOBODY, group, body: Body::ForwardReply(reply) };
+    let envelope = |reply| Envelope { from, to: CLIENT_NODE_ID, group, body: Body::ForwardReply(reply) };
     let (id, first, count) = (reply.id, reply.first, reply.outcomes.len());
     // One batch of entries often answers many messages of a client. Collect the answers for one write to the socket,
     // unless that would wake another thread.
-    let write = if thread::current().id() == home { Pipe::gather } else { Pipe::push };
+    let write = if thread::current().id() == home { SharedWriter::gather } else { SharedWriter::push };
     match write(pipe, &envelope(reply)) {
         Ok(()) => counters.one(Count::MessagesOut),
-        Err(Untaken::Unsendable(error)) => {
+        Err(PushError::Unsendable(error)) => {
             tracing::warn!(%error, "an answer to a client cannot be sent");
             counters.one(Count::DroppedUnsendable);
             let outcomes = vec![Err(ForwardError::Unknown); count];
@@ -121,6 +122,6 @@ fn answer(
             let _ = pipe.push(&envelope(ForwardReply { id, first, outcomes }));
         }
         // The client repeats the request over another connection.
-        Err(Untaken::Closed | Untaken::Full) => {}
+        Err(PushError::Closed | PushError::Full) => {}
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_actor::transport::Refusal;
 
-use super::handshake::Lane;
+use super::handshake::ConnectionKind;
 
 /// The values that [`TcpCounters`] counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -207,9 +207,9 @@ pub struct TcpCounters {
 
 /// Counts a connection that is not encrypted, as long as this value exists.
 #[derive(Debug)]
-pub(super) struct Unencrypted(Arc<TcpCounters>);
+pub(super) struct UnencryptedGuard(Arc<TcpCounters>);
 
-impl Drop for Unencrypted {
+impl Drop for UnencryptedGuard {
     fn drop(&mut self) {
         self.0.unencrypted.fetch_sub(1, Ordering::Relaxed);
     }
@@ -232,9 +232,9 @@ impl TcpCounters {
         self.unencrypted.load(Ordering::Relaxed)
     }
 
-    pub(super) fn count_unencrypted(self: &Arc<Self>) -> Unencrypted {
+    pub(super) fn count_unencrypted(self: &Arc<Self>) -> UnencryptedGuard {
         self.unencrypted.fetch_add(1, Ordering::Relaxed);
-        Unencrypted(Arc::clone(self))
+        UnencryptedGuard(Arc::clone(self))
     }
 
     /// Returns the highest number of encoded bytes that waited for one peer at a time, including those being written.
@@ -251,10 +251,10 @@ impl TcpCounters {
         self.bulk_queue_bytes_peak.load(Ordering::Relaxed)
     }
 
-    pub(super) fn queue_is(&self, lane: Lane, bytes: usize) {
+    pub(super) fn record_queue_size(&self, lane: ConnectionKind, bytes: usize) {
         let peak = match lane {
-            Lane::Raft => &self.queue_bytes_peak,
-            Lane::Bulk => &self.bulk_queue_bytes_peak,
+            ConnectionKind::Raft => &self.queue_bytes_peak,
+            ConnectionKind::Bulk => &self.bulk_queue_bytes_peak,
         };
         peak.fetch_max(bytes as u64, Ordering::Relaxed);
     }

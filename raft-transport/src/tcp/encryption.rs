@@ -9,9 +9,9 @@ use raft_actor::transport::Refusal;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-use super::handshake::{self, Newcomer};
+use super::handshake::{self, AnyGreeting};
 use super::link::ConnectError;
-use super::{Count, Shared, TcpOptions, socket};
+use super::{Count, TcpOptions, TransportState, socket};
 use crate::dial::DialError;
 use crate::stream::Stream;
 use crate::tls::Tls;
@@ -21,9 +21,9 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// When each kind of warning was last logged.
 #[derive(Debug, Default)]
-pub(super) struct Warnings(LiteMap<Count, Instant>);
+pub(super) struct WarningThrottle(LiteMap<Count, Instant>);
 
-impl Warnings {
+impl WarningThrottle {
     /// Returns whether to log a warning of this kind now.
     fn is_due(&mut self, kind: Count, now: Instant) -> bool {
         let is_due = self.0.get(&kind).is_none_or(|last| now.duration_since(*last) >= WARNING_INTERVAL);
@@ -34,9 +34,9 @@ impl Warnings {
     }
 }
 
-impl Shared {
+impl TransportState {
     /// Answers the TLS handshake, if the other side begins one. Returns `None` if it fails.
-    pub(super) async fn answer_tls(&self, stream: TcpStream, address: SocketAddr) -> Option<Stream> {
+    pub(super) async fn accept_tls(&self, stream: TcpStream, address: SocketAddr) -> Option<Stream> {
         let Some(tls) = &self.tls else { return Some(Stream::Plain(stream)) };
         let mut first = [0];
         // Ignore an error of `peek`, because the next read fails as well.
@@ -61,7 +61,7 @@ impl Shared {
 
     /// Establishes TLS on a connection that this host has opened, if it uses TLS, and performs the handshake with `greet`.
     /// `whom` names the other side in a warning.
-    pub(super) async fn introduce<T>(
+    pub(super) async fn connect_tls<T>(
         &self,
         stream: TcpStream,
         whom: fmt::Arguments<'_>,
@@ -95,15 +95,15 @@ impl Shared {
 
     /// Checks that a new connection is encrypted, if this host requires that, and that the certificate of the other side is
     /// that of the node or client that it claims to be.
-    pub(super) fn judge_encryption(&self, newcomer: &Newcomer, stream: &Stream) -> Result<(), Refusal> {
+    pub(super) fn check_encryption(&self, newcomer: &AnyGreeting, stream: &Stream) -> Result<(), Refusal> {
         let stream = match stream {
             Stream::Plain(_) if self.tls.as_ref().is_some_and(Tls::is_required) => return Err(Refusal::Unencrypted),
             Stream::Plain(_) => return Ok(()),
             Stream::Tls(stream) => stream,
         };
         match newcomer {
-            Newcomer::Peer(greeting) => stream.is_node(greeting.hello.node, &greeting.hello.cluster)?,
-            Newcomer::Client(greeting) => stream.is_client(&greeting.cluster)?,
+            AnyGreeting::Peer(greeting) => stream.is_node(greeting.hello.node, &greeting.hello.cluster)?,
+            AnyGreeting::Client(greeting) => stream.is_client(&greeting.cluster)?,
         }
         Ok(())
     }
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn each_kind_of_warning_is_logged_once_a_minute() {
-        let (mut warnings, start) = (Warnings::default(), Instant::now());
+        let (mut warnings, start) = (WarningThrottle::default(), Instant::now());
         let mut logged = |kind, from: u64, to: u64| {
             (from..to).filter(|second| warnings.is_due(kind, start + Duration::from_secs(*second))).count()
         };

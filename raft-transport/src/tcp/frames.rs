@@ -10,13 +10,13 @@ use super::receive::READ_BUFFER_BYTES;
 
 /// Splits a stream into frames of at most this size, and removes their length fields.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Frames {
+pub(crate) struct FrameDecoder {
     bytes_max: usize,
 }
 
 /// The result of looking for the next frame in a buffer of received bytes.
 #[derive(Debug)]
-pub(super) enum Cut {
+pub(super) enum FrameSplit {
     /// A complete frame, removed from the buffer.
     Whole(BytesMut),
     /// An incomplete frame, and the number of further bytes to reserve in the buffer. The length field could be wrong,
@@ -32,34 +32,34 @@ pub(crate) struct FrameTooLarge {
     bytes_max: usize,
 }
 
-impl Frames {
+impl FrameDecoder {
     pub(crate) fn new(frame_bytes_max: u32) -> Self {
         Self { bytes_max: usize::try_from(frame_bytes_max).unwrap_or(usize::MAX) }
     }
 
-    pub(super) fn cut(self, buffer: &mut BytesMut) -> Result<Cut, FrameTooLarge> {
-        let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(Cut::Part(READ_BUFFER_BYTES)) };
+    pub(super) fn cut(self, buffer: &mut BytesMut) -> Result<FrameSplit, FrameTooLarge> {
+        let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(FrameSplit::Part(READ_BUFFER_BYTES)) };
         let bytes = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
         if bytes > self.bytes_max {
             return Err(FrameTooLarge { bytes, bytes_max: self.bytes_max });
         }
         let missing = bytes.saturating_add(LENGTH_BYTES).saturating_sub(buffer.len());
         if missing > 0 {
-            return Ok(Cut::Part(missing.min(buffer.len().max(READ_BUFFER_BYTES))));
+            return Ok(FrameSplit::Part(missing.min(buffer.len().max(READ_BUFFER_BYTES))));
         }
         buffer.advance(LENGTH_BYTES);
-        Ok(Cut::Whole(buffer.split_to(bytes)))
+        Ok(FrameSplit::Whole(buffer.split_to(bytes)))
     }
 }
 
-impl Decoder for Frames {
+impl Decoder for FrameDecoder {
     type Item = BytesMut;
     type Error = io::Error;
 
     fn decode(&mut self, buffer: &mut BytesMut) -> io::Result<Option<BytesMut>> {
         match self.cut(buffer).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))? {
-            Cut::Whole(frame) => Ok(Some(frame)),
-            Cut::Part(room) => {
+            FrameSplit::Whole(frame) => Ok(Some(frame)),
+            FrameSplit::Part(room) => {
                 buffer.reserve(room);
                 Ok(None)
             }
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn frame_buffer_grows_with_received_bytes_only() {
-        let (announced, mut frames) = (32 << 20, Frames::new(32 << 20));
+        let (announced, mut frames) = (32 << 20, FrameDecoder::new(32 << 20));
         let mut buffer = BytesMut::from(&u32::to_be_bytes(announced)[..]);
         loop {
             let arrived = buffer.len();
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn frames_are_split_and_refused_by_length() {
-        let mut frames = Frames::new(3);
+        let mut frames = FrameDecoder::new(3);
         let mut buffer = BytesMut::from(&[0, 0, 0, 2, 8, 9, 0, 0, 0, 0, 0, 0, 0, 4][..]);
         assert_eq!(frames.decode(&mut buffer).unwrap().unwrap(), [8, 9][..]);
         assert_eq!(frames.decode(&mut buffer).unwrap().unwrap(), [][..]);

@@ -1,7 +1,7 @@
 //! The handshake at the beginning of a connection.
 //!
 //! The host that opened the connection sends a [`Greeting`]. The other end answers with [`Welcome`], or with
-//! [`Refused`] and closes the connection. All three are frames of version 0, whose layout never changes, so that builds
+//! [`HandshakeRefusal`] and closes the connection. All three are frames of version 0, whose layout never changes, so that builds
 //! of any age can tell each other why they are incompatible. Their headers may get new fields. A client sends a
 //! [`ClientGreeting`] instead of the Greeting.
 
@@ -38,7 +38,7 @@ const MEMBERS_BYTES_MAX: usize = 2048;
 /// The connections between two hosts. Each has its own queue, and its own limit for bytes that the receiver has not
 /// processed yet. So snapshots never delay a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(super) enum Lane {
+pub(super) enum ConnectionKind {
     /// Raft messages of all groups, and forwarded requests.
     Raft,
     /// Snapshots.
@@ -52,7 +52,7 @@ pub(super) struct Greeting {
     version_min: u8,
     version_max: u8,
     /// Whether the connection will carry Raft messages or snapshots.
-    pub(super) lane: Lane,
+    pub(super) lane: ConnectionKind,
     /// The node that the sender wants to connect to.
     pub(super) to: NodeId,
     /// The identity of the host that opened the connection.
@@ -77,7 +77,7 @@ pub(crate) struct ClientGreeting {
 }
 
 /// Whether a host or a client has opened a new connection, as its first message shows.
-pub(super) enum Newcomer {
+pub(super) enum AnyGreeting {
     /// Another host has opened the connection, and has sent this greeting.
     Peer(Box<Greeting>),
     /// A client has opened the connection, and has sent this greeting.
@@ -86,7 +86,7 @@ pub(super) enum Newcomer {
 
 /// The part of a [`Greeting`] that exists in every version.
 #[derive(Deserialize)]
-struct Versions {
+struct GreetingVersions {
     magic: String,
     version_min: u8,
     version_max: u8,
@@ -114,13 +114,13 @@ pub(crate) struct ClientWelcome {
 
 /// Sent by the host that refuses the connection.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct Refused {
+struct HandshakeRefusal {
     refusal: Refusal,
     /// The refusal as text, for a build that does not know its type.
     text: String,
 }
 
-/// The part of [`Refused`] that exists in every version.
+/// The part of [`HandshakeRefusal`] that exists in every version.
 #[derive(Deserialize)]
 struct RefusedText {
     text: String,
@@ -159,7 +159,7 @@ pub(super) fn is_tls(first: u8) -> bool {
 }
 
 impl Greeting {
-    pub(super) fn new(hello: Hello, to: NodeId, lane: Lane) -> Self {
+    pub(super) fn new(hello: Hello, to: NodeId, lane: ConnectionKind) -> Self {
         let (magic, port, credentials) = (MAGIC.to_owned(), None, Credentials::default());
         Self { magic, version_min: VERSION_MIN, version_max: VERSION, lane, to, hello, port, credentials }
     }
@@ -172,7 +172,7 @@ impl ClientGreeting {
     }
 }
 
-impl Newcomer {
+impl AnyGreeting {
     /// Reads the first message of a new connection.
     pub(super) async fn read(stream: &mut Stream) -> Result<Self, HandshakeError> {
         let bytes = read_frame(stream).await?;
@@ -180,7 +180,7 @@ impl Newcomer {
         if frame.kind != GREETING && frame.kind != CLIENT_GREETING {
             return Err(HandshakeError::Kind { kind: frame.kind });
         }
-        let versions: Versions = header(&frame)?;
+        let versions: GreetingVersions = header(&frame)?;
         if versions.magic != MAGIC {
             return Err(HandshakeError::Magic);
         }
@@ -216,7 +216,7 @@ async fn read_answer<W: serde::de::DeserializeOwned>(stream: &mut Stream) -> Res
     let frame = Frame::parse(&bytes, HANDSHAKE_VERSION)?;
     match frame.kind {
         WELCOME => header(&frame),
-        REFUSED => Err(match header::<Refused>(&frame) {
+        REFUSED => Err(match header::<HandshakeRefusal>(&frame) {
             Ok(refused) => HandshakeError::Refused(refused.refusal),
             Err(_) => HandshakeError::RefusedInWords(header::<RefusedText>(&frame)?.text),
         }),
@@ -249,7 +249,7 @@ pub(super) async fn welcome_client(
 /// Sends the reason of a refusal. The caller closes the connection.
 pub(super) async fn refuse(stream: &mut Stream, refusal: &Refusal) -> Result<(), HandshakeError> {
     let text = refusal.to_string();
-    write_frame(stream, REFUSED, &Refused { refusal: refusal.clone(), text }).await?;
+    write_frame(stream, REFUSED, &HandshakeRefusal { refusal: refusal.clone(), text }).await?;
     Ok(stream.shutdown().await?)
 }
 
@@ -261,7 +261,7 @@ fn common_version(min: u8, max: u8) -> Option<u8> {
 
 /// Returns whether `hello` fits into a frame of the handshake.
 pub(super) fn fits(hello: &Hello) -> bool {
-    let greeting = Greeting::new(hello.clone(), hello.node, Lane::Raft);
+    let greeting = Greeting::new(hello.clone(), hello.node, ConnectionKind::Raft);
     FrameWriter::begin(&mut Vec::new(), HANDSHAKE_VERSION, GREETING, &greeting, HANDSHAKE_BYTES_MAX).finish().is_ok()
 }
 

@@ -16,9 +16,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::counters::Unencrypted;
-use super::handshake::{self, Greeting, HandshakeError, Lane, Newcomer};
-use super::{Count, Shared, Task, TcpOptions, clients, complain, receive, socket, whereabouts};
+use super::counters::UnencryptedGuard;
+use super::handshake::{self, AnyGreeting, ConnectionKind, Greeting, HandshakeError};
+use super::{Count, TaskGuard, TcpOptions, TransportState, clients, complain, peer_addresses, receive, socket};
 use crate::descriptors::{self, Supply};
 use crate::stream::Stream;
 
@@ -29,28 +29,28 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 const SCARCE_HANDSHAKES_MAX: usize = 4;
 
 /// All incoming connections.
-pub(super) struct Incoming {
+pub(super) struct IncomingConnections {
     /// `None` after the transport was stopped.
     listener: Option<TcpListener>,
     next_connection: u64,
     /// Connections whose handshake is not complete, oldest first.
-    strangers: LiteMap<u64, Task>,
-    admitted: LiteMap<(NodeId, Lane), Admitted>,
+    strangers: LiteMap<u64, TaskGuard>,
+    admitted: LiteMap<(NodeId, ConnectionKind), AdmittedPeer>,
     /// Connections of clients, by connection number.
-    clients: LiteMap<u64, Task>,
+    clients: LiteMap<u64, TaskGuard>,
 }
 
 /// What the transport remembers about an accepted peer.
-struct Admitted {
+struct AdmittedPeer {
     /// The number and the task of the peer's connection. `None` if the connection is closed, but the host still
     /// processes messages from it.
-    connection: Option<(u64, Task)>,
+    connection: Option<(u64, TaskGuard)>,
     /// How many more bytes the peer may send before this host has to process earlier ones. This allowance outlives the
     /// connection, so that a peer cannot get more by reconnecting.
     credit: Arc<Semaphore>,
 }
 
-impl Incoming {
+impl IncomingConnections {
     pub(super) fn new(listener: TcpListener) -> Self {
         Self {
             listener: Some(listener),
@@ -72,12 +72,12 @@ impl Incoming {
     }
 
     /// Records the connection of a client.
-    fn client_is_in(&mut self, connection: u64, task: Task) {
+    fn add_client(&mut self, connection: u64, task: TaskGuard) {
         self.clients.insert(connection, task);
     }
 
     /// Removes the connection of a client that has ended by itself.
-    fn client_is_gone(&mut self, connection: u64) {
+    fn remove_client(&mut self, connection: u64) {
         if let Some(task) = self.clients.remove(&connection) {
             task.release();
         }
@@ -96,13 +96,18 @@ impl Incoming {
     }
 
     /// Records that a handshake is complete. Returns the task of the connection, unless it was closed meanwhile.
-    fn introduced(&mut self, connection: u64) -> Option<Task> {
+    fn introduced(&mut self, connection: u64) -> Option<TaskGuard> {
         self.strangers.remove(&connection)
     }
 
     /// Records `connection` as the current one of its peer. Returns the peer's limit for unprocessed bytes, or `None`
     /// if there are too many peers.
-    fn admit(&mut self, key: (NodeId, Lane), connection: (u64, Task), shared: &Shared) -> Option<Arc<Semaphore>> {
+    fn admit(
+        &mut self,
+        key: (NodeId, ConnectionKind),
+        connection: (u64, TaskGuard),
+        shared: &TransportState,
+    ) -> Option<Arc<Semaphore>> {
         let TcpOptions { credit_bytes, connections_max, .. } = shared.options;
         let credit_bytes = usize::try_from(credit_bytes).unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS);
         if !self.admitted.contains_key(&key) && self.admitted.len() >= connections_max {
@@ -113,7 +118,7 @@ impl Incoming {
                 return None;
             }
         }
-        let new = || Admitted { connection: None, credit: Arc::new(Semaphore::new(credit_bytes)) };
+        let new = || AdmittedPeer { connection: None, credit: Arc::new(Semaphore::new(credit_bytes)) };
         let place = self.admitted.entry(key).or_insert_with(new);
         if let Some(_older) = place.connection.replace(connection) {
             // The peer opens a second connection only if the first one no longer works for it.
@@ -123,7 +128,7 @@ impl Incoming {
     }
 
     /// Records that `connection` has ended by itself.
-    fn ended(&mut self, key: (NodeId, Lane), connection: u64) {
+    fn ended(&mut self, key: (NodeId, ConnectionKind), connection: u64) {
         if let Some(place) = self.admitted.get_mut(&key)
             && place.connection.as_ref().is_some_and(|(current, _)| *current == connection)
             && let Some((_, task)) = place.connection.take()
@@ -134,12 +139,12 @@ impl Incoming {
 }
 
 /// Accepts connections until the transport is stopped.
-pub(super) async fn accept(shared: Rc<Shared>) {
+pub(super) async fn accept(shared: Rc<TransportState>) {
     loop {
         match poll_fn(|cx| shared.incoming.borrow().poll_accept(cx)).await {
             Some(Ok((stream, address))) => {
                 shared.counters.one(Count::Accepted);
-                take_in(&shared, stream, address);
+                accept_connection(&shared, stream, address);
             }
             Some(Err(error)) => {
                 shared.counters.one(Count::AcceptFailed);
@@ -151,7 +156,7 @@ pub(super) async fn accept(shared: Rc<Shared>) {
     }
 }
 
-fn take_in(shared: &Rc<Shared>, stream: TcpStream, address: SocketAddr) {
+fn accept_connection(shared: &Rc<TransportState>, stream: TcpStream, address: SocketAddr) {
     let mut incoming = shared.incoming.borrow_mut();
     let handshakes_max = match descriptors::supply(&stream) {
         Supply::Ample => shared.options.handshakes_max,
@@ -164,13 +169,13 @@ fn take_in(shared: &Rc<Shared>, stream: TcpStream, address: SocketAddr) {
     }
     let connection = incoming.next_connection;
     incoming.next_connection += 1;
-    let task = Task::spawn(serve(Rc::clone(shared), stream, address, connection));
+    let task = TaskGuard::spawn(serve(Rc::clone(shared), stream, address, connection));
     incoming.strangers.insert(connection, task);
 }
 
 /// Runs an incoming connection from the handshake to its end.
-async fn serve(shared: Rc<Shared>, stream: TcpStream, address: SocketAddr, connection: u64) {
-    let introduced = introduce(&shared, stream, address);
+async fn serve(shared: Rc<TransportState>, stream: TcpStream, address: SocketAddr, connection: u64) {
+    let introduced = handshake(&shared, stream, address);
     let newcomer = timeout(shared.options.handshake_timeout, introduced).await.unwrap_or_else(|_| {
         shared.counters.one(Count::HandshakeTimedOut);
         complain!(shared, %address, "closed a connection to the port for nodes: the other side has not introduced \
@@ -179,12 +184,12 @@ async fn serve(shared: Rc<Shared>, stream: TcpStream, address: SocketAddr, conne
     });
     let Some(task) = shared.incoming.borrow_mut().introduced(connection) else { return };
     let (greeting, mut stream) = match newcomer {
-        Some((Newcomer::Peer(greeting), stream)) => (greeting, stream),
-        Some((Newcomer::Client(_), stream)) => {
-            shared.incoming.borrow_mut().client_is_in(connection, task);
+        Some((AnyGreeting::Peer(greeting), stream)) => (greeting, stream),
+        Some((AnyGreeting::Client(_), stream)) => {
+            shared.incoming.borrow_mut().add_client(connection, task);
             let _counted = count_unencrypted(&shared, &stream);
             clients::serve(&shared, stream, address).await;
-            return shared.incoming.borrow_mut().client_is_gone(connection);
+            return shared.incoming.borrow_mut().remove_client(connection);
         }
         None => return task.release(),
     };
@@ -199,8 +204,8 @@ async fn serve(shared: Rc<Shared>, stream: TcpStream, address: SocketAddr, conne
     if let Ok(Ok(())) = welcomed {
         shared.counters.one(Count::Admitted);
         let _counted = count_unencrypted(&shared, &stream);
-        let listens_at = whereabouts::announced(&greeting.hello.address, greeting.port, address.ip());
-        shared.peer_is_there(greeting.hello.node, listens_at);
+        let listens_at = peer_addresses::announced(&greeting.hello.address, greeting.port, address.ip());
+        shared.on_peer_connected(greeting.hello.node, listens_at);
         let reason = receive::run(&shared, &mut stream, key, credit).await;
         shared.counters.one(reason.count());
         tracing::debug!(peer = %greeting.hello.node, %address, %reason, "closed");
@@ -210,7 +215,7 @@ async fn serve(shared: Rc<Shared>, stream: TcpStream, address: SocketAddr, conne
     shared.incoming.borrow_mut().ended(key, connection);
 }
 
-fn count_unencrypted(shared: &Shared, stream: &Stream) -> Option<Unencrypted> {
+fn count_unencrypted(shared: &TransportState, stream: &Stream) -> Option<UnencryptedGuard> {
     match stream {
         Stream::Plain(_) => Some(shared.counters.count_unencrypted()),
         Stream::Tls(_) => None,
@@ -218,14 +223,14 @@ fn count_unencrypted(shared: &Shared, stream: &Stream) -> Option<Unencrypted> {
 }
 
 /// Performs the handshake. Returns `None` if the connection is refused.
-async fn introduce(shared: &Shared, stream: TcpStream, address: SocketAddr) -> Option<(Newcomer, Stream)> {
+async fn handshake(shared: &TransportState, stream: TcpStream, address: SocketAddr) -> Option<(AnyGreeting, Stream)> {
     if let Err(error) = socket::prepare(&stream, shared.options.stall_timeout) {
         tracing::debug!(%error, "cannot set the options of a connection");
     }
     let supply = descriptors::supply(&stream);
-    let mut stream = shared.answer_tls(stream, address).await?;
-    let refusal = match Newcomer::read(&mut stream).await {
-        Ok(newcomer) => match judge(shared, &newcomer, &stream, address, supply) {
+    let mut stream = shared.accept_tls(stream, address).await?;
+    let refusal = match AnyGreeting::read(&mut stream).await {
+        Ok(newcomer) => match check_connection(shared, &newcomer, &stream, address, supply) {
             Ok(()) => return Some((newcomer, stream)),
             Err(refusal) => {
                 match refusal {
@@ -269,29 +274,29 @@ async fn introduce(shared: &Shared, stream: TcpStream, address: SocketAddr) -> O
 }
 
 /// Decides whether to accept a new connection. The last file descriptors are reserved for peers.
-fn judge(
-    shared: &Shared,
-    newcomer: &Newcomer,
+fn check_connection(
+    shared: &TransportState,
+    newcomer: &AnyGreeting,
     stream: &Stream,
     from: SocketAddr,
     supply: Supply,
 ) -> Result<(), Refusal> {
-    shared.judge_encryption(newcomer, stream)?;
+    shared.check_encryption(newcomer, stream)?;
     match newcomer {
-        Newcomer::Peer(greeting) => judge_peer(shared, greeting, from),
-        Newcomer::Client(greeting) if greeting.cluster != shared.hello.cluster => {
+        AnyGreeting::Peer(greeting) => check_peer(shared, greeting, from),
+        AnyGreeting::Client(greeting) if greeting.cluster != shared.hello.cluster => {
             Err(Refusal::Cluster { ours: shared.hello.cluster.clone() })
         }
-        Newcomer::Client(_) if shared.incoming.borrow().clients.len() >= shared.options.client_connections_max => {
+        AnyGreeting::Client(_) if shared.incoming.borrow().clients.len() >= shared.options.client_connections_max => {
             Err(Refusal::Crowded)
         }
-        Newcomer::Client(_) if supply != Supply::Ample => Err(Refusal::Crowded),
-        Newcomer::Client(_) => Ok(()),
+        AnyGreeting::Client(_) if supply != Supply::Ample => Err(Refusal::Crowded),
+        AnyGreeting::Client(_) => Ok(()),
     }
 }
 
 /// Checks that the peer is looking for this node, and that the host accepts it.
-fn judge_peer(shared: &Shared, greeting: &Greeting, from: SocketAddr) -> Result<(), Refusal> {
+fn check_peer(shared: &TransportState, greeting: &Greeting, from: SocketAddr) -> Result<(), Refusal> {
     let ours = shared.hello.node;
     if greeting.to != ours {
         return Err(Refusal::Target { ours });
@@ -300,7 +305,7 @@ fn judge_peer(shared: &Shared, greeting: &Greeting, from: SocketAddr) -> Result<
         return Err(Refusal::Identity { node: ours });
     }
     // A peer that does not know its own address has sent only its port.
-    let address = whereabouts::announced(&greeting.hello.address, greeting.port, from.ip());
+    let address = peer_addresses::announced(&greeting.hello.address, greeting.port, from.ip());
     let address = address.map(|(address, _)| address).unwrap_or_default();
     shared.inbound.admit_with(&Hello { address, ..greeting.hello.clone() }, &greeting.credentials)
 }

@@ -13,23 +13,23 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-use super::handshake::{self, Greeting, HandshakeError, Lane};
-use super::queue::{Dropped, Limits, Queue};
-use super::whereabouts::{self, Failures, Whereabouts};
-use super::{Count, Shared, TcpOptions, moved};
+use super::handshake::{self, ConnectionKind, Greeting, HandshakeError};
+use super::peer_addresses::{self, ConnectFailures, PeerAddresses};
+use super::queue::{DropReason, SendLimits, SendQueue};
+use super::{Count, TcpOptions, TransportState, moved_peers};
 use crate::backoff::Backoff;
-use crate::dial::{DialError, Place};
-use crate::stream::{Half, Stream};
+use crate::dial::{Candidate, DialError};
+use crate::stream::{Stream, StreamHalf};
 use crate::tls::TlsProblem;
 
 /// The outgoing connection to one peer.
-pub(super) struct Link {
+pub(super) struct PeerLink {
     pub(super) peer: NodeId,
     /// The possible addresses of the peer. The connections for Raft messages and for snapshots share them.
-    whereabouts: Rc<RefCell<Whereabouts>>,
-    lane: Lane,
-    limits: Limits,
-    pub(super) queue: RefCell<Queue>,
+    peer_addresses: Rc<RefCell<PeerAddresses>>,
+    lane: ConnectionKind,
+    limits: SendLimits,
+    pub(super) queue: RefCell<SendQueue>,
     is_connected: Cell<bool>,
     /// Notified when there is something to write.
     filled: Notify,
@@ -37,19 +37,24 @@ pub(super) struct Link {
     retry: Notify,
 }
 
-impl Link {
-    pub(super) fn new(peer: NodeId, whereabouts: Rc<RefCell<Whereabouts>>, lane: Lane, options: &TcpOptions) -> Self {
-        let (queue, limits) = (RefCell::new(Queue::default()), Limits::of(options, lane));
+impl PeerLink {
+    pub(super) fn new(
+        peer: NodeId,
+        peer_addresses: Rc<RefCell<PeerAddresses>>,
+        lane: ConnectionKind,
+        options: &TcpOptions,
+    ) -> Self {
+        let (queue, limits) = (RefCell::new(SendQueue::default()), SendLimits::of(options, lane));
         let (is_connected, filled, retry) = (Cell::new(false), Notify::new(), Notify::new());
-        Self { peer, whereabouts, lane, limits, queue, is_connected, filled, retry }
+        Self { peer, peer_addresses, lane, limits, queue, is_connected, filled, retry }
     }
 
-    pub(super) fn push(&self, envelope: &Envelope, shared: &Shared) -> Result<(), Dropped> {
+    pub(super) fn push(&self, envelope: &Envelope, shared: &TransportState) -> Result<(), DropReason> {
         let mut queue = self.queue.borrow_mut();
         if queue.push(envelope, &self.limits)? {
             self.filled.notify_one();
         }
-        shared.counters.queue_is(self.lane, queue.bytes());
+        shared.counters.record_queue_size(self.lane, queue.bytes());
         Ok(())
     }
 
@@ -58,7 +63,7 @@ impl Link {
     }
 
     /// Waits until there is something to write.
-    pub(super) async fn filled(&self) {
+    pub(super) async fn wait_for_messages(&self) {
         self.filled.notified().await;
     }
 
@@ -92,16 +97,16 @@ impl From<HandshakeError> for ConnectError {
 
 impl ConnectError {
     /// Returns whether the peer's machine answers that nothing listens there.
-    fn says_that_nobody_listens(&self) -> bool {
+    fn is_connection_refused(&self) -> bool {
         matches!(self, Self::Dial(DialError::Io(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 }
 
-impl Failures {
+impl ConnectFailures {
     /// Returns whether the peer has left all addresses that were tried: at each, either no connection opens or another
     /// node answers. A connection that opens but brings no answer proves nothing, because it may end at a proxy that
     /// cannot reach the peer.
-    pub(super) fn show_that_it_has_moved(&self) -> bool {
+    pub(super) fn show_peer_has_moved(&self) -> bool {
         self.0.iter().all(|(_, error)| match error {
             ConnectError::Dial(_) => true,
             ConnectError::Unanswered(_) | ConnectError::Tls(_) => false,
@@ -114,7 +119,7 @@ impl Failures {
     }
 
     /// Returns whether an IP address was found for every name.
-    pub(super) fn are_at_known_places(&self) -> bool {
+    pub(super) fn are_all_resolved(&self) -> bool {
         self.0.iter().all(|(place, _)| place.address.is_some())
     }
 
@@ -132,7 +137,7 @@ impl Failures {
 }
 
 /// Keeps the connection for Raft messages open, and reconnects for ever.
-pub(super) async fn run(link: Rc<Link>, shared: Rc<Shared>) {
+pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
     let mut wait = Backoff::new(shared.options.reconnect_delay_min, shared.options.reconnect_delay_max);
     let mut last_refusal = None;
     let mut was_there = false;
@@ -154,17 +159,17 @@ pub(super) async fn run(link: Rc<Link>, shared: Rc<Shared>) {
                     // The messages that waited for the first connection are lost.
                     shared.inbound.unreachable(link.peer);
                 }
-                if link.whereabouts.borrow_mut().is_unreachable(Instant::now()) {
-                    whereabouts::warn(link.peer, &failures);
+                if link.peer_addresses.borrow_mut().is_unreachable(Instant::now()) {
+                    peer_addresses::warn(link.peer, &failures);
                 }
-                if failures.show_that_it_has_moved() {
+                if failures.show_peer_has_moved() {
                     shared.search.notify_one();
                 }
                 match failures.refusal() {
                     Some(refusal) => {
                         wait.exhaust();
                         shared.counters.one(Count::ConnectRefused);
-                        tell_refusal(&link, &shared, refusal, &mut last_refusal);
+                        report_refusal(&link, &shared, refusal, &mut last_refusal);
                     }
                     None => shared.counters.one(Count::ConnectFailed),
                 }
@@ -184,7 +189,7 @@ pub(super) async fn run(link: Rc<Link>, shared: Rc<Shared>) {
 
 /// Tells the host that a peer has refused its connection, and again when the reason changes. The transport keeps trying
 /// to connect, because the peer may admit this host later.
-fn tell_refusal(link: &Link, shared: &Shared, refusal: Refusal, last: &mut Option<Refusal>) {
+fn report_refusal(link: &PeerLink, shared: &TransportState, refusal: Refusal, last: &mut Option<Refusal>) {
     if last.as_ref() != Some(&refusal) {
         *last = Some(refusal.clone());
         shared.inbound.refused(link.peer, refusal);
@@ -195,25 +200,29 @@ fn tell_refusal(link: &Link, shared: &Shared, refusal: Refusal, last: &mut Optio
 
 /// Connects to the first address at which the peer answers and accepts this host. `was_there` is true from a successful
 /// connection until the transport reports that the peer's process has ended.
-pub(super) async fn connect(link: &Link, shared: &Shared, was_there: &mut bool) -> Result<Connection, Failures> {
-    let mut failures = Failures::default();
-    let promising = link.whereabouts.borrow().promising();
+pub(super) async fn connect(
+    link: &PeerLink,
+    shared: &TransportState,
+    was_there: &mut bool,
+) -> Result<Connection, ConnectFailures> {
+    let mut failures = ConnectFailures::default();
+    let promising = link.peer_addresses.borrow().preferred();
     if let Some(connection) = try_all(link, shared, promising, was_there, &mut failures).await {
         return Ok(connection);
     }
-    let elsewhere = if failures.show_that_it_has_moved() { link.whereabouts.borrow().elsewhere() } else { Vec::new() };
+    let elsewhere = if failures.show_peer_has_moved() { link.peer_addresses.borrow().fallbacks() } else { Vec::new() };
     try_all(link, shared, elsewhere, was_there, &mut failures).await.ok_or(failures)
 }
 
 /// A connection that is ready for messages, the peer, and its address.
-pub(super) type Connection = (Stream, Hello, Place);
+pub(super) type Connection = (Stream, Hello, Candidate);
 
 async fn try_all(
-    link: &Link,
-    shared: &Shared,
+    link: &PeerLink,
+    shared: &TransportState,
     addresses: impl IntoIterator<Item = String, IntoIter: Clone>,
     was_there: &mut bool,
-    failures: &mut Failures,
+    failures: &mut ConnectFailures,
 ) -> Option<Connection> {
     let (addresses, before) = (addresses.into_iter(), failures.0.len());
     let mut dial = shared.dialer.dial(addresses.clone(), shared.options.connect_timeout);
@@ -232,17 +241,17 @@ async fn try_all(
         let introduced = match opened {
             Ok(stream) => {
                 let whom = format_args!("node {}", link.peer);
-                shared.introduce(stream, whom, async |stream| greet(link, shared, stream).await).await
+                shared.connect_tls(stream, whom, async |stream| greet(link, shared, stream).await).await
             }
             Err(error) => Err(error.into()),
         };
         match introduced {
             Ok((stream, hello)) => {
-                link.whereabouts.borrow_mut().reached(&place);
+                link.peer_addresses.borrow_mut().reached(&place);
                 return Some((stream, hello, place));
             }
             Err(error) => {
-                let is_gone = error.says_that_nobody_listens() && link.whereabouts.borrow().was_at(&place);
+                let is_gone = error.is_connection_refused() && link.peer_addresses.borrow().was_at(&place);
                 if is_gone && std::mem::take(was_there) {
                     // The process of the peer has ended, not only the connection.
                     shared.inbound.hung_up(link.peer);
@@ -254,7 +263,7 @@ async fn try_all(
 }
 
 /// Performs the handshake, and checks that the right peer answers.
-async fn greet(link: &Link, shared: &Shared, mut stream: Stream) -> Result<(Stream, Hello), ConnectError> {
+async fn greet(link: &PeerLink, shared: &TransportState, mut stream: Stream) -> Result<(Stream, Hello), ConnectError> {
     let limit = shared.options.handshake_timeout;
     let mut greeting = Greeting::new(shared.hello.clone(), link.peer, link.lane);
     (greeting.port, greeting.credentials) = (shared.port, shared.inbound.credentials());
@@ -267,7 +276,7 @@ async fn greet(link: &Link, shared: &Shared, mut stream: Stream) -> Result<(Stre
 }
 
 /// Writes the queue until the connection breaks.
-async fn serve(link: &Link, shared: &Shared, stream: Stream, hello: &Hello, place: &Place) {
+async fn serve(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello, place: &Candidate) {
     shared.counters.one(Count::Connected);
     tracing::info!(peer = %link.peer, address = %place, "connected");
     link.is_connected.set(true);
@@ -276,9 +285,9 @@ async fn serve(link: &Link, shared: &Shared, stream: Stream, hello: &Hello, plac
     let stream = RefCell::new(stream);
     let error = tokio::select! {
         biased;
-        Err(error) = hung_up(Half(&stream)) => error,
-        Err(error) = write(link, shared, Half(&stream)) => error,
-        never = moved::report(link.peer, &link.whereabouts, shared) => match never {},
+        Err(error) = wait_for_close(StreamHalf(&stream)) => error,
+        Err(error) = write(link, shared, StreamHalf(&stream)) => error,
+        never = moved_peers::report(link.peer, &link.peer_addresses, shared) => match never {},
     };
     link.is_connected.set(false);
     link.queue.borrow_mut().set_open(false);
@@ -289,25 +298,30 @@ async fn serve(link: &Link, shared: &Shared, stream: Stream, hello: &Hello, plac
 
 /// Waits until the peer closes the connection. The peer never sends anything after the handshake, so reading is the
 /// only way to notice that.
-pub(super) async fn hung_up(mut reader: Half<'_>) -> io::Result<Infallible> {
+pub(super) async fn wait_for_close(mut reader: StreamHalf<'_>) -> io::Result<Infallible> {
     let said = reader.read(&mut [0; 1]).await?;
     let what = if said == 0 { "closed by the peer" } else { "the peer has sent unexpected data" };
     Err(io::Error::other(what))
 }
 
-async fn write(link: &Link, shared: &Shared, mut writer: Half<'_>) -> io::Result<Infallible> {
+async fn write(link: &PeerLink, shared: &TransportState, mut writer: StreamHalf<'_>) -> io::Result<Infallible> {
     let mut buffer = Vec::new();
     loop {
         buffer = link.queue.borrow_mut().take(buffer);
         if buffer.is_empty() {
-            link.filled().await;
+            link.wait_for_messages().await;
         }
         write_all(link, shared, &mut writer, &buffer).await?;
     }
 }
 
 /// Writes data from the queue, unless there is no progress for too long.
-pub(super) async fn write_all(link: &Link, shared: &Shared, writer: &mut Half<'_>, mut left: &[u8]) -> io::Result<()> {
+pub(super) async fn write_all(
+    link: &PeerLink,
+    shared: &TransportState,
+    writer: &mut StreamHalf<'_>,
+    mut left: &[u8],
+) -> io::Result<()> {
     while !left.is_empty() {
         let stalled = |_| io::Error::new(io::ErrorKind::TimedOut, "the peer accepts no more data");
         let write = async {
@@ -320,7 +334,7 @@ pub(super) async fn write_all(link: &Link, shared: &Shared, writer: &mut Half<'_
         };
         let written = timeout(shared.options.stall_timeout, write).await.map_err(stalled)??;
         shared.counters.add(Count::BytesOut, written);
-        if link.lane == Lane::Bulk {
+        if link.lane == ConnectionKind::Bulk {
             shared.counters.add(Count::BulkBytesOut, written);
         }
         left = &left[written..];

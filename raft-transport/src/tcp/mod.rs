@@ -12,14 +12,14 @@
 //! | `incoming` | accepting connections, and the accepted peers |
 //! | `receive` | reading the messages of one peer |
 //! | `outgoing` | the known peers |
-//! | `whereabouts` | the possible addresses of a peer |
+//! | `peer_addresses` | the possible addresses of a peer |
 //! | `link` | one outgoing connection: connect, write, reconnect |
 //! | `frames` | splitting a stream into frames |
 //! | `clients` | serving clients without a node |
 //! | `client_frames` | memory for their large requests |
 //! | `bulk` | a second connection to the same peer for snapshots, opened and closed as needed |
 //! | `queue` | messages that wait to be written |
-//! | `moved` | noticing that a peer has moved for good |
+//! | `moved_peers` | noticing that a peer has moved for good |
 //! | `seeds` | finding the members of a cluster through one of them |
 //! | `socket` | options of the operating system's sockets |
 //!
@@ -55,24 +55,24 @@ pub(crate) mod frames;
 pub(crate) mod handshake;
 mod incoming;
 mod link;
-mod moved;
+mod moved_peers;
 mod options;
 mod outgoing;
+mod peer_addresses;
 mod queue;
 pub(crate) mod receive;
 mod seeds;
 pub(crate) mod socket;
-mod whereabouts;
 
 pub use address::{AddressError, NodeAddress};
 pub use counters::{Count, TcpCounters};
 pub use options::TcpOptions;
 
-use client_frames::Budget;
-pub(crate) use clients::NOBODY;
-use encryption::Warnings;
-use incoming::Incoming;
-use outgoing::Outgoing;
+use client_frames::MemoryBudget;
+pub(crate) use clients::CLIENT_NODE_ID;
+use encryption::WarningThrottle;
+use incoming::IncomingConnections;
+use outgoing::OutgoingConnections;
 use socket::BoundListener;
 
 use crate::dial::Dialer;
@@ -178,7 +178,8 @@ impl Tcp {
     /// address. Returns an empty string if peers can use neither.
     fn announced(&self, hello: &Hello) -> String {
         let operator = self.advertised.iter().chain([&hello.address]);
-        let address = operator.cloned().chain([self.local.to_string()]).find(|address| whereabouts::is_of_use(address));
+        let address =
+            operator.cloned().chain([self.local.to_string()]).find(|address| peer_addresses::is_usable(address));
         address.unwrap_or_default()
     }
 }
@@ -227,25 +228,25 @@ impl Transport for Tcp {
         // Without an address of its own to announce, this host sends only its port. Peers see its IP address in the
         // connection.
         let port = hello.address.is_empty().then_some(self.local.port());
-        let shared = Rc::new(Shared {
-            outgoing: RefCell::new(Outgoing::default()),
-            incoming: RefCell::new(Incoming::new(TcpListener::from_std(self.listener.take())?)),
+        let shared = Rc::new(TransportState {
+            outgoing: RefCell::new(OutgoingConnections::default()),
+            incoming: RefCell::new(IncomingConnections::new(TcpListener::from_std(self.listener.take())?)),
             options: self.options,
             counters: self.counters,
             hello,
             inbound,
             last_warning: Cell::new(None),
             clients_credit,
-            clients_frames: Budget::new(2 * frame_bytes_max, client_frames::PATIENCE),
+            clients_frames: MemoryBudget::new(2 * frame_bytes_max, client_frames::FRAME_TIMEOUT),
             dialer: self.dialer,
             port,
             tls: self.tls,
             tls_warnings: RefCell::default(),
             search: Notify::new(),
         });
-        let accept = Task::spawn(incoming::accept(Rc::clone(&shared)));
-        let find = Task::spawn(seeds::find_members(Rc::clone(&shared), self.seeds));
-        let renew = shared.tls.clone().map(|tls| Task::spawn(async move { match tls.renew().await {} }));
+        let accept = TaskGuard::spawn(incoming::accept(Rc::clone(&shared)));
+        let find = TaskGuard::spawn(seeds::find_members(Rc::clone(&shared), self.seeds));
+        let renew = shared.tls.clone().map(|tls| TaskGuard::spawn(async move { match tls.renew().await {} }));
         Ok(Rc::new(TcpOutbound { shared, _tasks: [Some(accept), Some(find), renew] }))
     }
 
@@ -275,30 +276,30 @@ impl Transport for Tcp {
 
 /// The state that the tasks of a transport share. Its cells must not be borrowed during an await or a call of the host,
 /// because the host may call back.
-struct Shared {
+struct TransportState {
     options: TcpOptions,
     counters: Arc<TcpCounters>,
     hello: Hello,
     inbound: Arc<dyn Inbound>,
-    outgoing: RefCell<Outgoing>,
-    incoming: RefCell<Incoming>,
+    outgoing: RefCell<OutgoingConnections>,
+    incoming: RefCell<IncomingConnections>,
     last_warning: Cell<Option<Instant>>,
     /// The limit for unprocessed bytes from clients. All clients share it, because they come and go and none has
     /// priority.
     clients_credit: Arc<Semaphore>,
-    clients_frames: Rc<Budget>,
+    clients_frames: Rc<MemoryBudget>,
     dialer: Dialer,
     /// The listening port that this host sends to peers if it does not know its own address; see
     /// [`Greeting`](handshake::Greeting).
     port: Option<u16>,
     tls: Option<Tls>,
-    tls_warnings: RefCell<Warnings>,
+    tls_warnings: RefCell<WarningThrottle>,
     /// Notified when there is a reason to ask for the members again: a peer is at none of its addresses, or a host of
     /// another cluster has connected, which may be at the address of a seed.
     search: Notify,
 }
 
-impl Shared {
+impl TransportState {
     fn may_warn(&self) -> bool {
         let now = Instant::now();
         let may = self.last_warning.get().is_none_or(|last| now.duration_since(last) >= WARNING_INTERVAL);
@@ -311,8 +312,8 @@ impl Shared {
 
 /// A started transport. Dropping it frees the port at once and ends all its tasks.
 struct TcpOutbound {
-    shared: Rc<Shared>,
-    _tasks: [Option<Task>; 3],
+    shared: Rc<TransportState>,
+    _tasks: [Option<TaskGuard>; 3],
 }
 
 impl Outbound for TcpOutbound {
@@ -346,9 +347,9 @@ impl fmt::Debug for TcpOutbound {
 
 /// A task that ends when this value is dropped.
 #[derive(Debug)]
-struct Task(Option<AbortHandle>);
+struct TaskGuard(Option<AbortHandle>);
 
-impl Task {
+impl TaskGuard {
     fn spawn(future: impl Future<Output = ()> + 'static) -> Self {
         // Box the future, because the compiler generates tokio's code for a task again for each type.
         let future: Pin<Box<dyn Future<Output = ()>>> = Box::pin(future);
@@ -361,7 +362,7 @@ impl Task {
     }
 }
 
-impl Drop for Task {
+impl Drop for TaskGuard {
     fn drop(&mut self) {
         if let Some(handle) = &self.0 {
             handle.abort();

@@ -7,45 +7,45 @@ use litemap::LiteMap;
 use raft_actor::NodeId;
 use raft_actor::envelope::{Body, Envelope};
 
-use super::handshake::Lane;
-use super::link::{self, Link};
-use super::queue::Dropped;
-use super::whereabouts::{Announced, Whereabouts};
-use super::{Count, Shared, Task, bulk, complain};
+use super::handshake::ConnectionKind;
+use super::link::{self, PeerLink};
+use super::peer_addresses::{AddressChange, PeerAddresses};
+use super::queue::DropReason;
+use super::{Count, TaskGuard, TransportState, bulk, complain};
 
 /// All peers that this host may send to.
 #[derive(Default)]
-pub(super) struct Outgoing {
+pub(super) struct OutgoingConnections {
     peers: LiteMap<NodeId, Peer>,
 }
 
 /// A peer and the connections to it. Dropping it closes them.
 #[derive(Default)]
 pub(super) struct Peer {
-    whereabouts: Rc<RefCell<Whereabouts>>,
-    links: LiteMap<Lane, OpenLink>,
+    peer_addresses: Rc<RefCell<PeerAddresses>>,
+    links: LiteMap<ConnectionKind, OpenLink>,
 }
 
 struct OpenLink {
-    link: Rc<Link>,
-    task: Task,
+    link: Rc<PeerLink>,
+    task: TaskGuard,
 }
 
 impl Peer {
     /// Returns whether the connection for Raft messages works. `None` if this host does not try to connect.
     fn is_connected(&self) -> Option<bool> {
-        self.links.get(&Lane::Raft).map(|open| open.link.is_connected())
+        self.links.get(&ConnectionKind::Raft).map(|open| open.link.is_connected())
     }
 }
 
-impl Outgoing {
+impl OutgoingConnections {
     pub(super) fn forget(&mut self, peer: NodeId) -> Option<Peer> {
         self.peers.remove(&peer)
     }
 
     /// Returns the best address of each peer for which the `RaftHost` has given this transport an address.
     pub(super) fn known(&self) -> Vec<(NodeId, String)> {
-        self.peers.iter().filter_map(|(node, peer)| Some((*node, peer.whereabouts.borrow().best()?))).collect()
+        self.peers.iter().filter_map(|(node, peer)| Some((*node, peer.peer_addresses.borrow().best()?))).collect()
     }
 
     pub(super) fn is_connected(&self, peer: NodeId) -> bool {
@@ -58,13 +58,15 @@ impl Outgoing {
             return Vec::new();
         }
         let connected = self.peers.values().filter(|peer| peer.is_connected() == Some(true));
-        connected.filter_map(|peer| peer.whereabouts.borrow().reached_at()).map(|at| at.to_string()).collect()
+        connected.filter_map(|peer| peer.peer_addresses.borrow().reached_at()).map(|at| at.to_string()).collect()
     }
 
     /// Records where another host believes `peer` to be. Returns `false` if this host has no address for that peer.
-    pub(super) fn hear(&self, peer: NodeId, address: &str) -> bool {
-        let Some(peer) = self.peers.get(&peer).filter(|peer| peer.whereabouts.borrow().is_told()) else { return false };
-        peer.whereabouts.borrow_mut().hear(address);
+    pub(super) fn add_hint(&self, peer: NodeId, address: &str) -> bool {
+        let Some(peer) = self.peers.get(&peer).filter(|peer| peer.peer_addresses.borrow().is_configured()) else {
+            return false;
+        };
+        peer.peer_addresses.borrow_mut().add_hint(address);
         true
     }
 
@@ -75,23 +77,23 @@ impl Outgoing {
 
 /// Returns the connection for a message. Parts of snapshots have a connection of their own. All other messages,
 /// including the answers to these parts, use the one for Raft messages.
-fn lane_of(body: &Body) -> Lane {
+fn connection_kind_of(body: &Body) -> ConnectionKind {
     match body {
         Body::Raft(_) | Body::Forward(_) | Body::ForwardReply(_) | Body::SnapshotReply(_) | Body::Pulse(_) => {
-            Lane::Raft
+            ConnectionKind::Raft
         }
-        Body::SnapshotChunk(_) => Lane::Bulk,
+        Body::SnapshotChunk(_) => ConnectionKind::Bulk,
     }
 }
 
-impl Shared {
+impl TransportState {
     /// Sends a message. Returns false if it was certainly dropped.
     pub(super) fn send(self: &Rc<Self>, envelope: &Envelope) -> bool {
         let peer = envelope.to;
-        let lane = lane_of(&envelope.body);
+        let lane = connection_kind_of(&envelope.body);
         let pushed = match self.link(peer, lane, true) {
             Some(link) => link.push(envelope, self),
-            None => Err(Dropped::Unconnected),
+            None => Err(DropReason::Unconnected),
         };
         match pushed {
             Ok(()) => {
@@ -100,17 +102,17 @@ impl Shared {
             }
             Err(dropped) => {
                 self.counters.one(dropped.count());
-                if lane == Lane::Bulk {
+                if lane == ConnectionKind::Bulk {
                     self.counters.one(Count::BulkDropped);
                 }
-                if let Dropped::Unsendable(error) = dropped {
+                if let DropReason::Unsendable(error) = dropped {
                     complain!(self, %peer, group = %envelope.group, %error, "a message cannot be sent");
                 }
                 // Only lost Raft messages mean that the peer is unreachable. If the queue for snapshots is full,
                 // heartbeats may still arrive.
                 match lane {
-                    Lane::Raft => self.inbound.unreachable(peer),
-                    Lane::Bulk => {}
+                    ConnectionKind::Raft => self.inbound.unreachable(peer),
+                    ConnectionKind::Bulk => {}
                 }
                 false
             }
@@ -124,17 +126,17 @@ impl Shared {
         }
         let mut outgoing = self.outgoing.borrow_mut();
         let known = outgoing.peers.entry(peer).or_default();
-        let is_new = known.whereabouts.borrow_mut().tell(address);
+        let is_new = known.peer_addresses.borrow_mut().add_configured(address);
         // The peer has moved or will move, so the messages for the old address are dropped.
         let closed = if is_new { std::mem::take(&mut known.links) } else { LiteMap::new() };
         drop(outgoing);
         self.replaced(peer, &closed);
-        self.link(peer, Lane::Raft, false);
+        self.link(peer, ConnectionKind::Raft, false);
     }
 
     /// Handles an incoming connection from `peer`. The peer runs, so connect to it without delay. `address` is the
     /// address that the peer has sent, if any, and whether that address is certain.
-    pub(super) fn peer_is_there(self: &Rc<Self>, peer: NodeId, address: Option<(String, bool)>) {
+    pub(super) fn on_peer_connected(self: &Rc<Self>, peer: NodeId, address: Option<(String, bool)>) {
         let mut outgoing = self.outgoing.borrow_mut();
         let is_known = outgoing.peers.contains_key(&peer);
         if !is_known && (address.is_none() || outgoing.peers.len() >= self.options.connections_max) {
@@ -143,17 +145,17 @@ impl Shared {
         // The `RaftHost` may not have given this transport an address for the peer yet, but still has to answer it.
         // Then use the address that the peer has sent.
         let known = outgoing.peers.entry(peer).or_default();
-        let is_told = known.whereabouts.borrow().is_told();
-        let is_connected = known.links.get(&Lane::Raft).is_some_and(|open| open.link.is_connected());
-        let announced = address.map_or(Announced::Same, |(address, is_certain)| {
-            known.whereabouts.borrow_mut().announce(address, is_certain)
+        let is_told = known.peer_addresses.borrow().is_configured();
+        let is_connected = known.links.get(&ConnectionKind::Raft).is_some_and(|open| open.link.is_connected());
+        let announced = address.map_or(AddressChange::Same, |(address, is_certain)| {
+            known.peer_addresses.borrow_mut().announce(address, is_certain)
         });
         let begins_anew = match announced {
-            Announced::Same => false,
-            Announced::First => !is_connected,
+            AddressChange::Same => false,
+            AddressChange::First => !is_connected,
             // The peer has restarted at another address. If its old machine is gone, nothing else reports that the old
             // connection is broken.
-            Announced::Moved => true,
+            AddressChange::Moved => true,
         };
         if !begins_anew {
             return known.links.values().for_each(|open| open.link.retry_now());
@@ -162,13 +164,13 @@ impl Shared {
         drop(outgoing);
         self.replaced(peer, &closed);
         if is_told {
-            self.link(peer, Lane::Raft, false);
+            self.link(peer, ConnectionKind::Raft, false);
         }
     }
 
     /// Reports the loss of messages that waited for the old address.
-    fn replaced(&self, peer: NodeId, closed: &LiteMap<Lane, OpenLink>) {
-        let Some(OpenLink { link, .. }) = closed.get(&Lane::Raft) else { return };
+    fn replaced(&self, peer: NodeId, closed: &LiteMap<ConnectionKind, OpenLink>) {
+        let Some(OpenLink { link, .. }) = closed.get(&ConnectionKind::Raft) else { return };
         if link.is_connected() {
             self.counters.one(Count::Disconnected);
         }
@@ -182,15 +184,15 @@ impl Shared {
     /// `for_message` says whether there is a message to send. If that message causes the connection to open, it and
     /// later messages are queued until then. They are lost if the first attempt to connect fails. Without this
     /// queueing, a host could not answer a peer that it does not connect to by itself, such as a removed member.
-    fn link(self: &Rc<Self>, peer: NodeId, lane: Lane, for_message: bool) -> Option<Rc<Link>> {
+    fn link(self: &Rc<Self>, peer: NodeId, lane: ConnectionKind, for_message: bool) -> Option<Rc<PeerLink>> {
         let mut outgoing = self.outgoing.borrow_mut();
-        let Peer { whereabouts, links } = outgoing.peers.get_mut(&peer)?;
+        let Peer { peer_addresses, links } = outgoing.peers.get_mut(&peer)?;
         let open = links.entry(lane).or_insert_with(|| {
-            let link = Rc::new(Link::new(peer, Rc::clone(whereabouts), lane, &self.options));
+            let link = Rc::new(PeerLink::new(peer, Rc::clone(peer_addresses), lane, &self.options));
             link.queue.borrow_mut().set_open(for_message);
             let task = match lane {
-                Lane::Raft => Task::spawn(link::run(Rc::clone(&link), Rc::clone(self))),
-                Lane::Bulk => Task::spawn(bulk::run(Rc::clone(&link), Rc::clone(self))),
+                ConnectionKind::Raft => TaskGuard::spawn(link::run(Rc::clone(&link), Rc::clone(self))),
+                ConnectionKind::Bulk => TaskGuard::spawn(bulk::run(Rc::clone(&link), Rc::clone(self))),
             };
             OpenLink { link, task }
         });
@@ -198,11 +200,11 @@ impl Shared {
     }
 
     /// Removes the connection for snapshots. Its task calls this before it ends. The next snapshot opens another one.
-    pub(super) fn bulk_is_over(&self, link: &Rc<Link>) {
+    pub(super) fn remove_bulk_link(&self, link: &Rc<PeerLink>) {
         let mut outgoing = self.outgoing.borrow_mut();
         let Some(peer) = outgoing.peers.get_mut(&link.peer) else { return };
-        if peer.links.get(&Lane::Bulk).is_some_and(|open| Rc::ptr_eq(&open.link, link))
-            && let Some(open) = peer.links.remove(&Lane::Bulk)
+        if peer.links.get(&ConnectionKind::Bulk).is_some_and(|open| Rc::ptr_eq(&open.link, link))
+            && let Some(open) = peer.links.remove(&ConnectionKind::Bulk)
         {
             open.task.release();
         }

@@ -3,13 +3,13 @@
 use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::{self, EncodeError};
 
-use super::handshake::Lane;
+use super::handshake::ConnectionKind;
 use super::{Count, KEPT_BUFFER_BYTES_MAX, TcpOptions};
 
 /// Encoded messages in two buffers. One collects messages while the other is being written, then they are exchanged. So
 /// everything that arrives during a write goes into the next one, and each message is copied only once.
 #[derive(Debug, Default)]
-pub(super) struct Queue {
+pub(super) struct SendQueue {
     /// Whether the queue accepts messages. It does while the peer is connected, and during a first attempt to connect
     /// that a message has caused.
     open: bool,
@@ -22,17 +22,17 @@ pub(super) struct Queue {
 
 /// The limits of a queue.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Limits {
+pub(super) struct SendLimits {
     bytes_max: usize,
     messages_max: usize,
     frame_bytes_max: u32,
 }
 
-impl Limits {
-    pub(super) fn of(options: &TcpOptions, lane: Lane) -> Self {
+impl SendLimits {
+    pub(super) fn of(options: &TcpOptions, lane: ConnectionKind) -> Self {
         let bytes_max = match lane {
-            Lane::Raft => options.queue_bytes_max,
-            Lane::Bulk => options.bulk_queue_bytes_max,
+            ConnectionKind::Raft => options.queue_bytes_max,
+            ConnectionKind::Bulk => options.bulk_queue_bytes_max,
         };
         Self { bytes_max, messages_max: options.queue_messages_max, frame_bytes_max: options.frame_bytes_max }
     }
@@ -40,13 +40,13 @@ impl Limits {
 
 /// Why a message was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Dropped {
+pub(super) enum DropReason {
     Unconnected,
     Full,
     Unsendable(EncodeError),
 }
 
-impl Dropped {
+impl DropReason {
     pub(super) fn count(self) -> Count {
         match self {
             Self::Unconnected => Count::DroppedUnconnected,
@@ -56,7 +56,7 @@ impl Dropped {
     }
 }
 
-impl Queue {
+impl SendQueue {
     /// Opens or closes the queue. Closing it drops its messages. Returns whether the queue was in the other state
     /// before.
     pub(super) fn set_open(&mut self, open: bool) -> bool {
@@ -70,22 +70,22 @@ impl Queue {
     }
 
     /// Encodes `envelope` into the queue. Returns whether the queue was empty, so that the writer has to be woken.
-    pub(super) fn push(&mut self, envelope: &Envelope, limits: &Limits) -> Result<bool, Dropped> {
+    pub(super) fn push(&mut self, envelope: &Envelope, limits: &SendLimits) -> Result<bool, DropReason> {
         if !self.open {
-            return Err(Dropped::Unconnected);
+            return Err(DropReason::Unconnected);
         }
         let idle = self.waiting.is_empty() && self.writing_bytes == 0;
         let messages = self.waiting_messages + self.writing_messages;
         // Check the limits before encoding, to save that work if the queue is full.
         if !idle && (self.bytes() >= limits.bytes_max || messages >= limits.messages_max) {
-            return Err(Dropped::Full);
+            return Err(DropReason::Full);
         }
         let start = self.waiting.len();
-        codec::encode(envelope, limits.frame_bytes_max, &mut self.waiting).map_err(Dropped::Unsendable)?;
+        codec::encode(envelope, limits.frame_bytes_max, &mut self.waiting).map_err(DropReason::Unsendable)?;
         // Check again now that the size of the message is known.
         if !idle && self.bytes() > limits.bytes_max {
             self.waiting.truncate(start);
-            return Err(Dropped::Full);
+            return Err(DropReason::Full);
         }
         self.waiting_messages += 1;
         Ok(start == 0)
@@ -121,24 +121,24 @@ mod tests {
         Envelope { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(1), body: Body::Forward(forward) }
     }
 
-    fn limits(bytes_max: usize, messages_max: usize) -> Limits {
-        Limits { bytes_max, messages_max, frame_bytes_max: 1 << 20 }
+    fn limits(bytes_max: usize, messages_max: usize) -> SendLimits {
+        SendLimits { bytes_max, messages_max, frame_bytes_max: 1 << 20 }
     }
 
-    fn defaults() -> Limits {
-        Limits::of(&TcpOptions::default(), Lane::Raft)
+    fn defaults() -> SendLimits {
+        SendLimits::of(&TcpOptions::default(), ConnectionKind::Raft)
     }
 
-    fn open() -> Queue {
-        let mut queue = Queue::default();
+    fn open() -> SendQueue {
+        let mut queue = SendQueue::default();
         assert!(queue.set_open(true));
         queue
     }
 
     #[test]
     fn nothing_is_kept_for_a_peer_without_a_connection() {
-        let mut queue = Queue::default();
-        assert_eq!(queue.push(&message(1), &defaults()), Err(Dropped::Unconnected));
+        let mut queue = SendQueue::default();
+        assert_eq!(queue.push(&message(1), &defaults()), Err(DropReason::Unconnected));
         queue.set_open(true);
         queue.push(&message(1), &defaults()).unwrap();
         queue.set_open(false);
@@ -171,7 +171,7 @@ mod tests {
         while queue.push(&message(1000), &limits).is_ok() {}
         assert!(queue.bytes() <= 10_000);
         let writing = queue.take(Vec::new());
-        assert_eq!(queue.push(&message(1000), &limits), Err(Dropped::Full), "still being written");
+        assert_eq!(queue.push(&message(1000), &limits), Err(DropReason::Full), "still being written");
         assert!(queue.take(writing).is_empty());
         queue.push(&message(1000), &limits).unwrap();
     }
@@ -183,9 +183,9 @@ mod tests {
         for _ in 0..3 {
             queue.push(&message(0), &limits).unwrap();
         }
-        assert_eq!(queue.push(&message(0), &limits), Err(Dropped::Full));
+        assert_eq!(queue.push(&message(0), &limits), Err(DropReason::Full));
         queue.take(Vec::new());
-        assert_eq!(queue.push(&message(0), &limits), Err(Dropped::Full));
+        assert_eq!(queue.push(&message(0), &limits), Err(DropReason::Full));
     }
 
     #[test]
@@ -193,9 +193,9 @@ mod tests {
         let mut queue = open();
         let limits = limits(100, 10);
         queue.push(&message(5000), &limits).unwrap();
-        assert_eq!(queue.push(&message(1), &limits), Err(Dropped::Full));
+        assert_eq!(queue.push(&message(1), &limits), Err(DropReason::Full));
         queue.take(Vec::new());
         queue.take(Vec::new());
-        assert!(matches!(queue.push(&message(2 << 20), &limits), Err(Dropped::Unsendable(_))));
+        assert!(matches!(queue.push(&message(2 << 20), &limits), Err(DropReason::Unsendable(_))));
     }
 }

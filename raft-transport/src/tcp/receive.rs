@@ -13,9 +13,9 @@ use raft_actor::transport::Credit;
 use tokio::sync::Semaphore;
 use tokio_util::codec::FramedRead;
 
-use super::frames::{FrameTooLarge, Frames};
-use super::handshake::Lane;
-use super::{Count, KEPT_BUFFER_BYTES_MAX, Shared};
+use super::frames::{FrameDecoder, FrameTooLarge};
+use super::handshake::ConnectionKind;
+use super::{Count, KEPT_BUFFER_BYTES_MAX, TransportState};
 use crate::stream::Stream;
 
 /// Size of the buffer for one read from the socket.
@@ -25,7 +25,7 @@ const MESSAGE_OVERHEAD_BYTES: usize = 256;
 
 /// Why a connection was closed.
 #[derive(Debug)]
-pub(super) enum Reason {
+pub(super) enum CloseReason {
     ByPeer(Option<io::Error>),
     FrameTooLarge,
     FrameBroken(DecodeError),
@@ -35,7 +35,7 @@ pub(super) enum Reason {
     SlowFrame,
 }
 
-impl Reason {
+impl CloseReason {
     pub(super) fn count(&self) -> Count {
         match self {
             Self::ByPeer(_) => Count::ClosedByPeer,
@@ -55,7 +55,7 @@ impl Reason {
     }
 }
 
-impl fmt::Display for Reason {
+impl fmt::Display for CloseReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::ByPeer(None) => write!(f, "closed by the peer"),
@@ -72,25 +72,25 @@ impl fmt::Display for Reason {
 
 /// Passes the messages of `peer` to the host until the connection ends. The caller closes it.
 pub(super) async fn run(
-    shared: &Shared,
+    shared: &TransportState,
     stream: &mut Stream,
-    (peer, lane): (NodeId, Lane),
+    (peer, lane): (NodeId, ConnectionKind),
     credit: Arc<Semaphore>,
-) -> Reason {
-    let frames = Frames::new(shared.options.frame_bytes_max);
+) -> CloseReason {
+    let frames = FrameDecoder::new(shared.options.frame_bytes_max);
     let mut reader = FramedRead::with_capacity(stream, frames, READ_BUFFER_BYTES);
     while let Some(frame) = reader.next().await {
         let frame = match frame {
             Ok(frame) => frame,
-            Err(error) => return Reason::of_read(error),
+            Err(error) => return CloseReason::of_read(error),
         };
         shared.counters.add(Count::BytesIn, codec::frame::LENGTH_BYTES + frame.len());
-        if lane == Lane::Bulk {
+        if lane == ConnectionKind::Bulk {
             shared.counters.add(Count::BulkBytesIn, codec::frame::LENGTH_BYTES + frame.len());
         }
         match codec::decode(&frame) {
             Ok(envelope) if envelope.from != peer || envelope.to != shared.hello.node => {
-                return Reason::Misaddressed { from: envelope.from, to: envelope.to };
+                return CloseReason::Misaddressed { from: envelope.from, to: envelope.to };
             }
             Ok(envelope) => {
                 // This waits while the host has too many unprocessed messages of this peer. Meanwhile the socket is not
@@ -101,7 +101,7 @@ pub(super) async fn run(
                 shared.inbound.deliver(envelope, Credit::new(permit));
             }
             Err(error) => {
-                if let Some(reason) = judge(shared, error) {
+                if let Some(reason) = check_frame(shared, error) {
                     return reason;
                 }
                 // A valid message may have to wait above, which lets other tasks run. An invalid one does not, so yield
@@ -111,19 +111,19 @@ pub(super) async fn run(
         }
         let buffered = frame.len();
         drop(frame);
-        give_back(reader.read_buffer_mut(), buffered);
+        shrink_buffer(reader.read_buffer_mut(), buffered);
     }
-    Reason::ByPeer(None)
+    CloseReason::ByPeer(None)
 }
 
 /// Returns how many bytes a message counts towards the limit for unprocessed bytes from its sender.
-pub(super) fn cost(shared: &Shared, frame_bytes: usize, envelope: &Envelope) -> u32 {
+pub(super) fn cost(shared: &TransportState, frame_bytes: usize, envelope: &Envelope) -> u32 {
     let cost = frame_bytes.saturating_add(MESSAGE_OVERHEAD_BYTES).saturating_add(envelope.items_bytes());
     u32::try_from(cost).unwrap_or(u32::MAX).min(shared.options.credit_bytes)
 }
 
 /// Releases a large buffer after a frame of this size, because the next frame is probably smaller.
-pub(crate) fn give_back(buffer: &mut BytesMut, frame_bytes: usize) {
+pub(crate) fn shrink_buffer(buffer: &mut BytesMut, frame_bytes: usize) {
     if frame_bytes > KEPT_BUFFER_BYTES_MAX && buffer.is_empty() {
         *buffer = BytesMut::with_capacity(READ_BUFFER_BYTES);
     }
@@ -131,9 +131,9 @@ pub(crate) fn give_back(buffer: &mut BytesMut, frame_bytes: usize) {
 
 /// Decides whether to close the connection. The data after a damaged frame cannot be trusted. An intact frame with
 /// invalid content is ignored, because closing the connection would also lose the valid messages.
-pub(super) fn judge(shared: &Shared, error: DecodeError) -> Option<Reason> {
+pub(super) fn check_frame(shared: &TransportState, error: DecodeError) -> Option<CloseReason> {
     match error {
-        DecodeError::Frame(_) => return Some(Reason::FrameBroken(error)),
+        DecodeError::Frame(_) => return Some(CloseReason::FrameBroken(error)),
         DecodeError::UnknownKind { .. } => shared.counters.one(Count::IgnoredUnknownKind),
         // The header or payload is malformed, or a later version of the codec reports a new error.
         _ => shared.counters.one(Count::IgnoredMalformed),

@@ -13,23 +13,23 @@ use tokio::time::{Instant, timeout};
 
 use super::handshake::{self, ClientWelcome, HandshakeError};
 use super::link::ConnectError;
-use super::whereabouts::Failures;
-use super::{NOBODY, Shared};
+use super::peer_addresses::ConnectFailures;
+use super::{CLIENT_NODE_ID, TransportState};
 use crate::backoff::Backoff;
 use crate::stream::Stream;
 use crate::tls::TlsProblem;
 
 /// Delay after the first attempt to find members. It doubles with each further attempt.
-const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum delay between two attempts to find members.
-const ASK_AGAIN_AFTER_MAX: Duration = Duration::from_secs(5);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 /// Minimum time between two warnings that no member answers.
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Finds the members, and connects to them. Repeats this as long as this host waits to be added to a group, and whenever
-/// it [misses a peer](Shared::search), because members may change or move.
-pub(super) async fn find_members(shared: Rc<Shared>, seeds: Vec<String>) {
-    let mut wait = Backoff::new(ASK_AGAIN_AFTER, ASK_AGAIN_AFTER_MAX);
+/// it [misses a peer](TransportState::search), because members may change or move.
+pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>) {
+    let mut wait = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
     let (mut warned_at, mut has_found) = (None::<Instant>, false);
     loop {
         let is_waiting = !shared.inbound.credentials().joining.is_empty();
@@ -38,7 +38,7 @@ pub(super) async fn find_members(shared: Rc<Shared>, seeds: Vec<String>) {
         // Ask all of them, because the first one to answer may know nothing, or belong to another cluster.
         let asked = places.iter().map(|place| ask(&shared, std::slice::from_ref(place)));
         let mut asked: FuturesUnordered<_> = asked.collect();
-        let (mut failures, takes_all) = (Failures::default(), is_waiting || !has_found);
+        let (mut failures, takes_all) = (ConnectFailures::default(), is_waiting || !has_found);
         while let Some(answer) = asked.next().await {
             match answer {
                 Ok((address, welcome)) => {
@@ -46,7 +46,7 @@ pub(super) async fn find_members(shared: Rc<Shared>, seeds: Vec<String>) {
                     has_found |= is_seed;
                     learn(&shared, is_seed.then_some(address), &welcome, is_seed && takes_all);
                 }
-                Err(Failures(more)) => failures.0.extend(more),
+                Err(ConnectFailures(more)) => failures.0.extend(more),
             }
         }
         let is_time = warned_at.is_none_or(|at| at.elapsed() >= WARN_INTERVAL);
@@ -58,10 +58,10 @@ pub(super) async fn find_members(shared: Rc<Shared>, seeds: Vec<String>) {
             );
         }
         if let Some(refusal) = failures.refusal().filter(|_| is_waiting && !has_found) {
-            shared.inbound.still_refused(NOBODY, &refusal);
+            shared.inbound.still_refused(CLIENT_NODE_ID, &refusal);
         }
         tokio::time::sleep(wait.next()).await;
-        if !is_waiting && timeout(ASK_AGAIN_AFTER_MAX, shared.search.notified()).await.is_err() {
+        if !is_waiting && timeout(RETRY_DELAY_MAX, shared.search.notified()).await.is_err() {
             shared.search.notified().await;
             wait.reset();
         }
@@ -70,12 +70,12 @@ pub(super) async fn find_members(shared: Rc<Shared>, seeds: Vec<String>) {
 
 /// Takes the addresses from a member's answer. `seed` is the member's address, if the operator has given it. With
 /// `takes_all`, this host also connects to members that it did not know.
-fn learn(shared: &Rc<Shared>, seed: Option<&str>, welcome: &ClientWelcome, takes_all: bool) {
+fn learn(shared: &Rc<TransportState>, seed: Option<&str>, welcome: &ClientWelcome, takes_all: bool) {
     if let Some(seed) = seed.filter(|_| !shared.outgoing.borrow().is_connected(welcome.hello.node)) {
         shared.set_address(welcome.hello.node, seed);
     }
     for (node, address) in &welcome.members {
-        let is_known = shared.outgoing.borrow().hear(*node, address);
+        let is_known = shared.outgoing.borrow().add_hint(*node, address);
         if takes_all && !is_known {
             shared.set_address(*node, address);
         }
@@ -83,14 +83,17 @@ fn learn(shared: &Rc<Shared>, seed: Option<&str>, welcome: &ClientWelcome, takes
 }
 
 /// Asks the members at these addresses. Returns the address and the reply of the first one that answers.
-pub(super) async fn ask<'a>(shared: &Shared, seeds: &'a [String]) -> Result<(&'a str, ClientWelcome), Failures> {
-    let mut failures = Failures::default();
+pub(super) async fn ask<'a>(
+    shared: &TransportState,
+    seeds: &'a [String],
+) -> Result<(&'a str, ClientWelcome), ConnectFailures> {
+    let mut failures = ConnectFailures::default();
     let mut dial = shared.dialer.dial(seeds.iter().cloned(), shared.options.connect_timeout);
     while let Some((place, opened)) = dial.next().await {
         let asked = match opened {
             Ok(stream) => {
                 let whom = format_args!("a member");
-                shared.introduce(stream, whom, async |stream| greet(shared, stream).await).await
+                shared.connect_tls(stream, whom, async |stream| greet(shared, stream).await).await
             }
             Err(error) => Err(error.into()),
         };
@@ -110,7 +113,7 @@ pub(super) async fn ask<'a>(shared: &Shared, seeds: &'a [String]) -> Result<(&'a
 }
 
 /// Asks a member for its id and the addresses of the others.
-async fn greet(shared: &Shared, mut stream: Stream) -> Result<ClientWelcome, ConnectError> {
+async fn greet(shared: &TransportState, mut stream: Stream) -> Result<ClientWelcome, ConnectError> {
     let (limit, cluster) = (shared.options.handshake_timeout, &shared.hello.cluster);
     let greeted = timeout(limit, handshake::greet_as_client(&mut stream, cluster)).await;
     let welcome = greeted.map_err(|_| ConnectError::Unanswered(limit))??;

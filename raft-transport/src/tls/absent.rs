@@ -22,7 +22,7 @@ pub(crate) enum Tls {}
 pub(crate) enum TlsStream {}
 
 #[derive(Debug)]
-pub(crate) enum Opener {}
+pub(crate) enum Decryptor {}
 
 #[derive(Debug)]
 pub(crate) enum Session {}
@@ -31,7 +31,7 @@ pub(crate) enum Session {}
 pub(crate) enum TlsProblem {}
 
 #[derive(Debug)]
-pub(crate) enum OtherHolder {}
+pub(crate) enum IdentityMismatch {}
 
 impl Tls {
     pub(crate) fn is_required(&self) -> bool {
@@ -56,15 +56,15 @@ impl Tls {
 }
 
 impl TlsStream {
-    pub(crate) fn is_node(&self, _: NodeId, _: &str) -> Result<(), OtherHolder> {
+    pub(crate) fn is_node(&self, _: NodeId, _: &str) -> Result<(), IdentityMismatch> {
         match *self {}
     }
 
-    pub(crate) fn is_client(&self, _: &str) -> Result<(), OtherHolder> {
+    pub(crate) fn is_client(&self, _: &str) -> Result<(), IdentityMismatch> {
         match *self {}
     }
 
-    pub(crate) fn into_split(self) -> io::Result<(Opener, OwnedWriteHalf, Session)> {
+    pub(crate) fn into_split(self) -> io::Result<(Decryptor, OwnedWriteHalf, Session)> {
         match self {}
     }
 }
@@ -89,7 +89,7 @@ impl AsyncWrite for TlsStream {
     }
 }
 
-impl AsyncRead for Opener {
+impl AsyncRead for Decryptor {
     fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, _: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match *self {}
     }
@@ -115,14 +115,14 @@ impl TlsProblem {
     }
 }
 
-impl From<OtherHolder> for TlsProblem {
-    fn from(holder: OtherHolder) -> Self {
+impl From<IdentityMismatch> for TlsProblem {
+    fn from(holder: IdentityMismatch) -> Self {
         match holder {}
     }
 }
 
-impl From<OtherHolder> for Refusal {
-    fn from(holder: OtherHolder) -> Self {
+impl From<IdentityMismatch> for Refusal {
+    fn from(holder: IdentityMismatch) -> Self {
         match holder {}
     }
 }

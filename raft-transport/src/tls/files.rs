@@ -23,7 +23,7 @@ const END_OF_TIME: Duration = Duration::from_secs(253_402_300_800);
 
 /// The paths of the three TLS files of a node or client.
 #[derive(Debug, Clone)]
-pub(super) struct Files {
+pub(super) struct TlsFiles {
     /// The certificates of the CAs that this side trusts.
     pub(super) ca: PathBuf,
     /// The certificate of this side, followed by those between it and the CA.
@@ -88,7 +88,7 @@ pub enum TlsError {
 
 /// The contents of the certificate and key files, and the TLS settings that were built from them.
 #[derive(Debug)]
-pub(super) struct Loaded {
+pub(super) struct LoadedTls {
     /// The bytes of the files, to notice when they change.
     contents: [Vec<u8>; 3],
     pub(super) server: Arc<ServerConfig>,
@@ -101,13 +101,13 @@ pub(super) struct Loaded {
     pub(super) expires_at: SystemTime,
 }
 
-impl Files {
-    pub(super) fn load(&self) -> Result<Loaded, TlsError> {
+impl TlsFiles {
+    pub(super) fn load(&self) -> Result<LoadedTls, TlsError> {
         self.prepare(self.read()?)
     }
 
     /// Loads the files again. Returns `None` if they are still the same.
-    pub(super) fn load_changes(&self, before: &Loaded) -> Result<Option<Loaded>, TlsError> {
+    pub(super) fn load_changes(&self, before: &LoadedTls) -> Result<Option<LoadedTls>, TlsError> {
         let contents = self.read()?;
         if contents == before.contents {
             return Ok(None);
@@ -125,7 +125,7 @@ impl Files {
         Ok([read(&self.ca)?, read(&self.certificate)?, read(&self.key)?])
     }
 
-    fn prepare(&self, contents: [Vec<u8>; 3]) -> Result<Loaded, TlsError> {
+    fn prepare(&self, contents: [Vec<u8>; 3]) -> Result<LoadedTls, TlsError> {
         let [ca, certificate, key] = &contents;
         let provider = Arc::new(provider());
         let mut roots = RootCertStore::empty();
@@ -151,7 +151,7 @@ impl Files {
         let configs = configs(&provider, roots, Arc::clone(&clients), Arc::clone(&certified));
         let (server, client) = configs.map_err(|error| self.unusable(&error))?;
         let (server, client) = (Arc::new(server), Arc::new(client));
-        Ok(Loaded { contents, server, client, certified, clients, names, expires_at })
+        Ok(LoadedTls { contents, server, client, certified, clients, names, expires_at })
     }
 
     /// Verifies this side's certificate as the other side will. Ignores its dates, because an expired certificate can

@@ -41,16 +41,16 @@ pub use files::TlsError;
 pub use names::{CertificateName, NameError};
 pub use problem::TlsProblem;
 pub use server::names_of;
-pub(crate) use stream::{Opener, Session, TlsStream};
+pub(crate) use stream::{Decryptor, Session, TlsStream};
 /// The TLS library.
 pub use tokio_rustls::rustls;
 
-use files::{Files, Loaded};
+use files::{LoadedTls, TlsFiles};
 
 /// How long the connection stays open after a failed TLS handshake, so that the other side can read the reason.
-const FAREWELL_MAX: Duration = Duration::from_secs(1);
+const LINGER_MAX: Duration = Duration::from_secs(1);
 /// Maximum number of bytes that are read and discarded after a failed TLS handshake.
-const FAREWELL_BYTES_MAX: u64 = 64 << 10;
+const LINGER_BYTES_MAX: u64 = 64 << 10;
 
 /// Whether a node or client with a certificate also uses unencrypted connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -81,13 +81,13 @@ pub enum TlsMode {
 /// ```
 #[derive(Clone)]
 pub struct Tls {
-    shared: Arc<Shared>,
+    shared: Arc<TlsState>,
     mode: TlsMode,
 }
 
-struct Shared {
-    files: Files,
-    loaded: Mutex<Arc<Loaded>>,
+struct TlsState {
+    files: TlsFiles,
+    loaded: Mutex<Arc<LoadedTls>>,
 }
 
 impl Tls {
@@ -105,9 +105,9 @@ impl Tls {
         certificate: impl Into<PathBuf>,
         key: impl Into<PathBuf>,
     ) -> Result<Self, TlsError> {
-        let files = Files { ca: ca.into(), certificate: certificate.into(), key: key.into() };
+        let files = TlsFiles { ca: ca.into(), certificate: certificate.into(), key: key.into() };
         let loaded = Mutex::new(Arc::new(files.load()?));
-        Ok(Self { shared: Arc::new(Shared { files, loaded }), mode: TlsMode::default() })
+        Ok(Self { shared: Arc::new(TlsState { files, loaded }), mode: TlsMode::default() })
     }
 
     /// Sets which connections to use. The default is [`TlsMode::Require`].
@@ -138,7 +138,7 @@ impl Tls {
         self.loaded().names.clone()
     }
 
-    fn loaded(&self) -> Arc<Loaded> {
+    fn loaded(&self) -> Arc<LoadedTls> {
         Arc::clone(&self.shared.loaded.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -163,8 +163,8 @@ impl Tls {
                 // The other side may send more. If the connection were closed before that was read, the operating system
                 // could discard the alert that says what is wrong.
                 let _ = stream.shutdown().await;
-                let (mut rest, mut nowhere) = (stream.take(FAREWELL_BYTES_MAX), tokio::io::sink());
-                let _ = timeout(FAREWELL_MAX, tokio::io::copy(&mut rest, &mut nowhere)).await;
+                let (mut rest, mut nowhere) = (stream.take(LINGER_BYTES_MAX), tokio::io::sink());
+                let _ = timeout(LINGER_MAX, tokio::io::copy(&mut rest, &mut nowhere)).await;
                 Err(TlsProblem::of(&error))
             }
         }

@@ -60,21 +60,21 @@ pub enum TlsProblem {
 
 /// The holder of a certificate is not the node or client that it claims to be.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct OtherHolder {
+pub(crate) struct IdentityMismatch {
     /// The names in the certificate.
     pub(super) names: String,
     /// The name that the certificate should contain.
     pub(super) claimed: String,
 }
 
-impl From<OtherHolder> for TlsProblem {
-    fn from(OtherHolder { names, claimed }: OtherHolder) -> Self {
+impl From<IdentityMismatch> for TlsProblem {
+    fn from(IdentityMismatch { names, claimed }: IdentityMismatch) -> Self {
         Self::WrongName { names, claimed }
     }
 }
 
-impl From<OtherHolder> for Refusal {
-    fn from(OtherHolder { names, claimed }: OtherHolder) -> Self {
+impl From<IdentityMismatch> for Refusal {
+    fn from(IdentityMismatch { names, claimed }: IdentityMismatch) -> Self {
         Self::Certificate { names, claimed }
     }
 }

@@ -17,14 +17,14 @@ const WARN_BEFORE: Duration = Duration::from_secs(14 * 24 * 3600);
 
 /// Decides when to warn about unusable certificate files and about a certificate that expires.
 #[derive(Debug, Default)]
-struct Watch {
+struct RenewalWarnings {
     /// The problem with the new files, and the number of checks in a row that have found it.
     trouble: Option<(String, u32)>,
     /// Number of checks since the last warning that the certificate expires.
     quiet: Option<u32>,
 }
 
-impl Watch {
+impl RenewalWarnings {
     /// Returns whether to warn that the new files cannot be used. Only the second failed check warns, because the first
     /// one may have run while the files were being replaced.
     fn is_troubled(&mut self, checked: &Result<bool, TlsError>) -> bool {
@@ -54,7 +54,7 @@ impl Watch {
 impl Tls {
     /// Keeps the certificate up to date, as long as the returned future is polled.
     pub(crate) async fn renew(self) -> Infallible {
-        let mut watch = Watch::default();
+        let mut watch = RenewalWarnings::default();
         loop {
             let (expires_at, now) = (self.expires_at(), SystemTime::now());
             if watch.is_expiring(expires_at, now) {
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn expiry_warning_is_daily_for_last_two_weeks() {
-        let (mut watch, end) = (Watch::default(), SystemTime::UNIX_EPOCH + 100 * WARN_BEFORE);
+        let (mut watch, end) = (RenewalWarnings::default(), SystemTime::UNIX_EPOCH + 100 * WARN_BEFORE);
         let mut warnings = |from: u32, to: u32| {
             (from..to)
                 .filter(|check| {
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn persistently_unusable_files_cause_warning() {
-        let mut watch = Watch::default();
+        let mut watch = RenewalWarnings::default();
         let mut warns = |error: Option<&'static str>| {
             watch.is_troubled(&error.map_or(Ok(false), |wanted| Err(TlsError::Malformed { path: "f".into(), wanted })))
         };

@@ -17,13 +17,13 @@ use tokio_rustls::rustls::Connection;
 
 use super::files::names_in;
 use super::names::CertificateName;
-use super::problem::{OtherHolder, TlsProblem};
+use super::problem::{IdentityMismatch, TlsProblem};
 
 /// Size of the buffer for one read from the socket. The library alone would read 4 KiB at a time.
 const READ_BUFFER_BYTES: usize = 16 << 10;
 
 /// Maximum number of names in a message, so that a certificate with many fits into a refusal.
-const NAMES_TOLD_MAX: usize = 3;
+const NAMES_SHOWN_MAX: usize = 3;
 
 /// Wraps a socket in a read buffer for the TLS library.
 pub(super) fn buffered(stream: TcpStream) -> BufReader<TcpStream> {
@@ -46,21 +46,21 @@ impl TlsStream {
     }
 
     /// Checks that the other side's certificate is that of a node.
-    pub(crate) fn is_node(&self, node: NodeId, cluster: &str) -> Result<(), OtherHolder> {
+    pub(crate) fn is_node(&self, node: NodeId, cluster: &str) -> Result<(), IdentityMismatch> {
         is_node(&self.names, node, cluster)
     }
 
     /// Checks that the other side's certificate is that of a client of the cluster, or of a node.
-    pub(crate) fn is_client(&self, cluster: &str) -> Result<(), OtherHolder> {
+    pub(crate) fn is_client(&self, cluster: &str) -> Result<(), IdentityMismatch> {
         if self.names.iter().any(|name| name.is_client(cluster)) {
             return Ok(());
         }
-        Err(OtherHolder { names: list(&self.names), claimed: format!("a client of cluster {cluster:?}") })
+        Err(IdentityMismatch { names: list(&self.names), claimed: format!("a client of cluster {cluster:?}") })
     }
 
     /// Splits the connection into a half for the task that reads it, and one that any thread can write to after it has
     /// encrypted the data in the session.
-    pub(crate) fn into_split(self) -> io::Result<(Opener, OwnedWriteHalf, Session)> {
+    pub(crate) fn into_split(self) -> io::Result<(Decryptor, OwnedWriteHalf, Session)> {
         let (buffered, mut session) = match *self.stream {
             tokio_rustls::TlsStream::Client(stream) => {
                 let (buffered, session) = stream.into_inner();
@@ -79,21 +79,21 @@ impl TlsStream {
         let (reader, half) = buffered.into_inner().into_split();
         let session = Session(Arc::new(Mutex::new(session)));
         let reader = BufReader::with_capacity(READ_BUFFER_BYTES, reader);
-        Ok((Opener { reader, session: session.clone() }, half, session))
+        Ok((Decryptor { reader, session: session.clone() }, half, session))
     }
 }
 
 /// Checks that one of the names is that of this node.
-pub(super) fn is_node(names: &[CertificateName], node: NodeId, cluster: &str) -> Result<(), OtherHolder> {
+pub(super) fn is_node(names: &[CertificateName], node: NodeId, cluster: &str) -> Result<(), IdentityMismatch> {
     if names.iter().any(|name| name.is_node(cluster, node)) {
         return Ok(());
     }
-    Err(OtherHolder { names: list(names), claimed: CertificateName::node(cluster, node).to_string() })
+    Err(IdentityMismatch { names: list(names), claimed: CertificateName::node(cluster, node).to_string() })
 }
 
 fn list(names: &[CertificateName]) -> String {
-    let told: Vec<String> = names.iter().take(NAMES_TOLD_MAX).map(ToString::to_string).collect();
-    match (told.is_empty(), names.len() > NAMES_TOLD_MAX) {
+    let told: Vec<String> = names.iter().take(NAMES_SHOWN_MAX).map(ToString::to_string).collect();
+    match (told.is_empty(), names.len() > NAMES_SHOWN_MAX) {
         (true, _) => "no node or client".to_owned(),
         (false, true) => format!("{} and others", told.join(", ")),
         (false, false) => told.join(", "),
@@ -160,12 +160,12 @@ impl Session {
 
 /// The reading half of a TLS connection. It decrypts the data from the socket.
 #[derive(Debug)]
-pub(crate) struct Opener {
+pub(crate) struct Decryptor {
     reader: BufReader<OwnedReadHalf>,
     session: Session,
 }
 
-impl AsyncRead for Opener {
+impl AsyncRead for Decryptor {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let Self { reader, session } = self.get_mut();
         let mut session = session.lock();
@@ -192,7 +192,7 @@ fn read_tls(
     reader: &mut BufReader<OwnedReadHalf>,
     cx: &mut Context<'_>,
 ) -> Poll<io::Result<()>> {
-    match session.read_tls(&mut Socket { reader, cx }) {
+    match session.read_tls(&mut SyncSocket { reader, cx }) {
         Ok(_) => Poll::Ready(Ok(())),
         Err(error) if error.kind() == ErrorKind::WouldBlock => Poll::Pending,
         Err(error) => Poll::Ready(Err(error)),
@@ -201,12 +201,12 @@ fn read_tls(
 
 /// Adapts an async socket to the synchronous reads of the TLS library. If there is no data, the task is woken when some
 /// arrives.
-struct Socket<'a, 'b> {
+struct SyncSocket<'a, 'b> {
     reader: &'a mut BufReader<OwnedReadHalf>,
     cx: &'a mut Context<'b>,
 }
 
-impl Read for Socket<'_, '_> {
+impl Read for SyncSocket<'_, '_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut buffer = ReadBuf::new(buffer);
         match Pin::new(&mut *self.reader).poll_read(self.cx, &mut buffer) {

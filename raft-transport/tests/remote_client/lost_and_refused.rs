@@ -7,9 +7,9 @@ use std::time::Duration;
 use raft_actor::NodeId;
 use raft_actor::envelope::{ForwardError, ForwardKind};
 use raft_transport::RemoteClient;
-use raft_transport::client::{AttemptError, ClientOptions, RemoteError, Trouble};
+use raft_transport::client::{AttemptError, ClientOptions, RemoteError, WaitingFor};
 
-use super::fake::{FakeNode, Line, session_of};
+use super::fake_node::{ClientConnection, FakeNode, session_of};
 use super::machine::Sum;
 
 fn options() -> ClientOptions {
@@ -26,7 +26,7 @@ fn play<T: Send + 'static>(script: impl FnOnce() -> T + Send + 'static) -> JoinH
 }
 
 /// Starts a node that runs its script when it has admitted a client. Returns its address.
-fn play_alone<T: Send + 'static>(script: fn(&FakeNode, Line) -> T) -> (String, JoinHandle<T>) {
+fn play_alone<T: Send + 'static>(script: fn(&FakeNode, ClientConnection) -> T) -> (String, JoinHandle<T>) {
     let node = FakeNode::new(1);
     (node.address(), play(move || script(&node, node.admit())))
 }
@@ -130,7 +130,7 @@ async fn redirect_loop_backs_off() {
     let options = ClientOptions { retry_delay_min: delay, retry_delay_max: delay, ..options() };
     let client = connect(addresses, options).await;
     let error = client.with_timeout(Duration::from_secs(2)).write(5).await.unwrap_err();
-    let no_leader = matches!(error, RemoteError::TimedOut { trouble: Trouble::NoLeader, maybe_applied: false, .. });
+    let no_leader = matches!(error, RemoteError::TimedOut { trouble: WaitingFor::NoLeader, maybe_applied: false, .. });
     assert!(no_leader, "{error}");
     nodes.join().unwrap();
 }
@@ -184,7 +184,8 @@ async fn timeout_reports_maybe_applied() {
     });
     let client = connect([address], options()).await;
     let error = client.with_timeout(Duration::from_millis(50)).write(1).await.unwrap_err();
-    let unanswered = matches!(error, RemoteError::TimedOut { trouble: Trouble::Unanswered, maybe_applied: true, .. });
+    let unanswered =
+        matches!(error, RemoteError::TimedOut { trouble: WaitingFor::Unanswered, maybe_applied: true, .. });
     assert!(unanswered, "{error}");
     drop(client);
     node.join().unwrap();

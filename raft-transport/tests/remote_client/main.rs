@@ -5,7 +5,7 @@
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../tcp/tls/certificates.rs"]
 mod certificates;
-mod fake;
+mod fake_node;
 mod groups;
 mod hosts;
 mod lost_and_refused;

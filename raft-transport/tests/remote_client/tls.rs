@@ -6,7 +6,7 @@ use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, ClientBuilder, ClientOptions};
 use raft_transport::tls::{TlsMode, TlsProblem};
 
-use super::certificates::{Ca, Wanted};
+use super::certificates::{Ca, CertificateSpec};
 use super::hosts::Hosts;
 use super::machine::Sum;
 
@@ -14,7 +14,7 @@ use super::machine::Sum;
 #[tokio::test]
 async fn client_uses_plaintext_only_if_configured() {
     let hosts = Hosts::start("prefers").await;
-    let certificate = Ca::new().issue(&Wanted { name: "raft:sum/client/billing", days: 1 });
+    let certificate = Ca::new().issue(&CertificateSpec { name: "raft:sum/client/billing", days: 1 });
     let client = || -> ClientBuilder<Sum> { RemoteClient::builder("sum", hosts.addresses.values().cloned()) };
     let prefers = client().tls(certificate.clone().mode(TlsMode::Prefer)).connect().await.unwrap();
     assert_eq!(prefers.write(1).await.unwrap(), 1);

@@ -11,14 +11,14 @@ use tokio::sync::watch;
 use super::hosts::Hosts;
 use super::machine::Sum;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_MAX: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn client_finds_and_follows_leader_from_any_node() {
     let hosts = Hosts::start("any").await;
     let mut written = 0;
     for address in hosts.addresses.values() {
-        let client = RemoteClient::<Sum>::connect("sum", [address]).await.unwrap().with_timeout(PATIENCE);
+        let client = RemoteClient::<Sum>::connect("sum", [address]).await.unwrap().with_timeout(WAIT_MAX);
         written += 1;
         assert_eq!(client.write(1).await.unwrap(), written);
         assert_eq!(client.read(()).await.unwrap(), written);
@@ -34,7 +34,7 @@ async fn client_finds_and_follows_leader_from_any_node() {
 #[tokio::test]
 async fn thousands_of_pipelined_commands_are_answered() {
     let hosts = Hosts::start("many").await;
-    let client = hosts.client().await.with_timeout(PATIENCE);
+    let client = hosts.client().await.with_timeout(WAIT_MAX);
     // A session may not have that many commands in progress. The client sends the rest later, and the caller does not
     // notice the limit.
     let outcomes = client.write_many((0..5_000).map(|_| 1)).await;
@@ -91,7 +91,7 @@ impl Writers {
 #[tokio::test]
 async fn commands_apply_once_across_leader_deaths() {
     let mut hosts = Hosts::start("leaders").await;
-    let client = hosts.client().await.with_timeout(PATIENCE);
+    let client = hosts.client().await.with_timeout(WAIT_MAX);
     let mut writers = Writers::start(&client, 16);
     for _ in 0..2 {
         writers.progress().await;
@@ -113,7 +113,7 @@ async fn commands_apply_once_across_leader_deaths() {
 #[tokio::test]
 async fn client_survives_restart_of_all_nodes() {
     let mut hosts = Hosts::start("all").await;
-    let client = hosts.client().await.with_timeout(PATIENCE);
+    let client = hosts.client().await.with_timeout(WAIT_MAX);
     assert_eq!(client.write(1).await.unwrap(), 1);
     for id in 1..=3 {
         hosts.crash(id).await;

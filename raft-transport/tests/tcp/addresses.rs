@@ -8,7 +8,7 @@ use serde::Deserialize;
 use crate::support::*;
 
 /// Returns an address on which nothing listens.
-fn deserted() -> String {
+fn unused_address() -> String {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
@@ -17,7 +17,7 @@ fn deserted() -> String {
 #[test]
 fn peer_is_found_if_any_of_its_addresses_is_right() {
     let (a, b, stranger) = (Node::start(1), Node::start(2), Node::start(3));
-    let addresses = [b.address.clone(), deserted(), stranger.address.clone()];
+    let addresses = [b.address.clone(), unused_address(), stranger.address.clone()];
     for first in 0..addresses.len() {
         for place in 0..addresses.len() {
             a.set_address(b.id, &addresses[(first + place) % addresses.len()]);
@@ -49,7 +49,7 @@ fn member_has_moved_only_if_old_address_fails() {
     let (a, b) = (Node::start(1), Node::start(2));
     let old = b.address.clone();
     a.connect(&b);
-    let second = deserted();
+    let second = unused_address();
     a.set_address(b.id, &second);
     a.confirmed_by(b.id);
     b.connect(&a);
@@ -71,7 +71,7 @@ fn host_finds_all_members_via_any_one_address() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.connect(&b);
     let tcp = Tcp::bind("127.0.0.1:0").unwrap().options(options());
-    let newcomer = Node::start_on(tcp.seeds([deserted(), a.address.clone()]), hello(4));
+    let newcomer = Node::start_on(tcp.seeds([unused_address(), a.address.clone()]), hello(4));
     let is_of = |event: &Event, id| matches!(event, Event::Confirmed(by) if by.node == node(id));
     let mut missing = vec![1, 2];
     newcomer.wait("confirmations of both", |event| {
@@ -87,7 +87,7 @@ fn dial_to_old_address_does_not_delay_new_one() {
     let says_it_is_at = |address: &str| {
         let mut greeting = greeting(7, a.id);
         address.clone_into(&mut greeting.hello.address);
-        let mut raw = Raw::connect(&a);
+        let mut raw = RawSocket::connect(&a);
         raw.write(&handshake_frame(GREETING, &greeting));
         raw.read_frame();
         raw
@@ -95,7 +95,7 @@ fn dial_to_old_address_does_not_delay_new_one() {
     let old_address = old.local_addr().unwrap().to_string();
     let _first = says_it_is_at(&old_address);
     a.set_address(node(7), &old_address);
-    let mut gone = Raw::over(old.accept().unwrap().0);
+    let mut gone = RawSocket::over(old.accept().unwrap().0);
     gone.read_frame();
     gone.write(&handshake_frame(WELCOME, &Welcome { version: 1, hello: hello(7) }));
     a.confirmed_by(node(7));
@@ -109,7 +109,7 @@ fn dial_to_old_address_does_not_delay_new_one() {
 
 /// The part of a Greeting that contains the address of the sender.
 #[derive(Deserialize)]
-struct Listens {
+struct GreetingAddress {
     hello: raft_actor::transport::Hello,
     #[serde(default)]
     port: Option<u16>,
@@ -121,7 +121,7 @@ fn wildcard_listener_is_found_by_source_address() {
     let b = Node::start_on(Tcp::bind("0.0.0.0:0").unwrap().options(options()), hello(2));
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     b.set_address(node(7), &listener.local_addr().unwrap().to_string());
-    let (_, heard): (u8, Listens) = Raw::over(listener.accept().unwrap().0).read_header();
+    let (_, heard): (u8, GreetingAddress) = RawSocket::over(listener.accept().unwrap().0).read_header();
     assert_eq!(heard.hello.address, "");
     assert!(b.address.ends_with(&format!(":{}", heard.port.expect("a port"))));
 
@@ -137,6 +137,6 @@ fn host_announces_its_configured_address() {
     let b = Node::start_on(tcp, hello(2));
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     b.set_address(node(7), &listener.local_addr().unwrap().to_string());
-    let (_, heard): (u8, Listens) = Raw::over(listener.accept().unwrap().0).read_header();
+    let (_, heard): (u8, GreetingAddress) = RawSocket::over(listener.accept().unwrap().0).read_header();
     assert_eq!((heard.hello.address.as_str(), heard.port), ("raft.example:7101", None));
 }

@@ -30,8 +30,8 @@ fn listener() -> (TcpListener, String) {
 }
 
 /// Accepts a connection as node 7. Returns it, and whether it is for Raft messages or for snapshots.
-fn accept(listener: &TcpListener) -> (Raw, String) {
-    let mut raw = Raw::over(listener.accept().unwrap().0);
+fn accept(listener: &TcpListener) -> (RawSocket, String) {
+    let mut raw = RawSocket::over(listener.accept().unwrap().0);
     let (kind, greeting): (u8, Greeting) = raw.read_header();
     assert_eq!(kind, GREETING);
     raw.write(&handshake_frame(WELCOME, &Welcome { version: 1, hello: hello(7) }));
@@ -39,7 +39,7 @@ fn accept(listener: &TcpListener) -> (Raw, String) {
 }
 
 /// Starts node 1 with a connection to node 7, which the test plays.
-fn with_seven(options: TcpOptions) -> (Node, TcpListener, Raw) {
+fn with_seven(options: TcpOptions) -> (Node, TcpListener, RawSocket) {
     let a = Node::start_with(hello(1), options);
     let (listener, address) = listener();
     a.set_address(node(7), &address);
@@ -81,8 +81,8 @@ fn snapshot_replies_use_heartbeat_connection() {
 fn stalled_snapshot_blocks_no_heartbeat() {
     let options = TcpOptions {
         bulk_queue_bytes_max: 1 << 20,
-        stall_timeout: 100 * PATIENCE,
-        bulk_idle_timeout: 100 * PATIENCE,
+        stall_timeout: 100 * WAIT_MAX,
+        bulk_idle_timeout: 100 * WAIT_MAX,
         ..options()
     };
     let (a, listener, mut raft) = with_seven(options);

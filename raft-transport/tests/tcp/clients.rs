@@ -11,10 +11,10 @@ use raft_actor::transport::{Hello, Refusal};
 use raft_transport::{Count, TcpOptions};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{Node, Pair, Raw, WELCOME, frame, handshake_frame, hello, message, node, options};
+use crate::support::{HostAndPeer, Node, RawSocket, WELCOME, frame, handshake_frame, hello, message, node, options};
 
 const CLIENT_GREETING: u8 = 4;
-const NOBODY: NodeId = NodeId::new(0);
+const CLIENT_NODE_ID: NodeId = NodeId::new(0);
 
 #[derive(Debug, Clone, Serialize)]
 struct ClientGreeting {
@@ -35,8 +35,8 @@ fn greeting() -> ClientGreeting {
     ClientGreeting { magic: "raft-actor".to_owned(), version_min: 1, version_max: 1, cluster: "test".to_owned() }
 }
 
-fn admitted(to: &Node) -> (Raw, ClientWelcome) {
-    let mut raw = Raw::connect(to);
+fn admitted(to: &Node) -> (RawSocket, ClientWelcome) {
+    let mut raw = RawSocket::connect(to);
     raw.write(&handshake_frame(CLIENT_GREETING, &greeting()));
     let (kind, welcome) = raw.read_header();
     assert_eq!(kind, WELCOME);
@@ -44,17 +44,17 @@ fn admitted(to: &Node) -> (Raw, ClientWelcome) {
 }
 
 fn refused(greeting: &ClientGreeting, to: &Node) -> Refusal {
-    Raw::refused_saying(CLIENT_GREETING, greeting, to)
+    RawSocket::refused_saying(CLIENT_GREETING, greeting, to)
 }
 
-/// Returns a request for an answer of this size; see `Host::asked`.
+/// Returns a request for an answer of this size; see `RecordingHost::asked`.
 fn ask(id: u64, bytes: usize) -> Vec<u8> {
     let requests = vec![Bytes::from(bytes.to_string())];
     let forward = Forward { id, timeout_ms: 1_000, kind: ForwardKind::Read, term: None, requests };
-    frame(&Envelope { from: NOBODY, to: node(1), group: GroupId::from(1), body: Body::Forward(forward) })
+    frame(&Envelope { from: CLIENT_NODE_ID, to: node(1), group: GroupId::from(1), body: Body::Forward(forward) })
 }
 
-fn answered(raw: &mut Raw) -> (u64, usize) {
+fn answered(raw: &mut RawSocket) -> (u64, usize) {
     match codec::decode(&raw.read_frame()).unwrap().body {
         Body::ForwardReply(reply) => (reply.id, reply.outcomes[0].as_ref().unwrap().len()),
         other => panic!("no answer: {other:?}"),
@@ -99,14 +99,14 @@ fn client_limit_holds_and_slots_are_reused() {
 
 #[test]
 fn client_cannot_send_host_messages() {
-    let pair = Pair::start(options());
-    for from in [NOBODY, pair.friend.id] {
+    let pair = HostAndPeer::start(options());
+    for from in [CLIENT_NODE_ID, pair.friend.id] {
         let (mut client, _) = admitted(&pair.target);
         client.write(&frame(&message(from, pair.target.id, 5)));
         client.wait_closed();
     }
     assert_eq!(pair.target.count(Count::ClosedPresumptuous), 2);
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 /// A client does not read its answers. The host accepts only a limited number of its requests, and finally closes its
@@ -114,7 +114,7 @@ fn client_cannot_send_host_messages() {
 #[test]
 fn client_that_never_reads_is_disconnected() {
     let slow = TcpOptions { client_queue_bytes_max: 1 << 20, stall_timeout: Duration::from_millis(500), ..options() };
-    let pair = Pair::start(slow);
+    let pair = HostAndPeer::start(slow);
     let (mut client, _) = admitted(&pair.target);
     for id in 0..1_000 {
         client.try_write(&ask(id, 100_000));
@@ -122,7 +122,7 @@ fn client_that_never_reads_is_disconnected() {
     let (mut other, _) = admitted(&pair.target);
     other.write(&ask(1, 10));
     assert_eq!(answered(&mut other), (1, 10));
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
     pair.target.eventually("its connection is closed", |host| host.count(Count::ClosedSlowClient) == 1);
     let asked = pair.target.count(Count::MessagesIn);
     assert!(asked < 500, "{asked} of 1000 requests with answers of 100 kB were accepted from a client that reads none");

@@ -14,11 +14,11 @@ fn two_hosts_exchange_messages_in_order() {
     b.connect(&a);
     for mark in 0..100 {
         a.send(message(a.id, b.id, mark));
-        b.send(bulky(b.id, a.id, mark, 10_000));
+        b.send(large_message(b.id, a.id, mark, 10_000));
     }
     for mark in 0..100 {
         assert_eq!(b.delivered(), message(a.id, b.id, mark));
-        assert_eq!(a.delivered(), bulky(b.id, a.id, mark, 10_000));
+        assert_eq!(a.delivered(), large_message(b.id, a.id, mark, 10_000));
     }
     assert_eq!(a.count(Count::MessagesOut), 100);
     assert_eq!(a.count(Count::MessagesIn), 100);
@@ -59,7 +59,7 @@ fn forgotten_peer_is_answered_after_reconnect() {
 fn undeliverable_queued_message_is_reported_once() {
     let a = Node::start(1);
     // Nobody listens at the address that node 7 sends.
-    let _raw = Raw::admitted(7, &a);
+    let _raw = RawSocket::admitted(7, &a);
     a.send(message(a.id, node(7), 1));
     a.lost(node(7));
     assert_eq!(a.count(Count::DroppedUnconnected), 0, "it was dropped later");
@@ -103,16 +103,16 @@ fn peer_that_restarts_on_its_port_is_found_again() {
 #[test]
 fn incoming_connection_skips_reconnect_backoff() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let a = Node::start_with(hello(1), TcpOptions { reconnect_delay_max: 100 * PATIENCE, ..options() });
+    let a = Node::start_with(hello(1), TcpOptions { reconnect_delay_max: 100 * WAIT_MAX, ..options() });
     a.set_address(node(7), &listener.local_addr().unwrap().to_string());
-    let mut first = Raw::over(listener.accept().unwrap().0);
+    let mut first = RawSocket::over(listener.accept().unwrap().0);
     first.read_frame();
     let refusal = Refusal::Incarnation;
     first.write(&handshake_frame(REFUSED, &Refused { text: refusal.to_string(), refusal: refusal.clone() }));
     // After a refusal, the reconnect delay is at its maximum. Only a connection from the peer ends it earlier.
     assert_eq!(a.refused_by(node(7)), refusal);
-    Raw::admitted(7, &a);
-    let mut second = Raw::over(listener.accept().unwrap().0);
+    RawSocket::admitted(7, &a);
+    let mut second = RawSocket::over(listener.accept().unwrap().0);
     let (kind, _): (u8, Greeting) = second.read_header();
     assert_eq!(kind, GREETING);
 }
@@ -122,7 +122,7 @@ fn peer_announcing_its_move_is_followed() {
     let (a, old, new) =
         (Node::start(1), TcpListener::bind("127.0.0.1:0").unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     for listener in [&old, &new] {
-        let mut raw = Raw::connect(&a);
+        let mut raw = RawSocket::connect(&a);
         let mut greeting = greeting(7, a.id);
         greeting.hello.address = listener.local_addr().unwrap().to_string();
         raw.write(&handshake_frame(GREETING, &greeting));
@@ -130,7 +130,7 @@ fn peer_announcing_its_move_is_followed() {
         // The first message to the peer opens a connection, and is queued until then.
         let sent = message(a.id, node(7), 1);
         a.send(sent.clone());
-        let mut accepted = Raw::over(listener.accept().unwrap().0);
+        let mut accepted = RawSocket::over(listener.accept().unwrap().0);
         accepted.read_frame();
         accepted.write(&handshake_frame(WELCOME, &Welcome { version: 1, hello: hello(7) }));
         assert_eq!(accepted.read_frame(), frame(&sent)[4..]);
@@ -162,8 +162,8 @@ fn forgotten_peer_is_disconnected_both_ways() {
 #[test]
 fn newer_connection_of_a_peer_replaces_the_older() {
     let a = Node::start(1);
-    let mut first = Raw::admitted(9, &a);
-    let mut second = Raw::admitted(9, &a);
+    let mut first = RawSocket::admitted(9, &a);
+    let mut second = RawSocket::admitted(9, &a);
     first.wait_closed();
     second.write(&frame(&message(node(9), a.id, 1)));
     assert_eq!(mark(&a.delivered()), 1);
@@ -173,8 +173,8 @@ fn newer_connection_of_a_peer_replaces_the_older() {
 #[test]
 fn lanes_of_a_peer_coexist() {
     let a = Node::start(1);
-    let mut raft = Raw::admitted(9, &a);
-    let mut bulk = Raw::connect(&a);
+    let mut raft = RawSocket::admitted(9, &a);
+    let mut bulk = RawSocket::connect(&a);
     let lane = "Bulk".to_owned();
     bulk.write(&handshake_frame(GREETING, &Greeting { lane, ..greeting(9, a.id) }));
     bulk.read_frame();
@@ -189,8 +189,8 @@ fn dropping_transport_frees_port_and_connections() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.connect(&b);
     b.connect(&a);
-    let mut silent = Raw::connect(&a);
-    let mut admitted = Raw::admitted(9, &a);
+    let mut silent = RawSocket::connect(&a);
+    let mut admitted = RawSocket::admitted(9, &a);
     a.stop_transport();
     TcpListener::bind(&a.address).unwrap();
     silent.wait_closed();
@@ -203,7 +203,7 @@ fn connections_made_before_the_start_are_served() {
     let tcp = Tcp::bind("127.0.0.1:0").unwrap().options(options());
     let early = std::net::TcpStream::connect(tcp.local_addr()).unwrap();
     let a = Node::start_on(tcp, hello(1));
-    let mut early = Raw::over(early);
+    let mut early = RawSocket::over(early);
     early.write(&handshake_frame(GREETING, &greeting(9, a.id)));
     early.read_frame();
 }

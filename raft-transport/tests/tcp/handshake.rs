@@ -47,27 +47,27 @@ fn dialing_wrong_node_reports_its_node_id() {
 #[test]
 fn peer_with_our_node_id_is_refused() {
     let a = Node::start(1);
-    assert_eq!(Raw::refused(&greeting(1, a.id), &a), Refusal::Identity { node: a.id });
+    assert_eq!(RawSocket::refused(&greeting(1, a.id), &a), Refusal::Identity { node: a.id });
     assert_eq!(a.count(Count::RefusedIdentity), 1);
 }
 
 #[test]
 fn peer_without_common_version_is_refused() {
     #[derive(Serialize)]
-    struct FromTheFuture {
+    struct NewerGreeting {
         magic: &'static str,
         version_min: u8,
         version_max: u8,
         everything_else: [u64; 3],
     }
     let a = Node::start(1);
-    let future = FromTheFuture { magic: "raft-actor", version_min: 8, version_max: 9, everything_else: [1, 2, 3] };
-    assert_eq!(Raw::refused(&future, &a), Refusal::Version { ours: 1 });
+    let future = NewerGreeting { magic: "raft-actor", version_min: 8, version_max: 9, everything_else: [1, 2, 3] };
+    assert_eq!(RawSocket::refused(&future, &a), Refusal::Version { ours: 1 });
     let past = Greeting { version_min: 0, version_max: 0, ..greeting(9, a.id) };
-    assert_eq!(Raw::refused(&past, &a), Refusal::Version { ours: 1 });
+    assert_eq!(RawSocket::refused(&past, &a), Refusal::Version { ours: 1 });
     assert_eq!(a.count(Count::RefusedVersion), 2);
     // A peer that supports this version and newer ones is accepted, and told to use this version.
-    let mut newer = Raw::connect(&a);
+    let mut newer = RawSocket::connect(&a);
     newer.write(&handshake_frame(GREETING, &Greeting { version_max: 9, ..greeting(9, a.id) }));
     let (kind, welcome): (u8, Welcome) = newer.read_header();
     assert_eq!((kind, welcome.version), (WELCOME, 1));
@@ -76,17 +76,17 @@ fn peer_without_common_version_is_refused() {
 /// A listener gives these invalid answers to a handshake. The host must not accept any of them as a Welcome.
 #[test]
 fn invalid_handshake_reply_is_retried() {
-    let (a, friend) = (Node::start_with(hello(1), impatient()), Node::start(2));
+    let (a, friend) = (Node::start_with(hello(1), short_timeouts()), Node::start(2));
     a.connect(&friend);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     a.set_address(node(7), &listener.local_addr().unwrap().to_string());
     let welcome = |id, version| handshake_frame(WELCOME, &Welcome { version, hello: hello(id) });
     #[derive(Serialize)]
-    struct RefusedForALaterReason {
+    struct NewerRefusal {
         refusal: &'static str,
         text: &'static str,
     }
-    let later = RefusedForALaterReason { refusal: "TooOld", text: "this node is too old" };
+    let later = NewerRefusal { refusal: "TooOld", text: "this node is too old" };
     let mut damaged = welcome(7, 1);
     *damaged.last_mut().unwrap() ^= 1;
     let answers: [(&str, Vec<u8>); 9] = [
@@ -101,18 +101,18 @@ fn invalid_handshake_reply_is_retried() {
         ("a reason of a later build", handshake_frame(REFUSED, &later)),
     ];
     for (what, answer) in answers {
-        let mut raw = Raw::over(listener.accept().unwrap().0);
+        let mut raw = RawSocket::over(listener.accept().unwrap().0);
         let (kind, heard): (u8, Greeting) = raw.read_header();
         assert_eq!((kind, heard.to, heard.hello.node), (GREETING, 7, a.id), "{what}");
         raw.write(&answer);
         raw.finish();
     }
     // A silent listener is disconnected after the timeout.
-    let mut silent = Raw::over(listener.accept().unwrap().0);
+    let mut silent = RawSocket::over(listener.accept().unwrap().0);
     silent.read_frame();
     silent.wait_closed();
     // Finally the listener answers correctly, and the host accepts it.
-    let mut raw = Raw::over(listener.accept().unwrap().0);
+    let mut raw = RawSocket::over(listener.accept().unwrap().0);
     raw.read_frame();
     assert_eq!(a.count(Count::ConnectFailed), 10);
     raw.write(&welcome(7, 1));
@@ -126,8 +126,8 @@ fn invalid_handshake_reply_is_retried() {
 
 #[test]
 fn trickled_bytes_do_not_extend_handshake_timeout() {
-    let pair = Pair::start(impatient());
-    let mut slow = Raw::connect(&pair.target);
+    let pair = HostAndPeer::start(short_timeouts());
+    let mut slow = RawSocket::connect(&pair.target);
     // This is a valid handshake, but so long that it cannot be complete in time at this speed.
     slow.0.set_read_timeout(Some(Duration::from_millis(20))).unwrap();
     let mut greeting = greeting(9, pair.target.id);
@@ -147,9 +147,9 @@ fn trickled_bytes_do_not_extend_handshake_timeout() {
     }
     assert!(closed, "a byte from time to time keeps a connection open");
     assert_eq!(pair.target.count(Count::HandshakeTimedOut), 1);
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
-fn impatient() -> TcpOptions {
+fn short_timeouts() -> TcpOptions {
     TcpOptions { handshake_timeout: Duration::from_millis(500), ..options() }
 }

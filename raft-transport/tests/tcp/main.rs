@@ -1,6 +1,6 @@
 //! The TCP transport on real sockets, with correct and faulty peers.
 //!
-//! No test waits for a fixed time. Each waits for an event, and fails after [`support::PATIENCE`].
+//! No test waits for a fixed time. Each waits for an event, and fails after [`support::WAIT_MAX`].
 
 mod addresses;
 mod bulk;
@@ -9,6 +9,6 @@ mod exchange;
 mod handshake;
 mod malformed;
 mod overload;
-mod strangers;
 mod support;
 mod tls;
+mod unknown_connections;

@@ -49,76 +49,76 @@ fn forged<H: Serialize>(version: u8, kind: u8, header: &H, payload: &[u8]) -> Ve
 
 #[test]
 fn frames_of_impossible_lengths_close_the_connection() {
-    let pair = Pair::start(small_frames());
+    let pair = HostAndPeer::start(small_frames());
     for length in [0, 1, 9] {
-        let mut raw = Raw::admitted(9, &pair.target);
+        let mut raw = RawSocket::admitted(9, &pair.target);
         raw.write(&u32::to_be_bytes(length));
         raw.try_write(&vec![0; length as usize]);
         raw.wait_closed();
     }
     assert_eq!(pair.target.count(Count::ClosedFrameBroken), 3);
     for length in [FRAME_BYTES_MAX + 1, 1 << 30, u32::MAX] {
-        let mut raw = Raw::admitted(9, &pair.target);
+        let mut raw = RawSocket::admitted(9, &pair.target);
         // The connection is closed because of the length alone, before more data is sent.
         raw.write(&length.to_be_bytes());
         raw.wait_closed();
     }
     assert_eq!(pair.target.count(Count::ClosedFrameTooLarge), 3);
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
 fn frame_limit_is_exact() {
     let target = Node::start_with(hello(1), small_frames());
-    let mut raw = Raw::admitted(9, &target);
-    let overhead = frame(&bulky(node(9), target.id, 1, 30_000)).len() - 30_000 - 4;
+    let mut raw = RawSocket::admitted(9, &target);
+    let overhead = frame(&large_message(node(9), target.id, 1, 30_000)).len() - 30_000 - 4;
     let most = FRAME_BYTES_MAX as usize - overhead;
-    let largest = bulky(node(9), target.id, 2, most);
+    let largest = large_message(node(9), target.id, 2, most);
     assert_eq!(frame(&largest).len(), FRAME_BYTES_MAX as usize + 4);
     raw.write(&frame(&largest));
     assert_eq!(target.delivered(), largest);
-    raw.try_write(&frame(&bulky(node(9), target.id, 3, most + 1)));
+    raw.try_write(&frame(&large_message(node(9), target.id, 3, most + 1)));
     raw.wait_closed();
     assert_eq!(target.count(Count::ClosedFrameTooLarge), 1);
 }
 
 #[test]
 fn truncated_frame_is_not_delivered() {
-    let pair = Pair::start(options());
+    let pair = HostAndPeer::start(options());
     let whole = frame(&append(&pair.target, 3, 4));
     for end in 0..whole.len() {
-        let mut raw = Raw::admitted(9, &pair.target);
+        let mut raw = RawSocket::admitted(9, &pair.target);
         raw.write(&whole[..end]);
         raw.finish();
     }
     assert_eq!(pair.target.count(Count::ClosedByPeer), whole.len() as u64);
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
 fn frame_with_any_byte_changed_closes_the_connection() {
-    let pair = Pair::start(small_frames());
+    let pair = HostAndPeer::start(small_frames());
     let whole = frame(&append(&pair.target, 3, 4));
     for at in 0..whole.len() {
         let mut changed = whole.clone();
         changed[at] ^= 0x40;
-        let mut raw = Raw::admitted(9, &pair.target);
+        let mut raw = RawSocket::admitted(9, &pair.target);
         raw.try_write(&changed);
         // The flipped bit may be in the length of the frame. If the length became shorter, the rest of the frame is
         // invalid. If it became longer, the frame stays incomplete until the test ends the connection.
         raw.finish();
     }
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
 fn frame_of_a_future_version_closes_the_connection() {
-    let pair = Pair::start(options());
-    let mut raw = Raw::admitted(9, &pair.target);
+    let pair = HostAndPeer::start(options());
+    let mut raw = RawSocket::admitted(9, &pair.target);
     raw.write(&forged(2, 16, &(), &[]));
     raw.wait_closed();
     assert_eq!(pair.target.count(Count::ClosedFrameBroken), 1);
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn invalid_message_is_skipped_and_next_delivered() {
         round: u64,
         count: u32,
     }
-    let pair = Pair::start(options());
+    let pair = HostAndPeer::start(options());
     let to = pair.target.id.get();
     let append = |count| Header {
         from: 9,
@@ -158,7 +158,7 @@ fn invalid_message_is_skipped_and_next_delivered() {
         ("a header that is none", forged(1, 16, &(1, 2), &[])),
         ("a body that is none", forged(1, 16, &Header { from: 9, to, group: 1, body: "x" }, &[])),
     ];
-    let mut raw = Raw::admitted(9, &pair.target);
+    let mut raw = RawSocket::admitted(9, &pair.target);
     for (ignored, (what, bytes)) in (1..).zip(malformed) {
         raw.write(&bytes);
         raw.write(&frame(&message(node(9), pair.target.id, ignored)));
@@ -169,13 +169,13 @@ fn invalid_message_is_skipped_and_next_delivered() {
     raw.write(&frame(&message(node(9), pair.target.id, 77)));
     assert_eq!(mark(&pair.target.delivered()), 77);
     assert_eq!(pair.target.count(Count::IgnoredUnknownKind), 1);
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
 fn extreme_numbers_are_passed_to_the_core() {
     let target = Node::start(1);
-    let mut raw = Raw::admitted(9, &target);
+    let mut raw = RawSocket::admitted(9, &target);
     for (term, index) in [(u64::MAX, 0), (0, u64::MAX - 1), (u64::MAX, u64::MAX)] {
         raw.write(&frame(&append(&target, term, index)));
         assert_eq!(target.delivered(), append(&target, term, index));
@@ -184,25 +184,25 @@ fn extreme_numbers_are_passed_to_the_core() {
 
 #[test]
 fn misaddressed_message_closes_the_connection() {
-    let pair = Pair::start(options());
+    let pair = HostAndPeer::start(options());
     let (us, friend) = (pair.target.id, pair.friend.id);
     let misaddressed = [message(friend, us, 1), message(us, us, 1), message(node(9), friend, 1)];
     for (closed, envelope) in (1..).zip(misaddressed) {
-        let mut raw = Raw::admitted(9, &pair.target);
+        let mut raw = RawSocket::admitted(9, &pair.target);
         raw.write(&frame(&envelope));
         raw.wait_closed();
         assert_eq!(pair.target.count(Count::ClosedMisaddressed), closed, "{envelope:?}");
     }
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
 fn noisy_peer_does_not_affect_others() {
-    let pair = Pair::start(small_frames());
+    let pair = HostAndPeer::start(small_frames());
     proptest!(ProptestConfig::with_cases(100), |(noise in proptest::collection::vec(any::<u8>(), 0..2000))| {
-        let mut raw = Raw::admitted(9, &pair.target);
+        let mut raw = RawSocket::admitted(9, &pair.target);
         raw.try_write(&noise);
         raw.finish();
     });
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }

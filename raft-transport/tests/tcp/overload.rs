@@ -10,8 +10,8 @@ use raft_transport::{Count, TcpOptions};
 use crate::support::*;
 
 /// Accepts a connection from `from` as node 7, and completes the handshake.
-fn accept_as_seven(from: &Node, listener: &TcpListener) -> Raw {
-    let mut raw = Raw::over(listener.accept().unwrap().0);
+fn accept_as_seven(from: &Node, listener: &TcpListener) -> RawSocket {
+    let mut raw = RawSocket::over(listener.accept().unwrap().0);
     let (kind, _): (u8, Greeting) = raw.read_header();
     assert_eq!(kind, GREETING);
     raw.write(&handshake_frame(WELCOME, &Welcome { version: 1, hello: hello(7) }));
@@ -35,7 +35,7 @@ fn peer_that_never_reads_is_disconnected() {
     let _never_read = accept_as_seven(&a, &listener);
     // Send much more than fits into the kernel's buffers and the queue.
     for mark in 0..1000 {
-        a.send(bulky(a.id, node(7), mark, 100_000));
+        a.send(large_message(a.id, node(7), mark, 100_000));
     }
     a.lost(node(7));
     assert!(a.count(Count::DroppedQueueFull) > 0);
@@ -44,7 +44,7 @@ fn peer_that_never_reads_is_disconnected() {
     a.send(message(a.id, friend.id, 1));
     assert_eq!(mark(&friend.delivered()), 1, "others do not wait for it");
     // After the timeout, the connection is closed and another one is opened.
-    let _second = Raw::over(listener.accept().unwrap().0);
+    let _second = RawSocket::over(listener.accept().unwrap().0);
     assert_eq!(a.count(Count::Disconnected), 1);
     assert_eq!(a.hung_up_so_far(), [], "silence is for election timeouts");
 }
@@ -52,14 +52,14 @@ fn peer_that_never_reads_is_disconnected() {
 /// Scenario: a peer to which all packets are lost must not delay the heartbeats of other peers.
 #[test]
 fn black_holed_peer_does_not_delay_others() {
-    let options = TcpOptions { handshake_timeout: 100 * PATIENCE, connect_timeout: 100 * PATIENCE, ..options() };
+    let options = TcpOptions { handshake_timeout: 100 * WAIT_MAX, connect_timeout: 100 * WAIT_MAX, ..options() };
     let (a, friend) = (Node::start_with(hello(1), options), Node::start(2));
     a.connect(&friend);
     // The kernel accepts the connection, but no answer ever comes.
     let (_black_hole, address) = listener();
     a.set_address(node(7), &address);
     for mark in 0..100 {
-        a.send(bulky(a.id, node(7), mark, 1000));
+        a.send(large_message(a.id, node(7), mark, 1000));
         a.send(message(a.id, friend.id, mark));
     }
     for expected in 0..100 {
@@ -76,9 +76,9 @@ fn oversized_message_is_dropped_and_next_is_sent() {
     let options = TcpOptions { frame_bytes_max: 1000, ..options() };
     let (a, b) = (Node::start_with(hello(1), options), Node::start(2));
     a.connect(&b);
-    a.send(bulky(a.id, b.id, 1, 1000));
+    a.send(large_message(a.id, b.id, 1, 1000));
     a.lost(b.id);
-    a.send(bulky(a.id, b.id, 2, 100));
+    a.send(large_message(a.id, b.id, 2, 100));
     assert_eq!(mark(&b.delivered()), 2);
     assert_eq!(a.count(Count::DroppedUnsendable), 1);
 }
@@ -92,7 +92,7 @@ fn slow_host_applies_backpressure() {
     slow.hold_credit();
     sender.connect(&slow);
     for mark in 0..10_000 {
-        sender.send(bulky(sender.id, slow.id, mark, 10_000));
+        sender.send(large_message(sender.id, slow.id, mark, 10_000));
     }
     // First the host reaches its limit for unprocessed messages. Then the kernel's buffers are full, and finally the
     // sender's queue. Only then does the sender report the loss.
@@ -110,15 +110,15 @@ fn slow_host_applies_backpressure() {
 
 #[test]
 fn reconnecting_grants_no_extra_credit() {
-    let pair = Pair::start(TcpOptions { credit_bytes: CREDIT_BYTES, ..options() });
+    let pair = HostAndPeer::start(TcpOptions { credit_bytes: CREDIT_BYTES, ..options() });
     pair.target.hold_credit();
-    let whole = frame(&bulky(node(9), pair.target.id, 1, 30_000));
+    let whole = frame(&large_message(node(9), pair.target.id, 1, 30_000));
     for _ in 0..20 {
-        let mut raw = Raw::admitted(9, &pair.target);
+        let mut raw = RawSocket::admitted(9, &pair.target);
         raw.try_write(&whole);
     }
-    let mut last = Raw::admitted(9, &pair.target);
-    pair.still_serves_only_friends_beside(9);
+    let mut last = RawSocket::admitted(9, &pair.target);
+    pair.assert_serves_peer(9);
     assert!(pair.target.held() <= 3 + 1, "three of node 9, one of the friend");
     last.write(&frame(&message(node(9), pair.target.id, 2)));
     pair.target.release_credit();
@@ -130,9 +130,9 @@ fn reconnecting_grants_no_extra_credit() {
 #[test]
 fn frame_larger_than_whole_credit_still_gets_through() {
     let target = Node::start_with(hello(1), TcpOptions { credit_bytes: 1000, ..options() });
-    let mut raw = Raw::admitted(9, &target);
+    let mut raw = RawSocket::admitted(9, &target);
     for mark_sent in 0..3 {
-        raw.write(&frame(&bulky(node(9), target.id, mark_sent, 50_000)));
+        raw.write(&frame(&large_message(node(9), target.id, mark_sent, 50_000)));
         assert_eq!(mark(&target.delivered()), mark_sent);
     }
 }
@@ -140,7 +140,7 @@ fn frame_larger_than_whole_credit_still_gets_through() {
 /// An entry without a command takes one byte in a frame and fifty in memory.
 #[test]
 fn tiny_entries_cost_their_memory_in_credit() {
-    let pair = Pair::start(TcpOptions { credit_bytes: CREDIT_BYTES, ..options() });
+    let pair = HostAndPeer::start(TcpOptions { credit_bytes: CREDIT_BYTES, ..options() });
     pair.target.hold_credit();
     let noops =
         |index| Entry { position: LogPosition::new(Term::new(1), LogIndex::new(index)), payload: Payload::Noop };
@@ -154,9 +154,9 @@ fn tiny_entries_cost_their_memory_in_credit() {
         repair: None,
     });
     let envelope = Envelope { body: Body::Raft(message), ..self::message(node(9), pair.target.id, 0) };
-    let mut raw = Raw::admitted(9, &pair.target);
+    let mut raw = RawSocket::admitted(9, &pair.target);
     raw.write(&frame(&envelope).repeat(20));
     let turns = 50;
-    (0..turns).for_each(|_| pair.still_serves_only_friends_beside(9));
+    (0..turns).for_each(|_| pair.assert_serves_peer(9));
     assert!(pair.target.held() <= 2 + turns, "{} at once", pair.target.held() - turns);
 }

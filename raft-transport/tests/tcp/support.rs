@@ -16,7 +16,7 @@ use raft_transport::{Count, Tcp, TcpCounters, TcpOptions};
 use serde::{Deserialize, Serialize};
 
 /// How long a test waits for an expected event. Only a failing test waits that long.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(20);
 
 pub(crate) fn node(id: u64) -> NodeId {
     NodeId::from(id)
@@ -50,29 +50,29 @@ pub(crate) enum Event {
 }
 
 /// A host that accepts the members of its cluster and records all events.
-struct Host {
+struct RecordingHost {
     hello: Hello,
     events: Mutex<Sender<Event>>,
     /// The messages that this test host pretends not to have processed, so that their senders are slowed down. `None`
     /// if every message counts as processed at once.
-    held: Arc<Mutex<Option<Held>>>,
+    held: Arc<Mutex<Option<HeldCredits>>>,
 }
 
 /// Flow-control credits that the test withholds from the transport, so that their messages count as unprocessed.
 /// `is_held` selects these messages.
-struct Held {
+struct HeldCredits {
     credits: Vec<Credit>,
     is_held: fn(&Envelope) -> bool,
 }
 
-impl Host {
+impl RecordingHost {
     fn record(&self, event: Event) {
         // Sending the event fails if the test has already ended.
         let _ = self.events.lock().unwrap().send(event);
     }
 }
 
-impl Inbound for Host {
+impl Inbound for RecordingHost {
     fn admit(&self, hello: &Hello) -> Result<(), Refusal> {
         if hello.cluster != self.hello.cluster {
             return Err(Refusal::Cluster { ours: self.hello.cluster.clone() });
@@ -138,7 +138,7 @@ pub(crate) struct Node {
     pub(crate) counters: Arc<TcpCounters>,
     events: Receiver<Event>,
     commands: tokio::sync::mpsc::UnboundedSender<Command>,
-    held: Arc<Mutex<Option<Held>>>,
+    held: Arc<Mutex<Option<HeldCredits>>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -157,7 +157,8 @@ impl Node {
         let (commands, mut inbox) = tokio::sync::mpsc::unbounded_channel();
         let (events_in, events) = channel();
         let held = Arc::new(Mutex::new(None));
-        let host = Arc::new(Host { hello: hello.clone(), events: Mutex::new(events_in), held: Arc::clone(&held) });
+        let host =
+            Arc::new(RecordingHost { hello: hello.clone(), events: Mutex::new(events_in), held: Arc::clone(&held) });
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             tokio::task::LocalSet::new().block_on(&runtime, async {
@@ -200,14 +201,14 @@ impl Node {
     pub(crate) fn barrier(&self) {
         let (done, reached) = channel();
         self.command(Command::Barrier(done));
-        reached.recv_timeout(PATIENCE).unwrap();
+        reached.recv_timeout(WAIT_MAX).unwrap();
     }
 
     /// Drops the transport. Its thread continues.
     pub(crate) fn stop_transport(&self) {
         let (done, stopped) = channel();
         self.command(Command::Stop(done));
-        stopped.recv_timeout(PATIENCE).unwrap();
+        stopped.recv_timeout(WAIT_MAX).unwrap();
     }
 
     /// Connects to `other`, and waits until it has accepted the connection.
@@ -223,7 +224,7 @@ impl Node {
     /// Waits for an event, and ignores the earlier ones.
     pub(crate) fn wait<T>(&self, what: &str, mut is_it: impl FnMut(Event) -> Option<T>) -> T {
         loop {
-            match self.events.recv_timeout(PATIENCE) {
+            match self.events.recv_timeout(WAIT_MAX) {
                 Ok(event) => {
                     if let Some(it) = is_it(event) {
                         return it;
@@ -298,7 +299,7 @@ impl Node {
     /// Waits for a condition that only the counters show.
     pub(crate) fn eventually(&self, what: &str, mut is_so: impl FnMut(&Self) -> bool) {
         let pause = Duration::from_millis(2);
-        for _ in 0..PATIENCE.as_millis() / pause.as_millis() {
+        for _ in 0..WAIT_MAX.as_millis() / pause.as_millis() {
             if is_so(self) {
                 return;
             }
@@ -315,7 +316,7 @@ impl Node {
 
     /// Makes the transport treat further received messages as unprocessed if `is_held` selects them.
     pub(crate) fn hold_credit_of(&self, is_held: fn(&Envelope) -> bool) {
-        *self.held.lock().unwrap() = Some(Held { credits: Vec::new(), is_held });
+        *self.held.lock().unwrap() = Some(HeldCredits { credits: Vec::new(), is_held });
     }
 
     /// Returns how many received messages the transport still treats as unprocessed.
@@ -346,7 +347,7 @@ pub(crate) fn message(from: NodeId, to: NodeId, mark: u64) -> Envelope {
 }
 
 /// Returns a message of about this size.
-pub(crate) fn bulky(from: NodeId, to: NodeId, mark: u64, bytes: usize) -> Envelope {
+pub(crate) fn large_message(from: NodeId, to: NodeId, mark: u64, bytes: usize) -> Envelope {
     let requests = vec![vec![0; bytes].into()];
     let forward = Forward { id: mark, timeout_ms: 1, kind: ForwardKind::Write, term: None, requests };
     Envelope { from, to, group: GroupId::from(1), body: Body::Forward(forward) }
@@ -411,16 +412,16 @@ pub(crate) fn handshake_frame<H: Serialize>(kind: u8, header: &H) -> Vec<u8> {
 }
 
 /// A socket that the test controls.
-pub(crate) struct Raw(pub TcpStream);
+pub(crate) struct RawSocket(pub TcpStream);
 
-impl Raw {
+impl RawSocket {
     pub(crate) fn connect(to: &Node) -> Self {
         Self::over(TcpStream::connect(&to.address).unwrap())
     }
 
     pub(crate) fn over(stream: TcpStream) -> Self {
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream.set_write_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(WAIT_MAX)).unwrap();
+        stream.set_write_timeout(Some(WAIT_MAX)).unwrap();
         Self(stream)
     }
 
@@ -495,13 +496,13 @@ pub(crate) fn is_closed(error: &io::Error) -> bool {
 }
 
 /// A host that gets invalid input, and a peer of it that works correctly.
-pub(crate) struct Pair {
+pub(crate) struct HostAndPeer {
     pub(crate) target: Node,
     pub(crate) friend: Node,
     next_mark: std::cell::Cell<u64>,
 }
 
-impl Pair {
+impl HostAndPeer {
     pub(crate) fn start(options: TcpOptions) -> Self {
         let pair = Self {
             target: Node::start_with(hello(1), options),
@@ -513,7 +514,7 @@ impl Pair {
     }
 
     /// Checks that the host still receives the messages of the correct peer, and has accepted no others.
-    pub(crate) fn still_serves_only_friends(&self) {
+    pub(crate) fn assert_serves_only_peer(&self) {
         let mark = self.next_mark.get();
         self.next_mark.set(mark + 1);
         let sent = message(self.friend.id, self.target.id, mark);
@@ -522,7 +523,7 @@ impl Pair {
     }
 
     /// Checks that the host still receives the messages of the correct peer. Messages of node `other` are ignored.
-    pub(crate) fn still_serves_only_friends_beside(&self, other: u64) {
+    pub(crate) fn assert_serves_peer(&self, other: u64) {
         let sent = message(self.friend.id, self.target.id, 1);
         self.friend.send(sent.clone());
         let heard = |event| match event {

@@ -23,7 +23,7 @@ pub(crate) struct Ca {
 }
 
 /// The settings of a certificate.
-pub(crate) struct Wanted<'a> {
+pub(crate) struct CertificateSpec<'a> {
     pub(crate) name: &'a str,
     /// How long the certificate is valid from now on, in days. It has expired if this is negative.
     pub(crate) days: i64,
@@ -46,11 +46,11 @@ impl Ca {
     }
 
     pub(crate) fn node(&self, id: u64) -> Tls {
-        self.issue(&Wanted { name: &format!("raft:test/node/{id}"), days: 365 })
+        self.issue(&CertificateSpec { name: &format!("raft:test/node/{id}"), days: 365 })
     }
 
     /// Issues a certificate, and loads it.
-    pub(crate) fn issue(&self, wanted: &Wanted<'_>) -> Tls {
+    pub(crate) fn issue(&self, wanted: &CertificateSpec<'_>) -> Tls {
         let file = wanted.name.replace([':', '/'], "-");
         self.write(&file, wanted, None);
         self.load(&file).unwrap()
@@ -64,7 +64,7 @@ impl Ca {
 
     /// Writes a certificate and its key to `FILE.pem` and `FILE.key`. If a number of days is given, an intermediate CA
     /// issues the certificate, and is valid for that time.
-    pub(crate) fn write(&self, file: &str, wanted: &Wanted<'_>, through: Option<i64>) {
+    pub(crate) fn write(&self, file: &str, wanted: &CertificateSpec<'_>, through: Option<i64>) {
         let key = KeyPair::generate().unwrap();
         let mut params = valid_for(CertificateParams::default(), wanted.days);
         let name = SanType::URI(wanted.name.try_into().unwrap());

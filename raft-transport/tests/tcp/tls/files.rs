@@ -9,12 +9,12 @@ use raft_transport::tls::names_of;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConnection, ServerConfig, ServerConnection};
 
-use super::certificates::{Ca, DAY, Wanted};
+use super::certificates::{Ca, CertificateSpec, DAY};
 use super::{client_config, exchange, start};
 use crate::support::message;
 
-fn wanted(days: i64) -> Wanted<'static> {
-    Wanted { name: "raft:test/node/2", days }
+fn wanted(days: i64) -> CertificateSpec<'static> {
+    CertificateSpec { name: "raft:test/node/2", days }
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn unusable_new_files_keep_old_certificate() {
     let (names, expires_at) = (certificate.names(), certificate.expires_at());
     let (file, pem) = ("raft-test-node-2", |file: &str| format!("{file}.pem"));
     ca.write("other", &wanted(30), None);
-    ca.write("third", &Wanted { name: "raft:test/node/3", days: 90 }, None);
+    ca.write("third", &CertificateSpec { name: "raft:test/node/3", days: 90 }, None);
     other.write("foreign", &wanted(90), None);
     let cases = [
         ("is not PEM", "no certificate", "nonsense".to_owned(), None),

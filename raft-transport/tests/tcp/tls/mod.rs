@@ -2,7 +2,7 @@
 
 mod certificates;
 mod files;
-mod noise;
+mod garbage_input;
 
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
@@ -19,7 +19,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName}
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, ConfigBuilder, StreamOwned, WantsVerifier};
 
 use crate::support::*;
-use certificates::{Ca, Wanted};
+use certificates::{Ca, CertificateSpec};
 
 /// Returns a transport on any free port.
 fn tcp() -> Tcp {
@@ -34,8 +34,8 @@ fn start(id: u64, tls: Tls) -> Node {
 fn exchange(a: &Node, b: &Node) {
     for (from, to, mark) in [(a, b, 1), (b, a, 2)] {
         from.connect(to);
-        from.send(bulky(from.id, to.id, mark, 1_000_000));
-        assert_eq!(to.delivered(), bulky(from.id, to.id, mark, 1_000_000));
+        from.send(large_message(from.id, to.id, mark, 1_000_000));
+        assert_eq!(to.delivered(), large_message(from.id, to.id, mark, 1_000_000));
     }
 }
 
@@ -66,7 +66,7 @@ fn certified_host_finds_members_via_any_address() {
 #[test]
 fn expired_or_foreign_certificate_is_refused() {
     let (ca, other) = (Ca::new(), Ca::new());
-    let expired = ca.issue(&Wanted { name: "raft:test/node/2", days: -1 });
+    let expired = ca.issue(&CertificateSpec { name: "raft:test/node/2", days: -1 });
     for (certificate, reason) in [(expired, Count::TlsExpired), (other.node(2), Count::TlsForeignCa)] {
         let (good, bad) = (start(1, ca.node(1)), start(2, certificate));
         bad.set_address(good.id, &good.address);
@@ -114,16 +114,16 @@ fn node_refuses_to_start_with_others_certificate() {
     let ca = Ca::new();
     for (certificate, name) in [(ca.node(2), "raft:test/node/2"), (client(&ca), "raft:test/client/billing")] {
         assert_eq!(certificate.names()[0].to_string(), name);
-        let started = Box::new(tcp().tls(certificate)).start(hello(1), Arc::new(Nothing));
+        let started = Box::new(tcp().tls(certificate)).start(hello(1), Arc::new(StubHost));
         let error = started.map(drop).unwrap_err().to_string();
         assert!(error.contains(name) && error.contains("raft:test/node/1"), "{error}");
     }
 }
 
 /// A stub host that does nothing, for a transport that fails to start.
-struct Nothing;
+struct StubHost;
 
-impl Inbound for Nothing {
+impl Inbound for StubHost {
     fn admit(&self, _: &Hello) -> Result<(), Refusal> {
         Ok(())
     }
@@ -138,7 +138,7 @@ impl Inbound for Nothing {
 }
 
 fn client(ca: &Ca) -> Tls {
-    ca.issue(&Wanted { name: "raft:test/client/billing", days: 1 })
+    ca.issue(&CertificateSpec { name: "raft:test/client/billing", days: 1 })
 }
 
 #[allow(deprecated, reason = "only one provider is built, and this finds it")]
@@ -147,19 +147,19 @@ fn client_config() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 }
 
 /// An encrypted connection that the test controls.
-struct Secure(StreamOwned<ClientConnection, TcpStream>);
+struct TlsSocket(StreamOwned<ClientConnection, TcpStream>);
 
-impl Secure {
+impl TlsSocket {
     /// Connects with a certificate of this name.
     fn connect(to: &Node, ca: &Ca, name: &str) -> Self {
-        ca.write("raw", &Wanted { name, days: 1 }, None);
+        ca.write("raw", &CertificateSpec { name, days: 1 }, None);
         let certificate = CertificateDer::from_pem_slice(ca.read_file("raw.pem").as_bytes()).unwrap();
         let key = PrivateKeyDer::from_pem_slice(ca.read_file("raw.key").as_bytes()).unwrap();
         let config = client_config().with_root_certificates(ca.roots());
         let config = config.with_client_auth_cert(vec![certificate], key).unwrap();
         let host = ServerName::from(IpAddr::from(Ipv4Addr::LOCALHOST));
         let session = ClientConnection::new(Arc::new(config), host).unwrap();
-        Self(StreamOwned::new(session, Raw::connect(to).0))
+        Self(StreamOwned::new(session, RawSocket::connect(to).0))
     }
 
     /// Sends this greeting, and waits until the node accepts it.
@@ -194,7 +194,7 @@ fn certificate_cannot_impersonate_another_node() {
     let target = start(1, ca.node(1));
     let names = ["raft:test/node/9", "raft:test/client/billing", "raft:other/node/2", "https://node/2"];
     for (refused, name) in (1..).zip(names) {
-        let refusal = Secure::connect(&target, &ca, name).refused(&greeting(2, target.id));
+        let refusal = TlsSocket::connect(&target, &ca, name).refused(&greeting(2, target.id));
         assert!(
             matches!(&refusal, Refusal::Certificate { claimed, .. } if claimed == "raft:test/node/2"),
             "{refusal:?}"

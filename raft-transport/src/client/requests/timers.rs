@@ -6,21 +6,21 @@ use raft_actor::envelope::ForwardKind;
 use raft_actor::remote;
 use tokio::time::Instant;
 
-use super::{Destination, Request, Requests, Waiter};
+use super::{Destination, PendingRequest, PendingRequests, Waiter};
 use crate::client::after;
-use crate::client::error::{RemoteError, Trouble};
+use crate::client::error::{RemoteError, WaitingFor};
 
-impl Requests {
+impl PendingRequests {
     /// Handles all deadlines and delays that have expired. The caller then has to send the waiting requests.
-    pub(in crate::client) fn on_time(&mut self, now: Instant) {
+    pub(in crate::client) fn on_timer(&mut self, now: Instant) {
         self.alarm = None;
         if self.retry_at.is_some_and(|at| at <= now) {
             self.try_again();
         }
         self.expire(now);
-        self.doubt_the_node(now);
-        self.give_signs_of_life(now);
-        self.wake_for_what_is_left();
+        self.leave_if_silent(now);
+        self.send_keep_alives(now);
+        self.schedule_next_wake();
     }
 
     /// Queues the requests again that nodes have returned unprocessed.
@@ -49,21 +49,21 @@ impl Requests {
         let mut late = Vec::new();
         let connected = self.line.is_some();
         for session in self.sessions.values_mut() {
-            take_late(session.held_mut(), now, Trouble::Unanswered, &mut late);
+            take_expired(session.held_mut(), now, WaitingFor::Unanswered, &mut late);
         }
-        let trouble = if connected { Trouble::NoLeader } else { Trouble::Unconnected };
+        let trouble = if connected { WaitingFor::NoLeader } else { WaitingFor::Unconnected };
         for queue in &mut self.queues {
-            take_late(queue, now, trouble, &mut late);
+            take_expired(queue, now, trouble, &mut late);
         }
         for request in self.parked.extract_if(.., |request| request.deadline <= now) {
-            let trouble = request.trouble.unwrap_or(Trouble::NoLeader);
+            let trouble = request.trouble.unwrap_or(WaitingFor::NoLeader);
             late.push((request, trouble));
         }
         for flight in self.flights.values_mut() {
             for place in &mut flight.requests {
                 if let Some(request) = place.take_if(|request| request.deadline <= now) {
                     flight.left -= 1;
-                    late.push((request, Trouble::Unanswered));
+                    late.push((request, WaitingFor::Unanswered));
                 }
             }
         }
@@ -76,7 +76,7 @@ impl Requests {
 
     /// Changes the node if it has not answered for a while. A node that is stopped or cut off from the others keeps its
     /// connections open and says nothing.
-    fn doubt_the_node(&mut self, now: Instant) {
+    fn leave_if_silent(&mut self, now: Instant) {
         let Some(line) = &self.line else { return };
         let Some(flight) = self.flights.values().next() else { return };
         if after(self.patience, flight.sent_at.max(line.heard_at)) <= now && self.destination.is_none() {
@@ -88,14 +88,14 @@ impl Requests {
         }
     }
 
-    fn give_signs_of_life(&mut self, now: Instant) {
+    fn send_keep_alives(&mut self, now: Instant) {
         let mut signs = Vec::new();
         for (id, session) in &mut self.sessions {
-            if let Some((client, acknowledged)) = session.begin_sign(now)
+            if let Some((client, acknowledged)) = session.begin_keep_alive(now)
                 && let Ok(bytes) = remote::keep_alive(&client, acknowledged)
             {
                 let waiter = Waiter::Sign { session: *id, client };
-                signs.push(Request::new(ForwardKind::Write, bytes, after(self.options.timeout, now), waiter));
+                signs.push(PendingRequest::new(ForwardKind::Write, bytes, after(self.options.timeout, now), waiter));
             }
         }
         for sign in signs {
@@ -106,10 +106,10 @@ impl Requests {
     }
 
     /// Schedules the background task to wake at the next deadline, or at the end of the next delay.
-    fn wake_for_what_is_left(&mut self) {
+    fn schedule_next_wake(&mut self) {
         let held = self.sessions.values_mut().filter_map(|session| session.held_mut().iter().map(|r| r.deadline).min());
         let mut earliest: Vec<Instant> = held.collect();
-        earliest.extend(self.sessions.values().filter_map(|session| session.sign_due()));
+        earliest.extend(self.sessions.values().filter_map(|session| session.keep_alive_due()));
         earliest.extend(self.queues.iter().flatten().map(|request| request.deadline).min());
         earliest.extend(self.parked.iter().map(|request| request.deadline).min());
         let flying = self.flights.values().flat_map(|flight| flight.requests.iter().flatten());
@@ -122,7 +122,12 @@ impl Requests {
     }
 }
 
-fn take_late(queue: &mut VecDeque<Request>, now: Instant, trouble: Trouble, late: &mut Vec<(Request, Trouble)>) {
+fn take_expired(
+    queue: &mut VecDeque<PendingRequest>,
+    now: Instant,
+    trouble: WaitingFor,
+    late: &mut Vec<(PendingRequest, WaitingFor)>,
+) {
     if queue.iter().all(|request| request.deadline > now) {
         return;
     }

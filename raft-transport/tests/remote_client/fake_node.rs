@@ -14,7 +14,7 @@ use raft_actor::transport::{DirectoryId, Hello, Incarnation};
 use serde::{Deserialize, Serialize};
 
 /// How long a test waits for an expected event. Only a failing test waits that long.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_MAX: Duration = Duration::from_secs(20);
 
 const WELCOME: u8 = 2;
 const CLIENT_GREETING: u8 = 4;
@@ -50,15 +50,15 @@ impl FakeNode {
     }
 
     /// Waits for a client, and accepts it.
-    pub(crate) fn admit(&self) -> Line {
+    pub(crate) fn admit(&self) -> ClientConnection {
         self.admit_telling(&[])
     }
 
     /// Accepts a client, and sends it the addresses of these nodes.
-    pub(crate) fn admit_telling(&self, others: &[&Self]) -> Line {
+    pub(crate) fn admit_telling(&self, others: &[&Self]) -> ClientConnection {
         let (stream, _) = self.listener.accept().unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        let mut line = Line { node: self.id, stream };
+        stream.set_read_timeout(Some(WAIT_MAX)).unwrap();
+        let mut line = ClientConnection { node: self.id, stream };
         let bytes = line.frame().expect("a greeting");
         let frame = Frame::parse(&bytes, 0).unwrap();
         assert_eq!(frame.kind, CLIENT_GREETING);
@@ -82,12 +82,12 @@ impl FakeNode {
 }
 
 /// A connection of a client.
-pub(crate) struct Line {
+pub(crate) struct ClientConnection {
     node: u64,
     stream: TcpStream,
 }
 
-impl Line {
+impl ClientConnection {
     /// Reads a frame. Returns `None` if the client has closed the connection.
     fn frame(&mut self) -> Option<Vec<u8>> {
         let mut length = [0; 4];

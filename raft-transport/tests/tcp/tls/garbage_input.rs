@@ -11,7 +11,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, RootCertStore};
 
 use super::certificates::Ca;
-use super::{Secure, client_config, start};
+use super::{TlsSocket, client_config, start};
 use crate::support::*;
 
 /// Number of connections in the test. Each sends something else.
@@ -38,14 +38,14 @@ fn noise(rng: &mut StdRng, bytes_max: usize) -> Vec<u8> {
 #[test]
 fn tls_port_survives_arbitrary_input() {
     let ca = Ca::new();
-    let limits = TcpOptions { handshakes_max: HANDSHAKES_MAX, handshake_timeout: 100 * PATIENCE, ..options() };
+    let limits = TcpOptions { handshakes_max: HANDSHAKES_MAX, handshake_timeout: 100 * WAIT_MAX, ..options() };
     let target = Node::start_on(Tcp::bind("127.0.0.1:0").unwrap().options(limits).tls(ca.node(1)), hello(1));
     let friend = start(2, ca.node(2));
     friend.connect(&target);
     let (mut rng, hello) = (StdRng::seed_from_u64(7), client_hello());
     let mut silent = Vec::new();
     for _ in 0..CONNECTIONS {
-        let mut raw = Raw::connect(&target);
+        let mut raw = RawSocket::connect(&target);
         match rng.random_range(0..6) {
             0 => raw.try_write(&noise(&mut rng, 2_000)),
             1 => raw.try_write(&[&[0x16, 0x03, 0x01], &noise(&mut rng, 40_000)[..]].concat()),
@@ -83,7 +83,7 @@ fn tls_port_survives_arbitrary_input() {
 
     // A node that is admitted and then sends records that do not belong to its session.
     for _ in 0..20 {
-        let mut admitted = Secure::connect(&target, &ca, "raft:test/node/9").admitted(&greeting(9, target.id));
+        let mut admitted = TlsSocket::connect(&target, &ca, "raft:test/node/9").admitted(&greeting(9, target.id));
         let mut record = noise(&mut rng, 5_000);
         record.splice(0..0, [0x17, 0x03, 0x03, 0x01, 0x00]);
         let _ = admitted.0.sock.write_all(&record);

@@ -15,10 +15,10 @@ use raft_actor::NodeId;
 use tokio::time::Instant;
 
 use super::link::ConnectError;
-use crate::dial::Place;
+use crate::dial::Candidate;
 
 /// Maximum number of addresses to remember for one peer, of those that the `RaftHost` has given.
-const TOLD_MAX: usize = 4;
+const CONFIGURED_MAX: usize = 4;
 /// Maximum length of an address. The name of a host has at most 253 bytes.
 const ADDRESS_BYTES_MAX: usize = 260;
 /// How long a peer may be unreachable before there is a warning. Hosts that start at the same time cannot reach each
@@ -31,7 +31,7 @@ const WARN_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 
 /// When to use the address that a peer has sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Worth {
+enum AddressPolicy {
     /// Never use the address that the peer has sent, because the peer answers at one that the `RaftHost` has given.
     Nothing,
     /// Use the address that the peer has sent only if the peer is not found at those that the `RaftHost` has given.
@@ -42,15 +42,15 @@ enum Worth {
 
 /// The known addresses of one peer.
 #[derive(Debug, Default)]
-pub(super) struct Whereabouts {
+pub(super) struct PeerAddresses {
     /// The addresses that the `RaftHost` has given for this peer, latest first.
     told: Vec<String>,
     /// The address that the peer sent when it last connected, and when to use it.
-    announced: Option<(String, Worth)>,
+    announced: Option<(String, AddressPolicy)>,
     /// The addresses that other members have named for this peer, latest first.
     heard: Vec<String>,
     /// The address at which the peer last answered, in the form in which it was first given.
-    reached: Option<Place>,
+    reached: Option<Candidate>,
     /// The time of the first failed attempt since the last success.
     unreachable_since: Option<Instant>,
     warned_at: Option<Instant>,
@@ -59,16 +59,16 @@ pub(super) struct Whereabouts {
     warn_interval: Duration,
 }
 
-impl Whereabouts {
+impl PeerAddresses {
     /// Adds an address that the `RaftHost` has given. Returns whether it is new, and the peer has not been reached
     /// there yet.
-    pub(super) fn tell(&mut self, address: &str) -> bool {
+    pub(super) fn add_configured(&mut self, address: &str) -> bool {
         let known = self.told.iter().position(|told| told == address);
         if let Some(place) = known {
             self.told.remove(place);
         }
         self.told.insert(0, address.to_owned());
-        self.told.truncate(TOLD_MAX);
+        self.told.truncate(CONFIGURED_MAX);
         // The transport has probably reached a moved peer at its new address before the `RaftHost` learns that address.
         let is_new = known.is_none() && !self.is_reached(address);
         if is_new {
@@ -79,27 +79,27 @@ impl Whereabouts {
     }
 
     /// Records the address that the peer has sent. `is_certain` is false if it has sent only a port.
-    pub(super) fn announce(&mut self, address: String, is_certain: bool) -> Announced {
+    pub(super) fn announce(&mut self, address: String, is_certain: bool) -> AddressChange {
         match &self.announced {
-            Some((before, _)) if *before == address => Announced::Same,
+            Some((before, _)) if *before == address => AddressChange::Same,
             Some(_) if is_certain => {
-                self.announced = Some((address, Worth::News));
+                self.announced = Some((address, AddressPolicy::News));
                 self.reached = None;
-                Announced::Moved
+                AddressChange::Moved
             }
             Some(_) | None => {
-                self.announced = Some((address, Worth::LastResort));
-                Announced::First
+                self.announced = Some((address, AddressPolicy::LastResort));
+                AddressChange::First
             }
         }
     }
 
-    pub(super) fn is_told(&self) -> bool {
+    pub(super) fn is_configured(&self) -> bool {
         !self.told.is_empty()
     }
 
     /// Records that the connection to this address works.
-    pub(super) fn reached(&mut self, place: &Place) {
+    pub(super) fn reached(&mut self, place: &Candidate) {
         // If a name led to this IP address before, keep the name, because it stays valid when the IP address changes.
         let is_known = place.is_resolved() && self.was_at(place);
         let reached = if is_known { self.reached.take() } else { None }.unwrap_or_else(|| place.clone());
@@ -107,13 +107,13 @@ impl Whereabouts {
         if let Some((address, worth)) = &mut self.announced
             && !reached.is(address)
         {
-            *worth = Worth::Nothing;
+            *worth = AddressPolicy::Nothing;
         }
         self.reached = Some(reached);
     }
 
     /// Returns whether the peer last answered at this address.
-    pub(super) fn was_at(&self, place: &Place) -> bool {
+    pub(super) fn was_at(&self, place: &Candidate) -> bool {
         self.reached_at().is_some() && self.reached_at() == place.address
     }
 
@@ -122,40 +122,40 @@ impl Whereabouts {
     }
 
     /// Returns the addresses to try first, the most promising one at the beginning.
-    pub(super) fn promising(&self) -> Vec<String> {
+    pub(super) fn preferred(&self) -> Vec<String> {
         let reached = self.reached_at().map(|address| address.to_string());
-        reached.into_iter().chain(self.announced(Worth::News)).chain(self.told.iter().cloned()).collect()
+        reached.into_iter().chain(self.announced(AddressPolicy::News)).chain(self.told.iter().cloned()).collect()
     }
 
     /// Returns the address that the peer itself has sent, to try if the peer is not found at those that the `RaftHost`
     /// has given.
     fn last_resort(&self) -> Option<String> {
-        self.announced(Worth::LastResort).filter(|address| !self.told.contains(address))
+        self.announced(AddressPolicy::LastResort).filter(|address| !self.told.contains(address))
     }
 
     /// Records an address that another member has named for this peer.
-    pub(super) fn hear(&mut self, address: &str) {
-        if is_of_use(address) {
+    pub(super) fn add_hint(&mut self, address: &str) {
+        if is_usable(address) {
             self.heard.retain(|heard| heard != address);
             self.heard.insert(0, address.to_owned());
-            self.heard.truncate(TOLD_MAX);
+            self.heard.truncate(CONFIGURED_MAX);
         }
     }
 
-    /// Returns the addresses to try if the peer is not found at the [promising](Self::promising) ones.
-    pub(super) fn elsewhere(&self) -> Vec<String> {
+    /// Returns the addresses to try if the peer is not found at the [promising](Self::preferred) ones.
+    pub(super) fn fallbacks(&self) -> Vec<String> {
         let own = self.last_resort();
         let heard = self.heard.iter().filter(|heard| !self.told.contains(heard) && own.as_ref() != Some(*heard));
         own.iter().chain(heard).cloned().collect()
     }
 
-    fn announced(&self, of_worth: Worth) -> Option<String> {
+    fn announced(&self, of_worth: AddressPolicy) -> Option<String> {
         self.announced.as_ref().filter(|(_, worth)| *worth == of_worth).map(|(address, _)| address.clone())
     }
 
     /// Returns whether the peer last answered at this address.
     fn is_reached(&self, address: &str) -> bool {
-        let is_same = |place: &Place| place.is(address) || address.parse().ok().is_some_and(|at| place.is_at(at));
+        let is_same = |place: &Candidate| place.is(address) || address.parse().ok().is_some_and(|at| place.is_at(at));
         self.reached.as_ref().is_some_and(is_same)
     }
 
@@ -172,7 +172,7 @@ impl Whereabouts {
         let latest = self.told.first()?;
         let is_reached = |address: &&String| self.is_reached(address);
         let announced = self.announced.as_ref().map(|(address, _)| address).filter(is_reached).cloned();
-        let announced = announced.or_else(|| self.announced(Worth::News));
+        let announced = announced.or_else(|| self.announced(AddressPolicy::News));
         Some(announced.unwrap_or_else(|| self.told.iter().find(is_reached).unwrap_or(latest).clone()))
     }
 
@@ -191,7 +191,7 @@ impl Whereabouts {
 
 /// How an address that a peer has sent relates to the one that it sent before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Announced {
+pub(super) enum AddressChange {
     Same,
     First,
     Moved,
@@ -199,7 +199,7 @@ pub(super) enum Announced {
 
 /// Returns whether other hosts can use `address`. They cannot if it stands for all interfaces of a machine or for any
 /// port.
-pub(super) fn is_of_use(address: &str) -> bool {
+pub(super) fn is_usable(address: &str) -> bool {
     let port = address.rsplit_once(':').and_then(|(host, port)| port.parse::<u16>().ok().filter(|_| !host.is_empty()));
     let is_anywhere = address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified());
     address.len() <= ADDRESS_BYTES_MAX && port.is_some_and(|port| port != 0) && !is_anywhere
@@ -208,7 +208,7 @@ pub(super) fn is_of_use(address: &str) -> bool {
 /// Returns the address of a peer that has connected from `from`, if it has sent one. It is certain if the peer has sent
 /// a complete address. Otherwise it is the peer's port at the machine that the connection comes from.
 pub(super) fn announced(address: &str, port: Option<u16>, from: IpAddr) -> Option<(String, bool)> {
-    if is_of_use(address) {
+    if is_usable(address) {
         return Some((address.to_owned(), true));
     }
     let port = port.filter(|port| *port != 0)?;
@@ -217,9 +217,9 @@ pub(super) fn announced(address: &str, port: Option<u16>, from: IpAddr) -> Optio
 
 /// The failed attempts to connect to a peer, one for each address.
 #[derive(Debug, Default)]
-pub(super) struct Failures(pub(super) Vec<(Place, ConnectError)>);
+pub(super) struct ConnectFailures(pub(super) Vec<(Candidate, ConnectError)>);
 
-impl fmt::Display for Failures {
+impl fmt::Display for ConnectFailures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.is_empty() {
             return f.write_str("no address is known");
@@ -232,7 +232,7 @@ impl fmt::Display for Failures {
 }
 
 /// Warns that a peer is unreachable.
-pub(super) fn warn(peer: NodeId, failures: &Failures) {
+pub(super) fn warn(peer: NodeId, failures: &ConnectFailures) {
     tracing::warn!(
         "node {peer} cannot be reached: {failures}. Check that it runs and that one of these addresses is right. If it \
          has moved, change its address in the membership; if it was removed, take it off this node's list of peers"
@@ -246,40 +246,40 @@ mod tests {
     /// Neither the operator's list nor the log has precedence.
     #[test]
     fn latest_address_is_tried_first() {
-        let mut peer = Whereabouts::default();
-        assert!(peer.tell("log:1") && peer.tell("operator:1"));
-        assert_eq!(peer.promising(), ["operator:1", "log:1"]);
-        assert!(!peer.tell("log:1"), "it was known");
-        assert_eq!(peer.promising(), ["log:1", "operator:1"]);
-        assert!((0..100).all(|port| peer.tell(&format!("other:{port}"))));
-        assert_eq!(peer.promising().len(), TOLD_MAX);
+        let mut peer = PeerAddresses::default();
+        assert!(peer.add_configured("log:1") && peer.add_configured("operator:1"));
+        assert_eq!(peer.preferred(), ["operator:1", "log:1"]);
+        assert!(!peer.add_configured("log:1"), "it was known");
+        assert_eq!(peer.preferred(), ["log:1", "operator:1"]);
+        assert!((0..100).all(|port| peer.add_configured(&format!("other:{port}"))));
+        assert_eq!(peer.preferred().len(), CONFIGURED_MAX);
     }
 
     /// The address that a peer announces counts if the peer has moved, and must not bypass a proxy.
     #[test]
     fn announced_address_counts_only_after_a_move() {
-        let (mut peer, proxy) = (Whereabouts::default(), "127.0.0.1:1");
-        peer.tell(proxy);
-        assert_eq!(peer.announce("itself:1".to_owned(), true), Announced::First);
-        assert_eq!((peer.promising(), peer.last_resort()), (vec![proxy.to_owned()], Some("itself:1".to_owned())));
-        peer.reached(&Place::new(proxy.to_owned()));
-        assert_eq!(peer.announce("itself:1".to_owned(), true), Announced::Same);
+        let (mut peer, proxy) = (PeerAddresses::default(), "127.0.0.1:1");
+        peer.add_configured(proxy);
+        assert_eq!(peer.announce("itself:1".to_owned(), true), AddressChange::First);
+        assert_eq!((peer.preferred(), peer.last_resort()), (vec![proxy.to_owned()], Some("itself:1".to_owned())));
+        peer.reached(&Candidate::new(proxy.to_owned()));
+        assert_eq!(peer.announce("itself:1".to_owned(), true), AddressChange::Same);
         assert_eq!(peer.last_resort(), None, "the proxy leads to it");
-        assert_eq!(peer.announce("elsewhere:1".to_owned(), true), Announced::Moved);
-        assert_eq!((peer.promising(), peer.last_resort()), (vec!["elsewhere:1".to_owned(), proxy.to_owned()], None));
-        assert_eq!(peer.announce("a-guess:1".to_owned(), false), Announced::First);
+        assert_eq!(peer.announce("elsewhere:1".to_owned(), true), AddressChange::Moved);
+        assert_eq!((peer.preferred(), peer.last_resort()), (vec!["elsewhere:1".to_owned(), proxy.to_owned()], None));
+        assert_eq!(peer.announce("a-guess:1".to_owned(), false), AddressChange::First);
         assert_eq!(peer.last_resort().as_deref(), Some("a-guess:1"));
     }
 
     /// Addresses from other members are tried last, and displace no other address.
     #[test]
     fn second_hand_addresses_are_tried_last() {
-        let mut peer = Whereabouts::default();
-        peer.tell("old:1");
-        ["old:1", "0.0.0.0:1", "new:1", "new:1"].into_iter().for_each(|address| peer.hear(address));
-        assert_eq!(peer.elsewhere(), ["new:1"]);
-        (1..100).for_each(|port| peer.hear(&format!("other:{port}")));
-        assert_eq!((peer.promising(), peer.elsewhere().len()), (vec!["old:1".to_owned()], TOLD_MAX));
+        let mut peer = PeerAddresses::default();
+        peer.add_configured("old:1");
+        ["old:1", "0.0.0.0:1", "new:1", "new:1"].into_iter().for_each(|address| peer.add_hint(address));
+        assert_eq!(peer.fallbacks(), ["new:1"]);
+        (1..100).for_each(|port| peer.add_hint(&format!("other:{port}")));
+        assert_eq!((peer.preferred(), peer.fallbacks().len()), (vec!["old:1".to_owned()], CONFIGURED_MAX));
     }
 
     #[test]
@@ -296,11 +296,11 @@ mod tests {
 
     #[test]
     fn moved_peer_is_found_by_announced_name() {
-        let mut peer = Whereabouts::default();
-        peer.tell("old:1");
-        assert_eq!(peer.announce("new:1".to_owned(), true), Announced::First);
+        let mut peer = PeerAddresses::default();
+        peer.add_configured("old:1");
+        assert_eq!(peer.announce("new:1".to_owned(), true), AddressChange::First);
         let at = |given: &str| {
-            let mut place = Place::new(given.to_owned());
+            let mut place = Candidate::new(given.to_owned());
             place.address = Some(SocketAddr::from(([10, 0, 0, 9], 1)));
             place
         };
@@ -318,18 +318,18 @@ mod tests {
 
     #[test]
     fn late_news_of_a_move_keeps_the_connection() {
-        let mut peer = Whereabouts::default();
-        peer.tell("10.0.0.7:1");
+        let mut peer = PeerAddresses::default();
+        peer.add_configured("10.0.0.7:1");
         peer.announce("10.0.0.8:1".to_owned(), true);
-        peer.reached(&Place::new("10.0.0.8:1".to_owned()));
-        assert!(!peer.tell("10.0.0.8:1"), "it was found there");
-        assert_eq!(peer.promising(), ["10.0.0.8:1", "10.0.0.8:1", "10.0.0.7:1"]);
-        assert!(peer.tell("10.0.0.9:1"));
+        peer.reached(&Candidate::new("10.0.0.8:1".to_owned()));
+        assert!(!peer.add_configured("10.0.0.8:1"), "it was found there");
+        assert_eq!(peer.preferred(), ["10.0.0.8:1", "10.0.0.8:1", "10.0.0.7:1"]);
+        assert!(peer.add_configured("10.0.0.9:1"));
     }
 
     #[test]
     fn unreachable_peer_warning_is_rate_limited() {
-        let (mut peer, start) = (Whereabouts::default(), Instant::now());
+        let (mut peer, start) = (PeerAddresses::default(), Instant::now());
         let mut warnings = |from: u64, to: u64| -> Vec<u64> {
             (from..to).filter(|second| peer.is_unreachable(start + Duration::from_secs(*second))).collect()
         };

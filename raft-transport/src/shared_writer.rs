@@ -10,7 +10,7 @@ use raft_actor::envelope::codec::{self, EncodeError};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::stream::Writer;
+use crate::stream::WriteHalf;
 
 /// A buffer that has grown beyond this size is released when it is empty.
 const KEPT_BUFFER_BYTES_MAX: usize = 1 << 20;
@@ -18,11 +18,11 @@ const KEPT_BUFFER_BYTES_MAX: usize = 1 << 20;
 const GATHERED_BYTES_MAX: usize = 8 << 10;
 
 /// The writing half of a connection. If no earlier data waits, the caller writes to the socket itself, which avoids a
-/// switch to another thread. [`run`](Pipe::run) writes the data that the kernel did not accept at once.
-pub(crate) struct Pipe {
-    writer: Writer,
-    waiting: Mutex<Waiting>,
-    /// Notified when there is data for [`run`](Pipe::run).
+/// switch to another thread. [`run`](SharedWriter::run) writes the data that the kernel did not accept at once.
+pub(crate) struct SharedWriter {
+    writer: WriteHalf,
+    waiting: Mutex<WriteBuffer>,
+    /// Notified when there is data for [`run`](SharedWriter::run).
     filled: Notify,
     /// Notified when less data waits than before.
     drained: Notify,
@@ -31,7 +31,7 @@ pub(crate) struct Pipe {
 }
 
 #[derive(Default)]
-struct Waiting {
+struct WriteBuffer {
     /// The encoded messages, encrypted if the connection is.
     bytes: Vec<u8>,
     /// A buffer for a message that has to be encrypted. It is empty between uses.
@@ -46,7 +46,7 @@ struct Waiting {
 
 /// Why a message was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Untaken {
+pub(crate) enum PushError {
     /// The connection is closed.
     Closed,
     /// Too much data waits already. The pipe is closed now.
@@ -55,35 +55,35 @@ pub(crate) enum Untaken {
     Unsendable(EncodeError),
 }
 
-impl Pipe {
+impl SharedWriter {
     /// Creates a pipe that holds at most `bytes_max` unsent bytes, or one larger message.
-    pub(crate) fn new(writer: Writer, bytes_max: usize, frame_bytes_max: u32) -> Self {
+    pub(crate) fn new(writer: WriteHalf, bytes_max: usize, frame_bytes_max: u32) -> Self {
         let (filled, drained) = (Notify::new(), Notify::new());
         Self { writer, waiting: Mutex::default(), filled, drained, bytes_max, frame_bytes_max }
     }
 
     /// Writes a message, at once or after the earlier ones. Never blocks.
-    pub(crate) fn push(&self, envelope: &Envelope) -> Result<(), Untaken> {
+    pub(crate) fn push(&self, envelope: &Envelope) -> Result<(), PushError> {
         self.accept(envelope, true)
     }
 
     /// Like [`push`](Self::push), but leaves the writing to [`run`](Self::run), so that all messages until its next turn
     /// share a system call. Use this on the thread of `run`.
-    pub(crate) fn gather(&self, envelope: &Envelope) -> Result<(), Untaken> {
+    pub(crate) fn gather(&self, envelope: &Envelope) -> Result<(), PushError> {
         self.accept(envelope, false)
     }
 
-    fn accept(&self, envelope: &Envelope, is_urgent: bool) -> Result<(), Untaken> {
+    fn accept(&self, envelope: &Envelope, is_urgent: bool) -> Result<(), PushError> {
         let mut waiting = self.waiting();
         if waiting.closed {
-            return Err(Untaken::Closed);
+            return Err(PushError::Closed);
         }
         let idle = waiting.writing == 0 && (waiting.bytes.is_empty() || waiting.is_gathered);
         self.encode(envelope, &mut waiting)?;
         if !idle && waiting.bytes.len() + waiting.writing > self.bytes_max {
-            *waiting = Waiting { closed: true, ..Waiting::default() };
+            *waiting = WriteBuffer { closed: true, ..WriteBuffer::default() };
             self.filled.notify_one();
-            return Err(Untaken::Full);
+            return Err(PushError::Full);
         }
         if idle {
             waiting.is_gathered = true;
@@ -98,7 +98,7 @@ impl Pipe {
     }
 
     /// Writes as much of the gathered data as the kernel accepts at once.
-    fn write_gathered(&self, waiting: &mut Waiting) {
+    fn write_gathered(&self, waiting: &mut WriteBuffer) {
         if std::mem::take(&mut waiting.is_gathered) {
             // This fails if the connection is broken. Ignore that, because `run` will report it.
             let written = self.writer.half.try_write(&waiting.bytes).unwrap_or(0);
@@ -107,14 +107,14 @@ impl Pipe {
     }
 
     /// Appends a message to the waiting data.
-    fn encode(&self, envelope: &Envelope, waiting: &mut Waiting) -> Result<(), Untaken> {
-        let Waiting { bytes, plain, .. } = waiting;
+    fn encode(&self, envelope: &Envelope, waiting: &mut WriteBuffer) -> Result<(), PushError> {
+        let WriteBuffer { bytes, plain, .. } = waiting;
         let Some(session) = &self.writer.session else {
-            return codec::encode(envelope, self.frame_bytes_max, bytes).map_err(Untaken::Unsendable);
+            return codec::encode(envelope, self.frame_bytes_max, bytes).map_err(PushError::Unsendable);
         };
-        let encoded = codec::encode(envelope, self.frame_bytes_max, plain).map_err(Untaken::Unsendable);
+        let encoded = codec::encode(envelope, self.frame_bytes_max, plain).map_err(PushError::Unsendable);
         // Encryption fails if the TLS session is broken. The task that reads from the session then ends the connection.
-        let sealed = encoded.and_then(|()| session.seal(plain, bytes).map_err(|_| Untaken::Closed));
+        let sealed = encoded.and_then(|()| session.seal(plain, bytes).map_err(|_| PushError::Closed));
         plain.clear();
         plain.shrink_to(KEPT_BUFFER_BYTES_MAX);
         sealed
@@ -160,7 +160,7 @@ impl Pipe {
     }
 
     /// Waits until at most half of the capacity is used.
-    pub(crate) async fn has_room(&self) {
+    pub(crate) async fn has_capacity(&self) {
         while self.bytes() > self.bytes_max / 2 {
             self.drained.notified().await;
         }
@@ -176,18 +176,18 @@ impl Pipe {
     pub(crate) fn close(&self) {
         let mut waiting = self.waiting();
         self.write_gathered(&mut waiting);
-        *waiting = Waiting { closed: true, ..Waiting::default() };
+        *waiting = WriteBuffer { closed: true, ..WriteBuffer::default() };
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+    fn waiting(&self) -> MutexGuard<'_, WriteBuffer> {
         // If a thread has panicked while it held this lock, the state is still consistent, because no code of the user
         // runs under the lock.
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Closes the pipe, because a host that stops may cancel [`run`](Pipe::run) before the last answers are written.
-impl Drop for Pipe {
+/// Closes the pipe, because a host that stops may cancel [`run`](SharedWriter::run) before the last answers are written.
+impl Drop for SharedWriter {
     fn drop(&mut self) {
         self.close();
     }
@@ -205,11 +205,11 @@ mod tests {
 
     const FRAME_BYTES_MAX: u32 = 32 << 20;
 
-    async fn connected(bytes_max: usize) -> (Pipe, TcpStream) {
+    async fn connected(bytes_max: usize) -> (SharedWriter, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let here = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (_, writer) = Stream::Plain(here).into_split().unwrap();
-        (Pipe::new(writer, bytes_max, FRAME_BYTES_MAX), listener.accept().await.unwrap().0)
+        (SharedWriter::new(writer, bytes_max, FRAME_BYTES_MAX), listener.accept().await.unwrap().0)
     }
 
     /// Returns an answer of this size, and appends its frame to `sent`.

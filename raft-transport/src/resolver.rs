@@ -21,19 +21,19 @@ const LOOKUPS_MAX: usize = 32;
 const ANSWER_LIFETIME: Duration = Duration::from_secs(5);
 
 /// Returns the addresses of `HOST:PORT`. It may block.
-type LookUp = dyn Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync;
+type LookUpFn = dyn Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync;
 /// The addresses, and when they were found. An error cannot be cloned, so it is stored as its kind and text.
-type Answer = (Instant, Result<Vec<SocketAddr>, (io::ErrorKind, String)>);
+type LookUpResult = (Instant, Result<Vec<SocketAddr>, (io::ErrorKind, String)>);
 
 /// Looks up names. Clones share their look-ups.
 #[derive(Clone)]
-pub(crate) struct Names {
-    look_up: Arc<LookUp>,
+pub(crate) struct Resolver {
+    look_up: Arc<LookUpFn>,
     /// The look-ups by name. Each contains `None` until there is an answer.
-    lookups: Arc<Mutex<LiteMap<String, watch::Receiver<Option<Answer>>>>>,
+    lookups: Arc<Mutex<LiteMap<String, watch::Receiver<Option<LookUpResult>>>>>,
 }
 
-impl Names {
+impl Resolver {
     /// Looks up names with the operating system.
     pub(crate) fn of_system() -> Self {
         Self::of(|name| name.to_socket_addrs().map(Iterator::collect))
@@ -56,9 +56,9 @@ impl Names {
     }
 
     /// Returns the look-up of `name` that is in progress or has just ended, or starts a new one.
-    fn join(&self, name: &str) -> io::Result<watch::Receiver<Option<Answer>>> {
+    fn join(&self, name: &str) -> io::Result<watch::Receiver<Option<LookUpResult>>> {
         let mut lookups = self.lookups.lock().unwrap_or_else(PoisonError::into_inner);
-        lookups.retain(|_, lookup| is_of_use(lookup));
+        lookups.retain(|_, lookup| is_usable(lookup));
         if let Some(lookup) = lookups.get(name) {
             return Ok(lookup.clone());
         }
@@ -77,7 +77,7 @@ impl Names {
 }
 
 /// Returns whether a look-up is in progress or has recently succeeded.
-fn is_of_use(lookup: &watch::Receiver<Option<Answer>>) -> bool {
+fn is_usable(lookup: &watch::Receiver<Option<LookUpResult>>) -> bool {
     match &*lookup.borrow() {
         Some((at, Ok(_))) => at.elapsed() < ANSWER_LIFETIME,
         Some((_, Err(_))) => false,
@@ -85,9 +85,9 @@ fn is_of_use(lookup: &watch::Receiver<Option<Answer>>) -> bool {
     }
 }
 
-impl fmt::Debug for Names {
+impl fmt::Debug for Resolver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Names").finish_non_exhaustive()
+        f.debug_struct("Resolver").finish_non_exhaustive()
     }
 }
 
@@ -103,11 +103,11 @@ mod tests {
     const ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 7);
 
     /// Returns a look-up that answers each question only when the test says so, and a counter of the questions.
-    fn slow() -> (Names, mpsc::Sender<()>, Arc<AtomicUsize>) {
+    fn slow() -> (Resolver, mpsc::Sender<()>, Arc<AtomicUsize>) {
         let (answer_now, wait) = mpsc::channel::<()>();
         let (wait, asked) = (Mutex::new(wait), Arc::new(AtomicUsize::new(0)));
         let count = Arc::clone(&asked);
-        let names = Names::of(move |_| {
+        let names = Resolver::of(move |_| {
             count.fetch_add(1, Ordering::SeqCst);
             // This fails when the test has ended. Then the answer no longer matters.
             let _ = wait.lock().unwrap().recv();
@@ -141,7 +141,7 @@ mod tests {
 
     #[tokio::test]
     async fn concurrent_lookups_are_bounded() {
-        let quick = Names::of(|_| Ok(vec![ADDRESS]));
+        let quick = Resolver::of(|_| Ok(vec![ADDRESS]));
         for name in 0..2 * LOOKUPS_MAX {
             quick.resolve(&format!("{name}:1")).await.unwrap();
         }
@@ -155,7 +155,7 @@ mod tests {
     #[tokio::test]
     async fn failed_lookup_is_not_cached() {
         let asked = AtomicUsize::new(0);
-        let names = Names::of(move |_| match asked.fetch_add(1, Ordering::SeqCst) {
+        let names = Resolver::of(move |_| match asked.fetch_add(1, Ordering::SeqCst) {
             0 => Err(io::Error::new(io::ErrorKind::NotFound, "no such name")),
             _ => Ok(vec![ADDRESS]),
         });

@@ -6,24 +6,28 @@ use std::time::Duration;
 
 use raft_actor::NodeId;
 
-use super::Shared;
+use super::TransportState;
+use super::peer_addresses::PeerAddresses;
 use super::seeds;
-use super::whereabouts::Whereabouts;
 use crate::backoff::Backoff;
 
 /// How long a connection has to last before the first check whether the peer has moved, in units of
 /// [`reconnect_delay_max`](super::TcpOptions::reconnect_delay_max).
 const SETTLED_AFTER: u32 = 5;
 /// Maximum time between two checks whether a peer has moved.
-const LOOK_AGAIN_AFTER_MAX: Duration = Duration::from_secs(600);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(600);
 
 /// Tells the host where a connected peer is now, as soon as older addresses no longer lead to the peer. Runs as long as the
 /// connection.
-pub(super) async fn report(peer: NodeId, whereabouts: &RefCell<Whereabouts>, shared: &Shared) -> Infallible {
-    let mut wait = Backoff::new(shared.options.reconnect_delay_max * SETTLED_AFTER, LOOK_AGAIN_AFTER_MAX);
+pub(super) async fn report(
+    peer: NodeId,
+    peer_addresses: &RefCell<PeerAddresses>,
+    shared: &TransportState,
+) -> Infallible {
+    let mut wait = Backoff::new(shared.options.reconnect_delay_max * SETTLED_AFTER, POLL_INTERVAL_MAX);
     loop {
         tokio::time::sleep(wait.next()).await;
-        let moved = whereabouts.borrow().moved();
+        let moved = peer_addresses.borrow().moved();
         let Some((address, others)) = moved else { continue };
         let mut left = Vec::new();
         for other in others {
@@ -39,9 +43,9 @@ pub(super) async fn report(peer: NodeId, whereabouts: &RefCell<Whereabouts>, sha
 
 /// Returns whether an address certainly does not lead to the peer any more. A silent name server or proxy is no proof,
 /// because the address may work again later.
-async fn has_left(peer: NodeId, address: &str, shared: &Shared) -> bool {
+async fn has_left(peer: NodeId, address: &str, shared: &TransportState) -> bool {
     match seeds::ask(shared, &[address.to_owned()]).await {
         Ok((_, welcome)) => welcome.hello.node != peer,
-        Err(failures) => failures.are_at_known_places() && failures.show_that_it_has_moved(),
+        Err(failures) => failures.are_all_resolved() && failures.show_peer_has_moved(),
     }
 }

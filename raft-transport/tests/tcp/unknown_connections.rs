@@ -7,22 +7,22 @@ use crate::support::*;
 
 #[test]
 fn silent_connections_do_not_lock_out_peers() {
-    let options = TcpOptions { handshakes_max: 8, handshake_timeout: 100 * PATIENCE, ..options() };
-    let pair = Pair::start(options);
-    let mut silent: Vec<Raw> = (0..300).map(|_| Raw::connect(&pair.target)).collect();
+    let options = TcpOptions { handshakes_max: 8, handshake_timeout: 100 * WAIT_MAX, ..options() };
+    let pair = HostAndPeer::start(options);
+    let mut silent: Vec<RawSocket> = (0..300).map(|_| RawSocket::connect(&pair.target)).collect();
     // The peer is last in the queue and still gets accepted, because the oldest silent connections are closed.
-    Raw::admitted(9, &pair.target);
+    RawSocket::admitted(9, &pair.target);
     assert_eq!(pair.target.count(Count::Accepted), 302);
     assert!(pair.target.count(Count::HandshakeCrowdedOut) >= 293 - 1);
     for raw in &mut silent[..292] {
         raw.wait_closed();
     }
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
 fn other_protocols_are_refused() {
-    let pair = Pair::start(options());
+    let pair = HostAndPeer::start(options());
     let mut noise = Vec::new();
     let mut state = 0x2545_f491_4f6c_dd1d_u64;
     for _ in 0..4096 {
@@ -40,33 +40,33 @@ fn other_protocols_are_refused() {
         ("noise", &noise),
     ];
     for (sent, (what, bytes)) in (1..).zip(strange) {
-        let mut raw = Raw::connect(&pair.target);
+        let mut raw = RawSocket::connect(&pair.target);
         raw.try_write(bytes);
         raw.wait_closed();
         assert_eq!(pair.target.count(Count::NotAHandshake), sent, "{what}");
     }
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
 fn handshake_of_invalid_length_is_refused() {
-    let pair = Pair::start(options());
+    let pair = HostAndPeer::start(options());
     for (sent, length) in (1..).zip([0_u32, 1, 9, 4097, 1 << 30, u32::MAX]) {
-        let mut raw = Raw::connect(&pair.target);
+        let mut raw = RawSocket::connect(&pair.target);
         raw.write(&length.to_be_bytes());
         raw.try_write(&[0; 16]);
         raw.wait_closed();
         assert_eq!(pair.target.count(Count::NotAHandshake), sent, "length {length}");
     }
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
 fn truncated_or_corrupt_handshake_is_refused() {
-    let pair = Pair::start(options());
+    let pair = HostAndPeer::start(options());
     let whole = handshake_frame(GREETING, &greeting(9, pair.target.id));
     for end in 0..whole.len() {
-        let mut raw = Raw::connect(&pair.target);
+        let mut raw = RawSocket::connect(&pair.target);
         raw.write(&whole[..end]);
         raw.finish();
     }
@@ -74,17 +74,17 @@ fn truncated_or_corrupt_handshake_is_refused() {
     for at in 0..whole.len() {
         let mut changed = whole.clone();
         changed[at] ^= 0x10;
-        let mut raw = Raw::connect(&pair.target);
+        let mut raw = RawSocket::connect(&pair.target);
         raw.try_write(&changed);
         raw.finish();
     }
     assert_eq!(pair.target.count(Count::Admitted), 1, "the friend alone");
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
 fn wrong_magic_kind_or_lane_is_refused() {
-    let pair = Pair::start(options());
+    let pair = HostAndPeer::start(options());
     let greeting = greeting(9, pair.target.id);
     let cases = [
         (GREETING, Greeting { magic: "raft-other".to_owned(), ..greeting.clone() }),
@@ -93,37 +93,37 @@ fn wrong_magic_kind_or_lane_is_refused() {
         (GREETING, Greeting { lane: "Express".to_owned(), ..greeting.clone() }),
     ];
     for (sent, (kind, greeting)) in (1..).zip(cases) {
-        let mut raw = Raw::connect(&pair.target);
+        let mut raw = RawSocket::connect(&pair.target);
         raw.write(&handshake_frame(kind, &greeting));
         raw.wait_closed();
         assert_eq!(pair.target.count(Count::NotAHandshake), sent, "{kind} {greeting:?}");
     }
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
 fn messages_before_handshake_are_not_delivered() {
-    let pair = Pair::start(options());
-    let mut raw = Raw::connect(&pair.target);
+    let pair = HostAndPeer::start(options());
+    let mut raw = RawSocket::connect(&pair.target);
     raw.try_write(&frame(&message(node(9), pair.target.id, 1)));
     raw.wait_closed();
-    pair.still_serves_only_friends();
+    pair.assert_serves_only_peer();
 }
 
 #[test]
 fn peers_over_limit_are_closed_until_slot_frees() {
-    let pair = Pair::start(TcpOptions { connections_max: 3, ..options() });
-    let first = Raw::admitted(11, &pair.target);
-    let _second = Raw::admitted(12, &pair.target);
-    let mut third = Raw::connect(&pair.target);
+    let pair = HostAndPeer::start(TcpOptions { connections_max: 3, ..options() });
+    let first = RawSocket::admitted(11, &pair.target);
+    let _second = RawSocket::admitted(12, &pair.target);
+    let mut third = RawSocket::connect(&pair.target);
     third.write(&handshake_frame(GREETING, &greeting(13, pair.target.id)));
     third.wait_closed();
     assert_eq!(pair.target.count(Count::ClosedTooMany), 1);
     // The host has its maximum number of connections. It still tells an invalid peer the reason of its refusal, and
     // still accepts a known peer that reconnects.
-    assert!(matches!(Raw::refused(&greeting(14, node(5)), &pair.target), Refusal::Target { .. }));
-    Raw::admitted(12, &pair.target);
+    assert!(matches!(RawSocket::refused(&greeting(14, node(5)), &pair.target), Refusal::Target { .. }));
+    RawSocket::admitted(12, &pair.target);
     first.finish();
-    Raw::admitted(13, &pair.target);
-    pair.still_serves_only_friends();
+    RawSocket::admitted(13, &pair.target);
+    pair.assert_serves_only_peer();
 }
