@@ -8,9 +8,9 @@ use std::task::{Context, Poll, Wake, Waker};
 use raft_actor::consensus::{NodeId, Time};
 use raft_actor::{ReadError, StateMachine, WriteError};
 
-use super::machine::{At, Tagged};
+use super::machine::{AtIndex, TaggedCommand};
 use super::process::Handle;
-use super::sessions::Number;
+use super::sessions::SequenceNumber;
 
 /// A request of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,38 +39,39 @@ pub enum Outcome<R, A> {
 }
 
 /// The outcome of a request. An answer comes with the index of the last command in the state that gave it.
-pub(super) type Told<S> = Outcome<At<<S as StateMachine>::Response>, At<<S as StateMachine>::Answer>>;
+pub(super) type ClientOutcome<S> =
+    Outcome<AtIndex<<S as StateMachine>::Response>, AtIndex<<S as StateMachine>::Answer>>;
 
 /// The outcome of a request, and whether the servers had forgotten the client's session.
-type Back<S> = (Told<S>, bool);
+type AttemptResult<S> = (ClientOutcome<S>, bool);
 
 /// The future of a request in progress.
-type OnItsWay<S> = Pin<Box<dyn Future<Output = Back<S>>>>;
+type RequestFuture<S> = Pin<Box<dyn Future<Output = AttemptResult<S>>>>;
 
 /// A request that a client waits for.
-struct Waiting<S: StateMachine> {
+struct PendingRequest<S: StateMachine> {
     request: u64,
     /// The number of this attempt to send the request. A request in a session may take many attempts.
     attempt: u64,
-    number: Option<Number>,
+    number: Option<SequenceNumber>,
     node: NodeId,
-    answer_due: AnswerDue,
+    answer_due: AnswerDeadline,
     asked_us: u64,
-    future: OnItsWay<S>,
+    future: RequestFuture<S>,
 }
 
 /// A request as it is sent to a server.
 pub(super) struct Attempt<S: StateMachine> {
     pub(super) request: u64,
     /// The sequence number of a write in a session.
-    pub(super) number: Option<Number>,
+    pub(super) number: Option<SequenceNumber>,
     pub(super) what: Request<S::Command, S::Query>,
     pub(super) asked_us: u64,
 }
 
 /// The deadline for a server to answer its caller, even if it can only report a timeout.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct AnswerDue {
+pub(super) struct AnswerDeadline {
     /// The process that got the request, identified by how often the server had been started.
     pub(super) run: u64,
     /// The deadline, by the server's own clock.
@@ -79,21 +80,21 @@ pub(super) struct AnswerDue {
 
 /// All clients of a cluster.
 pub(super) struct Clients<S: StateMachine> {
-    waiting: Vec<Option<Waiting<S>>>,
+    waiting: Vec<Option<PendingRequest<S>>>,
     /// The index of the Raft group that each client uses.
     groups: Vec<usize>,
     wakers: Vec<Waker>,
-    ready: Ready,
+    ready: ReadyClients,
     last_request: u64,
     last_attempt: u64,
 }
 
 /// The clients whose futures can make progress.
-type Ready = Arc<Mutex<Vec<usize>>>;
+type ReadyClients = Arc<Mutex<Vec<usize>>>;
 
 struct ClientWaker {
     client: usize,
-    ready: Ready,
+    ready: ReadyClients,
 }
 
 impl Wake for ClientWaker {
@@ -103,14 +104,14 @@ impl Wake for ClientWaker {
 }
 
 /// A request that has ended.
-pub(super) struct Returned<S: StateMachine> {
+pub(super) struct FinishedRequest<S: StateMachine> {
     pub(super) client: usize,
     pub(super) request: u64,
-    pub(super) number: Option<Number>,
+    pub(super) number: Option<SequenceNumber>,
     pub(super) node: NodeId,
     /// When the request was sent to this server.
     pub(super) asked_us: u64,
-    pub(super) outcome: Told<S>,
+    pub(super) outcome: ClientOutcome<S>,
     /// Whether the servers had forgotten the client's session.
     pub(super) is_forgotten: bool,
 }
@@ -121,7 +122,7 @@ impl<S: StateMachine> Clients<S> {
             waiting: Vec::new(),
             groups: Vec::new(),
             wakers: Vec::new(),
-            ready: Ready::default(),
+            ready: ReadyClients::default(),
             last_request: 0,
             last_attempt: 0,
         }
@@ -157,47 +158,47 @@ impl<S: StateMachine> Clients<S> {
         client: usize,
         node: NodeId,
         handle: &Handle<S>,
-        answer_due: AnswerDue,
+        answer_due: AnswerDeadline,
         attempt: Attempt<S>,
     ) -> u64 {
         let Attempt { request, number, what, asked_us } = attempt;
-        let future: OnItsWay<S> = match (what, &number) {
+        let future: RequestFuture<S> = match (what, &number) {
             (Request::Write(command), None) => {
-                let pending = handle.write(Tagged { request, command });
-                Box::pin(async move { pending.await.map_or_else(told_of_write::<S>, applied::<S>) })
+                let pending = handle.write(TaggedCommand { request, command });
+                Box::pin(async move { pending.await.map_or_else(write_outcome::<S>, applied::<S>) })
             }
             (Request::Write(command), Some(number)) => {
-                let pending = handle.write_sequenced(number.sequence(), Tagged { request, command });
-                Box::pin(async move { pending.await.map_or_else(told_of_write::<S>, applied::<S>) })
+                let pending = handle.write_sequenced(number.sequence(), TaggedCommand { request, command });
+                Box::pin(async move { pending.await.map_or_else(write_outcome::<S>, applied::<S>) })
             }
             (Request::Read(query), _) => {
                 let pending = handle.read(query);
-                Box::pin(async move { pending.await.map_or_else(told_of_read::<S>, answered::<S>) })
+                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered::<S>) })
             }
             (Request::ReadLease(query), _) => {
                 let pending = handle.read_lease(query);
-                Box::pin(async move { pending.await.map_or_else(told_of_read::<S>, answered::<S>) })
+                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered::<S>) })
             }
             (Request::ReadLocal(query), _) => {
                 let pending = handle.read_local(query);
-                Box::pin(async move { pending.await.map_or_else(told_of_read::<S>, answered::<S>) })
+                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered::<S>) })
             }
         };
         self.last_attempt += 1;
         let attempt = self.last_attempt;
-        self.waiting[client] = Some(Waiting { request, attempt, number, node, answer_due, asked_us, future });
+        self.waiting[client] = Some(PendingRequest { request, attempt, number, node, answer_due, asked_us, future });
         self.ready.lock().unwrap_or_else(PoisonError::into_inner).push(client);
         attempt
     }
 
     /// If the client still waits for this attempt, returns its request, the node that has to answer, and the deadline.
-    pub(super) fn waits_for(&self, client: usize, attempt: u64) -> Option<(u64, NodeId, AnswerDue)> {
+    pub(super) fn waits_for(&self, client: usize, attempt: u64) -> Option<(u64, NodeId, AnswerDeadline)> {
         let waiting = self.waiting[client].as_ref().filter(|waiting| waiting.attempt == attempt)?;
         Some((waiting.request, waiting.node, waiting.answer_due))
     }
 
     /// Returns the unanswered requests of this group, with the server that got each, and when.
-    pub(super) fn under_way(&self, group: usize) -> impl Iterator<Item = (u64, NodeId, u64)> {
+    pub(super) fn in_progress(&self, group: usize) -> impl Iterator<Item = (u64, NodeId, u64)> {
         let of_group = self.waiting.iter().zip(&self.groups).filter(move |(_, of)| **of == group);
         of_group
             .filter_map(|(waiting, _)| waiting.as_ref())
@@ -209,39 +210,48 @@ impl<S: StateMachine> Clients<S> {
     }
 
     /// Stops waiting for the client's request.
-    pub(super) fn give_up(&mut self, client: usize) -> Option<Returned<S>> {
-        let Waiting { request, number, node, asked_us, .. } = self.waiting[client].take()?;
-        Some(Returned { client, request, number, node, asked_us, outcome: Outcome::Unknown, is_forgotten: false })
+    pub(super) fn give_up(&mut self, client: usize) -> Option<FinishedRequest<S>> {
+        let PendingRequest { request, number, node, asked_us, .. } = self.waiting[client].take()?;
+        Some(FinishedRequest {
+            client,
+            request,
+            number,
+            node,
+            asked_us,
+            outcome: Outcome::Unknown,
+            is_forgotten: false,
+        })
     }
 
     /// Returns a request that has ended, if there is one.
-    pub(super) fn next_returned(&mut self) -> Option<Returned<S>> {
+    pub(super) fn next_returned(&mut self) -> Option<FinishedRequest<S>> {
         loop {
             let client = self.ready.lock().unwrap_or_else(PoisonError::into_inner).pop()?;
             let Some(waiting) = &mut self.waiting[client] else { continue };
             let mut cx = Context::from_waker(&self.wakers[client]);
             if let Poll::Ready((outcome, is_forgotten)) = waiting.future.as_mut().poll(&mut cx) {
-                let Waiting { request, number, node, asked_us, .. } = self.waiting[client].take().expect("it is there");
-                return Some(Returned { client, request, number, node, asked_us, outcome, is_forgotten });
+                let PendingRequest { request, number, node, asked_us, .. } =
+                    self.waiting[client].take().expect("it is there");
+                return Some(FinishedRequest { client, request, number, node, asked_us, outcome, is_forgotten });
             }
         }
     }
 }
 
-fn applied<S: StateMachine>(response: At<S::Response>) -> Back<S> {
+fn applied<S: StateMachine>(response: AtIndex<S::Response>) -> AttemptResult<S> {
     (Outcome::Applied(response), false)
 }
 
-fn answered<S: StateMachine>(answer: At<S::Answer>) -> Back<S> {
+fn answered<S: StateMachine>(answer: AtIndex<S::Answer>) -> AttemptResult<S> {
     (Outcome::Answered(answer), false)
 }
 
-fn told_of_write<S: StateMachine>(error: WriteError) -> Back<S> {
+fn write_outcome<S: StateMachine>(error: WriteError) -> AttemptResult<S> {
     let outcome = if error.maybe_applied() { Outcome::Unknown } else { Outcome::Failed };
     (outcome, matches!(error, WriteError::SessionExpired { .. }))
 }
 
 /// A read changes nothing, so a failed one certainly had no effect.
-fn told_of_read<S: StateMachine>(_: ReadError) -> Back<S> {
+fn read_outcome<S: StateMachine>(_: ReadError) -> AttemptResult<S> {
     (Outcome::Failed, false)
 }

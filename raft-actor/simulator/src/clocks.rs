@@ -11,8 +11,8 @@ use raft_actor::{Settings, StateMachine};
 
 use super::chance::Chance;
 use super::faults::FaultKind;
-use super::time::RATE_RIGHT;
-use super::world::{Sim, place};
+use super::time::CORRECT_RATE;
+use super::world::{Sim, node_index};
 
 /// The maximum clock error that lease reads allow within a minimum election timeout: drift and jumps together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl ClockBound {
 
 impl<S: StateMachine> Sim<S> {
     /// Gives each clock a wrong rate from the beginning, if clock errors are limited.
-    pub(super) fn put_clocks_off(&mut self) {
+    pub(super) fn skew_clocks(&mut self) {
         let Some(bound) = self.setup.clock_bound else { return };
         let mut chance = Chance::of(self.setup.seed, 5);
         for node in &mut self.nodes {
@@ -67,7 +67,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Makes a clock jump, unless clock errors are limited and it has jumped recently.
-    pub(super) fn leap(&mut self, victim: NodeId, die: u64) {
+    pub(super) fn inject_clock_jump(&mut self, victim: NodeId, die: u64) {
         let by_us = match self.setup.clock_bound {
             None => JUMP_US_UNBOUNDED.start + die % (JUMP_US_UNBOUNDED.end - JUMP_US_UNBOUNDED.start),
             Some(bound) => {
@@ -82,18 +82,18 @@ impl<S: StateMachine> Sim<S> {
         // A jump counts as a fault only if a process runs that can notice it.
         self.tally.add(FaultKind::ClockJump, u64::from(self.is_up(victim)));
         self.node(victim).clock.jump(Duration::from_micros(by_us));
-        self.arm(place(victim));
+        self.schedule_timer(node_index(victim));
     }
 
     /// Makes a clock run fast or slow until the fault ends.
-    pub(super) fn drift(&mut self, fault: usize, victim: NodeId, die: u64) {
+    pub(super) fn inject_clock_drift(&mut self, fault: usize, victim: NodeId, die: u64) {
         let rate = match self.setup.clock_bound {
             None => RATE_UNBOUNDED.start + die % (RATE_UNBOUNDED.end - RATE_UNBOUNDED.start),
             Some(bound) => bound.rate(&mut Chance::of(die, 0)),
         };
-        let is_right = rate == self.node(victim).broken.own_rate.unwrap_or(RATE_RIGHT);
+        let is_right = rate == self.node(victim).broken.own_rate.unwrap_or(CORRECT_RATE);
         self.tally.add(FaultKind::ClockDrift, u64::from(self.is_up(victim) && !is_right));
         self.node_mut(victim).broken.rate.begins(fault, rate);
-        self.keep_time(victim);
+        self.apply_clock_rate(victim);
     }
 }

@@ -14,12 +14,12 @@ use super::checker::{Situations, Violation};
 use super::clients::Request;
 use super::clocks::ClockBound;
 use super::faults::{self, Fault, FaultKind, Faults, Tally};
-use super::life::{self, LifeEvent};
-use super::listener::{Heard, Listener};
-use super::machine::Maker;
+use super::lifecycle::{self, LifeEvent};
+use super::listener::{Listener, Notification};
+use super::machine::MachineFactory;
 use super::small_disks;
 use super::workload::Workload;
-use super::world::{Setup, Sim, Upkeep};
+use super::world::{AutopilotSetup, Sim, SimSetup};
 
 /// Configures simulated clusters of a state machine. The actors are the same as in production, on a simulated network,
 /// simulated disks and simulated clocks. The same seed gives the same run on every machine.
@@ -70,11 +70,11 @@ pub struct SimCluster<S> {
     settings: Option<Settings>,
     lease_drift_percent_max: Option<u8>,
     session_lifetime: Option<Duration>,
-    upkeep: Upkeep,
+    autopilot: AutopilotSetup,
     saves_alike: bool,
     traced: bool,
     listener: Option<Listener>,
-    machine: Maker<S>,
+    machine: MachineFactory<S>,
     of: PhantomData<fn() -> S>,
 }
 
@@ -163,7 +163,7 @@ impl<S: StateMachine + Default> SimCluster<S> {
 impl<S: StateMachine> SimCluster<S> {
     /// Configures clusters of `nodes` servers. `machine` creates the state machine of each.
     pub fn with(nodes: u64, machine: fn() -> S) -> Self {
-        Self::made_by(nodes, Maker::InMemory(machine))
+        Self::made_by(nodes, MachineFactory::InMemory(machine))
     }
 
     /// Configures clusters of `nodes` servers whose state machines keep their state on the server's simulated disk. The
@@ -174,10 +174,10 @@ impl<S: StateMachine> SimCluster<S> {
     /// The state machine's [`durable_through`](StateMachine::durable_through) must return the index of the last command
     /// that is in the state.
     pub fn on_disk(nodes: u64, machine: fn(Arc<dyn Disk>) -> S) -> Self {
-        Self::made_by(nodes, Maker::OnDisk(machine))
+        Self::made_by(nodes, MachineFactory::OnDisk(machine))
     }
 
-    fn made_by(nodes: u64, machine: Maker<S>) -> Self {
+    fn made_by(nodes: u64, machine: MachineFactory<S>) -> Self {
         Self {
             nodes,
             joiners: None,
@@ -190,7 +190,7 @@ impl<S: StateMachine> SimCluster<S> {
             settings: None,
             lease_drift_percent_max: None,
             session_lifetime: None,
-            upkeep: Upkeep::default(),
+            autopilot: AutopilotSetup::default(),
             saves_alike: true,
             traced: false,
             listener: None,
@@ -289,14 +289,14 @@ impl<S: StateMachine> SimCluster<S> {
     /// Lets the leader add servers that wait to join the cluster, without an operator. Default: false.
     #[must_use]
     pub fn add_nodes(mut self, allowed: bool) -> Self {
-        self.upkeep.adds_nodes = allowed;
+        self.autopilot.adds_nodes = allowed;
         self
     }
 
     /// Lets a server that waits to join the cluster replace a voter that has been gone for this time. Default: never.
     #[must_use]
     pub fn replace_after(mut self, time: impl Into<Option<Duration>>) -> Self {
-        self.upkeep.replaces_after = time.into();
+        self.autopilot.replaces_after = time.into();
         self
     }
 
@@ -310,12 +310,12 @@ impl<S: StateMachine> SimCluster<S> {
     /// Calls `listener` with everything that the nodes report during a run, and with the virtual time. This does not
     /// change the run. Default: no listener.
     #[must_use]
-    pub fn listener(mut self, listener: impl Fn(Duration, Heard<'_>) + Send + Sync + 'static) -> Self {
+    pub fn listener(mut self, listener: impl Fn(Duration, Notification<'_>) + Send + Sync + 'static) -> Self {
         self.listener = Some(Arc::new(listener));
         self
     }
 
-    fn setup(&self, seed: u64) -> Setup<S> {
+    fn setup(&self, seed: u64) -> SimSetup<S> {
         let is_drawn = self.settings.is_none();
         let settings = self.settings.clone().unwrap_or_else(|| draw_settings(&mut Chance::of(seed, 2)));
         let settings = if self.faults.has_small_disks() { small_disks::scaled(settings) } else { settings };
@@ -330,7 +330,7 @@ impl<S: StateMachine> SimCluster<S> {
         let drawn = *chance.pick(if clocks_leap { &LONG_LIFETIMES } else { &LIFETIMES });
         let session_lifetime = self.session_lifetime.unwrap_or(drawn);
         let is_short = session_lifetime < LONG_LIFETIMES[0];
-        Setup {
+        SimSetup {
             seed,
             groups: self.groups,
             clients: self.clients,
@@ -354,7 +354,7 @@ impl<S: StateMachine> SimCluster<S> {
             request_timeout: Duration::from_secs(2),
             session_parts,
             session_lifetime,
-            upkeep: self.upkeep,
+            autopilot: self.autopilot,
             session_silence_us: is_short.then(|| micros(session_lifetime)),
             upgrades: false,
             listener: self.listener.clone(),
@@ -363,7 +363,7 @@ impl<S: StateMachine> SimCluster<S> {
 
     /// Returns the events of the cluster's life, if it can have an operator.
     fn life(&self) -> BTreeSet<LifeEvent> {
-        let is_automatic = self.upkeep.adds_nodes || self.upkeep.replaces_after.is_some();
+        let is_automatic = self.autopilot.adds_nodes || self.autopilot.replaces_after.is_some();
         let has_operator = self.nodes >= 3 && !is_automatic && !self.faults.majority_may_be_lost();
         let concerns_it = |event: &LifeEvent| match event {
             LifeEvent::DifferentHosts => self.groups > 1,
@@ -376,7 +376,7 @@ impl<S: StateMachine> SimCluster<S> {
     /// Returns the faults planned for this seed.
     pub fn planned(&self, seed: u64) -> Vec<Fault> {
         let mut planned = faults::plan(seed, &self.faults, micros(self.lasting));
-        planned.extend(life::plan_lost_disks(seed, &self.life(), micros(self.lasting)));
+        planned.extend(lifecycle::plan_lost_disks(seed, &self.life(), micros(self.lasting)));
         planned.sort_by_key(|fault| fault.at_us);
         if let Some(wanted) = &self.left_out {
             planned.retain(|fault| wanted.contains(&fault.number));
@@ -398,30 +398,31 @@ impl<S: StateMachine> SimCluster<S> {
         let clocks_are_off = self.faults.contains(FaultKind::ClockDrift);
         let loses_its_majority = self.faults.ends_with_a_recovery() && self.groups == 1;
         let has_small_disks = self.faults.has_small_disks() && self.life().is_empty();
-        let [setup, earlier] = [(); 2].map(|()| Setup { upgrades: true, ..self.setup(seed) }.living(self.life()));
+        let [setup, earlier] =
+            [(); 2].map(|()| SimSetup { upgrades: true, ..self.setup(seed) }.with_lifecycle(self.life()));
         let servers = self.nodes;
         self.on_a_thread(setup, seed, workload, move |sim| {
             sim.found_earlier_cluster(earlier, RECOVERY_MAX)?;
             let small_disks = has_small_disks.then(|| sim.make_disks_small());
             sim.plan_faults(&planned);
             if clocks_are_off {
-                sim.put_clocks_off();
+                sim.skew_clocks();
             }
             for group in 0..sim.groups.len() {
-                sim.within(group, |sim| sim.add_clients(clients));
+                sim.with_group(group, |sim| sim.add_clients(clients));
             }
             if planned.is_empty() && !clocks_are_off && !sim.has_operator() && !has_small_disks {
-                sim.begins_in_peace(RECOVERY_MAX)?;
+                sim.await_first_leader(RECOVERY_MAX)?;
             }
-            sim.live(servers, lasting)?;
-            (0..sim.groups.len()).try_for_each(|group| sim.within(group, Sim::calm_ends))?;
-            small_disks.iter().try_for_each(|small| sim.gets_out_of_full_disks(small, RECOVERY_MAX))?;
+            sim.run_with_operator(servers, lasting)?;
+            (0..sim.groups.len()).try_for_each(|group| sim.with_group(group, Sim::end_fault_free))?;
+            small_disks.iter().try_for_each(|small| sim.check_space_is_freed(small, RECOVERY_MAX))?;
             if loses_its_majority {
-                sim.loses_its_majority()?;
+                sim.lose_majority()?;
             }
             sim.finish_operating(RECOVERY_MAX)?;
             sim.recover(RECOVERY_MAX)?;
-            sim.old_member_stays_out(RECOVERY_MAX)
+            sim.check_old_member_refused(RECOVERY_MAX)
         })
         .map_err(|mut failure| {
             failure.faults = faults;
@@ -447,7 +448,7 @@ impl<S: StateMachine> SimCluster<S> {
 
     fn on_a_thread(
         &self,
-        setup: Setup<S>,
+        setup: SimSetup<S>,
         seed: u64,
         workload: impl Workload<S> + Send,
         script: impl FnOnce(&mut Sim<S>) -> Result<(), Violation> + Send,
@@ -455,14 +456,14 @@ impl<S: StateMachine> SimCluster<S> {
         let traced = self.traced;
         let run = move || {
             let mut sim = Sim::new(setup, Box::new(workload));
-            sim.judge.trace(EVENTS_KEPT, traced.then(|| Box::new(std::io::stdout()) as _));
+            sim.checks.trace(EVENTS_KEPT, traced.then(|| Box::new(std::io::stdout()) as _));
             for id in sim.ids() {
                 sim.start(id);
             }
             let outcome = script(&mut sim).and_then(|()| sim.finish());
             let report = sim.report();
             outcome.map(|()| report.clone()).map_err(|violation| {
-                let (at, trace) = (sim.now(), sim.judge.last_events());
+                let (at, trace) = (sim.now(), sim.checks.last_events());
                 Box::new(Failure { seed, at, violation, faults: Vec::new(), trace, report })
             })
         };
@@ -496,13 +497,13 @@ fn draw_compaction(chance: &mut Chance) -> Settings {
         log_tail_entries: *chance.pick(&[0, 4, 20]),
         // With 0 bytes, the log keeps no entries that a snapshot covers, so a member that was away needs the snapshot.
         log_tail_bytes_max: *chance.pick(&[0, Settings::default().log_tail_bytes_max]),
-        ..draw_rest(chance)
+        ..draw_quiescence(chance)
     }
 }
 
 /// Chooses at random when Raft groups become quiescent. In half of the runs, they do so after a short time without
 /// requests.
-fn draw_rest(chance: &mut Chance) -> Settings {
+fn draw_quiescence(chance: &mut Chance) -> Settings {
     Settings { rest_after_ms: *chance.pick(&[0, 0, 20, 100]), rest_ms_max: 20_000, ..Settings::default() }
 }
 

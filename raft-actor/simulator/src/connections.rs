@@ -7,9 +7,9 @@ use super::network::Link;
 use super::world::{Event, Sim};
 
 /// Time before a node retries to connect to a peer, in microseconds.
-const CONNECT_AGAIN_US: std::ops::RangeInclusive<u64> = 50_000..=250_000;
+const RECONNECT_US: std::ops::RangeInclusive<u64> = 50_000..=250_000;
 /// Time before a node that waits to be added retries to connect to a peer that has refused it, in microseconds.
-const REFUSED_AGAIN_US: u64 = 1_000_000;
+const REFUSED_RETRY_US: u64 = 1_000_000;
 
 impl<S: StateMachine> Sim<S> {
     /// Begins to connect a node to a peer.
@@ -17,7 +17,7 @@ impl<S: StateMachine> Sim<S> {
         let Some(station) = self.network.station(link.0).filter(|_| !self.is_second_founder(link.0)) else { return };
         if self.network.begin_connecting(link) {
             let (delay, _) = self.travel(link, false);
-            self.plan(delay, Event::Hello { link, run: station.run });
+            self.schedule_in(delay, Event::Hello { link, run: station.run });
         }
     }
 
@@ -33,7 +33,7 @@ impl<S: StateMachine> Sim<S> {
             Some(_) | None => Err(Refusal::Busy),
         };
         let (delay, _) = self.travel((link.1, link.0), false);
-        self.plan(delay, Event::Admitted { link, run, verdict });
+        self.schedule_in(delay, Event::Admitted { link, run, verdict });
     }
 
     pub(super) fn admitted(&mut self, link: Link, run: u64, verdict: Result<Box<Hello>, Refusal>) {
@@ -51,16 +51,16 @@ impl<S: StateMachine> Sim<S> {
             Err(refusal) if is_answered && refusal != Refusal::Busy => {
                 self.network.refuse(link, refusal.clone());
                 sender.inbound.refused(link.1, refusal);
-                let may_change = self.has_operator() && !self.is_outsider(link.1);
+                let may_change = self.has_operator() && !self.is_foreign(link.1);
                 if may_change || !sender.inbound.credentials().joining.is_empty() {
                     // The refused node may want to join. It keeps trying until an operator or the leader has changed the
                     // membership so that it is accepted.
-                    self.plan(REFUSED_AGAIN_US, Event::Hello { link, run });
+                    self.schedule_in(REFUSED_RETRY_US, Event::Hello { link, run });
                 }
             }
             Ok(_) | Err(_) => {
-                let again = self.chance.between(CONNECT_AGAIN_US);
-                self.plan(again, Event::Hello { link, run });
+                let again = self.chance.between(RECONNECT_US);
+                self.schedule_in(again, Event::Hello { link, run });
             }
         }
     }

@@ -36,7 +36,7 @@ impl DiskReader {
 
     /// Creates a reader for another Raft group with entries in the same log. It continues where this reader is in the
     /// log.
-    fn beside(&self, group: GroupId) -> Self {
+    fn for_group(&self, group: GroupId) -> Self {
         Self { group, log: self.log.clone(), snapshots: snapshots_of(group, self.log.disk()) }
     }
 
@@ -112,8 +112,8 @@ impl Default for DiskReaders {
 impl DiskReaders {
     /// Creates readers for a new Raft group whose entries are in the existing logs. They continue where these readers
     /// are, and do not read older parts of a log, which may have been damaged since.
-    pub(super) fn beside(&self, group: GroupId) -> Self {
-        let readers = self.readers.iter().map(|(node, reader)| (*node, reader.beside(group))).collect();
+    pub(super) fn for_group(&self, group: GroupId) -> Self {
+        let readers = self.readers.iter().map(|(node, reader)| (*node, reader.for_group(group))).collect();
         Self { group, readers, damaged: self.damaged.clone(), rotten: self.rotten.clone() }
     }
 
@@ -128,7 +128,7 @@ impl DiskReaders {
 
     /// Records that a bit of this disk was flipped while a process was running. The reader continues with new writes,
     /// because it does not read older ones again.
-    pub(super) fn rots(&mut self, node: NodeId) {
+    pub(super) fn mark_rotted(&mut self, node: NodeId) {
         self.rotten.insert(node);
     }
 
@@ -143,7 +143,7 @@ impl DiskReaders {
 
     /// Reads a damaged disk again after a process has started on it. If the process could read the disk, this reader
     /// must be able to read it too.
-    pub(super) fn look_again(&mut self, node: NodeId) -> Result<(), Damage> {
+    pub(super) fn reread(&mut self, node: NodeId) -> Result<(), Damage> {
         if !self.damaged.remove(&node) {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use super::chance::Chance;
-use super::life::LifeEvent;
+use super::lifecycle::LifeEvent;
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal in $family:ident,)+) => {
@@ -339,7 +339,7 @@ pub struct Fault {
     /// How long the fault lasts, in microseconds, if its kind has a duration.
     pub duration_us: u64,
     /// Random numbers that select the affected servers and the severity.
-    pub(super) dice: [u64; 3],
+    pub(super) rng: [u64; 3],
 }
 
 impl fmt::Display for Fault {
@@ -370,13 +370,13 @@ pub(super) fn plan(seed: u64, faults: &Faults, length_us: u64) -> Vec<Fault> {
     while at_us < length_us {
         let kind = *chance.pick(&kinds);
         let duration_us = chance.between(DURATION_US);
-        let dice = [chance.number(), chance.number(), chance.number()];
+        let rng = [chance.number(), chance.number(), chance.number()];
         // Rarely plan a fault from which a server cannot recover by itself, because the server is lost for the rest of
         // the run.
         if kind.costs_a_server() && !faults.majority_may_be_lost && !chance.happens(80_000) {
             continue;
         }
-        planned.push(Fault { number: planned.len(), kind, at_us, duration_us, dice });
+        planned.push(Fault { number: planned.len(), kind, at_us, duration_us, rng });
         at_us += chance.between(GAP_US);
     }
     planned
@@ -391,14 +391,14 @@ impl FaultKind {
 
 /// How often the network disturbs messages. The probabilities are in parts per million.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Noise {
+pub(super) struct NetworkNoise {
     pub(super) loss: u32,
     pub(super) repetition: u32,
     pub(super) lateness: u32,
     /// Probability that a message of an election arrives late. Elections have so few messages that the general
     /// probability, `lateness`, would hardly ever affect one.
     pub(super) lateness_in_elections: u32,
-    /// Probability that a message of an election is [held back](super::held) until that election is over.
+    /// Probability that a message of an election is [held back](super::held_messages) until that election is over.
     pub(super) holding: u32,
     pub(super) late_us_max: u64,
     pub(super) delay_us: RangeInclusive<u64>,
@@ -407,7 +407,7 @@ pub(super) struct Noise {
 /// How long a message travels on a network without faults, in microseconds.
 pub(super) const DELAY_US: RangeInclusive<u64> = 60..=300;
 
-impl Default for Noise {
+impl Default for NetworkNoise {
     fn default() -> Self {
         Self {
             loss: 0,
@@ -421,7 +421,7 @@ impl Default for Noise {
     }
 }
 
-impl Noise {
+impl NetworkNoise {
     /// Combines these network disturbances with those of `other`.
     pub(super) fn with(self, other: &Self) -> Self {
         let delay_us_max = *self.delay_us.end().max(other.delay_us.end());

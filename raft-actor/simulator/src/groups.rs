@@ -12,9 +12,9 @@ use raft_actor::state_machine::SnapshotError;
 use raft_actor::{GroupError, GroupOptions, StartError, StateMachine, StopReason};
 
 use super::checker::Violation;
-use super::machine::Watched;
-use super::process::{Order, Process};
-use super::promptness::Calm;
+use super::latency::FaultFreePeriod;
+use super::machine::ObservedMachine;
+use super::process::{HostCommand, Process};
 use super::replay::Replay;
 use super::world::Sim;
 
@@ -42,11 +42,11 @@ pub(super) struct Group<S: StateMachine> {
     /// Whether clients send nothing at all, and do not even repeat failed requests.
     pub(super) is_silent: bool,
     /// The current period in which nothing is broken and all members follow one leader. `None` at other times.
-    pub(super) calm: Option<Calm>,
+    pub(super) calm: Option<FaultFreePeriod>,
     /// Clients send no new requests before this time.
     pub(super) sleeps_until_us: u64,
     /// Progress of the group's destruction, for each server that has to destroy it.
-    pub(super) ends: BTreeMap<NodeId, End>,
+    pub(super) ends: BTreeMap<NodeId, DestroyProgress>,
     /// The server on which the group was stopped. It is opened there again later.
     pub(super) stopped_on: Option<NodeId>,
     /// Whether the group is opened again on that server as soon as it has stopped.
@@ -57,7 +57,7 @@ pub(super) struct Group<S: StateMachine> {
 
 /// Progress of the destruction of a group on a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum DestroyProgress {
     /// The destruction was ordered. The server gets the order again at each start until it confirms the destruction.
     Wanted,
     /// The server has confirmed the destruction, and must remember it.
@@ -73,7 +73,7 @@ impl<S: StateMachine> Group<S> {
     }
 
     /// Returns the words that name this Raft group in error messages. They are empty for the first group.
-    pub(super) fn named(&self) -> String {
+    pub(super) fn group_label(&self) -> String {
         if self.id.get() == 1 { String::new() } else { format!(" in group {}", self.id) }
     }
 }
@@ -84,7 +84,7 @@ impl<S: StateMachine> Sim<S> {
     ///
     /// # Panics
     /// If the simulation has no Raft group with this id.
-    pub fn speak_of(&mut self, group: impl Into<GroupId>) {
+    pub fn select_group(&mut self, group: impl Into<GroupId>) {
         let group = group.into();
         let place = self.groups.iter().position(|known| known.id == group);
         self.focus = place.unwrap_or_else(|| panic!("there is no group {group}"));
@@ -99,7 +99,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Runs `act` while all methods that concern a Raft group refer to the group with this index.
-    pub(super) fn within<R>(&mut self, group: usize, act: impl FnOnce(&mut Self) -> R) -> R {
+    pub(super) fn with_group<R>(&mut self, group: usize, act: impl FnOnce(&mut Self) -> R) -> R {
         let before = std::mem::replace(&mut self.focus, group);
         let result = act(self);
         self.focus = before;
@@ -109,7 +109,7 @@ impl<S: StateMachine> Sim<S> {
     /// Adds a Raft group to the simulation. The caller has to order the running hosts to create it.
     pub(super) fn begin_group(&mut self, founders: BTreeSet<NodeId>) -> GroupId {
         let id = GroupId::new(self.groups.len() as u64 + 1);
-        self.judge.begins(id);
+        self.checks.add_group(id);
         self.groups.push(Group {
             id,
             founders,
@@ -133,9 +133,9 @@ impl<S: StateMachine> Sim<S> {
     /// The cluster must have several [groups](super::SimCluster::groups).
     pub fn create_group(&mut self, founders: impl IntoIterator<Item = NodeId>) -> GroupId {
         let id = self.begin_group(founders.into_iter().collect());
-        self.within(self.groups.len() - 1, |sim| {
+        self.with_group(self.groups.len() - 1, |sim| {
             for node in sim.ids() {
-                sim.tell_to_serve(node);
+                sim.start_serving(node);
             }
         });
         id
@@ -147,10 +147,10 @@ impl<S: StateMachine> Sim<S> {
         if self.group().ends.contains_key(&node) {
             return;
         }
-        self.group_mut().ends.insert(node, End::Wanted);
+        self.group_mut().ends.insert(node, DestroyProgress::Wanted);
         let id = self.group().id;
-        self.judge.destroys(id, node);
-        self.tell(node, |_, id, _| Order::Destroy(id));
+        self.checks.on_destroy(id, node);
+        self.send_to_host(node, |_, id, _| HostCommand::Destroy(id));
     }
 
     /// Stops the group on this server at once, until it is [opened](Self::open_group) again. The process continues. The
@@ -175,42 +175,50 @@ impl<S: StateMachine> Sim<S> {
     pub fn open_group(&mut self, node: impl Into<NodeId>) {
         let node = node.into();
         if self.group_mut().stopped_on.take_if(|stopped| *stopped == node).is_some() {
-            self.tell_to_serve(node);
+            self.start_serving(node);
         }
     }
 
     /// Returns whether this server has confirmed that the group is destroyed there.
     pub fn is_destroyed(&self, node: impl Into<NodeId>) -> bool {
-        self.group().ends.get(&node.into()) == Some(&End::Done)
+        self.group().ends.get(&node.into()) == Some(&DestroyProgress::Done)
     }
 
     /// Sends an order about the current Raft group to a host. A host that does not run gets its orders when it starts.
-    fn tell(&self, node: NodeId, order: impl FnOnce(&Self, GroupId, &Process<S>) -> Order<S>) {
+    fn send_to_host(&self, node: NodeId, order: impl FnOnce(&Self, GroupId, &Process<S>) -> HostCommand<S>) {
         if let Some(process) = &self.node(node).process {
-            process.tell(order(self, self.group().id, process));
+            process.send_command(order(self, self.group().id, process));
         }
     }
 
     /// Lets all servers host the groups that ran on only some of them.
     pub(super) fn host_groups_everywhere(&mut self) {
         for group in 0..self.groups.len() {
-            self.within(group, |sim| {
+            self.with_group(group, |sim| {
                 let hosts = std::mem::take(&mut sim.group_mut().elsewhere);
-                hosts.into_iter().filter(|id| sim.group().runs_on(*id)).for_each(|id| sim.tell_to_serve(id));
+                hosts.into_iter().filter(|id| sim.group().runs_on(*id)).for_each(|id| sim.start_serving(id));
             });
         }
     }
 
-    fn tell_to_serve(&self, node: NodeId) {
+    fn start_serving(&self, node: NodeId) {
         if self.group().elsewhere.contains(&node) {
             return;
         }
-        self.tell(node, |sim, id, process| Order::Serve(id, sim.machine_of(node, process), sim.group_options(node)));
+        self.send_to_host(node, |sim, id, process| {
+            HostCommand::Serve(id, sim.machine_of(node, process), sim.group_options(node))
+        });
     }
 
-    fn machine_of(&self, node: NodeId, process: &Process<S>) -> Box<Watched<S>> {
+    fn machine_of(&self, node: NodeId, process: &Process<S>) -> Box<ObservedMachine<S>> {
         let (machine, run) = (self.setup.machine.open(process.disk()), self.node(node).run);
-        Box::new(Watched::new(machine, (self.group().id, node), run, self.judge_of(node), self.setup.saves_alike))
+        Box::new(ObservedMachine::new(
+            machine,
+            (self.group().id, node),
+            run,
+            self.checks_of(node),
+            self.setup.saves_alike,
+        ))
     }
 
     /// Returns the options with which a server creates the group. A server that has lost its disk does not found the
@@ -226,18 +234,18 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Tells a host of several Raft groups, after its start, which of them to run and which to destroy.
-    pub(super) fn tell_all(&mut self, node: NodeId) {
+    pub(super) fn send_groups_to_host(&mut self, node: NodeId) {
         for group in self.groups.iter_mut().filter(|group| group.stopped_on == Some(node)) {
             (group.stopped_on, group.opens_again) = (None, false);
         }
         for group in 0..self.groups.len() {
-            self.within(group, |sim| match sim.group().ends.get(&node) {
-                None => sim.tell_to_serve(node),
-                Some(End::Wanted) => sim.tell(node, |_, id, _| Order::Destroy(id)),
-                Some(End::Done) => sim.tell(node, |sim, id, process| {
-                    Order::Revive(id, sim.machine_of(node, process), sim.group_options(node))
+            self.with_group(group, |sim| match sim.group().ends.get(&node) {
+                None => sim.start_serving(node),
+                Some(DestroyProgress::Wanted) => sim.send_to_host(node, |_, id, _| HostCommand::Destroy(id)),
+                Some(DestroyProgress::Done) => sim.send_to_host(node, |sim, id, process| {
+                    HostCommand::Revive(id, sim.machine_of(node, process), sim.group_options(node))
                 }),
-                Some(End::Forgotten) => {}
+                Some(DestroyProgress::Forgotten) => {}
             });
         }
     }
@@ -245,9 +253,9 @@ impl<S: StateMachine> Sim<S> {
     /// Checks the groups that a host reports when it starts.
     pub(super) fn has_groups(&self, node: NodeId, groups: &[GroupId]) {
         for group in &self.groups {
-            if group.ends.get(&node) == Some(&End::Done) && groups.contains(&group.id) {
+            if group.ends.get(&node) == Some(&DestroyProgress::Done) && groups.contains(&group.id) {
                 let what = format!("n{node} had destroyed group {}, but has it when it starts", group.id);
-                self.judge.found("destroyed_for_good", Some(node), what);
+                self.checks.found("destroyed_for_good", Some(node), what);
             }
         }
     }
@@ -255,9 +263,9 @@ impl<S: StateMachine> Sim<S> {
     /// Handles a group that has stopped while its host runs. If the simulation did not order that, the group is started
     /// again.
     pub(super) fn group_stopped(&mut self, node: NodeId, group: GroupId, reason: &StopReason) {
-        self.judge.stops(group, node);
+        self.checks.on_group_stop(group, node);
         self.tally.group_stops += 1;
-        let place = super::judge::place(group);
+        let place = super::checks::group_index(group);
         let is_held = self.groups[place].stopped_on == Some(node);
         let may_be = match reason {
             StopReason::Log(error) => self.node(node).may_stop_for_log(error),
@@ -268,14 +276,14 @@ impl<S: StateMachine> Sim<S> {
             _ => false,
         };
         if !may_be {
-            self.judge.found("stop", Some(node), format!("group {group} of n{node} stopped: {reason}"));
+            self.checks.found("stop", Some(node), format!("group {group} of n{node} stopped: {reason}"));
         }
         let is_held = is_held && !std::mem::take(&mut self.groups[place].opens_again);
         if !is_held {
             self.groups[place].stopped_on.take_if(|stopped| *stopped == node);
         }
         if !self.node(node).is_leaving && !is_held && !self.groups[place].ends.contains_key(&node) {
-            self.within(place, |sim| sim.tell_to_serve(node));
+            self.with_group(place, |sim| sim.start_serving(node));
         }
     }
 
@@ -291,7 +299,7 @@ impl<S: StateMachine> Sim<S> {
             _ => false,
         };
         if !may_be {
-            self.judge.found("start", Some(node), format!("group {group} of n{node} does not start: {error}"));
+            self.checks.found("start", Some(node), format!("group {group} of n{node} does not start: {error}"));
         }
         let is_refused = matches!(
             error,
@@ -311,15 +319,15 @@ impl<S: StateMachine> Sim<S> {
             // The server may crash after destroying the group and before confirming that. The repeated order then fails
             // with `Destroyed`, which counts as success.
             Ok(()) | Err(GroupError::Destroyed { .. }) => {
-                self.judge.has_destroyed(group, node);
+                self.checks.has_destroyed(group, node);
                 self.tally.groups_destroyed += 1;
-                End::Done
+                DestroyProgress::Done
             }
             // The host never had the group.
-            Err(GroupError::Unknown { .. }) => End::Forgotten,
+            Err(GroupError::Unknown { .. }) => DestroyProgress::Forgotten,
             Err(error) => return self.group_fails(node, group, &error),
         };
-        self.groups[super::judge::place(group)].ends.insert(node, end);
+        self.groups[super::checks::group_index(group)].ends.insert(node, end);
         false
     }
 
@@ -331,12 +339,15 @@ impl<S: StateMachine> Sim<S> {
             Ok(()) => "it was created again".to_owned(),
         };
         let what = format!("n{node} had destroyed group {group}, and was asked to create it again: {what}");
-        self.judge.found("destroyed_for_good", Some(node), what);
+        self.checks.found("destroyed_for_good", Some(node), what);
     }
 
     /// Records that a server no longer remembers its destroyed groups, because its disk was emptied.
-    pub(super) fn forget_tombs(&mut self, node: NodeId) {
-        self.groups.iter_mut().filter_map(|group| group.ends.get_mut(&node)).for_each(|end| *end = End::Forgotten);
+    pub(super) fn forget_tombstones(&mut self, node: NodeId) {
+        self.groups
+            .iter_mut()
+            .filter_map(|group| group.ends.get_mut(&node))
+            .for_each(|end| *end = DestroyProgress::Forgotten);
     }
 
     /// Creates a group, or destroys one on some or all servers.
@@ -344,7 +355,7 @@ impl<S: StateMachine> Sim<S> {
         let founders: Vec<NodeId> = self
             .nodes
             .iter()
-            .filter(|node| node.id.get() <= self.setup.founders && node.is_sound())
+            .filter(|node| node.id.get() <= self.setup.founders && node.is_intact())
             .map(|node| node.id)
             .collect();
         let alive = self.groups.iter().filter(|group| !group.is_over).count();
@@ -352,19 +363,19 @@ impl<S: StateMachine> Sim<S> {
             0 | 1 if self.groups.len() < GROUPS_MAX && founders.len() >= FOUNDERS_MIN => {
                 self.create_group(founders);
                 self.tally.groups_begun += 1;
-                self.within(self.groups.len() - 1, |sim| sim.add_clients(sim.setup.clients));
+                self.with_group(self.groups.len() - 1, |sim| sim.add_clients(sim.setup.clients));
             }
             2 if alive > 2 && self.focus > 0 && !self.group().is_over => {
                 self.group_mut().is_over = true;
                 self.ids().into_iter().for_each(|node| self.destroy_group(node));
             }
-            _ if self.focus > 0 && self.can_bear_to_lose(victim) => self.destroy_group(victim),
+            _ if self.focus > 0 && self.can_lose(victim) => self.destroy_group(victim),
             _ => {}
         }
     }
 
     /// Lets all clients of a group pause at random. The first group never pauses.
-    pub(super) fn may_fall_asleep(&mut self) {
+    pub(super) fn may_quiesce(&mut self) {
         if self.focus > 0 && self.chance.happens(SLEEP_PARTS) {
             let until_us = self.now_us() + self.chance.between(SLEEP_US);
             self.group_mut().sleeps_until_us = until_us;
@@ -372,11 +383,14 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks after the faults that all destroyed groups are gone.
-    pub(super) fn check_tombs(&mut self, limit: Duration) -> Result<(), Violation> {
+    pub(super) fn check_tombstones(&mut self, limit: Duration) -> Result<(), Violation> {
         for place in 0..self.groups.len() {
-            self.within(place, |sim| {
+            self.with_group(place, |sim| {
                 sim.check(limit, "a group is destroyed after the faults", |sim| {
-                    sim.group().ends.iter().all(|(node, end)| *end != End::Wanted || sim.node(*node).is_lost)
+                    sim.group()
+                        .ends
+                        .iter()
+                        .all(|(node, end)| *end != DestroyProgress::Wanted || sim.node(*node).is_lost)
                 })?;
                 let gone = sim.running().into_iter().find(|seen| sim.group().ends.contains_key(&seen.node));
                 match gone {

@@ -54,7 +54,7 @@ impl Write for HashWriter {
 }
 
 /// Returns a hash of the value. Equal values have equal hashes.
-pub(super) fn number_of(value: &impl Serialize) -> u64 {
+pub(super) fn hash_of(value: &impl Serialize) -> u64 {
     let mut hasher = HashWriter::default();
     // Ignore an encoding error, because the code that sends or stores the value will get the same error.
     let _ = rmp_serde::encode::write(&mut hasher, value);

@@ -115,9 +115,9 @@ impl History {
 }
 
 /// Formats an optional value.
-struct Shown(Option<Value>);
+struct DisplayOption(Option<Value>);
 
-impl fmt::Display for Shown {
+impl fmt::Display for DisplayOption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Some(value) => write!(f, "{value}"),
@@ -132,7 +132,7 @@ impl fmt::Display for Action {
             Self::Get => f.write_str("get"),
             Self::Put(value) => write!(f, "put {value}"),
             Self::Delete => f.write_str("delete"),
-            Self::Cas { expect, value } => write!(f, "cas {} to {value}", Shown(expect)),
+            Self::Cas { expect, value } => write!(f, "cas {} to {value}", DisplayOption(expect)),
         }
     }
 }
@@ -140,10 +140,12 @@ impl fmt::Display for Action {
 impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Self::Found(value) => write!(f, "found {}", Shown(value)),
-            Self::Changed { index: Some(index), previous } => write!(f, "done at {index}, had {}", Shown(previous)),
-            Self::Changed { index: None, previous } => write!(f, "done, had {}", Shown(previous)),
-            Self::Mismatch { current } => write!(f, "mismatch, has {}", Shown(current)),
+            Self::Found(value) => write!(f, "found {}", DisplayOption(value)),
+            Self::Changed { index: Some(index), previous } => {
+                write!(f, "done at {index}, had {}", DisplayOption(previous))
+            }
+            Self::Changed { index: None, previous } => write!(f, "done, had {}", DisplayOption(previous)),
+            Self::Mismatch { current } => write!(f, "mismatch, has {}", DisplayOption(current)),
         }
     }
 }

@@ -9,7 +9,7 @@ use super::checker::Violation;
 use super::world::Sim;
 
 /// How long the leader must stay undisturbed, in maximum election timeouts.
-const TIMEOUTS_IN_PEACE: u32 = 3;
+const STABLE_TIMEOUTS: u32 = 3;
 /// How long a follower is cut off, in maximum election timeouts.
 const TIMEOUTS_ALONE: u32 = 2;
 /// Maximum time without a leader, in maximum election timeouts. Some elections may end in split votes, but not one
@@ -21,19 +21,19 @@ const CALM: &str = "all members follow one leader after the faults";
 impl<S: StateMachine> Sim<S> {
     /// Waits until all members follow a leader, in runs without faults. From then on, requests must be answered
     /// promptly.
-    pub(super) fn begins_in_peace(&mut self, limit: Duration) -> Result<(), Violation> {
+    pub(super) fn await_first_leader(&mut self, limit: Duration) -> Result<(), Violation> {
         for group in 0..self.groups.len() {
-            self.within(group, |sim| {
+            self.with_group(group, |sim| {
                 sim.check(limit, "all members follow a leader", |sim| sim.leadership().is_some())
             })?;
         }
         self.run_for(self.election_timeout_max())?;
-        (0..self.groups.len()).for_each(|group| self.within(group, Self::calm_begins));
+        (0..self.groups.len()).for_each(|group| self.with_group(group, Self::begin_fault_free));
         Ok(())
     }
 
     /// Checks that heartbeats preserve the leadership: no member campaigns while it hears a leader (§5.2).
-    pub(super) fn leads_in_peace(&mut self, limit: Duration) -> Result<(), Violation> {
+    pub(super) fn check_stable_leader(&mut self, limit: Duration) -> Result<(), Violation> {
         let timeout = self.election_timeout_max();
         let follow = |sim: &mut Self| sim.check(limit, CALM, |sim| sim.leadership().is_some());
         follow(self)?;
@@ -43,31 +43,31 @@ impl<S: StateMachine> Sim<S> {
         self.machines_catch_up(limit)?;
         follow(self)?;
         let leadership = self.leadership();
-        self.calm_begins();
-        let peace = timeout * TIMEOUTS_IN_PEACE;
+        self.begin_fault_free();
+        let peace = timeout * STABLE_TIMEOUTS;
         if self.run_until(peace, |sim| sim.leadership() != leadership)? {
             let state: Vec<String> = self.running().iter().map(ToString::to_string).collect();
             let what =
                 format!("the leadership {leadership:?} was disturbed although nothing is broken: {}", state.join("; "));
             return Err(Violation { invariant: "leads_in_peace", node: None, what });
         }
-        self.calm_ends()?;
-        self.comes_back_in_peace(limit)
+        self.end_fault_free()?;
+        self.check_harmless_rejoin(limit)
     }
 
     /// Cuts off a follower for a while. It campaigns in vain, and when it returns, it disturbs no other member and the
     /// term is unchanged (dissertation 9.6).
-    fn comes_back_in_peace(&mut self, limit: Duration) -> Result<(), Violation> {
+    fn check_harmless_rejoin(&mut self, limit: Duration) -> Result<(), Violation> {
         let (Some(before), voters) = (self.leadership(), self.voters()) else { return Ok(()) };
         let others: Vec<NodeId> =
-            self.sound().into_iter().filter(|id| voters.contains(id) && *id != before.1).collect();
+            self.intact_servers().into_iter().filter(|id| voters.contains(id) && *id != before.1).collect();
         // Without this follower, the others must still be a majority.
         let Some(lonely) = others.first().copied().filter(|_| others.len() * 2 > voters.len()) else { return Ok(()) };
         let links = self.ids().into_iter().filter(|id| *id != lonely).flat_map(|id| [(id, lonely), (lonely, id)]);
         let links: Vec<_> = links.collect();
         links.iter().for_each(|link| self.network.cut(*link));
         self.run_for(self.election_timeout_max() * TIMEOUTS_ALONE)?;
-        links.into_iter().for_each(|link| self.network.mend(link));
+        links.into_iter().for_each(|link| self.network.heal(link));
         let goal = self.seen(before.1).map(|seen| seen.commit).unwrap_or_default();
         self.check(limit, CALM, |sim| {
             sim.leadership().is_some() && sim.seen(lonely).is_some_and(|seen| seen.applied >= goal)
@@ -81,38 +81,38 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks that quiescent groups notice the loss of their leader, although its machine crashes without notice.
-    pub(super) fn replaces_a_leader_that_rests(&mut self, limit: Duration) -> Result<(), Violation> {
+    pub(super) fn check_quiescent_failover(&mut self, limit: Duration) -> Result<(), Violation> {
         // A Raft group becomes quiescent only if none of its members has lost its data.
-        if self.setup.settings.quiesce_after().is_none() || self.sound().len() < self.nodes.len() {
+        if self.setup.settings.quiesce_after().is_none() || self.intact_servers().len() < self.nodes.len() {
             return Ok(());
         }
-        self.comes_to_rest(limit)?;
-        self.replaces_a_dead_leader(Self::crash_machine)?;
+        self.await_quiescence(limit)?;
+        self.check_failover(Self::crash_machine)?;
         if self.setup.groups == 1 {
             return Ok(());
         }
         // This time only the leader's group stops, and its host continues. The other members learn that only from the
         // host's reports about its groups.
-        self.comes_to_rest(limit)?;
-        self.replaces_a_dead_leader(Self::stop_group)
+        self.await_quiescence(limit)?;
+        self.check_failover(Self::stop_group)
     }
 
-    fn comes_to_rest(&mut self, limit: Duration) -> Result<(), Violation> {
+    fn await_quiescence(&mut self, limit: Duration) -> Result<(), Violation> {
         self.check(limit, "a group without requests becomes quiescent after the faults", |sim| {
-            sim.leader().is_some_and(|leader| sim.judge.rests(sim.group().id, leader))
+            sim.leader().is_some_and(|leader| sim.checks.is_quiescent(sim.group().id, leader))
         })
     }
 
     /// Checks that a dead leader is replaced soon. It is restarted afterwards.
-    pub(super) fn replaces_a_dead_leader(&mut self, dies: impl FnOnce(&mut Self, NodeId)) -> Result<(), Violation> {
+    pub(super) fn check_failover(&mut self, dies: impl FnOnce(&mut Self, NodeId)) -> Result<(), Violation> {
         let Some(leader) = self.leader() else { return Ok(()) };
         let voters = self.voters();
-        let others = self.sound().iter().filter(|id| **id != leader && voters.contains(*id)).count();
+        let others = self.intact_servers().iter().filter(|id| **id != leader && voters.contains(*id)).count();
         if others * 2 <= voters.len() {
             return Ok(());
         }
         dies(self, leader);
-        self.settle()?;
+        self.run_until_idle()?;
         let limit = self.election_timeout_max() * TIMEOUTS_TO_ELECT;
         let is_replaced = self.run_until(limit, |sim| sim.leader().is_some())?;
         if !is_replaced {
@@ -134,7 +134,7 @@ impl<S: StateMachine> Sim<S> {
     /// Returns the term and the leader if all healthy members are in that term, none campaigns, and the leader is not
     /// leaving.
     fn leadership(&self) -> Option<(Term, NodeId)> {
-        let sound = self.sound();
+        let sound = self.intact_servers();
         let leader = self.leader()?;
         let seen: Vec<_> = self.running().into_iter().filter(|seen| sound.contains(&seen.node)).collect();
         let term = seen.iter().find(|seen| seen.node == leader)?.term;

@@ -7,15 +7,15 @@
 //! |---|---|
 //! | how a run is configured and started | `cluster` |
 //! | how events are processed | `world`, with the queue in `schedule` |
-//! | what a script can do | `script`, `messages`, `breakage`, `servers`, `groups`, `members` |
+//! | what a script can do | `script`, `interception`, `scripted_faults`, `servers`, `groups`, `members` |
 //! | what scripts can measure | `measuring` |
 //! | what a server consists of | `process`, `machine`, `disks`, `time`, `network`, `connections` |
-//! | what clients do | `clients`, `asking`, `sessions`, `workload` |
-//! | which faults there are, and how they are carried out | `faults`, `storm`, `rot`, `held`, `clocks`, `small_disks` |
-//! | how an operator grows a cluster, replaces disks and restores backups | `life` |
+//! | what clients do | `clients`, `client_behaviour`, `sessions`, `workload` |
+//! | which faults there are, and how they are carried out | `faults`, `fault_injection`, `bit_rot`, `held_messages`, `clocks`, `small_disks` |
+//! | how an operator grows a cluster, replaces disks and restores backups | `lifecycle` |
 //! | how a server is recovered after the majority was lost | `lost_majority` |
-//! | what must hold after the faults | `recovery`, `silence`, `leadership`, `promptness` |
-//! | what must hold at every event | `judge`, which calls [`checker`], [`oracle`] and [`replay`] |
+//! | what must hold after the faults | `recovery`, `idle_recovery`, `leadership`, `latency` |
+//! | what must hold at every event | `checks`, which calls [`checker`], [`oracle`] and [`replay`] |
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -27,56 +27,58 @@ pub mod oracle;
 pub mod replay;
 pub mod trace;
 
-mod asking;
-mod breakage;
+mod active_faults;
+mod bit_rot;
 mod chance;
+mod checks;
+mod client_behaviour;
 mod clients;
 mod clocks;
 mod cluster;
 mod connections;
+mod deprecated;
 mod disks;
+mod fault_injection;
 mod faults;
 mod groups;
 mod hash;
-mod held;
-mod in_force;
-mod judge;
+mod held_messages;
+mod idle_recovery;
+mod interception;
+mod latency;
 mod leadership;
-mod life;
+mod lifecycle;
 mod listener;
 mod lost_majority;
 mod machine;
 mod measuring;
 mod members;
-mod messages;
 mod network;
 mod process;
-mod promptness;
 mod recovery;
-mod replacing;
-mod rot;
+mod replacement;
+pub mod responses;
 mod schedule;
 mod script;
+mod scripted_faults;
 mod servers;
 mod sessions;
-mod silence;
 mod small_disks;
-mod storm;
 mod time;
-pub mod words;
 mod workload;
 mod world;
 
 pub use chance::Chance;
 pub use checker::{Situations, Violation};
+pub use checks::ObservedState;
 pub use clients::{Outcome, Request};
 pub use cluster::{Failure, Report, SimCluster};
+pub use deprecated::*;
 pub use faults::{Fault, FaultFamily, FaultKind, Faults, Tally, UnknownFault};
-pub use judge::Seen;
-pub use life::LifeEvent;
-pub use listener::Heard;
-pub use messages::Transit;
-pub use raft_actor::log_storage::sim_disk::{Happened, Keep};
+pub use interception::Transit;
+pub use lifecycle::LifeEvent;
+pub use listener::Notification;
+pub use raft_actor::log_storage::sim_disk::{DiskFaultCounts, Keep};
 pub use script::Ticket;
 pub use workload::{Call, Return, Workload};
 pub use world::Sim;
@@ -84,7 +86,7 @@ pub use world::Sim;
 /// The examples in `docs/guide/SIMULATION.md`, compiled as doc-tests.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/guide/SIMULATION.md")]
-struct PageForUsers;
+struct SimulationDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/reference/SIMULATOR.md")]

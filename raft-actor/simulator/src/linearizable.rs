@@ -36,7 +36,7 @@ mod search;
 #[cfg(test)]
 mod tests;
 
-use search::{Verdict, decide, relevant};
+use search::{SearchResult, decide, relevant};
 
 /// Maximum number of steps per key in [`check`]. They take some seconds in a release build. Normal histories need about
 /// one step per operation.
@@ -138,11 +138,11 @@ pub fn check_within(history: &[Operation], steps_max: u64) -> Result<(), Refused
     for (key, mut operations) in keys {
         operations.sort_by_key(|operation| operation.called_us);
         match decide(&operations, &mut { steps_max }) {
-            Verdict::Linearizable => {}
-            Verdict::NotLinearizable => {
+            SearchResult::Linearizable => {}
+            SearchResult::NotLinearizable => {
                 return Err(Refused::NotLinearizable(explain(key, &operations)));
             }
-            Verdict::Undecided => return Err(Refused::Undecided { key, operations: operations.len(), steps_max }),
+            SearchResult::Undecided => return Err(Refused::Undecided { key, operations: operations.len(), steps_max }),
         }
     }
     Ok(())
@@ -156,7 +156,7 @@ fn explain(key: Key, operations: &[Operation]) -> Counterexample {
         let before = attempt;
         let verdict = decide(fewer, &mut attempt);
         steps_left -= before - attempt;
-        verdict == Verdict::NotLinearizable
+        verdict == SearchResult::NotLinearizable
     };
     let mut left = shortest_prefix(operations, &mut refused);
     weaken(&mut left, &mut refused);

@@ -7,12 +7,12 @@ use raft_actor::consensus::{GroupId, NodeId};
 use raft_actor::events::Event;
 use raft_actor::{StateMachine, Status};
 
-use super::world::{Sim, place};
+use super::world::{Sim, node_index};
 
 /// A notification that the simulator passes to a [listener](super::SimCluster::listener).
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
-pub enum Heard<'a> {
+pub enum Notification<'a> {
     /// A member of this group starts with this status.
     Begins(GroupId, &'a Status),
     /// A node has reported an event. The time in the event is by that node's clock, which may be wrong.
@@ -22,7 +22,7 @@ pub enum Heard<'a> {
 }
 
 /// A callback that receives each notification, with the virtual time since the beginning of the run.
-pub(super) type Listener = Arc<dyn Fn(Duration, Heard<'_>) + Send + Sync>;
+pub(super) type Listener = Arc<dyn Fn(Duration, Notification<'_>) + Send + Sync>;
 
 impl<S: StateMachine> Sim<S> {
     /// Begins to listen to a member that has just started.
@@ -32,30 +32,30 @@ impl<S: StateMachine> Sim<S> {
         let Some(process) = &mut self.node_mut(node).process else { return };
         if let Some(handle) = process.handles.get(&group) {
             let events = handle.events();
-            listener(now, Heard::Begins(group, &handle.status()));
+            listener(now, Notification::Begins(group, &handle.status()));
             process.events.insert(group, events);
         }
     }
 
     /// Passes the events that the nodes of a server have reported to the listener.
-    pub(super) fn pass_on_events(&mut self, at: usize) {
+    pub(super) fn forward_events(&mut self, at: usize) {
         let Some(listener) = &self.setup.listener else { return };
         let now = self.now();
         let Some(process) = &mut self.nodes[at].process else { return };
         for events in process.events.values_mut() {
             while let Some(event) = events.try_next() {
-                listener(now, Heard::Event(&event));
+                listener(now, Notification::Event(&event));
             }
         }
     }
 
     /// Passes a server's remaining events to the listener, and tells it that the server's process has ended.
-    pub(super) fn pass_on_end(&mut self, node: NodeId) {
-        self.pass_on_events(place(node));
+    pub(super) fn forward_exit(&mut self, node: NodeId) {
+        self.forward_events(node_index(node));
         if let Some(listener) = &self.setup.listener
             && self.node(node).is_up()
         {
-            listener(self.now(), Heard::Gone(node));
+            listener(self.now(), Notification::Gone(node));
         }
     }
 }

@@ -12,12 +12,12 @@ use raft_actor::consensus::{LogPosition, NodeId, Role};
 use raft_actor::recovery::{RecoveryError, recover_on};
 use raft_actor::transport::Refusal;
 
+use super::bit_rot::BitRot;
 use super::chance::Chance;
 use super::checker::Violation;
 use super::disks::GROUP;
 use super::durable::applied_on_disk;
-use super::life::Origin;
-use super::rot::Rot;
+use super::lifecycle::DiskOrigin;
 use super::servers::DATA_DIRECTORY;
 use super::world::{Event, Sim};
 
@@ -33,14 +33,14 @@ const CHANGES_MAX: u64 = 60;
 const POWER_LOSS_PARTS: u32 = 300_000;
 
 /// The cluster after a recovery or a restore.
-pub(super) struct Anew {
+pub(super) struct RecoveredCluster {
     /// A server that keeps its disk of the old cluster until the end of the run.
     old_member: Option<NodeId>,
 }
 
 /// The data with which a new history begins.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Source {
+pub(super) enum RecoverySource {
     /// The server's own disk, which was recovered.
     OwnDisk,
     /// A backup that ends with this entry.
@@ -50,9 +50,9 @@ pub(super) enum Source {
 impl<S: StateMachine> Sim<S> {
     /// Crashes all servers, recovers one of them, and wipes most other disks. Recovers none if no server has enough
     /// data.
-    pub(super) fn loses_its_majority(&mut self) -> Result<(), Violation> {
+    pub(super) fn lose_majority(&mut self) -> Result<(), Violation> {
         // The checks follow only one change of history, and the only member of a cluster needs no recovery.
-        if self.anew.is_some() || (self.has_operator() && self.judge.voters_min(GROUP) < 2) {
+        if self.recovered.is_some() || (self.has_operator() && self.checks.voters_min(GROUP) < 2) {
             return Ok(());
         }
         let mut chance = Chance::of(self.setup.seed, PURPOSE);
@@ -60,12 +60,12 @@ impl<S: StateMachine> Sim<S> {
         let Some(survivor) = self.recover_any(&mut chance)? else { return Ok(()) };
         self.tally.recoveries += 1;
         let others: Vec<NodeId> = self.ids().into_iter().filter(|id| *id != survivor).collect();
-        let keeps_its_disk = |id: &&NodeId| self.node(**id).is_sound() && self.judge.is_voter(**id);
+        let keeps_its_disk = |id: &&NodeId| self.node(**id).is_intact() && self.checks.is_voter(**id);
         let old: Vec<NodeId> = others.iter().filter(keeps_its_disk).copied().collect();
         let old_member = if old.is_empty() { None } else { Some(*chance.pick(&old)) };
-        self.begins_anew(survivor, Source::OwnDisk, old_member.as_slice());
-        self.anew = Some(Anew { old_member });
-        while self.sound().len() < MEMBERS_MIN {
+        self.begin_new_history(survivor, RecoverySource::OwnDisk, old_member.as_slice());
+        self.recovered = Some(RecoveredCluster { old_member });
+        while self.intact_servers().len() < MEMBERS_MIN {
             self.add_node();
         }
         Ok(())
@@ -78,7 +78,7 @@ impl<S: StateMachine> Sim<S> {
             if chance.happens(POWER_LOSS_PARTS) { self.crash_machine(id) } else { self.crash(id) }
         }
         self.forget_requests();
-        self.settle()?;
+        self.run_until_idle()?;
         let finished = if self.workload_is_over { Ok(()) } else { self.workload.finished() };
         finished.map_err(|what| Violation { invariant: "workload", node: None, what })?;
         // From now on the workload only generates requests, because it does not know that some outcomes were lost.
@@ -103,7 +103,7 @@ impl<S: StateMachine> Sim<S> {
     /// enough data to be recovered.
     fn recover_one(&mut self, id: NodeId, chance: &mut Chance) -> Result<bool, Violation> {
         let node = self.node(id);
-        let (disk, is_sound) = (node.disk.clone(), node.is_sound());
+        let (disk, is_sound) = (node.disk.clone(), node.is_intact());
         disk.clear_orders();
         disk.set_room(None);
         for _ in 0..chance.between(0..=CRASHES_MAX) {
@@ -116,7 +116,7 @@ impl<S: StateMachine> Sim<S> {
             }
             disk.clear_orders();
         }
-        let has_data = self.judge.has_log(id);
+        let has_data = self.checks.has_log(id);
         match recover_on(&disk.process(), DATA_DIRECTORY, chance.number()) {
             Ok(_) => Ok(true),
             Err(RecoveryError::Empty { .. } | RecoveryError::NoData { .. }) if !has_data => Ok(false),
@@ -130,9 +130,9 @@ impl<S: StateMachine> Sim<S> {
 
     /// Wipes all disks except that of `survivor`, and restarts the checks with a new history. The `old_members` keep
     /// copies of their disks.
-    pub(super) fn begins_anew(&mut self, survivor: NodeId, source: Source, old_members: &[NodeId]) {
+    pub(super) fn begin_new_history(&mut self, survivor: NodeId, source: RecoverySource, old_members: &[NodeId]) {
         let old_disks: Vec<_> = old_members.iter().map(|id| (*id, self.node(*id).disk.fork())).collect();
-        let is_damaged = !self.node(survivor).is_sound();
+        let is_damaged = !self.node(survivor).is_intact();
         let applied = applied_on_disk(&mut self.setup.machine.open(&self.node(survivor).disk.fork().process()));
         for id in self.ids() {
             self.drop_messages_of(id);
@@ -142,32 +142,32 @@ impl<S: StateMachine> Sim<S> {
             }
             let node = self.node_mut(id);
             (node.is_lost, node.is_wiped, node.has_lost_its_vote, node.disk_is_damaged) = (false, false, false, false);
-            node.rot = Rot::default();
+            node.rot = BitRot::default();
         }
         self.schedule
             .retain(|event| !matches!(event, Event::Deliver { .. } | Event::Hello { .. } | Event::Admitted { .. }));
         self.drop_held();
         let disks = self.nodes.iter().map(|node| (node.id, &node.disk));
-        let end = self.judge.begins_anew((survivor, source), disks, is_damaged, applied);
+        let end = self.checks.begin_new_history((survivor, source), disks, is_damaged, applied);
         let group = &mut self.groups[0];
-        group.replay.begins_anew(end);
+        group.replay.restart(end);
         group.founders = [survivor].into();
         group.acked_at.clear();
-        self.sessions.begin_all_anew();
+        self.sessions.restart_all();
         self.setup.majority_may_be_lost = false;
-        self.anew = Some(Anew { old_member: None });
+        self.recovered = Some(RecoveredCluster { old_member: None });
         for (id, disk) in old_disks {
-            self.put_outsider_in(id, Origin::BeforeRebirth, disk);
+            self.insert_foreign_disk(id, DiskOrigin::BeforeRebirth, disk);
         }
     }
 
     /// Checks that all members refuse a server of the old cluster, tell it why, and go on without it.
-    pub(super) fn old_member_stays_out(&mut self, limit: Duration) -> Result<(), Violation> {
-        let Some(old) = self.anew.as_ref().and_then(|anew| anew.old_member) else { return Ok(()) };
+    pub(super) fn check_old_member_refused(&mut self, limit: Duration) -> Result<(), Violation> {
+        let Some(old) = self.recovered.as_ref().and_then(|recovered| recovered.old_member) else { return Ok(()) };
         // Restart the server of the old cluster, because it introduces itself to all members when it starts.
         self.crash(old);
         self.start(old);
-        let members = self.sound();
+        let members = self.intact_servers();
         self.check(limit, "all members refuse a server of the old cluster", |sim| {
             members.iter().all(|member| sim.refusal(old, *member) == Some(Refusal::Incarnation))
         })?;

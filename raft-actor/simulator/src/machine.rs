@@ -11,39 +11,39 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::{ApplyContext, OnDisk, Snapshot, StateMachine, View};
 use serde::{Deserialize, Serialize};
 
+use super::checks::{ClusterChecks, MemberKey};
 use super::hash::HashWriter;
-use super::judge::{Judge, Whose};
 
 /// A command for the user's state machine, with the number of its request.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Tagged<C> {
+pub(super) struct TaggedCommand<C> {
     pub(super) request: u64,
     pub(super) command: C,
 }
 
 /// A response or answer, with the index of the state that it comes from.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct At<R> {
+pub(super) struct AtIndex<R> {
     pub(super) index: LogIndex,
     pub(super) value: R,
 }
 
 /// How state machines are created.
-pub(super) enum Maker<S> {
+pub(super) enum MachineFactory<S> {
     InMemory(fn() -> S),
     /// Opens the state that is on the server's disk.
     OnDisk(fn(Arc<dyn Disk>) -> S),
 }
 
-impl<S> Clone for Maker<S> {
+impl<S> Clone for MachineFactory<S> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<S> Copy for Maker<S> {}
+impl<S> Copy for MachineFactory<S> {}
 
-impl<S> fmt::Debug for Maker<S> {
+impl<S> fmt::Debug for MachineFactory<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::InMemory(_) => "InMemory",
@@ -52,7 +52,7 @@ impl<S> fmt::Debug for Maker<S> {
     }
 }
 
-impl<S> Maker<S> {
+impl<S> MachineFactory<S> {
     pub(super) fn open(self, disk: &Arc<dyn Disk>) -> S {
         match self {
             Self::InMemory(make) => make(),
@@ -67,14 +67,14 @@ impl<S> Maker<S> {
 }
 
 /// Number of entries between two comparisons of the whole state.
-const LOOK_EVERY: u64 = 256;
+const COMPARE_EVERY: u64 = 256;
 
 /// A wrapper around the user's state machine that reports each applied command to the checks.
-pub(super) struct Watched<S> {
+pub(super) struct ObservedMachine<S> {
     machine: S,
-    whose: Whose,
+    whose: MemberKey,
     applied: LogIndex,
-    judge: Judge,
+    checks: ClusterChecks,
     /// Whether equal states have equal snapshots.
     saves_alike: bool,
     /// The version of commands that the server's build understands, if the script has chosen one.
@@ -83,17 +83,17 @@ pub(super) struct Watched<S> {
     has_views: bool,
 }
 
-impl<S: StateMachine> Watched<S> {
+impl<S: StateMachine> ObservedMachine<S> {
     /// Wraps a state machine. `run` is how often the server was started. Reads use published views of the state after
     /// every other start, so that both ways of reading are tested, also side by side in one cluster.
-    pub(super) fn new(machine: S, whose: Whose, run: u64, judge: Judge, saves_alike: bool) -> Self {
+    pub(super) fn new(machine: S, whose: MemberKey, run: u64, checks: ClusterChecks, saves_alike: bool) -> Self {
         let has_views = (whose.1.get() + run).is_multiple_of(2);
         let held = machine.durable_through();
         if let Some(held) = held {
-            judge.holds(whose, held);
+            checks.on_state_opened(whose, held);
         }
         let applied = held.unwrap_or(LogIndex::ZERO);
-        Self { machine, whose, applied, judge, saves_alike, has_views, version: None }
+        Self { machine, whose, applied, checks, saves_alike, has_views, version: None }
     }
 
     /// Sets the version of commands that the server's build understands.
@@ -108,8 +108,8 @@ impl<S: StateMachine> Watched<S> {
             return;
         }
         match fingerprint(&self.machine) {
-            Ok(state) => self.judge.state(self.whose, self.applied, state),
-            Err(error) => self.judge.cannot_save(self.whose.1, &error),
+            Ok(state) => self.checks.state(self.whose, self.applied, state),
+            Err(error) => self.checks.cannot_save(self.whose.1, &error),
         }
     }
 }
@@ -121,27 +121,31 @@ pub(super) fn fingerprint<S: Snapshot>(machine: &S) -> io::Result<u64> {
     Ok(hasher.0.finish())
 }
 
-impl<S: StateMachine> StateMachine for Watched<S> {
-    type Command = Tagged<S::Command>;
-    type Response = At<S::Response>;
+impl<S: StateMachine> StateMachine for ObservedMachine<S> {
+    type Command = TaggedCommand<S::Command>;
+    type Response = AtIndex<S::Response>;
     type Query = S::Query;
-    type Answer = At<S::Answer>;
+    type Answer = AtIndex<S::Answer>;
 
-    fn apply(&mut self, ctx: &mut ApplyContext<'_>, Tagged { request, command }: Self::Command) -> Self::Response {
+    fn apply(
+        &mut self,
+        ctx: &mut ApplyContext<'_>,
+        TaggedCommand { request, command }: Self::Command,
+    ) -> Self::Response {
         let value = self.machine.apply(ctx, command);
         let after = std::mem::replace(&mut self.applied, ctx.index());
         let position = LogPosition::new(ctx.term(), ctx.index());
-        self.judge.applied(self.whose, after, (position, ctx.time(), ctx.version()), request, &value);
-        if self.judge.looks_at_every_state(self.whose.0) || self.applied.get().is_multiple_of(LOOK_EVERY) {
+        self.checks.applied(self.whose, after, (position, ctx.time(), ctx.version()), request, &value);
+        if self.checks.compares_every_state(self.whose.0) || self.applied.get().is_multiple_of(COMPARE_EVERY) {
             self.show_state();
         }
-        let answer = At { index: ctx.index(), value };
-        self.judge.answered(self.whose.0, ctx.index(), &answer);
+        let answer = AtIndex { index: ctx.index(), value };
+        self.checks.answered(self.whose.0, ctx.index(), &answer);
         answer
     }
 
-    fn query(&self, query: S::Query) -> At<S::Answer> {
-        At { index: self.applied, value: self.machine.query(query) }
+    fn query(&self, query: S::Query) -> AtIndex<S::Answer> {
+        AtIndex { index: self.applied, value: self.machine.query(query) }
     }
 
     fn frees_space(tagged: &Self::Command) -> bool {
@@ -154,7 +158,7 @@ impl<S: StateMachine> StateMachine for Watched<S> {
 
     fn view(&self) -> Option<View<Self>> {
         let (index, view) = (self.applied, self.machine.view().filter(|_| self.has_views)?);
-        Some(View::new(move |query| At { index, value: view.query(query) }))
+        Some(View::new(move |query| AtIndex { index, value: view.query(query) }))
     }
 
     fn durable_through(&self) -> Option<LogIndex> {
@@ -166,7 +170,7 @@ impl<S: StateMachine> StateMachine for Watched<S> {
     }
 }
 
-impl<S: StateMachine> Snapshot for Watched<S> {
+impl<S: StateMachine> Snapshot for ObservedMachine<S> {
     type Frozen = (LogIndex, S::Frozen);
 
     fn freeze(&self) -> Self::Frozen {
@@ -183,7 +187,7 @@ impl<S: StateMachine> Snapshot for Watched<S> {
         input.read_exact(&mut applied)?;
         self.machine.load(input)?;
         self.applied = LogIndex::new(u64::from_le_bytes(applied));
-        self.judge.loaded(self.whose, self.applied);
+        self.checks.loaded(self.whose, self.applied);
         self.show_state();
         Ok(())
     }

@@ -20,34 +20,34 @@ const VOTERS_MIN: usize = 3;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A requested change in progress. The future returns whether the membership or the leader has really changed.
-type Wish = Pin<Box<dyn Future<Output = bool>>>;
+type PendingChange = Pin<Box<dyn Future<Output = bool>>>;
 
 /// Membership changes and leadership transfers in progress.
-pub(super) struct Changes {
-    pending: Vec<(FaultKind, Wish)>,
-    flag: Arc<Flag>,
+pub(super) struct PendingChanges {
+    pending: Vec<(FaultKind, PendingChange)>,
+    flag: Arc<WakeFlag>,
 }
 
-struct Flag(AtomicBool);
+struct WakeFlag(AtomicBool);
 
-impl Wake for Flag {
+impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
         self.0.store(true, Ordering::Relaxed);
     }
 }
 
-impl Changes {
+impl PendingChanges {
     pub(super) fn new() -> Self {
-        Self { pending: Vec::new(), flag: Arc::new(Flag(AtomicBool::new(false))) }
+        Self { pending: Vec::new(), flag: Arc::new(WakeFlag(AtomicBool::new(false))) }
     }
 
-    fn add(&mut self, kind: FaultKind, wish: Wish) {
+    fn add(&mut self, kind: FaultKind, wish: PendingChange) {
         self.pending.push((kind, wish));
         self.flag.0.store(true, Ordering::Relaxed);
     }
 
     /// Polls the requests that can make progress. Returns the kinds of those that have succeeded.
-    fn look(&mut self) -> Vec<FaultKind> {
+    fn poll(&mut self) -> Vec<FaultKind> {
         let mut done = Vec::new();
         if !self.flag.0.swap(false, Ordering::Relaxed) {
             return done;
@@ -69,18 +69,18 @@ impl<S: StateMachine> Sim<S> {
     /// Asks a server to change the members of the cluster. [`voters`](Self::voters) shows the result. Returns whether
     /// that server is running.
     pub fn change_membership(&mut self, node: impl Into<NodeId>, membership: Membership) -> bool {
-        self.ask_for_members(node.into(), membership, false)
+        self.request_membership(node.into(), membership, false)
     }
 
     /// Like [`change_membership`](Self::change_membership), but the leader does not check first that enough voters are
     /// present. So even a leader that is cut off begins the change.
     pub fn force_membership(&mut self, node: impl Into<NodeId>, membership: Membership) -> bool {
-        self.ask_for_members(node.into(), membership, true)
+        self.request_membership(node.into(), membership, true)
     }
 
-    fn ask_for_members(&mut self, node: NodeId, membership: Membership, is_forced: bool) -> bool {
+    fn request_membership(&mut self, node: NodeId, membership: Membership, is_forced: bool) -> bool {
         let Some(handle) = self.handle(node) else { return false };
-        self.judge.watch_leaders_replace(false);
+        self.checks.check_replacements(false);
         let admin = handle.admin().with_timeout(CHANGE_TIMEOUT);
         let status = handle.status();
         // Count the change only if the requested membership differs from the present one.
@@ -106,8 +106,8 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Counts the requests that have succeeded.
-    pub(super) fn look_at_changes(&mut self) {
-        for kind in self.changes.look() {
+    pub(super) fn poll_changes(&mut self) {
+        for kind in self.changes.poll() {
             self.tally.count(kind);
         }
     }
@@ -122,8 +122,8 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Asks a server for a random membership that can lose one server.
-    pub(super) fn change_by_chance(&mut self, asked: NodeId, how: u64) {
-        let sound = self.sound();
+    pub(super) fn random_change(&mut self, asked: NodeId, how: u64) {
+        let sound = self.intact_servers();
         if sound.len() < VOTERS_MIN {
             return;
         }
@@ -135,7 +135,7 @@ impl<S: StateMachine> Sim<S> {
         let learners = rest.into_iter().filter(|id| how >> (8 + id.get() % 32) & 1 == 1);
         let membership = self.membership(order, learners).lease_reads(self.lease_change(how >> 40));
         // Half of the changes are forced, because only those begin at a leader that is cut off, and are rolled back.
-        self.ask_for_members(asked, membership, how >> 44 & 1 == 1);
+        self.request_membership(asked, membership, how >> 44 & 1 == 1);
     }
 
     /// Chooses at random whether lease reads are switched on or off, if this cluster uses them.
@@ -160,12 +160,12 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Makes all healthy servers voters at the end of the simulation.
-    pub(super) fn unite(&mut self, limit: Duration) -> Result<(), Violation> {
+    pub(super) fn make_all_voters(&mut self, limit: Duration) -> Result<(), Violation> {
         let is_fixed = self.nodes.len() as u64 == self.setup.founders && self.group().ends.is_empty();
-        if is_fixed && !self.setup.members_change && self.anew.is_none() && !self.has_operator() {
+        if is_fixed && !self.setup.members_change && self.recovered.is_none() && !self.has_operator() {
             return Ok(());
         }
-        let sound: BTreeSet<NodeId> = self.sound().into_iter().collect();
+        let sound: BTreeSet<NodeId> = self.intact_servers().into_iter().collect();
         let mut asked_at = None;
         self.check(limit, "all servers become members after the faults", |sim| {
             let Some(leader) = sim.leader() else { return false };

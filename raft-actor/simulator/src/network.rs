@@ -10,7 +10,7 @@ use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::transport::{Hello, Inbound, Outbound, Refusal, Transport};
 
-use super::judge::Judge;
+use super::checks::ClusterChecks;
 
 /// One direction between two nodes: the sender and the receiver.
 pub(super) type Link = (NodeId, NodeId);
@@ -18,13 +18,13 @@ pub(super) type Link = (NodeId, NodeId);
 /// The links between the nodes. All clones share one network.
 #[derive(Clone)]
 pub(super) struct Network {
-    wire: Arc<Mutex<Wire>>,
-    judge: Judge,
+    wire: Arc<Mutex<NetworkState>>,
+    checks: ClusterChecks,
 }
 
 #[derive(Default)]
-struct Wire {
-    stations: BTreeMap<NodeId, Station>,
+struct NetworkState {
+    stations: BTreeMap<NodeId, ListeningHost>,
     /// Links on which the receiver has accepted the sender, and the sender knows it.
     connected: BTreeSet<Link>,
     /// Links on which the sender tries to connect, or was refused. A refused link stays in this set until one of its
@@ -45,7 +45,7 @@ struct Wire {
 
 /// A host that accepts connections.
 #[derive(Clone)]
-pub(super) struct Station {
+pub(super) struct ListeningHost {
     pub(super) hello: Hello,
     pub(super) inbound: Arc<dyn Inbound>,
     /// The number of the node's current run, which counts its starts.
@@ -61,18 +61,18 @@ pub(super) enum Outgoing {
 }
 
 impl Network {
-    pub(super) fn new(judge: Judge) -> Self {
-        Self { wire: Arc::default(), judge }
+    pub(super) fn new(checks: ClusterChecks) -> Self {
+        Self { wire: Arc::default(), checks }
     }
 
-    fn wire(&self) -> MutexGuard<'_, Wire> {
+    fn wire(&self) -> MutexGuard<'_, NetworkState> {
         // Every critical section leaves the sets consistent, so a poisoned lock is safe to use.
         self.wire.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns a handle to the same network that reports a node's messages to the given safety checker.
-    pub(super) fn seen_by(&self, judge: Judge) -> Self {
-        Self { wire: Arc::clone(&self.wire), judge }
+    pub(super) fn seen_by(&self, checks: ClusterChecks) -> Self {
+        Self { wire: Arc::clone(&self.wire), checks }
     }
 
     /// Creates the transport for one run of a node. Snapshots travel in messages of at most `piece_bytes_max` bytes.
@@ -80,7 +80,7 @@ impl Network {
         SimTransport { network: self.clone(), node, run, piece_bytes_max }
     }
 
-    pub(super) fn station(&self, node: NodeId) -> Option<Station> {
+    pub(super) fn station(&self, node: NodeId) -> Option<ListeningHost> {
         self.wire().stations.get(&node).cloned()
     }
 
@@ -95,12 +95,12 @@ impl Network {
     }
 
     /// Drops everything on this link. If a link was cut several times, it works again after as many calls of
-    /// [`mend`](Self::mend).
+    /// [`heal`](Self::heal).
     pub(super) fn cut(&self, link: Link) {
         *self.wire().cuts.entry(link).or_default() += 1;
     }
 
-    pub(super) fn mend(&self, link: Link) {
+    pub(super) fn heal(&self, link: Link) {
         let mut wire = self.wire();
         if let Some(count) = wire.cuts.get_mut(&link) {
             *count -= 1;
@@ -110,12 +110,12 @@ impl Network {
         }
     }
 
-    pub(super) fn mend_all(&self) {
+    pub(super) fn heal_all(&self) {
         self.wire().cuts.clear();
     }
 
     /// Makes the sender of this link connect to its receiver once both are running.
-    pub(super) fn wants(&self, link: Link) {
+    pub(super) fn request_link(&self, link: Link) {
         self.wire().outgoing.push(Outgoing::Hello(link));
     }
 
@@ -188,7 +188,7 @@ impl Network {
         let mut wire = self.wire();
         wire.stations.remove(&node);
         let is_of = |link: &Link| link.0 == node || link.1 == node;
-        let peers: Vec<Station> = wire
+        let peers: Vec<ListeningHost> = wire
             .connected
             .iter()
             .filter(|link| link.1 == node && is_told)
@@ -216,7 +216,7 @@ pub(super) struct SimTransport {
 impl Transport for SimTransport {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
         let Self { network, node, run, piece_bytes_max: _ } = *self;
-        network.wire().stations.insert(node, Station { hello, inbound: Arc::clone(&inbound), run });
+        network.wire().stations.insert(node, ListeningHost { hello, inbound: Arc::clone(&inbound), run });
         Ok(Rc::new(SimOutbound { network, node, run, inbound }))
     }
 
@@ -238,7 +238,7 @@ struct SimOutbound {
 
 impl Outbound for SimOutbound {
     fn send(&self, envelope: Envelope) -> bool {
-        self.network.judge.leaves(&envelope);
+        self.network.checks.on_send(&envelope);
         let link = (self.node, envelope.to);
         let mut wire = self.network.wire();
         if wire.connected.contains(&link) {

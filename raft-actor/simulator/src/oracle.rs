@@ -83,7 +83,7 @@ pub struct Oracle {
     log: BTreeMap<LogIndex, Applied>,
     /// The [time](raft_actor::ApplyContext::time) that state machines were given with each command.
     times: BTreeMap<LogIndex, Duration>,
-    pub(crate) stamps: log_time::Stamps,
+    pub(crate) stamps: log_time::LogTimeRecords,
     /// The [versions](raft_actor::ApplyContext::version) that state machines were given, each with its first command.
     versions: BTreeMap<LogIndex, u32>,
     /// The index of the last command for which a state machine has reported the version that it was given.
@@ -139,14 +139,14 @@ impl Oracle {
         let (by, index) = (Some(node), position.index);
         let applied = Applied { request, position, response, after };
         if let Some(known) = self.log.get(&index) {
-            return known.is_again(node, &applied);
+            return known.is_retry(node, &applied);
         }
         let end = self.end();
         let Some(asked) = self.requests.get_mut(&request) else {
             let what = format!("n{node} applies request {request} at {position}, which no client has sent");
             return Err(Violation { invariant: "no_phantom_write", node: by, what });
         };
-        let who = Named(request, asked);
+        let who = DisplayRequest(request, asked);
         ensure!(
             "no_phantom_write",
             by,
@@ -262,14 +262,14 @@ impl Oracle {
                 None,
                 fate == first,
                 "the outcome is now {fate:?}: {}",
-                Named(request, asked)
+                DisplayRequest(request, asked)
             );
             return Ok(());
         }
-        assert!(asked.fate.is_none(), "there is a second outcome at {at_us} us: {}", Named(request, asked));
+        assert!(asked.fate.is_none(), "there is a second outcome at {at_us} us: {}", DisplayRequest(request, asked));
         asked.fate = Some(fate);
         let asked = &*asked;
-        let who = Named(request, asked);
+        let who = DisplayRequest(request, asked);
         match (fate, asked.kind) {
             (Fate::Done { index, answer }, Kind::Write) => {
                 let stands = self.log.get(&index).is_some_and(|entry| entry.request == request);
@@ -311,7 +311,7 @@ impl Oracle {
     /// If a member has applied the request.
     pub fn has_failed_so_far(&self, request: u64) -> Verdict {
         let Some(asked) = self.requests.get(&request) else { return Ok(()) };
-        let (place, who) = (asked.place.unwrap_or_default(), Named(request, asked));
+        let (place, who) = (asked.place.unwrap_or_default(), DisplayRequest(request, asked));
         ensure!(
             "failed_is_not_applied",
             None,
@@ -376,7 +376,7 @@ fn is_a_state(log: &BTreeMap<LogIndex, Applied>, index: LogIndex) -> bool {
 
 impl Applied {
     /// Checks that another member, or the same one after a restart, has applied the same command with the same result.
-    fn is_again(&self, node: NodeId, again: &Self) -> Verdict {
+    fn is_retry(&self, node: NodeId, again: &Self) -> Verdict {
         let (by, place) = (Some(node), again.position);
         let (one, other) = (self.request, again.request);
         let same = one == other && self.position == place;
@@ -406,9 +406,9 @@ impl Applied {
 }
 
 /// Formats a request for error messages.
-struct Named<'a>(u64, &'a Request);
+struct DisplayRequest<'a>(u64, &'a Request);
 
-impl fmt::Display for Named<'_> {
+impl fmt::Display for DisplayRequest<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(request, Request { kind, called_us, fate, .. }) = self;
         match kind {

@@ -16,7 +16,7 @@ use tokio::sync::mpsc::{Sender, channel};
 use tokio::task::{LocalSet, spawn_local};
 
 use super::disks::GROUP;
-use super::machine::Watched;
+use super::machine::ObservedMachine;
 
 /// Maximum number of times that the tasks of a process are polled at one moment. If they need more, they are in an
 /// endless loop.
@@ -25,10 +25,10 @@ const TURNS_MAX: u32 = 100_000;
 const ORDERS_MAX: usize = 256;
 
 /// A handle to a member of a simulated group.
-pub(super) type Handle<S> = RaftHandle<Watched<S>>;
+pub(super) type Handle<S> = RaftHandle<ObservedMachine<S>>;
 
 /// Reports of a process about itself and its groups.
-pub(super) enum News<S: StateMachine> {
+pub(super) enum ProcessReport<S: StateMachine> {
     /// The process has started, and its log contains these Raft groups. If the host has a single group, that group runs
     /// as well.
     Started(Vec<GroupId>),
@@ -49,19 +49,19 @@ pub(super) enum News<S: StateMachine> {
 }
 
 /// Orders for a host of several groups.
-pub(super) enum Order<S: StateMachine> {
+pub(super) enum HostCommand<S: StateMachine> {
     /// Run this group: open it if it exists, otherwise create it.
-    Serve(GroupId, Box<Watched<S>>, GroupOptions),
+    Serve(GroupId, Box<ObservedMachine<S>>, GroupOptions),
     /// Destroy this group.
     Destroy(GroupId),
     /// Try to create a group again that was destroyed.
-    Revive(GroupId, Box<Watched<S>>, GroupOptions),
+    Revive(GroupId, Box<ObservedMachine<S>>, GroupOptions),
     /// Shut down, as after a SIGTERM.
     ShutDown,
 }
 
 /// Reports in the order in which they were made.
-type AllNews<S> = Rc<RefCell<VecDeque<News<S>>>>;
+type ReportQueue<S> = Rc<RefCell<VecDeque<ProcessReport<S>>>>;
 
 /// A simulated process. Dropping it is a crash: everything that runs in it ends at once.
 ///
@@ -71,19 +71,19 @@ pub(super) struct Process<S: StateMachine> {
     pub(super) handles: BTreeMap<GroupId, Handle<S>>,
     /// The event stream of each group's member, if the simulation has a listener for events.
     pub(super) events: BTreeMap<GroupId, Events>,
-    orders: Option<Sender<Order<S>>>,
+    orders: Option<Sender<HostCommand<S>>>,
     /// The disk of the server, as this process sees it.
     disk: Arc<dyn Disk>,
-    news: AllNews<S>,
+    news: ReportQueue<S>,
     tasks: LocalSet,
-    flag: Arc<Flag>,
+    flag: Arc<WakeFlag>,
     waker: Waker,
 }
 
 /// Whether a task of the process can continue.
-struct Flag(AtomicBool);
+struct WakeFlag(AtomicBool);
 
-impl Wake for Flag {
+impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -94,27 +94,27 @@ impl Wake for Flag {
 }
 
 /// The error of a process whose tasks never finish their work.
-pub(super) struct Spins;
+pub(super) struct Livelock;
 
 impl<S: StateMachine> Process<S> {
     /// Creates a process that will start a host with one group.
-    pub(super) fn new(builder: HostBuilder, disk: Arc<dyn Disk>, machine: Watched<S>) -> Self {
+    pub(super) fn new(builder: HostBuilder, disk: Arc<dyn Disk>, machine: ObservedMachine<S>) -> Self {
         let process = Self::of_nothing(disk, None);
         let news = Rc::clone(&process.news);
         process.tasks.spawn_local(async move {
             let handle = match builder.start(machine).await {
                 Ok(handle) => handle,
-                Err(error) => return news.borrow_mut().push_back(News::Fails(error)),
+                Err(error) => return news.borrow_mut().push_back(ProcessReport::Fails(error)),
             };
             let end = handle.admin().stopped();
-            news.borrow_mut().extend([News::Started(vec![GROUP]), News::Runs(GROUP, handle)]);
+            news.borrow_mut().extend([ProcessReport::Started(vec![GROUP]), ProcessReport::Runs(GROUP, handle)]);
             let reason = end.await;
-            news.borrow_mut().push_back(News::Stopped(reason));
+            news.borrow_mut().push_back(ProcessReport::Stopped(reason));
         });
         process
     }
 
-    /// Creates a process that will start a host with several groups, and then carries out its [orders](Self::tell).
+    /// Creates a process that will start a host with several groups, and then carries out its [orders](Self::send_command).
     pub(super) fn of_groups(builder: HostBuilder, disk: Arc<dyn Disk>) -> Self {
         let (orders, mut told) = channel(ORDERS_MAX);
         let process = Self::of_nothing(disk, Some(orders));
@@ -122,25 +122,25 @@ impl<S: StateMachine> Process<S> {
         process.tasks.spawn_local(async move {
             let host = match builder.start_host().await {
                 Ok(host) => host,
-                Err(error) => return news.borrow_mut().push_back(News::Fails(error)),
+                Err(error) => return news.borrow_mut().push_back(ProcessReport::Fails(error)),
             };
-            news.borrow_mut().push_back(News::Started(host.groups().into_keys().collect()));
+            news.borrow_mut().push_back(ProcessReport::Started(host.groups().into_keys().collect()));
             let (end, of_the_end) = (host.stopped(), Rc::clone(&news));
             spawn_local(async move {
                 let reason = end.await;
-                of_the_end.borrow_mut().push_back(News::Stopped(reason));
+                of_the_end.borrow_mut().push_back(ProcessReport::Stopped(reason));
             });
             while let Some(order) = told.recv().await {
-                carry_out(&host, order, &news).await;
+                execute(&host, order, &news).await;
             }
         });
         process
     }
 
-    fn of_nothing(disk: Arc<dyn Disk>, orders: Option<Sender<Order<S>>>) -> Self {
-        let flag = Arc::new(Flag(AtomicBool::new(true)));
+    fn of_nothing(disk: Arc<dyn Disk>, orders: Option<Sender<HostCommand<S>>>) -> Self {
+        let flag = Arc::new(WakeFlag(AtomicBool::new(true)));
         let waker = Waker::from(Arc::clone(&flag));
-        let (handles, events, news) = (BTreeMap::new(), BTreeMap::new(), AllNews::default());
+        let (handles, events, news) = (BTreeMap::new(), BTreeMap::new(), ReportQueue::default());
         Self { handles, events, orders, disk, news, tasks: LocalSet::new(), flag, waker }
     }
 
@@ -149,17 +149,17 @@ impl<S: StateMachine> Process<S> {
     }
 
     /// Adds an order to the queue of a host with several groups. Returns false if the host has a single group.
-    pub(super) fn tell(&self, order: Order<S>) -> bool {
+    pub(super) fn send_command(&self, order: HostCommand<S>) -> bool {
         self.orders.as_ref().is_some_and(|orders| orders.try_send(order).is_ok())
     }
 
     /// Returns whether a task can continue.
-    pub(super) fn wants_turn(&self) -> bool {
+    pub(super) fn is_runnable(&self) -> bool {
         self.flag.0.load(Ordering::Relaxed)
     }
 
     /// Runs the tasks until none can continue.
-    pub(super) fn run(&mut self) -> Result<(), Spins> {
+    pub(super) fn run(&mut self) -> Result<(), Livelock> {
         let mut cx = Context::from_waker(&self.waker);
         for _ in 0..TURNS_MAX {
             if !self.flag.0.swap(false, Ordering::Relaxed) {
@@ -168,7 +168,7 @@ impl<S: StateMachine> Process<S> {
             // Ignore the result. The set of tasks never completes, because some actors wait for ever.
             let _ = Pin::new(&mut self.tasks).poll(&mut cx);
         }
-        Err(Spins)
+        Err(Livelock)
     }
 
     /// Returns whether a group is running, so that the process can be asked to shut down.
@@ -178,7 +178,7 @@ impl<S: StateMachine> Process<S> {
 
     /// Asks the process to stop, like SIGTERM.
     pub(super) fn shut_down(&self) {
-        if !self.tell(Order::ShutDown)
+        if !self.send_command(HostCommand::ShutDown)
             && let Some(handle) = self.handles.get(&GROUP)
         {
             // Dropping the future does not cancel the shutdown.
@@ -187,29 +187,29 @@ impl<S: StateMachine> Process<S> {
     }
 
     /// Removes and returns the oldest report.
-    pub(super) fn take_news(&mut self) -> Option<News<S>> {
+    pub(super) fn take_report(&mut self) -> Option<ProcessReport<S>> {
         self.news.borrow_mut().pop_front()
     }
 }
 
-async fn carry_out<S: StateMachine>(host: &RaftHost, order: Order<S>, news: &AllNews<S>) {
+async fn execute<S: StateMachine>(host: &RaftHost, order: HostCommand<S>, news: &ReportQueue<S>) {
     let new = match order {
-        Order::Serve(group, machine, options) => match serve(host, group, *machine, options).await {
+        HostCommand::Serve(group, machine, options) => match serve(host, group, *machine, options).await {
             Ok(handle) => {
                 let (end, of_the_end) = (handle.admin().stopped(), Rc::clone(news));
                 spawn_local(async move {
                     let reason = end.await;
-                    of_the_end.borrow_mut().push_back(News::GroupStopped(group, reason));
+                    of_the_end.borrow_mut().push_back(ProcessReport::GroupStopped(group, reason));
                 });
-                News::Runs(group, handle)
+                ProcessReport::Runs(group, handle)
             }
-            Err(error) => News::GroupFails(group, error),
+            Err(error) => ProcessReport::GroupFails(group, error),
         },
-        Order::Destroy(group) => News::Destroyed(group, host.destroy_group(group).await),
-        Order::Revive(group, machine, options) => {
-            News::Revived(group, host.create_group(group, *machine, options).await.map(drop))
+        HostCommand::Destroy(group) => ProcessReport::Destroyed(group, host.destroy_group(group).await),
+        HostCommand::Revive(group, machine, options) => {
+            ProcessReport::Revived(group, host.create_group(group, *machine, options).await.map(drop))
         }
-        Order::ShutDown => {
+        HostCommand::ShutDown => {
             // Dropping the future does not cancel the shutdown.
             drop(host.shutdown());
             return;
@@ -221,7 +221,7 @@ async fn carry_out<S: StateMachine>(host: &RaftHost, order: Order<S>, news: &All
 async fn serve<S: StateMachine>(
     host: &RaftHost,
     group: GroupId,
-    machine: Watched<S>,
+    machine: ObservedMachine<S>,
     options: GroupOptions,
 ) -> Result<Handle<S>, GroupError> {
     if host.groups().contains_key(&group) {

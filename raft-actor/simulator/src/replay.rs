@@ -12,12 +12,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::checker::{Verdict, Violation};
+use super::checks::StateHashes;
 use super::clients::Request;
-use super::hash::number_of;
-use super::judge::States;
-use super::machine::{Maker, fingerprint};
+use super::hash::hash_of;
+use super::machine::{MachineFactory, fingerprint};
 use super::oracle::{Applied, Oracle};
-use super::words::{ADVICE, Words, readable, shown};
+use super::responses::{ADVICE, RecentResponses, format_encoded, format_value};
 
 #[cfg(test)]
 mod tests;
@@ -25,7 +25,7 @@ mod tests;
 /// Applies the log that the [`Oracle`] has recorded to a separate state machine.
 #[derive(Debug)]
 pub struct Replay<S: StateMachine> {
-    fresh: Maker<S>,
+    fresh: MachineFactory<S>,
     machine: S,
     /// The last command that was applied.
     applied: LogIndex,
@@ -37,11 +37,11 @@ pub struct Replay<S: StateMachine> {
     asked: BTreeMap<u64, Request<Vec<u8>, Vec<u8>>>,
     /// Answers that arrived after the replay had passed the state that they come from, by the index of that state.
     /// [`finish`](Replay::finish) checks them.
-    late: BTreeMap<LogIndex, Vec<Answered>>,
+    late: BTreeMap<LogIndex, Vec<RecordedAnswer>>,
 }
 
 #[derive(Debug)]
-struct Answered {
+struct RecordedAnswer {
     request: u64,
     query: Vec<u8>,
     answer: u64,
@@ -51,10 +51,10 @@ impl<S: StateMachine> Replay<S> {
     /// Creates a replay on state machines that `fresh` returns. If a new state machine already has a state, for example
     /// from a disk, the log cannot be applied from the beginning, and nothing is checked.
     pub fn new(fresh: fn() -> S) -> Self {
-        Self::made_by(Maker::InMemory(fresh))
+        Self::made_by(MachineFactory::InMemory(fresh))
     }
 
-    pub(super) fn made_by(fresh: Maker<S>) -> Self {
+    pub(super) fn made_by(fresh: MachineFactory<S>) -> Self {
         let machine = fresh.fresh();
         let is_possible = machine.durable_through().is_none_or(|index| index == LogIndex::ZERO);
         let (asked, late) = (BTreeMap::new(), BTreeMap::new());
@@ -63,7 +63,7 @@ impl<S: StateMachine> Replay<S> {
 
     /// Restarts the replay from the first command. Answers from states after `end` are forgotten, because these states
     /// are lost.
-    pub(super) fn begins_anew(&mut self, end: LogIndex) {
+    pub(super) fn restart(&mut self, end: LogIndex) {
         self.machine = self.fresh.fresh();
         self.applied = LogIndex::ZERO;
         self.late.split_off(&end.next());
@@ -98,17 +98,17 @@ impl<S: StateMachine> Replay<S> {
     ///
     /// # Errors
     /// If a response differs from that of the servers.
-    pub fn follow(&mut self, oracle: &Oracle, words: &Words) -> Verdict {
+    pub fn follow(&mut self, oracle: &Oracle, words: &RecentResponses) -> Verdict {
         if !self.is_possible {
             return Ok(());
         }
         for applied in oracle.commands_after(self.applied) {
-            let Some(response) = give(&mut self.machine, &self.asked, applied, oracle) else { return Ok(()) };
+            let Some(response) = apply_next(&mut self.machine, &self.asked, applied, oracle) else { return Ok(()) };
             self.applied = applied.position.index;
-            if number_of(&response) != applied.response {
+            if hash_of(&response) != applied.response {
                 let Applied { request, position, .. } = applied;
-                let command = self.asked.get(request).map(|asked| readable(bytes_of(asked))).unwrap_or_default();
-                let (first, second) = (words.first(position.index), shown(&response));
+                let command = self.asked.get(request).map(|asked| format_encoded(bytes_of(asked))).unwrap_or_default();
+                let (first, second) = (words.first(position.index), format_value(&response));
                 let what = format!(
                     "{first} to {command}, request {request} at {position}, but a new state machine responds {second} \
                      after the same commands: {ADVICE}"
@@ -127,7 +127,7 @@ impl<S: StateMachine> Replay<S> {
     /// [`finish`](Self::finish) reports the error instead.
     pub fn answered(&mut self, request: u64, index: LogIndex, answer: &S::Answer) -> Verdict {
         let Some(asked) = self.asked.remove(&request).filter(|_| self.is_possible) else { return Ok(()) };
-        let answered = Answered { request, query: bytes_of(&asked).to_vec(), answer: number_of(answer) };
+        let answered = RecordedAnswer { request, query: bytes_of(&asked).to_vec(), answer: hash_of(answer) };
         if index == self.applied {
             return answered.compare(&self.machine, index);
         }
@@ -147,7 +147,7 @@ impl<S: StateMachine> Replay<S> {
     ///
     /// # Errors
     /// If an answer or a state differs.
-    pub fn finish(&self, oracle: &Oracle, states: &States) -> Verdict {
+    pub fn finish(&self, oracle: &Oracle, states: &StateHashes) -> Verdict {
         let last = self.late.last_key_value().map(|(last, _)| *last);
         let Some(last) = last.max(states.last_key_value().map(|(last, _)| *last)) else { return Ok(()) };
         if !self.is_possible {
@@ -157,7 +157,7 @@ impl<S: StateMachine> Replay<S> {
         self.compare_at(LogIndex::ZERO, &machine)?;
         for applied in oracle.commands_after(LogIndex::ZERO).take_while(|applied| applied.position.index <= last) {
             let index = applied.position.index;
-            if give(&mut machine, &self.asked, applied, oracle).is_none() {
+            if apply_next(&mut machine, &self.asked, applied, oracle).is_none() {
                 return Ok(());
             }
             self.compare_at(index, &machine)?;
@@ -187,17 +187,17 @@ fn compare_state<S: StateMachine>(machine: &S, index: LogIndex, node: NodeId, se
     Err(Violation { invariant: "state_of_a_replay", node: Some(node), what })
 }
 
-impl Answered {
+impl RecordedAnswer {
     fn compare<S: StateMachine>(&self, machine: &S, index: LogIndex) -> Verdict {
         let Self { request, query, answer: told } = self;
         // A node can answer its own clients' queries without encoding them. A query that cannot be encoded is not
         // checked.
         let Some(query) = decode(query) else { return Ok(()) };
         let answer = machine.query(query);
-        if number_of(&answer) == *told {
+        if hash_of(&answer) == *told {
             return Ok(());
         }
-        let (query, answer) = (readable(&self.query), shown(&answer));
+        let (query, answer) = (format_encoded(&self.query), format_value(&answer));
         let what = format!(
             "request {request} asked for {query} and was answered from the state after entry {index}, but a new state \
              machine that has applied the same commands answers {answer}: {ADVICE}; and query must depend on the state \
@@ -209,7 +209,7 @@ impl Answered {
 
 /// Applies the next command and returns its response. Returns `None` if the client was told that the command failed,
 /// because the oracle has already reported that.
-fn give<S: StateMachine>(
+fn apply_next<S: StateMachine>(
     machine: &mut S,
     asked: &BTreeMap<u64, Request<Vec<u8>, Vec<u8>>>,
     next: &Applied,

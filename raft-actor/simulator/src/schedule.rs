@@ -9,44 +9,44 @@ use rand::rngs::ChaCha8Rng;
 /// A queue of events. Events at the same microsecond come out in random order.
 #[derive(Debug)]
 pub(super) struct Schedule<E> {
-    heap: BinaryHeap<Planned<E>>,
+    heap: BinaryHeap<ScheduledEvent<E>>,
     count: u64,
 }
 
 #[derive(Debug)]
-struct Planned<E> {
+struct ScheduledEvent<E> {
     at_us: u64,
     tie: u32,
     number: u64,
     event: E,
 }
 
-impl<E> Planned<E> {
+impl<E> ScheduledEvent<E> {
     fn key(&self) -> (u64, u32, u64) {
         (self.at_us, self.tie, self.number)
     }
 }
 
 /// The earliest event is the greatest, because a heap returns its greatest element first.
-impl<E> Ord for Planned<E> {
+impl<E> Ord for ScheduledEvent<E> {
     fn cmp(&self, other: &Self) -> Ordering {
         other.key().cmp(&self.key())
     }
 }
 
-impl<E> PartialOrd for Planned<E> {
+impl<E> PartialOrd for ScheduledEvent<E> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl<E> PartialEq for Planned<E> {
+impl<E> PartialEq for ScheduledEvent<E> {
     fn eq(&self, other: &Self) -> bool {
         self.key() == other.key()
     }
 }
 
-impl<E> Eq for Planned<E> {}
+impl<E> Eq for ScheduledEvent<E> {}
 
 impl<E> Schedule<E> {
     pub(super) fn new() -> Self {
@@ -55,7 +55,7 @@ impl<E> Schedule<E> {
 
     pub(super) fn add(&mut self, at_us: u64, event: E, chance: &mut ChaCha8Rng) {
         self.count += 1;
-        self.heap.push(Planned { at_us, tie: chance.random(), number: self.count, event });
+        self.heap.push(ScheduledEvent { at_us, tie: chance.random(), number: self.count, event });
     }
 
     /// Returns the time of the next event.

@@ -10,11 +10,11 @@ use raft_actor::transport::Refusal;
 use raft_actor::{StateMachine, Status};
 
 use super::checker::{Situations, Violation};
-use super::clients::{Outcome, Request, Told};
+use super::checks::ObservedState;
+use super::clients::{ClientOutcome, Outcome, Request};
 use super::disks::WAL_DIRECTORY;
 use super::durable::{Damage, DurableReader};
-use super::judge::Seen;
-use super::sessions::Number;
+use super::sessions::SequenceNumber;
 use super::world::Sim;
 
 /// Identifies a request of a script.
@@ -24,11 +24,11 @@ pub struct Ticket {
 }
 
 /// The client that sends the requests of scripts. Many of them may be in progress.
-pub(super) struct Scripted<S: StateMachine> {
+pub(super) struct ScriptClient<S: StateMachine> {
     pub(super) clients: Vec<usize>,
-    pub(super) answers: BTreeMap<u64, Told<S>>,
+    pub(super) answers: BTreeMap<u64, ClientOutcome<S>>,
     /// For each request that is a command of a session: its client and its sequence number.
-    numbers: BTreeMap<u64, (usize, Number)>,
+    numbers: BTreeMap<u64, (usize, SequenceNumber)>,
 }
 
 impl<S: StateMachine> Sim<S> {
@@ -40,7 +40,7 @@ impl<S: StateMachine> Sim<S> {
 
     fn scripted_client(&mut self) -> usize {
         let client = self.clients.add(self.focus);
-        let nothing = || Scripted { clients: Vec::new(), answers: BTreeMap::new(), numbers: BTreeMap::new() };
+        let nothing = || ScriptClient { clients: Vec::new(), answers: BTreeMap::new(), numbers: BTreeMap::new() };
         self.scripted.get_or_insert_with(nothing).clients.push(client);
         client
     }
@@ -53,7 +53,7 @@ impl<S: StateMachine> Sim<S> {
         command: S::Command,
     ) -> Option<Ticket> {
         let client = self.scripted_client();
-        let number = Number::of(sequence, self.now_us());
+        let number = SequenceNumber::of(sequence, self.now_us());
         let request = self.request_once(client, node.into(), Request::Write(command), Some(number.clone()))?;
         self.scripted.as_mut()?.numbers.insert(request, (client, number));
         Some(Ticket { request })
@@ -66,7 +66,7 @@ impl<S: StateMachine> Sim<S> {
         let Some(scripted) = &mut self.scripted else { return false };
         let Some((client, number)) = scripted.numbers.get(&ticket.request).cloned() else { return false };
         scripted.answers.remove(&ticket.request);
-        self.try_through(client, node.into(), ticket.request, what, Some(number))
+        self.send_through(client, node.into(), ticket.request, what, Some(number))
     }
 
     /// Returns whether a client belongs to the script.
@@ -76,7 +76,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Records the outcome of an attempt to send a numbered command. Only an answer ends the command. After any other
     /// outcome, the script can send it again.
-    pub(super) fn tried_by_script(&mut self, request: u64, outcome: Told<S>) -> Option<Told<S>> {
+    pub(super) fn tried_by_script(&mut self, request: u64, outcome: ClientOutcome<S>) -> Option<ClientOutcome<S>> {
         if matches!(outcome, Outcome::Applied(_)) {
             return Some(outcome);
         }
@@ -111,19 +111,19 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns whether a request has ended.
-    pub fn is_back(&self, ticket: Ticket) -> bool {
+    pub fn is_done(&self, ticket: Ticket) -> bool {
         self.outcome(ticket).is_some()
     }
 
     /// Drops everything that `from` sends to `to`. If a link was cut several times, it works again after as many calls
-    /// of [`mend`](Self::mend).
+    /// of [`heal`](Self::heal).
     pub fn cut(&mut self, from: impl Into<NodeId>, to: impl Into<NodeId>) {
         self.network.cut((from.into(), to.into()));
     }
 
     /// Undoes one [`cut`](Self::cut).
-    pub fn mend(&mut self, from: impl Into<NodeId>, to: impl Into<NodeId>) {
-        self.network.mend((from.into(), to.into()));
+    pub fn heal(&mut self, from: impl Into<NodeId>, to: impl Into<NodeId>) {
+        self.network.heal((from.into(), to.into()));
     }
 
     /// Closes the connections between two servers, which then connect again.
@@ -143,17 +143,17 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Restores all links.
-    pub fn mend_network(&mut self) {
-        self.network.mend_all();
+    pub fn heal_network(&mut self) {
+        self.network.heal_all();
     }
 
     /// Returns the state of the group's members on all running servers.
-    pub fn running(&self) -> Vec<Seen> {
-        self.judge.running(self.group().id)
+    pub fn running(&self) -> Vec<ObservedState> {
+        self.checks.running(self.group().id)
     }
 
     /// Returns the state of the group's member on a server, or `None` if it does not run.
-    pub fn seen(&self, node: impl Into<NodeId>) -> Option<Seen> {
+    pub fn seen(&self, node: impl Into<NodeId>) -> Option<ObservedState> {
         let node = node.into();
         self.running().into_iter().find(|seen| seen.node == node)
     }
@@ -165,7 +165,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Returns how often each rare situation has occurred so far.
     pub fn situations(&self) -> Situations {
-        let mut all = self.judge.situations();
+        let mut all = self.checks.situations();
         all.add(&self.situations);
         all
     }

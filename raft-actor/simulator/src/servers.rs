@@ -10,16 +10,16 @@ use raft_actor::{Placement, RaftHost, StartError, StateMachine, StopReason};
 
 use super::disks::GROUP;
 use super::faults::{FaultKind, Tally};
-use super::machine::Watched;
-use super::process::{Handle, News, Process};
-use super::world::{Event, Node, Sim, place};
+use super::machine::ObservedMachine;
+use super::process::{Handle, Process, ProcessReport};
+use super::world::{Event, Node, Sim, node_index};
 
 /// The server's data directory on its simulated disk.
 pub(super) const DATA_DIRECTORY: &str = "/data";
 /// Maximum size of a log segment. It is small, so that a short run uses many segments.
 pub(super) const SEGMENT_BYTES: u64 = 64 << 10;
 /// How long the supervisor of a process takes to start it again, in microseconds.
-const START_AGAIN_US: std::ops::RangeInclusive<u64> = 5_000..=400_000;
+const RESTART_DELAY_US: std::ops::RangeInclusive<u64> = 5_000..=400_000;
 /// Probability that a server stays down for a long time before it restarts, in parts per million. It applies only if
 /// leaders replace absent voters.
 const LONG_ABSENCE_PARTS: u32 = 200_000;
@@ -30,7 +30,7 @@ impl<S: StateMachine> Node<S> {
     }
 
     /// Returns whether this server's disk has lost nothing.
-    pub(super) fn is_sound(&self) -> bool {
+    pub(super) fn is_intact(&self) -> bool {
         !self.is_lost && !self.is_wiped && !self.disk_is_damaged && !self.rot.is_in_snapshot()
     }
 
@@ -39,8 +39,8 @@ impl<S: StateMachine> Node<S> {
         self.disk_is_damaged && !self.is_lost && !self.is_wiped
     }
 
-    pub(super) fn wants_turn(&self) -> bool {
-        self.pauses == 0 && self.process.as_ref().is_some_and(Process::wants_turn)
+    pub(super) fn is_runnable(&self) -> bool {
+        self.pauses == 0 && self.process.as_ref().is_some_and(Process::is_runnable)
     }
 }
 
@@ -62,7 +62,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns why this server's process last ended by itself or refused to start.
-    pub fn last_words(&self, node: impl Into<NodeId>) -> Option<&str> {
+    pub fn exit_reason(&self, node: impl Into<NodeId>) -> Option<&str> {
         self.node(node.into()).last_words.as_deref()
     }
 
@@ -81,26 +81,26 @@ impl<S: StateMachine> Sim<S> {
         let seed = self.chance.number();
         let (founders, joins) = self.start_options(id);
         let peers: Vec<_> = founders.into_iter().map(|peer| (peer, format!("sim:{peer}"))).collect();
-        let (judge, observer) = (self.judge_of(id), self.observer_of(id));
-        let node = &mut self.nodes[place(id)];
+        let (checks, observer) = (self.checks_of(id), self.observer_of(id));
+        let node = &mut self.nodes[node_index(id)];
         node.run += 1;
         node.failures_before = node.disk_failures();
         node.rot.process_starts();
         let (run, disk) = (node.run, node.disk.process());
-        judge.starts(id, run);
+        checks.on_start(id, run);
         let maker = self.setup.machine;
         let is_upgraded_later = self.setup.upgrades && node.run == 1 && !joins;
         let version = node.version;
         let machine = |disk| {
             let machine = maker.open(disk);
             let version = version.or(is_upgraded_later.then(|| machine.version().saturating_sub(1)));
-            Watched::new(machine, (GROUP, id), run, judge.clone(), self.setup.saves_alike).of_version(version)
+            ObservedMachine::new(machine, (GROUP, id), run, checks.clone(), self.setup.saves_alike).of_version(version)
         };
         let machine = (self.setup.groups == 1).then(|| machine(&disk));
         let builder = RaftHost::builder()
             .node(id)
             .cluster(cluster)
-            .transport(self.network.seen_by(judge.clone()).transport(id, node.run, self.setup.piece_bytes_max))
+            .transport(self.network.seen_by(checks.clone()).transport(id, node.run, self.setup.piece_bytes_max))
             .peers(peers)
             .disk(Arc::clone(&disk))
             .data_dir(DATA_DIRECTORY)
@@ -111,8 +111,8 @@ impl<S: StateMachine> Sim<S> {
             .settings(self.setup.settings.clone())
             .lease_reads(self.setup.lease_drift_percent_max)
             .session_lifetime(self.setup.session_lifetime)
-            .add_nodes(self.setup.upkeep.adds_nodes)
-            .replace_after(self.setup.upkeep.replaces_after)
+            .add_nodes(self.setup.autopilot.adds_nodes)
+            .replace_after(self.setup.autopilot.replaces_after)
             .placement(Placement::current_thread())
             .seed(seed);
         let builder = if joins { builder.join() } else { builder };
@@ -121,13 +121,13 @@ impl<S: StateMachine> Sim<S> {
             None => Process::of_groups(builder, disk),
         });
         if self.setup.groups > 1 {
-            self.tell_all(id);
+            self.send_groups_to_host(id);
         }
         // The connections of an earlier run are closed. Connect this server to all others, and all others to this one.
         for other in self.ids() {
             if other != id {
-                self.network.wants((id, other));
-                self.network.wants((other, id));
+                self.network.request_link((id, other));
+                self.network.request_link((other, id));
             }
         }
     }
@@ -172,28 +172,28 @@ impl<S: StateMachine> Sim<S> {
     pub fn crash_machine(&mut self, node: impl Into<NodeId>) {
         let id = node.into();
         self.node(id).disk.crash_machine();
-        self.judge.note(Some(id), "loses its power", 0);
+        self.checks.note(Some(id), "loses its power", 0);
         self.end_process(id, false);
     }
 
     /// Erases the server's disk. The server is empty when it is started again.
     pub fn wipe(&mut self, node: impl Into<NodeId>) {
         let id = node.into();
-        let had_vote = id.get() <= self.setup.founders || self.judge.is_voter(id);
+        let had_vote = id.get() <= self.setup.founders || self.checks.is_voter(id);
         let node = self.node_mut(id);
         node.is_wiped = true;
         node.has_lost_its_vote |= had_vote;
         self.end_process(id, true);
         self.node(id).disk.wipe();
-        self.judge.wiped(id);
-        self.forget_tombs(id);
+        self.checks.wiped(id);
+        self.forget_tombstones(id);
         self.drop_messages_of(id);
     }
 
     /// Returns the handle to the group's member on this server. Returns `None` if no member runs there, or if the
     /// server has the disk of another history.
     pub(super) fn handle(&self, id: NodeId) -> Option<Handle<S>> {
-        if self.is_outsider(id) {
+        if self.is_foreign(id) {
             return None;
         }
         self.node(id).process.as_ref()?.handles.get(&self.group().id).cloned()
@@ -215,14 +215,14 @@ impl<S: StateMachine> Sim<S> {
     /// Ends a process. Its disk and its network are disconnected before or right after this, so nothing that it still
     /// does has an effect.
     pub(super) fn end_process(&mut self, id: NodeId, peers_are_told: bool) {
-        self.pass_on_end(id);
+        self.forward_exit(id);
         self.network.leave(id, peers_are_told);
-        self.judge.crashes(id);
-        let node = &mut self.nodes[place(id)];
+        self.checks.on_crash(id);
+        let node = &mut self.nodes[node_index(id)];
         let process = node.process.take();
         drop(process);
         node.is_leaving = false;
-        node.clock.forget_sleepers();
+        node.clock.drop_timers();
         node.pauses = 0;
     }
 
@@ -244,78 +244,78 @@ impl<S: StateMachine> Sim<S> {
             return;
         }
         self.node_mut(id).start_is_planned = true;
-        let mut delay = self.chance.between(START_AGAIN_US);
-        if let Some(after) = self.setup.upkeep.replaces_after
+        let mut delay = self.chance.between(RESTART_DELAY_US);
+        if let Some(after) = self.setup.autopilot.replaces_after
             && self.chance.happens(LONG_ABSENCE_PARTS)
         {
             // Stay down for so long that the leader may replace this server with another one.
             delay += self.chance.between(1..=3) * after.as_micros() as u64;
         }
-        self.plan(delay, Event::Start { node: id });
+        self.schedule_in(delay, Event::Start { node: id });
     }
 
     /// Handles what has happened while a node's process ran, for example that it has started or stopped.
-    pub(super) fn look_after(&mut self, at: usize) {
+    pub(super) fn handle_reports(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let id = node.id;
         if node.process.is_some() && node.disk.has_died_of_order() {
             node.last_words = Some("it died in the middle of a change to its disk".to_owned());
             self.tally.count(FaultKind::Crash);
-            return self.start_anew(id);
+            return self.start_process(id);
         }
         // After its peers have restored what it had lost, the disk counts as healthy.
-        node.disk_is_damaged = node.disk_is_damaged && (node.rot.is_in_log() || !self.judge.is_whole(id));
-        self.look_at_snapshot(id);
-        while let Some(news) = self.nodes[at].process.as_mut().and_then(Process::take_news) {
-            if self.is_outsider(id) { self.hear_outsider(id, news) } else { self.hear(id, news) }
+        node.disk_is_damaged = node.disk_is_damaged && (node.rot.is_in_log() || !self.checks.is_intact(id));
+        self.check_snapshot_rot(id);
+        while let Some(news) = self.nodes[at].process.as_mut().and_then(Process::take_report) {
+            if self.is_foreign(id) { self.on_foreign_report(id, news) } else { self.on_report(id, news) }
         }
     }
 
     /// Ends a process that cannot continue, and schedules its restart.
-    fn start_anew(&mut self, id: NodeId) {
+    fn start_process(&mut self, id: NodeId) {
         self.end_process(id, true);
         self.plan_start(id);
     }
 
-    fn hear(&mut self, id: NodeId, news: News<S>) {
+    fn on_report(&mut self, id: NodeId, news: ProcessReport<S>) {
         match news {
-            News::Started(groups) => self.has_groups(id, &groups),
-            News::Fails(error) => {
-                self.does_not_start(id, &error);
-                self.start_anew(id);
+            ProcessReport::Started(groups) => self.has_groups(id, &groups),
+            ProcessReport::Fails(error) => {
+                self.on_start_failure(id, &error);
+                self.start_process(id);
             }
-            News::Stopped(reason) => self.has_stopped(id, &reason),
-            News::Runs(group, handle) => {
+            ProcessReport::Stopped(reason) => self.has_stopped(id, &reason),
+            ProcessReport::Runs(group, handle) => {
                 if let Some(process) = &mut self.node_mut(id).process {
                     process.handles.insert(group, handle);
                 }
                 self.listen(id, group);
             }
-            News::GroupStopped(group, reason) => {
+            ProcessReport::GroupStopped(group, reason) => {
                 if let Some(process) = &mut self.node_mut(id).process {
                     process.handles.remove(&group);
                 }
                 self.group_stopped(id, group, &reason);
             }
-            News::GroupFails(group, error) => {
+            ProcessReport::GroupFails(group, error) => {
                 if self.group_fails(id, group, &error) {
                     self.node_mut(id).last_words = Some(error.to_string());
                     self.node(id).disk.kill_process();
-                    self.start_anew(id);
+                    self.start_process(id);
                 }
             }
-            News::Destroyed(group, result) => {
+            ProcessReport::Destroyed(group, result) => {
                 if self.group_destroyed(id, group, result) {
                     self.node(id).disk.kill_process();
-                    self.start_anew(id);
+                    self.start_process(id);
                 }
             }
-            News::Revived(group, result) => self.group_revived(id, group, result),
+            ProcessReport::Revived(group, result) => self.group_revived(id, group, result),
         }
     }
 
-    fn does_not_start(&mut self, id: NodeId, error: &StartError) {
-        let node = &mut self.nodes[place(id)];
+    fn on_start_failure(&mut self, id: NodeId, error: &StartError) {
+        let node = &mut self.nodes[node_index(id)];
         let is_refused = matches!(
             &error,
             StartError::Log(LogError::Damaged { .. })
@@ -329,14 +329,14 @@ impl<S: StateMachine> Sim<S> {
             _ => false,
         };
         if !may_be {
-            self.judge.found("start", Some(id), format!("n{id} does not start: {error}"));
+            self.checks.found("start", Some(id), format!("n{id} does not start: {error}"));
         }
         node.is_lost |= is_refused && may_be;
         node.last_words = Some(error.to_string());
     }
 
     fn has_stopped(&mut self, id: NodeId, reason: &StopReason) {
-        let node = &mut self.nodes[place(id)];
+        let node = &mut self.nodes[node_index(id)];
         let may_be = match &reason {
             StopReason::Log(error) => node.may_stop_for_log(error),
             StopReason::Snapshot(error) => node.may_say_of_snapshot(error),
@@ -347,12 +347,12 @@ impl<S: StateMachine> Sim<S> {
         let is_for_rot = matches!(&reason, StopReason::Log(error) if matches!(**error, LogError::Damaged { .. }));
         self.tally.stops_for_rot += u64::from(is_for_rot);
         if !may_be {
-            self.judge.found("stop", Some(id), format!("n{id} stopped: {reason}"));
+            self.checks.found("stop", Some(id), format!("n{id} stopped: {reason}"));
         }
         self.tally.stops += 1;
         self.tally.add(FaultKind::CleanShutdown, u64::from(matches!(reason, StopReason::ShutDown)));
         node.last_words = Some(reason.to_string());
         node.disk.kill_process();
-        self.start_anew(id);
+        self.start_process(id);
     }
 }

@@ -13,7 +13,7 @@ use raft_actor::consensus::NodeId;
 use raft_actor::remote::Sequence;
 
 use super::chance::Chance;
-use super::clients::{Outcome, Told};
+use super::clients::{ClientOutcome, Outcome};
 use super::faults::FaultKind;
 use super::world::Sim;
 
@@ -34,7 +34,7 @@ const SILENT_FROM_US: u64 = 4_000_000;
 
 /// The sequence number of a command.
 #[derive(Debug, Clone)]
-pub(super) struct Number {
+pub(super) struct SequenceNumber {
     /// The name of the client.
     pub(super) client: Arc<str>,
     pub(super) sequence: u64,
@@ -47,7 +47,7 @@ pub(super) struct Number {
     may_have_happened: bool,
 }
 
-impl Number {
+impl SequenceNumber {
     /// Creates a sequence number that a script has chosen.
     pub(super) fn of(sequence: Sequence<'_>, now_us: u64) -> Self {
         let Sequence { client, sequence, acknowledged, may_open } = sequence;
@@ -85,7 +85,7 @@ pub(super) struct Sessions {
     /// The session of each client.
     of: BTreeMap<usize, usize>,
     /// For each client, the request that got no answer and is to be repeated, with its sequence number.
-    again: BTreeMap<usize, (u64, Number)>,
+    again: BTreeMap<usize, (u64, SequenceNumber)>,
 }
 
 impl Sessions {
@@ -102,14 +102,14 @@ impl Sessions {
     }
 
     /// Returns the sequence number for a new write, or `None` if the client writes without a session.
-    pub(super) fn number(&mut self, client: usize, now_us: u64) -> Option<Number> {
+    pub(super) fn number(&mut self, client: usize, now_us: u64) -> Option<SequenceNumber> {
         let at = *self.of.get(&client)?;
         let session = self.list.get_mut(at).filter(|session| session.silent_until_us <= now_us)?;
         let (client, sequence) = (Arc::clone(&session.name), session.next);
         session.next += 1;
         session.outstanding.insert(sequence);
         let (acknowledged, may_open) = (0, true);
-        let number = Number {
+        let number = SequenceNumber {
             client,
             sequence,
             acknowledged,
@@ -118,17 +118,17 @@ impl Sessions {
             since_us: now_us,
             may_have_happened: false,
         };
-        Some(self.as_of_now(number))
+        Some(self.refresh(number))
     }
 
     /// Returns the session to which this sequence number belongs, unless a new session has replaced it.
-    fn session_of(&mut self, number: &Number) -> Option<&mut Session> {
+    fn session_of(&mut self, number: &SequenceNumber) -> Option<&mut Session> {
         self.list.get_mut(number.session?).filter(|session| session.name == number.client)
     }
 
     /// Updates what a repeated command tells the servers: whether it may open the session (`may_open`), and which
     /// answers the client has received (`acknowledged`).
-    fn as_of_now(&mut self, mut number: Number) -> Number {
+    fn refresh(&mut self, mut number: SequenceNumber) -> SequenceNumber {
         if number.session.is_some() {
             let known = self.session_of(&number);
             let first = |session: &Session| session.outstanding.first().copied().unwrap_or(session.next);
@@ -141,29 +141,29 @@ impl Sessions {
     }
 
     /// Returns the request that a client should repeat now, if any.
-    fn take_due(&mut self, client: usize, now_us: u64, is_awake: bool) -> Option<(u64, Number)> {
+    fn take_due(&mut self, client: usize, now_us: u64, is_awake: bool) -> Option<(u64, SequenceNumber)> {
         let (_, number) = self.again.get(&client)?;
         let is_silent = |at: usize| self.list.get(at).is_some_and(|session| session.silent_until_us > now_us);
         if !is_awake && number.session.is_some_and(is_silent) {
             return None;
         }
         let (request, number) = self.again.remove(&client)?;
-        Some((request, self.as_of_now(number)))
+        Some((request, self.refresh(number)))
     }
 
     /// Returns whether a client still has a request to repeat.
-    pub(super) fn has_to_try(&self, client: usize) -> bool {
+    pub(super) fn must_retry(&self, client: usize) -> bool {
         self.again.contains_key(&client)
     }
 
     /// Records that the client no longer waits for an answer to the write with this sequence number.
-    fn is_over(&mut self, number: &Number) {
+    fn is_over(&mut self, number: &SequenceNumber) {
         if let Some(session) = self.session_of(number) {
             session.outstanding.remove(&number.sequence);
         }
     }
 
-    fn is_answered(&mut self, number: &Number, now_us: u64) {
+    fn is_answered(&mut self, number: &SequenceNumber, now_us: u64) {
         self.is_over(number);
         if let Some(session) = self.session_of(number) {
             session.open_since_us.get_or_insert(now_us);
@@ -172,7 +172,7 @@ impl Sessions {
     }
 
     /// Replaces the session to which this sequence number belongs with a new one.
-    fn begin_another(&mut self, number: &Number) {
+    fn begin_another(&mut self, number: &SequenceNumber) {
         if let Some(session) = self.session_of(number) {
             let (group, clients, place) = (session.group, session.clients, number.session.unwrap_or_default());
             *session = Session { clients, ..Session::new(group, place, session.before + 1) };
@@ -181,7 +181,7 @@ impl Sessions {
 
     /// Gives all clients new sessions with new names, because the servers may have lost what they knew about the old
     /// sessions.
-    pub(super) fn begin_all_anew(&mut self) {
+    pub(super) fn restart_all(&mut self) {
         for (place, session) in self.list.iter_mut().enumerate() {
             *session = Session { clients: session.clients, ..Session::new(session.group, place, session.before + 1) };
         }
@@ -189,7 +189,7 @@ impl Sessions {
 
     /// Returns whether a write that could open its session was repeated for too long. After the lifetime of the
     /// session, it could open the session a second time.
-    fn opens_too_late(&mut self, number: &Number, now_us: u64) -> bool {
+    fn opens_too_late(&mut self, number: &SequenceNumber, now_us: u64) -> bool {
         let is_late = now_us > number.since_us + OPENS_WITHIN_US;
         is_late && self.session_of(number).is_some_and(|session| session.open_since_us.is_none())
     }
@@ -212,22 +212,22 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Repeats a client's unanswered request through this server. Returns whether there was one.
-    pub(super) fn tries_again(&mut self, client: usize, node: NodeId) -> bool {
+    pub(super) fn retry(&mut self, client: usize, node: NodeId) -> bool {
         let (now_us, is_awake) = (self.now_us(), self.group().is_quiet);
         let Some((request, number)) = self.sessions.take_due(client, now_us, is_awake) else { return false };
         let Some(what) = self.group().replay.asked(request) else { return false };
         if !number.may_have_happened {
-            self.judge.has_failed_so_far(self.group().id, request);
+            self.checks.has_failed_so_far(self.group().id, request);
         }
         if self.hurries > 0 {
             self.tally.count(FaultKind::RetryStorm);
         }
-        self.try_through(client, node, request, what, Some(number));
+        self.send_through(client, node, request, what, Some(number));
         true
     }
 
     /// Makes a client give up its unanswered request.
-    pub(super) fn gives_up_trying(&mut self, client: usize) {
+    pub(super) fn abandon_retry(&mut self, client: usize) {
         let Some((request, number)) = self.sessions.again.remove(&client) else { return };
         self.sessions.is_over(&number);
         if self.sessions.session_of(&number).is_some_and(|session| session.open_since_us.is_none()) {
@@ -238,18 +238,18 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Handles the outcome of an attempt to write in a session. Returns `None` if the client will repeat it.
-    pub(super) fn tried(
+    pub(super) fn on_attempt_outcome(
         &mut self,
         client: usize,
         request: u64,
-        mut number: Number,
-        outcome: Told<S>,
+        mut number: SequenceNumber,
+        outcome: ClientOutcome<S>,
         is_forgotten: bool,
-    ) -> Option<Told<S>> {
+    ) -> Option<ClientOutcome<S>> {
         let now_us = self.now_us();
         number.may_have_happened |= matches!(outcome, Outcome::Unknown);
         if is_forgotten {
-            self.judge.told_expired(self.group().id, &number.client, number.sequence);
+            self.checks.check_expired(self.group().id, &number.client, number.sequence);
             self.check_outage(&number);
             self.sessions.is_over(&number);
             self.sessions.begin_another(&number);
@@ -270,12 +270,12 @@ impl<S: StateMachine> Sim<S> {
         }
         self.may_fall_silent(&number);
         self.sessions.again.insert(client, (request, number));
-        self.think(client);
+        self.schedule_next_request(client);
         None
     }
 
     /// Checks that a session was not forgotten because of a time without a leader.
-    fn check_outage(&mut self, number: &Number) {
+    fn check_outage(&mut self, number: &SequenceNumber) {
         let (now_us, Some(lifetime_us), Some(outage)) = (self.now_us(), self.setup.session_silence_us, self.outage)
         else {
             return;
@@ -289,12 +289,12 @@ impl<S: StateMachine> Sim<S> {
                 "session {} was forgotten after {silent_us} us under leaders, but its lifetime is {lifetime_us} us",
                 number.client
             );
-            self.judge.found("outages_do_not_count", None, what);
+            self.checks.found("outages_do_not_count", None, what);
         }
     }
 
     /// Sometimes makes the clients of a session pause, in runs that are long enough for sessions to expire.
-    fn may_fall_silent(&mut self, number: &Number) {
+    fn may_fall_silent(&mut self, number: &SequenceNumber) {
         let (now_us, Some(lifetime_us)) = (self.now_us(), self.setup.session_silence_us) else { return };
         if !self.chance.happens(SILENCE_PARTS) {
             return;

@@ -12,7 +12,7 @@ use raft_actor::{Settings, StateMachine};
 use super::chance::Chance;
 use super::checker::Violation;
 use super::disks::WAL_DIRECTORY;
-use super::machine::Maker;
+use super::machine::MachineFactory;
 use super::servers::SEGMENT_BYTES;
 use super::world::Sim;
 
@@ -56,17 +56,17 @@ impl<S: StateMachine> Sim<S> {
 
     /// Ends all other faults, and checks that the small disks have space and that writes succeed. Then lets the logs
     /// grow, takes away nearly all free space, and checks the same. The disks are large afterwards.
-    pub(super) fn gets_out_of_full_disks(&mut self, small: &SmallDisks, limit: Duration) -> Result<(), Violation> {
-        self.mend_all();
+    pub(super) fn check_space_is_freed(&mut self, small: &SmallDisks, limit: Duration) -> Result<(), Violation> {
+        self.heal_all();
         self.has_space_again(&small.0, limit)?;
         self.enlarge(small);
         // A state machine on disk stops its server when it finds no space at all.
-        if matches!(self.setup.machine, Maker::OnDisk(_)) {
+        if matches!(self.setup.machine, MachineFactory::OnDisk(_)) {
             return Ok(());
         }
         let has_grown = |sim: &Self, id: NodeId| sim.node(id).disk.bytes() >= GROWN_BYTES + STATE_BYTES_MAX;
         let voters = self.voters();
-        let grows = small.0.iter().map(|(id, _)| *id).filter(|id| voters.contains(id) && self.node(*id).is_sound());
+        let grows = small.0.iter().map(|(id, _)| *id).filter(|id| voters.contains(id) && self.node(*id).is_intact());
         let grows: Vec<NodeId> = grows.collect();
         self.run_until(GROWS_WITHIN, |sim| grows.iter().all(|id| has_grown(sim, *id)))?;
         let mut chance = Chance::of(self.setup.seed, 51);
@@ -100,13 +100,13 @@ impl<S: StateMachine> Sim<S> {
             };
             let is_excused = |sim: &Self| {
                 let state_bytes = bytes_of(&sim.node(id).disk, |path| !path.starts_with(WAL_DIRECTORY));
-                !sim.node(id).is_sound() || state_bytes > STATE_BYTES_MAX
+                !sim.node(id).is_intact() || state_bytes > STATE_BYTES_MAX
             };
             self.check(limit, &format!("n{id} frees its full disk"), |sim| is_free(sim) || is_excused(sim))?;
             freed += u64::from(is_free(self));
         }
         let is_asked = self.groups.iter().any(|group| !group.is_over && !group.is_quiet) && self.setup.clients > 0;
-        if freed == disks.len() as u64 && is_asked && self.nodes.iter().all(|node| node.is_sound()) {
+        if freed == disks.len() as u64 && is_asked && self.nodes.iter().all(|node| node.is_intact()) {
             let before = self.acked_writes;
             self.check(limit, "a write succeeds on disks that were full", |sim| sim.acked_writes > before)?;
         }

@@ -13,11 +13,11 @@ use rand::{RngExt, SeedableRng};
 
 /// The virtual time: microseconds since the simulation began.
 #[derive(Debug, Clone, Default)]
-pub(super) struct WorldTime(Arc<AtomicU64>, Arc<Mutex<Gain>>);
+pub(super) struct WorldTime(Arc<AtomicU64>, Arc<Mutex<ClockLead>>);
 
 /// How far a clock would be ahead of the virtual time if it always ran as fast as the fastest one, and made all jumps.
 #[derive(Debug, Default)]
-struct Gain {
+struct ClockLead {
     /// The gain in microseconds at the virtual time `at`.
     us: u64,
     at: u64,
@@ -35,17 +35,17 @@ impl WorldTime {
     }
 
     /// Returns the gain of the clocks until now.
-    fn gain(&self) -> MutexGuard<'_, Gain> {
+    fn gain(&self) -> MutexGuard<'_, ClockLead> {
         let (mut gain, now) = (self.1.lock().unwrap_or_else(PoisonError::into_inner), self.now());
-        let excess = gain.rates.iter().max().map_or(0, |rate| rate - RATE_RIGHT);
-        gain.us += (now.saturating_sub(gain.at) * excess).div_ceil(RATE_RIGHT);
+        let excess = gain.rates.iter().max().map_or(0, |rate| rate - CORRECT_RATE);
+        gain.us += (now.saturating_sub(gain.at) * excess).div_ceil(CORRECT_RATE);
         gain.at = now;
         gain
     }
 }
 
 /// The rate of a correct clock: microseconds that it advances in a million microseconds of virtual time.
-pub(super) const RATE_RIGHT: u64 = 1_000_000;
+pub(super) const CORRECT_RATE: u64 = 1_000_000;
 
 /// The clock of a server, which also decides how long its disk and its state machine take.
 #[derive(Debug)]
@@ -53,11 +53,11 @@ pub(super) struct NodeClock {
     world: WorldTime,
     /// Whether syncing and applying take no time, whatever durations are set.
     takes_no_time: bool,
-    state: Mutex<State>,
+    state: Mutex<ClockState>,
 }
 
 #[derive(Debug)]
-struct State {
+struct ClockState {
     /// The time that this server's clock showed at the virtual time `world_base`.
     local_base: u64,
     /// The virtual time at which the clock showed `local_base`.
@@ -66,8 +66,8 @@ struct State {
     rate: u64,
     sleepers: BTreeMap<(Time, u64), Waker>,
     sleepers_ever: u64,
-    sync: Pace,
-    apply: Pace,
+    sync: WorkDuration,
+    apply: WorkDuration,
     /// Number of syncs that were started, including those of snapshots.
     syncs: u64,
     /// Number of times that commands were applied or a snapshot was loaded.
@@ -79,12 +79,12 @@ struct State {
 
 /// The duration of one piece of work, drawn between these two values in microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Pace {
+pub(super) struct WorkDuration {
     pub(super) min_us: u64,
     pub(super) max_us: u64,
 }
 
-impl Pace {
+impl WorkDuration {
     /// Work that takes no time.
     pub(super) const INSTANT: Self = Self { min_us: 0, max_us: 0 };
 
@@ -105,16 +105,16 @@ impl Pace {
 
 impl NodeClock {
     /// Creates a correct clock for a server. `sync` is the range of durations of the server's disk syncs.
-    pub(super) fn new(world: WorldTime, seed: u64, sync: Pace) -> Self {
-        let state = State {
+    pub(super) fn new(world: WorldTime, seed: u64, sync: WorkDuration) -> Self {
+        let state = ClockState {
             // Clocks of different machines show unrelated times.
             local_base: 1 + seed % 1_000_000,
             world_base: world.now(),
-            rate: RATE_RIGHT,
+            rate: CORRECT_RATE,
             sleepers: BTreeMap::new(),
             sleepers_ever: 0,
             sync,
-            apply: Pace::INSTANT,
+            apply: WorkDuration::INSTANT,
             syncs: 0,
             applies: 0,
             synced_at: Time::ZERO,
@@ -128,7 +128,7 @@ impl NodeClock {
         Self { takes_no_time: true, ..self }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ClockState> {
         // Every critical section leaves the state consistent, so a poisoned lock is safe to use.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -143,7 +143,7 @@ impl NodeClock {
         if let Some(place) = gain.rates.iter().position(|rate| *rate == state.rate) {
             gain.rates.swap_remove(place);
         }
-        gain.rates.extend((parts > RATE_RIGHT).then_some(parts));
+        gain.rates.extend((parts > CORRECT_RATE).then_some(parts));
         state.rate = parts.max(1);
     }
 
@@ -153,8 +153,8 @@ impl NodeClock {
     }
 
     /// Makes the clock advance at the correct rate again. It does not go back to the correct time.
-    pub(super) fn set_right(&self) {
-        self.set_rate(RATE_RIGHT);
+    pub(super) fn reset_rate(&self) {
+        self.set_rate(CORRECT_RATE);
     }
 
     /// Moves the clock forward, as after a suspension of the machine. A monotonic clock never goes back.
@@ -165,12 +165,12 @@ impl NodeClock {
     }
 
     /// Sets the duration of syncs from now on.
-    pub(super) fn set_sync(&self, pace: Pace) {
+    pub(super) fn set_sync(&self, pace: WorkDuration) {
         self.state().sync = pace;
     }
 
     /// Sets the duration of applying one entry from now on.
-    pub(super) fn set_apply(&self, pace: Pace) {
+    pub(super) fn set_apply(&self, pace: WorkDuration) {
         self.state().apply = pace;
     }
 
@@ -189,7 +189,7 @@ impl NodeClock {
         let state = self.state();
         let ((local, _), _) = state.sleepers.first_key_value()?;
         let ahead = local.as_micros().saturating_sub(state.local_base);
-        Some(state.world_base + (ahead.saturating_mul(RATE_RIGHT)).div_ceil(state.rate))
+        Some(state.world_base + (ahead.saturating_mul(CORRECT_RATE)).div_ceil(state.rate))
     }
 
     /// Wakes all tasks whose timers have expired.
@@ -203,7 +203,7 @@ impl NodeClock {
     }
 
     /// Drops the timers of a process that has ended.
-    pub(super) fn forget_sleepers(&self) {
+    pub(super) fn drop_timers(&self) {
         let mut state = self.state();
         state.synced_at = Time::ZERO;
         let gone = std::mem::take(&mut state.sleepers);
@@ -212,15 +212,15 @@ impl NodeClock {
     }
 
     /// Returns how long the current sync will still take.
-    pub(super) fn syncs_for(&self) -> Duration {
+    pub(super) fn sync_time_left(&self) -> Duration {
         let state = self.state();
         state.synced_at.since(Time::from_micros(state.at(self.world.now())))
     }
 }
 
-impl State {
+impl ClockState {
     fn at(&self, world: u64) -> u64 {
-        self.local_base + (world - self.world_base).saturating_mul(self.rate) / RATE_RIGHT
+        self.local_base + (world - self.world_base).saturating_mul(self.rate) / CORRECT_RATE
     }
 }
 
@@ -271,7 +271,7 @@ mod tests {
 
     fn clock() -> (WorldTime, NodeClock) {
         let world = WorldTime::default();
-        (world.clone(), NodeClock::new(world, 7, Pace::INSTANT))
+        (world.clone(), NodeClock::new(world, 7, WorkDuration::INSTANT))
     }
 
     #[test]

@@ -149,7 +149,7 @@ impl Trace {
                 | Effect::Halt { .. } => {}
             }
             self.count(at);
-            digest::take_effect(&mut self.hash, &after, effect);
+            digest::hash_effect(&mut self.hash, &after, effect);
             self.keep(at, || Event::Effect { before, after, effect: effect.clone() });
         }
         self.commits(at, after, from);
@@ -158,7 +158,7 @@ impl Trace {
     fn commits(&mut self, at: Time, after: Moment, from: Option<LogIndex>) {
         if let Some(from) = from {
             self.count(at);
-            digest::numbers(&mut self.hash, [after.id.get(), from.get(), after.commit.get()]);
+            digest::hash_numbers(&mut self.hash, [after.id.get(), from.get(), after.commit.get()]);
             self.keep(at, || Event::Commits { after, from });
         }
     }
@@ -171,8 +171,8 @@ impl Trace {
             Travel::Arrives => 2,
             Travel::IsLost => 3,
         };
-        digest::numbers(&mut self.hash, [how_number, envelope.from.get(), envelope.to.get()]);
-        digest::take_body(&mut self.hash, &envelope.body);
+        digest::hash_numbers(&mut self.hash, [how_number, envelope.from.get(), envelope.to.get()]);
+        digest::hash_body(&mut self.hash, &envelope.body);
         self.keep(at, || Event::Travels { how, envelope: envelope.clone() });
     }
 
@@ -180,7 +180,7 @@ impl Trace {
     pub fn applies(&mut self, at: Time, node: NodeId, position: LogPosition, response: u64) {
         self.count(at);
         self.hash.write_u64(node.get());
-        digest::take_position(&mut self.hash, position);
+        digest::hash_position(&mut self.hash, position);
         self.hash.write_u64(response);
         self.keep(at, || Event::Applies { node, position, response });
     }
@@ -189,7 +189,7 @@ impl Trace {
     pub fn note(&mut self, at: Time, node: Option<NodeId>, what: &'static str, number: u64) {
         self.count(at);
         self.hash.write(what.as_bytes());
-        digest::numbers(&mut self.hash, [node.map_or(0, NodeId::get), number]);
+        digest::hash_numbers(&mut self.hash, [node.map_or(0, NodeId::get), number]);
         self.keep(at, || Event::Note { node, what, number });
     }
 

@@ -11,70 +11,70 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::transport::{Credit, Hello, Refusal};
 use raft_actor::{Settings, StateMachine};
 
-use super::asking::Repeats;
+use super::active_faults::{ActiveFaults, ServerFaults};
+use super::bit_rot::BitRot;
 use super::chance::Chance;
 use super::checker::{Situations, Violation};
+use super::checks::ClusterChecks;
+use super::client_behaviour::RetryStorm;
 use super::clients::Clients;
 use super::clocks::ClockBound;
-use super::faults::{Fault, FaultKind, Noise, Tally};
+use super::fault_injection::FaultUndo;
+use super::faults::{Fault, FaultKind, NetworkNoise, Tally};
 use super::groups::Group;
-use super::held::Held;
-use super::in_force::{Broken, InForce};
-use super::judge::Judge;
-use super::life::{Life, LifeEvent};
+use super::held_messages::HeldMessages;
+use super::idle_recovery::Outage;
+use super::interception::Interception;
+use super::lifecycle::{LifeEvent, Lifecycle};
 use super::listener::Listener;
-use super::lost_majority::Anew;
-use super::machine::Maker;
-use super::members::Changes;
-use super::messages::Interception;
+use super::lost_majority::RecoveredCluster;
+use super::machine::MachineFactory;
+use super::members::PendingChanges;
 use super::network::{Link, Network, Outgoing};
 use super::process::Process;
-use super::rot::Rot;
 use super::schedule::Schedule;
-use super::script::Scripted;
+use super::script::ScriptClient;
 use super::sessions::Sessions;
-use super::silence::Outage;
-use super::storm::Repair;
-use super::time::{NodeClock, Pace, WorldTime};
+use super::time::{NodeClock, WorkDuration, WorldTime};
 use super::workload::Workload;
 
 /// Duration of a sync on a healthy disk, in microseconds.
-pub(super) const SYNC: Pace = Pace { min_us: 80, max_us: 400 };
+pub(super) const SYNC: WorkDuration = WorkDuration { min_us: 80, max_us: 400 };
 
 /// A simulated cluster of servers with their clients, determined by one seed.
 ///
 /// Every fault is a method here. Scripts call these methods in any order, and a [storm](super::SimCluster::faults)
 /// calls them at random. The checks run all the time.
 pub struct Sim<S: StateMachine> {
-    pub(super) setup: Setup<S>,
+    pub(super) setup: SimSetup<S>,
     pub(super) time: WorldTime,
     pub(super) schedule: Schedule<Event>,
     /// The random number generator for the network, the order of simultaneous events, and restarts.
     pub(super) chance: Chance,
     pub(super) network: Network,
-    pub(super) judge: Judge,
+    pub(super) checks: ClusterChecks,
     pub(super) nodes: Vec<Node<S>>,
     pub(super) clients: Clients<S>,
     pub(super) sessions: Sessions,
-    pub(super) repeats: Repeats<S>,
+    pub(super) repeats: RetryStorm<S>,
     pub(super) workload: Box<dyn Workload<S>>,
     /// All groups that were ever created. The first one has the id 1.
     pub(super) groups: Vec<Group<S>>,
     /// The index of the Raft group to which methods like `leader` and `write` refer.
     pub(super) focus: usize,
-    pub(super) noises: InForce<Noise>,
+    pub(super) noises: ActiveFaults<NetworkNoise>,
     /// The combined effect of all network faults in force.
-    pub(super) noise: Noise,
+    pub(super) noise: NetworkNoise,
     /// How much longer messages take between servers that are far apart, in microseconds.
     pub(super) distances: BTreeMap<Link, u64>,
-    pub(super) held: Held,
+    pub(super) held: HeldMessages,
     pub(super) tally: Tally,
     /// The rare situations that the simulation counts itself. The checkers count the others.
     pub(super) situations: Situations,
     /// Number of events processed.
     pub(super) events: u64,
     /// How to repair each fault that is in force, by the number of the fault.
-    pub(super) repairs: BTreeMap<usize, Repair>,
+    pub(super) repairs: BTreeMap<usize, FaultUndo>,
     /// Number of retry storms in progress. During one, clients give up early and retry at once.
     pub(super) hurries: u32,
     /// The node to which all clients send their requests without pauses, and the number of requests until that ends.
@@ -83,8 +83,8 @@ pub struct Sim<S: StateMachine> {
     pub(super) answered_reads: u64,
     pub(super) unanswered: u64,
     /// The client that scripts use, and the answers it got.
-    pub(super) scripted: Option<Scripted<S>>,
-    pub(super) changes: Changes,
+    pub(super) scripted: Option<ScriptClient<S>>,
+    pub(super) changes: PendingChanges,
     pub(super) interception: Interception,
     outgoing: Vec<Outgoing>,
     /// Number of messages sent.
@@ -94,14 +94,14 @@ pub struct Sim<S: StateMachine> {
     /// The last time without any leader that the simulation has caused, if there was one.
     pub(super) outage: Option<Outage>,
     /// The state of the recovery, once the cluster has lost its majority and was recovered from one server.
-    pub(super) anew: Option<Anew>,
-    pub(super) life: Life,
+    pub(super) recovered: Option<RecoveredCluster>,
+    pub(super) life: Lifecycle,
     /// Whether the workload has made its last checks. Its clients may still send requests.
     pub(super) workload_is_over: bool,
 }
 
 /// The configuration of a simulated cluster.
-pub(super) struct Setup<S> {
+pub(super) struct SimSetup<S> {
     pub(super) seed: u64,
     /// Number of Raft groups at the beginning. If it is 1, no other group is ever created.
     pub(super) groups: u64,
@@ -126,13 +126,13 @@ pub(super) struct Setup<S> {
     pub(super) log_cache_bytes: u64,
     /// Maximum size of the messages that carry snapshots.
     pub(super) piece_bytes_max: u64,
-    pub(super) machine: Maker<S>,
+    pub(super) machine: MachineFactory<S>,
     pub(super) saves_alike: bool,
     pub(super) request_timeout: Duration,
     /// Probability that a client writes in a session, in parts per million.
     pub(super) session_parts: u32,
     pub(super) session_lifetime: Duration,
-    pub(super) upkeep: Upkeep,
+    pub(super) autopilot: AutopilotSetup,
     /// How long a client may pause in its session, in microseconds, so that the session may expire. `None` if sessions
     /// live too long for that.
     pub(super) session_silence_us: Option<u64>,
@@ -143,7 +143,7 @@ pub(super) struct Setup<S> {
 
 /// The membership changes that leaders may make without an operator: adding nodes and replacing absent voters.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Upkeep {
+pub(super) struct AutopilotSetup {
     pub(super) adds_nodes: bool,
     pub(super) replaces_after: Option<Duration>,
 }
@@ -171,13 +171,13 @@ pub(super) struct Node<S: StateMachine> {
     /// Number of disk failures before this server's process was started. Only a later failure justifies that the
     /// process stops.
     pub(super) failures_before: u64,
-    pub(super) broken: Broken,
+    pub(super) broken: ServerFaults,
     /// Whether the process was told to shut down and still runs.
     pub(super) is_leaving: bool,
     /// Whether a bit on its disk was flipped and its peers have not yet restored what it lost. Such a server may refuse
     /// to start.
     pub(super) disk_is_damaged: bool,
-    pub(super) rot: Rot,
+    pub(super) rot: BitRot,
     /// Why this server's process last ended by itself.
     pub(super) last_words: Option<String>,
     /// The earliest time for the next jump of this server's clock, if clock errors are limited.
@@ -188,7 +188,7 @@ pub(super) struct Node<S: StateMachine> {
 
 /// What the network has done to a message that arrives: delayed or repeated it.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Why {
+pub(super) struct DeliveryFault {
     pub(super) is_late: bool,
     pub(super) is_again: bool,
 }
@@ -196,7 +196,7 @@ pub(super) struct Why {
 /// An event that can be scheduled.
 pub(super) enum Event {
     /// A message arrives.
-    Deliver { envelope: Box<Envelope>, number: u64, why: Why },
+    Deliver { envelope: Box<Envelope>, number: u64, why: DeliveryFault },
     /// A node introduces itself to a peer. `run` says which start of the node this is.
     Hello { link: Link, run: u64 },
     /// The peer's answer to the introduction arrives.
@@ -216,25 +216,25 @@ pub(super) enum Event {
 }
 
 impl<S: StateMachine> Sim<S> {
-    pub(super) fn new(setup: Setup<S>, workload: Box<dyn Workload<S>>) -> Self {
-        let judge = Judge::default();
+    pub(super) fn new(setup: SimSetup<S>, workload: Box<dyn Workload<S>>) -> Self {
+        let checks = ClusterChecks::default();
         let mut sim = Self {
             chance: Chance::of(setup.seed, 0),
             time: WorldTime::default(),
             schedule: Schedule::new(),
-            network: Network::new(judge.clone()),
-            judge,
+            network: Network::new(checks.clone()),
+            checks,
             nodes: Vec::new(),
             clients: Clients::new(),
             sessions: Sessions::default(),
-            repeats: Repeats::new(),
+            repeats: RetryStorm::new(),
             workload,
             groups: Vec::new(),
             focus: 0,
-            noises: InForce::default(),
-            noise: Noise::default(),
+            noises: ActiveFaults::default(),
+            noise: NetworkNoise::default(),
             distances: BTreeMap::new(),
-            held: Held::default(),
+            held: HeldMessages::default(),
             tally: Tally::default(),
             situations: Situations::default(),
             events: 0,
@@ -245,18 +245,18 @@ impl<S: StateMachine> Sim<S> {
             answered_reads: 0,
             unanswered: 0,
             scripted: None,
-            changes: Changes::new(),
+            changes: PendingChanges::new(),
             interception: Interception::default(),
             outgoing: Vec::new(),
             sent: 0,
             snapshots_sent: 0,
             outage: None,
-            anew: None,
-            life: Life::new(setup.seed),
+            recovered: None,
+            life: Lifecycle::new(setup.seed),
             workload_is_over: false,
             setup,
         };
-        sim.judge.watch_leaders_replace(sim.setup.upkeep.replaces_after.is_some());
+        sim.checks.check_replacements(sim.setup.autopilot.replaces_after.is_some());
         for _ in 0..sim.setup.groups {
             sim.begin_group((1..=sim.setup.founders).map(NodeId::from).collect());
         }
@@ -276,7 +276,7 @@ impl<S: StateMachine> Sim<S> {
             (clock, disk) = (clock.in_no_time(), disk.in_no_time());
         }
         let clock = Arc::new(clock);
-        self.judge.joins(id, &disk);
+        self.checks.on_join(id, &disk);
         self.nodes.push(Node {
             id,
             disk,
@@ -290,10 +290,10 @@ impl<S: StateMachine> Sim<S> {
             is_wiped: false,
             has_lost_its_vote: false,
             failures_before: 0,
-            broken: Broken::default(),
+            broken: ServerFaults::default(),
             is_leaving: false,
             disk_is_damaged: false,
-            rot: Rot::default(),
+            rot: BitRot::default(),
             last_words: None,
             leaps_again_us: 0,
             armed_at: None,
@@ -312,17 +312,17 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Schedules an event, `in_us` microseconds from now.
-    pub(super) fn plan(&mut self, in_us: u64, event: Event) {
+    pub(super) fn schedule_in(&mut self, in_us: u64, event: Event) {
         let at = self.now_us() + in_us;
         self.schedule.add(at, event, self.chance.rng());
     }
 
     pub(super) fn node(&self, id: NodeId) -> &Node<S> {
-        &self.nodes[place(id)]
+        &self.nodes[node_index(id)]
     }
 
     pub(super) fn node_mut(&mut self, id: NodeId) -> &mut Node<S> {
-        &mut self.nodes[place(id)]
+        &mut self.nodes[node_index(id)]
     }
 
     /// Runs the simulation for this long.
@@ -331,9 +331,9 @@ impl<S: StateMachine> Sim<S> {
     /// The first violation that a check finds.
     pub fn run_for(&mut self, duration: Duration) -> Result<(), Violation> {
         let end = self.now_us() + u64::try_from(duration.as_micros()).unwrap_or(u64::MAX / 2);
-        self.settle()?;
+        self.run_until_idle()?;
         while self.schedule.next_at().is_some_and(|at| at <= end) {
-            self.turn()?;
+            self.process_event()?;
         }
         self.time.set(end);
         Ok(())
@@ -345,33 +345,33 @@ impl<S: StateMachine> Sim<S> {
     /// The first violation that a check finds.
     pub fn run_until(&mut self, limit: Duration, mut wanted: impl FnMut(&mut Self) -> bool) -> Result<bool, Violation> {
         let end = self.now_us() + u64::try_from(limit.as_micros()).unwrap_or(u64::MAX / 2);
-        self.settle()?;
+        self.run_until_idle()?;
         while !wanted(self) {
             if self.schedule.next_at().is_none_or(|at| at > end) {
                 self.time.set(end);
                 return Ok(false);
             }
-            self.turn()?;
+            self.process_event()?;
         }
         Ok(true)
     }
 
     /// Processes one event and all its consequences at the same moment.
-    fn turn(&mut self) -> Result<(), Violation> {
+    fn process_event(&mut self) -> Result<(), Violation> {
         let Some((at, event)) = self.schedule.take() else { return Ok(()) };
         self.time.set(at);
-        self.judge.at(at);
-        self.happen(event);
-        self.settle()
+        self.checks.at(at);
+        self.handle_event(event);
+        self.run_until_idle()
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Deliver { envelope, number, why } => self.deliver(*envelope, number, why),
             Event::Hello { link, run } => self.introduce(link, run),
             Event::Admitted { link, run, verdict } => self.admitted(link, run, verdict),
             Event::Alarm { node } => {
-                if !self.alarm(node) {
+                if !self.fire_timers(node) {
                     return;
                 }
             }
@@ -379,41 +379,43 @@ impl<S: StateMachine> Sim<S> {
                 self.node_mut(node).start_is_planned = false;
                 self.start(node);
             }
-            Event::Ask { client } => self.within(self.clients.group_of(client), |sim| sim.ask(client)),
+            Event::Ask { client } => {
+                self.with_group(self.clients.group_of(client), |sim| sim.send_next_request(client))
+            }
             Event::GiveUp { client, attempt } => {
                 let group = self.clients.group_of(client);
-                if !self.within(group, |sim| sim.give_up(client, attempt)) {
+                if !self.with_group(group, |sim| sim.give_up(client, attempt)) {
                     return;
                 }
             }
             Event::Break(fault) => {
-                self.judge.note(None, fault.kind.name(), fault.number as u64);
+                self.checks.note(None, fault.kind.name(), fault.number as u64);
                 // Faults select servers by their role in a group, so choose the group first.
-                let group = (fault.dice[0] >> 48) as usize % self.groups.len();
-                self.within(group, |sim| sim.break_by(fault));
+                let group = (fault.rng[0] >> 48) as usize % self.groups.len();
+                self.with_group(group, |sim| sim.begin_fault(fault));
             }
             Event::Mend(fault) => {
-                self.judge.note(None, "mended", fault.number as u64);
-                self.mend_from(fault);
+                self.checks.note(None, "mended", fault.number as u64);
+                self.end_fault(fault);
             }
         }
         self.events += 1;
     }
 
     /// Runs nodes and clients that have work, until none has any left.
-    pub(super) fn settle(&mut self) -> Result<(), Violation> {
+    pub(super) fn run_until_idle(&mut self) -> Result<(), Violation> {
         loop {
             let mut is_quiet = true;
             for at in 0..self.nodes.len() {
-                if self.nodes[at].wants_turn() {
+                if self.nodes[at].is_runnable() {
                     is_quiet = false;
                     self.run_node(at);
                 }
             }
             is_quiet &= !self.take_answers();
-            self.look_at_changes();
+            self.poll_changes();
             self.send_out();
-            if let Some(violation) = self.judge.violation() {
+            if let Some(violation) = self.checks.violation() {
                 return Err(violation);
             }
             if is_quiet {
@@ -426,15 +428,15 @@ impl<S: StateMachine> Sim<S> {
         let node = &mut self.nodes[at];
         let Some(process) = &mut node.process else { return };
         if process.run().is_err() {
-            self.judge.found("rest", Some(node.id), format!("the tasks of n{} never finish their work", node.id));
+            self.checks.found("rest", Some(node.id), format!("the tasks of n{} never finish their work", node.id));
         }
-        self.pass_on_events(at);
-        self.look_after(at);
-        self.arm(at);
+        self.forward_events(at);
+        self.handle_reports(at);
+        self.schedule_timer(at);
     }
 
     /// Schedules an event for the time at which the earliest timer of a node expires.
-    pub(super) fn arm(&mut self, at: usize) {
+    pub(super) fn schedule_timer(&mut self, at: usize) {
         let now = self.now_us();
         let node = &mut self.nodes[at];
         let Some(next) = node.clock.next_alarm().map(|next| next.max(now)) else { return };
@@ -446,14 +448,14 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Wakes the tasks whose timers have expired. Returns false if this alarm is outdated.
-    fn alarm(&mut self, id: NodeId) -> bool {
-        let (at, now) = (place(id), self.now_us());
+    fn fire_timers(&mut self, id: NodeId) -> bool {
+        let (at, now) = (node_index(id), self.now_us());
         if self.nodes[at].armed_at != Some(now) {
             return false;
         }
         self.nodes[at].armed_at = None;
         self.nodes[at].clock.wake_due();
-        self.arm(at);
+        self.schedule_timer(at);
         true
     }
 
@@ -473,8 +475,8 @@ impl<S: StateMachine> Sim<S> {
     fn transmit(&mut self, envelope: Box<Envelope>) {
         if self.network.is_cut((envelope.from, envelope.to)) {
             self.tally.messages_cut += 1;
-            self.meets_a_cut((envelope.from, envelope.to));
-            self.judge.is_lost(&envelope);
+            self.count_cut((envelope.from, envelope.to));
+            self.checks.on_drop(&envelope);
             return;
         }
         self.snapshots_sent += u64::from(matches!(&envelope.body, Body::SnapshotChunk(chunk) if chunk.is_question()));
@@ -488,18 +490,18 @@ impl<S: StateMachine> Sim<S> {
         let (number, link) = (self.sent, (envelope.from, envelope.to));
         if self.chance.happens(self.noise.loss) {
             self.tally.count(FaultKind::Loss);
-            self.judge.is_lost(&envelope);
+            self.checks.on_drop(&envelope);
             return;
         }
         if self.chance.happens(self.noise.repetition) {
             let (delay, is_late) = self.travel(link, is_about_an_election(&envelope));
-            let why = Why { is_late, is_again: true };
-            self.plan(delay, Event::Deliver { envelope: envelope.clone(), number, why });
+            let why = DeliveryFault { is_late, is_again: true };
+            self.schedule_in(delay, Event::Deliver { envelope: envelope.clone(), number, why });
         }
         self.release_held(&envelope);
         let Some(envelope) = self.hold_back(envelope, number) else { return };
         let (delay, is_late) = self.travel(link, is_about_an_election(&envelope));
-        self.plan(delay, Event::Deliver { envelope, number, why: Why { is_late, is_again: false } });
+        self.schedule_in(delay, Event::Deliver { envelope, number, why: DeliveryFault { is_late, is_again: false } });
     }
 
     /// Returns the delay of a message, and whether it counts as late.
@@ -512,10 +514,10 @@ impl<S: StateMachine> Sim<S> {
         (self.chance.between(self.noise.delay_us.clone()), false)
     }
 
-    fn deliver(&mut self, envelope: Envelope, number: u64, why: Why) {
+    fn deliver(&mut self, envelope: Envelope, number: u64, why: DeliveryFault) {
         let link = (envelope.from, envelope.to);
         let Some(station) = self.network.station(link.1) else { return };
-        self.judge.arrives(&envelope);
+        self.checks.on_arrival(&envelope);
         self.may_cross(&envelope);
         self.tally.add(FaultKind::Delay, u64::from(why.is_late));
         self.tally.add(FaultKind::Repetition, u64::from(why.is_again));
@@ -527,7 +529,7 @@ impl<S: StateMachine> Sim<S> {
 }
 
 /// Returns the index of a node in the simulation's list of servers.
-pub(super) fn place(id: NodeId) -> usize {
+pub(super) fn node_index(id: NodeId) -> usize {
     usize::try_from(id.get()).expect("there are few nodes") - 1
 }
 

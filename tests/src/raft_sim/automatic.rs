@@ -229,7 +229,7 @@ impl Life<'_> {
                 _ => self.sim.isolate(leader),
             }
             self.sim.run_for(Duration::from_millis(self.chance.between(0..=2_500)))?;
-            self.sim.mend_network();
+            self.sim.heal_network();
             self.sim.start(leader);
         }
         self.counts.leaders_changed += u64::from(Some(self.sim.await_leader()?) != before);
@@ -274,7 +274,7 @@ impl Life<'_> {
     fn takes_a_write(&mut self, through: &[NodeId]) -> Result<bool, Violation> {
         for _ in 0..3 {
             let Some(ticket) = self.sim.write(*self.chance.pick(through), 1) else { continue };
-            self.sim.run_until(Duration::from_secs(5), |sim| sim.is_back(ticket))?;
+            self.sim.run_until(Duration::from_secs(5), |sim| sim.is_done(ticket))?;
             if matches!(self.sim.outcome(ticket), Some(Outcome::Applied(_))) {
                 return Ok(true);
             }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use raft_simulator::Heard;
+use raft_simulator::Notification;
 use serde_json::{Value, json};
 
 /// The file to which the events of a simulated run are written.
@@ -36,16 +36,16 @@ impl Recording {
     }
 
     /// Adds an event of a node to the file. `at` is the simulated time since the run began.
-    pub fn hear(&self, at: Duration, heard: Heard<'_>) {
+    pub fn hear(&self, at: Duration, heard: Notification<'_>) {
         let mut line = match heard {
-            Heard::Begins(group, status) => {
+            Notification::Begins(group, status) => {
                 let mut line = json!(status);
                 line["event"] = "status".into();
                 line["group"] = json!(group);
                 line
             }
-            Heard::Event(event) => json!(event),
-            Heard::Gone(node) => json!({ "event": "disconnected", "node": node }),
+            Notification::Event(event) => json!(event),
+            Notification::Gone(node) => json!({ "event": "disconnected", "node": node }),
             _ => return,
         };
         // Write the time of the run, because the clocks of the nodes differ and some are wrong.

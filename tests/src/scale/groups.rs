@@ -119,7 +119,7 @@ fn write(sim: &mut Sim<Counter>, fleet: &Fleet, lasting: Duration) -> Result<(),
         if sim.now() >= end {
             break;
         }
-        sim.speak_of(group);
+        sim.select_group(group);
         let leader = sim.await_leader()?;
         sim.write(leader, 1);
         sim.run_for(pause)?;

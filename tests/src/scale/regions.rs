@@ -78,6 +78,6 @@ fn time(sim: &mut Sim<Counter>, node: u64, operation: Operation) -> Result<f64, 
         Operation::StaleRead => Request::ReadLocal(()),
     };
     let ticket = sim.send(node, request);
-    sim.expect("the member runs and answers", |sim| ticket.is_some_and(|ticket| sim.is_back(ticket)))?;
+    sim.expect("the member runs and answers", |sim| ticket.is_some_and(|ticket| sim.is_done(ticket)))?;
     Ok((sim.now() - begun).as_secs_f64() * 1_000.0)
 }

@@ -26,10 +26,10 @@ fn deposed_leader_acks_write_that_survived() {
         sim.isolate(1);
         sim.intercept_nothing();
         sim.expect("1 steps down", |sim| sim.seen(1).is_some_and(|seen| seen.role != Role::Leader))?;
-        sim.require(!sim.is_back(ticket), "its client has no answer yet")?;
+        sim.require(!sim.is_done(ticket), "its client has no answer yet")?;
         elect(sim, 2)?;
-        sim.mend_network();
-        sim.expect("its client is told", |sim| sim.is_back(ticket))?;
+        sim.heal_network();
+        sim.expect("its client is told", |sim| sim.is_done(ticket))?;
         sim.require(is_applied(sim, ticket), "the client is told that it was applied")?;
         all_agree(sim)?;
         let lines = read(sim, 1)?;
@@ -50,8 +50,8 @@ fn overwritten_writes_are_never_acked() {
         for number in 0..5 {
             write(sim, 2, &format!("kept {number}"))?;
         }
-        sim.mend_network();
-        sim.expect("all requests end", |sim| lost.iter().all(|ticket| sim.is_back(*ticket)))?;
+        sim.heal_network();
+        sim.expect("all requests end", |sim| lost.iter().all(|ticket| sim.is_done(*ticket)))?;
         let is_honest = |outcome| matches!(outcome, Some(Outcome::Failed | Outcome::Unknown));
         sim.require(lost.iter().all(|ticket| is_honest(sim.outcome(*ticket))), "none is reported as applied")?;
         all_agree(sim)?;
@@ -74,7 +74,7 @@ fn retry_of_unknown_write_can_apply_it_twice() {
         sim.run_for(ms(5))?;
         sim.crash(1);
         sim.intercept_nothing();
-        sim.expect("the client is told", |sim| sim.is_back(first))?;
+        sim.expect("the client is told", |sim| sim.is_done(first))?;
         sim.require(sim.outcome(first) == Some(Outcome::Unknown), "the client is told that the outcome is unknown")?;
         elect(sim, 2)?;
         write(sim, 2, "add one")?;
@@ -114,7 +114,7 @@ fn forward_repeated_after_restart_is_applied_once() {
         elect(sim, 1)?;
         sim.let_go();
         sim.run_for(ms(100))?;
-        sim.expect("its client is told", |sim| sim.is_back(ticket))?;
+        sim.expect("its client is told", |sim| sim.is_done(ticket))?;
         sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "its client is told that the outcome is unknown")?;
         let lines = read(sim, 3)?;
         sim.require(lines == ["through 2"], "it is applied once")
@@ -132,12 +132,12 @@ fn restarted_leader_never_claims_not_appended() {
         // Server 1 is connected to the others again, and no server campaigns yet.
         sim.run_for(ms(20))?;
         sim.let_go();
-        sim.expect("its client is told", |sim| sim.is_back(ticket))?;
+        sim.expect("its client is told", |sim| sim.is_done(ticket))?;
         sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "its client is told that the outcome is unknown")?;
         // A new request cannot have been appended before, so it waits for the next leader.
         let fresh = begin_write(sim, 2, "later");
         elect(sim, 3)?;
-        sim.expect("it is answered", |sim| sim.is_back(fresh))?;
+        sim.expect("it is answered", |sim| sim.is_done(fresh))?;
         sim.require(is_applied(sim, fresh), "it is applied")?;
         let lines = read(sim, 3)?;
         sim.require(lines == ["through 2", "later"], "each is applied once")
@@ -157,7 +157,7 @@ fn forwarded_and_applied_unanswered(sim: &mut Script) -> Result<Ticket, Violatio
     sim.run_for(ms(20))?;
     sim.intercept_nothing();
     all_agree(sim)?;
-    sim.require(sim.held().count() == 1 && !sim.is_back(ticket), "it is applied, and no client is told")?;
+    sim.require(sim.held().count() == 1 && !sim.is_done(ticket), "it is applied, and no client is told")?;
     Ok(ticket)
 }
 
@@ -172,7 +172,7 @@ fn forward_with_lost_reply_is_unknown() {
             if is_answer { Transit::Lost } else { Transit::Arrives }
         });
         let ticket = begin_write(sim, 2, "through 2");
-        sim.expect("the request ends", |sim| sim.is_back(ticket))?;
+        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
         sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "its outcome is unknown")?;
         sim.intercept_nothing();
         let lines = read(sim, 2)?;
@@ -188,7 +188,7 @@ fn unappended_write_is_certainly_not_applied() {
         sim.crash(1);
         sim.crash(3);
         let ticket = begin_write(sim, 2, "to nobody");
-        sim.expect("the request ends", |sim| sim.is_back(ticket))?;
+        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
         sim.require(sim.outcome(ticket) == Some(Outcome::Failed), "it is reported as failed")?;
         sim.start(1);
         sim.start(3);
@@ -224,7 +224,7 @@ fn lost_reply_fails_no_retryable_request() {
         sim.require(sim.outcome(ticket) == Some(Outcome::Applied(&2)), "the command of a session is answered")?;
         lose_one_answer(sim);
         let ticket = begin_write(sim, 2, "plain");
-        sim.expect("its client gives up", |sim| sim.is_back(ticket))?;
+        sim.expect("its client gives up", |sim| sim.is_done(ticket))?;
         sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "it is told that the write may have happened")?;
         let lines = read(sim, 3)?;
         sim.require(lines == ["before", "once", "plain"], "each was applied once")

@@ -80,16 +80,16 @@ fn disk_full_mid_record_loses_only_that_record() {
         let on_disk = sim.durable(1).expect("the log is intact").state(1.into()).last();
         sim.fill_disk(1, 700);
         let ticket = begin_write(sim, 1, &"too much".repeat(200));
-        sim.expect("the request ends", |sim| sim.is_back(ticket))?;
+        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
         sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "it is not acknowledged")?;
         sim.require(sim.happened_to_disk(1).full_writes >= 1, "its record was cut short")?;
-        let words = sim.last_words(1).unwrap_or_default().to_owned();
+        let words = sim.exit_reason(1).unwrap_or_default().to_owned();
         sim.require(
             words.contains("no storage space") || words.contains("full"),
             &format!("the server says why: {words}"),
         )?;
 
-        sim.mend_disk(1);
+        sim.heal_disk(1);
         sim.expect("it runs again", |sim| sim.leader().is_some())?;
         let lines = read(sim, 1)?;
         sim.require(lines == ["before"], "the earlier line is there, and nothing of the record")?;
@@ -111,7 +111,7 @@ fn cluster_on_full_disks_reads_elects_and_recovers() {
         sim.run_for(Duration::from_secs(2))?;
         for node in 1..=3 {
             let ticket = begin_write(sim, node, "too much");
-            sim.expect("the request ends", |sim| sim.is_back(ticket))?;
+            sim.expect("the request ends", |sim| sim.is_done(ticket))?;
             sim.require(sim.outcome(ticket) == Some(Outcome::Failed), "it is certainly not applied")?;
         }
         sim.crash(1);
@@ -159,7 +159,7 @@ fn torn_tail_is_cut_and_server_continues() {
             begin_write(sim, 1, &"torn ".repeat(500));
             sim.run_for(ms(50))?;
             sim.crash_machine_keeping(1, Keep::Bits(bits));
-            sim.mend_disk(1);
+            sim.heal_disk(1);
             sim.start(1);
             sim.expect("it runs again", |sim| sim.leader().is_some())?;
             let lines = read(sim, 1)?;
@@ -187,7 +187,7 @@ fn server_with_possibly_lost_vote_refuses_to_start() {
         let is_damaged = sim.damage_disk(3);
         sim.require(is_damaged, "a bit flips")?;
         sim.expect("it refuses", |sim| sim.is_lost(3))?;
-        let words = sim.last_words(3).unwrap_or_default().to_owned();
+        let words = sim.exit_reason(3).unwrap_or_default().to_owned();
         sim.require(words.contains("/data/wal/") && words.contains("at byte"), &format!("it says where: {words}"))?;
         sim.require(words.contains("whom it voted for"), &format!("it says why: {words}"))?;
         sim.start(3);
@@ -248,7 +248,7 @@ fn damaged_server_does_not_vote_until_repaired() {
         let is_damaged = sim.damage_disk(3);
         sim.require(is_damaged, "a bit flips")?;
         sim.crash(1);
-        sim.mend_network();
+        sim.heal_network();
         sim.expect("3 has started", |sim| sim.status(3).is_some())?;
         for _ in 0..20 {
             sim.jump_clock(2, ms(600));
@@ -277,7 +277,7 @@ fn server_returning_with_empty_disk_gets_no_vote() {
         sim.wipe(3);
         sim.start(3);
         sim.crash(1);
-        sim.mend_network();
+        sim.heal_network();
         // Server 2 lacks the last entry. With the vote of server 3, it could lead without that entry.
         sim.expect("3 has started", |sim| sim.status(3).is_some())?;
         for _ in 0..20 {
@@ -312,8 +312,8 @@ fn ack_from_before_wipe_still_counts() {
         sim.wipe(3);
         sim.require(!is_applied(sim, ticket), "it is not counted yet")?;
         sim.expect("it is counted", |sim| is_applied(sim, ticket))?;
-        sim.mend_disk(1);
-        sim.mend_network();
+        sim.heal_disk(1);
+        sim.heal_network();
         sim.start(3);
         sim.crash(1);
         sim.run_for(Duration::from_secs(5))?;

@@ -31,9 +31,9 @@ fn single_server_acks_survive_power_loss() {
         sim.slow_disk(1, ms(500));
         let ticket = begin_write(sim, 1, "on its way to the disk");
         sim.run_for(ms(499))?;
-        sim.require(!sim.is_back(ticket), "nothing is acknowledged during the sync")?;
+        sim.require(!sim.is_done(ticket), "nothing is acknowledged during the sync")?;
         sim.crash_machine_keeping(1, Keep::Nothing);
-        sim.mend_disk(1);
+        sim.heal_disk(1);
         sim.start(1);
         sim.await_leader()?;
         let lines = read(sim, 1)?;
@@ -53,15 +53,15 @@ fn follower_acks_survive_power_loss() {
         sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last > before))?;
         sim.require(on_disk(sim, 2) == before, "it is not on its disk")?;
         sim.run_for(ms(100))?;
-        sim.require(!sim.is_back(ticket), "it is not acknowledged during the sync of 2")?;
+        sim.require(!sim.is_done(ticket), "it is not acknowledged during the sync of 2")?;
         sim.expect("it is acknowledged", |sim| is_applied(sim, ticket))?;
         sim.require(on_disk(sim, 2) > before, "by then it is on 2's disk")?;
 
         // The leader crashes and does not return, so only the copy on server 2 remains.
         sim.crash_machine_keeping(2, Keep::Nothing);
         sim.crash(1);
-        sim.mend_disk(2);
-        sim.mend_network();
+        sim.heal_disk(2);
+        sim.heal_network();
         sim.start(2);
         sim.expect("2 leads", |sim| sim.leader() == Some(2.into()))?;
         let lines = read(sim, 3)?;
@@ -85,7 +85,7 @@ fn sync_of_overwritten_entries_confirms_no_others() {
 
         // Server 1 votes for server 2 while its first sync is in progress, so the vote waits for a second sync. During
         // the second sync, the entries arrive that replace the first leader's entry.
-        sim.mend_network();
+        sim.heal_network();
         sim.intercept(|sent| match append(sent) {
             Some(_) if is_on(sent, 2, 1) => Transit::Held,
             Some(_) if is_on(sent, 1, 2) || is_on(sent, 1, 3) => Transit::Lost,
@@ -126,7 +126,7 @@ fn restarted_server_syncs_page_cache_before_acking() {
         sim.run_for(ms(5))?;
         sim.require(on_disk(sim, 2) == before, "it is not on its disk")?;
         sim.crash(2);
-        sim.mend_disk(2);
+        sim.heal_disk(2);
         sim.start(2);
         sim.expect("it is acknowledged", |sim| is_applied(sim, ticket))?;
         sim.crash_machine_keeping(2, Keep::Nothing);
@@ -143,10 +143,10 @@ fn failed_sync_stops_server_without_ack() {
         write(sim, 1, "before")?;
         sim.fail_next_sync(1);
         let ticket = begin_write(sim, 1, "not on the disk");
-        sim.expect("the request ends", |sim| sim.is_back(ticket))?;
+        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
         sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "its outcome is unknown")?;
         sim.require(sim.happened_to_disk(1).failed_syncs == 1, "the sync failed")?;
-        sim.expect("the server stops", |sim| sim.last_words(1).is_some())?;
+        sim.expect("the server stops", |sim| sim.exit_reason(1).is_some())?;
 
         // The server is started again. Everything that reads return from now on must be durable.
         sim.expect("it runs again", |sim| sim.leader().is_some())?;
@@ -168,7 +168,7 @@ fn leader_with_failed_sync_is_replaced_without_loss() {
         write(sim, 1, "before")?;
         sim.fail_next_sync(1);
         let ticket = begin_write(sim, 1, "while the sync fails");
-        sim.expect("the request ends", |sim| sim.is_back(ticket))?;
+        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
         sim.require(!matches!(sim.outcome(ticket), Some(Outcome::Failed)), "it is not reported as failed")?;
         sim.await_leader()?;
         write(sim, 2, "after")?;

@@ -38,7 +38,7 @@ fn vote_survives_power_loss_and_is_given_once() {
         sim.require((hard_state.term, hard_state.vote) == (term, Some(2.into())), "by then that is on its disk")?;
 
         sim.crash_machine_keeping(4, Keep::Nothing);
-        sim.mend_disk(4);
+        sim.heal_disk(4);
         sim.start(4);
         sim.expect("4 is back", |sim| sim.seen(4).is_some())?;
         sim.let_go_if(|held| is_on(held, 3, 4));
@@ -46,7 +46,7 @@ fn vote_survives_power_loss_and_is_given_once() {
         sim.require(!sim.held().any(|sent| is_on(sent, 4, 3) && vote(sent).is_some()), "4 does not vote for 3")?;
         sim.require(!sim.held().any(|held| is_on(held, 3, 4)), "although it was asked")?;
         sim.intercept_nothing();
-        sim.mend_network();
+        sim.heal_network();
         sim.await_leader()?;
         all_agree(sim)
     });
@@ -67,7 +67,7 @@ fn longer_log_of_an_older_term_is_not_elected() {
         let longest = |sim: &Script| sim.seen(1).expect("it runs").last > sim.seen(3).expect("it runs").last;
         sim.require(longest(sim), "1 has the longest log")?;
         sim.crash(2);
-        sim.mend_network();
+        sim.heal_network();
         for _ in 0..20 {
             sim.jump_clock(1, TIMEOUT * 2);
             sim.run_for(ms(20))?;
@@ -89,7 +89,7 @@ fn better_log_is_elected_despite_lowest_term() {
         begin_write(sim, 1, "only 1 has it");
         sim.run_for(ms(10))?;
         sim.crash(1);
-        sim.mend_network();
+        sim.heal_network();
         // Servers 2 and 3 campaign without success in term after term.
         sim.intercept(|sent| if vote(sent).is_some() { Transit::Lost } else { Transit::Arrives });
         let term = sim.seen(2).expect("it runs").term;
@@ -123,7 +123,7 @@ fn partial_partition_causes_no_election() {
         }
         sim.require(sim.running().iter().all(|seen| seen.term == term), "no term has changed")?;
         sim.require(sim.seen(3).expect("it runs").role != Role::Leader, "3 never led")?;
-        sim.mend_network();
+        sim.heal_network();
         all_agree(sim)
     });
 }
@@ -159,7 +159,7 @@ fn long_isolated_server_returns_without_election() {
         sim.isolate(3);
         sim.run_for(TIMEOUT * 50)?;
         sim.require(sim.seen(3).expect("it runs").term == term, "its term has not grown")?;
-        sim.mend_network();
+        sim.heal_network();
         write(sim, 3, "after it is back")?;
         sim.require(sim.leader() == Some(NodeId::from(1)), "1 still leads")?;
         sim.require(sim.running().iter().all(|seen| seen.term == term), "the term stays the same")

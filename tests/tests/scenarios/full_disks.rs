@@ -70,7 +70,7 @@ fn thousand() -> String {
 /// part of a real segment.
 fn is_written(sim: &mut Script, node: u64, edit: Edit) -> Result<bool, Violation> {
     let ticket = sim.write(node, edit).expect("the server runs");
-    sim.expect("the request ends", |sim| sim.is_back(ticket))?;
+    sim.expect("the request ends", |sim| sim.is_done(ticket))?;
     sim.require(sim.outcome(ticket) != Some(Outcome::Unknown), "its outcome is known")?;
     sim.run_for(Duration::from_millis(5))?;
     Ok(sim.outcome(ticket) != Some(Outcome::Failed))
@@ -121,7 +121,7 @@ fn idle_groups_keep_no_space_from_a_busy_one() {
 fn groups_sharing_full_disk_free_it_together() {
     play(&[4], 20, |sim| {
         (0..1_000).try_for_each(|number: u64| {
-            sim.speak_of(number % 20 + 1);
+            sim.select_group(number % 20 + 1);
             sim.run_for(Duration::from_millis(20))?;
             let is_written = is_written(sim, 1, Edit::Set("x".repeat(300)))?;
             sim.require(is_written, &format!("write {number} succeeds"))

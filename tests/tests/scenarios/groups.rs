@@ -35,7 +35,7 @@ fn leader_and_other(sim: &mut Script) -> Result<(u64, NodeId), raft_simulator::V
 #[test]
 fn send_failure_in_one_group_wakes_no_other() {
     play_groups(|sim| {
-        sim.speak_of(SECOND);
+        sim.select_group(SECOND);
         let (leader, other) = leader_and_other(sim)?;
         sim.intercept(
             move |envelope| {
@@ -47,7 +47,7 @@ fn send_failure_in_one_group_wakes_no_other() {
         }
         let spoken = Rc::new(Cell::new((0, 0)));
         let seen = Rc::clone(&spoken);
-        sim.speak_of(FIRST);
+        sim.select_group(FIRST);
         all_agree(sim)?;
         sim.intercept(move |envelope| {
             let (first, second) = seen.get();
@@ -69,7 +69,7 @@ fn send_failure_in_one_group_wakes_no_other() {
 #[test]
 fn late_messages_and_restart_revive_no_group() {
     play_groups(|sim| {
-        sim.speak_of(SECOND);
+        sim.select_group(SECOND);
         let (leader, other) = leader_and_other(sim)?;
         sim.intercept(|envelope| if envelope.group == SECOND { Transit::Copied } else { Transit::Arrives });
         write(sim, leader, "before")?;
@@ -83,7 +83,7 @@ fn late_messages_and_restart_revive_no_group() {
         sim.run_for(ms(5_000))?;
         sim.require(sim.seen(other).is_none(), "it does not run there")?;
         write(sim, leader, "after")?;
-        sim.speak_of(FIRST);
+        sim.select_group(FIRST);
         sim.require(sim.seen(other).is_some(), "the other group runs there")
     });
 }
@@ -95,10 +95,10 @@ fn group_created_at_run_time_affects_no_other() {
         write(sim, leader, "before")?;
         let before = sim.seen(leader).map(|seen| seen.last);
         let new = sim.create_group(sim.ids());
-        sim.speak_of(new);
+        sim.select_group(new);
         let its_leader = sim.await_leader()?.get();
         write(sim, its_leader, "in the new one")?;
-        sim.speak_of(FIRST);
+        sim.select_group(FIRST);
         sim.require(sim.seen(leader).map(|seen| seen.last) == before, "the log of the first group is unchanged")
     });
 }

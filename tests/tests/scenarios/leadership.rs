@@ -85,7 +85,7 @@ fn transfer_target_catches_up_before_timeout_now() {
         assert!(sim.transfer_leadership(1, Some(3.into())), "1 runs");
         sim.run_for(ms(20))?;
         sim.require(sim.leader() == Some(1.into()), "no server that lacks entries is told to campaign")?;
-        sim.mend_network();
+        sim.heal_network();
         sim.expect("3 leads", |sim| sim.leader() == Some(3.into()))?;
         let lines = read(sim, 3)?;
         sim.require(lines == ["of which 3 does not hear"], "3 has all lines")

@@ -52,11 +52,11 @@ fn isolated_leader_reads_only_during_lease() {
         sim.run_for(ms(90))?;
         let ticket = read_lease(sim, leader);
         sim.run_for(ms(1))?;
-        sim.require(!sim.is_back(ticket), "it contacts the others")?;
+        sim.require(!sim.is_done(ticket), "it contacts the others")?;
         let [one, _] = others(leader);
         sim.expect("another server leads", |sim| sim.leader().is_some_and(|now| now.get() != leader))?;
         write(sim, one, "new")?;
-        sim.expect("the read ends", |sim| sim.is_back(ticket))?;
+        sim.expect("the read ends", |sim| sim.is_done(ticket))?;
         sim.require(answer(sim, ticket).is_none(), "the read has no answer")
     });
 }
@@ -77,7 +77,7 @@ fn paused_leader_does_not_use_expired_lease() {
         tickets.push(read_lease(sim, leader));
         sim.resume(leader);
         tickets.push(read_lease(sim, leader));
-        sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_back(*ticket)))?;
+        sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_done(*ticket)))?;
         let is_fresh = |ticket: &Ticket| answer(sim, *ticket).is_none_or(|lines| lines == ["old", "new"]);
         sim.require(tickets[1..].iter().all(is_fresh), "no answer is older than the read")
     });
@@ -209,7 +209,7 @@ fn lease_reads_can_be_enabled_at_run_time() {
         let asks = |sim: &mut Script| -> Result<bool, raft_simulator::Violation> {
             sim.isolate(1);
             let is_answered = is_answered_at_once(sim, 1)?;
-            sim.mend_network();
+            sim.heal_network();
             sim.run_for(ms(100))?;
             Ok(!is_answered)
         };

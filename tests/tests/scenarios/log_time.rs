@@ -30,7 +30,7 @@ fn log_time(sim: &mut Sim<Watch>) -> Result<Duration, Violation> {
     let leader = sim.await_leader()?;
     sim.run_for(ms(1))?;
     let ticket = sim.write(leader, ()).expect("the leader runs");
-    sim.expect("the write ends", |sim| sim.is_back(ticket))?;
+    sim.expect("the write ends", |sim| sim.is_done(ticket))?;
     let Some(Outcome::Applied(time)) = sim.outcome(ticket) else { panic!("the write is not applied") };
     Ok(*time)
 }
@@ -95,7 +95,7 @@ fn log_time_does_not_jump_after_slow_leader_dies() {
         log_time(sim)?;
         let leader = sim.await_leader()?;
         sim.crash(leader);
-        sim.mend_network();
+        sim.heal_network();
         Ok(())
     });
 }

@@ -39,7 +39,7 @@ fn new_leader_commits_own_entry_before_any_change() {
         let first_term = sim.seen(1).expect("it runs").term;
         sim.run_for(ms(50))?;
         sim.crash(1);
-        sim.mend_network();
+        sim.heal_network();
         // The second leader is told to remove server 1 before any entry of its own term is committed.
         sim.intercept(move |sent| match append(sent) {
             Some(message) if message.entries.iter().any(|entry| entry.position.term > first_term) => Transit::Held,
@@ -103,7 +103,7 @@ fn overwritten_configuration_stays_gone_on_restart() {
         })?;
         elect(sim, 2)?;
         write(sim, 2, "that takes its place")?;
-        sim.mend_network();
+        sim.heal_network();
         sim.expect("it is no longer in force", |sim| {
             sim.status(1).is_some_and(|status| status.learners.is_empty() && voters_at(sim, 1) == [1, 2, 3])
         })?;
@@ -126,7 +126,7 @@ fn unaware_removed_server_causes_no_election() {
         sim.expect("4 is removed", |sim| [1, 2, 3].into_iter().all(|id| voters_at(sim, id) == [1, 2, 3]))?;
         write(sim, 1, "without 4")?;
         let term = sim.seen(1).expect("it runs").term;
-        sim.mend_network();
+        sim.heal_network();
         for number in 0..20 {
             sim.jump_clock(4, TIMEOUT * 2);
             sim.run_for(ms(500))?;
@@ -193,7 +193,7 @@ fn majority_never_depends_on_lagging_joiner() {
         // Without the vote of server 4, two servers are a majority. With four voters, they would not be enough.
         sim.isolate(3);
         write(sim, 1, "by 1 and 2")?;
-        sim.mend_network();
+        sim.heal_network();
         sim.expect("4 gets its vote when it has caught up", |sim| voters_at(sim, 1) == [1, 2, 3, 4])?;
         sim.require(
             sim.seen(4).is_some_and(|seen| seen.last >= sim.seen(2).expect("it runs").commit.prev()),
@@ -221,7 +221,7 @@ fn competing_membership_changes_converge_on_one() {
             voters_at(sim, 2) == [2, 3, 5] && voters_at(sim, 5) == [2, 3, 5]
         })?;
         write(sim, 5, "in the second membership")?;
-        sim.mend_network();
+        sim.heal_network();
         sim.run_for(TIMEOUT * 10)?;
         sim.require([2, 3, 5].into_iter().all(|id| voters_at(sim, id) == [2, 3, 5]), "it stays in force")?;
         sim.require(sim.leader().is_some_and(|leader| [2, 3, 5].contains(&leader.get())), "one of its voters leads")?;
@@ -281,7 +281,7 @@ fn crash_while_recording_peer_is_recoverable() {
         sim.kill_after(3, 0);
         sim.run_for(Duration::from_secs(1))?;
         sim.require(sim.is_up(3), "nothing else is written")?;
-        sim.mend_network();
+        sim.heal_network();
         sim.expect("it dies when it first writes something", |sim| !sim.is_up(3))?;
         sim.expect("it is started again", |sim| sim.is_up(3))?;
         all_agree(sim)

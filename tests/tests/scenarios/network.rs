@@ -24,7 +24,7 @@ fn black_holed_link_does_not_delay_others() {
         }
         sim.require([1, 2].into_iter().all(|id| sim.seen(id).is_some_and(|seen| seen.term == term)), "no election")?;
         sim.require(sim.leader() == Some(1.into()), "1 still leads")?;
-        sim.mend_network();
+        sim.heal_network();
         all_agree(sim)?;
         let lines = read(sim, 3)?;
         sim.require(lines.len() == 50, "3 catches up when the link is back")

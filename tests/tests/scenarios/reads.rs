@@ -31,10 +31,10 @@ fn new_leader_serves_no_read_before_no_op_commits() {
         let ticket = sim.read(2, ()).expect("it runs");
         sim.run_for(TIMEOUT)?;
         sim.require(sim.leader() == Some(2.into()), "2 leads and is in contact")?;
-        sim.require(!sim.is_back(ticket), "it does not answer before it knows")?;
+        sim.require(!sim.is_done(ticket), "it does not answer before it knows")?;
         sim.intercept_nothing();
         sim.let_go();
-        sim.expect("it answers then", |sim| sim.is_back(ticket))?;
+        sim.expect("it answers then", |sim| sim.is_done(ticket))?;
         let lines = answer(sim, ticket);
         sim.require(lines.as_deref() == Some(&["acknowledged by 1".to_owned()]), "2 knows the line")
     });
@@ -55,7 +55,7 @@ fn paused_leader_answers_no_read_locally() {
         tickets.push(sim.read(1, ()).expect("it runs"));
         sim.resume(1);
         tickets.push(sim.read(1, ()).expect("it runs"));
-        sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_back(*ticket)))?;
+        sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_done(*ticket)))?;
         for ticket in &tickets[1..] {
             let lines = answer(sim, *ticket);
             sim.require(
@@ -83,7 +83,7 @@ fn isolated_leader_answers_no_linearizable_read() {
             .collect::<Result<_, _>>()?;
         elect(sim, 2)?;
         write(sim, 2, "new")?;
-        sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_back(*ticket)))?;
+        sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_done(*ticket)))?;
         sim.require(tickets.iter().all(|ticket| answer(sim, *ticket).is_none()), "none gets an answer")
     });
 }

@@ -53,8 +53,8 @@ fn new_leader_does_not_count_replaced_disk() {
         elect(sim, 1)?;
         sim.wipe(3);
         cut_both(sim, 1, 3);
-        sim.mend(2, 3);
-        sim.mend(3, 2);
+        sim.heal(2, 3);
+        sim.heal(3, 2);
         sim.start(3);
         sim.require(sim.seen(2).is_some_and(|seen| seen.role == Role::Leader), "2 has not noticed")?;
         let ticket = begin_write(sim, 2, "on 2 and the empty disk");
@@ -62,7 +62,7 @@ fn new_leader_does_not_count_replaced_disk() {
         sim.expect("2 is alone", |sim| sim.seen(2).is_some_and(|seen| seen.role != Role::Leader))?;
         sim.require(!is_applied(sim, ticket), "nothing was acknowledged")?;
 
-        sim.mend_network();
+        sim.heal_network();
         elect(sim, 1)?;
         write(sim, 1, "under 1")?;
         let lines = read(sim, 2)?;
@@ -95,9 +95,9 @@ fn wiped_joiner_votes_with_disk_that_caught_up() {
         })?;
         sim.require(voters_at(sim, 1) == [1, 2, 3], "4 is not a voter yet")?;
         sim.wipe(4);
-        sim.mend_disk(4);
+        sim.heal_disk(4);
         sim.start(4);
-        sim.mend_network();
+        sim.heal_network();
         sim.expect("4 gets its vote", |sim| (1..=4).all(|id| voters_at(sim, id) == [1, 2, 3, 4]))?;
         all_agree(sim)?;
         sim.crash_in_silence(1);

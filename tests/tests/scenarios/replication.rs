@@ -29,7 +29,7 @@ fn older_term_entry_on_majority_can_be_overwritten() {
         // (b) S1 crashes. S5 is elected by S3 and S4, and has a different entry at that index, which reaches no other
         // server.
         sim.crash_in_silence(1);
-        sim.mend_network();
+        sim.heal_network();
         sim.intercept(|sent| match append(sent) {
             Some(message) if !message.entries.is_empty() => Transit::Lost,
             _ => Transit::Arrives,
@@ -39,7 +39,7 @@ fn older_term_entry_on_majority_can_be_overwritten() {
         sim.run_for(ms(5))?;
         let overwriting_term = sim.seen(5).expect("it runs").term;
         sim.crash_in_silence(5);
-        sim.mend_network();
+        sim.heal_network();
 
         // (c) S1 restarts, is elected, and replicates its old entry to S3 and S4. No entry of its new term arrives.
         sim.intercept(move |sent| match append(sent) {
@@ -209,12 +209,12 @@ fn stalled_leader_bounds_uncommitted_entries() {
             .collect::<Result<_, _>>()?;
         let leader = sim.seen(1).expect("it runs");
         sim.require(leader.role == Role::Leader, "it is still in contact with its followers")?;
-        let refused = tickets.iter().filter(|ticket| sim.is_back(**ticket)).count();
+        let refused = tickets.iter().filter(|ticket| sim.is_done(**ticket)).count();
         sim.require(refused >= 90, "it refused at once what exceeds its limit")?;
         sim.require(leader.last > before, "it accepted some")?;
         sim.intercept_nothing();
         sim.expect("all accepted entries are committed", |sim| {
-            tickets.iter().all(|ticket| sim.is_back(*ticket)) && sim.seen(1).is_some_and(|s| s.commit == s.last)
+            tickets.iter().all(|ticket| sim.is_done(*ticket)) && sim.seen(1).is_some_and(|s| s.commit == s.last)
         })
     });
 }
@@ -227,7 +227,7 @@ fn follower_whose_log_is_behind_is_not_elected() {
         sim.isolate(3);
         write(sim, 1, "that 3 does not have")?;
         sim.crash(1);
-        sim.mend_network();
+        sim.heal_network();
         for _ in 0..5 {
             sim.jump_clock(3, TIMEOUT * 2);
             sim.run_for(ms(50))?;

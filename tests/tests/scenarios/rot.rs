@@ -63,7 +63,7 @@ fn new_group_is_not_blamed_for_earlier_bit_rot() {
         let rots = sim.rot_disk(1, 15);
         sim.require(rots, "a bit flips")?;
         let group = sim.create_group(sim.ids());
-        sim.speak_of(group);
+        sim.select_group(group);
         sim.await_leader()?;
         write(sim, 1, "in the new group")?;
         all_agree(sim)?;
@@ -90,9 +90,9 @@ fn leader_with_unreadable_log_is_replaced() {
         let term = sim.seen(1).expect("it runs").term;
         let rots = sim.rot_disk(1, 15);
         sim.require(rots, "a bit flips")?;
-        sim.mend_network();
+        sim.heal_network();
         sim.expect("it stops", |sim| !sim.is_up(1))?;
-        let words = sim.last_words(1).unwrap_or_default().to_owned();
+        let words = sim.exit_reason(1).unwrap_or_default().to_owned();
         sim.require(words.contains("/data/wal/segment-"), &format!("it says where: {words}"))?;
         sim.require(words.contains("is damaged at byte"), &format!("it names the damage: {words}"))?;
         sim.require(words.contains("Start the node again: it gets back"), &format!("it says what to do: {words}"))?;
@@ -125,15 +125,15 @@ fn sole_voter_with_damage_advises_backup() {
         sim.require(rots, "a bit flips")?;
         write(sim, 1, "which nobody has to read")?;
         sim.change_membership(1, Membership::of_voters([1]).learners([2]).address(2, "sim:2"));
-        sim.expect("it stops", |sim| sim.last_words(1).is_some())?;
-        let words = sim.last_words(1).unwrap_or_default().to_owned();
+        sim.expect("it stops", |sim| sim.exit_reason(1).is_some())?;
+        let words = sim.exit_reason(1).unwrap_or_default().to_owned();
         sim.require(words.contains("is damaged at byte"), &format!("it names the damage: {words}"))?;
         sim.require(
             words.contains("no other voter") && words.contains("backup"),
             &format!("it says what to do: {words}"),
         )?;
         sim.expect("it refuses to start with that", |sim| sim.is_lost(1))?;
-        let words = sim.last_words(1).unwrap_or_default().to_owned();
+        let words = sim.exit_reason(1).unwrap_or_default().to_owned();
         sim.require(
             words.contains("no other voter") && words.contains("backup"),
             &format!("it says what to do: {words}"),
@@ -159,7 +159,7 @@ fn corrupt_snapshot_is_retaken_instead_of_sent() {
             if writes_more {
                 write(sim, 1, "one more")?;
             }
-            sim.mend_network();
+            sim.heal_network();
             sim.expect("3 has all", |sim| has_all_of(sim, 3, 1))?;
             sim.require(sim.leader() == Some(1.into()), "the leader keeps the leadership")?;
             let lines = read(sim, 3)?;
@@ -189,10 +189,10 @@ fn corrupt_snapshot_is_retaken_when_space_returns() {
         let rots = sim.rot_snapshot(1);
         sim.require(rots, "a bit flips")?;
         sim.fill_disk(1, 100);
-        sim.mend_network();
+        sim.heal_network();
         sim.run_for(Duration::from_secs(3))?;
         sim.require(sim.is_up(1) && !has_all_of(sim, 3, 1), "there is no space for another snapshot")?;
-        sim.mend_disk(1);
+        sim.heal_disk(1);
         sim.expect("3 has all", |sim| has_all_of(sim, 3, 1))?;
         all_agree(sim)
     });
@@ -215,7 +215,7 @@ fn corrupt_snapshot_is_refused_at_start_with_advice() {
         sim.crash(3);
         sim.start(3);
         sim.expect("it refuses", |sim| sim.is_lost(3))?;
-        let words = sim.last_words(3).unwrap_or_default().to_owned();
+        let words = sim.exit_reason(3).unwrap_or_default().to_owned();
         sim.require(
             words.contains("/data/snapshots/") && words.contains("at byte"),
             &format!("it says where: {words}"),

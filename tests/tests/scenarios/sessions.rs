@@ -24,11 +24,11 @@ fn command_retried_after_leader_death_applies_once() {
         sim.run_for(ms(5))?;
         sim.crash(1);
         sim.intercept_nothing();
-        sim.expect("the client is told", |sim| sim.is_back(ticket))?;
+        sim.expect("the client is told", |sim| sim.is_done(ticket))?;
         sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "the client is told that the outcome is unknown")?;
         elect(sim, 2)?;
         assert!(sim.try_again(ticket, 3), "3 runs");
-        sim.expect("the client is told", |sim| sim.is_back(ticket))?;
+        sim.expect("the client is told", |sim| sim.is_done(ticket))?;
         sim.require(sim.outcome(ticket) == Some(Outcome::Applied(&1)), "it was applied")?;
         let lines = read(sim, 3)?;
         sim.require(lines == ["add one"], "it was applied once")?;
@@ -64,9 +64,9 @@ fn maybe_applied_command_never_fails_as_no_leader() {
             let is_election = matches!(sent.body, Body::Raft(Message::PreVote(_) | Message::RequestVote(_)));
             if is_election { Transit::Lost } else { Transit::Arrives }
         });
-        sim.mend_network();
+        sim.heal_network();
         sim.let_go();
-        sim.expect("2 gives up", |sim| sim.is_back(ticket))?;
+        sim.expect("2 gives up", |sim| sim.is_done(ticket))?;
         sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "the client is told that the outcome is unknown")?;
         sim.intercept_nothing();
         sim.start(1);
@@ -117,10 +117,10 @@ fn retry_after_snapshot_install_applies_once() {
         for number in 0..30 {
             write(sim, 1, &format!("line {number}"))?;
         }
-        sim.mend_network();
+        sim.heal_network();
         sim.expect("3 loads a snapshot", |sim| sim.situations().snapshot_installed > 0)?;
         assert!(sim.try_again(ticket, 3), "3 runs");
-        sim.expect("the request ends", |sim| sim.is_back(ticket))?;
+        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
         sim.require(sim.outcome(ticket) == Some(Outcome::Applied(&1)), "it gets the first answer")
     });
 }
@@ -137,13 +137,13 @@ fn session_survives_outage_longer_than_lifetime() {
         // Cut off all servers from each other, so that there is no leader. Their clocks continue.
         (1..=3_u64).for_each(|id| sim.isolate(id));
         sim.run_for(lifetime * 10)?;
-        sim.mend_network();
+        sim.heal_network();
         let leader = sim.await_leader()?;
         let second = sim.write_sequenced(leader, number(2, 0), "two".to_owned()).expect("it runs");
-        sim.expect("the client is told", |sim| sim.is_back(second))?;
+        sim.expect("the client is told", |sim| sim.is_done(second))?;
         sim.require(sim.outcome(second) == Some(Outcome::Applied(&2)), "its session is remembered")?;
         assert!(sim.try_again(first, leader), "it runs");
-        sim.expect("the client is told", |sim| sim.is_back(first))?;
+        sim.expect("the client is told", |sim| sim.is_done(first))?;
         sim.require(sim.outcome(first) == Some(Outcome::Applied(&1)), "its first answer is remembered")
     });
 }

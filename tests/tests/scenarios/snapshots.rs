@@ -49,7 +49,7 @@ fn snapshot_discards_longer_conflicting_log() {
         write_many(sim, 2, 25)?;
         let end = sim.seen(1).expect("it runs").last;
         sim.require(end > sim.seen(2).expect("it runs").last, "the log that will be replaced is the longer one")?;
-        sim.mend_network();
+        sim.heal_network();
         catches_up(sim, 1, 2)?;
         sim.require(!lost.iter().any(|ticket| is_applied(sim, *ticket)), "nothing of it was acknowledged")?;
         let lines = read(sim, 1)?;
@@ -137,7 +137,7 @@ fn snapshot_transfer_survives_lost_chunks() {
             count += u64::from(is_piece(sent));
             if is_piece(sent) && count < 6 { Transit::Lost } else { Transit::Arrives }
         });
-        sim.mend_network();
+        sim.heal_network();
         catches_up(sim, 3, 1)?;
         write(sim, 3, "and serves")
     });
@@ -157,12 +157,12 @@ fn crash_during_snapshot_install_is_recoverable() {
             // Server 3 has nothing else to write, so `kill_after` counts only the changes for the snapshot.
             sim.run_for(ms(2_000))?;
             sim.kill_after(3, changes);
-            sim.mend_network();
+            sim.heal_network();
             sim.run_until(ms(2_000), |sim| !sim.is_up(3))?;
             if changes % 2 == 1 {
                 sim.crash_machine(3);
             }
-            sim.mend_disk(3);
+            sim.heal_disk(3);
             sim.start(3);
             catches_up(sim, 3, 1)?;
             let lines = read(sim, 3)?;
@@ -182,7 +182,7 @@ fn failed_snapshot_transfer_costs_no_term_or_write() {
         sim.isolate(3);
         write_many(sim, 1, 30)?;
         sim.intercept(|sent| if is_piece(sent) { Transit::Lost } else { Transit::Arrives });
-        sim.mend_network();
+        sim.heal_network();
         sim.run_for(ms(1_000))?;
         let term = sim.seen(1).expect("it runs").term;
         for number in 0..40 {

@@ -50,7 +50,7 @@ fn send_half(sim: &mut Script) -> Played {
         counted.set(counted.get() + chunk_bytes(envelope));
         Transit::Arrives
     });
-    sim.mend_network();
+    sim.heal_network();
     sim.expect("half of it was sent", |_| sent.get() > 500_000)
 }
 
@@ -60,7 +60,7 @@ fn is_of_snapshots(sent: &Envelope) -> bool {
 
 /// Checks that S3 has all lines, from the log or from the snapshot.
 fn has_all(sim: &mut Script, lines: usize) -> Played {
-    sim.mend_network();
+    sim.heal_network();
     all_agree(sim)?;
     let read = read(sim, 3)?;
     sim.require(
@@ -86,7 +86,7 @@ fn follower_gets_snapshot_over_bad_network() {
                 _ => Transit::Arrives,
             }
         });
-        sim.mend_network();
+        sim.heal_network();
         for _ in 0..20 {
             sim.run_for(ms(50))?;
             sim.let_go_if(is_of_snapshots);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_actor::consensus::{AppendEntries, AppendEntriesReply, Message, NodeId, RequestVoteReply, Settings};
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::{ApplyContext, StateMachine, View};
-use raft_simulator::{Outcome, Report, Seen, Sim, SimCluster, Ticket, Violation};
+use raft_simulator::{ObservedState, Outcome, Report, Sim, SimCluster, Ticket, Violation};
 use serde::{Deserialize, Serialize};
 
 /// Remembers every command in the order in which it was applied.
@@ -91,8 +91,9 @@ pub(crate) fn settle_under(sim: &mut Script, id: u64) -> Played {
 pub(crate) fn all_agree(sim: &mut Script) -> Played {
     sim.expect("all members have applied the whole log", |sim| {
         let Some(leader) = sim.leader().and_then(|leader| sim.status(leader)) else { return false };
-        let is_member = |seen: &Seen| leader.voters.contains(&seen.node) || leader.learners.contains(&seen.node);
-        let seen: Vec<Seen> = sim.running().into_iter().filter(is_member).collect();
+        let is_member =
+            |seen: &ObservedState| leader.voters.contains(&seen.node) || leader.learners.contains(&seen.node);
+        let seen: Vec<ObservedState> = sim.running().into_iter().filter(is_member).collect();
         seen.iter().all(|one| (one.last, one.applied) == (one.commit, one.commit) && one.commit == seen[0].commit)
     })
 }

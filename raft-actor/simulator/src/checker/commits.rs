@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 
-use super::Knowledge;
+use super::ClusterRecords;
 use super::disks::Disks;
-use super::member::{Facts, Run};
+use super::member::{Run, State};
 use super::verdict::{Verdict, ensure};
 
 /// A committed entry.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Commit {
+pub(super) struct CommitRecord {
     pub(super) position: LogPosition,
     /// The term in which the entry was committed. It may be later than the entry's own term.
     pub(super) in_term: Term,
@@ -19,17 +19,17 @@ pub(super) struct Commit {
 
 /// All committed entries, beginning at index 1.
 #[derive(Debug, Default)]
-pub(super) struct Commits {
-    list: Vec<Commit>,
+pub(super) struct CommittedLog {
+    list: Vec<CommitRecord>,
 }
 
-impl Commits {
+impl CommittedLog {
     /// Returns the position of the last committed entry.
     pub(super) fn last(&self) -> LogPosition {
         self.list.last().map_or(LogPosition::ZERO, |commit| commit.position)
     }
 
-    pub(super) fn at(&self, index: LogIndex) -> Option<Commit> {
+    pub(super) fn at(&self, index: LogIndex) -> Option<CommitRecord> {
         let place = usize::try_from(index.get().checked_sub(1)?).ok()?;
         self.list.get(place).copied()
     }
@@ -58,24 +58,24 @@ impl Commits {
         self.list.truncate(usize::try_from(index.get()).unwrap_or(usize::MAX));
     }
 
-    pub(super) fn list(&self) -> &[Commit] {
+    pub(super) fn list(&self) -> &[CommitRecord] {
         &self.list
     }
 
-    pub(super) fn push(&mut self, commit: Commit) {
+    pub(super) fn push(&mut self, commit: CommitRecord) {
         self.list.push(commit);
     }
 }
 
-impl Knowledge {
+impl ClusterRecords {
     /// Checks that committed entries are the same on all members, never change, and are durable on a majority when they
     /// are committed.
     pub(super) fn check_commit(
         &mut self,
         id: NodeId,
         run: &Run,
-        before: &Facts,
-        after: &Facts,
+        before: &State,
+        after: &State,
         disks: &dyn Disks,
     ) -> Verdict {
         if after.commit == before.commit {
@@ -110,7 +110,7 @@ impl Knowledge {
         self.situations.commits_counted(run, &self.written, known, newest);
         for index in known.index.next().get()..=after.commit.get() {
             let position = run.log.position_at(LogIndex::new(index)).unwrap_or(newest);
-            self.commits.push(Commit { position, in_term: after.term });
+            self.commits.push(CommitRecord { position, in_term: after.term });
         }
         self.sessions.follow(&self.commits);
         Ok(())
@@ -122,7 +122,7 @@ impl Knowledge {
         &self,
         id: NodeId,
         run: &Run,
-        before: &Facts,
+        before: &State,
         led: bool,
         newest: LogPosition,
         disks: &dyn Disks,
@@ -131,7 +131,7 @@ impl Knowledge {
         // one.
         let counted = run.log.configurations().iter().rev().find(|at| !led || at.index <= before.last.index).copied();
         for set in self.written.configuration(counted).voter_sets() {
-            let holders = set.iter().filter(|voter| self.counts(**voter, newest, disks)).count();
+            let holders = set.iter().filter(|voter| self.counts_for_commit(**voter, newest, disks)).count();
             ensure!(
                 "commit_is_durable",
                 id,
@@ -140,6 +140,8 @@ impl Knowledge {
             );
         }
         let held = |voter| self.wiped.get(&voter).is_some_and(|image| image.holds(newest));
-        self.check_grants((id, run), counted, "commits", |voter| (self.counts(voter, newest, disks), held(voter)))
+        self.check_grants((id, run), counted, "commits", |voter| {
+            (self.counts_for_commit(voter, newest, disks), held(voter))
+        })
     }
 }

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor::consensus::{Effect, LogPosition, Message, NodeId, Raft, Role, Term};
 
-use super::Knowledge;
+use super::ClusterRecords;
 use super::disks::Disks;
-use super::member::{Cause, Facts, Run};
+use super::member::{InputSummary, Run, State};
 use super::verdict::{Verdict, ensure};
 
 /// The leaders, votes and vote requests that the checker has seen so far.
 #[derive(Debug, Default)]
-pub(super) struct Elections {
+pub(super) struct ElectionRecords {
     leaders: BTreeMap<Term, NodeId>,
     /// All votes that were sent or found on a disk.
     votes: BTreeMap<(Term, NodeId), NodeId>,
@@ -21,7 +21,7 @@ pub(super) struct Elections {
     claims: BTreeMap<(Term, NodeId), LogPosition>,
 }
 
-impl Elections {
+impl ElectionRecords {
     /// Returns whether this server has been the leader of this term.
     pub(super) fn leads(&self, id: NodeId, term: Term) -> bool {
         self.leaders.get(&term) == Some(&id)
@@ -37,7 +37,7 @@ impl Elections {
     }
 
     /// Records a vote. A server must vote only once in a term, also across restarts.
-    pub(super) fn voted(&mut self, voter: NodeId, term: Term, candidate: NodeId) -> Verdict {
+    pub(super) fn record_vote(&mut self, voter: NodeId, term: Term, candidate: NodeId) -> Verdict {
         let first = *self.votes.entry((term, voter)).or_insert(candidate);
         let is_same = first == candidate;
         ensure!("one_vote_a_term", voter, is_same, "n{voter} votes for n{first} and for n{candidate} in term {term}");
@@ -46,7 +46,7 @@ impl Elections {
 
     /// Records a candidate's vote request. If it is the candidate's first one in this term, returns the number of
     /// candidates in the term so far.
-    pub(super) fn asks(&mut self, candidate: NodeId, term: Term, last: LogPosition) -> Option<usize> {
+    pub(super) fn record_vote_request(&mut self, candidate: NodeId, term: Term, last: LogPosition) -> Option<usize> {
         let is_new = self.claims.insert((term, candidate), last).is_none();
         let of_term = (term, NodeId::from(0))..=(term, NodeId::from(u64::MAX));
         is_new.then(|| self.claims.range(of_term).count())
@@ -58,10 +58,10 @@ impl Elections {
     }
 }
 
-impl Knowledge {
+impl ClusterRecords {
     /// Checks that a vote goes only to a candidate that has requested it and whose log is at least as up-to-date
     /// (§5.4.1).
-    pub(super) fn check_vote(&mut self, id: NodeId, run: &mut Run, before: &Facts, after: &Facts) -> Verdict {
+    pub(super) fn check_vote(&mut self, id: NodeId, run: &mut Run, before: &State, after: &State) -> Verdict {
         if after.role == Role::Candidate && after.vote == Some(id) && after.term > before.term {
             run.campaign = Some((after.term, after.last));
         }
@@ -90,9 +90,9 @@ impl Knowledge {
     /// with a stuck disk must not vote.
     pub(super) fn check_vote_is_given(
         id: NodeId,
-        before: &Facts,
-        after: &Facts,
-        cause: Cause,
+        before: &State,
+        after: &State,
+        cause: InputSummary,
         owes: bool,
         raft: &Raft,
         effects: &[Effect],
@@ -107,7 +107,7 @@ impl Knowledge {
         }
         match cause {
             // The server enters the term with this request, so it has not voted in it.
-            Cause::VoteAsked { candidate, term, last, is_handed_over: _ }
+            InputSummary::VoteAsked { candidate, term, last, is_handed_over: _ }
                 if before.term < term && after.term == term && last >= before.last =>
             {
                 let is_given = after.vote == Some(candidate);
@@ -121,7 +121,7 @@ impl Knowledge {
             }
             // A server that requests pre-votes itself has not heard from a leader for a while, so it must grant the
             // pre-vote.
-            Cause::PreVoteAsked { term, last }
+            InputSummary::PreVoteAsked { term, last }
                 if before.role == Role::Candidate
                     && before.vote != Some(id)
                     && term > before.term
@@ -138,21 +138,21 @@ impl Knowledge {
                     before.last
                 );
             }
-            Cause::VoteAsked { .. }
-            | Cause::PreVoteAsked { .. }
-            | Cause::Heard { .. }
-            | Cause::Deadline
-            | Cause::Proposal { .. }
-            | Cause::Read(_)
-            | Cause::ReadByLease(_)
-            | Cause::Transfer(_)
-            | Cause::Persisted(_)
-            | Cause::Applied(_)
-            | Cause::Matched { .. }
-            | Cause::Refused { .. }
-            | Cause::Unreachable { .. }
-            | Cause::Installed(_)
-            | Cause::Other => {}
+            InputSummary::VoteAsked { .. }
+            | InputSummary::PreVoteAsked { .. }
+            | InputSummary::Heard { .. }
+            | InputSummary::Deadline
+            | InputSummary::Proposal { .. }
+            | InputSummary::Read(_)
+            | InputSummary::ReadByLease(_)
+            | InputSummary::Transfer(_)
+            | InputSummary::Persisted(_)
+            | InputSummary::Applied(_)
+            | InputSummary::Matched { .. }
+            | InputSummary::Refused { .. }
+            | InputSummary::Unreachable { .. }
+            | InputSummary::Installed(_)
+            | InputSummary::Other => {}
         }
         Ok(())
     }
@@ -162,8 +162,8 @@ impl Knowledge {
         &mut self,
         id: NodeId,
         run: &mut Run,
-        before: &Facts,
-        after: &Facts,
+        before: &State,
+        after: &State,
         raft: &Raft,
         disks: &dyn Disks,
     ) -> Verdict {
@@ -172,7 +172,7 @@ impl Knowledge {
             return Ok(());
         }
         run.leads_in = Some(term);
-        run.unheard.leads_anew();
+        run.unheard.on_new_leader();
         let first = *self.elections.leaders.entry(term).or_insert(id);
         ensure!("election_safety", id, first == id, "n{first} and n{id} both lead term {term}");
         self.check_elected(id, run, after, disks)?;
@@ -191,7 +191,7 @@ impl Knowledge {
     }
 
     /// Checks that a majority of durable votes has elected this leader.
-    fn check_elected(&self, id: NodeId, run: &Run, after: &Facts, disks: &dyn Disks) -> Verdict {
+    fn check_elected(&self, id: NodeId, run: &Run, after: &State, disks: &dyn Disks) -> Verdict {
         let term = after.term;
         let own = disks.disk(id).is_some_and(|disk| {
             let held = disk.hard_state();
@@ -213,7 +213,7 @@ impl Knowledge {
                 "n{id} leads term {term} with only {granted} votes of {set:?}"
             );
         }
-        let may_lead = self.in_force(run, after.commit).any(|configuration| configuration.is_voter(id));
+        let may_lead = self.active_configurations(run, after.commit).any(|configuration| configuration.is_voter(id));
         ensure!("elected_by_a_majority", id, may_lead, "n{id} leads term {term}, but is a voter in no configuration");
         self.check_grants((id, run), in_force, "is elected", |voter| (voted(voter), had_voted(voter)))
     }

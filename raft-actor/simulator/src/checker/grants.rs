@@ -10,7 +10,7 @@ use raft_actor::consensus::{Configuration, LogPosition, NodeId};
 
 use super::member::Run;
 use super::verdict::{Verdict, ensure};
-use super::{Checker, Knowledge};
+use super::{Checker, ClusterRecords};
 
 /// For each server, the configurations in which an earlier disk of it was a voter.
 pub(super) type LostGrants = BTreeSet<(NodeId, LogPosition)>;
@@ -24,14 +24,14 @@ impl Checker {
 
     /// Returns the last committed configuration, and the later ones that may still be committed.
     pub(crate) fn configurations(&self) -> impl Iterator<Item = &Configuration> {
-        let Knowledge { written, commits, .. } = &self.known;
+        let ClusterRecords { written, commits, .. } = &self.known;
         let committed = written.configurations().rev().find(|at| commits.contains(*at));
         let later = written.configurations().rev().take_while(|at| *at > commits.last());
         std::iter::once(committed).chain(later.map(Some)).map(|at| written.configuration(at))
     }
 }
 
-impl Knowledge {
+impl ClusterRecords {
     /// Records that the disk of a server is gone, with the votes that it was given.
     pub(super) fn loses_grants(&mut self, id: NodeId) {
         let as_voter = self.written.configurations().filter(|at| self.written.configuration(Some(*at)).is_voter(id));

@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 
 use raft_actor::consensus::{Effect, Input, Message, NodeId, Raft, Role, Term, Time};
 
-use super::Knowledge;
-use super::member::{Cause, Facts, Run};
+use super::ClusterRecords;
+use super::member::{InputSummary, Run, State};
 use super::verdict::{Verdict, ensure};
 
 /// The data of one server for the checks of its leadership. Times are by its own clock, unless stated otherwise.
 #[derive(Debug, Default)]
-pub(super) struct Leadership {
+pub(super) struct LeadershipRecord {
     /// The time of the current step.
     pub(super) now: Time,
     /// The sender and the term of the reply that the current step processes. `None` if it processes another input.
@@ -30,26 +30,26 @@ pub(super) struct Leadership {
     pub(super) rests: bool,
 }
 
-impl Leadership {
+impl LeadershipRecord {
     /// Records the time at which a step begins, and the sender and term of its input if that is a reply.
-    pub(super) fn takes_in(&mut self, input: &Input, now: Time) {
+    pub(super) fn record_input(&mut self, input: &Input, now: Time) {
         self.now = now;
         self.answer = answer(input);
     }
 
-    fn heard_at(&self, member: NodeId) -> Time {
+    fn last_contact(&self, member: NodeId) -> Time {
         self.heard.get(&member).copied().unwrap_or_default()
     }
 }
 
 /// When each member was last quiescent in each term, in true time. Older terms are kept for a leader that was paused:
 /// it may become quiescent in its old term after the others have become quiescent in a later one.
-pub(super) type Rests = BTreeMap<(NodeId, Term), Time>;
+pub(super) type QuiescenceTimes = BTreeMap<(NodeId, Term), Time>;
 
-impl Knowledge {
+impl ClusterRecords {
     /// Records that a server with a wiped disk has forgotten its votes and entries. That matters only if it was once a
     /// voter (`had_suffrage`), because a learner's votes and entries never counted.
-    pub(super) fn forgets(&mut self, id: NodeId, had_suffrage: bool) {
+    pub(super) fn record_wipe(&mut self, id: NodeId, had_suffrage: bool) {
         let mut all = self.written.configurations().rev();
         if let Some(at) = all.find(|at| had_suffrage && self.written.configuration(Some(*at)).is_voter(id)) {
             self.forgetful.insert(id, at);
@@ -59,17 +59,17 @@ impl Knowledge {
     /// Checks the role of a server after a step. `waits_since` is when it ordered the oldest write that its disk has
     /// not confirmed.
     #[expect(clippy::too_many_arguments, reason = "it looks at everything")]
-    pub(super) fn check_office(
+    pub(super) fn check_leadership(
         &mut self,
         id: NodeId,
         run: &mut Run,
-        before: &Facts,
-        after: &Facts,
+        before: &State,
+        after: &State,
         waits_since: Option<Time>,
         raft: &Raft,
         effects: &[Effect],
     ) -> Verdict {
-        let elects = elects(run.cause, before, after, effects);
+        let elects = helps_to_elect(run.cause, before, after, effects);
         self.check_disk_answers(id, run, after, waits_since, elects)?;
         ensure!(
             "the_wiped_do_not_vote",
@@ -81,8 +81,8 @@ impl Knowledge {
             after.role,
             run.cause
         );
-        self.check_stranger(id, run, before, after)?;
-        self.check_rest(id, run, before, after, raft)?;
+        self.check_non_member(id, run, before, after)?;
+        self.check_quiescence(id, run, before, after, raft)?;
         self.check_contact(id, run, before, after, raft)
     }
 
@@ -91,7 +91,7 @@ impl Knowledge {
         &self,
         id: NodeId,
         run: &Run,
-        after: &Facts,
+        after: &State,
         waits_since: Option<Time>,
         elects: bool,
     ) -> Verdict {
@@ -109,7 +109,7 @@ impl Knowledge {
         ensure!(
             "who_waits_for_its_disk_leads_no_more",
             id,
-            !after.leads() || run.cause != Cause::Deadline,
+            !after.leads() || run.cause != InputSummary::Deadline,
             "n{id}@{} still leads, but has waited for its disk for {waits:?}",
             after.term
         );
@@ -128,14 +128,14 @@ impl Knowledge {
     /// Returns whether a server's log ends before the configuration that made it a voter. A new disk with such a log looks
     /// like a learner that has missed its promotion, which has to vote. `only_granted_disks_count` checks that no
     /// candidate counts this vote.
-    fn is_before_its_promotion(&self, id: NodeId, run: &Run, facts: &Facts) -> bool {
+    fn is_before_its_promotion(&self, id: NodeId, run: &Run, facts: &State) -> bool {
         let latest = run.log.configurations().iter().rev().find(|at| at.index == facts.configured_at);
         latest.is_some_and(|at| !self.written.configuration(Some(*at)).is_voter(id))
     }
 
     /// Checks that replies from servers outside the latest configuration have no effect, and above all do not raise the
     /// term (dissertation 4.2.3).
-    fn check_stranger(&self, id: NodeId, run: &Run, before: &Facts, after: &Facts) -> Verdict {
+    fn check_non_member(&self, id: NodeId, run: &Run, before: &State, after: &State) -> Verdict {
         let Some((from, term)) = run.leadership.answer.filter(|_| after.term != before.term) else { return Ok(()) };
         let all = run.log.configurations().iter().rev();
         let in_force = all.copied().find(|at| at.index == before.configured_at);
@@ -153,8 +153,8 @@ impl Knowledge {
 
     /// Checks that a leader becomes quiescent only when all other members do. A member that is awake expects
     /// heartbeats.
-    fn check_rest(&mut self, id: NodeId, run: &mut Run, before: &Facts, after: &Facts, raft: &Raft) -> Verdict {
-        if !leads_on(before, after) || before.last != after.last {
+    fn check_quiescence(&mut self, id: NodeId, run: &mut Run, before: &State, after: &State, raft: &Raft) -> Verdict {
+        if !still_leads(before, after) || before.last != after.last {
             run.leadership.grew_at = self.now;
         }
         if raft.is_quiescent() {
@@ -182,25 +182,29 @@ impl Knowledge {
 
     /// Checks that a leader steps down when it has not heard from a quorum for a minimum election timeout, because it
     /// may have been replaced (dissertation 6.2).
-    fn check_contact(&self, id: NodeId, run: &mut Run, before: &Facts, after: &Facts, raft: &Raft) -> Verdict {
+    fn check_contact(&self, id: NodeId, run: &mut Run, before: &State, after: &State, raft: &Raft) -> Verdict {
         let now = run.leadership.now;
         let did_without = std::mem::replace(&mut run.leadership.rests, raft.is_quiescent());
-        if !leads_on(before, after) {
+        if !still_leads(before, after) {
             run.leadership.heard.clear();
         }
-        if !leads_on(before, after) || did_without || raft.is_quiescent() || before.configured_at != after.configured_at
+        if !still_leads(before, after)
+            || did_without
+            || raft.is_quiescent()
+            || before.configured_at != after.configured_at
         {
             run.leadership.counts_from = now;
         }
-        if let (Some((from, term)), Cause::Matched { .. } | Cause::Refused { .. }) = (run.leadership.answer, run.cause)
+        if let (Some((from, term)), InputSummary::Matched { .. } | InputSummary::Refused { .. }) =
+            (run.leadership.answer, run.cause)
             && term == after.term
         {
             run.leadership.heard.insert(from, now);
         }
-        if !after.leads() || run.cause != Cause::Deadline {
+        if !after.leads() || run.cause != InputSummary::Deadline {
             return Ok(());
         }
-        let heard_at = |voter: &NodeId| if *voter == id { now } else { run.leadership.heard_at(*voter) };
+        let heard_at = |voter: &NodeId| if *voter == id { now } else { run.leadership.last_contact(*voter) };
         let configuration = self.written.configuration(run.log.configurations().last().copied());
         for set in configuration.voter_sets().filter(|set| !set.is_empty()) {
             let mut times: Vec<Time> = set.iter().map(heard_at).collect();
@@ -219,7 +223,7 @@ impl Knowledge {
     }
 }
 
-fn leads_on(before: &Facts, after: &Facts) -> bool {
+fn still_leads(before: &State, after: &State) -> bool {
     before.leads() && after.leads() && before.term == after.term
 }
 
@@ -239,10 +243,10 @@ fn answer(input: &Input) -> Option<(NodeId, Term)> {
 }
 
 /// Returns whether a step helps to elect a leader, by a vote, a pre-vote or a campaign.
-pub(super) fn elects(cause: Cause, before: &Facts, after: &Facts, effects: &[Effect]) -> bool {
+pub(super) fn helps_to_elect(cause: InputSummary, before: &State, after: &State, effects: &[Effect]) -> bool {
     let votes = after.vote.is_some() && (after.vote != before.vote || after.term != before.term);
     let campaigns = after.role == Role::Candidate && (before.role != Role::Candidate || after.term > before.term);
     let is_granted =
         |effect: &Effect| matches!(effect, Effect::Send { message: Message::PreVoteReply(reply), .. } if reply.granted);
-    votes || campaigns || (matches!(cause, Cause::PreVoteAsked { .. }) && effects.iter().any(is_granted))
+    votes || campaigns || (matches!(cause, InputSummary::PreVoteAsked { .. }) && effects.iter().any(is_granted))
 }

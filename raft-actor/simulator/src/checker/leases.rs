@@ -8,31 +8,31 @@ use std::time::Duration;
 
 use raft_actor::consensus::{Effect, LeaseReads, LogPosition, NodeId, Time};
 
-use super::Knowledge;
+use super::ClusterRecords;
 use super::disks::{Disks, holds};
-use super::leadership::elects;
-use super::member::{Cause, Facts, Run};
+use super::leadership::helps_to_elect;
+use super::member::{InputSummary, Run, State};
 use super::verdict::{Verdict, ensure};
 
 /// When each member last promised to help no other leader to be elected. It renews this promise whenever it hears from
 /// a leader, whichever leader that is.
-pub(super) type Promises = BTreeMap<NodeId, Time>;
+pub(super) type LeasePromises = BTreeMap<NodeId, Time>;
 
 /// Returns the minimum true duration of a promise: the member's clock may run fast by the allowed drift. A lease must
 /// not last longer.
-fn kept(lease_reads: LeaseReads) -> Duration {
+fn promise_duration(lease_reads: LeaseReads) -> Duration {
     let off = lease_reads.promise() * u32::from(lease_reads.drift_percent_max) / 100;
     lease_reads.promise().saturating_sub(off)
 }
 
-impl Knowledge {
+impl ClusterRecords {
     fn lease_reads(&self, run: &Run) -> Option<(LogPosition, LeaseReads)> {
         let configured_at = run.log.configurations().last().copied()?;
         Some((configured_at, self.written.configuration(Some(configured_at)).lease_reads?))
     }
 
     /// Records a promise: a member has heard from a leader, or has started and may have heard from one just before.
-    pub(super) fn records_promise(&mut self, id: NodeId) {
+    pub(super) fn record_promise(&mut self, id: NodeId) {
         self.promises.insert(id, self.now);
     }
 
@@ -42,13 +42,13 @@ impl Knowledge {
         &self,
         id: NodeId,
         run: &Run,
-        before: &Facts,
-        after: &Facts,
-        cause: Cause,
+        before: &State,
+        after: &State,
+        cause: InputSummary,
         effects: &[Effect],
     ) -> Verdict {
-        let is_wanted = matches!(cause, Cause::VoteAsked { is_handed_over: true, .. });
-        if !elects(cause, before, after, effects) || is_wanted || self.told.contains(before.term, id) {
+        let is_wanted = matches!(cause, InputSummary::VoteAsked { is_handed_over: true, .. });
+        if !helps_to_elect(cause, before, after, effects) || is_wanted || self.told.contains(before.term, id) {
             return Ok(());
         }
         let (Some((_, lease_reads)), Some(given_at)) = (self.lease_reads(run), self.promises.get(&id)) else {
@@ -58,7 +58,7 @@ impl Knowledge {
         ensure!(
             "words_are_kept",
             id,
-            since >= kept(lease_reads),
+            since >= promise_duration(lease_reads),
             "n{id}@{} helps to elect a leader ({cause:?}, vote {:?}), {since:?} after it heard one that may have a \
              lease",
             after.term,
@@ -69,7 +69,7 @@ impl Knowledge {
 
     /// Checks that a lease excludes other leaders, so no later term can have committed anything. The lease must rest on
     /// the promises of a majority that knows about leases, and the leader must not have told a member to campaign.
-    pub(super) fn check_served_by_lease(&mut self, id: NodeId, run: &Run, after: &Facts, disks: &dyn Disks) -> Verdict {
+    pub(super) fn check_served_by_lease(&mut self, id: NodeId, run: &Run, after: &State, disks: &dyn Disks) -> Verdict {
         let latest = self.elections.latest();
         let is_latest = latest.is_some_and(|(term, _)| term <= after.term);
         ensure!(
@@ -92,11 +92,11 @@ impl Knowledge {
         let Some((configured_at, lease_reads)) = lease else { return Ok(()) };
         let keeps = |voter: NodeId| {
             let promise = self.promises.get(&voter);
-            let is_kept = promise.is_some_and(|given_at| self.now.since(*given_at) <= kept(lease_reads));
+            let is_kept = promise.is_some_and(|given_at| self.now.since(*given_at) <= promise_duration(lease_reads));
             // A member that has lost the configuration entry to damage does not vote until it is repaired. A member
             // with a wiped disk has no vote until it was removed and added again, which needs a later configuration
             // than this one.
-            let held = || holds(disks, voter, configured_at) || self.counts(voter, configured_at, disks);
+            let held = || holds(disks, voter, configured_at) || self.counts_for_commit(voter, configured_at, disks);
             voter == id || (is_kept && held())
         };
         for set in self.written.configuration(Some(configured_at)).voter_sets() {

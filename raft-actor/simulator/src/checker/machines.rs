@@ -2,20 +2,20 @@
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId};
 
-use super::Knowledge;
+use super::ClusterRecords;
 use super::member::Run;
 use super::verdict::{Verdict, ensure};
 use crate::durable::PayloadKind;
 
 /// The result of a command on the first member that has applied it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Applied {
+pub(super) struct AppliedResult {
     position: LogPosition,
     command: u64,
     response: u64,
 }
 
-impl Knowledge {
+impl ClusterRecords {
     /// Checks State Machine Safety: all members apply the same commands in the same order, with the same results.
     pub(super) fn check_applied(
         &mut self,
@@ -38,11 +38,11 @@ impl Knowledge {
         );
         let is_committed = self.commits.contains(position);
         ensure!("state_machine_safety", id, is_committed, "n{id} applies {position}, which is not committed");
-        self.sessions.reach(index, &mut self.situations.seen);
+        self.sessions.advance_to(index, &mut self.situations.seen);
         self.check_once(id, position)?;
         self.check_nothing_between(id, run.machine_applied, index.prev())?;
         run.machine_applied = index;
-        let new = Applied { position, command, response };
+        let new = AppliedResult { position, command, response };
         let Ok(place) = usize::try_from(index.get()) else { return Ok(()) };
         if self.applied.len() <= place {
             self.applied.resize(place + 1, None);
@@ -65,7 +65,7 @@ impl Knowledge {
         if !self.watches_machines {
             return Ok(());
         }
-        self.sessions.reach(index, &mut self.situations.seen);
+        self.sessions.advance_to(index, &mut self.situations.seen);
         self.check_nothing_between(id, run.machine_applied.max(run.machine_told), index)?;
         run.machine_told = run.machine_told.max(index);
         Ok(())
@@ -76,7 +76,7 @@ impl Knowledge {
         for index in after.next().get()..=through.get() {
             let Some(commit) = self.commits.at(LogIndex::new(index)) else { continue };
             let is_command = self.written.get(commit.position).is_some_and(|known| known.kind == PayloadKind::Command);
-            let is_due = is_command && !self.sessions.passes_over(commit.position);
+            let is_due = is_command && !self.sessions.is_skipped(commit.position);
             ensure!("applied_in_order", id, !is_due, "n{id} does not apply {}", commit.position);
         }
         Ok(())

@@ -7,18 +7,18 @@ use raft_actor::consensus::{
     RequestVote, Role, Term, Time, WriteSeq,
 };
 
-use super::leadership::Leadership;
+use super::leadership::LeadershipRecord;
 use super::shape::LogShape;
 use super::tombstones::Tombstone;
-use super::transfer::Unheard;
+use super::transfer::StaleBeliefs;
 
 /// The checker's record of one server, whether it is running or not.
 #[derive(Debug, Default)]
-pub(super) struct Member {
+pub(super) struct MemberRecord {
     /// The content of the server's disk when it was last read.
-    pub(super) durable: Image,
+    pub(super) durable: DiskImage,
     /// Writes of the server's latest run that may not be durable yet, oldest first.
-    pub(super) writes: VecDeque<Write>,
+    pub(super) writes: VecDeque<PendingWrite>,
     /// The server's current run. `None` if its process does not run.
     pub(super) run: Option<Run>,
     /// How often the server was started.
@@ -40,14 +40,14 @@ pub(super) struct Member {
 
 /// The checker's copy of a disk's content: term and vote, the shape of the log, and the end of the snapshot.
 #[derive(Debug, Default, Clone)]
-pub(super) struct Image {
+pub(super) struct DiskImage {
     pub(super) hard_state: HardState,
     pub(super) log: LogShape,
     /// The last entry that the newest snapshot on the disk covers.
     pub(super) snapshot: LogPosition,
 }
 
-impl Image {
+impl DiskImage {
     /// Returns whether this entry is in the log or covered by the snapshot.
     pub(super) fn holds(&self, position: LogPosition) -> bool {
         self.log.contains(position) || position.index < self.snapshot.index || position == self.snapshot
@@ -56,7 +56,7 @@ impl Image {
 
 /// A write that was ordered and is not confirmed yet.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Write {
+pub(super) struct PendingWrite {
     pub(super) seq: WriteSeq,
     /// When the write was ordered, by the server's own clock.
     pub(super) ordered_at: Time,
@@ -71,9 +71,9 @@ pub(super) struct Write {
 #[derive(Debug)]
 pub(super) struct Run {
     /// The state of the server's core after its latest step.
-    pub(super) facts: Facts,
+    pub(super) facts: State,
     /// The input of the core's current step.
-    pub(super) cause: Cause,
+    pub(super) cause: InputSummary,
     /// The server's log, including writes that are not durable yet.
     pub(super) log: LogShape,
     /// The last entry that the server read from its disk at the start.
@@ -86,13 +86,13 @@ pub(super) struct Run {
     /// The server's last campaign: the term, and the last entry in its log at that time.
     pub(super) campaign: Option<(Term, LogPosition)>,
     /// Entries that the server has sent to each peer as a leader, and that are not acknowledged yet.
-    pub(super) windows: BTreeMap<NodeId, VecDeque<Order>>,
+    pub(super) windows: BTreeMap<NodeId, VecDeque<SentBatch>>,
     /// Unanswered reads, each with the last index that was committed when the read arrived.
     pub(super) reads: BTreeMap<ReadId, LogIndex>,
     /// Unanswered transfers of the leadership.
     pub(super) handing_over: BTreeSet<ProposalId>,
-    pub(super) unheard: Unheard,
-    pub(super) leadership: Leadership,
+    pub(super) unheard: StaleBeliefs,
+    pub(super) leadership: LeadershipRecord,
     /// The indexes through which the server's state machine was told to apply entries (`apply_ordered`), has applied
     /// them (`machine_applied`), and has reported them as applied (`machine_told`).
     pub(super) apply_ordered: LogIndex,
@@ -105,14 +105,14 @@ pub(super) struct Run {
 
 /// A batch of entries that was sent to a peer: its last index and its size.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Order {
+pub(super) struct SentBatch {
     pub(super) through: LogIndex,
     pub(super) bytes: u64,
 }
 
 /// The parts of a member's state that are cheap to read at every step.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Facts {
+pub(super) struct State {
     pub(super) role: Role,
     pub(super) term: Term,
     pub(super) vote: Option<NodeId>,
@@ -127,7 +127,7 @@ pub(super) struct Facts {
     pub(super) can_apply: bool,
 }
 
-impl Facts {
+impl State {
     pub(super) fn of(raft: &Raft) -> Self {
         let log = raft.log();
         Self {
@@ -153,7 +153,7 @@ impl Facts {
 
 /// The parts of an input that the checks need.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(super) enum InputSummary {
     Deadline,
     Proposal {
         commands: usize,
@@ -192,7 +192,7 @@ pub(super) enum Cause {
     Other,
 }
 
-impl Cause {
+impl InputSummary {
     pub(super) fn of(input: &Input) -> Self {
         match input {
             Input::Deadline => Self::Deadline,
@@ -234,10 +234,10 @@ impl Cause {
 
 impl Run {
     pub(super) fn new(raft: &Raft, log: LogShape) -> Self {
-        let facts = Facts::of(raft);
+        let facts = State::of(raft);
         Self {
             facts,
-            cause: Cause::Other,
+            cause: InputSummary::Other,
             read_back: log.last().index,
             log,
             leads_in: None,
@@ -246,8 +246,8 @@ impl Run {
             windows: BTreeMap::new(),
             reads: BTreeMap::new(),
             handing_over: BTreeSet::new(),
-            unheard: Unheard::default(),
-            leadership: Leadership::default(),
+            unheard: StaleBeliefs::default(),
+            leadership: LeadershipRecord::default(),
             apply_ordered: facts.applied,
             machine_applied: facts.applied,
             machine_told: facts.applied,

@@ -2,11 +2,11 @@
 
 use raft_actor::consensus::{Configuration, LogIndex, LogPosition, NodeId, Raft};
 
-use super::Knowledge;
-use super::member::{Facts, Run};
+use super::ClusterRecords;
+use super::member::{Run, State};
 use super::verdict::{Verdict, ensure};
 
-impl Knowledge {
+impl ClusterRecords {
     /// Returns whether this server is a voter in the last committed configuration.
     pub(super) fn is_voter(&self, node: NodeId) -> bool {
         let committed = self.written.configurations().rev().find(|at| self.commits.contains(*at));
@@ -14,7 +14,11 @@ impl Knowledge {
     }
 
     /// Returns the configuration in force at `commit`, and the later ones, which may still be rolled back.
-    pub(super) fn in_force<'a>(&'a self, run: &'a Run, commit: LogIndex) -> impl Iterator<Item = &'a Configuration> {
+    pub(super) fn active_configurations<'a>(
+        &'a self,
+        run: &'a Run,
+        commit: LogIndex,
+    ) -> impl Iterator<Item = &'a Configuration> {
         let all = run.log.configurations();
         let first = all.partition_point(|at| at.index <= commit);
         let committed = first.checked_sub(1).map(|at| all[at]);
@@ -28,8 +32,8 @@ impl Knowledge {
         &mut self,
         id: NodeId,
         run: &mut Run,
-        before: &Facts,
-        after: &Facts,
+        before: &State,
+        after: &State,
         raft: &Raft,
     ) -> Verdict {
         let latest = run.log.configurations().last().copied();
@@ -69,7 +73,7 @@ impl Knowledge {
 
     /// Forgets the entries that the leader has sent to servers that it has just added. Such a server may have been a
     /// member before, and those entries were sent to it then. Must be called before the step's messages are checked.
-    pub(super) fn meet_newcomers(&self, run: &mut Run, before: &Facts, after: &Facts) {
+    pub(super) fn reset_new_peers(&self, run: &mut Run, before: &State, after: &State) {
         if after.configured_at == before.configured_at {
             return;
         }
@@ -96,7 +100,7 @@ impl Knowledge {
 
     /// Checks that a leader appends a configuration only after it has committed the previous one and an entry of its
     /// own term, and that their majorities overlap.
-    pub(super) fn check_change(&self, id: NodeId, run: &Run, before: &Facts, after: &Facts) -> Verdict {
+    pub(super) fn check_change(&self, id: NodeId, run: &Run, before: &State, after: &State) -> Verdict {
         let all = run.log.configurations();
         let new_from = all.partition_point(|at| at.index <= before.last.index);
         for place in new_from..all.len() {

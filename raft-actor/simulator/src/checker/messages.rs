@@ -6,17 +6,17 @@ use raft_actor::consensus::{
     AppendEntries, AppendOutcome, HardState, LogIndex, LogPosition, Message, NodeId, RequestVote, Term,
 };
 
-use super::Knowledge;
+use super::ClusterRecords;
 use super::disks::Disks;
-use super::member::Member;
+use super::member::MemberRecord;
 use super::verdict::{Verdict, ensure};
 
-impl Knowledge {
+impl ClusterRecords {
     /// Checks that the content of a message is durable, that a server votes once in a term, and that a claimed match is
     /// true.
-    pub(super) fn check_leaving(
+    pub(super) fn check_outgoing(
         &mut self,
-        members: &BTreeMap<NodeId, Member>,
+        members: &BTreeMap<NodeId, MemberRecord>,
         from: NodeId,
         to: NodeId,
         message: &Message,
@@ -73,7 +73,7 @@ impl Knowledge {
                 self.check_request(members, from, request, durable)
             }
             Message::TimeoutNow(_) => self.check_timeout_now(members, from, to, term, disks),
-            Message::RequestVoteReply(reply) if reply.granted => self.check_told_vote(from, term, to, durable),
+            Message::RequestVoteReply(reply) if reply.granted => self.check_sent_vote(from, term, to, durable),
             Message::AppendEntries(append) => self.check_append(members, from, append),
             Message::AppendEntriesReply(reply) => match reply.outcome {
                 AppendOutcome::Matched { durable } => self.check_match(members, from, term, durable, disks),
@@ -92,7 +92,7 @@ impl Knowledge {
 
     fn check_request(
         &mut self,
-        members: &BTreeMap<NodeId, Member>,
+        members: &BTreeMap<NodeId, MemberRecord>,
         from: NodeId,
         request: &RequestVote,
         durable: HardState,
@@ -101,14 +101,14 @@ impl Knowledge {
         let campaign = members.get(&from).and_then(|member| member.run.as_ref()).and_then(|run| run.campaign);
         let is_own = campaign == Some((term, request.last));
         ensure!("own_log_is_told", from, is_own, "n{from} sends {request:?}, but campaigned with {campaign:?}");
-        if let Some(candidates) = self.elections.asks(from, term, request.last) {
+        if let Some(candidates) = self.elections.record_vote_request(from, term, request.last) {
             self.situations.contested_election += u64::from(candidates == 2);
         }
-        self.check_told_vote(from, term, from, durable)
+        self.check_sent_vote(from, term, from, durable)
     }
 
-    fn check_told_vote(&mut self, voter: NodeId, term: Term, candidate: NodeId, durable: HardState) -> Verdict {
-        self.elections.voted(voter, term, candidate)?;
+    fn check_sent_vote(&mut self, voter: NodeId, term: Term, candidate: NodeId, durable: HardState) -> Verdict {
+        self.elections.record_vote(voter, term, candidate)?;
         let is_durable = durable.term > term || (durable.term == term && durable.vote == Some(candidate));
         ensure!(
             "vote_is_durable",
@@ -119,7 +119,7 @@ impl Knowledge {
         Ok(())
     }
 
-    fn check_append(&self, members: &BTreeMap<NodeId, Member>, from: NodeId, append: &AppendEntries) -> Verdict {
+    fn check_append(&self, members: &BTreeMap<NodeId, MemberRecord>, from: NodeId, append: &AppendEntries) -> Verdict {
         let AppendEntries { term, prev, entries, commit, round: _, rest, repair: _ } = append;
         let is_leader = self.elections.leads(from, *term);
         ensure!(
@@ -165,7 +165,7 @@ impl Knowledge {
     /// Checks a follower's claim that its durable log equals the leader's up to this index.
     fn check_match(
         &self,
-        members: &BTreeMap<NodeId, Member>,
+        members: &BTreeMap<NodeId, MemberRecord>,
         from: NodeId,
         term: Term,
         claimed: LogIndex,

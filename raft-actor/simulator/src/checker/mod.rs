@@ -21,23 +21,24 @@
 //! | what a damaged disk may lose, and when its log counts as repaired | `repair` |
 //! | the membership | `membership` |
 //! | which disk of a voter counts | `grants` |
-//! | limits of memory | `flow` |
+//! | limits of memory | `flow_control` |
 //! | destroyed groups stay destroyed | `tombstones` |
 //! | which rare situations have occurred | `situations` |
-//! | what counts after a node was recovered | `anew` |
+//! | what counts after a node was recovered | `new_history` |
 
-mod anew;
 mod commits;
 mod disks;
 mod elections;
-mod flow;
+mod flow_control;
 mod grants;
 mod leadership;
 mod leases;
+mod log_matching;
 mod machines;
 mod member;
 mod membership;
 mod messages;
+mod new_history;
 mod repair;
 mod sessions;
 mod shape;
@@ -49,7 +50,6 @@ mod tombstones;
 mod transfer;
 mod verdict;
 mod writes;
-mod written;
 
 use std::collections::BTreeMap;
 
@@ -61,55 +61,55 @@ pub use disks::{Disks, Durable, Stored};
 pub use situations::Situations;
 pub use verdict::{Verdict, Violation};
 
-use commits::Commits;
-use elections::Elections;
-use machines::Applied;
-use member::{Cause, Image, Member};
-use sessions::Sessions;
-use situations::Watch;
+use commits::CommittedLog;
+use elections::ElectionRecords;
+use log_matching::WrittenEntries;
+use machines::AppliedResult;
+use member::{DiskImage, InputSummary, MemberRecord};
+use sessions::SessionTable;
+use situations::SituationTracker;
 use step::next_recheck;
 use tombstones::Tombstone;
 use verdict::ensure;
-use written::Written;
 
 /// Checks one group from its beginning.
 ///
 /// Call each method at the moment of the event that it describes. The first `Err` is final.
 #[derive(Debug, Default)]
 pub struct Checker {
-    members: BTreeMap<NodeId, Member>,
-    known: Knowledge,
+    members: BTreeMap<NodeId, MemberRecord>,
+    known: ClusterRecords,
 }
 
 /// The checker's records about the cluster as a whole, as opposed to those about single servers.
 #[derive(Debug, Default)]
-struct Knowledge {
+struct ClusterRecords {
     now: Time,
-    written: Written,
-    commits: Commits,
-    elections: Elections,
+    written: WrittenEntries,
+    commits: CommittedLog,
+    elections: ElectionRecords,
     /// The first result of each command, by index.
-    applied: Vec<Option<Applied>>,
+    applied: Vec<Option<AppliedResult>>,
     /// Whether the state machines report to this checker which commands they apply.
     watches_machines: bool,
     limits: Settings,
     /// The contents that wiped disks had before.
-    wiped: BTreeMap<NodeId, Image>,
+    wiped: BTreeMap<NodeId, DiskImage>,
     /// For each disk whose log is marked as damaged: the content before the damage.
-    lost: BTreeMap<NodeId, Image>,
+    lost: BTreeMap<NodeId, DiskImage>,
     /// The term and round in which a snapshot was last sent, for each sender and receiver.
     sendings: BTreeMap<(NodeId, NodeId), (Term, Round)>,
-    situations: Watch,
-    told: transfer::Told,
-    promises: leases::Promises,
+    situations: SituationTracker,
+    told: transfer::TransferTargets,
+    promises: leases::LeasePromises,
     /// Servers whose disks were wiped after they had been voters. For each of them, the position of the last
     /// configuration in which it was a voter.
     forgetful: BTreeMap<NodeId, LogPosition>,
     lost_grants: grants::LostGrants,
-    rests: leadership::Rests,
-    sessions: Sessions,
+    rests: leadership::QuiescenceTimes,
+    sessions: SessionTable,
     /// The state with which the state machine of a recovered server must start, if its log has lost applied entries.
-    kept_state: Option<anew::KeptState>,
+    kept_state: Option<new_history::KeptState>,
 }
 
 impl Checker {
@@ -148,7 +148,7 @@ impl Checker {
 
     /// Records that a server's disk was wiped. Its content and its promises no longer count.
     pub fn wiped(&mut self, node: NodeId) {
-        self.happens_unheard(node);
+        self.note_unnoticed_loss(node);
         if let Some(member) = self.members.get_mut(&node) {
             let gone = std::mem::take(&mut member.durable);
             let gone = self.known.lost.remove(&node).unwrap_or(gone);
@@ -163,7 +163,7 @@ impl Checker {
                 return;
             }
             self.known.elections.forget(node);
-            self.known.forgets(node, member.had_suffrage);
+            self.known.record_wipe(node, member.had_suffrage);
             if member.had_suffrage {
                 self.known.loses_grants(node);
             }
@@ -207,24 +207,26 @@ impl Checker {
         // If the disk was damaged before, keep the older content. The server has acknowledged nothing that it stored
         // since then.
         self.known.lost.entry(node).or_insert_with(|| member.durable.clone());
-        self.happens_unheard(node);
+        self.note_unnoticed_loss(node);
     }
 
     /// Records that the current leaders do not know yet that this disk was wiped or damaged.
-    fn happens_unheard(&mut self, node: NodeId) {
-        let Some(Image { hard_state, log, .. }) = self.members.get(&node).map(|member| &member.durable) else { return };
+    fn note_unnoticed_loss(&mut self, node: NodeId) {
+        let Some(DiskImage { hard_state, log, .. }) = self.members.get(&node).map(|member| &member.durable) else {
+            return;
+        };
         let held = (hard_state.term, log.last());
         let leading = self.members.values_mut().filter_map(|member| member.run.as_mut());
-        leading.filter(|run| run.facts.leads()).for_each(|run| run.unheard.happens(node, held));
+        leading.filter(|run| run.facts.leads()).for_each(|run| run.unheard.record_damage(node, held));
     }
 
     /// Returns whether this server runs and its disk reports no damage.
-    pub fn is_whole(&self, node: NodeId) -> bool {
+    pub fn is_intact(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.run.is_some() && member.durable.hard_state.damage.is_none())
     }
 
     /// Returns whether this server runs and is quiescent.
-    pub fn rests(&self, node: NodeId) -> bool {
+    pub fn is_quiescent(&self, node: NodeId) -> bool {
         self.members.get(&node).and_then(|member| member.run.as_ref()).is_some_and(|run| run.leadership.rests)
     }
 
@@ -236,9 +238,9 @@ impl Checker {
     /// Records that a server will process `input`. `now` is the time by its own clock.
     pub fn before(&mut self, node: NodeId, input: &Input, now: Time) {
         if let Some(run) = self.members.get_mut(&node).and_then(|member| member.run.as_mut()) {
-            run.cause = Cause::of(input);
-            run.unheard.hears(input);
-            run.leadership.takes_in(input, now);
+            run.cause = InputSummary::of(input);
+            run.unheard.on_input(input);
+            run.leadership.record_input(input, now);
         }
     }
 
@@ -279,7 +281,7 @@ impl Checker {
         let tombstone = self.members.get(&envelope.from).map_or(Tombstone::None, |member| member.tombstone);
         self.known.check_lives(envelope.from, tombstone, "sends messages")?;
         match &envelope.body {
-            Body::Raft(message) => self.known.check_leaving(&self.members, envelope.from, envelope.to, message, disks),
+            Body::Raft(message) => self.known.check_outgoing(&self.members, envelope.from, envelope.to, message, disks),
             // Nothing to check: servers forward these requests, and the log shows their effects.
             Body::Forward(_) | Body::ForwardReply(_) => Ok(()),
             Body::SnapshotChunk(chunk) => self.known.check_chunk(envelope.from, envelope.to, chunk, disks),

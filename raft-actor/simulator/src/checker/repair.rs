@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use raft_actor::consensus::{LogPosition, NodeId};
 
-use super::Knowledge;
+use super::ClusterRecords;
 use super::disks::{Disks, Durable, holds};
-use super::member::{Image, Member, Write};
+use super::member::{DiskImage, MemberRecord, PendingWrite};
 use super::verdict::{Verdict, ensure};
 
-impl Knowledge {
+impl ClusterRecords {
     /// Checks that a log is marked as damaged only after its disk was damaged, and only while its server does not run.
     /// The entries that remain are then checked as if they were newly written.
-    pub(super) fn check_cut(&mut self, id: NodeId, member: &mut Member, disk: &dyn Durable) -> Verdict {
+    pub(super) fn check_cut(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn Durable) -> Verdict {
         let is_expected = member.may_have_lost && member.run.is_none();
         let mark = disk.hard_state().damage;
         ensure!(
@@ -28,7 +28,7 @@ impl Knowledge {
 
     /// Checks that a log stays marked as damaged until it again contains all committed entries that the server may have
     /// acknowledged.
-    pub(super) fn check_whole(&mut self, id: NodeId, member: &Member, disk: &dyn Durable) -> Verdict {
+    pub(super) fn check_repaired(&mut self, id: NodeId, member: &MemberRecord, disk: &dyn Durable) -> Verdict {
         let lost = self.lost.remove(&id);
         let held = |position: &LogPosition| lost.as_ref().is_some_and(|lost| lost.holds(*position));
         let last = self.commits.list().iter().rev().map(|commit| commit.position).find(held);
@@ -43,7 +43,7 @@ impl Knowledge {
         );
         // The write that removes the mark may have been unsynced when its process died. It becomes durable when the
         // next process opens the log.
-        let is_removed = |write: &Write| write.hard_state.is_some_and(|hard_state| hard_state.damage.is_none());
+        let is_removed = |write: &PendingWrite| write.hard_state.is_some_and(|hard_state| hard_state.damage.is_none());
         ensure!(
             "the_damaged_become_whole",
             id,
@@ -58,9 +58,9 @@ impl Knowledge {
     /// also counts if it held the entry before its disk was wiped or damaged, because it may have acknowledged the
     /// entry just before. Such a voter does not vote until it is repaired, so a new leader needs the votes of other
     /// members, and one of those holds the entry.
-    pub(super) fn counts(&self, id: NodeId, position: LogPosition, disks: &dyn Disks) -> bool {
+    pub(super) fn counts_for_commit(&self, id: NodeId, position: LogPosition, disks: &dyn Disks) -> bool {
         let is_marked = disks.disk(id).is_some_and(|disk| disk.hard_state().damage.is_some());
-        let held = |images: &BTreeMap<NodeId, Image>| images.get(&id).is_some_and(|image| image.holds(position));
+        let held = |images: &BTreeMap<NodeId, DiskImage>| images.get(&id).is_some_and(|image| image.holds(position));
         if is_marked { held(&self.lost) } else { holds(disks, id, position) || held(&self.wiped) }
     }
 }

@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor::consensus::{Entry, LogIndex, LogPosition, NodeId, Payload, Term};
 
-use super::Knowledge;
-use super::commits::Commits;
+use super::ClusterRecords;
+use super::commits::CommittedLog;
 use super::situations::Situations;
 use super::verdict::{Verdict, ensure};
 
@@ -25,7 +25,7 @@ const VERSION: u8 = 2;
 /// Flag: the command may open its session.
 const MAY_OPEN: u8 = 1;
 /// Flag: the entry has no command, and only keeps the client's session alive.
-const SIGN_OF_LIFE: u8 = 2;
+const KEEP_ALIVE: u8 = 2;
 /// Limits from `docs/reference/SESSIONS.md`: number of clients, answers for each client, and total size of all answers.
 /// `ANSWER_BYTES` is the overhead of each answer.
 const CLIENTS_MAX: usize = 65_536;
@@ -35,7 +35,7 @@ const ANSWER_BYTES: u64 = 64;
 
 /// The header of a command of a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Numbered {
+struct SessionHeader {
     time_ms: u64,
     lifetime_ms: u32,
     flags: u8,
@@ -46,7 +46,7 @@ struct Numbered {
 
 /// What must happen to a command of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Due {
+enum ExpectedOutcome {
     /// The command is new, so all members apply it.
     Applied,
     /// The command was applied before, so the caller gets the first answer.
@@ -62,7 +62,7 @@ enum Due {
 
 /// The session of a client: when it expires, and which answers are remembered.
 #[derive(Debug, Clone, Default)]
-struct Client {
+struct SessionModel {
     ends_ms: u64,
     /// Sequence numbers up to this one were forgotten.
     forgotten: u64,
@@ -72,9 +72,9 @@ struct Client {
 
 /// The state of all clients according to the committed log.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Sessions {
+pub(super) struct SessionTable {
     /// Commands of sessions that are in some log and not known to be committed.
-    written: BTreeMap<(LogIndex, Term), Numbered>,
+    written: BTreeMap<(LogIndex, Term), SessionHeader>,
     /// Entries in some log that contain a version of commands.
     versions: BTreeSet<LogPosition>,
     /// Committed entries that contain a version of commands, and that no state machine has reached yet.
@@ -82,9 +82,9 @@ pub(super) struct Sessions {
     /// The last index that is known to be committed.
     through: LogIndex,
     /// Committed commands of sessions that no state machine has reached yet.
-    committed: BTreeMap<LogIndex, Numbered>,
+    committed: BTreeMap<LogIndex, SessionHeader>,
     time_ms: u64,
-    clients: BTreeMap<String, Client>,
+    clients: BTreeMap<String, SessionModel>,
     /// The clients in the order in which their sessions expire.
     ends: BTreeSet<(u64, String)>,
     bytes: u64,
@@ -93,14 +93,14 @@ pub(super) struct Sessions {
     /// The index, client and sequence number of the latest command to apply. Kept until the size of its answer is
     /// known.
     unanswered: Option<(LogIndex, String, u64)>,
-    due: BTreeMap<LogIndex, Due>,
+    due: BTreeMap<LogIndex, ExpectedOutcome>,
     /// Commands that arrived after their session or their sequence number was forgotten.
     refused: BTreeSet<(String, u64)>,
     /// All commands of sessions that any member has written, for the case that the committed log is lost.
-    every: BTreeMap<(LogIndex, Term), Numbered>,
+    every: BTreeMap<(LogIndex, Term), SessionHeader>,
 }
 
-impl Numbered {
+impl SessionHeader {
     /// Reads the header of a command. Returns `None` if the command does not belong to a session.
     fn parse(command: &[u8]) -> Option<Self> {
         let (tag, rest) = command.split_first()?;
@@ -125,7 +125,7 @@ impl Numbered {
     }
 }
 
-impl Client {
+impl SessionModel {
     /// Forgets the answers that the client has confirmed. Returns their size.
     fn forget_through(&mut self, sequence: u64) -> u64 {
         self.forgotten = self.forgotten.max(sequence);
@@ -134,7 +134,7 @@ impl Client {
     }
 }
 
-impl Sessions {
+impl SessionTable {
     /// Records an entry in a member's log.
     pub(super) fn written(&mut self, entry: &Entry) {
         let Payload::Command(command) = &entry.payload else { return };
@@ -145,7 +145,7 @@ impl Sessions {
         if command.first() != Some(&IN_A_SESSION) || self.every.contains_key(&(index, term)) {
             return;
         }
-        if let Some(numbered) = Numbered::parse(command) {
+        if let Some(numbered) = SessionHeader::parse(command) {
             if index > self.through {
                 self.written.insert((index, term), numbered.clone());
             }
@@ -154,7 +154,7 @@ impl Sessions {
     }
 
     /// Processes newly committed entries.
-    pub(super) fn follow(&mut self, commits: &Commits) {
+    pub(super) fn follow(&mut self, commits: &CommittedLog) {
         while let Some(commit) = commits.at(self.through.next()) {
             let LogPosition { term, index } = commit.position;
             self.through = index;
@@ -173,10 +173,15 @@ impl Sessions {
     }
 
     /// Rebuilds the sessions from a log that holds exactly the `kept` entries and is committed through `through`.
-    pub(super) fn go_back_to(&mut self, through: LogIndex, kept: &BTreeSet<LogPosition>, situations: &mut Situations) {
+    pub(super) fn roll_back_to(
+        &mut self,
+        through: LogIndex,
+        kept: &BTreeSet<LogPosition>,
+        situations: &mut Situations,
+    ) {
         let mut every = std::mem::take(&mut self.every);
         every.retain(|(index, term), _| kept.contains(&LogPosition::new(*term, *index)));
-        let is_later = |((index, _), _): &(&(LogIndex, Term), &Numbered)| *index > through;
+        let is_later = |((index, _), _): &(&(LogIndex, Term), &SessionHeader)| *index > through;
         let (written, committed): (Vec<_>, Vec<_>) = every.iter().partition(is_later);
         let versions = std::mem::take(&mut self.versions).into_iter().filter(|at| kept.contains(at)).collect();
         let committed = committed.into_iter().map(|((index, _), numbered)| (*index, numbered.clone())).collect();
@@ -184,11 +189,11 @@ impl Sessions {
         *self = Self { through, committed, written, every, versions, ..Self::default() };
         // The sizes of the answers to the replayed commands are not known any more. They matter only for the limit on
         // the total size of all answers.
-        self.reach(through, situations);
+        self.advance_to(through, situations);
     }
 
     /// Updates the sessions with the committed commands up to index `through`, which a state machine has reached.
-    pub(super) fn reach(&mut self, through: LogIndex, situations: &mut Situations) {
+    pub(super) fn advance_to(&mut self, through: LogIndex, situations: &mut Situations) {
         while self.committed_versions.first().is_some_and(|index| *index <= through) {
             self.committed_versions.pop_first();
             situations.version_raised += 1;
@@ -197,19 +202,19 @@ impl Sessions {
             let (index, numbered) = next.remove_entry();
             self.unanswered = None;
             let due = self.enter(&numbered);
-            situations.answered_from_memory += u64::from(due == Due::Remembered);
-            if due == Due::Forgotten {
+            situations.answered_from_memory += u64::from(due == ExpectedOutcome::Remembered);
+            if due == ExpectedOutcome::Forgotten {
                 situations.came_when_forgotten += 1;
                 self.refused.insert((numbered.client, numbered.sequence));
-            } else if matches!(due, Due::Applied | Due::Again) {
+            } else if matches!(due, ExpectedOutcome::Applied | ExpectedOutcome::Again) {
                 self.unanswered = Some((index, numbered.client, numbered.sequence));
             }
             self.due.insert(index, due);
         }
     }
 
-    fn enter(&mut self, numbered: &Numbered) -> Due {
-        let Numbered { time_ms, lifetime_ms, flags, sequence, acknowledged, ref client } = *numbered;
+    fn enter(&mut self, numbered: &SessionHeader) -> ExpectedOutcome {
+        let SessionHeader { time_ms, lifetime_ms, flags, sequence, acknowledged, ref client } = *numbered;
         self.time_ms = self.time_ms.max(time_ms);
         while self.ends.first().is_some_and(|(ends_ms, _)| *ends_ms < self.time_ms) {
             self.forget_first();
@@ -220,21 +225,21 @@ impl Sessions {
             while self.clients.len() >= CLIENTS_MAX {
                 self.evict_first();
             }
-            self.clients.insert(client.clone(), Client::default());
+            self.clients.insert(client.clone(), SessionModel::default());
         }
-        let Some(known) = self.clients.get_mut(client) else { return Due::Forgotten };
+        let Some(known) = self.clients.get_mut(client) else { return ExpectedOutcome::Forgotten };
         self.ends.remove(&(known.ends_ms, client.clone()));
         known.ends_ms = self.time_ms + u64::from(lifetime_ms);
         self.ends.insert((known.ends_ms, client.clone()));
-        let due = if flags & SIGN_OF_LIFE != 0 {
-            Due::Nothing
+        let due = if flags & KEEP_ALIVE != 0 {
+            ExpectedOutcome::Nothing
         } else if known.answered.contains_key(&sequence) {
-            Due::Remembered
+            ExpectedOutcome::Remembered
         } else if sequence <= known.forgotten {
-            Due::Forgotten
+            ExpectedOutcome::Forgotten
         } else {
             known.answered.insert(sequence, 0);
-            if begins_again { Due::Again } else { Due::Applied }
+            if begins_again { ExpectedOutcome::Again } else { ExpectedOutcome::Applied }
         };
         self.bytes -= known.forget_through(acknowledged);
         due
@@ -270,38 +275,41 @@ impl Sessions {
 
     /// Returns whether state machines skip this committed entry. At least one state machine must have reached the
     /// entry.
-    pub(super) fn passes_over(&self, position: LogPosition) -> bool {
+    pub(super) fn is_skipped(&self, position: LogPosition) -> bool {
         self.versions.contains(&position)
-            || self.due.get(&position.index).is_some_and(|due| !matches!(due, Due::Applied | Due::Again))
+            || self
+                .due
+                .get(&position.index)
+                .is_some_and(|due| !matches!(due, ExpectedOutcome::Applied | ExpectedOutcome::Again))
     }
 }
 
-impl Knowledge {
+impl ClusterRecords {
     /// Checks that a state machine may apply the command at `position`.
     pub(super) fn check_once(&self, id: NodeId, position: LogPosition) -> Verdict {
         let due = self.sessions.due.get(&position.index);
-        let is_again = due == Some(&Due::Remembered);
+        let is_again = due == Some(&ExpectedOutcome::Remembered);
         ensure!(
             "once_in_a_session",
             id,
             !is_again,
             "n{id} applies {position}, but its session has applied the same command before"
         );
-        let is_again = due == Some(&Due::Again);
+        let is_again = due == Some(&ExpectedOutcome::Again);
         ensure!(
             "evicted_does_not_begin_again",
             id,
             !is_again,
             "{position} opens a session again after its client was forgotten to limit memory"
         );
-        let is_due = due.is_none_or(|due| *due == Due::Applied);
+        let is_due = due.is_none_or(|due| *due == ExpectedOutcome::Applied);
         ensure!("forgotten_is_not_applied", id, is_due, "n{id} applies {position}, but its session is forgotten");
         Ok(())
     }
 
     /// Checks that the log shows this command arriving after its session or its sequence number was forgotten.
     pub(super) fn check_expired(&self, client: &str, sequence: u64) -> Verdict {
-        let is_it = |numbered: &Numbered| (&*numbered.client, numbered.sequence) == (client, sequence);
+        let is_it = |numbered: &SessionHeader| (&*numbered.client, numbered.sequence) == (client, sequence);
         let is_there = self.sessions.committed.iter().find(|(_, numbered)| is_it(numbered)).map(|(index, _)| *index);
         let refused = (client.to_owned(), sequence);
         let is_so = self.sessions.refused.contains(&refused)
@@ -310,7 +318,7 @@ impl Knowledge {
                 // the expiry may only have skipped commands since then, so the recorded sessions are behind. Advance a
                 // copy of them.
                 let mut ahead = self.sessions.clone();
-                ahead.reach(index, &mut self.situations.seen.clone());
+                ahead.advance_to(index, &mut self.situations.seen.clone());
                 ahead.refused.contains(&refused)
             });
         ensure!(

@@ -8,9 +8,9 @@ use raft_actor::envelope::SnapshotChunk;
 use raft_actor::state_machine::SnapshotId;
 
 use super::disks::{Disks, holds};
-use super::member::{Cause, Facts, Member, Run, Write};
+use super::log_matching::WrittenEntries;
+use super::member::{InputSummary, MemberRecord, PendingWrite, Run, State};
 use super::shape::LogShape;
-use super::written::Written;
 
 macro_rules! situations {
     ($($(#[doc = $doc:literal])* $name:ident,)*) => {
@@ -146,7 +146,7 @@ situations! {
 
 /// The counts of rare situations, and the state that the checker needs to detect them.
 #[derive(Debug, Default)]
-pub(super) struct Watch {
+pub(super) struct SituationTracker {
     pub(super) seen: Situations,
     /// Entries of older terms that were on a majority without being committed, as seen by a later leader.
     figure_8: BTreeSet<LogPosition>,
@@ -157,7 +157,7 @@ pub(super) struct Watch {
     contested_terms: BTreeSet<Term>,
 }
 
-impl std::ops::Deref for Watch {
+impl std::ops::Deref for SituationTracker {
     type Target = Situations;
 
     fn deref(&self) -> &Situations {
@@ -165,15 +165,15 @@ impl std::ops::Deref for Watch {
     }
 }
 
-impl std::ops::DerefMut for Watch {
+impl std::ops::DerefMut for SituationTracker {
     fn deref_mut(&mut self) -> &mut Situations {
         &mut self.seen
     }
 }
 
-impl Watch {
+impl SituationTracker {
     /// Records that a member has ordered the removal of the entries from `first` on.
-    pub(super) fn entries_removed(&mut self, log: &LogShape, first: LogIndex, before: &Facts) {
+    pub(super) fn entries_removed(&mut self, log: &LogShape, first: LogIndex, before: &State) {
         self.seen.suffix_truncated += u64::from(before.role != Role::Leader);
         let is_removed = |at: &LogPosition| at.index >= first && log.contains(*at);
         if let Some(at) = self.figure_8.iter().copied().find(is_removed) {
@@ -183,7 +183,7 @@ impl Watch {
     }
 
     /// Checks whether the entries that a new leader has inherited are on a majority before it commits one of its own.
-    pub(super) fn look_for_figure_8(&mut self, run: &Run, written: &Written, disks: &dyn Disks) {
+    pub(super) fn look_for_figure_8(&mut self, run: &Run, written: &WrittenEntries, disks: &dyn Disks) {
         let Some(inherited) = run.inherited.filter(|at| !self.figure_8.contains(at)) else { return };
         let own = run.log.position_at(inherited.index.next()).unwrap_or(inherited);
         let configuration = written.configuration(run.log.configurations().last().copied());
@@ -198,7 +198,13 @@ impl Watch {
 
     /// Counts the rare situations that occur when a leader commits the entries after `known`, up to and including
     /// `newest`.
-    pub(super) fn commits_counted(&mut self, run: &Run, written: &Written, known: LogPosition, newest: LogPosition) {
+    pub(super) fn commits_counted(
+        &mut self,
+        run: &Run,
+        written: &WrittenEntries,
+        known: LogPosition,
+        newest: LogPosition,
+    ) {
         let is_new = |index: LogIndex| index > known.index && index <= newest.index;
         self.seen.commit_after_restart += u64::from(known.index < run.read_back.min(newest.index));
         let inherits = run.inherited.is_some_and(|at| is_new(at.index));
@@ -223,7 +229,7 @@ impl Watch {
     }
 
     /// Records a server's request for pre-votes for `term`.
-    pub(super) fn pre_vote(&mut self, members: &BTreeMap<NodeId, Member>, from: NodeId, term: Term) {
+    pub(super) fn pre_vote(&mut self, members: &BTreeMap<NodeId, MemberRecord>, from: NodeId, term: Term) {
         let other = *self.pre_votes.entry(term).or_insert(from);
         if other == from {
             return;
@@ -240,10 +246,10 @@ impl Watch {
     pub(super) fn step(
         &mut self,
         run: &Run,
-        writes: &VecDeque<Write>,
-        before: &Facts,
-        after: &Facts,
-        cause: Cause,
+        writes: &VecDeque<PendingWrite>,
+        before: &State,
+        after: &State,
+        cause: InputSummary,
         raft: &Raft,
     ) {
         let leads_on = before.leads() && after.leads() && before.term == after.term;
@@ -261,7 +267,7 @@ impl Watch {
         self.seen.step_down_with_uncommitted += u64::from(before.last.index > before.commit);
         let waits_since = writes.front().map_or(run.leadership.now, |write| write.ordered_at);
         let is_stuck = run.leadership.now.since(waits_since) >= raft.settings().storage_stall_max();
-        let is_by_itself = cause == Cause::Deadline && after.term == before.term;
+        let is_by_itself = cause == InputSummary::Deadline && after.term == before.term;
         self.seen.step_down_by_stuck_disk += u64::from(is_by_itself && is_stuck);
         self.seen.leader_removed += u64::from(after.role == Role::Learner && after.term == before.term);
     }

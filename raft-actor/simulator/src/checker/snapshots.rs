@@ -3,9 +3,9 @@
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, SnapshotMeta, SnapshotOrder};
 use raft_actor::envelope::SnapshotChunk;
 
-use super::Knowledge;
+use super::ClusterRecords;
 use super::disks::{Disks, Durable};
-use super::member::{Facts, Member, Run};
+use super::member::{MemberRecord, Run, State};
 use super::shape::LogShape;
 use super::verdict::{Verdict, ensure};
 
@@ -14,7 +14,7 @@ fn covered(disks: &dyn Disks, node: NodeId) -> LogPosition {
     disks.disk(node).map_or(LogPosition::ZERO, |disk| disk.snapshot())
 }
 
-impl Knowledge {
+impl ClusterRecords {
     /// Returns the committed configurations through `index`, which a snapshot contains.
     pub(super) fn configurations_through(&self, index: LogIndex) -> Vec<LogPosition> {
         let all = self.written.configurations();
@@ -25,8 +25,8 @@ impl Knowledge {
     pub(super) fn check_snapshot(
         &mut self,
         id: NodeId,
-        before: &Facts,
-        after: &Facts,
+        before: &State,
+        after: &State,
         is_installed: bool,
         disks: &dyn Disks,
     ) -> Verdict {
@@ -138,7 +138,7 @@ impl Knowledge {
         &self,
         id: NodeId,
         run: &Run,
-        after: &Facts,
+        after: &State,
         snapshot: &SnapshotMeta,
         disks: &dyn Disks,
     ) -> Verdict {
@@ -177,7 +177,7 @@ impl Knowledge {
     }
 
     /// Checks that a state machine does not load a state older than its own.
-    pub(super) fn check_loaded(&self, id: NodeId, member: &mut Member, index: LogIndex) -> Verdict {
+    pub(super) fn check_loaded(&self, id: NodeId, member: &mut MemberRecord, index: LogIndex) -> Verdict {
         let Some(run) = &mut member.run else {
             member.loaded = Some(index);
             return Ok(());
@@ -212,7 +212,7 @@ impl Knowledge {
 
     /// Checks that a state machine starts with all commands before the next entry, whether its state comes from a
     /// snapshot or from its own files.
-    pub(super) fn check_loaded_at_start(&self, id: NodeId, loaded: Option<LogIndex>, facts: &Facts) -> Verdict {
+    pub(super) fn check_loaded_at_start(&self, id: NodeId, loaded: Option<LogIndex>, facts: &State) -> Verdict {
         let Some(loaded) = loaded else { return Ok(()) };
         let applied = facts.applied;
         ensure!(
@@ -288,7 +288,7 @@ impl Knowledge {
 }
 
 /// Checks that a leader sends a snapshot only in its own term, and only one that it has.
-pub(super) fn check_snapshot_order(id: NodeId, before: &Facts, after: &Facts, order: &SnapshotOrder) -> Verdict {
+pub(super) fn check_snapshot_order(id: NodeId, before: &State, after: &State, order: &SnapshotOrder) -> Verdict {
     let leads = after.leads() || (before.leads() && before.term == after.term);
     let is_own = leads && order.term == after.term && order.position.index <= after.snapshot.index;
     ensure!("orders_are_in_the_log", id, is_own, "n{id} orders {order:?}, but its state is {after:?}");

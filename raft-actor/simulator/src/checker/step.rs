@@ -2,18 +2,18 @@
 
 use raft_actor::consensus::{Effect, LogIndex, LogPosition, NodeId, Raft, ReplicationOrder, Role};
 
-use super::Knowledge;
+use super::ClusterRecords;
 use super::disks::Disks;
-use super::member::{Cause, Facts, Member, Run};
+use super::member::{InputSummary, MemberRecord, Run, State};
 use super::snapshots::check_snapshot_order;
 use super::verdict::{Verdict, ensure};
 
-impl Knowledge {
+impl ClusterRecords {
     /// Checks one step of a member, from `before` to the current state of `raft`.
     pub(super) fn check_step(
         &mut self,
         id: NodeId,
-        member: &mut Member,
+        member: &mut MemberRecord,
         raft: &Raft,
         effects: &[Effect],
         disks: &dyn Disks,
@@ -23,14 +23,14 @@ impl Knowledge {
             return Ok(());
         };
         let (before, cause, owes) = (run.facts, run.cause, !member.writes.is_empty());
-        let after = Facts::of(raft);
-        if let Cause::Persisted(seq) = cause {
+        let after = State::of(raft);
+        if let InputSummary::Persisted(seq) = cause {
             self.check_persisted(id, member, seq, disks)?;
         }
         self.take_writes(id, member, &before, &after, effects, disks)?;
         let Some(run) = &mut member.run else { return Ok(()) };
         check_progress(id, run, &before, &after)?;
-        let is_installed = matches!(cause, Cause::Installed(_));
+        let is_installed = matches!(cause, InputSummary::Installed(_));
         self.check_snapshot(id, &before, &after, is_installed, disks)?;
         check_durable(id, run, &before, &after, disks)?;
         self.check_vote(id, run, &before, &after)?;
@@ -39,10 +39,10 @@ impl Knowledge {
         self.check_cause(id, run, &before, &after, cause)?;
         if after.leads() {
             self.check_leader(id, run, &before, &after, raft, disks)?;
-            self.meet_newcomers(run, &before, &after);
+            self.reset_new_peers(run, &before, &after);
         }
         let waits_since = member.writes.front().map(|write| write.ordered_at);
-        self.check_office(id, run, &before, &after, waits_since, raft, effects)?;
+        self.check_leadership(id, run, &before, &after, waits_since, raft, effects)?;
         for effect in effects {
             self.check_effect(id, run, &before, &after, effect, disks)?;
         }
@@ -55,7 +55,7 @@ impl Knowledge {
             run.inherited = None;
         }
         run.facts = after;
-        run.cause = Cause::Other;
+        run.cause = InputSummary::Other;
         Ok(())
     }
 
@@ -63,8 +63,8 @@ impl Knowledge {
         &mut self,
         id: NodeId,
         run: &mut Run,
-        before: &Facts,
-        after: &Facts,
+        before: &State,
+        after: &State,
         effect: &Effect,
         disks: &dyn Disks,
     ) -> Verdict {
@@ -110,7 +110,7 @@ impl Knowledge {
                     read.0
                 );
                 // The read was answered in the step in which it arrived, so no other member was contacted.
-                if run.cause == Cause::ReadByLease(*read) {
+                if run.cause == InputSummary::ReadByLease(*read) {
                     self.check_served_by_lease(id, run, after, disks)?;
                 }
                 Ok(())
@@ -149,45 +149,52 @@ impl Knowledge {
     }
 
     /// Checks the consequences of the input that caused this step.
-    fn check_cause(&mut self, id: NodeId, run: &mut Run, before: &Facts, after: &Facts, cause: Cause) -> Verdict {
+    fn check_cause(
+        &mut self,
+        id: NodeId,
+        run: &mut Run,
+        before: &State,
+        after: &State,
+        cause: InputSummary,
+    ) -> Verdict {
         match cause {
-            Cause::Read(read) | Cause::ReadByLease(read) => {
+            InputSummary::Read(read) | InputSummary::ReadByLease(read) => {
                 run.reads.insert(read, self.commits.last().index);
                 Ok(())
             }
-            Cause::Transfer(transfer) => {
+            InputSummary::Transfer(transfer) => {
                 run.handing_over.insert(transfer);
                 Ok(())
             }
-            Cause::Applied(index) => self.check_applied_report(id, run, index),
-            Cause::Proposal { commands } => self.check_proposal(id, run, before, after, commands),
-            Cause::Matched { peer, durable } => {
+            InputSummary::Applied(index) => self.check_applied_report(id, run, index),
+            InputSummary::Proposal { commands } => self.check_proposal(id, run, before, after, commands),
+            InputSummary::Matched { peer, durable } => {
                 run.acknowledged(peer, durable);
                 Ok(())
             }
-            Cause::Refused { peer } | Cause::Unreachable { peer } => {
+            InputSummary::Refused { peer } | InputSummary::Unreachable { peer } => {
                 run.windows.remove(&peer);
                 Ok(())
             }
-            Cause::Installed(position) => self.check_installed(id, run, position),
-            Cause::Heard { term } => {
+            InputSummary::Installed(position) => self.check_installed(id, run, position),
+            InputSummary::Heard { term } => {
                 if after.term == term {
-                    self.records_promise(id);
+                    self.record_promise(id);
                 }
                 Ok(())
             }
-            Cause::Deadline
-            | Cause::Persisted(_)
-            | Cause::VoteAsked { .. }
-            | Cause::PreVoteAsked { .. }
-            | Cause::Other => Ok(()),
+            InputSummary::Deadline
+            | InputSummary::Persisted(_)
+            | InputSummary::VoteAsked { .. }
+            | InputSummary::PreVoteAsked { .. }
+            | InputSummary::Other => Ok(()),
         }
     }
 }
 
 /// Checks that a member's term, commit index and applied index never decrease, and that its indexes are in the right
 /// order.
-fn check_progress(id: NodeId, run: &Run, before: &Facts, after: &Facts) -> Verdict {
+fn check_progress(id: NodeId, run: &Run, before: &State, after: &State) -> Verdict {
     ensure!("term_never_falls", id, after.term >= before.term, "the term of n{id} decreases: {before:?} to {after:?}");
     let is_same_term = after.term == before.term;
     let is_vote_kept = !is_same_term || before.vote.is_none() || before.vote == after.vote;
@@ -223,7 +230,7 @@ fn check_progress(id: NodeId, run: &Run, before: &Facts, after: &Facts) -> Verdi
 }
 
 /// Checks that the entries that a member considers durable are on its disk.
-fn check_durable(id: NodeId, run: &Run, before: &Facts, after: &Facts, disks: &dyn Disks) -> Verdict {
+fn check_durable(id: NodeId, run: &Run, before: &State, after: &State, disks: &dyn Disks) -> Verdict {
     // When a snapshot has just replaced the log, no entry of the new log is durable yet.
     if after.durable == before.durable || after.durable < after.base.index {
         return Ok(());
@@ -242,7 +249,7 @@ fn check_durable(id: NodeId, run: &Run, before: &Facts, after: &Facts, disks: &d
 }
 
 /// Checks that an order to replicate entries to a peer names only entries that are in the log.
-fn check_order(id: NodeId, run: &Run, before: &Facts, after: &Facts, order: &ReplicationOrder) -> Verdict {
+fn check_order(id: NodeId, run: &Run, before: &State, after: &State, order: &ReplicationOrder) -> Verdict {
     let is_there = run.log.contains(order.prev) && run.log.contains(order.through);
     let is_some = order.prev.index < order.through.index;
     ensure!(

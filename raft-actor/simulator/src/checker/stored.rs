@@ -2,16 +2,16 @@
 
 use raft_actor::consensus::{HardState, LogIndex, LogPosition, NodeId, Raft};
 
-use super::Knowledge;
+use super::ClusterRecords;
 use super::disks::Durable;
-use super::member::{Facts, Image, Member, Run};
+use super::member::{DiskImage, MemberRecord, Run, State};
 use super::step::next_recheck;
 use super::verdict::{Verdict, ensure};
 
-impl Knowledge {
+impl ClusterRecords {
     /// Checks a disk after a sync or a crash. Term and vote must not go back, entries may be removed only as ordered,
     /// and every entry must have been written by a member.
-    pub(super) fn check_disk(&mut self, id: NodeId, member: &mut Member, disk: &dyn Durable) -> Verdict {
+    pub(super) fn check_disk(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn Durable) -> Verdict {
         if self.check_tombstone(id, member, disk)? {
             return Ok(());
         }
@@ -54,18 +54,18 @@ impl Knowledge {
         }
         for index in kept.next().get()..=last.index.get() {
             let prev = log.last();
-            let position = self.look_at_entry(id, LogIndex::new(index), prev, disk)?;
+            let position = self.check_entry(id, LogIndex::new(index), prev, disk)?;
             let is_configuration = self.written.has_configuration_at(position);
             log.push(position, is_configuration);
         }
         if before.damage.is_some() && after.damage.is_none() {
-            self.check_whole(id, member, disk)?;
+            self.check_repaired(id, member, disk)?;
         }
         Ok(())
     }
 
     /// Checks that a member wrote this entry after the one before it.
-    pub(super) fn look_at_entry(
+    pub(super) fn check_entry(
         &self,
         id: NodeId,
         index: LogIndex,
@@ -78,7 +78,7 @@ impl Knowledge {
         };
         let is_there = entry.position.index == index && disk.position_at(index) == Some(entry.position);
         ensure!("log_matching", id, is_there, "the disk of n{id} has {} at {index}", entry.position);
-        self.written.recognize(id, &entry, prev)?;
+        self.written.check_was_written(id, &entry, prev)?;
         Ok(entry.position)
     }
 
@@ -89,13 +89,19 @@ impl Knowledge {
         let is_kept = new.term > old.term || (new.term == old.term && old.vote.is_none());
         ensure!("what_is_durable_stays", id, is_kept, "the disk of n{id} held {old:?}, now it holds {new:?}");
         match new.vote {
-            Some(candidate) => self.elections.voted(id, new.term, candidate),
+            Some(candidate) => self.elections.record_vote(id, new.term, candidate),
             None => Ok(()),
         }
     }
 
     /// Checks that a server starts as a follower (§5.2), with the content of its disk.
-    pub(super) fn check_start(&mut self, id: NodeId, member: &mut Member, raft: &Raft, disk: &dyn Durable) -> Verdict {
+    pub(super) fn check_start(
+        &mut self,
+        id: NodeId,
+        member: &mut MemberRecord,
+        raft: &Raft,
+        disk: &dyn Durable,
+    ) -> Verdict {
         if self.commits.last() == LogPosition::ZERO && member.runs == 0 {
             self.adopt(id, member, disk)?;
         }
@@ -108,8 +114,8 @@ impl Knowledge {
         }
         // The server has started from its disk, so earlier writes that are not durable now were lost.
         member.writes.clear();
-        let Image { hard_state, log, snapshot } = &member.durable;
-        let facts = Facts::of(raft);
+        let DiskImage { hard_state, log, snapshot } = &member.durable;
+        let facts = State::of(raft);
         let held = HardState { term: facts.term, vote: facts.vote, damage: facts.damage };
         ensure!(
             "starts_with_what_is_durable",
@@ -140,7 +146,7 @@ impl Knowledge {
         let is_committed = facts.commit <= self.commits.last().index;
         ensure!("committed_is_immutable", id, is_committed, "n{id} starts with {} committed", facts.commit);
         self.limits = raft.settings().clone();
-        self.records_promise(id);
+        self.record_promise(id);
         let mut run = Run::new(raft, log.clone());
         run.recheck_at = next_recheck(0, facts.last.index);
         member.run = Some(run);
@@ -150,7 +156,7 @@ impl Knowledge {
 
     /// Records the entries that are on a disk before the first event as valid, because the cluster was founded with
     /// them.
-    fn adopt(&mut self, id: NodeId, member: &Member, disk: &dyn Durable) -> Verdict {
+    fn adopt(&mut self, id: NodeId, member: &MemberRecord, disk: &dyn Durable) -> Verdict {
         let mut prev = member.durable.log.last();
         for index in prev.index.next().get()..=disk.last().index.get() {
             let Some(entry) = disk.entry(LogIndex::new(index)) else { return Ok(()) };
@@ -161,12 +167,12 @@ impl Knowledge {
     }
 
     /// Checks the whole content of a disk again, not only its latest changes.
-    pub(super) fn recheck_disk(&self, id: NodeId, member: &Member, disk: &dyn Durable) -> Verdict {
+    pub(super) fn recheck_disk(&self, id: NodeId, member: &MemberRecord, disk: &dyn Durable) -> Verdict {
         if member.tombstone.is_closed() {
             // The group is destroyed. Its tombstone is checked whenever the disk changes.
             return Ok(());
         }
-        let Image { hard_state, log, snapshot } = &member.durable;
+        let DiskImage { hard_state, log, snapshot } = &member.durable;
         let is_known = *hard_state == disk.hard_state() && *snapshot == disk.snapshot();
         let is_known = is_known && log.base() == disk.base() && log.last() == disk.last();
         ensure!(
@@ -181,7 +187,7 @@ impl Knowledge {
         let mut prev = disk.base();
         for index in prev.index.next().get()..=disk.last().index.get() {
             let index = LogIndex::new(index);
-            let position = self.look_at_entry(id, index, prev, disk)?;
+            let position = self.check_entry(id, index, prev, disk)?;
             ensure!("what_is_durable_stays", id, log.contains(position), "the disk of n{id} has {position} now");
             prev = position;
         }

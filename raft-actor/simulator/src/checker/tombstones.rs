@@ -3,9 +3,9 @@
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 
 use super::disks::Durable;
-use super::member::Member;
+use super::member::MemberRecord;
 use super::verdict::{Verdict, ensure};
-use super::{Knowledge, Violation};
+use super::{ClusterRecords, Violation};
 
 /// The base of a log whose Raft group was destroyed. It has the maximum term and index, which no other log reaches.
 const TOMBSTONE: LogPosition = LogPosition::new(Term::new(u64::MAX), LogIndex::new(u64::MAX));
@@ -34,7 +34,7 @@ impl Tombstone {
     }
 }
 
-impl Member {
+impl MemberRecord {
     /// Records the order to destroy this member's part of the group.
     pub(super) fn is_to_end(&mut self) {
         if self.tombstone == Tombstone::None {
@@ -43,12 +43,12 @@ impl Member {
     }
 }
 
-impl Knowledge {
+impl ClusterRecords {
     /// Returns whether the group is destroyed on this disk. Checks that this was ordered, and that it is never undone.
     pub(super) fn check_tombstone(
         &mut self,
         id: NodeId,
-        member: &mut Member,
+        member: &mut MemberRecord,
         disk: &dyn Durable,
     ) -> Result<bool, Violation> {
         let is_there = disk.base() == TOMBSTONE;

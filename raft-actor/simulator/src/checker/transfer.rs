@@ -6,16 +6,16 @@ use raft_actor::consensus::{
     DirectoryId, Input, LogPosition, Message, NodeId, ProposalId, RequestVote, Term, TransferOutcome,
 };
 
-use super::Knowledge;
+use super::ClusterRecords;
 use super::disks::Disks;
-use super::member::{Facts, Member, Run};
+use super::member::{MemberRecord, Run, State};
 use super::verdict::{Verdict, ensure};
 
 /// The members that were told to campaign, with the term of the leader.
 #[derive(Debug, Default)]
-pub(super) struct Told(BTreeSet<(Term, NodeId)>);
+pub(super) struct TransferTargets(BTreeSet<(Term, NodeId)>);
 
-impl Told {
+impl TransferTargets {
     pub(super) fn contains(&self, term: Term, member: NodeId) -> bool {
         self.0.contains(&(term, member))
     }
@@ -28,7 +28,7 @@ impl Told {
 /// What leaders still believe about servers whose disks were wiped or damaged. An item stays here until the leader
 /// hears of the wipe or the damage.
 #[derive(Debug, Default)]
-pub(super) struct Unheard {
+pub(super) struct StaleBeliefs {
     /// The term and the last log entry that each server had before its disk was wiped or damaged, as far as a leader
     /// may know.
     were: BTreeMap<NodeId, (Term, LogPosition)>,
@@ -36,17 +36,17 @@ pub(super) struct Unheard {
     met: BTreeMap<NodeId, DirectoryId>,
 }
 
-impl Unheard {
+impl StaleBeliefs {
     /// Records damage to a disk that had this term and this last entry. If the leader has not heard of earlier damage
     /// to the disk either, it still believes the highest values that it was told.
-    pub(super) fn happens(&mut self, node: NodeId, held: (Term, LogPosition)) {
+    pub(super) fn record_damage(&mut self, node: NodeId, held: (Term, LogPosition)) {
         let were = self.were.entry(node).or_insert(held);
         *were = held.max(*were);
     }
 
     /// Forgets the leader's outdated belief about a server if this input tells the leader of the damage. Such an input
     /// is a connection with the id of another disk, or a reply that reports damage.
-    pub(super) fn hears(&mut self, input: &Input) {
+    pub(super) fn on_input(&mut self, input: &Input) {
         let news = match input {
             Input::Met { peer, directory } => (self.met.insert(*peer, *directory) != Some(*directory)).then_some(peer),
             Input::Received { from, message: Message::AppendEntriesReply(reply) } => reply.damage.map(|_| from),
@@ -78,12 +78,12 @@ impl Unheard {
 
     /// Forgets all outdated beliefs when the server is elected, because no member has reported anything to the new
     /// leader yet.
-    pub(super) fn leads_anew(&mut self) {
+    pub(super) fn on_new_leader(&mut self) {
         self.were.clear();
     }
 }
 
-impl Knowledge {
+impl ClusterRecords {
     /// Checks a member's answer to a transfer request.
     pub(super) fn check_transfer_answer(
         &mut self,
@@ -108,7 +108,7 @@ impl Knowledge {
     }
 
     /// Checks that a leader appends nothing while it transfers the leadership.
-    pub(super) fn check_hands_over_only(&self, id: NodeId, run: &Run, before: &Facts, after: &Facts) -> Verdict {
+    pub(super) fn check_hands_over_only(&self, id: NodeId, run: &Run, before: &State, after: &State) -> Verdict {
         let leads_on = before.leads() && after.leads() && before.term == after.term;
         let is_quiet = run.handing_over.is_empty() || !leads_on || before.last == after.last;
         let open = &run.handing_over;
@@ -126,7 +126,7 @@ impl Knowledge {
     /// transfer.
     pub(super) fn check_timeout_now(
         &mut self,
-        members: &BTreeMap<NodeId, Member>,
+        members: &BTreeMap<NodeId, MemberRecord>,
         from: NodeId,
         to: NodeId,
         term: Term,

@@ -4,19 +4,19 @@ use raft_actor::consensus::{
     Effect, Entries, HardState, LogIndex, LogPosition, LogWrite, NodeId, Term, Time, WriteSeq,
 };
 
-use super::Knowledge;
+use super::ClusterRecords;
 use super::disks::{Disks, Durable};
-use super::member::{Facts, Member, Write};
+use super::member::{MemberRecord, PendingWrite, State};
 use super::verdict::{Verdict, ensure};
 
-impl Knowledge {
+impl ClusterRecords {
     /// Applies the writes of a step to the recorded shape of the log.
     pub(super) fn take_writes(
         &mut self,
         id: NodeId,
-        member: &mut Member,
-        before: &Facts,
-        after: &Facts,
+        member: &mut MemberRecord,
+        before: &State,
+        after: &State,
         effects: &[Effect],
         disks: &dyn Disks,
     ) -> Verdict {
@@ -30,7 +30,7 @@ impl Knowledge {
                     None => (None, None),
                 };
                 let (seq, hard_state) = (*seq, *hard_state);
-                member.writes.push_back(Write { seq, ordered_at, hard_state, end, removes_from });
+                member.writes.push_back(PendingWrite { seq, ordered_at, hard_state, end, removes_from });
             }
         }
         Ok(())
@@ -39,9 +39,9 @@ impl Knowledge {
     fn take_log_write(
         &mut self,
         id: NodeId,
-        member: &mut Member,
-        before: &Facts,
-        after: &Facts,
+        member: &mut MemberRecord,
+        before: &State,
+        after: &State,
         write: &LogWrite,
         disks: &dyn Disks,
     ) -> Result<(Option<LogPosition>, Option<LogIndex>), super::Violation> {
@@ -85,7 +85,7 @@ impl Knowledge {
         Ok((member.run.as_ref().map(|run| run.log.last()), removes_from))
     }
 
-    fn take_entries(&mut self, id: NodeId, member: &mut Member, entries: &Entries) -> Verdict {
+    fn take_entries(&mut self, id: NodeId, member: &mut MemberRecord, entries: &Entries) -> Verdict {
         let Some(run) = &mut member.run else { return Ok(()) };
         ensure!("log_matching", id, !entries.is_empty(), "n{id} orders an empty write");
         for entry in entries.iter() {
@@ -127,7 +127,7 @@ impl Knowledge {
     pub(super) fn check_persisted(
         &mut self,
         id: NodeId,
-        member: &mut Member,
+        member: &mut MemberRecord,
         seq: WriteSeq,
         disks: &dyn Disks,
     ) -> Verdict {
@@ -150,7 +150,7 @@ impl Knowledge {
         }
         let Some(end) = end else { return Ok(()) };
         // A later write may already have overwritten this entry on the disk.
-        let overwritten = |write: &Write| write.removes_from.is_some_and(|from| from <= end.index);
+        let overwritten = |write: &PendingWrite| write.removes_from.is_some_and(|from| from <= end.index);
         if member.writes.iter().any(overwritten) {
             self.situations.late_persisted += 1;
             return Ok(());

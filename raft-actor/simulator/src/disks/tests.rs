@@ -56,7 +56,7 @@ fn bit_flip_healed_by_dirty_page_is_gone_at_start() {
     assert_eq!((found.hard_state.damage, found.log.last()), (None, at(4)));
     assert!(readers.is_damaged(NODE) && readers.follow(NODE).expect("it is not read").is_none());
 
-    readers.look_again(NODE).expect("it is intact again");
+    readers.reread(NODE).expect("it is intact again");
     assert!(!readers.is_damaged(NODE));
     let last = |readers: &DiskReaders| readers.reader(NODE).expect("it exists").last();
     assert_eq!(last(&readers), at(4));
@@ -73,6 +73,6 @@ fn bit_flip_healed_by_dirty_page_is_gone_at_start() {
 fn unhealed_bit_flip_is_seen_at_start() {
     let (disk, mut readers) = flipped_under_a_dirty_page();
     disk.crash_machine_keeping(raft_actor::log_storage::sim_disk::Keep::Nothing);
-    assert!(readers.look_again(NODE).is_err());
+    assert!(readers.reread(NODE).is_err());
     assert!(!readers.is_damaged(NODE), "it is read from now on");
 }

@@ -18,7 +18,7 @@ const DAMAGED: u8 = 8;
 
 /// The kind of a record in a segment of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum RecordKind {
     Segment,
     GroupState,
     HardState,
@@ -30,7 +30,7 @@ pub(super) enum Kind {
     Seal,
 }
 
-impl Kind {
+impl RecordKind {
     fn of_byte(byte: u8) -> Option<Self> {
         Some(match byte {
             1 => Self::Segment,
@@ -51,8 +51,8 @@ impl Kind {
 
 /// A valid record.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Raw<'a> {
-    pub(super) kind: Kind,
+pub(super) struct RawRecord<'a> {
+    pub(super) kind: RecordKind,
     /// The number of the record's batch within the segment.
     pub(super) batch: u32,
     /// Whether this record is the last one of its batch.
@@ -71,7 +71,7 @@ pub(super) struct Raw<'a> {
     pub(super) end: usize,
 }
 
-impl Raw<'_> {
+impl RawRecord<'_> {
     /// Decodes a hard state record: the term, the vote, and whether the log is marked as damaged.
     pub(super) fn hard_state(&self) -> Result<HardState, &'static str> {
         let vote = self.has_vote.then(|| NodeId::new(self.index));
@@ -110,7 +110,7 @@ fn header_at(bytes: &[u8], offset: usize, epoch: u32) -> Option<&[u8]> {
 }
 
 /// Returns the record at `offset` of the segment with the number `epoch`, if it is valid.
-pub(super) fn record_at(bytes: &[u8], offset: usize, epoch: u32) -> Option<Raw<'_>> {
+pub(super) fn record_at(bytes: &[u8], offset: usize, epoch: u32) -> Option<RawRecord<'_>> {
     let header = header_at(bytes, offset, epoch)?;
     let length = HEADER_BYTES + u32_at(header, 8) as usize;
     let payload = bytes.get(offset + HEADER_BYTES..offset + length)?;
@@ -118,8 +118,8 @@ pub(super) fn record_at(bytes: &[u8], offset: usize, epoch: u32) -> Option<Raw<'
         return None;
     }
     let flags = header[21];
-    Some(Raw {
-        kind: Kind::of_byte(header[20])?,
+    Some(RawRecord {
+        kind: RecordKind::of_byte(header[20])?,
         batch: u32_at(header, 16),
         is_last: flags & LAST != 0,
         is_moved: flags & MOVED != 0,
@@ -142,7 +142,7 @@ pub(super) fn holds_batch(bytes: &[u8], from: usize, epoch: u32, batch: u32) -> 
 
 /// The payload of the first record in a segment.
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Beginning {
+pub(super) struct SegmentHeader {
     version: u32,
     /// The number of the segment's first batch, counted over the whole log.
     pub(super) first_batch: u64,
@@ -152,7 +152,7 @@ pub(super) struct Beginning {
     pub(super) groups: u64,
 }
 
-impl Beginning {
+impl SegmentHeader {
     pub(super) fn decode(payload: &[u8]) -> Result<Self, &'static str> {
         let beginning: Self =
             rmp_serde::from_slice(payload).map_err(|_| "the beginning of the segment cannot be decoded")?;
@@ -165,7 +165,7 @@ impl Beginning {
 
 /// The state of a group at the beginning of a segment.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub(super) struct Restated {
+pub(super) struct GroupCheckpoint {
     pub(super) hard_state: HardState,
     pub(super) base: LogPosition,
     pub(super) last: LogIndex,
@@ -176,7 +176,7 @@ pub(super) struct Restated {
     pub(super) configurations: BTreeMap<LogIndex, Configuration>,
 }
 
-impl Restated {
+impl GroupCheckpoint {
     pub(super) fn decode(payload: &[u8]) -> Result<Self, &'static str> {
         rmp_serde::from_slice(payload).map_err(|_| "the state of a group cannot be decoded")
     }

@@ -33,7 +33,7 @@ pub use self::segment::{RecordPlace, RecordSubject};
 pub use self::snapshots::{DurableSnapshot, SnapshotReader};
 pub use self::state::{DurableState, PayloadKind, Record, payload_hash};
 
-use self::segment::{Fault, Groups, Segment, number_of};
+use self::segment::{FormatError, GroupStates, SegmentCursor, number_of};
 
 /// The error for durable bytes that contradict `docs/internals/DISK_FORMAT.md`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,7 +47,7 @@ pub struct Damage {
     pub what: &'static str,
 }
 
-fn damage(path: &Path, (offset, what): Fault) -> Damage {
+fn damage(path: &Path, (offset, what): FormatError) -> Damage {
     Damage { path: path.to_owned(), offset: offset as u64, what }
 }
 
@@ -62,8 +62,8 @@ pub struct DurableReader {
     /// The version of the disk when it was last read. It increases whenever durable data changes.
     version: u64,
     /// The segments of the log that were read, oldest first.
-    segments: VecDeque<Segment>,
-    groups: Groups,
+    segments: VecDeque<SegmentCursor>,
+    groups: GroupStates,
     nothing: DurableState,
 }
 
@@ -75,7 +75,7 @@ impl DurableReader {
             directory: directory.into(),
             version: 0,
             segments: VecDeque::new(),
-            groups: Groups::new(),
+            groups: GroupStates::new(),
             nothing: DurableState::default(),
         }
     }
@@ -123,7 +123,7 @@ impl DurableReader {
             return Ok(false);
         }
         let before = active.end;
-        self.read_on()?;
+        self.read_more()?;
         Ok(self.segments.back().is_some_and(|active| active.end > before))
     }
 
@@ -136,7 +136,7 @@ impl DurableReader {
         self.groups.clear();
         self.segments.clear();
         let mut found = self.list();
-        self.skip_what_was_damaged(&mut found);
+        self.skip_damaged_segments(&mut found);
         if !found.is_empty() && !self.add_segments(&mut found)? {
             return Err(self.broken_link(found.front().expect("the segment that does not follow is still there")));
         }
@@ -157,13 +157,13 @@ impl DurableReader {
     /// changes.
     pub fn check(&mut self) -> Result<(), Damage> {
         self.follow()?;
-        let mut anew = Self::new(self.disk.clone(), &self.directory);
-        anew.reread()?;
-        let is_same = self.groups.len() == anew.groups.len()
+        let mut recovered = Self::new(self.disk.clone(), &self.directory);
+        recovered.reread()?;
+        let is_same = self.groups.len() == recovered.groups.len()
             && self
                 .groups
                 .iter()
-                .zip(&anew.groups)
+                .zip(&recovered.groups)
                 .all(|(ours, theirs)| ours.0 == theirs.0 && ours.1.is_same(theirs.1));
         if is_same { Ok(()) } else { Err(damage(&self.directory, (0, "durable data has changed without a sync"))) }
     }
@@ -199,7 +199,7 @@ impl DurableReader {
     }
 
     /// Removes the segments before one that begins a new log, because they no longer count.
-    fn skip_what_was_damaged(&self, found: &mut VecDeque<PathBuf>) {
+    fn skip_damaged_segments(&self, found: &mut VecDeque<PathBuf>) {
         let begins = |path: &PathBuf| {
             let link = self.disk.with_durable(path, |bytes| segment::link(path, bytes));
             matches!(link, Some(Ok(link)) if link.previous_end.is_none())
@@ -238,7 +238,7 @@ impl DurableReader {
     fn add_segments(&mut self, new: &mut VecDeque<PathBuf>) -> Result<bool, Damage> {
         loop {
             let Some(path) = new.front() else {
-                self.read_on()?;
+                self.read_more()?;
                 return Ok(true);
             };
             if !self.read_up_to(path)? {
@@ -246,7 +246,7 @@ impl DurableReader {
             }
             let path = new.pop_front().expect("it has just been read");
             let (groups, is_oldest) = (&mut self.groups, self.segments.is_empty());
-            let begun = self.disk.with_durable(&path, |bytes| Segment::begin(&path, bytes, groups, is_oldest));
+            let begun = self.disk.with_durable(&path, |bytes| SegmentCursor::begin(&path, bytes, groups, is_oldest));
             let begun = begun.unwrap_or(Err((0, "the segment vanished while it was read")));
             self.segments.push_back(begun.map_err(|fault| damage(&path, fault))?);
         }
@@ -254,7 +254,7 @@ impl DurableReader {
 
     /// Returns the error for a segment at path `next` that does not continue the last known segment.
     fn broken_link(&self, next: &Path) -> Damage {
-        let follows = |last: &&Segment| number_of(next) == Some(last.number + 1);
+        let follows = |last: &&SegmentCursor| number_of(next) == Some(last.number + 1);
         match self.segments.back().filter(follows) {
             // A segment is completely durable before the next one begins, so a missing record is damage.
             Some(last) => damage(&last.path, (last.end, "a record of an earlier batch cannot be read")),
@@ -277,7 +277,7 @@ impl DurableReader {
     }
 
     /// Reads the last known segment to the end of its records.
-    fn read_on(&mut self) -> Result<(), Damage> {
+    fn read_more(&mut self) -> Result<(), Damage> {
         let Some(last) = self.segments.back_mut() else { return Ok(()) };
         let (path, groups) = (Arc::clone(&last.path), &mut self.groups);
         let read = self.disk.with_durable(&path, |bytes| last.read(bytes, usize::MAX, groups));

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use raft_actor::consensus::{GroupId, HardState, LogPosition};
 
-use super::format::{self, Beginning, Kind, Raw, Restated, record_at};
+use super::format::{self, GroupCheckpoint, RawRecord, RecordKind, SegmentHeader, record_at};
 use super::state::DurableState;
 
-pub(super) type Groups = BTreeMap<GroupId, DurableState>;
+pub(super) type GroupStates = BTreeMap<GroupId, DurableState>;
 
 /// The offset of an error in the segment, and its description.
-pub(super) type Fault = (usize, &'static str);
+pub(super) type FormatError = (usize, &'static str);
 
 /// Returns the number in the name of a segment, or `None` for other files.
 pub(super) fn number_of(path: &Path) -> Option<u32> {
@@ -45,9 +45,9 @@ pub struct RecordPlace {
 }
 
 /// Returns the first record of a segment, and the segment's number.
-fn first_record<'a>(path: &Path, bytes: &'a [u8]) -> Result<(Raw<'a>, u32), Fault> {
+fn first_record<'a>(path: &Path, bytes: &'a [u8]) -> Result<(RawRecord<'a>, u32), FormatError> {
     let number = number_of(path).ok_or((0, "the file is not a segment"))?;
-    let first = record_at(bytes, 0, number).filter(|record| record.kind == Kind::Segment && record.batch == 0);
+    let first = record_at(bytes, 0, number).filter(|record| record.kind == RecordKind::Segment && record.batch == 0);
     let first = first.ok_or((0, "the first record is not that of a segment"))?;
     if first.index != u64::from(number) {
         return Err((0, "the first record has the number of another segment"));
@@ -56,17 +56,17 @@ fn first_record<'a>(path: &Path, bytes: &'a [u8]) -> Result<(Raw<'a>, u32), Faul
 }
 
 /// Returns how a segment is linked to the previous one.
-pub(super) fn link(path: &Path, bytes: &[u8]) -> Result<Beginning, Fault> {
+pub(super) fn link(path: &Path, bytes: &[u8]) -> Result<SegmentHeader, FormatError> {
     let (first, _) = first_record(path, bytes)?;
-    Beginning::decode(first.payload).map_err(|what| (0, what))
+    SegmentHeader::decode(first.payload).map_err(|what| (0, what))
 }
 
 /// A segment, and how far it was read.
 #[derive(Debug, Clone)]
-pub(super) struct Segment {
+pub(super) struct SegmentCursor {
     pub(super) number: u32,
     pub(super) path: Arc<Path>,
-    pub(super) beginning: Beginning,
+    pub(super) beginning: SegmentHeader,
     /// The offset at which the last valid record read so far ends.
     pub(super) end: usize,
     /// The batch of the last valid record read so far, numbered from the beginning of the segment.
@@ -75,20 +75,25 @@ pub(super) struct Segment {
     is_complete: bool,
 }
 
-impl Segment {
+impl SegmentCursor {
     /// Reads the beginning of a segment: its link to the previous one, and the states of the groups. The oldest segment
     /// provides these states; in later ones, they must equal the known states.
-    pub(super) fn begin(path: &Path, bytes: &[u8], groups: &mut Groups, is_oldest: bool) -> Result<Self, Fault> {
+    pub(super) fn begin(
+        path: &Path,
+        bytes: &[u8],
+        groups: &mut GroupStates,
+        is_oldest: bool,
+    ) -> Result<Self, FormatError> {
         let (first, number) = first_record(path, bytes)?;
-        let beginning = Beginning::decode(first.payload).map_err(|what| (0, what))?;
+        let beginning = SegmentHeader::decode(first.payload).map_err(|what| (0, what))?;
         let mut segment =
             Self { number, path: path.into(), beginning, end: first.end, batch: 0, is_complete: first.is_last };
         let mut restated = 0;
         while !segment.is_complete {
             let at = segment.end;
-            let record = record_at(bytes, at, number).filter(|record| record.kind == Kind::GroupState);
+            let record = record_at(bytes, at, number).filter(|record| record.kind == RecordKind::GroupState);
             let record = record.filter(|record| record.batch == 0).ok_or((at, "the first batch cannot be read"))?;
-            let state = Restated::decode(record.payload).map_err(|what| (at, what))?;
+            let state = GroupCheckpoint::decode(record.payload).map_err(|what| (at, what))?;
             if is_oldest {
                 let state = DurableState::restore(state).map_err(|what| (at, what))?;
                 groups.insert(record.group, state);
@@ -104,7 +109,7 @@ impl Segment {
         Ok(segment)
     }
 
-    fn take(&mut self, record: &Raw<'_>) {
+    fn take(&mut self, record: &RawRecord<'_>) {
         self.end = record.end;
         self.batch = record.batch;
         self.is_complete = record.is_last;
@@ -115,15 +120,15 @@ impl Segment {
         if self.is_complete { self.batch + 1 } else { self.batch }
     }
 
-    fn next<'a>(&self, bytes: &'a [u8]) -> Option<Raw<'a>> {
+    fn next<'a>(&self, bytes: &'a [u8]) -> Option<RawRecord<'a>> {
         record_at(bytes, self.end, self.number).filter(|record| record.batch == self.next_batch())
     }
 
     /// Reads the records up to `limit`. Stops at a seal: a record that says that there is a next segment.
-    pub(super) fn read(&mut self, bytes: &[u8], limit: usize, groups: &mut Groups) -> Result<(), Fault> {
+    pub(super) fn read(&mut self, bytes: &[u8], limit: usize, groups: &mut GroupStates) -> Result<(), FormatError> {
         while self.end < limit {
-            let Some(record) = self.next(bytes).filter(|record| record.kind != Kind::Seal) else { break };
-            if record.kind != Kind::Barrier {
+            let Some(record) = self.next(bytes).filter(|record| record.kind != RecordKind::Seal) else { break };
+            if record.kind != RecordKind::Barrier {
                 let group = groups.entry(record.group).or_default();
                 group.apply(&record, self.number).map_err(|what| (self.end, what))?;
             }
@@ -133,15 +138,15 @@ impl Segment {
     }
 
     /// Returns whether the log continues in `next` exactly where this segment ends.
-    pub(super) fn leads_to(&self, next: &Beginning) -> bool {
+    pub(super) fn leads_to(&self, next: &SegmentHeader) -> bool {
         self.is_complete
             && next.previous_end.is_some_and(|end| end as usize == self.end)
             && next.first_batch == self.beginning.first_batch + u64::from(self.next_batch())
     }
 
     /// Checks that this can be the last segment of an intact log.
-    pub(super) fn check_last(&self, bytes: &[u8]) -> Result<(), Fault> {
-        if self.next(bytes).is_some_and(|record| record.kind == Kind::Seal) {
+    pub(super) fn check_last(&self, bytes: &[u8]) -> Result<(), FormatError> {
+        if self.next(bytes).is_some_and(|record| record.kind == RecordKind::Seal) {
             return Err((self.end, "a seal announces another segment, but there is none"));
         }
         if format::holds_batch(bytes, self.end, self.number, self.next_batch() + 1) {
@@ -156,10 +161,10 @@ impl Segment {
         while offset < self.end {
             let Some(record) = record_at(bytes, offset, self.number) else { return };
             let subject = match record.kind {
-                Kind::HardState => record.hard_state().ok().map(RecordSubject::HardState),
-                Kind::Entry(_) => Some(RecordSubject::Entry(record.position())),
-                Kind::Segment | Kind::GroupState | Kind::Truncate | Kind::Reset => None,
-                Kind::Purge | Kind::Barrier | Kind::Seal => None,
+                RecordKind::HardState => record.hard_state().ok().map(RecordSubject::HardState),
+                RecordKind::Entry(_) => Some(RecordSubject::Entry(record.position())),
+                RecordKind::Segment | RecordKind::GroupState | RecordKind::Truncate | RecordKind::Reset => None,
+                RecordKind::Purge | RecordKind::Barrier | RecordKind::Seal => None,
             };
             if let Some(subject) = subject.filter(|_| chosen(record.batch)) {
                 found.push(RecordPlace {

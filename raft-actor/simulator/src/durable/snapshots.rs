@@ -8,7 +8,7 @@ use raft_actor::consensus::{Configuration, GroupId, LogIndex, LogPosition, Term}
 use raft_actor::log_storage::sim_disk::SimDisk;
 use serde::Deserialize;
 
-use super::segment::Fault;
+use super::segment::FormatError;
 use super::{Damage, damage};
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";
@@ -42,13 +42,13 @@ pub struct DurableSnapshot {
 
 /// The content of a snapshot file's header.
 #[derive(Debug, Deserialize)]
-struct Header {
+struct SnapshotHeader {
     group: GroupId,
-    meta: Meta,
+    meta: HeaderMeta,
 }
 
 #[derive(Debug, Deserialize)]
-struct Meta {
+struct HeaderMeta {
     position: LogPosition,
     configuration: Configuration,
     configured_at: LogPosition,
@@ -56,7 +56,7 @@ struct Meta {
 
 /// The parts of a snapshot's file name: last index and its term, size of the file, CRC-32.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Name {
+struct SnapshotName {
     position: LogPosition,
     size_bytes: u64,
     checksum: u32,
@@ -103,7 +103,7 @@ impl SnapshotReader {
     pub fn follow(&mut self) -> Result<bool, Damage> {
         let synced = self.disk.synced_since(self.version);
         self.version = synced.version;
-        if !synced.names && !synced.emptied && !synced.files.iter().any(|path| self.is_whole_name(path)) {
+        if !synced.names && !synced.emptied && !synced.files.iter().any(|path| self.is_final_name(path)) {
             return Ok(false);
         }
         let newest = self.newest_name();
@@ -125,37 +125,37 @@ impl SnapshotReader {
         Ok(true)
     }
 
-    fn is_whole_name(&self, path: &Path) -> bool {
+    fn is_final_name(&self, path: &Path) -> bool {
         path.parent() == Some(&self.directory) && name_of(path).is_some()
     }
 
     /// A crash may leave two snapshots. The one with the higher index counts.
     fn newest_name(&self) -> Option<PathBuf> {
         let mut found = self.disk.files();
-        found.retain(|path| self.is_whole_name(path));
+        found.retain(|path| self.is_final_name(path));
         found.into_iter().max_by_key(|path| name_of(path).map(|name| name.position.index))
     }
 }
 
 /// Parses the name of a complete snapshot. Returns `None` for other files.
-fn name_of(path: &Path) -> Option<Name> {
+fn name_of(path: &Path) -> Option<SnapshotName> {
     let stem = path.file_name()?.to_str()?.strip_suffix(".snapshot")?;
     let parts: Vec<&str> = stem.split('-').collect();
     let [index, term, size, checksum] = parts[..] else { return None };
-    Some(Name {
+    Some(SnapshotName {
         position: LogPosition::new(Term::new(term.parse().ok()?), LogIndex::new(index.parse().ok()?)),
         size_bytes: size.parse().ok()?,
         checksum: u32::from_str_radix(checksum, 16).ok()?,
     })
 }
 
-fn u32_at(bytes: &[u8], at: usize) -> Result<u32, Fault> {
+fn u32_at(bytes: &[u8], at: usize) -> Result<u32, FormatError> {
     let four = bytes.get(at..at + 4).ok_or((at, "the snapshot ends too early"))?;
     Ok(u32::from_le_bytes(four.try_into().expect("four bytes are four bytes")))
 }
 
 /// Decodes a snapshot, and checks all of its bytes.
-fn read(path: &Path, bytes: &[u8], group: GroupId) -> Result<DurableSnapshot, Fault> {
+fn read(path: &Path, bytes: &[u8], group: GroupId) -> Result<DurableSnapshot, FormatError> {
     let name = name_of(path).ok_or((0, "the name of the file is invalid"))?;
     if bytes.len() as u64 != name.size_bytes {
         return Err((bytes.len(), "the snapshot has another length than its name says"));
@@ -175,7 +175,7 @@ fn read(path: &Path, bytes: &[u8], group: GroupId) -> Result<DurableSnapshot, Fa
                 if end != bytes.len() {
                     return Err((end, "there is data after the end"));
                 }
-                let Meta { position, configuration, configured_at } = meta;
+                let HeaderMeta { position, configuration, configured_at } = meta;
                 let (sessions, machine) = split_state(state).ok_or((at, "the answers to clients are incomplete"))?;
                 return Ok(DurableSnapshot { position, configuration, configured_at, sessions, machine });
             }
@@ -186,7 +186,7 @@ fn read(path: &Path, bytes: &[u8], group: GroupId) -> Result<DurableSnapshot, Fa
 }
 
 /// Returns the content of the header, and the offset of the first block.
-fn read_header(bytes: &[u8], group: GroupId) -> Result<(Meta, usize), Fault> {
+fn read_header(bytes: &[u8], group: GroupId) -> Result<(HeaderMeta, usize), FormatError> {
     if bytes.get(..8) != Some(MAGIC) {
         return Err((0, "the file is not a snapshot"));
     }
@@ -198,7 +198,7 @@ fn read_header(bytes: &[u8], group: GroupId) -> Result<(Meta, usize), Fault> {
     if length > HEADER_BYTES_MAX || u32_at(bytes, end)? != crc32fast::hash(&bytes[..end]) {
         return Err((BEFORE_HEADER_BYTES, "the header is damaged"));
     }
-    let header: Header = rmp_serde::from_slice(&bytes[BEFORE_HEADER_BYTES..end])
+    let header: SnapshotHeader = rmp_serde::from_slice(&bytes[BEFORE_HEADER_BYTES..end])
         .map_err(|_| (BEFORE_HEADER_BYTES, "the header cannot be decoded"))?;
     if header.group != group {
         return Err((BEFORE_HEADER_BYTES, "the snapshot belongs to another group"));
@@ -219,7 +219,7 @@ fn split_state(mut state: Vec<u8>) -> Option<(Vec<u8>, Vec<u8>)> {
 }
 
 /// Returns the kind and the content of the block at `at`, and its end.
-fn read_block(bytes: &[u8], at: usize) -> Result<(u32, &[u8], usize), Fault> {
+fn read_block(bytes: &[u8], at: usize) -> Result<(u32, &[u8], usize), FormatError> {
     let length = u32_at(bytes, at + 4)? as usize;
     let kind = u32_at(bytes, at + 8)?;
     let begin = at + BEFORE_BLOCK_BYTES;
@@ -235,7 +235,7 @@ fn read_block(bytes: &[u8], at: usize) -> Result<(u32, &[u8], usize), Fault> {
 }
 
 /// Checks the last block at `at` against the name and the content of the file.
-fn check_end(bytes: &[u8], at: usize, content: &[u8], name: Name) -> Result<(), Fault> {
+fn check_end(bytes: &[u8], at: usize, content: &[u8], name: SnapshotName) -> Result<(), FormatError> {
     let told = content.split_first_chunk::<8>().filter(|(_, rest)| rest.len() == 4);
     let (size, _) = told.ok_or((at, "the last block has the wrong length"))?;
     let checksum = crc32fast::hash(&bytes[..at]);

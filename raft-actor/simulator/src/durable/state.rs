@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raft_actor::consensus::{Configuration, HardState, LogIndex, LogPosition};
 
-use super::format::{Kind, Raw, Restated};
+use super::format::{GroupCheckpoint, RawRecord, RecordKind};
 
 /// The kind of an entry's content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,7 +43,7 @@ pub struct DurableState {
     base: LogPosition,
     base_configuration: Arc<Configuration>,
     /// The entries after the base (the last purged entry), without gaps.
-    slots: VecDeque<Slot>,
+    slots: VecDeque<EntrySlot>,
     /// The configurations in the log, by the index of their entries.
     configurations: BTreeMap<LogIndex, Arc<Configuration>>,
     changed_from: Option<LogIndex>,
@@ -51,14 +51,14 @@ pub struct DurableState {
 
 /// A log entry as the reader knows it: either found in a segment, or still missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Slot {
+enum EntrySlot {
     /// The entry was in a segment that was deleted, so a copy of it must follow in a later segment.
     Missing(LogPosition),
     /// The entry was found in the segment with this number.
     Held(u32, Record),
 }
 
-impl Slot {
+impl EntrySlot {
     fn position(&self) -> LogPosition {
         match self {
             Self::Missing(position) => *position,
@@ -81,12 +81,12 @@ impl DurableState {
     /// Returns term and index of the last log entry. If the log is empty, returns those of the base, the last purged
     /// entry.
     pub fn last(&self) -> LogPosition {
-        self.slots.back().map_or(self.base, Slot::position)
+        self.slots.back().map_or(self.base, EntrySlot::position)
     }
 
     /// Returns term and index of the log entry at this index. It may also be the base, the last purged entry.
     pub fn position_at(&self, index: LogIndex) -> Option<LogPosition> {
-        if index == self.base.index { Some(self.base) } else { self.slot(index).map(Slot::position) }
+        if index == self.base.index { Some(self.base) } else { self.slot(index).map(EntrySlot::position) }
     }
 
     /// Returns whether this entry is in the log or is the base, the last purged entry. Earlier entries are unknown.
@@ -97,16 +97,16 @@ impl DurableState {
     /// Returns the entry at this index. The base is not an entry.
     pub fn entry(&self, index: LogIndex) -> Option<&Record> {
         match self.slot(index)? {
-            Slot::Missing(_) => None,
-            Slot::Held(_, record) => Some(record),
+            EntrySlot::Missing(_) => None,
+            EntrySlot::Held(_, record) => Some(record),
         }
     }
 
     /// Returns all entries after the base in order.
     pub fn entries(&self) -> impl Iterator<Item = &Record> {
         self.slots.iter().filter_map(|slot| match slot {
-            Slot::Missing(_) => None,
-            Slot::Held(_, record) => Some(record),
+            EntrySlot::Missing(_) => None,
+            EntrySlot::Held(_, record) => Some(record),
         })
     }
 
@@ -139,38 +139,38 @@ impl DurableState {
         usize::try_from(index.since(self.base.index).checked_sub(1)?).ok()
     }
 
-    fn slot(&self, index: LogIndex) -> Option<&Slot> {
+    fn slot(&self, index: LogIndex) -> Option<&EntrySlot> {
         self.slots.get(self.place_of(index)?)
     }
 
     /// Returns the first entry that was in a deleted segment and of which no copy was found.
     pub(super) fn missing(&self) -> Option<LogPosition> {
         self.slots.iter().find_map(|slot| match slot {
-            Slot::Missing(position) => Some(*position),
-            Slot::Held(..) => None,
+            EntrySlot::Missing(position) => Some(*position),
+            EntrySlot::Held(..) => None,
         })
     }
 
     /// Returns the first entry that is stored in `segment`.
     pub(super) fn first_in(&self, segment: u32) -> Option<LogPosition> {
         self.slots.iter().find_map(|slot| match slot {
-            Slot::Held(number, record) if *number == segment => Some(record.position),
-            Slot::Held(..) | Slot::Missing(_) => None,
+            EntrySlot::Held(number, record) if *number == segment => Some(record.position),
+            EntrySlot::Held(..) | EntrySlot::Missing(_) => None,
         })
     }
 
     /// Applies a record of this Raft group, which was found in `segment`.
-    pub(super) fn apply(&mut self, raw: &Raw<'_>, segment: u32) -> Result<(), &'static str> {
+    pub(super) fn apply(&mut self, raw: &RawRecord<'_>, segment: u32) -> Result<(), &'static str> {
         match raw.kind {
-            Kind::HardState => {
+            RecordKind::HardState => {
                 self.hard_state = raw.hard_state()?;
             }
-            Kind::Entry(kind) if raw.is_moved => return self.relocate(&record_of(raw, kind)?, segment),
-            Kind::Entry(kind) => return self.append(record_of(raw, kind)?, segment),
-            Kind::Truncate => return self.truncate(LogIndex::new(raw.index)),
-            Kind::Purge => return self.purge(LogIndex::new(raw.index)),
-            Kind::Reset => self.reset(raw.position()),
-            Kind::Segment | Kind::GroupState | Kind::Barrier | Kind::Seal => {
+            RecordKind::Entry(kind) if raw.is_moved => return self.relocate(&record_of(raw, kind)?, segment),
+            RecordKind::Entry(kind) => return self.append(record_of(raw, kind)?, segment),
+            RecordKind::Truncate => return self.truncate(LogIndex::new(raw.index)),
+            RecordKind::Purge => return self.purge(LogIndex::new(raw.index)),
+            RecordKind::Reset => self.reset(raw.position()),
+            RecordKind::Segment | RecordKind::GroupState | RecordKind::Barrier | RecordKind::Seal => {
                 return Err("a record of the segment is among those of a group");
             }
         }
@@ -190,7 +190,7 @@ impl DurableState {
         if let Some(configuration) = &record.configuration {
             self.configurations.insert(position.index, Arc::clone(configuration));
         }
-        self.slots.push_back(Slot::Held(segment, record));
+        self.slots.push_back(EntrySlot::Held(segment, record));
         self.note_change(position.index);
         Ok(())
     }
@@ -201,13 +201,13 @@ impl DurableState {
         let slot =
             place.and_then(|place| self.slots.get_mut(place)).ok_or("an entry was moved that is not in the log")?;
         let is_same = match slot {
-            Slot::Held(_, known) => known == record,
-            Slot::Missing(position) => *position == record.position,
+            EntrySlot::Held(_, known) => known == record,
+            EntrySlot::Missing(position) => *position == record.position,
         };
         if !is_same || self.configurations.get(&record.position.index) != record.configuration.as_ref() {
             return Err("a moved entry has changed");
         }
-        *slot = Slot::Held(segment, record.clone());
+        *slot = EntrySlot::Held(segment, record.clone());
         Ok(())
     }
 
@@ -245,8 +245,8 @@ impl DurableState {
 
     /// Creates the state from the summary at the beginning of the oldest segment. Of the entries, it knows only term
     /// and index.
-    pub(super) fn restore(restated: Restated) -> Result<Self, &'static str> {
-        let Restated { hard_state, base, last, base_configuration, terms, configurations } = restated;
+    pub(super) fn restore(restated: GroupCheckpoint) -> Result<Self, &'static str> {
+        let GroupCheckpoint { hard_state, base, last, base_configuration, terms, configurations } = restated;
         let mut state = Self { hard_state, base, base_configuration: Arc::new(base_configuration), ..Self::default() };
         let mut ends = terms.iter().skip(1).map(|next| next.index).chain([last.next()]);
         for (first, end) in terms.iter().zip(&mut ends) {
@@ -255,7 +255,7 @@ impl DurableState {
                 if index != state.last().index.next() {
                     return Err("the terms of a group leave out an entry");
                 }
-                state.slots.push_back(Slot::Missing(LogPosition::new(first.term, index)));
+                state.slots.push_back(EntrySlot::Missing(LogPosition::new(first.term, index)));
                 index = index.next();
             }
         }
@@ -269,11 +269,11 @@ impl DurableState {
     }
 
     /// Returns whether the summary at the beginning of a segment describes exactly this state.
-    pub(super) fn is_restated_by(&self, restated: &Restated) -> bool {
+    pub(super) fn is_restated_by(&self, restated: &GroupCheckpoint) -> bool {
         let mut terms = restated.terms.iter();
         let mut term = None;
         // The summary lists only the first entry of each term.
-        let same_terms = self.slots.iter().map(Slot::position).all(|position| {
+        let same_terms = self.slots.iter().map(EntrySlot::position).all(|position| {
             let is_first = term.replace(position.term) != Some(position.term);
             !is_first || terms.next() == Some(&position)
         });
@@ -288,7 +288,7 @@ impl DurableState {
     }
 }
 
-fn record_of(raw: &Raw<'_>, kind: PayloadKind) -> Result<Record, &'static str> {
+fn record_of(raw: &RawRecord<'_>, kind: PayloadKind) -> Result<Record, &'static str> {
     let configuration = match kind {
         PayloadKind::Noop if !raw.payload.is_empty() => return Err("a no-op has a payload"),
         PayloadKind::Noop | PayloadKind::Command => None,

@@ -125,7 +125,7 @@ fn batch(rng: &mut StdRng, model: &Model) -> Vec<GroupWrite> {
 
 /// Counts the events that a run must cover.
 #[derive(Debug, Default)]
-struct Seen {
+struct Coverage {
     moved: u32,
     retired: u32,
     carried_over: u32,
@@ -134,19 +134,19 @@ struct Seen {
 }
 
 /// A log on a simulated disk, and a reader that follows it.
-struct Run {
+struct RandomRun {
     rng: StdRng,
     disk: SimDisk,
     wal: Option<Wal>,
     reader: DurableReader,
-    seen: Seen,
+    seen: Coverage,
 }
 
-impl Run {
+impl RandomRun {
     fn new(seed: u64) -> Self {
         let disk = SimDisk::new(seed);
         let reader = DurableReader::new(disk.clone(), DIRECTORY);
-        Self { rng: StdRng::seed_from_u64(seed), disk, wal: None, reader, seen: Seen::default() }
+        Self { rng: StdRng::seed_from_u64(seed), disk, wal: None, reader, seen: Coverage::default() }
     }
 
     /// Performs one step on the log. After an `Err` the log has to be opened again.
@@ -191,7 +191,7 @@ impl Run {
         self.wal = None;
     }
 
-    fn look(&mut self) {
+    fn check_reader(&mut self) {
         let (oldest, newest) = self.numbers();
         let changed = self.reader.follow().unwrap();
         let (oldest_now, newest_now) = self.numbers();
@@ -200,23 +200,24 @@ impl Run {
             let mut wal = recovered(&self.disk).unwrap();
             assert_same(&self.reader, &mut wal);
             if newest_now == newest + 1 {
-                self.look_at_carried();
+                self.check_carried();
             }
         }
         self.reader.check().unwrap();
     }
 
     fn numbers(&self) -> (u32, u32) {
-        let number = |segment: Option<&Segment>| segment.map_or(0, |segment| segment.number);
+        let number = |segment: Option<&SegmentCursor>| segment.map_or(0, |segment| segment.number);
         (number(self.reader.segments.front()), number(self.reader.segments.back()))
     }
 
     /// Counts batches that were written again to a new segment after a crash, and whose old copy is still in the
     /// previous one.
-    fn look_at_carried(&mut self) {
+    fn check_carried(&mut self) {
         let mut older = self.reader.segments.iter().rev();
         let (Some(newest), Some(before)) = (older.next(), older.next()) else { return };
-        let is_behind = |segment: &Segment, bytes: &[u8]| record_at(bytes, segment.end + 48, segment.number).is_some();
+        let is_behind =
+            |segment: &SegmentCursor, bytes: &[u8]| record_at(bytes, segment.end + 48, segment.number).is_some();
         let carried = self.disk.with_durable(&before.path, |bytes| is_behind(before, bytes)).unwrap();
         self.seen.carried_over += u32::from(carried && newest.batch > 0);
     }
@@ -238,16 +239,16 @@ impl Run {
 /// starts at the beginning.
 #[test]
 fn reader_and_log_agree_on_durable_state() {
-    let mut all = Seen::default();
+    let mut all = Coverage::default();
     for seed in 0..10 {
-        let mut run = Run::new(seed);
+        let mut run = RandomRun::new(seed);
         for _ in 0..160 {
             match run.step() {
-                Ok(()) => run.look(),
+                Ok(()) => run.check_reader(),
                 Err(LogError::Io { .. } | LogError::Stopped) => {
-                    run.look();
+                    run.check_reader();
                     run.crash();
-                    run.look();
+                    run.check_reader();
                     let last = run.reader.segments.back();
                     run.seen.torn += u32::from(last.is_some_and(|last| last.next_batch() == last.batch));
                 }
@@ -261,7 +262,7 @@ fn reader_and_log_agree_on_durable_state() {
         all.torn += run.seen.torn;
         all.failed_opening += run.seen.failed_opening;
     }
-    let Seen { moved, retired, carried_over, torn, failed_opening } = all;
+    let Coverage { moved, retired, carried_over, torn, failed_opening } = all;
     // Each of these events must have occurred several times. Otherwise the test has not covered it.
     assert!([moved, retired, carried_over, torn, failed_opening].iter().all(|count| *count > 5), "{all:?}");
 }

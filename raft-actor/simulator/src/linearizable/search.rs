@@ -7,7 +7,7 @@ use crate::history::{Action, Answer, Operation, Outcome, Value};
 
 /// The result of the search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum SearchResult {
     /// An order of the operations explains every answer.
     Linearizable,
     /// No order of the operations explains every answer.
@@ -18,17 +18,17 @@ pub(super) enum Verdict {
 
 /// Searches for an order of these operations. All of them are on one key, which is absent at first. `steps_left` is
 /// reduced by the steps that the search takes.
-pub(super) fn decide(operations: &[Operation], steps_left: &mut u64) -> Verdict {
+pub(super) fn decide(operations: &[Operation], steps_left: &mut u64) -> SearchResult {
     match Search::new(operations) {
         Some(search) => search.run(steps_left),
-        None => Verdict::NotLinearizable,
+        None => SearchResult::NotLinearizable,
     }
 }
 
 /// An operation with an answer. Every answer reveals the previous value of the key, so these fields describe the
 /// operation completely.
 #[derive(Debug, Clone, Copy)]
-struct Step {
+struct AnsweredOp {
     called: u64,
     returned: u64,
     index: Option<u64>,
@@ -36,7 +36,7 @@ struct Step {
     leaves: Option<Value>,
 }
 
-impl Step {
+impl AnsweredOp {
     /// Returns `None` if no state of the key explains this answer to this action.
     fn new(operation: &Operation, answer: Answer) -> Option<Self> {
         let returned = operation.returned_us.expect("an operation that has an answer has returned");
@@ -65,12 +65,12 @@ impl Step {
 
 /// The effect of an operation without an answer, if it happens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Effect {
+enum UnknownEffect {
     Set(Option<Value>),
     Swap { expect: Option<Value>, value: Value },
 }
 
-impl Effect {
+impl UnknownEffect {
     fn of(action: Action) -> Option<Self> {
         match action {
             Action::Get => None,
@@ -91,8 +91,8 @@ impl Effect {
 /// Unknown operations with the same effect, in the order of their calls. Each may happen arbitrarily late, so an
 /// explanation that uses a later one can use an earlier one instead. Therefore they are used in this order.
 #[derive(Debug)]
-struct Unknown {
-    effect: Effect,
+struct UnknownOps {
+    effect: UnknownEffect,
     called: Vec<u64>,
     used: usize,
 }
@@ -102,12 +102,12 @@ struct Unknown {
 ///
 /// All other unknown operations can be left out of an explanation, and so can compare-and-swaps that changed nothing.
 /// The operation after them does not depend on them, because its answer would otherwise reveal it.
-fn wanted(steps: &[Step], unknown: &BTreeMap<Effect, Vec<u64>>) -> BTreeSet<Option<Value>> {
+fn wanted(steps: &[AnsweredOp], unknown: &BTreeMap<UnknownEffect, Vec<u64>>) -> BTreeSet<Option<Value>> {
     let mut wanted: BTreeSet<Option<Value>> = steps.iter().map(|step| step.requires).collect();
     loop {
         let before = wanted.len();
         for effect in unknown.keys() {
-            if let Effect::Swap { expect, value } = *effect
+            if let UnknownEffect::Swap { expect, value } = *effect
                 && wanted.contains(&Some(value))
             {
                 wanted.insert(expect);
@@ -121,7 +121,7 @@ fn wanted(steps: &[Step], unknown: &BTreeMap<Effect, Vec<u64>>) -> BTreeSet<Opti
 
 /// Returns whether an answer contains a value that no operation can have written. The search would also find that, but
 /// only after trying every order.
-fn phantoms(steps: &[Step], unknown: &BTreeMap<Effect, Vec<u64>>) -> bool {
+fn has_phantom_value(steps: &[AnsweredOp], unknown: &BTreeMap<UnknownEffect, Vec<u64>>) -> bool {
     let changes = steps.iter().filter(|step| !step.changes_nothing()).map(|step| step.leaves);
     let written: BTreeSet<Option<Value>> = changes.chain(unknown.keys().map(|effect| effect.leaves())).collect();
     steps.iter().any(|step| step.requires.is_some() && !written.contains(&step.requires))
@@ -130,30 +130,30 @@ fn phantoms(steps: &[Step], unknown: &BTreeMap<Effect, Vec<u64>>) -> bool {
 /// Returns the operations that an explanation may need: all with an answer, and the unknown ones whose effect another
 /// operation may need.
 pub(super) fn relevant(operations: &[Operation]) -> Vec<Operation> {
-    let (steps, unknown) = sort_out(operations);
+    let (steps, unknown) = answered_ops(operations);
     let wanted = wanted(&steps.unwrap_or_default(), &unknown);
     let matters = |operation: &&Operation| match operation.outcome {
         Outcome::Done(_) => true,
         Outcome::Failed => false,
-        Outcome::Unknown => Effect::of(operation.action).is_some_and(|effect| wanted.contains(&effect.leaves())),
+        Outcome::Unknown => UnknownEffect::of(operation.action).is_some_and(|effect| wanted.contains(&effect.leaves())),
     };
     operations.iter().filter(matters).copied().collect()
 }
 
 /// Returns the operations with answers, or `None` if no state explains one of the answers. Also returns the effects of
 /// unknown operations, with the times of their calls.
-fn sort_out(operations: &[Operation]) -> (Option<Vec<Step>>, BTreeMap<Effect, Vec<u64>>) {
+fn answered_ops(operations: &[Operation]) -> (Option<Vec<AnsweredOp>>, BTreeMap<UnknownEffect, Vec<u64>>) {
     let mut steps = Some(Vec::new());
-    let mut unknown: BTreeMap<Effect, Vec<u64>> = BTreeMap::new();
+    let mut unknown: BTreeMap<UnknownEffect, Vec<u64>> = BTreeMap::new();
     for operation in operations {
         match operation.outcome {
-            Outcome::Done(answer) => match (Step::new(operation, answer), &mut steps) {
+            Outcome::Done(answer) => match (AnsweredOp::new(operation, answer), &mut steps) {
                 (Some(step), Some(steps)) => steps.push(step),
                 (None, _) | (_, None) => steps = None,
             },
             Outcome::Failed => {}
             Outcome::Unknown => {
-                if let Some(effect) = Effect::of(operation.action) {
+                if let Some(effect) = UnknownEffect::of(operation.action) {
                     unknown.entry(effect).or_default().push(operation.called_us);
                 }
             }
@@ -163,7 +163,7 @@ fn sort_out(operations: &[Operation]) -> (Option<Vec<Step>>, BTreeMap<Effect, Ve
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Move {
+enum SearchMove {
     /// Places the answered operation with this index next in the linearization.
     Take(usize),
     /// Places the next operation from this group of operations with unknown outcome. It then takes effect.
@@ -171,23 +171,23 @@ enum Move {
 }
 
 /// A move of the search, with the earlier state that is needed to undo it.
-struct Made {
-    made: Move,
+struct UndoRecord {
+    made: SearchMove,
     value: Option<Value>,
     dangling: bool,
 }
 
 /// A point to which the search can backtrack: the number of moves that led there, and the moves still to be tried.
-struct Fork {
+struct BacktrackPoint {
     trail: usize,
-    moves: Vec<Move>,
+    moves: Vec<SearchMove>,
 }
 
 /// A depth-first search over the orders, which never visits the same set of placed operations with the same state twice
 /// (Lowe).
 struct Search {
     /// The operations with answers, in the order of their calls.
-    steps: Vec<Step>,
+    steps: Vec<AnsweredOp>,
     taken: Vec<bool>,
     /// All operations before this index in `steps` are already placed in the linearization.
     low: usize,
@@ -196,7 +196,7 @@ struct Search {
     /// are placed.
     by_index: Vec<usize>,
     indexed_taken: usize,
-    unknown: Vec<Unknown>,
+    unknown: Vec<UnknownOps>,
     /// The current value of the key.
     value: Option<Value>,
     /// Whether the last placed operation was an unknown one. The next one must need its effect; otherwise the unknown
@@ -204,12 +204,12 @@ struct Search {
     dangling: bool,
     /// Identifies the set of operations placed so far: the exclusive or of one pseudorandom number for each.
     placed: u128,
-    trail: Vec<Made>,
+    trail: Vec<UndoRecord>,
 }
 
 impl Search {
     fn new(operations: &[Operation]) -> Option<Self> {
-        let (steps, mut unknown) = sort_out(operations);
+        let (steps, mut unknown) = answered_ops(operations);
         let mut steps = steps?;
         steps.sort_by_key(|step| (step.called, step.returned));
         let mut by_index: Vec<usize> = (0..steps.len()).filter(|at| steps[*at].index.is_some()).collect();
@@ -219,12 +219,12 @@ impl Search {
         }
         let wanted = wanted(&steps, &unknown);
         unknown.retain(|effect, _| wanted.contains(&effect.leaves()));
-        if phantoms(&steps, &unknown) {
+        if has_phantom_value(&steps, &unknown) {
             return None;
         }
-        let in_order = |(effect, mut called): (Effect, Vec<u64>)| {
+        let in_order = |(effect, mut called): (UnknownEffect, Vec<u64>)| {
             called.sort_unstable();
-            Unknown { effect, called, used: 0 }
+            UnknownOps { effect, called, used: 0 }
         };
         Some(Self {
             taken: vec![false; steps.len()],
@@ -241,47 +241,47 @@ impl Search {
         })
     }
 
-    fn run(mut self, steps_left: &mut u64) -> Verdict {
+    fn run(mut self, steps_left: &mut u64) -> SearchResult {
         let mut seen = BTreeSet::new();
-        let mut forks: Vec<Fork> = Vec::new();
+        let mut forks: Vec<BacktrackPoint> = Vec::new();
         while *steps_left > 0 {
             *steps_left -= 1;
-            self.take_what_changes_nothing();
+            self.place_matching_reads();
             if self.taken_count == self.steps.len() {
-                return Verdict::Linearizable;
+                return SearchResult::Linearizable;
             }
-            let moves = if seen.insert(self.situation()) { self.moves() } else { Vec::new() };
-            forks.push(Fork { trail: self.trail.len(), moves });
+            let moves = if seen.insert(self.state_hash()) { self.moves() } else { Vec::new() };
+            forks.push(BacktrackPoint { trail: self.trail.len(), moves });
             loop {
-                let Some(fork) = forks.last_mut() else { return Verdict::NotLinearizable };
+                let Some(fork) = forks.last_mut() else { return SearchResult::NotLinearizable };
                 let (trail, next) = (fork.trail, fork.moves.pop());
                 self.undo_to(trail);
                 match next {
-                    Some(next) => break self.make(next),
+                    Some(next) => break self.make_move(next),
                     None => forks.pop(),
                 };
             }
         }
-        Verdict::Undecided
+        SearchResult::Undecided
     }
 
     /// Returns a 128-bit hash of the search's current state. States with the same hash allow the same moves. If two
     /// different states had the same hash, a linearizable history could be refused. The probability is below 2^-80 for
     /// any search that ends.
-    fn situation(&self) -> u128 {
-        let value = self.value.map_or(0, |value| mark(0, value));
+    fn state_hash(&self) -> u128 {
+        let value = self.value.map_or(0, |value| pair_hash(0, value));
         self.placed ^ value ^ u128::from(self.dangling)
     }
 
     /// Places the reads that agree with the current value. Placing them now never rules out a solution.
-    fn take_what_changes_nothing(&mut self) {
+    fn place_matching_reads(&mut self) {
         loop {
             let fits = |at: &usize| {
                 let step = &self.steps[*at];
                 step.requires == self.value && step.changes_nothing() && self.is_next_in_log(*at)
             };
             let Some(at) = self.next_steps().find(fits) else { return };
-            self.make(Move::Take(at));
+            self.make_move(SearchMove::Take(at));
         }
     }
 
@@ -305,50 +305,50 @@ impl Search {
     }
 
     /// Returns the moves that the search can try from its current state, the most promising last.
-    fn moves(&self) -> Vec<Move> {
+    fn moves(&self) -> Vec<SearchMove> {
         let next: Vec<usize> = self.next_steps().filter(|at| self.is_next_in_log(*at)).collect();
         let now = self.next_steps().map(|at| self.steps[at].returned).min().unwrap_or(u64::MAX);
-        let can_happen = |unknown: &Unknown| unknown.called.get(unknown.used).is_some_and(|called| *called <= now);
+        let can_happen = |unknown: &UnknownOps| unknown.called.get(unknown.used).is_some_and(|called| *called <= now);
         // The effect of an unknown operation must be needed by an answer that may come next, or by another unknown
         // operation.
         let mut needed: BTreeSet<Option<Value>> = next.iter().map(|at| self.steps[*at].requires).collect();
         for unknown in self.unknown.iter().filter(|unknown| can_happen(unknown)) {
-            if let Effect::Swap { expect, .. } = unknown.effect {
+            if let UnknownEffect::Swap { expect, .. } = unknown.effect {
                 needed.insert(expect);
             }
         }
-        let useful = |unknown: &Unknown| {
+        let useful = |unknown: &UnknownOps| {
             let follows = match unknown.effect {
-                Effect::Set(_) => !self.dangling,
-                Effect::Swap { expect, .. } => expect == self.value,
+                UnknownEffect::Set(_) => !self.dangling,
+                UnknownEffect::Swap { expect, .. } => expect == self.value,
             };
             let leaves = unknown.effect.leaves();
             follows && leaves != self.value && needed.contains(&leaves) && can_happen(unknown)
         };
         let groups = (0..self.unknown.len()).filter(|group| useful(&self.unknown[*group]));
-        let mut moves: Vec<Move> = groups.map(Move::Use).collect();
+        let mut moves: Vec<SearchMove> = groups.map(SearchMove::Use).collect();
         let mut fitting: Vec<usize> = next.into_iter().filter(|at| self.steps[*at].requires == self.value).collect();
         fitting.sort_by_key(|at| Reverse(self.steps[*at].returned));
-        moves.extend(fitting.into_iter().map(Move::Take));
+        moves.extend(fitting.into_iter().map(SearchMove::Take));
         moves
     }
 
-    fn make(&mut self, made: Move) {
-        self.trail.push(Made { made, value: self.value, dangling: self.dangling });
+    fn make_move(&mut self, made: SearchMove) {
+        self.trail.push(UndoRecord { made, value: self.value, dangling: self.dangling });
         match made {
-            Move::Take(at) => {
+            SearchMove::Take(at) => {
                 self.taken[at] = true;
                 self.taken_count += 1;
                 self.indexed_taken += usize::from(self.steps[at].index.is_some());
-                self.placed ^= mark(1, at as u64);
+                self.placed ^= pair_hash(1, at as u64);
                 self.value = self.steps[at].leaves;
                 self.dangling = false;
                 while self.taken.get(self.low) == Some(&true) {
                     self.low += 1;
                 }
             }
-            Move::Use(group) => {
-                self.placed ^= mark(2 + group as u64, self.unknown[group].used as u64);
+            SearchMove::Use(group) => {
+                self.placed ^= pair_hash(2 + group as u64, self.unknown[group].used as u64);
                 self.unknown[group].used += 1;
                 self.value = self.unknown[group].effect.leaves();
                 self.dangling = true;
@@ -358,18 +358,18 @@ impl Search {
 
     fn undo_to(&mut self, trail: usize) {
         while self.trail.len() > trail {
-            let Made { made, value, dangling } = self.trail.pop().expect("it is longer than that");
+            let UndoRecord { made, value, dangling } = self.trail.pop().expect("it is longer than that");
             match made {
-                Move::Take(at) => {
+                SearchMove::Take(at) => {
                     self.taken[at] = false;
                     self.taken_count -= 1;
                     self.indexed_taken -= usize::from(self.steps[at].index.is_some());
-                    self.placed ^= mark(1, at as u64);
+                    self.placed ^= pair_hash(1, at as u64);
                     self.low = self.low.min(at);
                 }
-                Move::Use(group) => {
+                SearchMove::Use(group) => {
                     self.unknown[group].used -= 1;
-                    self.placed ^= mark(2 + group as u64, self.unknown[group].used as u64);
+                    self.placed ^= pair_hash(2 + group as u64, self.unknown[group].used as u64);
                 }
             }
             self.value = value;
@@ -379,7 +379,7 @@ impl Search {
 }
 
 /// Returns a pseudorandom 128-bit number for this pair. The hash of the search's state is composed of such numbers.
-fn mark(kind: u64, number: u64) -> u128 {
+fn pair_hash(kind: u64, number: u64) -> u128 {
     let low = mix(mix(kind.wrapping_add(0x9e37_79b9_7f4a_7c15)) ^ number);
     let high = mix(mix(kind.wrapping_add(0xd1b5_4a32_d192_ed03)).wrapping_add(number));
     (u128::from(high) << 64) | u128::from(low)

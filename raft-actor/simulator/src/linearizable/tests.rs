@@ -5,10 +5,10 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 use crate::history::{Action, Answer, Value};
 
-mod every_order;
+mod brute_force;
 mod register;
 
-use register::Mix;
+use register::HistoryParameters;
 
 fn operation(client: u64, called: u64, returned: u64, action: Action, outcome: Outcome) -> Operation {
     Operation { client, key: 1, action, called_us: called, returned_us: Some(returned), outcome }
@@ -180,7 +180,10 @@ fn overlong_search_is_reported() {
 
 #[test]
 fn prefix_of_linearizable_history_is_accepted() {
-    let history = register::history(&mut StdRng::seed_from_u64(7), Mix { operations: 120, ..Mix::HARD });
+    let history = register::history(
+        &mut StdRng::seed_from_u64(7),
+        HistoryParameters { operations: 120, ..HistoryParameters::HARD },
+    );
     for end in (0..history.last().unwrap().called_us).step_by(97) {
         accepted(&until(&history, end));
     }
@@ -191,7 +194,7 @@ proptest! {
 
     #[test]
     fn history_of_real_register_is_accepted(seed: u64, hard: bool, unique: bool) {
-        let mix = Mix { values: if unique { None } else { Some(4) }, ..if hard { Mix::HARD } else { Mix::EASY } };
+        let mix = HistoryParameters { values: if unique { None } else { Some(4) }, ..if hard { HistoryParameters::HARD } else { HistoryParameters::EASY } };
         let history = register::history(&mut StdRng::seed_from_u64(seed), mix);
         prop_assert_eq!(check(&history), Ok(()));
     }
@@ -199,7 +202,7 @@ proptest! {
     #[test]
     fn older_value_read_after_newer_is_caught(seed: u64) {
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut history = register::history(&mut rng, Mix::HARD);
+        let mut history = register::history(&mut rng, HistoryParameters::HARD);
         let reads = history.iter().enumerate().filter_map(|(at, operation)| match operation.outcome {
             Outcome::Done(Answer::Found(found)) => Some((at, operation.called_us, operation.returned_us?, found)),
             _ => None,
@@ -213,13 +216,13 @@ proptest! {
         let Some(second) = pick(first.2, &[first.3], &reads) else { return Ok(()) };
         let Some(third) = pick(second.2, &[], &reads) else { return Ok(()) };
         history[third.0].outcome = Outcome::Done(Answer::Found(first.3));
-        prop_assert_eq!(decide(&history, &mut { STEPS_MAX }), Verdict::NotLinearizable);
+        prop_assert_eq!(decide(&history, &mut { STEPS_MAX }), SearchResult::NotLinearizable);
     }
 
     #[test]
     fn value_never_written_is_caught(seed: u64) {
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut history = register::history(&mut rng, Mix::HARD);
+        let mut history = register::history(&mut rng, HistoryParameters::HARD);
         let at = rng.random_range(0..history.len());
         let answer = match history[at].outcome {
             Outcome::Done(Answer::Found(_)) => Answer::Found(Some(u64::MAX)),
@@ -228,14 +231,14 @@ proptest! {
             Outcome::Failed | Outcome::Unknown => return Ok(()),
         };
         history[at].outcome = Outcome::Done(answer);
-        prop_assert_eq!(decide(&history, &mut { STEPS_MAX }), Verdict::NotLinearizable);
+        prop_assert_eq!(decide(&history, &mut { STEPS_MAX }), SearchResult::NotLinearizable);
     }
 
     #[test]
     fn forgotten_acked_write_is_caught(seed: u64) {
         // The register never got the write, but its client was told that it was done.
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut history = register::history(&mut rng, Mix { unknown_percent: 0, ..Mix::HARD });
+        let mut history = register::history(&mut rng, HistoryParameters { unknown_percent: 0, ..HistoryParameters::HARD });
         let at = rng.random_range(0..history.len());
         let action = Action::Put(u64::MAX);
         let previous = match history[at].outcome {
@@ -247,18 +250,18 @@ proptest! {
         history[at] = Operation { action, outcome: Outcome::Done(answer), ..history[at] };
         let end = history.iter().filter_map(|operation| operation.returned_us).max().unwrap();
         history.push(get(99, end + 1, end + 2, Some(u64::MAX - 1)));
-        prop_assert_eq!(decide(&history, &mut { STEPS_MAX }), Verdict::NotLinearizable);
+        prop_assert_eq!(decide(&history, &mut { STEPS_MAX }), SearchResult::NotLinearizable);
     }
 
     #[test]
     fn search_agrees_with_brute_force(seed: u64) {
-        let history = every_order::small_history(&mut StdRng::seed_from_u64(seed));
-        let expected = every_order::explains(&history);
+        let history = brute_force::small_history(&mut StdRng::seed_from_u64(seed));
+        let expected = brute_force::explains(&history);
         let verdict = decide(&history, &mut { STEPS_MAX });
-        prop_assert_eq!(verdict == Verdict::Linearizable, expected, "{:?} of {:#?}", verdict, history);
+        prop_assert_eq!(verdict == SearchResult::Linearizable, expected, "{:?} of {:#?}", verdict, history);
         if !expected {
             // The counterexample by itself has no explanation either.
-            prop_assert!(!every_order::explains(&refused(&history)));
+            prop_assert!(!brute_force::explains(&refused(&history)));
         }
     }
 }

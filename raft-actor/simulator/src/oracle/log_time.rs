@@ -15,21 +15,21 @@ const ACCURACY: Duration = Duration::from_millis(11);
 
 /// When entries were appended, and which times the commands among them had.
 #[derive(Debug, Default)]
-pub(crate) struct Stamps {
+pub(crate) struct LogTimeRecords {
     /// When each entry was appended. A command is removed when it is applied for the first time.
     appended: BTreeMap<LogPosition, Time>,
     /// The command whose log time is furthest behind real time. It sets the lowest limit for later commands.
-    slowest: Option<Command>,
+    slowest: Option<StampedCommand>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Command {
+struct StampedCommand {
     position: LogPosition,
     appended: Time,
     time: Duration,
 }
 
-impl Stamps {
+impl LogTimeRecords {
     /// Records that a leader has appended the entries after `before`, through `last`. `now`: the fastest clock's time.
     pub(crate) fn appended(&mut self, before: LogIndex, last: LogPosition, now: Time) {
         for index in before.next().get()..=last.index.get() {
@@ -40,7 +40,7 @@ impl Stamps {
     /// Checks the time that a state machine has got with the command at `position`.
     pub(super) fn check(&mut self, node: NodeId, position: LogPosition, time: Duration) -> Verdict {
         let Some(appended) = self.appended.remove(&position) else { return Ok(()) };
-        let command = Command { position, appended, time };
+        let command = StampedCommand { position, appended, time };
         let slowest = *self.slowest.get_or_insert(command);
         let (counted, passed) = (time.saturating_sub(slowest.time), appended.since(slowest.appended));
         if counted > passed + ACCURACY {

@@ -24,13 +24,13 @@ fn node(id: u64) -> NodeId {
 /// A scripted cluster: only the checker of client outcomes (`Oracle`) is real, and each event happens when the test
 /// says so.
 #[derive(Default)]
-struct Story {
+struct ScriptedCluster {
     oracle: Oracle,
     now_us: u64,
     last_request: u64,
 }
 
-impl Story {
+impl ScriptedCluster {
     fn calls(&mut self, kind: Kind) -> u64 {
         self.now_us += 10;
         self.last_request += 1;
@@ -73,14 +73,14 @@ fn breaks(invariant: &str, verdict: Verdict) {
 
 #[test]
 fn acked_write_never_applied_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     let write = story.calls(Kind::Write);
     breaks("acknowledged_is_applied", story.returns(write, done(3)));
 }
 
 #[test]
 fn acked_write_at_other_index_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     let (one, two) = (story.calls(Kind::Write), story.calls(Kind::Write));
     story.applies(3, one).unwrap();
     story.applies(4, two).unwrap();
@@ -89,7 +89,7 @@ fn acked_write_at_other_index_is_caught() {
 
 #[test]
 fn overwritten_acked_write_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     story.writes(3);
     let other = story.calls(Kind::Write);
     breaks("one_log", story.oracle.applied(node(2), LogIndex::ZERO, at(3), other, 0));
@@ -97,7 +97,7 @@ fn overwritten_acked_write_is_caught() {
 
 #[test]
 fn acked_write_skipped_by_a_node_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     story.writes(3);
     let other = story.calls(Kind::Write);
     breaks("nothing_is_skipped", story.oracle.applied(node(2), LogIndex::ZERO, at(5), other, 0));
@@ -105,7 +105,7 @@ fn acked_write_skipped_by_a_node_is_caught() {
 
 #[test]
 fn acked_write_missing_at_the_end_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     story.writes(3);
     story.writes(5);
     story.oracle.finish([(node(1), LogIndex::new(5)), (node(2), LogIndex::new(5))]).unwrap();
@@ -114,7 +114,7 @@ fn acked_write_missing_at_the_end_is_caught() {
 
 #[test]
 fn write_never_sent_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     breaks("no_phantom_write", story.applies(3, 99));
     let read = story.calls(Kind::Read);
     breaks("no_phantom_write", story.applies(3, read));
@@ -122,7 +122,7 @@ fn write_never_sent_is_caught() {
 
 #[test]
 fn write_that_is_applied_twice_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     let write = story.writes(3);
     breaks("applied_once", story.applies(4, write));
     let unknown = story.calls(Kind::Write);
@@ -133,7 +133,7 @@ fn write_that_is_applied_twice_is_caught() {
 
 #[test]
 fn applying_a_failed_write_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     let write = story.calls(Kind::Write);
     story.returns(write, Fate::Failed).unwrap();
     breaks("failed_is_not_applied", story.applies(3, write));
@@ -144,13 +144,13 @@ fn applying_a_failed_write_is_caught() {
 
 #[test]
 fn write_overtaking_earlier_one_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     story.writes(5);
     let later = story.calls(Kind::Write);
     breaks("real_time_order", story.oracle.applied(node(2), LogIndex::ZERO, at(4), later, 0));
     // Two concurrent writes may be applied in any order. But after another member has applied a later entry, it is too
     // late to apply one at index 4.
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     let (one, two) = (story.calls(Kind::Write), story.calls(Kind::Write));
     story.applies(5, one).unwrap();
     breaks("nothing_is_skipped", story.oracle.applied(node(2), LogIndex::ZERO, at(4), two, 0));
@@ -158,7 +158,7 @@ fn write_overtaking_earlier_one_is_caught() {
 
 #[test]
 fn apply_on_diverged_state_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     let first = story.writes(3);
     let second = story.writes(5);
     story.oracle.applied(node(2), LogIndex::ZERO, at(3), first, 0).unwrap();
@@ -169,7 +169,7 @@ fn apply_on_diverged_state_is_caught() {
 
 #[test]
 fn nodes_that_respond_differently_are_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     let write = story.writes(3);
     story.oracle.applied(node(2), LogIndex::ZERO, at(3), write, 0).unwrap();
     breaks("same_response", story.oracle.applied(node(3), LogIndex::ZERO, at(3), write, 1));
@@ -177,7 +177,7 @@ fn nodes_that_respond_differently_are_caught() {
 
 #[test]
 fn wrong_response_to_client_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     let write = story.calls(Kind::Write);
     story.applies(3, write).unwrap();
     breaks("told_what_was_responded", story.returns(write, Fate::Done { index: LogIndex::new(3), answer: 1 }));
@@ -185,7 +185,7 @@ fn wrong_response_to_client_is_caught() {
 
 #[test]
 fn linearizable_read_sees_earlier_acked_writes() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     let early = story.calls(Kind::Read);
     story.writes(3);
     story.returns(early, done(0)).unwrap();
@@ -195,7 +195,7 @@ fn linearizable_read_sees_earlier_acked_writes() {
 
 #[test]
 fn linearizable_reads_never_go_back() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     let write = story.calls(Kind::Write);
     story.applies(3, write).unwrap();
     let beside = story.calls(Kind::Read);
@@ -206,7 +206,7 @@ fn linearizable_reads_never_go_back() {
 
 #[test]
 fn read_of_future_or_invented_state_is_caught() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     story.writes(3);
     breaks("reads_see_a_state", story.reads(Kind::Read, 4));
     breaks("reads_see_a_state", story.reads(Kind::LocalRead(node(1)), 2));
@@ -215,7 +215,7 @@ fn read_of_future_or_invented_state_is_caught() {
 /// Local reads may be stale, but never go back as long as their node runs.
 #[test]
 fn local_reads_may_be_stale_but_are_monotonic() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     story.writes(3);
     story.writes(4);
     let local = Kind::LocalRead(node(2));
@@ -232,7 +232,7 @@ fn local_reads_may_be_stale_but_are_monotonic() {
 
 #[test]
 fn violation_names_client_request_and_time() {
-    let mut story = Story::default();
+    let mut story = ScriptedCluster::default();
     story.writes(3);
     let violation = story.reads(Kind::Read, 0).unwrap_err().to_string();
     let expected = "linearizable_read: 3 had been seen when it was called: read 2, called at 30 us, done at 0";

@@ -29,12 +29,12 @@ impl StateMachine for Sum {
     }
 }
 
-struct Story {
+struct ScriptedCluster {
     oracle: Oracle,
     replay: Replay<Sum>,
 }
 
-impl Story {
+impl ScriptedCluster {
     /// Requests 1, 2 and 3 add 5, 6 and 7 at the indexes 10, 20 and 30. The oracle and the replay get the true results.
     fn new() -> Self {
         let mut story = Self { oracle: Oracle::default(), replay: Replay::new(Sum::default) };
@@ -54,8 +54,8 @@ impl Story {
         self.calls(request, Request::Write(add));
         let position = LogPosition::new(Term::new(1), LogIndex::new(10 * request));
         let end = self.oracle.end();
-        self.oracle.applied(NodeId::from(1), end, position, request, number_of(&response)).unwrap();
-        self.replay.follow(&self.oracle, &Words::default())
+        self.oracle.applied(NodeId::from(1), end, position, request, hash_of(&response)).unwrap();
+        self.replay.follow(&self.oracle, &RecentResponses::default())
     }
 
     fn reads(&mut self, request: u64, times: u64, index: u64, answer: u64) -> Verdict {
@@ -66,7 +66,7 @@ impl Story {
 
 #[test]
 fn correct_machine_is_accepted() {
-    let mut story = Story::new();
+    let mut story = ScriptedCluster::new();
     story.reads(10, 2, 30, 760).unwrap();
     story.reads(11, 3, 10, 150).unwrap();
     story.reads(12, 1, 0, 0).unwrap();
@@ -75,21 +75,21 @@ fn correct_machine_is_accepted() {
 
 #[test]
 fn response_that_the_log_does_not_explain_is_caught() {
-    let violation = Story::new().applies(4, 1, 419).unwrap_err();
+    let violation = ScriptedCluster::new().applies(4, 1, 419).unwrap_err();
     assert_eq!(violation.invariant, "response_of_a_replay", "{violation}");
     assert!(violation.what.contains("request 4 at 40@1"), "{violation}");
 }
 
 #[test]
 fn answer_from_wrong_state_is_caught() {
-    let mut story = Story::new();
+    let mut story = ScriptedCluster::new();
     assert_eq!(story.reads(10, 1, 30, 170).unwrap_err().invariant, "answer_of_a_replay");
 }
 
 #[test]
 fn answer_from_past_state_is_checked_at_the_end() {
     for (answer, holds) in [(170, true), (380, false)] {
-        let mut story = Story::new();
+        let mut story = ScriptedCluster::new();
         story.reads(10, 1, 20, answer).unwrap();
         assert_eq!(story.replay.finish(&story.oracle, &BTreeMap::new()).is_ok(), holds);
     }
@@ -97,34 +97,34 @@ fn answer_from_past_state_is_checked_at_the_end() {
 
 #[test]
 fn unanswered_command_may_still_be_applied() {
-    let mut story = Story::new();
+    let mut story = ScriptedCluster::new();
     story.calls(4, Request::Write(1));
     story.oracle.returned(4, 40, Fate::Unknown).unwrap();
     story.replay.unanswered(4, true);
     story.calls(5, Request::Read(1));
     story.replay.unanswered(5, false);
     let position = LogPosition::new(Term::new(2), LogIndex::new(50));
-    story.oracle.applied(NodeId::from(2), LogIndex::new(30), position, 4, number_of(&430_u64)).unwrap();
-    story.replay.follow(&story.oracle, &Words::default()).unwrap();
+    story.oracle.applied(NodeId::from(2), LogIndex::new(30), position, 4, hash_of(&430_u64)).unwrap();
+    story.replay.follow(&story.oracle, &RecentResponses::default()).unwrap();
     assert_eq!(story.replay.asked.len(), 4, "the commands of the log, and nothing else");
 }
 
 #[test]
 fn applied_failed_command_ends_replay_cleanly() {
-    let mut story = Story::new();
+    let mut story = ScriptedCluster::new();
     story.calls(4, Request::Write(1));
     let position = LogPosition::new(Term::new(1), LogIndex::new(40));
-    story.oracle.applied(NodeId::from(1), LogIndex::new(30), position, 4, number_of(&420_u64)).unwrap();
+    story.oracle.applied(NodeId::from(1), LogIndex::new(30), position, 4, hash_of(&420_u64)).unwrap();
     assert_eq!(story.oracle.returned(4, 40, Fate::Failed).unwrap_err().invariant, "failed_is_not_applied");
     story.replay.unanswered(4, false);
-    story.replay.follow(&story.oracle, &Words::default()).unwrap();
+    story.replay.follow(&story.oracle, &RecentResponses::default()).unwrap();
 }
 
 /// A state machine that claims to keep its state on a disk.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Durable;
+struct FakeDurable;
 
-impl StateMachine for Durable {
+impl StateMachine for FakeDurable {
     type Command = ();
     type Response = ();
     type Query = ();
@@ -141,24 +141,24 @@ impl StateMachine for Durable {
 
 #[test]
 fn machine_with_initial_state_is_not_replayed() {
-    let mut replay = Replay::new(|| Durable);
+    let mut replay = Replay::new(|| FakeDurable);
     let mut oracle = Oracle::default();
     oracle.called(1, 1, Kind::Write);
     replay.called(1, &Request::Write(()));
     let position = LogPosition::new(Term::new(1), LogIndex::new(8));
     oracle.applied(NodeId::from(1), LogIndex::ZERO, position, 1, 12345).unwrap();
-    replay.follow(&oracle, &Words::default()).unwrap();
+    replay.follow(&oracle, &RecentResponses::default()).unwrap();
 }
 
 /// A faulty state machine that gives a wrong answer to every tenth query of a process.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Moody {
+struct WrongAnswers {
     sum: u64,
     #[serde(skip)]
     questions: Cell<u64>,
 }
 
-impl StateMachine for Moody {
+impl StateMachine for WrongAnswers {
     type Command = u64;
     type Response = ();
     type Query = ();
@@ -178,7 +178,7 @@ impl StateMachine for Moody {
 fn nondeterministic_machine_is_caught() {
     // A restarted process counts from 0 again. The state machine of the replay never restarts.
     let faults = Faults::of([FaultKind::Crash, FaultKind::RestartStorm]);
-    let cluster = SimCluster::<Moody>::of(3).faults(faults).lasting(Duration::from_secs(20));
+    let cluster = SimCluster::<WrongAnswers>::of(3).faults(faults).lasting(Duration::from_secs(20));
     let ask = |_: usize, chance: &mut Chance| match chance.between(0..=1) {
         0 => Request::Read(()),
         add => Request::Write(add),
@@ -189,19 +189,19 @@ fn nondeterministic_machine_is_caught() {
 
 /// A faulty state machine that has a different state in each process, but gives the same answers.
 #[derive(Clone, Serialize, Deserialize)]
-struct Sly {
+struct DivergingState {
     sum: u64,
     whose: u64,
 }
 
-impl Default for Sly {
+impl Default for DivergingState {
     fn default() -> Self {
         thread_local!(static MADE: Cell<u64> = const { Cell::new(0) });
         Self { sum: 0, whose: MADE.replace(MADE.get() + 1) }
     }
 }
 
-impl StateMachine for Sly {
+impl StateMachine for DivergingState {
     type Command = u64;
     type Response = ();
     type Query = ();
@@ -218,7 +218,7 @@ impl StateMachine for Sly {
 
 #[test]
 fn hidden_state_divergence_is_caught_in_short_run() {
-    let cluster = SimCluster::<Sly>::of(3).faults(Faults::none()).lasting(Duration::from_secs(1));
+    let cluster = SimCluster::<DivergingState>::of(3).faults(Faults::none()).lasting(Duration::from_secs(1));
     let failure = cluster.run(1, |_: usize, _: &mut Chance| Request::Write(1)).unwrap_err();
     assert_eq!(failure.violation.invariant, "equal_states", "{failure}");
 }

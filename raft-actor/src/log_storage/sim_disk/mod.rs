@@ -79,7 +79,7 @@ struct DiskState {
     room: Option<u64>,
     /// Maximum total size of all files in bytes, if that is limited.
     quota: Option<u64>,
-    happened: Happened,
+    happened: DiskFaultCounts,
     /// The version of the disk's content. It increases whenever durable data changes.
     version: u64,
     /// The version at which file names last became durable.
@@ -132,7 +132,7 @@ pub struct Loss {
 
 /// Counts the faults that have happened. Faults that were only ordered are not included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Happened {
+pub struct DiskFaultCounts {
     /// Number of failed syncs.
     pub failed_syncs: u64,
     /// Number of failed reads.
@@ -181,7 +181,7 @@ impl SimDisk {
             orders: PendingFaults::default(),
             room: None,
             quota: None,
-            happened: Happened::default(),
+            happened: DiskFaultCounts::default(),
             version: 1,
             names_version: 1,
             emptied_version: 0,
@@ -371,7 +371,7 @@ impl SimDisk {
     }
 
     /// Returns the number of faults that have happened so far.
-    pub fn happened(&self) -> Happened {
+    pub fn happened(&self) -> DiskFaultCounts {
         self.state().happened
     }
 }
@@ -471,3 +471,7 @@ impl DiskState {
         self.files.retain(|id, file| file.opened > 0 || names.leads_to(*id));
     }
 }
+
+#[doc(hidden)]
+#[deprecated = "use `DiskFaultCounts`"]
+pub type Happened = DiskFaultCounts;

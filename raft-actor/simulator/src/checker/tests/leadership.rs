@@ -7,7 +7,7 @@ use raft_actor::consensus::{
 use super::world::{ModelDisk, World};
 use super::{at, node, refused};
 use crate::checker::Verdict;
-use crate::checker::member::Facts;
+use crate::checker::member::State;
 
 const STALL_MS_MAX: u64 = 500;
 
@@ -29,7 +29,7 @@ fn waiting(n: u64) -> World {
 }
 
 /// Returns a quiescent group.
-fn at_rest() -> World {
+fn quiescent_cluster() -> World {
     let mut world = settled();
     while !world.raft(1).is_quiescent() {
         world.tick(1);
@@ -46,7 +46,7 @@ impl World {
     }
 
     /// Lets a server process a message, change its state as `change` says, and emit these effects.
-    fn becomes(&mut self, n: u64, input: &Input, effects: &[Effect], change: impl Fn(&mut Facts)) -> Verdict {
+    fn becomes(&mut self, n: u64, input: &Input, effects: &[Effect], change: impl Fn(&mut State)) -> Verdict {
         self.checker.at(self.now);
         self.checker.before(node(n), input, self.now);
         let member = self.checker.members.get_mut(&node(n)).unwrap();
@@ -55,7 +55,7 @@ impl World {
         let (before, mut after) = (run.facts, run.facts);
         change(&mut after);
         let raft = self.servers[&node(n)].raft.as_ref().unwrap();
-        self.checker.known.check_office(node(n), run, &before, &after, waits_since, raft, effects)
+        self.checker.known.check_leadership(node(n), run, &before, &after, waits_since, raft, effects)
     }
 
     fn gives_its_vote(&mut self, n: u64) -> Verdict {
@@ -160,7 +160,7 @@ fn term_raised_by_non_member_is_caught() {
 
 #[test]
 fn leader_quiescing_before_followers_is_caught() {
-    let mut world = at_rest();
+    let mut world = quiescent_cluster();
     world.idle_step(1, &[]).unwrap();
     world.checker.known.rests.retain(|(member, _), _| *member != node(3));
     refused(world.idle_step(1, &[]), "leaders_rest_last");
@@ -170,7 +170,7 @@ fn leader_quiescing_before_followers_is_caught() {
 /// it may still become quiescent in its old term.
 #[test]
 fn stale_leader_may_quiesce_in_older_term() {
-    let mut world = at_rest();
+    let mut world = quiescent_cluster();
     world.cut.push(node(1));
     world.elect(2);
     world.change(2, &[2, 3], &[]).unwrap();

@@ -7,7 +7,7 @@ use raft_actor::consensus::{Effect, LogIndex, ReadId, Settings, Term};
 use super::world::World;
 use super::{node, refused};
 use crate::checker::Verdict;
-use crate::checker::member::{Cause, Facts};
+use crate::checker::member::{InputSummary, State};
 
 /// Returns a cluster of three servers with lease reads. n1 leads, and all have just heard from it.
 fn settled() -> World {
@@ -29,22 +29,22 @@ impl World {
         let (read, index) = (ReadId(5), LogIndex::new(3));
         self.checker.at(self.now);
         self.run(1).reads.insert(read, index);
-        self.run(1).cause = Cause::ReadByLease(read);
+        self.run(1).cause = InputSummary::ReadByLease(read);
         self.idle_step(1, &[Effect::ReadReady { id: read, index }])
     }
 
     /// Lets n2 vote for n3 in the next term.
-    fn votes(&mut self, cause: Cause) -> Verdict {
+    fn votes(&mut self, cause: InputSummary) -> Verdict {
         self.checker.at(self.now);
         let before = self.run(2).facts;
-        let after = Facts { term: before.term.next(), vote: Some(node(3)), ..before };
+        let after = State { term: before.term.next(), vote: Some(node(3)), ..before };
         let run = self.checker.members[&node(2)].run.as_ref().unwrap();
         self.checker.known.check_promise(node(2), run, &before, &after, cause, &[])
     }
 
-    fn asked(&mut self, is_handed_over: bool) -> Cause {
+    fn asked(&mut self, is_handed_over: bool) -> InputSummary {
         let last = self.run(3).facts.last;
-        Cause::VoteAsked { candidate: node(3), term: Term::new(9), last, is_handed_over }
+        InputSummary::VoteAsked { candidate: node(3), term: Term::new(9), last, is_handed_over }
     }
 }
 

@@ -2,9 +2,10 @@
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 
-mod anew;
+mod correct_runs;
 mod leadership;
 mod leases;
+mod new_history;
 mod promises;
 mod repair;
 mod rules;
@@ -12,7 +13,6 @@ mod safety;
 mod sessions;
 mod situations;
 mod snapshots;
-mod sound;
 mod tombstones;
 mod world;
 

@@ -14,7 +14,7 @@ fn term(n: u64) -> Term {
 }
 
 impl World {
-    fn says(&mut self, from: u64, to: u64, message: Message) -> Verdict {
+    fn sends(&mut self, from: u64, to: u64, message: Message) -> Verdict {
         self.checker.leaves(&envelope(from, to, message), &self.disks)
     }
 
@@ -42,22 +42,22 @@ fn append(of: u64, prev: LogPosition, entries: Entries, commit: u64) -> Message 
 fn term_sent_before_durable_is_caught() {
     let mut world = World::of(3);
     let denied = Message::RequestVoteReply(RequestVoteReply { term: term(2), granted: false });
-    refused(world.says(1, 2, denied), "term_is_durable");
+    refused(world.sends(1, 2, denied), "term_is_durable");
 }
 
 #[test]
 fn vote_sent_before_durable_is_caught() {
     let mut world = World::of(3);
     world.stores(1, 2, None).unwrap();
-    refused(world.says(1, 2, grant(2)), "vote_is_durable");
+    refused(world.sends(1, 2, grant(2)), "vote_is_durable");
 }
 
 #[test]
 fn double_vote_in_one_term_is_caught() {
     let mut world = World::of(3);
     world.stores(1, 2, Some(2)).unwrap();
-    world.says(1, 2, grant(2)).unwrap();
-    refused(world.says(1, 3, grant(2)), "one_vote_a_term");
+    world.sends(1, 2, grant(2)).unwrap();
+    refused(world.sends(1, 3, grant(2)), "one_vote_a_term");
     // If the first vote was lost in a crash, a vote for another candidate must be refused as well.
     let mut world = World::of(3);
     world.stores(1, 3, Some(2)).unwrap();
@@ -83,7 +83,7 @@ fn falling_stored_term_is_caught() {
 #[test]
 fn ack_of_non_durable_entries_is_caught() {
     let mut world = World::led_by_1();
-    refused(world.says(2, 1, matched(2, 3)), "match_is_durable");
+    refused(world.sends(2, 1, matched(2, 3)), "match_is_durable");
 }
 
 #[test]
@@ -95,29 +95,29 @@ fn ack_of_mismatching_entries_is_caught() {
     // Give n2 an entry of an earlier leader, so that its log does not match the leader's.
     world.checker.known.written.remember(node(2), &command(3, 1, "b"), at(2, 1)).unwrap();
     world.disk(2).entries.push(command(3, 1, "b"));
-    refused(world.says(2, 1, matched(2, 3)), "match_is_the_leaders");
+    refused(world.sends(2, 1, matched(2, 3)), "match_is_the_leaders");
 }
 
 #[test]
 fn ack_in_past_term_is_caught() {
     let mut world = World::led_by_1();
-    world.says(2, 1, matched(2, 2)).unwrap();
-    refused(world.says(2, 1, matched(1, 1)), "promises_end_with_their_term");
+    world.sends(2, 1, matched(2, 2)).unwrap();
+    refused(world.sends(2, 1, matched(1, 1)), "promises_end_with_their_term");
     world.checker.crashed(node(2));
-    refused(world.says(2, 1, matched(1, 2)), "match_is_the_leaders");
+    refused(world.sends(2, 1, matched(1, 2)), "match_is_the_leaders");
 }
 
 #[test]
 fn promise_of_damaged_server_is_caught() {
     let mut world = World::led_by_1();
-    world.says(2, 1, matched(2, 2)).unwrap();
+    world.sends(2, 1, matched(2, 2)).unwrap();
     world.disk(2).hard_state.damage = Some(DamageId(1));
-    refused(world.says(2, 1, matched(2, 2)), "the_damaged_promise_nothing");
+    refused(world.sends(2, 1, matched(2, 2)), "the_damaged_promise_nothing");
     let asked = PreVote { term: term(3), last: at(2, 2) };
-    refused(world.says(2, 1, Message::PreVote(asked)), "the_damaged_promise_nothing");
+    refused(world.sends(2, 1, Message::PreVote(asked)), "the_damaged_promise_nothing");
     // The damaged member may still vote for a candidate whose log contains everything that the member had acknowledged.
     let granted = PreVoteReply { term: term(3), granted: true };
-    world.says(2, 1, Message::PreVoteReply(granted)).unwrap();
+    world.sends(2, 1, Message::PreVoteReply(granted)).unwrap();
 }
 
 #[test]
@@ -125,22 +125,22 @@ fn candidate_misreporting_its_log_is_caught() {
     let mut world = World::of(3);
     world.stores(1, 2, Some(1)).unwrap();
     let request = RequestVote { term: term(2), last: at(7, 1), leadership_transfer: false };
-    refused(world.says(1, 2, Message::RequestVote(request)), "own_log_is_told");
+    refused(world.sends(1, 2, Message::RequestVote(request)), "own_log_is_told");
 }
 
 #[test]
 fn append_entries_from_non_leader_is_caught() {
     let mut world = World::led_by_1();
-    refused(world.says(2, 3, append(2, at(2, 2), Entries::new(), 2)), "leaders_replicate");
-    refused(world.says(1, 3, append(2, at(2, 2), Entries::new(), 3)), "commit_is_durable");
-    refused(world.says(1, 3, append(2, at(9, 2), Entries::new(), 2)), "log_matching");
+    refused(world.sends(2, 3, append(2, at(2, 2), Entries::new(), 2)), "leaders_replicate");
+    refused(world.sends(1, 3, append(2, at(2, 2), Entries::new(), 3)), "commit_is_durable");
+    refused(world.sends(1, 3, append(2, at(9, 2), Entries::new(), 2)), "log_matching");
     let skips = Entries::from(vec![command(2, 2, "a")]);
-    refused(world.says(1, 3, append(2, LogPosition::ZERO, skips, 2)), "log_matching");
-    world.says(1, 3, append(2, at(2, 2), Entries::new(), 2)).unwrap();
+    refused(world.sends(1, 3, append(2, LogPosition::ZERO, skips, 2)), "log_matching");
+    world.sends(1, 3, append(2, at(2, 2), Entries::new(), 2)).unwrap();
     // The entries in this message come from a log that has been overwritten since.
     world.checker.known.written.remember(node(2), &command(3, 3, "a"), at(2, 2)).unwrap();
     let later = Entries::from(vec![command(3, 3, "a")]);
-    refused(world.says(1, 3, append(2, at(2, 2), later, 2)), "log_matching");
+    refused(world.sends(1, 3, append(2, at(2, 2), later, 2)), "log_matching");
 }
 
 #[test]
@@ -200,8 +200,8 @@ fn vote_for_stale_log_is_caught() {
     let mut world = World::led_by_1();
     let run = world.checker.members.get_mut(&node(2)).unwrap().run.as_mut().unwrap();
     let before = run.facts;
-    let after = crate::checker::member::Facts { term: term(3), vote: Some(node(3)), ..before };
-    world.checker.known.elections.asks(node(3), term(3), at(9, 1));
+    let after = crate::checker::member::State { term: term(3), vote: Some(node(3)), ..before };
+    world.checker.known.elections.record_vote_request(node(3), term(3), at(9, 1));
     let verdict = world.checker.known.check_vote(node(2), run, &before, &after);
     refused(verdict, "votes_go_to_up_to_date_logs");
 }

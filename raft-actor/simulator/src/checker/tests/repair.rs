@@ -36,11 +36,11 @@ impl World {
 fn damaged_disk_may_lose_and_regain_entries() {
     let mut world = World::written(&["a", "b"]);
     world.damage(3, 1).expect("it reports the loss");
-    assert!(!world.checker.is_whole(node(3)));
+    assert!(!world.checker.is_intact(node(3)));
     for _ in 0..5 {
         world.tick(1);
     }
-    assert!(world.checker.is_whole(node(3)));
+    assert!(world.checker.is_intact(node(3)));
     assert_eq!(world.checker.situations().damage_repaired, 1);
     assert_eq!(world.disks[&node(3)].entries.len(), world.disks[&node(1)].entries.len());
 }
@@ -101,11 +101,11 @@ fn written_mark_removal_may_apply_at_reopen() {
         }
         world.sync(3, usize::MAX).expect("a sound step");
     }
-    assert!(removes(&mut world) && !world.checker.is_whole(node(3)));
+    assert!(removes(&mut world) && !world.checker.is_intact(node(3)));
     world.crash(3, usize::MAX, 0).expect("it was written, and is durable now");
     assert_eq!(world.disks[&node(3)].hard_state.damage, None);
     world.start(3).expect("it was repaired");
-    assert!(world.checker.is_whole(node(3)));
+    assert!(world.checker.is_intact(node(3)));
 }
 
 #[test]

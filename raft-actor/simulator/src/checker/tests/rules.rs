@@ -9,7 +9,7 @@ use raft_actor::consensus::{
 
 use super::world::World;
 use super::{at, node, refused};
-use crate::checker::member::{Cause, Facts, Run};
+use crate::checker::member::{InputSummary, Run, State};
 use crate::checker::{Checker, Verdict};
 
 fn index(n: u64) -> LogIndex {
@@ -22,7 +22,7 @@ impl World {
     }
 
     /// Changes the state that the checker remembers of `n`, then lets `n` take a step without effects.
-    fn idle_step_after(&mut self, n: u64, change: impl Fn(&mut Facts)) -> Verdict {
+    fn idle_step_after(&mut self, n: u64, change: impl Fn(&mut State)) -> Verdict {
         change(&mut self.run(n).facts);
         self.idle_step(n, &[])
     }
@@ -36,7 +36,7 @@ impl World {
 
 #[test]
 fn falling_term_commit_or_applied_is_caught() {
-    let fallen = |change: fn(&mut Facts)| World::written(&["a"]).idle_step_after(1, change);
+    let fallen = |change: fn(&mut State)| World::written(&["a"]).idle_step_after(1, change);
     refused(fallen(|before| before.term = Term::new(3)), "term_never_falls");
     refused(fallen(|before| before.vote = Some(node(2))), "one_vote_a_term");
     refused(fallen(|before| before.commit = index(4)), "commit_never_falls");
@@ -138,7 +138,7 @@ fn false_applied_index_is_caught() {
     let mut world = World::written(&["a"]);
     let run = world.run(2);
     (run.machine_applied, run.machine_told) = (index(2), index(2));
-    run.cause = Cause::Applied(index(3));
+    run.cause = InputSummary::Applied(index(3));
     refused(world.idle_step(2, &[]), "applied_in_order");
 }
 
@@ -151,7 +151,7 @@ fn changed_to(new: Configuration, prepare: impl Fn(&mut Checker)) -> Verdict {
     prepare(&mut world.checker);
     let run = world.checker.members.get_mut(&node(1)).unwrap().run.as_mut().unwrap();
     let before = run.facts;
-    let after = Facts { configured_at: index(4), last: at(4, 2), ..before };
+    let after = State { configured_at: index(4), last: at(4, 2), ..before };
     let raft = world.servers[&node(1)].raft.as_ref().unwrap();
     world.checker.known.check_change(node(1), run, &before, &after)?;
     world.checker.known.check_configuration(node(1), run, &before, &after, raft)

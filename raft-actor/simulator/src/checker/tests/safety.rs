@@ -166,7 +166,7 @@ fn conflicting_commit_at_same_index_is_caught() {
     run.log.push(at(2, 1), false);
     let (mut before, after) = (run.facts, run.facts);
     before.commit = LogIndex::new(1);
-    let after = crate::checker::member::Facts { commit: LogIndex::new(2), ..after };
+    let after = crate::checker::member::State { commit: LogIndex::new(2), ..after };
     let verdict = world.checker.known.check_commit(node(2), &run, &before, &after, &world.disks);
     refused(verdict, "committed_is_immutable");
 }

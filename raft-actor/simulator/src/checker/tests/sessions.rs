@@ -25,9 +25,9 @@ fn numbered(client: &str, time_ms: u64, flags: u8, sequence: u64, acknowledged: 
 }
 
 /// A cluster whose state machines apply every committed command, because they ignore sessions.
-struct Ignorant(World);
+struct SessionlessCluster(World);
 
-impl Ignorant {
+impl SessionlessCluster {
     fn new() -> Self {
         Self(World::led_by_1())
     }
@@ -43,7 +43,7 @@ impl Ignorant {
 
 #[test]
 fn duplicate_command_applied_twice_is_caught() {
-    let mut cluster = Ignorant::new();
+    let mut cluster = SessionlessCluster::new();
     cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
     cluster.commits(numbered("till-8", 5, MAY_OPEN, 1, 0)).unwrap();
     cluster.commits(numbered("till-7", 6, 0, 2, 0)).unwrap();
@@ -52,7 +52,7 @@ fn duplicate_command_applied_twice_is_caught() {
 
 #[test]
 fn acked_command_is_still_a_duplicate() {
-    let mut cluster = Ignorant::new();
+    let mut cluster = SessionlessCluster::new();
     cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
     cluster.commits(numbered("till-7", 6, 0, 2, 1)).unwrap();
     refused(cluster.commits(numbered("till-7", 7, MAY_OPEN, 1, 0)), "forgotten_is_not_applied");
@@ -60,7 +60,7 @@ fn acked_command_is_still_a_duplicate() {
 
 #[test]
 fn expired_session_is_not_renewed() {
-    let mut cluster = Ignorant::new();
+    let mut cluster = SessionlessCluster::new();
     cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
     cluster.commits(numbered("till-7", 105, 0, 2, 0)).unwrap();
     // Log time never decreases, whatever time a leader puts into a command.
@@ -70,7 +70,7 @@ fn expired_session_is_not_renewed() {
 
 #[test]
 fn false_session_expiry_is_caught() {
-    let mut cluster = Ignorant::new();
+    let mut cluster = SessionlessCluster::new();
     cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
     refused(cluster.0.checker.told_expired("till-7", 1), "who_is_forgotten_was_silent");
     assert!(cluster.commits(numbered("till-8", 5, 0, 7, 0)).is_err(), "it is unknown, but was applied");
@@ -82,7 +82,7 @@ fn false_session_expiry_is_caught() {
 #[test]
 fn evicted_client_reopening_too_early_is_caught() {
     let evicted = || {
-        let mut cluster = Ignorant::new();
+        let mut cluster = SessionlessCluster::new();
         cluster.commits(numbered("small", 5, MAY_OPEN, 1, 0)).unwrap();
         cluster.commits(numbered("large", 6, MAY_OPEN, 1, 0)).unwrap();
         let index = cluster.0.checker.committed().index;

@@ -56,7 +56,7 @@ impl World {
 
 /// Returns a cluster of three servers that take a snapshot every five entries. The third has received only the first
 /// few entries.
-fn one_lags() -> World {
+fn with_lagging_follower() -> World {
     let settings = Settings { snapshot_entries: 5, log_tail_entries: 0, log_tail_bytes_max: 0, ..Settings::default() };
     let mut world = World::with(3, 3, settings);
     world.elect(1);
@@ -72,7 +72,7 @@ fn one_lags() -> World {
 
 #[test]
 fn server_behind_purge_catches_up_by_snapshot() {
-    let mut world = one_lags();
+    let mut world = with_lagging_follower();
     assert!(world.disk(1).base().index > world.disk(3).last().index, "the log lacks the entries that it needs");
     for _ in 0..4 {
         world.tick(1);
@@ -100,7 +100,7 @@ fn non_durable_snapshot_is_caught() {
 /// The sender checks its snapshot only before the first part. The receiver detects damage that occurs later.
 #[test]
 fn sending_corrupt_snapshot_is_caught() {
-    let mut world = one_lags();
+    let mut world = with_lagging_follower();
     let position = world.disk(1).snapshot();
     let term = world.raft(1).term();
     let chunk = |round, length: u64| {
@@ -118,7 +118,7 @@ fn sending_corrupt_snapshot_is_caught() {
 
 #[test]
 fn log_starting_above_snapshot_is_caught() {
-    let mut world = one_lags();
+    let mut world = with_lagging_follower();
     let through = world.disk(2).last().index;
     world.disk(2).apply(None, Some(&LogWrite::Purge { through }));
     refused(world.look(2), "purged_is_covered");
@@ -126,14 +126,14 @@ fn log_starting_above_snapshot_is_caught() {
 
 #[test]
 fn loss_of_durable_snapshot_is_caught() {
-    let mut world = one_lags();
+    let mut world = with_lagging_follower();
     world.disk(2).snapshot = None;
     refused(world.look(2), "what_is_durable_stays");
 }
 
 #[test]
 fn snapshot_of_uncommitted_entries_is_caught() {
-    let mut world = one_lags();
+    let mut world = with_lagging_follower();
     let snapshot = world.disk(2).snapshot.as_mut().expect("it has one");
     snapshot.position = at(snapshot.position.index.get() + 9, snapshot.position.term.get());
     refused(world.look(2), "state_machine_safety");
@@ -141,7 +141,7 @@ fn snapshot_of_uncommitted_entries_is_caught() {
 
 #[test]
 fn loading_older_snapshot_is_caught() {
-    let mut world = one_lags();
+    let mut world = with_lagging_follower();
     assert_eq!(world.raft(1).role(), Role::Leader);
     refused(world.checker.loaded(node(1), LogIndex::new(2)), "installed_is_newer");
 }
@@ -161,14 +161,14 @@ fn state_age_ignores_entries_without_commands() {
 
 #[test]
 fn reapplying_entries_of_snapshot_is_caught() {
-    let mut world = one_lags();
+    let mut world = with_lagging_follower();
     let applied = world.disk(1).last();
     refused(world.checker.applied(node(1), applied, 7, 7), "applied_in_order");
 }
 
 #[test]
 fn dropping_matching_log_for_snapshot_is_caught() {
-    let mut world = one_lags();
+    let mut world = with_lagging_follower();
     let to = world.disk(2).snapshot();
     let reset = Effect::Persist { seq: WriteSeq::new(1 << 40), hard_state: None, log: Some(LogWrite::Reset { to }) };
     let core = world.core(2);
@@ -177,7 +177,7 @@ fn dropping_matching_log_for_snapshot_is_caught() {
 
 #[test]
 fn disk_machine_behind_purge_is_caught() {
-    let mut world = one_lags();
+    let mut world = with_lagging_follower();
     let covered = world.disk(2).snapshot().index;
     world.crash(2, 9, 0).unwrap();
     world.checker.holds(node(2), covered.prev());
@@ -186,7 +186,7 @@ fn disk_machine_behind_purge_is_caught() {
 
 #[test]
 fn reapplying_to_disk_machine_is_caught() {
-    let mut world = one_lags();
+    let mut world = with_lagging_follower();
     let covered = world.disk(2).snapshot().index;
     world.crash(2, 9, 0).unwrap();
     world.checker.holds(node(2), covered.next());

@@ -8,7 +8,7 @@ use crate::checker::Verdict;
 
 impl World {
     /// Stops a server, and writes a tombstone to its disk.
-    fn bury(&mut self, n: u64) -> Verdict {
+    fn write_tombstone(&mut self, n: u64) -> Verdict {
         self.crash(n, usize::MAX, 0)?;
         let hard_state = HardState { term: Term::new(u64::MAX), vote: None, damage: None };
         self.disk(n).apply(Some(hard_state), Some(&LogWrite::Reset { to: at(u64::MAX, u64::MAX) }));
@@ -21,7 +21,7 @@ fn destroyed() -> World {
     let mut world = World::led_by_1();
     world.write(1, &["a", "b"]);
     world.checker.destroys(node(3));
-    world.bury(3).expect("it was told to");
+    world.write_tombstone(3).expect("it was told to");
     world
 }
 
@@ -36,7 +36,7 @@ fn destroying_a_group_spares_the_others() {
 #[test]
 fn unrequested_group_destruction_is_caught() {
     let mut world = World::led_by_1();
-    refused(world.bury(3), "destroyed_on_order");
+    refused(world.write_tombstone(3), "destroyed_on_order");
 }
 
 #[test]

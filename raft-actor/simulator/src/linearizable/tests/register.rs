@@ -4,7 +4,7 @@ use super::*;
 
 /// The parameters of a generated history, such as the numbers of operations and clients.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Mix {
+pub(super) struct HistoryParameters {
     pub(super) operations: usize,
     pub(super) clients: u64,
     pub(super) unknown_percent: u32,
@@ -12,14 +12,14 @@ pub(super) struct Mix {
     pub(super) values: Option<u64>,
 }
 
-impl Mix {
+impl HistoryParameters {
     pub(super) const EASY: Self = Self { operations: 60, clients: 4, unknown_percent: 5, values: None };
     pub(super) const HARD: Self = Self { operations: 200, clients: 8, unknown_percent: 30, values: None };
 }
 
 /// Generates a history. Every operation takes effect at a moment between its call and its return. An unknown one may
 /// also take effect later, or never.
-pub(super) fn history(rng: &mut StdRng, mix: Mix) -> Vec<Operation> {
+pub(super) fn history(rng: &mut StdRng, mix: HistoryParameters) -> Vec<Operation> {
     let mut planned: Vec<(u64, Operation)> = Vec::new();
     let mut idle_from = vec![0u64; mix.clients as usize];
     for number in 0..mix.operations as u64 {
@@ -52,7 +52,7 @@ pub(super) fn history(rng: &mut StdRng, mix: Mix) -> Vec<Operation> {
         if *instant == u64::MAX {
             break;
         }
-        let (answer, after) = every_order::apply(operation.action, value);
+        let (answer, after) = brute_force::apply(operation.action, value);
         value = after;
         if operation.outcome != Outcome::Unknown {
             operation.outcome = Outcome::Done(answer);

@@ -72,7 +72,7 @@ struct Node {
 }
 
 /// A request in progress. `floor` is the oldest state that may answer it.
-struct UnderWay {
+struct PendingRequest {
     request: u64,
     kind: Kind,
     floor: usize,
@@ -90,7 +90,7 @@ struct Cluster<'a> {
     rng: &'a mut StdRng,
     log: Vec<u64>,
     nodes: [Node; 3],
-    under_way: Vec<UnderWay>,
+    under_way: Vec<PendingRequest>,
     told: usize,
     last_request: u64,
     events: Vec<Event>,
@@ -135,7 +135,7 @@ impl Cluster<'_> {
         };
         self.last_request += 1;
         let request = self.last_request;
-        self.under_way.push(UnderWay { request, kind, floor, place: None });
+        self.under_way.push(PendingRequest { request, kind, floor, place: None });
         self.events.push(Event::Called { request, kind });
     }
 
@@ -154,7 +154,7 @@ impl Cluster<'_> {
         }
         let chosen = self.rng.random_range(0..self.under_way.len());
         let end = self.nodes.iter().map(|node| node.applied).max().unwrap_or(0).max(self.told);
-        let UnderWay { request, kind, floor, place } = self.under_way[chosen];
+        let PendingRequest { request, kind, floor, place } = self.under_way[chosen];
         let Some(place) = place else {
             let (from, to) = match kind {
                 Kind::Write => {

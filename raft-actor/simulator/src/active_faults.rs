@@ -7,23 +7,23 @@ use std::collections::BTreeMap;
 
 use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
-use raft_actor::log_storage::sim_disk::Happened;
+use raft_actor::log_storage::sim_disk::DiskFaultCounts;
 
-use super::faults::Noise;
-use super::time::Pace;
-use super::world::{Node, SYNC, Sim, place};
+use super::faults::NetworkNoise;
+use super::time::WorkDuration;
+use super::world::{Node, SYNC, Sim, node_index};
 
 /// The effects of faults in force, by the numbers of the faults.
 #[derive(Debug, Clone)]
-pub(super) struct InForce<T>(BTreeMap<usize, T>);
+pub(super) struct ActiveFaults<T>(BTreeMap<usize, T>);
 
-impl<T> Default for InForce<T> {
+impl<T> Default for ActiveFaults<T> {
     fn default() -> Self {
         Self(BTreeMap::new())
     }
 }
 
-impl<T> InForce<T> {
+impl<T> ActiveFaults<T> {
     pub(super) fn begins(&mut self, fault: usize, what: T) {
         self.0.insert(fault, what);
     }
@@ -43,12 +43,12 @@ impl<T> InForce<T> {
 
 /// The effects of faults in force on one server.
 #[derive(Debug, Default)]
-pub(super) struct Broken {
-    pub(super) sync: InForce<Pace>,
-    pub(super) apply: InForce<Pace>,
+pub(super) struct ServerFaults {
+    pub(super) sync: ActiveFaults<WorkDuration>,
+    pub(super) apply: ActiveFaults<WorkDuration>,
     /// The clock rates that faults impose, in parts per million of the correct rate.
-    pub(super) rate: InForce<u64>,
-    pub(super) room: InForce<()>,
+    pub(super) rate: ActiveFaults<u64>,
+    pub(super) room: ActiveFaults<()>,
     /// The rate of the server's clock while no fault changes it. `None` means the correct rate.
     pub(super) own_rate: Option<u64>,
 }
@@ -56,15 +56,16 @@ pub(super) struct Broken {
 impl<S: StateMachine> Node<S> {
     /// Sets how long syncing and applying take on this server. If several faults slow the server down, the slowest
     /// counts.
-    pub(super) fn keep_pace(&self) {
-        let worst = |paces: &InForce<Pace>| paces.all().copied().max_by_key(|pace| (pace.max_us, pace.min_us));
+    pub(super) fn apply_slowdowns(&self) {
+        let worst =
+            |paces: &ActiveFaults<WorkDuration>| paces.all().copied().max_by_key(|pace| (pace.max_us, pace.min_us));
         self.clock.set_sync(worst(&self.broken.sync).unwrap_or(SYNC));
-        self.clock.set_apply(worst(&self.broken.apply).unwrap_or(Pace::INSTANT));
+        self.clock.set_apply(worst(&self.broken.apply).unwrap_or(WorkDuration::INSTANT));
     }
 
     /// Returns how often the server's disk has reported a failure to a process so far.
     pub(super) fn disk_failures(&self) -> u64 {
-        let Happened { failed_syncs, failed_reads, full_writes, .. } = self.disk.happened();
+        let DiskFaultCounts { failed_syncs, failed_reads, full_writes, .. } = self.disk.happened();
         failed_syncs + failed_reads + full_writes
     }
 
@@ -77,18 +78,18 @@ impl<S: StateMachine> Node<S> {
 
 impl<S: StateMachine> Sim<S> {
     /// Sets the rate of this server's clock. The latest fault in force decides.
-    pub(super) fn keep_time(&mut self, id: NodeId) {
-        let Broken { rate, own_rate, .. } = &self.node(id).broken;
+    pub(super) fn apply_clock_rate(&mut self, id: NodeId) {
+        let ServerFaults { rate, own_rate, .. } = &self.node(id).broken;
         match rate.all().next_back().copied().or(*own_rate) {
             Some(rate) => self.node(id).clock.set_rate(rate),
-            None => self.node(id).clock.set_right(),
+            None => self.node(id).clock.reset_rate(),
         }
-        self.arm(place(id));
+        self.schedule_timer(node_index(id));
     }
 
     /// Combines the effects of all network faults in force.
-    pub(super) fn keep_noise(&mut self) {
-        self.noise = self.noises.all().fold(Noise::default(), Noise::with);
+    pub(super) fn apply_noise(&mut self) {
+        self.noise = self.noises.all().fold(NetworkNoise::default(), NetworkNoise::with);
     }
 }
 
@@ -101,11 +102,11 @@ mod tests {
 
     #[test]
     fn faults_of_one_kind_do_not_end_each_other() {
-        let mut sync = InForce::default();
-        sync.begins(1, Pace::of(Duration::from_millis(9)));
-        sync.begins(2, Pace::of(Duration::from_millis(5)));
+        let mut sync = ActiveFaults::default();
+        sync.begins(1, WorkDuration::of(Duration::from_millis(9)));
+        sync.begins(2, WorkDuration::of(Duration::from_millis(5)));
         sync.ends(1);
-        assert_eq!(sync.all().copied().collect::<Vec<_>>(), [Pace::of(Duration::from_millis(5))]);
+        assert_eq!(sync.all().copied().collect::<Vec<_>>(), [WorkDuration::of(Duration::from_millis(5))]);
         sync.ends(2);
         assert!(sync.is_empty(), "{:?}", FaultKind::SlowDisk);
     }

@@ -13,7 +13,7 @@ use raft_actor::remote::Sequence;
 use crate::chance::Chance;
 use crate::checker::Violation;
 use crate::clients::Request;
-use crate::sessions::Number;
+use crate::sessions::SequenceNumber;
 use crate::world::Sim;
 
 /// Fraction of the runs with faults that end with an idle time, in parts per million.
@@ -31,12 +31,16 @@ impl<S: StateMachine> Sim<S> {
         let mut chance = Chance::of(self.setup.seed, PURPOSE);
         let has_had_faults = self.tally.faults().next().is_some();
         let is_chosen = chance.happens(IDLE_PARTS) && has_had_faults && self.scripted.is_none();
-        if !is_chosen || self.group().is_over || !self.group().is_quiet || self.sound().len() < self.nodes.len() {
+        if !is_chosen
+            || self.group().is_over
+            || !self.group().is_quiet
+            || self.intact_servers().len() < self.nodes.len()
+        {
             return Ok(());
         }
         let voters: Vec<NodeId> = self.voters().into_iter().collect();
         let Some(client) = self.clients.of(self.focus).next().filter(|_| voters.len() >= 3) else { return Ok(()) };
-        self.await_calm(limit)?;
+        self.await_convergence(limit)?;
         let began = self.now();
         let Some(first) = self.write_first_command(client, "before-idle", false, limit)? else { return Ok(()) };
         let mut uncounted = self.now() - began;
@@ -56,7 +60,7 @@ impl<S: StateMachine> Sim<S> {
             let what = format!("log time counts {passed:?} as {counted:?}, but may lose only {uncounted:?}");
             return Err(Violation { invariant: "log_time_loses_little", node: None, what });
         }
-        self.await_calm(limit).map(drop)
+        self.await_convergence(limit).map(drop)
     }
 
     /// Restarts a server, or makes it the leader. Returns how much time the group need not count because of that.
@@ -75,14 +79,14 @@ impl<S: StateMachine> Sim<S> {
             }
         }
         self.start(node);
-        let calm_at = self.await_calm(limit)?;
+        let calm_at = self.await_convergence(limit)?;
         let keeps_its_leader = leader != Some(node) && leader == self.leader();
         let lost = calm_at - began + LOSS_MAX + self.setup.settings.heartbeat() * 2;
         Ok(if keeps_its_leader { Duration::ZERO } else { lost })
     }
 
     /// Waits until all members have applied the leader's log, and then for two heartbeats. Returns when they had.
-    fn await_calm(&mut self, limit: Duration) -> Result<Duration, Violation> {
+    fn await_convergence(&mut self, limit: Duration) -> Result<Duration, Violation> {
         self.check(limit, "all members of an idle group have the same log and state", Self::members_agree)?;
         let calm_at = self.now();
         self.run_for(self.setup.settings.heartbeat() * 2)?;
@@ -98,13 +102,13 @@ impl<S: StateMachine> Sim<S> {
         leader_dies: bool,
         limit: Duration,
     ) -> Result<Option<Duration>, Violation> {
-        let is_over = |sim: &mut Self| sim.clients.is_idle(client) && !sim.sessions.has_to_try(client);
+        let is_over = |sim: &mut Self| sim.clients.is_idle(client) && !sim.sessions.must_retry(client);
         let acked_writes = self.acked_writes;
         let mut requests = (0..20).map(|_| self.workload.next(client, &mut self.chance));
         let Some(write) = requests.find(|what| matches!(what, Request::Write(_))) else { return Ok(None) };
         let Some(leader) = self.leader().and_then(|leader| self.seen(leader)) else { return Ok(None) };
         let sequence = Sequence { client: session, sequence: 1, acknowledged: 0, may_open: true };
-        self.request_once(client, leader.node, write, Some(Number::of(sequence, self.now_us())));
+        self.request_once(client, leader.node, write, Some(SequenceNumber::of(sequence, self.now_us())));
         if leader_dies {
             let is_replicated =
                 |sim: &mut Self| sim.running().iter().filter(|seen| seen.last > leader.last).count() > 1;
@@ -115,7 +119,7 @@ impl<S: StateMachine> Sim<S> {
         self.check(limit, "a write to an idle group ends", is_over)?;
         self.start(leader.node);
         let mut time = Duration::ZERO;
-        self.judge.with_log(self.group().id, |log, _| {
+        self.checks.with_log(self.group().id, |log, _| {
             time = log.time_at(log.end());
             Ok(())
         });

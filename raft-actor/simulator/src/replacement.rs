@@ -14,14 +14,14 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
 /// Checks membership changes, as long as leaders make all of them automatically.
 #[derive(Debug, Default)]
-pub(super) struct Replacing {
+pub(super) struct ReplacementCheck {
     is_watched: bool,
     /// The term and the arrival time of the last AppendEntries reply, for each pair of sender and receiver.
     answers: BTreeMap<(NodeId, NodeId), (Term, Time)>,
     replaced: u64,
 }
 
-impl Replacing {
+impl ReplacementCheck {
     /// Switches the check on or off. It may be on only while leaders make all membership changes automatically.
     pub(super) fn watch(&mut self, is_watched: bool) {
         self.is_watched = is_watched;
@@ -47,7 +47,7 @@ impl Replacing {
         if !self.is_watched || !effects.iter().any(begins) {
             return Ok(());
         }
-        for voter in leaving(raft.log().configuration()) {
+        for voter in leaving_voters(raft.log().configuration()) {
             self.replaced += 1;
             if voter == leader {
                 let what = format!("n{leader} replaces itself");
@@ -65,7 +65,7 @@ impl Replacing {
 
 /// Returns the voters that lose their vote in a membership change. `configuration` is the first configuration of that
 /// change.
-fn leaving(configuration: &Configuration) -> Vec<NodeId> {
+fn leaving_voters(configuration: &Configuration) -> Vec<NodeId> {
     let next = configuration.wish.as_ref().map_or(&configuration.voters, |wish| &wish.voters);
     let before = configuration.voter_sets().flatten();
     before.filter(|voter| !next.contains(voter)).copied().collect()

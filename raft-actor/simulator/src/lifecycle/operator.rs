@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 
-use super::{LifeEvent, Origin, Pending};
+use super::{DiskOrigin, LifeEvent, OperatorRequest};
 use crate::world::Sim;
 
 /// How long a change of the members may take before the operator gets a timeout.
@@ -23,24 +23,24 @@ const FORGOTTEN_US: RangeInclusive<u64> = 5_000_000..=20_000_000;
 pub(super) struct Operator {
     /// For each group that still grows, by its index: the number of voters that it is to have.
     grows: BTreeMap<usize, usize>,
-    replacement: Option<Replacement>,
+    replacement: Option<DiskReplacement>,
     /// The change that each group was asked for.
-    asked: BTreeMap<usize, (Change, Pending<()>)>,
+    asked: BTreeMap<usize, (OperatorChange, OperatorRequest<()>)>,
 }
 
 /// A server whose disk is being replaced.
-struct Replacement {
+struct DiskReplacement {
     node: NodeId,
     /// When the operator notices a mistake, empties the disk again and lets the server join.
     mistake_until_us: Option<u64>,
     /// Whether the server creates the groups that it has founded, instead of joining them.
     creates_groups: bool,
     /// The next change in each group that has not given the new disk its vote, and the earliest time for it.
-    due: BTreeMap<usize, (Change, u64)>,
+    due: BTreeMap<usize, (OperatorChange, u64)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Change {
+enum OperatorChange {
     Grow(NodeId),
     Remove(NodeId),
     Add(NodeId),
@@ -55,7 +55,7 @@ impl Operator {
     /// Ends the growth, and lets nothing of a replacement wait any more.
     pub(super) fn hurry(&mut self) {
         self.grows.clear();
-        if let Some(Replacement { mistake_until_us, due, .. }) = &mut self.replacement {
+        if let Some(DiskReplacement { mistake_until_us, due, .. }) = &mut self.replacement {
             *mistake_until_us = mistake_until_us.and(Some(0));
             due.values_mut().for_each(|(_, from_us)| *from_us = 0);
         }
@@ -80,29 +80,29 @@ impl<S: StateMachine> Sim<S> {
         let (founders, _) = self.start_options(victim);
         let is_alone = founders.len() == 1;
         let id = if is_alone && self.life.chance.happens(500_000) { founders[0] } else { victim };
-        if !self.can_bear_to_lose(id) {
+        if !self.can_lose(id) {
             return;
         }
         self.wipe(id);
         self.close_connections_of(id);
         self.situations.disk_replaced += 1;
-        self.situations.disk_lost_after_restore_or_recovery += u64::from(self.anew.is_some());
+        self.situations.disk_lost_after_restore_or_recovery += u64::from(self.recovered.is_some());
         let has_volume = self.setup.life.contains(&LifeEvent::SecondFounding) && self.life.chance.happens(600_000);
         let volume = self.life.volumes.get(&id).filter(|_| has_volume).map(|volume| volume.fork());
         let founds = volume.is_none() && !self.start_options(id).1 && self.life.chance.happens(500_000);
         let is_mistake = founds || volume.is_some();
         let mistake_until_us = is_mistake.then(|| self.now_us() + self.life.chance.between(MISTAKE_US));
         if let Some(volume) = volume {
-            self.put_outsider_in(id, Origin::EarlierFounding, volume);
+            self.insert_foreign_disk(id, DiskOrigin::EarlierFounding, volume);
         } else if !founds {
             self.let_join(id);
         } else if is_alone {
-            self.put_outsider_in(id, Origin::SecondFounder, self.node(id).disk.fork());
+            self.insert_foreign_disk(id, DiskOrigin::SecondFounder, self.node(id).disk.fork());
         }
         let creates_again = !is_mistake && self.setup.groups > 1 && self.life.chance.happens(300_000);
         if creates_again && self.groups.iter().any(|group| group.founders.len() > 1 && group.founders.contains(&id)) {
             self.situations.groups_created_again += 1;
-            self.judge.creates_groups_again(id);
+            self.checks.creates_groups_again(id);
         }
         // A group with one founder would begin a second time, and no host could know that.
         let creates_groups = founds || (creates_again && !is_alone);
@@ -119,14 +119,14 @@ impl<S: StateMachine> Sim<S> {
         let first = *self.life.chance.pick(&groups);
         for group in groups {
             // A learner has forgotten nothing that counted, so it need not be removed.
-            let may_count = self.judge.may_be_voter(self.groups[group].id, node);
-            let change = if may_count { Change::Remove(node) } else { Change::Add(node) };
+            let may_count = self.checks.may_be_voter(self.groups[group].id, node);
+            let change = if may_count { OperatorChange::Remove(node) } else { OperatorChange::Add(node) };
             let is_forgotten = group != first && self.life.chance.happens(700_000);
             let waits_us = if is_forgotten { self.life.chance.between(FORGOTTEN_US) } else { 0 };
             due.insert(group, (change, from_us.max(now_us) + waits_us));
         }
         self.life.operator.asked.clear();
-        self.life.operator.replacement = Some(Replacement { node, mistake_until_us: mistake, creates_groups, due });
+        self.life.operator.replacement = Some(DiskReplacement { node, mistake_until_us: mistake, creates_groups, due });
     }
 
     /// Looks at the answers, and asks for the next changes.
@@ -134,7 +134,7 @@ impl<S: StateMachine> Sim<S> {
         self.check_second_founders();
         self.correct_mistake();
         for group in 0..self.groups.len() {
-            self.within(group, Self::operate_group);
+            self.with_group(group, Self::operate_group);
         }
         if let Some(done) = self.life.operator.replacement.take_if(|replacement| replacement.due.is_empty()) {
             let node = self.node_mut(done.node);
@@ -145,13 +145,14 @@ impl<S: StateMachine> Sim<S> {
 
     /// Empties the disk of a server that was started in the wrong way, when it is time, and lets it join.
     fn correct_mistake(&mut self) {
-        let Some(Replacement { node, mistake_until_us: Some(until_us), .. }) = self.life.operator.replacement else {
+        let Some(DiskReplacement { node, mistake_until_us: Some(until_us), .. }) = self.life.operator.replacement
+        else {
             return;
         };
         if self.now_us() < until_us {
             return;
         }
-        if !self.take_outsider_out(node) {
+        if !self.remove_foreign_disk(node) {
             self.wipe(node);
             self.close_connections_of(node);
         }
@@ -165,7 +166,7 @@ impl<S: StateMachine> Sim<S> {
         if !self.life.operator.asked.contains_key(&place)
             && let Some(change) = self.next_change()
         {
-            self.ask_for(change);
+            self.request_change(change);
         }
         let Some((change, pending)) = self.life.operator.asked.get_mut(&place) else { return };
         let (change, Poll::Ready(answer)) = (*change, pending.poll(now_us)) else { return };
@@ -175,9 +176,9 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    fn next_change(&mut self) -> Option<Change> {
+    fn next_change(&mut self) -> Option<OperatorChange> {
         let (place, now_us) = (self.focus, self.now_us());
-        if let Some(Replacement { node, due, .. }) = &mut self.life.operator.replacement {
+        if let Some(DiskReplacement { node, due, .. }) = &mut self.life.operator.replacement {
             if !self.groups[place].runs_on(*node) {
                 due.remove(&place);
             }
@@ -186,48 +187,48 @@ impl<S: StateMachine> Sim<S> {
             }
         }
         let wanted = *self.life.operator.grows.get(&place)?;
-        let voters = self.judge.configuration(self.group().id).voters;
-        let next = self.sound().into_iter().find(|id| !voters.contains(id)).filter(|_| voters.len() < wanted);
+        let voters = self.checks.configuration(self.group().id).voters;
+        let next = self.intact_servers().into_iter().find(|id| !voters.contains(id)).filter(|_| voters.len() < wanted);
         if next.is_none() && voters.len() >= super::VOTERS_MIN {
             self.life.operator.grows.remove(&place);
             self.situations.grown_from_one_node += 1;
         }
-        next.filter(|_| !voters.is_empty() && !self.group().is_over).map(Change::Grow)
+        next.filter(|_| !voters.is_empty() && !self.group().is_over).map(OperatorChange::Grow)
     }
 
     /// Asks the leader to apply a change to the last committed membership.
-    fn ask_for(&mut self, change: Change) {
+    fn request_change(&mut self, change: OperatorChange) {
         let Some(leader) = self.leader().and_then(|leader| self.handle(leader)) else { return };
-        let committed = self.judge.configuration(self.group().id);
+        let committed = self.checks.configuration(self.group().id);
         let (mut voters, mut learners): (BTreeSet<_>, BTreeSet<_>) = (committed.voters, committed.learners);
-        let (Change::Grow(id) | Change::Remove(id) | Change::Add(id)) = change;
+        let (OperatorChange::Grow(id) | OperatorChange::Remove(id) | OperatorChange::Add(id)) = change;
         learners.remove(&id);
         match change {
-            Change::Grow(_) | Change::Add(_) => voters.insert(id),
-            Change::Remove(_) => voters.remove(&id),
+            OperatorChange::Grow(_) | OperatorChange::Add(_) => voters.insert(id),
+            OperatorChange::Remove(_) => voters.remove(&id),
         };
         let answer = leader.admin().with_timeout(CHANGE_TIMEOUT).change_membership(self.membership(voters, learners));
-        if change == Change::Add(id) && self.is_added_for_the_first_time(id) {
+        if change == OperatorChange::Add(id) && self.is_added_for_the_first_time(id) {
             self.situations.old_volume_added += 1;
         }
-        let pending = Pending::new(self.now_us(), async move { answer.await.ok().map(drop) });
+        let pending = OperatorRequest::new(self.now_us(), async move { answer.await.ok().map(drop) });
         self.life.operator.asked.insert(self.focus, (change, pending));
     }
 
-    fn has_changed(&mut self, change: Change) {
-        if let Change::Add(id) = change
-            && self.is_outsider(id)
+    fn has_changed(&mut self, change: OperatorChange) {
+        if let OperatorChange::Add(id) = change
+            && self.is_foreign(id)
         {
-            let what = format!("n{id} has the disk of another cluster, but was added{}", self.group().named());
-            return self.judge.found("one_history", Some(id), what);
+            let what = format!("n{id} has the disk of another cluster, but was added{}", self.group().group_label());
+            return self.checks.found("one_history", Some(id), what);
         }
-        let Some(Replacement { due, .. }) = &mut self.life.operator.replacement else { return };
+        let Some(DiskReplacement { due, .. }) = &mut self.life.operator.replacement else { return };
         match change {
-            Change::Grow(_) => {}
-            Change::Remove(id) => drop(due.insert(self.focus, (Change::Add(id), 0))),
-            Change::Add(_) => {
+            OperatorChange::Grow(_) => {}
+            OperatorChange::Remove(id) => drop(due.insert(self.focus, (OperatorChange::Add(id), 0))),
+            OperatorChange::Add(_) => {
                 due.remove(&self.focus);
-                let is_partial = due.values().any(|(change, _)| matches!(change, Change::Remove(_)));
+                let is_partial = due.values().any(|(change, _)| matches!(change, OperatorChange::Remove(_)));
                 self.situations.new_disk_in_only_some_groups += u64::from(is_partial);
             }
         }

@@ -7,9 +7,9 @@ use super::world::World;
 use crate::checker::Situations;
 
 /// A generator of small pseudorandom numbers.
-struct Dice(u64);
+struct TestRng(u64);
 
-impl Dice {
+impl TestRng {
     fn below(&mut self, n: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % n
@@ -21,13 +21,13 @@ impl Dice {
     }
 }
 
-fn happen(world: &mut World, dice: &mut Dice) -> Result<(), crate::checker::Violation> {
+fn happen(world: &mut World, rng: &mut TestRng) -> Result<(), crate::checker::Violation> {
     let up = world.ids_up();
-    match dice.below(1000) {
+    match rng.below(1000) {
         0..600 if !world.network.is_empty() => {
-            let place = dice.below(4.min(world.network.len() as u64)) as usize;
+            let place = rng.below(4.min(world.network.len() as u64)) as usize;
             let envelope = world.network.remove(place).unwrap();
-            match dice.below(30) {
+            match rng.below(30) {
                 0 => Ok(()),
                 1 => {
                     world.network.push_back(envelope.clone());
@@ -41,20 +41,20 @@ fn happen(world: &mut World, dice: &mut Dice) -> Result<(), crate::checker::Viol
             world.deadline(n)
         }
         700..900 => {
-            let n = if dice.below(5) == 0 { dice.one_of(&up) } else { world.leader() };
+            let n = if rng.below(5) == 0 { rng.one_of(&up) } else { world.leader() };
             let Some(n) = n else { return Ok(()) };
-            match dice.below(6) {
+            match rng.below(6) {
                 0 => world.read(n),
                 1..3 => world.read_by_lease(n),
                 _ => world.propose(n, &["one", "and another"]),
             }
         }
         900..960 => {
-            world.pass(dice.below(5000));
+            world.pass(rng.below(5000));
             Ok(())
         }
         960..968 => {
-            let n = dice.one_of(&[1, 2, 3, 4, 5]).filter(|_| world.held.len() < 2);
+            let n = rng.one_of(&[1, 2, 3, 4, 5]).filter(|_| world.held.len() < 2);
             world.held.extend(n.map(node));
             Ok(())
         }
@@ -63,10 +63,10 @@ fn happen(world: &mut World, dice: &mut Dice) -> Result<(), crate::checker::Viol
                 world.held.pop();
                 return Ok(());
             };
-            if dice.below(3) == 0 {
+            if rng.below(3) == 0 {
                 world.held.pop();
             }
-            world.sync(id.get(), 1 + dice.below(3) as usize)
+            world.sync(id.get(), 1 + rng.below(3) as usize)
         }
         980..984 => {
             let n = world.leader().filter(|_| world.cut.is_empty());
@@ -78,32 +78,32 @@ fn happen(world: &mut World, dice: &mut Dice) -> Result<(), crate::checker::Viol
             Ok(())
         }
         991..993 => {
-            let Some(n) = dice.one_of(&up) else { return Ok(()) };
-            if dice.below(2) == 0 {
+            let Some(n) = rng.one_of(&up) else { return Ok(()) };
+            if rng.below(2) == 0 {
                 world.network.retain(|envelope| envelope.from != node(n) && envelope.to != node(n));
                 Ok(())
             } else {
-                let (whole, some) = (dice.below(4) as usize, dice.below(3) as usize);
+                let (whole, some) = (rng.below(4) as usize, rng.below(3) as usize);
                 world.crash(n, whole, some)?;
                 // Damage only one server at a time. With two damaged ones, it might be impossible to elect a leader.
-                if world.disks.values().all(|disk| disk.hard_state.damage.is_none()) && dice.below(3) == 0 {
+                if world.disks.values().all(|disk| disk.hard_state.damage.is_none()) && rng.below(3) == 0 {
                     let last = world.disks[&node(n)].entries.len() as u64;
-                    world.cut_log(n, dice.below(last.max(1)));
+                    world.cut_log(n, rng.below(last.max(1)));
                 }
                 Ok(())
             }
         }
         993..998 => {
             let down: Vec<u64> = (1..=5).filter(|n| !up.contains(n)).collect();
-            dice.one_of(&down).map_or(Ok(()), |n| world.start(n))
+            rng.one_of(&down).map_or(Ok(()), |n| world.start(n))
         }
         998 => {
-            let (leader, to) = (world.leader(), 1 + dice.below(5));
+            let (leader, to) = (world.leader(), 1 + rng.below(5));
             leader.map_or(Ok(()), |leader| world.transfer(leader, to))
         }
         _ => {
             let Some(leader) = world.leader() else { return Ok(()) };
-            let voters: &[u64] = match dice.below(4) {
+            let voters: &[u64] = match rng.below(4) {
                 0 => &[1, 2, 3],
                 1 => &[1, 2, 3, 4, 5],
                 2 => &[3, 4, 5],
@@ -121,12 +121,12 @@ fn random_faults_are_safe_and_reach_rare_cases() {
     let mut seen = Situations::default();
     let mut committed = 0;
     for seed in 1..=SEEDS {
-        let mut dice = Dice(seed);
+        let mut rng = TestRng(seed);
         let settings = Settings { inflight_appends_max: 3, ..Settings::default() };
         let new = if seed % 2 == 0 { World::with } else { World::with_leases };
         let mut world = new(3, 5, settings);
         for event in 0..10_000 {
-            if let Err(violation) = happen(&mut world, &mut dice) {
+            if let Err(violation) = happen(&mut world, &mut rng) {
                 panic!("seed {seed}, event {event}: {violation}");
             }
         }

@@ -12,11 +12,11 @@ use raft_actor::state_machine::SnapshotError;
 
 use super::checker::Violation;
 use super::durable::{RecordPlace, RecordSubject};
-use super::world::{Node, Sim, place};
+use super::world::{Node, Sim, node_index};
 
 /// The bits that were flipped on a server's disk.
 #[derive(Debug, Default)]
-pub(super) struct Rot {
+pub(super) struct BitRot {
     /// Log records with a bit that was flipped since the process was started. The process may stop because of them.
     records: Vec<(PathBuf, Range<u64>)>,
     /// The path of the snapshot with a flipped bit, and the disk's change counter when that file was last seen on the
@@ -24,7 +24,7 @@ pub(super) struct Rot {
     snapshot: Option<(PathBuf, u64)>,
 }
 
-impl Rot {
+impl BitRot {
     /// Forgets the damaged records, because a new process finds them when it opens the log.
     pub(super) fn process_starts(&mut self) {
         self.records.clear();
@@ -77,10 +77,10 @@ impl<S: StateMachine> Sim<S> {
     /// Kills the process, then flips a bit in a durable record, except those in the last batch. Returns whether there
     /// is such a record.
     pub(super) fn flip_a_bit(&mut self, id: NodeId, which: u64, bit: u64) -> bool {
-        let records = self.judge.earlier_records(id);
+        let records = self.checks.earlier_records(id);
         let Some((path, record)) = chosen(&records, which) else { return false };
         self.crash(id);
-        self.judge.damaged(id);
+        self.checks.damaged(id);
         let is_flipped = self.flip_at(id, &path, record, bit);
         self.plan_start(id);
         is_flipped
@@ -89,11 +89,11 @@ impl<S: StateMachine> Sim<S> {
     /// Flips a bit in a durable entry while the process runs. It is one of the latest `among` entries, except those in
     /// the last batch. The process finds it when it reads the entry or at the next start.
     pub(super) fn flip_under_a_process(&mut self, id: NodeId, among: usize, which: u64, bit: u64) -> bool {
-        let mut records = self.judge.earlier_records(id);
+        let mut records = self.checks.earlier_records(id);
         records.retain(|record| matches!(record.subject, RecordSubject::Entry(_)));
         let latest = &records[records.len().saturating_sub(among)..];
         let Some((path, record)) = chosen(latest, which).filter(|_| self.is_up(id)) else { return false };
-        self.judge.rots(id);
+        self.checks.on_bit_rot(id);
         let is_flipped = self.flip_at(id, &path, record.clone(), bit);
         if is_flipped {
             self.tally.rotten_records += 1;
@@ -104,14 +104,14 @@ impl<S: StateMachine> Sim<S> {
 
     /// Flips a bit in the newest snapshot. The server finds it when it sends the snapshot or starts.
     pub(super) fn flip_in_a_snapshot(&mut self, id: NodeId, bit: u64) -> bool {
-        let Some(path) = self.judge.snapshot_file(id) else { return false };
+        let Some(path) = self.checks.snapshot_file(id) else { return false };
         let node = self.node_mut(id);
         let size = node.disk.with_durable(&path, <[u8]>::len).unwrap_or_default() as u64;
         let is_flipped = size > 0 && node.disk.flip_bit(&path, bit / 8 % size, (bit % 8) as u8);
         if is_flipped {
             node.rot.snapshot = Some((path, node.disk.version()));
             self.tally.rotten_snapshots += 1;
-            self.judge.note(Some(id), "has a damaged snapshot", 0);
+            self.checks.note(Some(id), "has a damaged snapshot", 0);
         }
         is_flipped
     }
@@ -125,13 +125,13 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Forgets the damage to a snapshot after another snapshot has replaced it.
-    pub(super) fn look_at_snapshot(&mut self, id: NodeId) {
-        let node = &self.nodes[place(id)];
+    pub(super) fn check_snapshot_rot(&mut self, id: NodeId) {
+        let node = &self.nodes[node_index(id)];
         let version = node.disk.version();
         if node.rot.snapshot.as_ref().is_none_or(|(_, seen)| *seen == version) {
             return;
         }
-        let is_sound = self.judge.snapshot_is_sound(id);
+        let is_sound = self.checks.snapshot_is_sound(id);
         self.tally.snapshots_replaced += u64::from(is_sound);
         let rotten = &mut self.node_mut(id).rot.snapshot;
         *rotten = rotten.take().filter(|_| !is_sound).map(|(path, _)| (path, version));
@@ -139,16 +139,16 @@ impl<S: StateMachine> Sim<S> {
 
     /// Checks that damaged disks hold up no other member: each gets the entries that it lacks from this leader or the
     /// next. Then restarts the servers with damaged disks, so that they find the damage.
-    pub(super) fn finds_what_has_rotted(&mut self, limit: Duration) -> Result<(), Violation> {
+    pub(super) fn check_rot_is_detected(&mut self, limit: Duration) -> Result<(), Violation> {
         let has_rotted = |node: &Node<S>| node.is_up() && (node.rot.is_in_log() || node.rot.is_in_snapshot());
         if !self.nodes.iter().any(has_rotted) {
             return Ok(());
         }
         self.check(limit, "a server leads although disks are damaged", |sim| sim.leader().is_some())?;
-        let goal = self.judge.running(self.group().id).iter().map(|seen| seen.commit).max().unwrap_or(LogIndex::ZERO);
+        let goal = self.checks.running(self.group().id).iter().map(|seen| seen.commit).max().unwrap_or(LogIndex::ZERO);
         self.check(limit, "a leader with a damaged disk holds up no other member", |sim| {
             let voters = sim.voters();
-            let mut sound = sim.nodes.iter().filter(|node| node.is_sound() && voters.contains(&node.id));
+            let mut sound = sim.nodes.iter().filter(|node| node.is_intact() && voters.contains(&node.id));
             sound.all(|node| sim.seen(node.id).is_some_and(|seen| seen.applied >= goal))
         })?;
         let rotten: Vec<NodeId> = self.nodes.iter().filter(|node| has_rotted(node)).map(|node| node.id).collect();

@@ -3,7 +3,7 @@
 //! A write hides many problems: it shows the leader which entries its followers lack, and tells followers what is
 //! committed. If only the next write repaired the cluster, it would look healthy in every run with active clients.
 
-mod idle;
+mod long_idle;
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ impl<S: StateMachine> Sim<S> {
             return Ok(());
         }
         // The only voter of a group goes on leading without its links.
-        let needs_others = self.groups.iter().all(|group| group.is_over || self.judge.voters_min(group.id) > 1);
+        let needs_others = self.groups.iter().all(|group| group.is_over || self.checks.voters_min(group.id) > 1);
         match self.setup.session_silence_us.filter(|_| needs_others && chance.happens(OUTAGE_PARTS)) {
             Some(lifetime_us) => self.has_an_outage(Duration::from_micros(lifetime_us * 3 / 2)),
             None => Ok(()),
@@ -55,26 +55,26 @@ impl<S: StateMachine> Sim<S> {
         links.iter().for_each(|link| self.network.cut(*link));
         let from_us = self.now_us();
         self.run_for(duration)?;
-        links.into_iter().for_each(|link| self.network.mend(link));
+        links.into_iter().for_each(|link| self.network.heal(link));
         self.outage = Some(Outage { from_us, to_us: self.now_us() });
-        (0..self.groups.len()).for_each(|group| self.within(group, Self::ends_silence));
+        (0..self.groups.len()).for_each(|group| self.with_group(group, Self::ends_silence));
         Ok(())
     }
 
     fn ends_silence(&mut self) {
         self.group_mut().is_silent = false;
         let clients: Vec<usize> = self.clients.of(self.focus).collect();
-        clients.into_iter().for_each(|client| self.think(client));
+        clients.into_iter().for_each(|client| self.schedule_next_request(client));
     }
 
     /// Checks that all members have the same log and state, before and after the leader crashes. Then the clients
     /// continue.
-    pub(super) fn becomes_whole_in_silence(&mut self, limit: Duration) -> Result<(), Violation> {
+    pub(super) fn check_idle_repair(&mut self, limit: Duration) -> Result<(), Violation> {
         if !self.group().is_silent {
             return Ok(());
         }
         self.check(limit, "all members have the same log and state although no client writes", Self::members_agree)?;
-        self.replaces_a_dead_leader(Self::crash)?;
+        self.check_failover(Self::crash)?;
         self.check(
             limit,
             "all members have the same log and state after a crash of their leader, although no client writes",
@@ -89,17 +89,17 @@ impl<S: StateMachine> Sim<S> {
         let leader = self.leader().and_then(|leader| self.seen(leader));
         let goal = leader.map(|seen| seen.commit).unwrap_or_default();
         self.check(limit, "every state machine applies the log after the faults", |sim| {
-            let members = sim.sound_members();
+            let members = sim.intact_members();
             members
                 .is_some_and(|members| members.iter().all(|id| sim.seen(*id).is_some_and(|seen| seen.applied >= goal)))
         })
     }
 
     /// Returns the members that the leader knows and whose disks have lost nothing or were repaired.
-    fn sound_members(&mut self) -> Option<Vec<NodeId>> {
+    fn intact_members(&mut self) -> Option<Vec<NodeId>> {
         let status = self.leader().and_then(|leader| self.handle(leader))?.status();
         let is_member = |id: &NodeId| status.voters.contains(id) || status.learners.contains(id);
-        Some(self.sound().iter().copied().filter(is_member).collect())
+        Some(self.intact_servers().iter().copied().filter(is_member).collect())
     }
 
     /// Returns whether all these members have applied the leader's whole log.
@@ -107,7 +107,7 @@ impl<S: StateMachine> Sim<S> {
         let Some(status) = self.leader().and_then(|leader| self.handle(leader)).map(|leader| leader.status()) else {
             return false;
         };
-        let (last, members) = (status.last_log_index, self.sound_members());
+        let (last, members) = (status.last_log_index, self.intact_members());
         let has_all = |id: &NodeId| {
             self.seen(*id).is_some_and(|seen| (seen.last, seen.commit, seen.applied) == (last, last, last))
         };

@@ -2,17 +2,17 @@
 
 use raft_actor::consensus::{Configuration, GroupId, NodeId};
 
-use super::Judge;
+use super::ClusterChecks;
 
-impl Judge {
+impl ClusterChecks {
     /// Returns the last committed configuration of a group.
     pub(crate) fn configuration(&self, group: GroupId) -> Configuration {
-        self.state_of_things().of(group).checker.configurations().next().cloned().unwrap_or_default()
+        self.describe_state().of(group).checker.configurations().next().cloned().unwrap_or_default()
     }
 
     /// Returns the smallest number of voters that a group has or may soon have.
     pub(crate) fn voters_min(&self, group: GroupId) -> usize {
-        let state = &mut *self.state_of_things();
+        let state = &mut *self.describe_state();
         let sets = state.of(group).checker.configurations().flat_map(Configuration::voter_sets);
         sets.map(std::collections::BTreeSet::len).min().unwrap_or(0)
     }
@@ -20,11 +20,11 @@ impl Judge {
     /// Returns whether a server is a voter of a group, or is being made one.
     pub(crate) fn may_be_voter(&self, group: GroupId, node: NodeId) -> bool {
         let is_wanted = |of: &Configuration| of.wish.as_ref().is_some_and(|wish| wish.voters.contains(&node));
-        self.state_of_things().of(group).checker.configurations().any(|of| of.is_voter(node) || is_wanted(of))
+        self.describe_state().of(group).checker.configurations().any(|of| of.is_voter(node) || is_wanted(of))
     }
 
     /// Records that a server with a new disk creates its groups again, instead of joining them.
     pub(crate) fn creates_groups_again(&self, node: NodeId) {
-        self.state_of_things().cases.iter_mut().for_each(|case| case.checker.creates_again(node));
+        self.describe_state().cases.iter_mut().for_each(|case| case.checker.creates_again(node));
     }
 }

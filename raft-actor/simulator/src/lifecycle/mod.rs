@@ -5,14 +5,14 @@
 //! | to see | read |
 //! |---|---|
 //! | how a cluster grows, and how disks are replaced | `operator` |
-//! | servers of another history, and the checks that they stay out | `outsiders` |
-//! | an earlier cluster of the same name, whose volumes return | `earlier` |
-//! | a restore or a recovery, after which the faults go on | `rebirth` |
+//! | servers of another history, and the checks that they stay out | `foreign` |
+//! | an earlier cluster of the same name, whose volumes return | `earlier_cluster` |
+//! | a restore or a recovery, after which the faults go on | `rebuild` |
 
-mod earlier;
+mod earlier_cluster;
+mod foreign_servers;
 mod operator;
-mod outsiders;
-mod rebirth;
+mod rebuild;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -27,12 +27,12 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use crate::chance::Chance;
 use crate::checker::Violation;
 use crate::faults::{Fault, FaultKind};
-use crate::world::{Setup, Sim};
+use crate::world::{Sim, SimSetup};
 
+pub(crate) use foreign_servers::DiskOrigin;
+use foreign_servers::ForeignServers;
 use operator::Operator;
-pub(crate) use outsiders::Origin;
-use outsiders::Outsiders;
-use rebirth::Rebirth;
+use rebuild::ClusterRebuild;
 
 /// The streams of random numbers for the operator and for the plan of lost disks: see [`Chance::of`].
 const OPERATOR: u64 = 20;
@@ -42,9 +42,9 @@ const LOST_DISKS_FROM: usize = 1_000_000;
 /// Time between two lost disks, in microseconds.
 const LOST_DISK_GAP_US: RangeInclusive<u64> = 1_000_000..=8_000_000;
 /// Time between two actions of the operator.
-const TURN: Duration = Duration::from_millis(100);
+const OPERATOR_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the operator waits for the answer to a request, in microseconds.
-const PATIENCE_US: u64 = 3_000_000;
+const OPERATOR_TIMEOUT_US: u64 = 3_000_000;
 /// Minimum number of voters of a group that may lose a disk.
 const VOTERS_MIN: usize = 3;
 
@@ -86,11 +86,11 @@ impl LifeEvent {
 }
 
 /// The state of a cluster's life.
-pub(crate) struct Life {
+pub(crate) struct Lifecycle {
     chance: Chance,
     operator: Operator,
-    outsiders: Outsiders,
-    rebirth: Option<Rebirth>,
+    foreign: ForeignServers,
+    rebuild: Option<ClusterRebuild>,
     /// The disks of the earlier cluster of the same name.
     volumes: BTreeMap<NodeId, SimDisk>,
     /// The servers whose options say that they join, although they are among the founders.
@@ -99,13 +99,13 @@ pub(crate) struct Life {
     reborn: Option<NodeId>,
 }
 
-impl Life {
+impl Lifecycle {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             chance: Chance::of(seed, OPERATOR),
             operator: Operator::default(),
-            outsiders: Outsiders::default(),
-            rebirth: None,
+            foreign: ForeignServers::default(),
+            rebuild: None,
             volumes: BTreeMap::new(),
             joiners: BTreeSet::new(),
             reborn: None,
@@ -114,14 +114,14 @@ impl Life {
 }
 
 /// A request of the operator that is not answered yet.
-struct Pending<T> {
+struct OperatorRequest<T> {
     answer: Pin<Box<dyn Future<Output = Option<T>>>>,
     until_us: u64,
 }
 
-impl<T> Pending<T> {
+impl<T> OperatorRequest<T> {
     fn new(now_us: u64, answer: impl Future<Output = Option<T>> + 'static) -> Self {
-        Self { answer: Box::pin(answer), until_us: now_us + PATIENCE_US }
+        Self { answer: Box::pin(answer), until_us: now_us + OPERATOR_TIMEOUT_US }
     }
 
     /// Returns the answer, or `None` if the request has failed or takes too long.
@@ -139,16 +139,16 @@ pub(crate) fn plan_lost_disks(seed: u64, life: &BTreeSet<LifeEvent>, length_us: 
     let (mut chance, mut planned) = (Chance::of(seed, LOST_DISKS), Vec::new());
     let mut at_us = chance.between(LOST_DISK_GAP_US);
     while loses_disks && at_us < length_us {
-        let (number, dice) = (LOST_DISKS_FROM + planned.len(), [chance.number(), chance.number(), chance.number()]);
-        planned.push(Fault { number, kind: FaultKind::WipedDisk, at_us, duration_us: 0, dice });
+        let (number, rng) = (LOST_DISKS_FROM + planned.len(), [chance.number(), chance.number(), chance.number()]);
+        planned.push(Fault { number, kind: FaultKind::WipedDisk, at_us, duration_us: 0, rng });
         at_us += chance.between(LOST_DISK_GAP_US);
     }
     planned
 }
 
-impl<S> Setup<S> {
+impl<S> SimSetup<S> {
     /// Returns the configuration of a cluster with these events in its life.
-    pub(crate) fn living(self, life: BTreeSet<LifeEvent>) -> Self {
+    pub(crate) fn with_lifecycle(self, life: BTreeSet<LifeEvent>) -> Self {
         let founders = if life.contains(&LifeEvent::Growth) { 1 } else { self.founders };
         Self { founders, joiners: self.founders + self.joiners - founders, life, ..self }
     }
@@ -193,7 +193,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Runs the simulation for this long, while the operator looks after a cluster of `servers` voters.
-    pub(crate) fn live(&mut self, servers: u64, lasting: Duration) -> Result<(), Violation> {
+    pub(crate) fn run_with_operator(&mut self, servers: u64, lasting: Duration) -> Result<(), Violation> {
         if !self.has_operator() {
             return self.run_for(lasting);
         }
@@ -201,15 +201,15 @@ impl<S: StateMachine> Sim<S> {
         if self.setup.life.contains(&LifeEvent::Growth) {
             self.grow_to(servers);
         }
-        self.plan_rebirth(servers);
+        self.plan_rebuild(servers);
         while self.now() < end {
-            self.run_for(TURN.min(end - self.now()))?;
-            self.judge.at(self.now_us());
-            self.attend_rebirth()?;
+            self.run_for(OPERATOR_INTERVAL.min(end - self.now()))?;
+            self.checks.at(self.now_us());
+            self.advance_rebuild()?;
             self.operate();
         }
-        self.life.rebirth.take_if(|rebirth| !rebirth.has_happened());
-        self.settle()
+        self.life.rebuild.take_if(|rebuild| !rebuild.has_happened());
+        self.run_until_idle()
     }
 
     /// Ends the faults, and checks that each new disk gets its vote in all groups. Then every server hosts every group.
@@ -218,7 +218,7 @@ impl<S: StateMachine> Sim<S> {
             return Ok(());
         }
         self.end_old_cluster();
-        self.mend_all();
+        self.heal_all();
         self.life.operator.hurry();
         let end = self.now() + limit;
         while let Some(node) = self.life.operator.replaces() {
@@ -227,7 +227,7 @@ impl<S: StateMachine> Sim<S> {
                 return Err(Violation { invariant: "liveness", node: Some(node), what });
             }
             self.operate();
-            self.run_for(TURN)?;
+            self.run_for(OPERATOR_INTERVAL)?;
         }
         self.host_groups_everywhere();
         Ok(())
@@ -237,14 +237,14 @@ impl<S: StateMachine> Sim<S> {
     pub(crate) fn dismiss_operator(&mut self) {
         self.life.operator = Operator::default();
         for id in self.ids() {
-            self.take_outsider_out(id);
+            self.remove_foreign_disk(id);
         }
     }
 
     /// Returns whether every group has enough voters to lose one, and none of them is being replaced.
     pub(crate) fn has_voters_to_spare(&self) -> bool {
         let mut groups = self.groups.iter().filter(|group| !group.is_over);
-        let are_enough = groups.all(|group| self.judge.voters_min(group.id) >= VOTERS_MIN);
-        are_enough && self.life.operator.replaces().is_none() && !self.life.outsiders.exist()
+        let are_enough = groups.all(|group| self.checks.voters_min(group.id) >= VOTERS_MIN);
+        are_enough && self.life.operator.replaces().is_none() && !self.life.foreign.exist()
     }
 }

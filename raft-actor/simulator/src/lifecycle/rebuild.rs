@@ -11,11 +11,11 @@ use raft_actor::backup::{Backup, BackupFile, BackupWriter, NewCluster, restore_o
 use raft_actor::consensus::{LogIndex, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
 
-use super::{LifeEvent, Pending, VOTERS_MIN};
+use super::{LifeEvent, OperatorRequest, VOTERS_MIN};
 use crate::chance::Chance;
 use crate::checker::Violation;
 use crate::disks::GROUP;
-use crate::lost_majority::Source;
+use crate::lost_majority::RecoverySource;
 use crate::servers::DATA_DIRECTORY;
 use crate::world::Sim;
 
@@ -30,113 +30,119 @@ const BACKUPS: &str = "/backups";
 const BACKUP: &str = "/backups/latest";
 
 /// A restore or recovery that is planned or in progress.
-pub(super) struct Rebirth {
-    next: Step,
+pub(super) struct ClusterRebuild {
+    next: RebuildStep,
     from_us: u64,
     /// Number of voters to which the new cluster grows.
     servers: u64,
 }
 
-enum Step {
+enum RebuildStep {
     /// Make a backup. A request for it may be in progress, with the last index that was committed before it.
-    BackUp(Option<(LogIndex, Pending<Backup>)>),
+    BackUp(Option<(LogIndex, OperatorRequest<Backup>)>),
     Restore(Box<BackupFile>),
     Recover,
     /// Empty the disks of the old members. This one is forgotten at first, and added with its old disk.
     EndOldCluster(Option<NodeId>),
 }
 
-impl Rebirth {
+impl ClusterRebuild {
     pub(super) fn has_happened(&self) -> bool {
-        matches!(self.next, Step::EndOldCluster(_))
+        matches!(self.next, RebuildStep::EndOldCluster(_))
     }
 }
 
 impl<S: StateMachine> Sim<S> {
-    pub(super) fn plan_rebirth(&mut self, servers: u64) {
+    pub(super) fn plan_rebuild(&mut self, servers: u64) {
         let next = match () {
             () if self.setup.groups > 1 => return,
-            () if self.setup.life.contains(&LifeEvent::Restore) => Step::BackUp(None),
-            () if self.setup.life.contains(&LifeEvent::Recovery) => Step::Recover,
+            () if self.setup.life.contains(&LifeEvent::Restore) => RebuildStep::BackUp(None),
+            () if self.setup.life.contains(&LifeEvent::Recovery) => RebuildStep::Recover,
             () => return,
         };
-        self.life.rebirth = Some(Rebirth { next, from_us: self.life.chance.between(BEGINS_US), servers });
+        self.life.rebuild = Some(ClusterRebuild { next, from_us: self.life.chance.between(BEGINS_US), servers });
     }
 
     /// Takes the next step of the restore or recovery, if it is due.
-    pub(super) fn attend_rebirth(&mut self) -> Result<(), Violation> {
+    pub(super) fn advance_rebuild(&mut self) -> Result<(), Violation> {
         let now_us = self.now_us();
-        if self.life.rebirth.as_ref().is_some_and(|rebirth| rebirth.has_happened() && rebirth.from_us <= now_us) {
+        if self.life.rebuild.as_ref().is_some_and(|rebuild| rebuild.has_happened() && rebuild.from_us <= now_us) {
             self.end_old_cluster();
         }
-        let Some(rebirth) = self.life.rebirth.take_if(|rebirth| rebirth.from_us <= now_us) else { return Ok(()) };
-        let (next, waits) = match rebirth.next {
-            Step::BackUp(pending) => {
+        let Some(rebuild) = self.life.rebuild.take_if(|rebuild| rebuild.from_us <= now_us) else { return Ok(()) };
+        let (next, waits) = match rebuild.next {
+            RebuildStep::BackUp(pending) => {
                 let next = self.back_up(pending)?;
-                let is_done = matches!(next, Step::Restore(_));
+                let is_done = matches!(next, RebuildStep::Restore(_));
                 (next, is_done)
             }
-            Step::Restore(backup) => (self.be_reborn(Some(&backup))?, true),
-            Step::Recover if self.judge.voters_min(GROUP) >= VOTERS_MIN => (self.be_reborn(None)?, true),
-            next @ (Step::Recover | Step::EndOldCluster(_)) => (next, false),
+            RebuildStep::Restore(backup) => (self.rebuild_cluster(Some(&backup))?, true),
+            RebuildStep::Recover if self.checks.voters_min(GROUP) >= VOTERS_MIN => (self.rebuild_cluster(None)?, true),
+            next @ (RebuildStep::Recover | RebuildStep::EndOldCluster(_)) => (next, false),
         };
         let from_us = if waits { now_us + self.life.chance.between(WAITS_US) } else { now_us };
-        self.life.rebirth = Some(Rebirth { next, from_us, servers: rebirth.servers });
+        self.life.rebuild = Some(ClusterRebuild { next, from_us, servers: rebuild.servers });
         Ok(())
     }
 
     /// Asks any server for a backup, or looks at its answer.
-    fn back_up(&mut self, pending: Option<(LogIndex, Pending<Backup>)>) -> Result<Step, Violation> {
+    fn back_up(&mut self, pending: Option<(LogIndex, OperatorRequest<Backup>)>) -> Result<RebuildStep, Violation> {
         let now_us = self.now_us();
         let Some((committed, mut pending)) = pending else {
             let ids = self.ids();
             let id = *self.life.chance.pick(&ids);
             let Some(backup) = self.handle(id).map(|handle| handle.admin().backup()) else {
-                return Ok(Step::BackUp(None));
+                return Ok(RebuildStep::BackUp(None));
             };
             let committed = self.running().iter().map(|seen| seen.applied).max().unwrap_or_default();
-            return Ok(Step::BackUp(Some((committed, Pending::new(now_us, async move { backup.await.ok() })))));
+            return Ok(RebuildStep::BackUp(Some((
+                committed,
+                OperatorRequest::new(now_us, async move { backup.await.ok() }),
+            ))));
         };
-        let Poll::Ready(answer) = pending.poll(now_us) else { return Ok(Step::BackUp(Some((committed, pending)))) };
-        let Some(file) = answer.and_then(store) else { return Ok(Step::BackUp(None)) };
+        let Poll::Ready(answer) = pending.poll(now_us) else {
+            return Ok(RebuildStep::BackUp(Some((committed, pending))));
+        };
+        let Some(file) = answer.and_then(store) else { return Ok(RebuildStep::BackUp(None)) };
         let end = file.info().position;
         if end.index < committed {
             let what = format!("a backup ends at {end}, but {committed} was applied before it was requested");
             return Err(Violation { invariant: "backup_is_complete", node: None, what });
         }
-        Ok(Step::Restore(Box::new(file)))
+        Ok(RebuildStep::Restore(Box::new(file)))
     }
 
     /// Stops all servers, and begins a new cluster from a backup or from the disk of a server.
-    fn be_reborn(&mut self, backup: Option<&BackupFile>) -> Result<Step, Violation> {
+    fn rebuild_cluster(&mut self, backup: Option<&BackupFile>) -> Result<RebuildStep, Violation> {
         let mut chance = Chance::new(self.life.chance.number());
         // An old member that needs others to be elected cannot send its log to the empty disks that join.
-        let needs_others = self.judge.voters_min(GROUP) >= VOTERS_MIN;
+        let needs_others = self.checks.voters_min(GROUP) >= VOTERS_MIN;
         self.end_history(&mut chance)?;
         let ids = self.ids();
         let (first, source) = match backup {
-            Some(backup) => (Some(*chance.pick(&ids)), Source::Backup(backup.info().position)),
-            None => (self.recover_any(&mut chance)?, Source::OwnDisk),
+            Some(backup) => (Some(*chance.pick(&ids)), RecoverySource::Backup(backup.info().position)),
+            None => (self.recover_any(&mut chance)?, RecoverySource::OwnDisk),
         };
         let Some(first) = first else {
             ids.into_iter().for_each(|id| self.plan_start(id));
-            return Ok(Step::Recover);
+            return Ok(RebuildStep::Recover);
         };
         let others = ids.iter().copied().filter(|id| *id != first);
-        let (old, empty): (Vec<_>, Vec<_>) = others.partition(|id| self.judge.has_log(*id) && !self.node(*id).is_wiped);
-        let may_stay = |id: &NodeId| needs_others && self.node(*id).is_sound() && self.judge.is_voter(*id);
+        let (old, empty): (Vec<_>, Vec<_>) =
+            others.partition(|id| self.checks.has_log(*id) && !self.node(*id).is_wiped);
+        let may_stay = |id: &NodeId| needs_others && self.node(*id).is_intact() && self.checks.is_voter(*id);
         let stays = Some(*chance.pick(&ids)).filter(|id| old.contains(id) && may_stay(id));
         match backup {
             Some(backup) => self.restore(first, backup)?,
             None => self.situations.recovered_amid_faults += 1,
         }
-        self.begins_anew(first, source, &old);
+        self.begin_new_history(first, source, &old);
         // An empty disk would join whichever cluster reaches it first, so it stays down while the old one runs.
         empty.into_iter().for_each(|id| self.node_mut(id).is_lost = true);
         self.life.reborn = Some(first);
         self.life.joiners.remove(&first);
         ids.into_iter().for_each(|id| self.plan_start(id));
-        Ok(Step::EndOldCluster(stays))
+        Ok(RebuildStep::EndOldCluster(stays))
     }
 
     /// Restores a backup on an empty disk. The machine loses its power right afterwards.
@@ -160,9 +166,12 @@ impl<S: StateMachine> Sim<S> {
 
     /// Empties the disks of the old members, so that they join the new cluster.
     pub(super) fn end_old_cluster(&mut self) {
-        let Some(Rebirth { next: Step::EndOldCluster(stays), servers, .. }) = self.life.rebirth.take() else { return };
+        let Some(ClusterRebuild { next: RebuildStep::EndOldCluster(stays), servers, .. }) = self.life.rebuild.take()
+        else {
+            return;
+        };
         for id in self.ids().into_iter().filter(|id| Some(*id) != stays) {
-            self.take_outsider_out(id);
+            self.remove_foreign_disk(id);
             self.node_mut(id).is_lost = false;
             self.plan_start(id);
         }

@@ -8,33 +8,33 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::{Message, Term};
 use raft_actor::envelope::{Body, Envelope};
 
-use super::world::{Event, Sim, Why};
+use super::world::{DeliveryFault, Event, Sim};
 
 /// Maximum number of messages held back at a time. Further ones arrive as usual.
 const HELD_MAX: usize = 32;
 
 /// Messages that are held back until their receivers send certain messages.
 #[derive(Default)]
-pub(super) struct Held {
+pub(super) struct HeldMessages {
     messages: Vec<HeldMessage>,
 }
 
 struct HeldMessage {
     envelope: Box<Envelope>,
     number: u64,
-    until: Until,
+    until: ReleaseTrigger,
 }
 
 /// The kind of message that a server must send before a held-back message is delivered to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Until {
+enum ReleaseTrigger {
     /// The receiver must send a RequestVote for a later term than this one.
     Campaigns(Term),
     /// The receiver must send a reply to an AppendEntries.
     Follows,
 }
 
-impl Until {
+impl ReleaseTrigger {
     fn is_reached_by(self, message: &Message) -> bool {
         match (self, message) {
             (Self::Campaigns(term), Message::RequestVote(_)) => message.term() > term,
@@ -44,7 +44,7 @@ impl Until {
     }
 }
 
-impl Held {
+impl HeldMessages {
     /// Removes and returns the held-back messages to `node` that become due because `node` sends `message`.
     fn take(&mut self, node: NodeId, message: &Message) -> Vec<HeldMessage> {
         let is_due = |held: &mut HeldMessage| held.envelope.to == node && held.until.is_reached_by(message);
@@ -57,9 +57,9 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn hold_back(&mut self, envelope: Box<Envelope>, number: u64) -> Option<Box<Envelope>> {
         let until = match &envelope.body {
             Body::Raft(message @ (Message::RequestVoteReply(_) | Message::TimeoutNow(_))) => {
-                Until::Campaigns(message.term())
+                ReleaseTrigger::Campaigns(message.term())
             }
-            Body::Raft(Message::PreVoteReply(_)) => Until::Follows,
+            Body::Raft(Message::PreVoteReply(_)) => ReleaseTrigger::Follows,
             _ => return Some(envelope),
         };
         if !self.chance.happens(self.noise.holding) || self.held.messages.len() == HELD_MAX {
@@ -74,14 +74,17 @@ impl<S: StateMachine> Sim<S> {
         let Body::Raft(message) = &sent.body else { return };
         for HeldMessage { envelope, number, until: _ } in self.held.take(sent.from, message) {
             let (delay, _) = self.travel((envelope.from, envelope.to), false);
-            self.plan(delay, Event::Deliver { envelope, number, why: Why { is_late: true, is_again: false } });
+            self.schedule_in(
+                delay,
+                Event::Deliver { envelope, number, why: DeliveryFault { is_late: true, is_again: false } },
+            );
         }
     }
 
     /// Drops the messages that are held back, when the network works again.
     pub(super) fn drop_held(&mut self) {
         for held in std::mem::take(&mut self.held).messages {
-            self.judge.is_lost(&held.envelope);
+            self.checks.on_drop(&held.envelope);
         }
     }
 }

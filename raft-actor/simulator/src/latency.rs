@@ -5,12 +5,12 @@ use std::time::Duration;
 use raft_actor::StateMachine;
 
 use super::checker::Violation;
-use super::clients::{Outcome, Returned};
+use super::clients::{FinishedRequest, Outcome};
 use super::world::Sim;
 
 /// A period in which nothing in a group is broken and all members follow one leader.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Calm {
+pub(super) struct FaultFreePeriod {
     /// The beginning of the period. Earlier requests may have met a fault.
     since_us: u64,
     /// Number of snapshots that hosts had started to send before the period. None should be necessary during the
@@ -27,17 +27,17 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Records that nothing is broken in the group from now on.
-    pub(super) fn calm_begins(&mut self) {
-        let calm = Calm { since_us: self.now_us(), snapshots: self.snapshots_sent };
+    pub(super) fn begin_fault_free(&mut self) {
+        let calm = FaultFreePeriod { since_us: self.now_us(), snapshots: self.snapshots_sent };
         self.group_mut().calm = Some(calm);
     }
 
     /// Called before the next fault. Checks that no request has been waiting for too long.
-    pub(super) fn calm_ends(&mut self) -> Result<(), Violation> {
+    pub(super) fn end_fault_free(&mut self) -> Result<(), Violation> {
         let Some(calm) = self.group_mut().calm.take() else { return Ok(()) };
         let (now_us, within_us) = (self.now_us(), self.answered_within_us());
-        let sound = self.sound();
-        let waits_long = self.clients.under_way(self.focus).find(|(_, node, asked_us)| {
+        let sound = self.intact_servers();
+        let waits_long = self.clients.in_progress(self.focus).find(|(_, node, asked_us)| {
             *asked_us >= calm.since_us && now_us - asked_us > within_us && sound.contains(node)
         });
         if let Some((request, node, asked_us)) = waits_long {
@@ -58,10 +58,10 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks how long a request took.
-    pub(super) fn is_prompt(&self, returned: &Returned<S>) {
-        let Returned { request, node, ref outcome, is_forgotten, asked_us, .. } = *returned;
+    pub(super) fn check_latency(&self, returned: &FinishedRequest<S>) {
+        let FinishedRequest { request, node, ref outcome, is_forgotten, asked_us, .. } = *returned;
         let began_in_calm = self.group().calm.is_some_and(|calm| asked_us >= calm.since_us);
-        if !began_in_calm || is_forgotten || !self.sound().contains(&node) {
+        if !began_in_calm || is_forgotten || !self.intact_servers().contains(&node) {
             return;
         }
         let took_us = self.now_us() - asked_us;
@@ -70,7 +70,7 @@ impl<S: StateMachine> Sim<S> {
             let how = if is_answered { "is answered" } else { "fails" };
             let took = Duration::from_micros(took_us);
             let what = format!("request {request} {how} after {took:?} at n{node} although nothing is broken");
-            self.judge.found("answers_promptly", Some(node), what);
+            self.checks.found("answers_promptly", Some(node), what);
         }
     }
 }

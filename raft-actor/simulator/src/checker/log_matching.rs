@@ -10,7 +10,7 @@ use crate::durable::PayloadKind;
 
 /// The properties of an entry, which are the same in all logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Known {
+pub(super) struct EntryRecord {
     pub(super) kind: PayloadKind,
     /// A hash of the entry's command.
     content: u64,
@@ -22,10 +22,10 @@ pub(super) struct Known {
 
 /// All entries by their positions.
 #[derive(Debug, Default)]
-pub(super) struct Written {
+pub(super) struct WrittenEntries {
     /// The first entry that was written at each index. Most indexes have no other.
-    first: Vec<Option<(LogPosition, Known)>>,
-    others: BTreeMap<LogPosition, Known>,
+    first: Vec<Option<(LogPosition, EntryRecord)>>,
+    others: BTreeMap<LogPosition, EntryRecord>,
     configurations: BTreeMap<LogPosition, Configuration>,
     nobody: Configuration,
 }
@@ -34,9 +34,9 @@ fn place(index: LogIndex) -> Option<usize> {
     usize::try_from(index.get().checked_sub(1)?).ok()
 }
 
-impl Written {
+impl WrittenEntries {
     /// Returns the properties of the entry at this position.
-    pub(super) fn get(&self, position: LogPosition) -> Option<&Known> {
+    pub(super) fn get(&self, position: LogPosition) -> Option<&EntryRecord> {
         match self.first.get(place(position.index)?)? {
             Some((first, known)) if *first == position => Some(known),
             Some(_) | None => self.others.get(&position),
@@ -69,7 +69,7 @@ impl Written {
         self.remember_stored(node, &Stored::of(entry.position, &entry.payload), entry.size_bytes(), prev)
     }
 
-    /// Records an entry that was on a disk before the first check, like [`Written::remember`] does for new ones.
+    /// Records an entry that was on a disk before the first check, like [`WrittenEntries::remember`] does for new ones.
     pub(super) fn remember_stored(
         &mut self,
         node: NodeId,
@@ -84,7 +84,7 @@ impl Written {
             return self.compare(node, entry, prev, known);
         }
         let sum_bytes = self.bytes_through(prev).saturating_add(u64::from(size_bytes));
-        self.insert(position, Known { kind, content, prev, sum_bytes });
+        self.insert(position, EntryRecord { kind, content, prev, sum_bytes });
         if let Some(configuration) = configuration {
             self.configurations.insert(position, configuration.clone());
         }
@@ -92,7 +92,7 @@ impl Written {
     }
 
     /// Checks that an entry on a disk of `node`, after `prev`, was written by a member.
-    pub(super) fn recognize(&self, node: NodeId, entry: &Stored<'_>, prev: LogPosition) -> Verdict {
+    pub(super) fn check_was_written(&self, node: NodeId, entry: &Stored<'_>, prev: LogPosition) -> Verdict {
         let Some(known) = self.get(entry.position) else {
             ensure!("log_matching", node, false, "the disk of n{node} holds {entry:?}, which no member has written");
             return Ok(());
@@ -117,7 +117,7 @@ impl Written {
         Some(kept.into_keys().collect())
     }
 
-    fn compare(&self, node: NodeId, entry: &Stored<'_>, prev: LogPosition, known: &Known) -> Verdict {
+    fn compare(&self, node: NodeId, entry: &Stored<'_>, prev: LogPosition, known: &EntryRecord) -> Verdict {
         let Stored { position, kind, content, configuration } = *entry;
         let is_same = known.kind == kind
             && known.content == content
@@ -134,7 +134,7 @@ impl Written {
         Ok(())
     }
 
-    fn insert(&mut self, position: LogPosition, known: Known) {
+    fn insert(&mut self, position: LogPosition, known: EntryRecord) {
         let Some(place) = place(position.index) else { return };
         if self.first.len() <= place {
             self.first.resize(place + 1, None);

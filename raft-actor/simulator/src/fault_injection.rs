@@ -3,22 +3,22 @@
 use raft_actor::StateMachine;
 use raft_actor::consensus::{NodeId, Role};
 
+use super::active_faults::{ActiveFaults, ServerFaults};
 use super::chance::Chance;
-use super::faults::{DELAY_US, Fault, FaultKind, Noise};
+use super::faults::{DELAY_US, Fault, FaultKind, NetworkNoise};
 use super::groups::Group;
-use super::in_force::{Broken, InForce};
 use super::network::Link;
 use super::process::Process;
-use super::time::Pace;
+use super::time::WorkDuration;
 use super::world::{Event, Node, Sim};
 
 /// What to do when a fault ends.
-pub(super) enum Repair {
-    Links(Cut),
+pub(super) enum FaultUndo {
+    Links(CutLinks),
     Noise,
     Resume(NodeId, u64),
-    Sync(Slow),
-    Apply(Slow),
+    Sync(SlowServer),
+    Apply(SlowServer),
     Room(NodeId),
     Rate(NodeId),
     Hurry,
@@ -31,7 +31,7 @@ pub(super) enum Repair {
 }
 
 /// Links that are cut.
-pub(super) struct Cut {
+pub(super) struct CutLinks {
     links: Vec<Link>,
     /// The kind of fault to add to the statistics as soon as a message is dropped on these links. `None` once it was
     /// added.
@@ -39,7 +39,7 @@ pub(super) struct Cut {
 }
 
 /// A server with a slow disk or state machine.
-pub(super) struct Slow {
+pub(super) struct SlowServer {
     node: NodeId,
     /// Number of syncs (for a slow disk) or of applied batches (for a slow state machine) that the server had started
     /// before the fault.
@@ -54,20 +54,20 @@ pub(super) struct Slow {
 const FAULTS_FROM: u64 = 1 << 32;
 /// Maximum time before a power loss, in microseconds. The disk is slow until then, so it is probably in the middle of a
 /// sync.
-const POWER_GOES_AFTER_US: u64 = 60_000;
+const POWER_LOSS_DELAY_US: u64 = 60_000;
 /// Maximum duration of a retry storm, in microseconds. It is short, because each client sends as many requests as
 /// dozens do otherwise.
 const HURRY_US_MAX: u64 = 600_000;
 /// Number of log entries at the end of the log that bit flips prefer: half of all flips in entries hit one of them.
 const LATEST: usize = 16;
 /// Number of requests that go to a leader after it was cut off.
-const CROWD: u32 = 80;
+const ISOLATED_REQUESTS: u32 = 80;
 
-impl Repair {
+impl FaultUndo {
     /// Returns how long after the beginning of a fault this repair happens. `duration_us` is the planned duration.
     fn lasts_us(&self, duration_us: u64) -> u64 {
         match self {
-            Self::Power(_) => duration_us % POWER_GOES_AFTER_US,
+            Self::Power(_) => duration_us % POWER_LOSS_DELAY_US,
             Self::Hurry => duration_us.min(HURRY_US_MAX),
             _ => duration_us,
         }
@@ -75,10 +75,10 @@ impl Repair {
 
     /// Handles a message that was dropped on this link. If it is the first message that this cut has dropped, returns
     /// the kind of fault to add to the statistics.
-    fn meets(&mut self, link: Link) -> Option<FaultKind> {
+    fn on_dropped(&mut self, link: Link) -> Option<FaultKind> {
         match self {
             Self::Links(cut) if cut.links.contains(&link) => cut.kind.take(),
-            Self::Both(both) => both.0.meets(link).or_else(|| both.1.meets(link)),
+            Self::Both(both) => both.0.on_dropped(link).or_else(|| both.1.on_dropped(link)),
             _ => None,
         }
     }
@@ -96,40 +96,40 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Begins a fault, and schedules its end if it lasts.
-    pub(super) fn break_by(&mut self, fault: Fault) {
-        if let Some(repair) = self.strike(&fault) {
+    pub(super) fn begin_fault(&mut self, fault: Fault) {
+        if let Some(repair) = self.inject(&fault) {
             let lasts_us = repair.lasts_us(fault.duration_us);
             self.repairs.insert(fault.number, repair);
-            self.plan(lasts_us, Event::Mend(fault));
+            self.schedule_in(lasts_us, Event::Mend(fault));
         }
     }
 
-    pub(super) fn mend_from(&mut self, fault: Fault) {
+    pub(super) fn end_fault(&mut self, fault: Fault) {
         if let Some(repair) = self.repairs.remove(&fault.number) {
-            self.repair(fault.number, repair);
+            self.undo_fault(fault.number, repair);
         }
     }
 
     /// Adds a network fault to the statistics when it drops its first message.
-    pub(super) fn meets_a_cut(&mut self, link: Link) {
+    pub(super) fn count_cut(&mut self, link: Link) {
         for repair in self.repairs.values_mut() {
-            if let Some(kind) = repair.meets(link) {
+            if let Some(kind) = repair.on_dropped(link) {
                 self.tally.count(kind);
             }
         }
     }
 
-    fn make_noise(&mut self, fault: &Fault, noise: Noise) -> Option<Repair> {
+    fn disturb_network(&mut self, fault: &Fault, noise: NetworkNoise) -> Option<FaultUndo> {
         self.noises.begins(fault.number, noise);
-        self.keep_noise();
-        Some(Repair::Noise)
+        self.apply_noise();
+        Some(FaultUndo::Noise)
     }
 
-    fn slow_syncs(&mut self, fault: &Fault, id: NodeId, pace: Pace, kind: Option<FaultKind>) -> Repair {
+    fn slow_syncs(&mut self, fault: &Fault, id: NodeId, pace: WorkDuration, kind: Option<FaultKind>) -> FaultUndo {
         let node = self.node_mut(id);
         node.broken.sync.begins(fault.number, pace);
-        node.keep_pace();
-        Repair::Sync(Slow { node: id, begun: node.clock.syncs(), kind })
+        node.apply_slowdowns();
+        FaultUndo::Sync(SlowServer { node: id, begun: node.clock.syncs(), kind })
     }
 
     /// Returns the server that a fault hits, chosen by a random number. Half of the time it is the leader, because that
@@ -139,29 +139,31 @@ impl<S: StateMachine> Sim<S> {
         if die.is_multiple_of(2) { self.leader().unwrap_or(any) } else { any }
     }
 
-    fn strike(&mut self, fault: &Fault) -> Option<Repair> {
-        let [who, how, more] = fault.dice;
+    fn inject(&mut self, fault: &Fault) -> Option<FaultUndo> {
+        let [who, how, more] = fault.rng;
         let victim = self.victim(who);
         match fault.kind {
-            FaultKind::Loss => {
-                self.make_noise(fault, Noise { loss: 10_000 + (how % 290_000) as u32, ..Noise::default() })
-            }
-            FaultKind::Repetition => {
-                self.make_noise(fault, Noise { repetition: 10_000 + (how % 190_000) as u32, ..Noise::default() })
-            }
-            FaultKind::Delay => self.make_noise(
+            FaultKind::Loss => self.disturb_network(
                 fault,
-                Noise {
+                NetworkNoise { loss: 10_000 + (how % 290_000) as u32, ..NetworkNoise::default() },
+            ),
+            FaultKind::Repetition => self.disturb_network(
+                fault,
+                NetworkNoise { repetition: 10_000 + (how % 190_000) as u32, ..NetworkNoise::default() },
+            ),
+            FaultKind::Delay => self.disturb_network(
+                fault,
+                NetworkNoise {
                     lateness: 1_000 + (how % 50_000) as u32,
                     lateness_in_elections: 100_000 + (how / 50_000 % 400_000) as u32,
                     holding: (how / 20_000_000_000 % 400_000) as u32,
                     late_us_max: 10_000 + more % 2_000_000,
-                    ..Noise::default()
+                    ..NetworkNoise::default()
                 },
             ),
             FaultKind::Reordering => {
                 let delay_us = *DELAY_US.start()..=1_000 + how % 50_000;
-                self.make_noise(fault, Noise { delay_us, ..Noise::default() })
+                self.disturb_network(fault, NetworkNoise { delay_us, ..NetworkNoise::default() })
             }
             FaultKind::Partition | FaultKind::OneWayPartition | FaultKind::Bridge | FaultKind::LeaderIsolation => {
                 self.cut_some(fault, victim)
@@ -171,28 +173,28 @@ impl<S: StateMachine> Sim<S> {
             | FaultKind::RestartStorm
             | FaultKind::Pause
             | FaultKind::SlowMachine
-            | FaultKind::RetryStorm => self.strike_process(fault, victim),
+            | FaultKind::RetryStorm => self.inject_process_fault(fault, victim),
             FaultKind::FailedSync
             | FaultKind::StalledSync
             | FaultKind::FailedRead
             | FaultKind::SlowDisk
             | FaultKind::FullDisk
             | FaultKind::BitFlip
-            | FaultKind::WipedDisk => self.strike_disk(fault, victim),
+            | FaultKind::WipedDisk => self.inject_disk_fault(fault, victim),
             FaultKind::ClockJump => {
-                self.leap(victim, how);
+                self.inject_clock_jump(victim, how);
                 None
             }
             FaultKind::ClockDrift => {
-                self.drift(fault.number, victim, how);
-                Some(Repair::Rate(victim))
+                self.inject_clock_drift(fault.number, victim, how);
+                Some(FaultUndo::Rate(victim))
             }
             FaultKind::LeadershipTransfer => {
                 let any = NodeId::from(more % self.nodes.len() as u64 + 1);
                 if self.setup.members_change && more & 2 == 2 {
                     // The leader begins a membership change, which is then in progress when the transfer makes the
                     // leader refuse new entries.
-                    self.change_by_chance(victim, how >> 8);
+                    self.random_change(victim, how >> 8);
                 }
                 let to = (!how.is_multiple_of(4)).then(|| NodeId::from(how / 4 % self.nodes.len() as u64 + 1));
                 self.transfer_leadership(if more.is_multiple_of(2) { victim } else { any }, to);
@@ -200,7 +202,7 @@ impl<S: StateMachine> Sim<S> {
                 // leadership.
                 let (from, to) = (self.leader()?, to.filter(|_| more & 4 == 4)?);
                 self.network.cut((from, to));
-                Some(Repair::Links(Cut { links: vec![(from, to)], kind: None }))
+                Some(FaultUndo::Links(CutLinks { links: vec![(from, to)], kind: None }))
             }
             FaultKind::CleanShutdown if self.setup.groups > 1 && more & 2 == 2 => {
                 self.reopen_group(victim);
@@ -216,14 +218,14 @@ impl<S: StateMachine> Sim<S> {
             }
             FaultKind::MembershipChange => {
                 let any = NodeId::from(more % self.nodes.len() as u64 + 1);
-                self.change_by_chance(if more.is_multiple_of(2) { victim } else { any }, how);
+                self.random_change(if more.is_multiple_of(2) { victim } else { any }, how);
                 None
             }
         }
     }
 
-    fn cut_some(&mut self, fault: &Fault, victim: NodeId) -> Option<Repair> {
-        let [_, how, _] = fault.dice;
+    fn cut_some(&mut self, fault: &Fault, victim: NodeId) -> Option<FaultUndo> {
+        let [_, how, _] = fault.rng;
         let ids = self.ids();
         // Bit i of the random number `how` decides on which side of the partition server i is.
         let side = |id: NodeId| how >> (id.get() % 64) & 1 == 1;
@@ -249,38 +251,38 @@ impl<S: StateMachine> Sim<S> {
             // Close the connections, like network equipment that does so instead of dropping packets.
             links.iter().for_each(|link| self.network.reset(*link));
         }
-        let repair = Repair::Links(Cut { links, kind: Some(fault.kind) });
+        let repair = FaultUndo::Links(CutLinks { links, kind: Some(fault.kind) });
         if fault.kind != FaultKind::LeaderIsolation {
             return Some(repair);
         }
-        Some(self.hurt_further(fault, victim, repair))
+        Some(self.stress_isolated_leader(fault, victim, repair))
     }
 
     /// Lets a leader that is cut off begin work that others will have to undo: a membership change, more writes than
     /// the others accept before they take a snapshot, or writes that its slow disk still processes when there is a new
     /// leader.
-    fn hurt_further(&mut self, fault: &Fault, leader: NodeId, repair: Repair) -> Repair {
-        let [_, how, more] = fault.dice;
+    fn stress_isolated_leader(&mut self, fault: &Fault, leader: NodeId, repair: FaultUndo) -> FaultUndo {
+        let [_, how, more] = fault.rng;
         if self.setup.members_change && how & 1 == 1 {
-            self.change_by_chance(leader, more);
+            self.random_change(leader, more);
         }
         if how & 4 == 4 {
-            self.crowd = Some((leader, CROWD));
+            self.crowd = Some((leader, ISOLATED_REQUESTS));
         }
         if how & 2 == 2 {
             return repair;
         }
         let max_us = 200_000 + more % 1_500_000;
-        let slow = self.slow_syncs(fault, leader, Pace { min_us: max_us / 2, max_us }, None);
-        Repair::Both(Box::new((repair, slow)))
+        let slow = self.slow_syncs(fault, leader, WorkDuration { min_us: max_us / 2, max_us }, None);
+        FaultUndo::Both(Box::new((repair, slow)))
     }
 
-    fn strike_process(&mut self, fault: &Fault, victim: NodeId) -> Option<Repair> {
-        let [_, how, _] = fault.dice;
+    fn inject_process_fault(&mut self, fault: &Fault, victim: NodeId) -> Option<FaultUndo> {
+        let [_, how, _] = fault.rng;
         match fault.kind {
             FaultKind::Crash | FaultKind::PowerLoss if !self.is_up(victim) => None,
             FaultKind::Crash if how.is_multiple_of(2) => {
-                // The process dies in the middle of a later change to its disk. `Sim::look_after` then notices that it
+                // The process dies in the middle of a later change to its disk. `Sim::handle_reports` then notices that it
                 // has died.
                 self.node(victim).disk.kill_process_after((how / 2 % 12) as u32);
                 None
@@ -293,9 +295,9 @@ impl<S: StateMachine> Sim<S> {
             }
             FaultKind::PowerLoss => {
                 // Slow the disk down, so that the power probably fails in the middle of a sync.
-                let pace = Pace { min_us: POWER_GOES_AFTER_US / 2, max_us: POWER_GOES_AFTER_US };
+                let pace = WorkDuration { min_us: POWER_LOSS_DELAY_US / 2, max_us: POWER_LOSS_DELAY_US };
                 self.slow_syncs(fault, victim, pace, None);
-                Some(Repair::Power(victim))
+                Some(FaultUndo::Power(victim))
             }
             FaultKind::RestartStorm => {
                 for id in self.ids() {
@@ -305,30 +307,30 @@ impl<S: StateMachine> Sim<S> {
                         self.plan_start(id);
                     }
                 }
-                (fault.duration_us > 400_000).then_some(Repair::Restarts)
+                (fault.duration_us > 400_000).then_some(FaultUndo::Restarts)
             }
             FaultKind::Pause if self.is_up(victim) => {
                 self.pause(victim);
-                Some(Repair::Resume(victim, self.node(victim).run))
+                Some(FaultUndo::Resume(victim, self.node(victim).run))
             }
             FaultKind::SlowMachine => {
                 let max_us = 500 + how % 20_000;
                 let node = self.node_mut(victim);
-                node.broken.apply.begins(fault.number, Pace { min_us: max_us / 4, max_us });
-                node.keep_pace();
+                node.broken.apply.begins(fault.number, WorkDuration { min_us: max_us / 4, max_us });
+                node.apply_slowdowns();
                 let (begun, kind) = (node.clock.applies(), Some(fault.kind));
-                Some(Repair::Apply(Slow { node: victim, begun, kind }))
+                Some(FaultUndo::Apply(SlowServer { node: victim, begun, kind }))
             }
             FaultKind::RetryStorm => {
                 self.hurries += 1;
-                Some(Repair::Hurry)
+                Some(FaultUndo::Hurry)
             }
             _ => None,
         }
     }
 
-    fn strike_disk(&mut self, fault: &Fault, victim: NodeId) -> Option<Repair> {
-        let [_, how, more] = fault.dice;
+    fn inject_disk_fault(&mut self, fault: &Fault, victim: NodeId) -> Option<FaultUndo> {
+        let [_, how, more] = fault.rng;
         match fault.kind {
             FaultKind::FailedSync => {
                 self.node(victim).disk.fail_next_sync();
@@ -340,20 +342,20 @@ impl<S: StateMachine> Sim<S> {
             }
             FaultKind::StalledSync => {
                 let min_us = 1_000_000 + how % 4_000_000;
-                Some(self.slow_syncs(fault, victim, Pace { min_us, max_us: min_us }, Some(fault.kind)))
+                Some(self.slow_syncs(fault, victim, WorkDuration { min_us, max_us: min_us }, Some(fault.kind)))
             }
             FaultKind::SlowDisk => {
                 let max_us = 2_000 + how % 100_000;
-                Some(self.slow_syncs(fault, victim, Pace { min_us: max_us / 10, max_us }, Some(fault.kind)))
+                Some(self.slow_syncs(fault, victim, WorkDuration { min_us: max_us / 10, max_us }, Some(fault.kind)))
             }
             FaultKind::FullDisk => {
                 let node = self.node_mut(victim);
                 node.broken.room.begins(fault.number, ());
                 node.disk.set_room(Some(how % 3_000));
-                Some(Repair::Room(victim))
+                Some(FaultUndo::Room(victim))
             }
             FaultKind::BitFlip if self.may_lose_a_server(victim) => {
-                let is_unbearable = !self.can_bear_to_lose(victim);
+                let is_unbearable = !self.can_lose(victim);
                 // In case 0, the process is killed and finds the damage when it starts again. In the other cases, it
                 // keeps running and may find the damage later.
                 let is_flipped = match how % 4 {
@@ -373,7 +375,7 @@ impl<S: StateMachine> Sim<S> {
                 None
             }
             FaultKind::WipedDisk if self.may_lose_a_server(victim) => {
-                self.tally.unbearable_losses += u64::from(!self.can_bear_to_lose(victim));
+                self.tally.unbearable_losses += u64::from(!self.can_lose(victim));
                 self.wipe(victim);
                 self.plan_start(victim);
                 None
@@ -382,62 +384,62 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    fn repair(&mut self, fault: usize, repair: Repair) {
+    fn undo_fault(&mut self, fault: usize, repair: FaultUndo) {
         match repair {
-            Repair::Links(cut) => cut.links.into_iter().for_each(|link| self.network.mend(link)),
-            Repair::Noise => {
+            FaultUndo::Links(cut) => cut.links.into_iter().for_each(|link| self.network.heal(link)),
+            FaultUndo::Noise => {
                 self.noises.ends(fault);
-                self.keep_noise();
+                self.apply_noise();
             }
-            Repair::Resume(id, run) => {
+            FaultUndo::Resume(id, run) => {
                 if self.node(id).run == run {
                     // The pause counts as a fault only if the process had work to do meanwhile.
-                    let is_missed = self.node(id).process.as_ref().is_some_and(Process::wants_turn);
+                    let is_missed = self.node(id).process.as_ref().is_some_and(Process::is_runnable);
                     self.tally.add(FaultKind::Pause, u64::from(is_missed));
                     self.resume(id);
                 }
             }
-            Repair::Both(both) => {
-                self.repair(fault, both.0);
-                self.repair(fault, both.1);
+            FaultUndo::Both(both) => {
+                self.undo_fault(fault, both.0);
+                self.undo_fault(fault, both.1);
             }
-            Repair::Sync(slow) => {
+            FaultUndo::Sync(slow) => {
                 let node = self.node_mut(slow.node);
                 node.broken.sync.ends(fault);
-                node.keep_pace();
+                node.apply_slowdowns();
                 let begun = node.clock.syncs();
                 self.count_slow(&slow, begun);
             }
-            Repair::Apply(slow) => {
+            FaultUndo::Apply(slow) => {
                 let node = self.node_mut(slow.node);
                 node.broken.apply.ends(fault);
-                node.keep_pace();
+                node.apply_slowdowns();
                 let begun = node.clock.applies();
                 self.count_slow(&slow, begun);
             }
-            Repair::Room(id) => {
+            FaultUndo::Room(id) => {
                 let node = self.node_mut(id);
                 node.broken.room.ends(fault);
                 if node.broken.room.is_empty() {
                     node.disk.set_room(None);
                 }
             }
-            Repair::Rate(id) => {
+            FaultUndo::Rate(id) => {
                 self.node_mut(id).broken.rate.ends(fault);
-                self.keep_time(id);
+                self.apply_clock_rate(id);
             }
-            Repair::Hurry => self.hurries = self.hurries.saturating_sub(1),
-            Repair::Power(id) => {
+            FaultUndo::Hurry => self.hurries = self.hurries.saturating_sub(1),
+            FaultUndo::Power(id) => {
                 let node = self.node_mut(id);
                 node.broken.sync.ends(fault);
-                node.keep_pace();
+                node.apply_slowdowns();
                 if self.is_up(id) {
                     self.tally.count(FaultKind::PowerLoss);
                     self.crash_machine(id);
                     self.plan_start(id);
                 }
             }
-            Repair::Restarts => {
+            FaultUndo::Restarts => {
                 for id in self.ids() {
                     if self.is_up(id) {
                         self.tally.count(FaultKind::RestartStorm);
@@ -450,23 +452,23 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Counts a slow disk or state machine as a fault only if it was used meanwhile.
-    fn count_slow(&mut self, slow: &Slow, begun: u64) {
+    fn count_slow(&mut self, slow: &SlowServer, begun: u64) {
         if let Some(kind) = slow.kind.filter(|_| begun > slow.begun) {
             self.tally.count(kind);
         }
     }
 
     /// Ends all faults, and starts every server that can run.
-    pub fn mend_all(&mut self) {
+    pub fn heal_all(&mut self) {
         self.schedule.retain(|event| !matches!(event, Event::Break(_) | Event::Mend(_)));
         for (fault, repair) in std::mem::take(&mut self.repairs) {
-            if !matches!(repair, Repair::Restarts | Repair::Power(_)) {
-                self.repair(fault, repair);
+            if !matches!(repair, FaultUndo::Restarts | FaultUndo::Power(_)) {
+                self.undo_fault(fault, repair);
             }
         }
-        self.network.mend_all();
-        self.noises = InForce::default();
-        self.keep_noise();
+        self.network.heal_all();
+        self.noises = ActiveFaults::default();
+        self.apply_noise();
         self.drop_held();
         self.hurries = 0;
         self.crowd = None;
@@ -475,38 +477,38 @@ impl<S: StateMachine> Sim<S> {
             node.pauses = 0;
             node.disk.clear_orders();
             node.disk.set_room(None);
-            node.broken = Broken::default();
-            node.keep_pace();
+            node.broken = ServerFaults::default();
+            node.apply_slowdowns();
             self.start(id);
-            self.keep_time(id);
+            self.apply_clock_rate(id);
         }
     }
 
     fn may_lose_a_server(&self, victim: NodeId) -> bool {
         if !self.setup.majority_may_be_lost {
-            return self.can_bear_to_lose(victim);
+            return self.can_lose(victim);
         }
         // Another server must remember the cluster. Otherwise, the next start would found a new one.
-        let knows = |node: &Node<S>| node.id.get() <= self.setup.founders && node.id != victim && node.is_sound();
-        self.node(victim).is_sound() && self.nodes.iter().any(knows)
+        let knows = |node: &Node<S>| node.id.get() <= self.setup.founders && node.id != victim && node.is_intact();
+        self.node(victim).is_intact() && self.nodes.iter().any(knows)
     }
 
     /// Returns whether the other servers would still be a majority without this one.
-    pub(super) fn can_bear_to_lose(&self, victim: NodeId) -> bool {
+    pub(super) fn can_lose(&self, victim: NodeId) -> bool {
         // If the membership changes during the run, a group may have only three voters. If leaders replace voters, their
         // number stays as it is.
-        let voters = match self.setup.upkeep.replaces_after {
+        let voters = match self.setup.autopilot.replaces_after {
             _ if self.has_operator() && !self.has_voters_to_spare() => return false,
             _ if self.setup.members_change || self.has_operator() => 3,
             Some(_) => self.setup.founders as usize,
             None => self.nodes.len(),
         };
         let bears = |group: &Group<S>| {
-            let is_lost = |node: &&Node<S>| !node.is_sound() || group.ends.contains_key(&node.id);
+            let is_lost = |node: &&Node<S>| !node.is_intact() || group.ends.contains_key(&node.id);
             let lost = self.nodes.iter().filter(|node| node.id != victim).filter(is_lost).count();
             (lost + 1) * 2 < voters
         };
-        self.node(victim).is_sound() && self.groups.iter().filter(|group| !group.is_over).all(bears)
+        self.node(victim).is_intact() && self.groups.iter().filter(|group| !group.is_over).all(bears)
     }
 
     /// Returns the server that leads in the latest term.

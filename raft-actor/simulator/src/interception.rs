@@ -21,12 +21,12 @@ pub enum Transit {
     Copied,
 }
 
-type Rule = Box<dyn FnMut(&Envelope) -> Transit>;
+type InterceptRule = Box<dyn FnMut(&Envelope) -> Transit>;
 
 /// A script's rule for messages, and the messages that it holds back.
 #[derive(Default)]
 pub(super) struct Interception {
-    rule: Option<Rule>,
+    rule: Option<InterceptRule>,
     /// The messages that are held back, in the order in which they were sent.
     held: Vec<Envelope>,
 }
@@ -81,7 +81,7 @@ impl<S: StateMachine> Sim<S> {
             Transit::Arrives => Some(envelope),
             Transit::Lost => {
                 self.tally.count(FaultKind::Loss);
-                self.judge.is_lost(&envelope);
+                self.checks.on_drop(&envelope);
                 None
             }
             Transit::Held => {

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
-use raft_actor::log_storage::sim_disk::{Happened, Keep};
+use raft_actor::log_storage::sim_disk::{DiskFaultCounts, Keep};
 
 use super::faults::FaultKind;
-use super::time::Pace;
-use super::world::{SYNC, Sim, place};
+use super::time::WorkDuration;
+use super::world::{SYNC, Sim, node_index};
 
 impl<S: StateMachine> Sim<S> {
     /// Sets how long each sync of this server's disk takes from now on. It does not affect the current one.
     pub fn slow_disk(&mut self, node: impl Into<NodeId>, sync: Duration) {
         self.tally.count(FaultKind::SlowDisk);
-        self.node(node.into()).clock.set_sync(Pace::of(sync));
+        self.node(node.into()).clock.set_sync(WorkDuration::of(sync));
     }
 
     /// Kills the process after this many more changes to its disk, in the middle of its work.
@@ -39,7 +39,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Ends all faults of a disk: it is no longer slow, full or about to fail. Lost data stays lost.
-    pub fn mend_disk(&mut self, node: impl Into<NodeId>) {
+    pub fn heal_disk(&mut self, node: impl Into<NodeId>) {
         let node = self.node(node.into());
         node.disk.set_room(None);
         node.disk.clear_orders();
@@ -75,12 +75,12 @@ impl<S: StateMachine> Sim<S> {
     pub fn crash_machine_keeping(&mut self, node: impl Into<NodeId>, keep: Keep) {
         let id = node.into();
         self.node(id).disk.crash_machine_keeping(keep);
-        self.judge.note(Some(id), "loses its power", 0);
+        self.checks.note(Some(id), "loses its power", 0);
         self.end_process(id, false);
     }
 
     /// Returns how often each kind of failure of this server's disk has occurred so far.
-    pub fn happened_to_disk(&self, node: impl Into<NodeId>) -> Happened {
+    pub fn happened_to_disk(&self, node: impl Into<NodeId>) -> DiskFaultCounts {
         self.node(node.into()).disk.happened()
     }
 
@@ -89,12 +89,12 @@ impl<S: StateMachine> Sim<S> {
         let id = node.into();
         self.tally.count(FaultKind::ClockJump);
         self.node(id).clock.jump(by);
-        self.arm(place(id));
+        self.schedule_timer(node_index(id));
     }
 
     /// Sets how long this server's state machine takes for each command from now on.
     pub fn slow_machine(&mut self, node: impl Into<NodeId>, apply: Duration) {
         self.tally.count(FaultKind::SlowMachine);
-        self.node(node.into()).clock.set_apply(Pace::of(apply));
+        self.node(node.into()).clock.set_apply(WorkDuration::of(apply));
     }
 }

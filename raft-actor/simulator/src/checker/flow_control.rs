@@ -2,8 +2,8 @@
 
 use raft_actor::consensus::{LogIndex, NodeId, ReplicationOrder};
 
-use super::Knowledge;
-use super::member::{Facts, Order, Run};
+use super::ClusterRecords;
+use super::member::{Run, SentBatch, State};
 use super::verdict::{Verdict, ensure};
 
 impl Run {
@@ -17,15 +17,15 @@ impl Run {
     }
 }
 
-impl Knowledge {
+impl ClusterRecords {
     /// Checks that a leader stops accepting commands while nothing is committed. Otherwise its log would grow without
     /// limit.
     pub(super) fn check_proposal(
         &self,
         id: NodeId,
         run: &Run,
-        before: &Facts,
-        after: &Facts,
+        before: &State,
+        after: &State,
         commands: usize,
     ) -> Verdict {
         if after.last == before.last || !before.leads() || commands == 0 {
@@ -72,7 +72,7 @@ impl Knowledge {
             order.peer,
             window.len()
         );
-        window.push_back(Order { through: order.through.index, bytes });
+        window.push_back(SentBatch { through: order.through.index, bytes });
         Ok(())
     }
 }

@@ -9,18 +9,18 @@ use super::LifeEvent;
 use crate::chance::Chance;
 use crate::checker::Violation;
 use crate::clients::Request;
-use crate::world::{Setup, Sim};
+use crate::world::{Sim, SimSetup};
 
 /// Maximum time for which clients use the earlier cluster before and after all servers are added, in milliseconds.
 const SERVES_MS_MAX: u64 = 3_000;
 
 impl<S: StateMachine> Sim<S> {
     /// Runs the earlier cluster, if this one is a second founding. `setup` is the configuration of this one.
-    pub(crate) fn found_earlier_cluster(&mut self, setup: Setup<S>, limit: Duration) -> Result<(), Violation> {
+    pub(crate) fn found_earlier_cluster(&mut self, setup: SimSetup<S>, limit: Duration) -> Result<(), Violation> {
         if !self.setup.life.contains(&LifeEvent::SecondFounding) {
             return Ok(());
         }
-        let setup = Setup { seed: self.life.chance.number(), life: BTreeSet::new(), listener: None, ..setup };
+        let setup = SimSetup { seed: self.life.chance.number(), life: BTreeSet::new(), listener: None, ..setup };
         let no_requests = |_: usize, _: &mut Chance| -> Request<S::Command, S::Query> {
             unreachable!("only the cluster that has the workload runs")
         };
@@ -45,11 +45,11 @@ impl<S: StateMachine> Sim<S> {
     fn serve_with_all(&mut self, limit: Duration) -> Result<(), Violation> {
         self.ids().into_iter().for_each(|id| self.start(id));
         for group in 0..self.groups.len() {
-            self.within(group, |sim| {
+            self.with_group(group, |sim| {
                 sim.add_clients(2);
                 let serves = Duration::from_millis(sim.life.chance.between(0..=SERVES_MS_MAX));
                 sim.run_for(serves)?;
-                sim.unite(limit)?;
+                sim.make_all_voters(limit)?;
                 sim.check(limit, "all servers know that they vote", |sim| {
                     let knows = |id| sim.status(id).is_some_and(|status| status.voters.len() == sim.nodes.len());
                     sim.leader().is_some() && sim.ids().into_iter().all(knows)

@@ -7,39 +7,39 @@ use raft_actor::StateMachine;
 use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::{LogIndex, NodeId};
 
-use super::clients::{AnswerDue, Attempt, Outcome, Request, Returned, Told};
+use super::clients::{AnswerDeadline, Attempt, ClientOutcome, FinishedRequest, Outcome, Request};
 use super::faults::FaultKind;
 use super::groups::Group;
-use super::hash::number_of;
+use super::hash::hash_of;
 use super::oracle::{Fate, Kind};
-use super::sessions::Number;
+use super::sessions::SequenceNumber;
 use super::workload::{Call, Return};
 use super::world::{Event, Sim};
 
 /// Time between an answer and the next request of a client, in microseconds.
-const THINK_US: std::ops::RangeInclusive<u64> = 15_000..=200_000;
+const THINK_TIME_US: std::ops::RangeInclusive<u64> = 15_000..=200_000;
 /// Time between an answer and the next request of a client in a hurry, in microseconds.
-const HURRY_US: std::ops::RangeInclusive<u64> = 0..=20_000;
+const SHORT_THINK_TIME_US: std::ops::RangeInclusive<u64> = 0..=20_000;
 /// Time between a failed request and its repetition in a storm of retries, in microseconds.
-const AGAIN_US: std::ops::RangeInclusive<u64> = 0..=2_000;
+const RETRY_DELAY_US: std::ops::RangeInclusive<u64> = 0..=2_000;
 /// Maximum number of times that a client without a session repeats a request.
 const REPEATS_MAX: u32 = 8;
 /// How long clients in a hurry wait for an answer, in microseconds.
-const HURRIED_PATIENCE_US: u64 = 30_000;
+const SHORT_TIMEOUT_US: u64 = 30_000;
 /// How long a client waits beyond the deadline of its request, in microseconds.
-const PATIENCE_US: u64 = 500_000;
+const TIMEOUT_MARGIN_US: u64 = 500_000;
 /// Maximum time between the deadline of a request and the server's report that the request timed out.
 const ANSWERS_WITHIN: Duration = Duration::from_millis(100);
 
 /// Failed requests that clients without a session send again in a storm of retries. Servers cannot recognize such a
 /// repetition, so it counts as a new request.
-pub(super) struct Repeats<S: StateMachine> {
+pub(super) struct RetryStorm<S: StateMachine> {
     next: BTreeMap<usize, Request<S::Command, S::Query>>,
     /// Number of consecutive failures of each client.
     in_vain: BTreeMap<usize, u32>,
 }
 
-impl<S: StateMachine> Repeats<S> {
+impl<S: StateMachine> RetryStorm<S> {
     pub(super) fn new() -> Self {
         Self { next: BTreeMap::new(), in_vain: BTreeMap::new() }
     }
@@ -51,8 +51,8 @@ impl<S: StateMachine> Sim<S> {
         for _ in 0..count {
             let client = self.clients.add(self.focus);
             self.may_join_a_session(client);
-            let delay = self.chance.between(THINK_US);
-            self.plan(delay, Event::Ask { client });
+            let delay = self.chance.between(THINK_TIME_US);
+            self.schedule_in(delay, Event::Ask { client });
         }
     }
 
@@ -61,38 +61,38 @@ impl<S: StateMachine> Sim<S> {
         self.group_mut().is_quiet = true;
     }
 
-    pub(super) fn think(&mut self, client: usize) {
-        let asks_again = self.sessions.has_to_try(client) || self.repeats.next.contains_key(&client);
+    pub(super) fn schedule_next_request(&mut self, client: usize) {
+        let asks_again = self.sessions.must_retry(client) || self.repeats.next.contains_key(&client);
         let delay = match () {
-            () if asks_again && self.hurries > 0 => AGAIN_US,
-            () if self.is_hurried() => HURRY_US,
-            () => THINK_US,
+            () if asks_again && self.hurries > 0 => RETRY_DELAY_US,
+            () if self.is_hurried() => SHORT_THINK_TIME_US,
+            () => THINK_TIME_US,
         };
         let delay = self.chance.between(delay);
-        self.plan(delay, Event::Ask { client });
+        self.schedule_in(delay, Event::Ask { client });
     }
 
     /// Sends the next request of a client, mostly to the server that it used last.
-    pub(super) fn ask(&mut self, client: usize) {
+    pub(super) fn send_next_request(&mut self, client: usize) {
         if self.group().is_silent {
-            return self.gives_up_trying(client);
+            return self.abandon_retry(client);
         }
         // If the group is marked as quiet, its clients begin no new requests. Clients with sessions still repeat their
         // unfinished writes.
-        let has_nothing_to_do = self.group().is_quiet && !self.sessions.has_to_try(client);
+        let has_nothing_to_do = self.group().is_quiet && !self.sessions.must_retry(client);
         if has_nothing_to_do || self.group().is_over || !self.clients.is_idle(client) {
             return;
         }
         let asks_again = self.repeats.next.contains_key(&client);
         if self.group().sleeps_until_us > self.now_us() && !self.group().is_quiet && !asks_again {
             let sleeps_us = self.group().sleeps_until_us - self.now_us();
-            return self.plan(sleeps_us, Event::Ask { client });
+            return self.schedule_in(sleeps_us, Event::Ask { client });
         }
-        let node = self.whom_to_ask();
+        let node = self.pick_server();
         if self.handle(node).is_none() {
-            return self.think(client);
+            return self.schedule_next_request(client);
         }
-        if self.tries_again(client, node) || self.group().is_quiet {
+        if self.retry(client, node) || self.group().is_quiet {
             return;
         }
         if let Some(what) = self.repeats.next.remove(&client) {
@@ -111,7 +111,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Chooses a random server for a request. In runs with membership changes it is mostly a voter, because servers
     /// outside the cluster cannot answer.
-    fn whom_to_ask(&mut self) -> NodeId {
+    fn pick_server(&mut self) -> NodeId {
         if let Some((node, left)) = self.crowd {
             self.crowd = left.checked_sub(1).map(|left| (node, left));
             return node;
@@ -142,7 +142,7 @@ impl<S: StateMachine> Sim<S> {
         client: usize,
         node: NodeId,
         what: Request<S::Command, S::Query>,
-        number: Option<Number>,
+        number: Option<SequenceNumber>,
     ) -> Option<u64> {
         drop(self.handle(node)?);
         let request = self.clients.next_request();
@@ -156,26 +156,26 @@ impl<S: StateMachine> Sim<S> {
             Request::Read(_) | Request::ReadLease(_) => Kind::Read,
             Request::ReadLocal(_) => Kind::LocalRead(node),
         };
-        self.judge.called(group, request, kind);
+        self.checks.called(group, request, kind);
         self.group_mut().replay.called(request, &what);
-        self.try_through(client, node, request, what, number);
+        self.send_through(client, node, request, what, number);
         Some(request)
     }
 
     /// Sends a request to a server, for the first time or again. Returns whether the server runs.
-    pub(super) fn try_through(
+    pub(super) fn send_through(
         &mut self,
         client: usize,
         node: NodeId,
         request: u64,
         what: Request<S::Command, S::Query>,
-        number: Option<Number>,
+        number: Option<SequenceNumber>,
     ) -> bool {
         let Some(handle) = self.handle(node) else { return false };
         let handle = handle.with_timeout(self.setup.request_timeout);
         let asked = self.node(node);
         let due = asked.clock.now().after(self.setup.request_timeout + ANSWERS_WITHIN);
-        let answer_due = AnswerDue { run: asked.run, at: due };
+        let answer_due = AnswerDeadline { run: asked.run, at: due };
         let attempt = self.clients.send(
             client,
             node,
@@ -184,8 +184,8 @@ impl<S: StateMachine> Sim<S> {
             Attempt { request, number, what, asked_us: self.now_us() },
         );
         let deadline_us = u64::try_from(self.setup.request_timeout.as_micros()).unwrap_or(u64::MAX / 4);
-        let patience = if self.is_hurried() { HURRIED_PATIENCE_US } else { deadline_us + PATIENCE_US };
-        self.plan(patience, Event::GiveUp { client, attempt });
+        let patience = if self.is_hurried() { SHORT_TIMEOUT_US } else { deadline_us + TIMEOUT_MARGIN_US };
+        self.schedule_in(patience, Event::GiveUp { client, attempt });
         true
     }
 
@@ -195,10 +195,10 @@ impl<S: StateMachine> Sim<S> {
         let asked = self.node(node);
         if asked.is_up() && asked.pauses == 0 && asked.run == due.run && asked.clock.now() > due.at {
             let what = format!("n{node} has not answered request {request}, whose deadline has passed");
-            self.judge.found("every_caller_is_answered", Some(node), what);
+            self.checks.found("every_caller_is_answered", Some(node), what);
         }
         if let Some(returned) = self.clients.give_up(client) {
-            self.back(returned);
+            self.on_returned(returned);
         }
         true
     }
@@ -208,7 +208,7 @@ impl<S: StateMachine> Sim<S> {
         let mut any = false;
         while let Some(returned) = self.clients.next_returned() {
             any = true;
-            self.within(self.clients.group_of(returned.client), |sim| sim.back(returned));
+            self.with_group(self.clients.group_of(returned.client), |sim| sim.on_returned(returned));
         }
         any
     }
@@ -218,24 +218,24 @@ impl<S: StateMachine> Sim<S> {
         for group in 0..self.groups.len() {
             let clients: Vec<usize> = self.clients.of(group).collect();
             for client in clients {
-                self.within(group, |sim| {
+                self.with_group(group, |sim| {
                     if let Some(returned) = sim.clients.give_up(client) {
-                        sim.back(returned);
+                        sim.on_returned(returned);
                     }
-                    sim.gives_up_trying(client);
+                    sim.abandon_retry(client);
                 });
             }
         }
     }
 
-    fn back(&mut self, returned: Returned<S>) {
-        self.is_prompt(&returned);
-        let Returned { client, request, number, node, outcome, is_forgotten, .. } = returned;
+    fn on_returned(&mut self, returned: FinishedRequest<S>) {
+        self.check_latency(&returned);
+        let FinishedRequest { client, request, number, node, outcome, is_forgotten, .. } = returned;
         let is_numbered = number.is_some();
         let outcome = match number {
             None => Some(outcome),
             Some(_) if self.is_scripted(client) => self.tried_by_script(request, outcome),
-            Some(number) => self.tried(client, request, number, outcome, is_forgotten),
+            Some(number) => self.on_attempt_outcome(client, request, number, outcome, is_forgotten),
         };
         if let Some(outcome) = outcome {
             self.is_over(client, request, node, is_numbered, outcome);
@@ -243,7 +243,14 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Ends a request: either its client knows the outcome, or it will never know the outcome.
-    pub(super) fn is_over(&mut self, client: usize, request: u64, node: NodeId, is_numbered: bool, outcome: Told<S>) {
+    pub(super) fn is_over(
+        &mut self,
+        client: usize,
+        request: u64,
+        node: NodeId,
+        is_numbered: bool,
+        outcome: ClientOutcome<S>,
+    ) {
         let at_us = self.now_us();
         let index = match &outcome {
             Outcome::Applied(told) => Some(told.index),
@@ -267,13 +274,13 @@ impl<S: StateMachine> Sim<S> {
         let is_answered = matches!(shown, Outcome::Applied(_) | Outcome::Answered(_));
         let is_over = is_answered || is_numbered || self.hurries == 0;
         let again = if is_over { None } else { self.group().replay.asked(request) };
-        self.judge_answer(request, index, &shown);
+        self.check_answer(request, index, &shown);
         let group = self.group().id;
         let back = Return { request, group, client, node, at_us, index, outcome: shown };
         if !self.workload_is_over
             && let Err(what) = self.workload.returned(&back)
         {
-            self.judge.found("workload", None, what);
+            self.checks.found("workload", None, what);
         }
         match &mut self.scripted {
             Some(scripted) if scripted.clients.contains(&client) => {
@@ -281,8 +288,8 @@ impl<S: StateMachine> Sim<S> {
             }
             Some(_) | None => {
                 self.may_repeat(client, again);
-                self.may_fall_asleep();
-                self.think(client);
+                self.may_quiesce();
+                self.schedule_next_request(client);
             }
         }
     }
@@ -301,17 +308,17 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks an answer against the log and against what the state machine would have answered.
-    fn judge_answer(&mut self, request: u64, index: Option<LogIndex>, told: &Outcome<&S::Response, &S::Answer>) {
+    fn check_answer(&mut self, request: u64, index: Option<LogIndex>, told: &Outcome<&S::Response, &S::Answer>) {
         let at = index.unwrap_or_default();
         let fate = match told {
-            Outcome::Applied(response) => Fate::Done { index: at, answer: number_of(response) },
-            Outcome::Answered(answer) => Fate::Done { index: at, answer: number_of(answer) },
+            Outcome::Applied(response) => Fate::Done { index: at, answer: hash_of(response) },
+            Outcome::Answered(answer) => Fate::Done { index: at, answer: hash_of(answer) },
             Outcome::Failed => Fate::Failed,
             Outcome::Unknown => Fate::Unknown,
         };
         let Group { id, replay, .. } = &mut self.groups[self.focus];
-        self.judge.returned(*id, request, fate);
-        self.judge.with_log(*id, |log, words| match told {
+        self.checks.returned(*id, request, fate);
+        self.checks.with_log(*id, |log, words| match told {
             Outcome::Applied(_) => replay.follow(log, words),
             Outcome::Answered(answer) => replay.follow(log, words).and_then(|()| replay.answered(request, at, answer)),
             Outcome::Failed => {

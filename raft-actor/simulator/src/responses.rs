@@ -22,13 +22,13 @@ const SHOWN_CHARS_MAX: usize = 200;
 
 /// The latest responses, encoded. Each is from the first member that applied the command.
 #[derive(Debug, Default)]
-pub struct Words {
+pub struct RecentResponses {
     said: BTreeMap<LogIndex, (NodeId, Vec<u8>)>,
 }
 
-impl Words {
+impl RecentResponses {
     /// Records the response of `node` to the entry at `index`, unless another member was first.
-    pub(super) fn says(&mut self, node: NodeId, index: LogIndex, response: impl FnOnce() -> Option<Vec<u8>>) {
+    pub(super) fn record(&mut self, node: NodeId, index: LogIndex, response: impl FnOnce() -> Option<Vec<u8>>) {
         if self.said.contains_key(&index) {
             return;
         }
@@ -40,7 +40,7 @@ impl Words {
     }
 
     /// Forgets the responses to all entries after `end`.
-    pub(super) fn go_back_to(&mut self, end: LogIndex) {
+    pub(super) fn roll_back_to(&mut self, end: LogIndex) {
         self.said.split_off(&end.next());
     }
 
@@ -49,7 +49,7 @@ impl Words {
         let Some(node) = violation.node.filter(|_| violation.invariant == "same_response_everywhere") else {
             return violation;
         };
-        let (first, second) = (self.first(position.index), shown(response));
+        let (first, second) = (self.first(position.index), format_value(response));
         let what =
             format!("{first} and n{node} responded {second} to the same entry {position}, in the same state: {ADVICE}");
         Violation { what, ..violation }
@@ -58,19 +58,19 @@ impl Words {
     /// Describes the first response to the entry at `index`, if it is still remembered.
     pub(super) fn first(&self, index: LogIndex) -> String {
         match self.said.get(&index) {
-            Some((node, response)) => format!("n{node} responded {}", readable(response)),
+            Some((node, response)) => format!("n{node} responded {}", format_encoded(response)),
             None => "the first server gave another response".to_owned(),
         }
     }
 }
 
 /// Formats a value similar to JSON.
-pub(super) fn shown(value: &impl Serialize) -> String {
-    rmp_serde::to_vec_named(value).map_or_else(|_| "what cannot be encoded".to_owned(), |bytes| readable(&bytes))
+pub(super) fn format_value(value: &impl Serialize) -> String {
+    rmp_serde::to_vec_named(value).map_or_else(|_| "what cannot be encoded".to_owned(), |bytes| format_encoded(&bytes))
 }
 
 /// Formats an encoded value similar to JSON.
-pub(super) fn readable(encoded: &[u8]) -> String {
+pub(super) fn format_encoded(encoded: &[u8]) -> String {
     let Ok(Readable(text)) = rmp_serde::from_slice(encoded) else { return format!("{} bytes", encoded.len()) };
     match text.char_indices().nth(SHOWN_CHARS_MAX) {
         Some((end, _)) => format!("{} ...", &text[..end]),
@@ -82,14 +82,14 @@ struct Readable(String);
 
 impl<'de> Deserialize<'de> for Readable {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(AnyValue)
+        deserializer.deserialize_any(ValueVisitor)
     }
 }
 
 /// A serde visitor that formats a value of any type as readable text.
-struct AnyValue;
+struct ValueVisitor;
 
-impl<'de> Visitor<'de> for AnyValue {
+impl<'de> Visitor<'de> for ValueVisitor {
     type Value = Readable;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -143,38 +143,42 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 }
 
+#[doc(hidden)]
+#[deprecated = "use `RecentResponses`"]
+pub type Words = RecentResponses;
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[derive(Serialize)]
-    enum Command {
+    enum RecordedResponse {
         Add { job: u32, tags: Vec<&'static str>, at: Option<f64> },
         Take,
     }
 
     #[test]
     fn values_print_like_json() {
-        let add = Command::Add { job: 5, tags: vec!["a", "b"], at: None };
-        assert_eq!(shown(&add), r#"{"Add": {"job": 5, "tags": ["a", "b"], "at": null}}"#);
-        assert_eq!(shown(&Command::Take), r#""Take""#);
-        assert_eq!(shown(&(-3, true, 0.5)), "[-3, true, 0.5]");
+        let add = RecordedResponse::Add { job: 5, tags: vec!["a", "b"], at: None };
+        assert_eq!(format_value(&add), r#"{"Add": {"job": 5, "tags": ["a", "b"], "at": null}}"#);
+        assert_eq!(format_value(&RecordedResponse::Take), r#""Take""#);
+        assert_eq!(format_value(&(-3, true, 0.5)), "[-3, true, 0.5]");
     }
 
     #[test]
     fn long_values_are_cut_and_invalid_ones_show_size() {
-        assert!(shown(&"ä".repeat(1_000)).ends_with(" ..."));
-        assert_eq!(readable(&[0xc1, 0, 0]), "3 bytes");
+        assert!(format_value(&"ä".repeat(1_000)).ends_with(" ..."));
+        assert_eq!(format_encoded(&[0xc1, 0, 0]), "3 bytes");
     }
 
     #[test]
     fn first_response_per_index_is_remembered() {
-        let mut words = Words::default();
+        let mut words = RecentResponses::default();
         let index = LogIndex::new(7);
-        words.says(1.into(), index, || rmp_serde::to_vec_named(&5).ok());
-        words.says(2.into(), index, || panic!("the second response is not encoded"));
+        words.record(1.into(), index, || rmp_serde::to_vec_named(&5).ok());
+        words.record(2.into(), index, || panic!("the second response is not encoded"));
         assert_eq!(words.first(index), "n1 responded 5");
-        (8..10_000).for_each(|at| words.says(1.into(), LogIndex::new(at), || Some(vec![0])));
+        (8..10_000).for_each(|at| words.record(1.into(), LogIndex::new(at), || Some(vec![0])));
         assert_eq!(words.said.len(), RESPONSES_MAX);
     }
 }

@@ -11,11 +11,11 @@ use std::collections::BTreeSet;
 
 use raft_actor::consensus::{Configuration, LogIndex, LogPosition, NodeId, Payload};
 
-use super::commits::Commit;
+use super::commits::CommitRecord;
 use super::disks::{Durable, Stored};
-use super::member::Member;
+use super::member::MemberRecord;
 use super::verdict::{Verdict, ensure};
-use super::{Checker, Knowledge};
+use super::{Checker, ClusterRecords};
 
 /// The state of a recovered server's state machine, which is kept although the log has lost some of the applied
 /// entries.
@@ -86,7 +86,7 @@ impl Checker {
         } else {
             known.commits.keep_only(&kept);
             let committed = known.commits.last().index;
-            known.sessions.go_back_to(committed, &kept, &mut known.situations.seen);
+            known.sessions.roll_back_to(committed, &kept, &mut known.situations.seen);
         }
         let committed = known.commits.last().index;
         known.applied.truncate(usize::try_from(committed.get()).unwrap_or(usize::MAX).saturating_add(1));
@@ -111,7 +111,7 @@ impl Checker {
         ensure!("restore", node, is_alone && is_later, "{end} was restored as {snapshot} with {configuration:?}");
         known.commits.truncate_after(end.index);
         let entries: BTreeSet<LogPosition> = known.commits.list().iter().map(|commit| commit.position).collect();
-        known.sessions.go_back_to(end.index, &entries, &mut known.situations.seen);
+        known.sessions.roll_back_to(end.index, &entries, &mut known.situations.seen);
         known.applied.truncate(entries.len() + 1);
         // The snapshot stands for a configuration entry, and for no-ops at the indexes that it skips.
         known.commits.truncate_after(end.index.prev());
@@ -122,7 +122,7 @@ impl Checker {
             let position = LogPosition::new(snapshot.term, prev.index.next());
             let payload = if position.index == end.index { &first } else { &Payload::Noop };
             known.written.remember_stored(node, &Stored::of(position, payload), 0, prev)?;
-            known.commits.push(Commit { position, in_term: snapshot.term });
+            known.commits.push(CommitRecord { position, in_term: snapshot.term });
         }
         known.sessions.follow(&known.commits);
         known.kept_state = Some(KeptState { node, entries, snapshot });
@@ -139,8 +139,8 @@ impl Checker {
 
     /// Forgets all servers, and everything that depends on their votes and terms.
     fn forget_members(&mut self) {
-        self.members.values_mut().for_each(|member| *member = Member::default());
-        let Knowledge { elections, wiped, lost, sendings, told, promises, forgetful, rests, .. } = &mut self.known;
+        self.members.values_mut().for_each(|member| *member = MemberRecord::default());
+        let ClusterRecords { elections, wiped, lost, sendings, told, promises, forgetful, rests, .. } = &mut self.known;
         *elections = Default::default();
         wiped.clear();
         lost.clear();
@@ -153,7 +153,7 @@ impl Checker {
     }
 }
 
-impl Knowledge {
+impl ClusterRecords {
     /// Begins a new history from the state machine's state after entry `applied`, because the log has lost some of the
     /// applied entries. The recovered log ends with the entry `before`, followed by the new configuration at `end`.
     fn keep_state(&mut self, node: NodeId, applied: LogIndex, (before, end): (LogPosition, LogPosition)) -> Verdict {
@@ -167,17 +167,17 @@ impl Knowledge {
             before == LogPosition::ZERO || entries.contains(&before),
             "the recovered log of n{node} has {before}, but its state machine has applied another entry there"
         );
-        self.sessions.go_back_to(applied, &entries, &mut self.situations.seen);
+        self.sessions.roll_back_to(applied, &entries, &mut self.situations.seen);
         // The snapshot replaces the whole log, including the new configuration. No log contains the entries between
         // that configuration and the end of the snapshot any more, so record them as no-ops.
         let snapshot = LogPosition::new(end.term, applied.max(end.index.next()));
         self.commits.truncate_after(before.index);
-        self.commits.push(Commit { position: end, in_term: end.term });
+        self.commits.push(CommitRecord { position: end, in_term: end.term });
         let mut prev = end;
         while prev.index < snapshot.index {
             let position = LogPosition::new(end.term, prev.index.next());
             self.written.remember_stored(node, &Stored::of(position, &Payload::Noop), 0, prev)?;
-            self.commits.push(Commit { position, in_term: end.term });
+            self.commits.push(CommitRecord { position, in_term: end.term });
             prev = position;
         }
         self.sessions.follow(&self.commits);
