@@ -39,18 +39,18 @@ pub struct Output {
 /// Puts lines into the queue of an [`Output`]. It never waits and never fails.
 #[derive(Debug, Clone)]
 pub struct Lines {
-    shared: Arc<Shared>,
+    shared: Arc<OutputState>,
 }
 
 #[derive(Debug, Default)]
-struct Shared {
-    queue: Mutex<Queue>,
+struct OutputState {
+    queue: Mutex<LineQueue>,
     /// Notified when a line is added, when a line has been written, and when the output is closed.
     changed: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct Queue {
+struct LineQueue {
     /// Messages that have not been written yet, the oldest first. A message may have several lines.
     waiting: VecDeque<Vec<u8>>,
     /// Size of `waiting` in bytes.
@@ -116,7 +116,7 @@ impl Output {
     /// Starts the thread that writes to `out`. With `tells_gaps`, the output contains a line wherever lines are
     /// missing.
     fn start(name: &str, out: impl Write + Send + 'static, tells_gaps: bool) -> Self {
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(OutputState::default());
         let lines = Lines { shared: Arc::clone(&shared) };
         let thread = thread::Builder::new().name(name.to_owned());
         if thread.spawn(move || shared.write_to(out, tells_gaps)).is_err() {
@@ -204,8 +204,8 @@ impl MakeWriter<'_> for Lines {
     }
 }
 
-impl Shared {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
+impl OutputState {
+    fn queue(&self) -> MutexGuard<'_, LineQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -25,7 +25,7 @@ pub(super) fn create(dir: &Path, cluster: &str, nodes: u64) -> io::Result<()> {
 
 /// Configures the client to use TLS with its certificate from `dir`.
 #[cfg(feature = "tls")]
-pub(super) fn give(dir: &Path, client: ClientBuilder<Kv>) -> io::Result<ClientBuilder<Kv>> {
+pub(super) fn configure_client(dir: &Path, client: ClientBuilder<Kv>) -> io::Result<ClientBuilder<Kv>> {
     let file = |end: &str| dir.join(format!("client-{CLIENT}.{end}"));
     let tls = raft_transport::tls::Tls::from_files(dir.join("ca.pem"), file("pem"), file("key"));
     Ok(client.tls(tls.map_err(io::Error::other)?))
@@ -37,6 +37,6 @@ pub(super) fn create(_: &Path, _: &str, _: u64) -> io::Result<()> {
 }
 
 #[cfg(not(feature = "tls"))]
-pub(super) fn give(_: &Path, client: ClientBuilder<Kv>) -> io::Result<ClientBuilder<Kv>> {
+pub(super) fn configure_client(_: &Path, client: ClientBuilder<Kv>) -> io::Result<ClientBuilder<Kv>> {
     Ok(client)
 }

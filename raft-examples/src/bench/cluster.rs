@@ -11,17 +11,17 @@ use raft_transport::Tcp;
 use tempfile::TempDir;
 
 use super::BenchError;
-use super::heartbeats::Seen;
-use super::machine::Tally;
+use super::heartbeats::LeaderContact;
+use super::machine::WriteCounter;
 use super::options::{RaftBench, ReadKind, Store, Threads, Timing, Transport};
-use super::slow::Slow;
+use super::slow_transport::SlowTransport;
 
 /// Election timeout and heartbeat for measuring throughput. The timeout is long, so that a busy processor alone does
 /// not cause an election.
-pub(super) const CALM: Timing = Timing { election_timeout_ms: 1000, heartbeat_ms: 100 };
+pub(super) const SLOW_TIMING: Timing = Timing { election_timeout_ms: 1000, heartbeat_ms: 100 };
 
 /// How long a killed node may take to release its port and its data directory.
-const REVIVAL: Duration = Duration::from_secs(5);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Clock drift that lease reads allow, in percent. All nodes here use the same clock, so any value works.
 const LEASE_DRIFT_PERCENT: u8 = 10;
@@ -37,7 +37,7 @@ pub(super) struct Cluster {
     /// The thread that the nodes share, unless each has its own.
     thread: Option<NodeThread>,
     addresses: BTreeMap<u64, String>,
-    nodes: BTreeMap<u64, RaftHandle<Tally>>,
+    nodes: BTreeMap<u64, RaftHandle<WriteCounter>>,
     directory: TempDir,
 }
 
@@ -74,15 +74,15 @@ impl Cluster {
         self.thread.as_ref().filter(|_| self.options.threads() == Threads::One)
     }
 
-    pub(super) fn handle(&self, id: u64) -> &RaftHandle<Tally> {
+    pub(super) fn handle(&self, id: u64) -> &RaftHandle<WriteCounter> {
         &self.nodes[&id]
     }
 
     /// Returns the term of each node, and the longest time that it has waited for its leader. Leaves out the node that
     /// is slow on purpose, because it receives every message late.
-    pub(super) fn seen(&self) -> Vec<Vec<Seen>> {
+    pub(super) fn leader_contacts(&self) -> Vec<Vec<LeaderContact>> {
         let heard = self.nodes.iter().filter(|(id, _)| !self.is_slow(**id));
-        vec![heard.map(|(_, raft)| Seen::from(&*raft.status())).collect()]
+        vec![heard.map(|(_, raft)| LeaderContact::from(&*raft.status())).collect()]
     }
 
     /// Returns whether this is the slow node. If one node is slow, it is the last one.
@@ -111,7 +111,7 @@ impl Cluster {
     }
 
     /// Waits until every node has applied everything that any node knows to be committed now.
-    pub(super) async fn level(&self) {
+    pub(super) async fn wait_until_applied(&self) {
         let committed = self.nodes.values().map(|raft| raft.status().commit_index).max();
         join_all(self.nodes.values().map(|raft| {
             let mut status = raft.watch();
@@ -134,9 +134,9 @@ impl Cluster {
     }
 
     /// Starts a killed node again, with its former data and address.
-    pub(super) async fn revive(&mut self, id: u64) -> Result<(), BenchError> {
+    pub(super) async fn restart(&mut self, id: u64) -> Result<(), BenchError> {
         let address = self.addresses[&id].clone();
-        let give_up = Instant::now() + REVIVAL;
+        let give_up = Instant::now() + RESTART_TIMEOUT;
         loop {
             let started = match self.with_transport(id, &address) {
                 Ok((_, builder)) => self.start_node(id, builder).await,
@@ -162,24 +162,26 @@ impl Cluster {
         Ok(match self.options.transport {
             Transport::Local => {
                 let transport = self.network.transport(id);
-                (transport.address(), self.as_fast_as_asked(id, builder, transport))
+                (transport.address(), self.apply_slowdown(id, builder, transport))
             }
             Transport::Tcp => {
                 let transport = Tcp::bind(address)?;
-                (transport.address(), self.as_fast_as_asked(id, builder, transport))
+                (transport.address(), self.apply_slowdown(id, builder, transport))
             }
         })
     }
 
     /// Makes the transport of the slow node slow, and prevents that node from leading.
-    fn as_fast_as_asked<T: raft_actor::transport::Transport>(
+    fn apply_slowdown<T: raft_actor::transport::Transport>(
         &self,
         id: u64,
         builder: HostBuilder,
         transport: T,
     ) -> HostBuilder {
         match self.options.slow_follower {
-            Some(factor) if self.is_slow(id) => builder.transport(Slow { transport, factor }).election_priority(0),
+            Some(factor) if self.is_slow(id) => {
+                builder.transport(SlowTransport { transport, factor }).election_priority(0)
+            }
             Some(_) | None => builder.transport(transport),
         }
     }
@@ -198,7 +200,8 @@ impl Cluster {
             Store::Memory => builder.in_memory(),
             Store::Wal => builder.data_dir(self.node_dir(id)),
         };
-        let raft = builder.start(Tally::default()).await.map_err(|source| BenchError::Start { node: id, source })?;
+        let raft =
+            builder.start(WriteCounter::default()).await.map_err(|source| BenchError::Start { node: id, source })?;
         self.nodes.insert(id, raft);
         Ok(())
     }

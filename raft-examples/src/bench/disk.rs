@@ -16,7 +16,7 @@ const BLOCK: usize = 100;
 
 /// Times of the disk, in microseconds.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct DiskTimes {
+pub(super) struct DiskLatencies {
     /// The time of one synced append of 256 bytes to a file that was filled with zeros before.
     pub(super) synced_append_us: f64,
     /// The cost of a replicated write without Raft. One thread for each node makes a synced append to a file of its
@@ -29,7 +29,7 @@ pub(super) struct DiskTimes {
     pub(super) round_trip_us: f64,
 }
 
-impl DiskTimes {
+impl DiskLatencies {
     /// Measures the disk of `directory`. It should have no other work.
     ///
     /// # Errors

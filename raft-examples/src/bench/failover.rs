@@ -6,22 +6,22 @@ use bytes::Bytes;
 
 use super::BenchError;
 use super::cluster::Cluster;
-use super::machine::Data;
+use super::machine::Payload;
 use super::options::{RaftBench, Store, Threads, Timing};
-use super::processes::Processes;
+use super::processes::ProcessCluster;
 use super::report::Report;
 use super::row::{FailoverRow, rounded};
 use super::target::Target;
 
 /// A short election timeout and heartbeat interval, as for a local network.
-const EAGER: Timing = Timing { election_timeout_ms: 100, heartbeat_ms: 10 };
+const FAST_TIMING: Timing = Timing { election_timeout_ms: 100, heartbeat_ms: 10 };
 
 /// The time between two failures. A client that loses several connections in a short time waits longer and longer
 /// before it connects again. After this time it has forgotten the last loss.
-const CALM_WEATHER: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// How long to wait until a write is accepted. After that, the measurement fails.
-const GIVE_UP: Duration = Duration::from_secs(30);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Kills the leader `times` times.
 ///
@@ -34,7 +34,7 @@ pub(super) async fn measure(options: &RaftBench, times: u32, report: &Report) ->
     if options.nodes() < 3 {
         return Err(BenchError::TooFewNodes { nodes: options.nodes() });
     }
-    let settings = options.settings(EAGER);
+    let settings = options.settings(FAST_TIMING);
     let mut outages = if options.threads() == Threads::Processes {
         of_processes(options, times, report).await?
     } else {
@@ -59,18 +59,18 @@ pub(super) async fn measure(options: &RaftBench, times: u32, report: &Report) ->
 /// Measures nodes in this process.
 async fn of_nodes(options: &RaftBench, times: u32, report: &Report) -> Result<Vec<Duration>, BenchError> {
     let mut outages = Vec::new();
-    let mut cluster = Cluster::start(options, EAGER).await?;
+    let mut cluster = Cluster::start(options, FAST_TIMING).await?;
     for kill in 1..=times {
         report.progress(&format!("failover {kill} of {times}"));
         let leader = cluster.leader().await?;
         write(&cluster, leader).await?;
-        cluster.level().await;
+        cluster.wait_until_applied().await;
         outages.push(failover(&mut cluster, leader).await?);
         match options.store {
-            Store::Wal => cluster.revive(leader).await?,
+            Store::Wal => cluster.restart(leader).await?,
             Store::Memory => {
                 drop(cluster.shutdown().await);
-                cluster = Cluster::start(options, EAGER).await?;
+                cluster = Cluster::start(options, FAST_TIMING).await?;
             }
         }
     }
@@ -82,19 +82,19 @@ async fn of_nodes(options: &RaftBench, times: u32, report: &Report) -> Result<Ve
 /// the next answer that the client gets.
 async fn of_processes(options: &RaftBench, times: u32, report: &Report) -> Result<Vec<Duration>, BenchError> {
     let mut outages = Vec::new();
-    let mut processes = Processes::start(options, EAGER).await?;
+    let mut processes = ProcessCluster::start(options, FAST_TIMING).await?;
     let client = processes.client().await?;
     for kill in 1..=times {
         report.progress(&format!("failover {kill} of {times}"));
         try_write(&client).await?;
-        processes.level().await?;
+        processes.wait_until_applied().await?;
         let leader = processes.leader().await?;
-        tokio::time::sleep(CALM_WEATHER).await;
+        tokio::time::sleep(SETTLE_TIME).await;
         let killed = Instant::now();
         processes.kill(leader);
         try_write(&client).await?;
         outages.push(killed.elapsed());
-        processes.revive(leader)?;
+        processes.restart(leader)?;
     }
     drop(processes.stop());
     Ok(outages)
@@ -119,12 +119,12 @@ async fn write(cluster: &Cluster, node: u64) -> Result<(), BenchError> {
 }
 
 async fn try_write(target: &impl Target) -> Result<(), BenchError> {
-    let give_up = Instant::now() + GIVE_UP;
+    let give_up = Instant::now() + WRITE_TIMEOUT;
     loop {
-        match target.write(Data(Bytes::from_static(b"failover"))).await {
+        match target.write(Payload(Bytes::from_static(b"failover"))).await {
             Ok(()) => return Ok(()),
             Err(last) if Instant::now() > give_up => {
-                return Err(BenchError::NothingDone { clients: 1, seconds: GIVE_UP.as_secs(), last });
+                return Err(BenchError::NothingDone { clients: 1, seconds: WRITE_TIMEOUT.as_secs(), last });
             }
             Err(_) => tokio::task::yield_now().await,
         }

@@ -9,20 +9,20 @@ use raft_transport::Tcp;
 use serde::Serialize;
 use tempfile::TempDir;
 
-use super::cluster::CALM;
-use super::heartbeats::{Heartbeats, Seen};
-use super::machine::Tally;
+use super::cluster::SLOW_TIMING;
+use super::heartbeats::{HeartbeatGaps, LeaderContact};
+use super::machine::WriteCounter;
 use super::options::{RaftBench, Store, Threads, Transport};
-use super::process::Meter;
 use super::report::Report;
-use super::row::{Row, System, rounded};
-use super::{BenchError, load, process};
+use super::resource_usage::ResourceMeter;
+use super::row::{MeasuredSystem, Row, rounded};
+use super::{BenchError, load, resource_usage};
 
 /// How long the idle groups are measured.
 const IDLE: Duration = Duration::from_secs(10);
 
 /// How long to wait until all groups are quiescent.
-const UNTIL_AT_REST: Duration = Duration::from_secs(5);
+const QUIESCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The cost of idle groups, as JSON.
 #[derive(Debug, Clone, Serialize)]
@@ -45,7 +45,7 @@ struct Hosts {
     thread: Option<NodeThread>,
     hosts: Vec<RaftHost>,
     /// For each Raft group, the handles of its nodes.
-    groups: Vec<Vec<RaftHandle<Tally>>>,
+    groups: Vec<Vec<RaftHandle<WriteCounter>>>,
     _directory: TempDir,
 }
 
@@ -53,19 +53,19 @@ struct Hosts {
 pub(super) async fn run(options: &RaftBench, groups: u64, report: &mut Report) -> Result<(), BenchError> {
     report.progress(&format!("creating {groups} groups"));
     let mut hosts = Hosts::start(options).await?;
-    let (before, begun) = (process::resident_bytes(), Instant::now());
+    let (before, begun) = (resource_usage::resident_bytes(), Instant::now());
     for group in 1..=groups {
         hosts.create(group, options).await?;
     }
     hosts.elect().await?;
     let created_s = begun.elapsed().as_secs_f64();
     report.progress("waiting until all rest");
-    tokio::time::sleep(UNTIL_AT_REST).await;
+    tokio::time::sleep(QUIESCE_TIMEOUT).await;
     let members = groups * options.nodes();
-    let bytes_per_group_and_node = process::resident_bytes().saturating_sub(before) / members;
-    let (cpu, watched) = (process::cpu_seconds(), Instant::now());
+    let bytes_per_group_and_node = resource_usage::resident_bytes().saturating_sub(before) / members;
+    let (cpu, watched) = (resource_usage::cpu_seconds(), Instant::now());
     tokio::time::sleep(IDLE).await;
-    let idle_cpu = (process::cpu_seconds() - cpu) / watched.elapsed().as_secs_f64();
+    let idle_cpu = (resource_usage::cpu_seconds() - cpu) / watched.elapsed().as_secs_f64();
     report.idle(&IdleRow {
         system: "raft-actor",
         store: options.store,
@@ -80,17 +80,22 @@ pub(super) async fn run(options: &RaftBench, groups: u64, report: &mut Report) -
         let mut runs = Vec::new();
         for run in 1..=options.repeat {
             report.progress(&format!("{clients} clients, run {run} of {}", options.repeat));
-            let memory = process::Memory::watch();
+            let memory = resource_usage::MemoryUsage::watch();
             let leaders = hosts.elect().await?;
             let log = leaders[0].log_counts();
             let log_of = leaders[0].clone();
-            let before = hosts.seen();
+            let before = hosts.leader_contacts();
             let result = match hosts.thread.as_ref().filter(|_| options.threads() == Threads::One) {
                 Some(thread) => load::run_on(thread, leaders, options.clone(), *clients).await?,
-                None => load::run(&leaders, options, *clients, &Meter::default()).await?,
+                None => load::run(&leaders, options, *clients, &ResourceMeter::default()).await?,
             };
-            let row = Row::new(options, System::ours(options), *clients, &result, memory.peaked(), None);
-            let heartbeats = Heartbeats::between(&before, &hosts.seen(), options.timing(CALM).election_timeout_ms);
+            let row =
+                Row::new(options, MeasuredSystem::raft_actor(options), *clients, &result, memory.read_peak(), None);
+            let heartbeats = HeartbeatGaps::between(
+                &before,
+                &hosts.leader_contacts(),
+                options.timing(SLOW_TIMING).election_timeout_ms,
+            );
             runs.push(row.with_heartbeats(heartbeats).with_log(log, log_of.log_counts()));
         }
         report.row(&Row::median_of(runs));
@@ -125,7 +130,7 @@ impl Hosts {
         let mut hosts = Vec::new();
         for (id, (_, builder)) in (1..).zip(builders) {
             let placement = thread.as_ref().map_or_else(Placement::own_threads, Placement::on_thread);
-            let builder = builder.peers(peers.clone()).settings(options.settings(CALM));
+            let builder = builder.peers(peers.clone()).settings(options.settings(SLOW_TIMING));
             let builder = builder.placement(placement.apply_inline());
             let builder = match options.store {
                 Store::Memory => builder.in_memory(),
@@ -142,26 +147,28 @@ impl Hosts {
             let group_options = GroupOptions::default()
                 .queue_limits(options.queue_limits())
                 .snapshot_every(options.snapshot_every.unwrap_or(0));
-            members.push(host.create_group(group, Tally::default(), group_options).await?);
+            members.push(host.create_group(group, WriteCounter::default(), group_options).await?);
         }
         self.groups.push(members);
         Ok(())
     }
 
     /// Returns what the members of each group report about their leader.
-    fn seen(&self) -> Vec<Vec<Seen>> {
-        let members = |group: &Vec<RaftHandle<Tally>>| group.iter().map(|raft| Seen::from(&*raft.status())).collect();
+    fn leader_contacts(&self) -> Vec<Vec<LeaderContact>> {
+        let members = |group: &Vec<RaftHandle<WriteCounter>>| {
+            group.iter().map(|raft| LeaderContact::from(&*raft.status())).collect()
+        };
         self.groups.iter().map(members).collect()
     }
 
     /// Waits until each group has a leader, and returns the leaders' handles.
-    async fn elect(&self) -> Result<Vec<RaftHandle<Tally>>, BenchError> {
+    async fn elect(&self) -> Result<Vec<RaftHandle<WriteCounter>>, BenchError> {
         let mut leaders = Vec::new();
         for members in &self.groups {
             let mut watch = members[0].watch();
             let status = watch.wait_for(|status| status.leader_id.is_some()).await;
             let status = status.map_err(|reason| BenchError::Stopped { node: 1, reason })?;
-            let leads = |raft: &&RaftHandle<Tally>| {
+            let leads = |raft: &&RaftHandle<WriteCounter>| {
                 raft.status().role == Role::Leader || Some(raft.status().node_id) == status.leader_id
             };
             leaders.push(members.iter().find(leads).unwrap_or(&members[0]).clone());

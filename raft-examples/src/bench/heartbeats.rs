@@ -6,13 +6,13 @@ use serde::Serialize;
 
 /// The part of a node's status that shows how regularly it heard from its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct LeaderContact {
     pub(super) term: u64,
     /// The longest time that the node has waited for a message from its leader, since it started.
     pub(super) longest_silence_ms: u64,
 }
 
-impl From<&Status> for Seen {
+impl From<&Status> for LeaderContact {
     fn from(status: &Status) -> Self {
         let longest_silence_ms = u64::try_from(status.longest_silence.as_millis()).unwrap_or(u64::MAX);
         Self { term: status.term.get(), longest_silence_ms }
@@ -22,7 +22,7 @@ impl From<&Status> for Seen {
 /// How regularly the followers heard from their leader during a run and its warm-up. The run's row of results contains
 /// these fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub(super) struct Heartbeats {
+pub(super) struct HeartbeatGaps {
     /// The longest time that a follower heard nothing from its leader. Zero if it had waited as long before the run,
     /// because a node reports only its longest wait.
     pub(super) longest_silence_ms: u64,
@@ -32,10 +32,14 @@ pub(super) struct Heartbeats {
     pub(super) election_timeout_ms: u64,
 }
 
-impl Heartbeats {
+impl HeartbeatGaps {
     /// Compares what the nodes of each Raft group reported before and after the run. Both lists have the same order.
-    pub(super) fn between(before: &[Vec<Seen>], after: &[Vec<Seen>], election_timeout_ms: u64) -> Self {
-        let term = |group: &[Seen]| group.iter().map(|node| node.term).max().unwrap_or(0);
+    pub(super) fn between(
+        before: &[Vec<LeaderContact>],
+        after: &[Vec<LeaderContact>],
+        election_timeout_ms: u64,
+    ) -> Self {
+        let term = |group: &[LeaderContact]| group.iter().map(|node| node.term).max().unwrap_or(0);
         let groups = || before.iter().zip(after);
         let nodes = groups().flat_map(|(before, after)| before.iter().zip(after));
         let grown = nodes.filter(|(before, after)| after.longest_silence_ms > before.longest_silence_ms);
@@ -47,7 +51,7 @@ impl Heartbeats {
     }
 
     /// Combines the values of two runs.
-    pub(super) fn and(self, other: Self) -> Self {
+    pub(super) fn merge(self, other: Self) -> Self {
         Self {
             longest_silence_ms: self.longest_silence_ms.max(other.longest_silence_ms),
             elections: self.elections + other.elections,
@@ -65,15 +69,15 @@ impl Heartbeats {
 mod tests {
     use super::*;
 
-    fn seen(term: u64, longest_silence_ms: u64) -> Seen {
-        Seen { term, longest_silence_ms }
+    fn seen(term: u64, longest_silence_ms: u64) -> LeaderContact {
+        LeaderContact { term, longest_silence_ms }
     }
 
     #[test]
     fn only_events_during_the_run_count() {
         let before = [vec![seen(1, 0), seen(1, 900), seen(1, 10)]];
         let after = [vec![seen(1, 0), seen(1, 900), seen(1, 110)]];
-        let heartbeats = Heartbeats::between(&before, &after, 1000);
+        let heartbeats = HeartbeatGaps::between(&before, &after, 1000);
         assert_eq!((heartbeats.longest_silence_ms, heartbeats.elections), (110, 0));
         assert!(!heartbeats.is_irregular());
     }
@@ -82,13 +86,13 @@ mod tests {
     #[test]
     fn election_or_long_silence_is_irregular() {
         let calm = [vec![seen(1, 0)], vec![seen(4, 0)]];
-        let elected = Heartbeats::between(&calm, &[vec![seen(1, 0)], vec![seen(6, 0)]], 1000);
+        let elected = HeartbeatGaps::between(&calm, &[vec![seen(1, 0)], vec![seen(6, 0)]], 1000);
         assert_eq!(elected.elections, 2);
         assert!(elected.is_irregular());
         for (silence_ms, irregular) in [(500, false), (501, true)] {
-            let heartbeats = Heartbeats::between(&calm, &[vec![seen(1, silence_ms)], vec![seen(4, 0)]], 1000);
+            let heartbeats = HeartbeatGaps::between(&calm, &[vec![seen(1, silence_ms)], vec![seen(4, 0)]], 1000);
             assert_eq!(heartbeats.is_irregular(), irregular, "{silence_ms} ms");
         }
-        assert!(elected.and(Heartbeats::between(&calm, &calm, 1000)).is_irregular(), "of several runs");
+        assert!(elected.merge(HeartbeatGaps::between(&calm, &calm, 1000)).is_irregular(), "of several runs");
     }
 }

@@ -10,8 +10,8 @@ use futures_util::future::try_join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::keys::Keys;
-use super::machine::Data;
+use super::keys::KeySequence;
+use super::machine::Payload;
 use super::options::ReadKind;
 use super::target::Target;
 
@@ -24,7 +24,7 @@ const HEADERS_MAX: usize = 32;
 pub(super) struct HttpClient {
     address: Rc<str>,
     idle: Rc<RefCell<Vec<Connection>>>,
-    keys: Keys,
+    keys: KeySequence,
 }
 
 struct Connection {
@@ -35,7 +35,7 @@ struct Connection {
 impl HttpClient {
     /// Returns a client for the node with this HTTP address.
     pub(super) fn new(address: &str) -> Self {
-        Self { address: address.into(), idle: Rc::default(), keys: Keys::default() }
+        Self { address: address.into(), idle: Rc::default(), keys: KeySequence::default() }
     }
 
     /// Sends a request and waits for its response. `line` is the request line without the version. Any status in
@@ -58,12 +58,12 @@ impl HttpClient {
 }
 
 impl Target for HttpClient {
-    async fn write(&self, data: Data) -> Result<(), String> {
+    async fn write(&self, data: Payload) -> Result<(), String> {
         self.request(&format!("PUT /kv/{}", self.keys.next()), &data.0, &[200]).await
     }
 
     /// Sends the writes at the same time, each over its own connection.
-    async fn write_many(&self, data: Data, writes: usize) -> Result<(), String> {
+    async fn write_many(&self, data: Payload, writes: usize) -> Result<(), String> {
         try_join_all((0..writes).map(|_| self.write(data.clone()))).await.map(drop)
     }
 
@@ -74,7 +74,7 @@ impl Target for HttpClient {
             ReadKind::Stale => "stale",
         };
         // Accept 404 as well, because the key may not have been written yet.
-        let line = format!("GET /kv/{}?consistency={consistency}", Keys::READ);
+        let line = format!("GET /kv/{}?consistency={consistency}", KeySequence::READ);
         self.request(&line, &[], &[200, 404]).await
     }
 }
@@ -90,7 +90,7 @@ impl Connection {
     async fn exchange(&mut self, request: &[u8]) -> io::Result<u16> {
         self.stream.write_all(request).await?;
         loop {
-            if let Some(head) = Head::parse(&self.buffer)? {
+            if let Some(head) = ResponseHead::parse(&self.buffer)? {
                 while self.buffer.len() < head.bytes + head.body_bytes {
                     self.read().await?;
                 }
@@ -111,13 +111,13 @@ impl Connection {
 
 /// The parts of an HTTP response's head that this client needs.
 #[derive(Debug, PartialEq, Eq)]
-struct Head {
+struct ResponseHead {
     status: u16,
     bytes: usize,
     body_bytes: usize,
 }
 
-impl Head {
+impl ResponseHead {
     /// Parses the head of a response. Returns `None` if a part of it has not arrived yet.
     fn parse(buffer: &[u8]) -> io::Result<Option<Self>> {
         let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
@@ -144,18 +144,18 @@ mod tests {
     fn response_is_read_up_to_content_length() {
         let answer = b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\nx: y\r\n\r\n";
         for end in 0..answer.len() {
-            assert_eq!(Head::parse(&answer[..end]).expect("a part of an answer"), None, "{end}");
+            assert_eq!(ResponseHead::parse(&answer[..end]).expect("a part of an answer"), None, "{end}");
         }
-        let head = Head::parse(answer).expect("it is complete");
-        assert_eq!(head, Some(Head { status: 200, bytes: answer.len(), body_bytes: 3 }));
+        let head = ResponseHead::parse(answer).expect("it is complete");
+        assert_eq!(head, Some(ResponseHead { status: 200, bytes: answer.len(), body_bytes: 3 }));
     }
 
     #[test]
     fn invalid_or_lengthless_response_is_refused() {
-        assert!(Head::parse(b"SSH-2.0\r\n\r\n").is_err());
-        assert!(Head::parse(b"HTTP/1.1 200 OK\r\n\r\n").is_err());
+        assert!(ResponseHead::parse(b"SSH-2.0\r\n\r\n").is_err());
+        assert!(ResponseHead::parse(b"HTTP/1.1 200 OK\r\n\r\n").is_err());
         let endless = [b"HTTP/1.1 200 OK\r\nx: ".as_slice(), &[b'a'; HEAD_BYTES_MAX]].concat();
-        assert!(Head::parse(&endless).is_err());
+        assert!(ResponseHead::parse(&endless).is_err());
     }
 
     #[tokio::test]
@@ -174,7 +174,7 @@ mod tests {
             }
         };
         let ask = async {
-            let data = Data(bytes::Bytes::from_static(b"abc"));
+            let data = Payload(bytes::Bytes::from_static(b"abc"));
             (client.write(data.clone()).await, client.write(data).await)
         };
         let ((), (first, second)) = tokio::join!(serve, ask);

@@ -8,11 +8,11 @@ const KEYS: u64 = 100_000;
 
 /// Returns one key after another. Clones continue the same sequence.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Keys {
+pub(super) struct KeySequence {
     written: Rc<Cell<u64>>,
 }
 
-impl Keys {
+impl KeySequence {
     /// All reads use this key.
     pub(super) const READ: &'static str = "key-00000";
 
@@ -28,7 +28,7 @@ mod tests {
 
     #[test]
     fn clients_cycle_keys_and_read_only_written_ones() {
-        let keys = Keys::default();
-        assert_eq!([keys.next(), keys.clone().next()], [Keys::READ, "key-00001"]);
+        let keys = KeySequence::default();
+        assert_eq!([keys.next(), keys.clone().next()], [KeySequence::READ, "key-00001"]);
     }
 }

@@ -13,19 +13,19 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinSet, spawn_local, yield_now};
 
 use super::BenchError;
-use super::machine::Data;
+use super::machine::Payload;
 use super::options::{RaftBench, Rate, ReadKind};
-use super::process::Meter;
+use super::resource_usage::ResourceMeter;
 use super::target::Target;
 
 mod alarm;
-mod open;
-mod parts;
+mod intervals;
+mod open_loop;
 
-pub(super) use open::Pace;
-pub(super) use parts::{Figures, Part};
+pub(super) use intervals::{Interval, IntervalResults};
+pub(super) use open_loop::OpenLoopStats;
 
-use parts::Cutter;
+use intervals::IntervalRecorder;
 
 const WARM_UP: Duration = Duration::from_secs(1);
 const LATENCY_NS_MAX: u64 = 60_000_000_000;
@@ -46,24 +46,24 @@ pub(super) struct LoadResult {
     /// The maximum memory of a node, if the nodes are processes.
     pub(super) node_peak_rss_bytes: Option<u64>,
     /// The schedule of an open loop, and how many requests were late or not sent.
-    pub(super) pace: Option<Pace>,
+    pub(super) pace: Option<OpenLoopStats>,
     /// The results of each part of the run, if it was divided into parts.
-    pub(super) parts: Vec<Figures>,
+    pub(super) parts: Vec<IntervalResults>,
 }
 
 /// The measurements that all clients record. The clients run on one thread, so they can share them.
-struct Notes {
+struct Measurements {
     latencies_ns: Histogram<u64>,
     /// The latencies in the present part of the run. They are added to `latencies_ns` when the part ends.
     since_cut: Histogram<u64>,
-    parts: Vec<Figures>,
+    parts: Vec<IntervalResults>,
     /// The number of requests sent after the warm-up.
     begun: u64,
     errors: u64,
     last_error: String,
 }
 
-impl Notes {
+impl Measurements {
     fn new() -> Self {
         let latencies_ns = Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3).expect("bounds and precision are valid");
         let since_cut = latencies_ns.clone();
@@ -71,7 +71,7 @@ impl Notes {
     }
 
     /// Records a number of requests with the same outcome.
-    fn note(&mut self, outcome: &Result<(), String>, took: Duration, requests: u64) {
+    fn record(&mut self, outcome: &Result<(), String>, took: Duration, requests: u64) {
         match outcome {
             Ok(()) => {
                 let nanoseconds = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
@@ -94,7 +94,7 @@ pub(super) async fn run_on<T: Target + Send>(
 ) -> Result<LoadResult, BenchError> {
     let (done, result) = oneshot::channel();
     thread.run(move || {
-        spawn_local(async move { done.send(run(&targets, &options, clients, &Meter::default()).await) });
+        spawn_local(async move { done.send(run(&targets, &options, clients, &ResourceMeter::default()).await) });
     });
     result.await.map_err(|_| io::Error::other("the nodes' thread ended while it was measured"))?
 }
@@ -108,9 +108,9 @@ pub(super) async fn run<T: Target>(
     targets: &[T],
     options: &RaftBench,
     clients: usize,
-    meter: &Meter,
+    meter: &ResourceMeter,
 ) -> Result<LoadResult, BenchError> {
-    let notes = Rc::new(RefCell::new(Notes::new()));
+    let notes = Rc::new(RefCell::new(Measurements::new()));
     let begin = Instant::now() + WARM_UP;
     let lasts = options.entries.map_or(Duration::from_secs(options.seconds), |_| ENTRIES_WITHIN);
     let end = begin + lasts;
@@ -126,12 +126,12 @@ pub(super) async fn run<T: Target>(
             // Sending cannot fail, because the receiver exists until the run ends.
             let _ = cpu_known.send(meter.cpu_seconds());
             if let Some(every) = every {
-                Cutter::new(notes, meter).run(Duration::from_secs(every)).await;
+                IntervalRecorder::new(notes, meter).run(Duration::from_secs(every)).await;
             }
         }
     });
     // All clients share one copy of the data. If each had its own, the copies would fill the processor's caches.
-    let data = Data(Bytes::from(vec![0x5a; options.payload()]));
+    let data = Payload(Bytes::from(vec![0x5a; options.payload()]));
     let client = |target: &T| Client {
         target: target.clone(),
         data: data.clone(),
@@ -145,9 +145,9 @@ pub(super) async fn run<T: Target>(
     let target_of = |number: usize| &targets[number * targets.len() / clients];
     let pace = match options.rate {
         Some(Rate::PerSecond(rate)) => {
-            let mix = Mix { reads: options.reads(), share: 0 };
+            let mix = ReadWriteMix { reads: options.reads(), share: 0 };
             let clients = (0..clients).map(|number| client(target_of(number))).collect();
-            Some(open::run(clients, mix, rate, end).await?)
+            Some(open_loop::run(clients, mix, rate, end).await?)
         }
         // This is a closed loop. `PercentOfPeak` never gets here, because the caller has replaced it by a number of
         // requests per second.
@@ -156,7 +156,7 @@ pub(super) async fn run<T: Target>(
             for number in 0..clients {
                 // Each client begins its mix of reads and writes at another point, so that they do not all read at the
                 // same time.
-                let mix = Mix { reads: options.reads(), share: (number * 37 % 100) as u32 };
+                let mix = ReadWriteMix { reads: options.reads(), share: (number * 37 % 100) as u32 };
                 let client = client(target_of(number));
                 tasks.spawn_local(client.closed_loop(mix, end, options.entries));
             }
@@ -189,13 +189,13 @@ pub(super) async fn run<T: Target>(
 
 struct Client<T> {
     target: T,
-    data: Data,
+    data: Payload,
     /// The number of writes in one request.
     batch: usize,
     read_kind: ReadKind,
     /// The end of the warm-up. Requests that are due earlier are not counted.
     begin: Instant,
-    notes: Rc<RefCell<Notes>>,
+    notes: Rc<RefCell<Measurements>>,
 }
 
 impl<T: Target> Client<T> {
@@ -215,7 +215,7 @@ impl<T: Target> Client<T> {
         };
         let answered = Instant::now();
         if counts {
-            self.notes.borrow_mut().note(&outcome, answered - due, self.batch as u64);
+            self.notes.borrow_mut().record(&outcome, answered - due, self.batch as u64);
         }
         if let Err(failure) = outcome {
             self.notes.borrow_mut().last_error = failure;
@@ -227,7 +227,7 @@ impl<T: Target> Client<T> {
 
     /// Sends one request after another, each when the previous one is answered. Stops at `end`, or when all clients
     /// together have sent the requested number.
-    async fn closed_loop(self, mut mix: Mix, end: Instant, entries: Option<u64>) {
+    async fn closed_loop(self, mut mix: ReadWriteMix, end: Instant, entries: Option<u64>) {
         let mut now = Instant::now();
         while now < end && entries.is_none_or(|entries| self.notes.borrow().begun < entries) {
             now = self.send(mix.next_is_read(), now).await;
@@ -236,7 +236,7 @@ impl<T: Target> Client<T> {
 }
 
 /// Decides which requests are reads.
-struct Mix {
+struct ReadWriteMix {
     /// The percentage of reads.
     reads: u32,
     /// Accumulates the percentage of reads: each request adds `reads`. When the sum reaches 100, the request is a read,
@@ -244,7 +244,7 @@ struct Mix {
     share: u32,
 }
 
-impl Mix {
+impl ReadWriteMix {
     fn next_is_read(&mut self) -> bool {
         self.share += self.reads;
         let is_read = self.share >= 100;

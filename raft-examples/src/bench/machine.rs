@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// Counts the writes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Tally {
+pub(super) struct WriteCounter {
     /// The number of writes.
     pub(super) writes: u64,
     /// The total size of the data of all writes, in bytes.
@@ -16,23 +16,23 @@ pub(super) struct Tally {
 /// The data of a write. It is encoded as binary data, not as a list of numbers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(super) struct Data(pub(super) Bytes);
+pub(super) struct Payload(pub(super) Bytes);
 
-impl Tally {
+impl WriteCounter {
     /// Counts a write.
-    pub(super) fn count(&mut self, data: &Data) {
+    pub(super) fn count(&mut self, data: &Payload) {
         self.bytes += data.0.len() as u64;
         self.writes += 1;
     }
 }
 
-impl StateMachine for Tally {
-    type Command = Data;
+impl StateMachine for WriteCounter {
+    type Command = Payload;
     type Response = u64; // the number of writes before this one
     type Query = ();
     type Answer = u64;
 
-    fn apply(&mut self, _: &mut ApplyContext<'_>, data: Data) -> u64 {
+    fn apply(&mut self, _: &mut ApplyContext<'_>, data: Payload) -> u64 {
         self.count(&data);
         self.writes - 1
     }

@@ -24,22 +24,22 @@ mod machine;
 pub mod options;
 mod peer;
 mod plot;
-mod process;
 mod processes;
 mod report;
+mod resource_usage;
 mod row;
-mod slow;
+mod slow_transport;
 mod storage;
 mod target;
 
-use cluster::{CALM, Cluster};
-use disk::DiskTimes;
-use heartbeats::Heartbeats;
+use cluster::{Cluster, SLOW_TIMING};
+use disk::DiskLatencies;
+use heartbeats::HeartbeatGaps;
 use options::{Command, Peer, RaftBench, Rate, ReadKind, Store, Threads, Through, Transport};
-use process::{Memory, Meter};
-use processes::Processes;
+use processes::ProcessCluster;
 use report::Report;
-use row::{Row, System};
+use resource_usage::{MemoryUsage, ResourceMeter};
+use row::{MeasuredSystem, Row};
 
 /// Why a benchmark has no results, or no reliable ones.
 #[derive(Debug, thiserror::Error)]
@@ -235,7 +235,7 @@ pub async fn run(mut options: RaftBench) -> Result<(), BenchError> {
     for options in options.combinations() {
         measure_all(options, &mut report).await?;
     }
-    report.verdict()
+    report.check_reliable()
 }
 
 /// Does the requested measurements, and prints a row of results for each.
@@ -287,47 +287,49 @@ async fn measure(options: &RaftBench, clients: usize, through: Through) -> Resul
     if options.threads() == Threads::Processes {
         return measure_processes(options, clients, through).await;
     }
-    let memory = Memory::watch();
-    let cluster = Cluster::start(options, CALM).await?;
+    let memory = MemoryUsage::watch();
+    let cluster = Cluster::start(options, SLOW_TIMING).await?;
     let mut leader = cluster.leader().await?;
     if cluster.is_slow(leader) {
         let handed_over = cluster.handle(leader).transfer_leadership(None).await;
         leader = handed_over.map_err(BenchError::SlowLeader)?.leader.get();
     }
     let log = cluster.handle(leader).log_counts();
-    let before = cluster.seen();
+    let before = cluster.leader_contacts();
     let result = match cluster.clients_thread() {
         Some(thread) => load::run_on(thread, vec![cluster.handle(leader).clone()], options.clone(), clients).await?,
-        None => load::run(&[cluster.handle(leader).clone()], options, clients, &Meter::default()).await?,
+        None => load::run(&[cluster.handle(leader).clone()], options, clients, &ResourceMeter::default()).await?,
     };
-    let memory = memory.peaked();
-    let heartbeats = Heartbeats::between(&before, &cluster.seen(), options.timing(CALM).election_timeout_ms);
+    let memory = memory.read_peak();
+    let heartbeats =
+        HeartbeatGaps::between(&before, &cluster.leader_contacts(), options.timing(SLOW_TIMING).election_timeout_ms);
     let (log_before, log) = (log, cluster.handle(leader).log_counts());
     let directory = cluster.shutdown().await;
     // Measure the disk before the directory is removed, because removing large files keeps the disk busy.
     let disk = match options.store {
-        Store::Wal => Some(DiskTimes::measure(directory.path(), options.nodes())?),
+        Store::Wal => Some(DiskLatencies::measure(directory.path(), options.nodes())?),
         Store::Memory => None,
     };
-    let row = Row::new(options, System::ours(options), clients, &result, memory, disk);
+    let row = Row::new(options, MeasuredSystem::raft_actor(options), clients, &result, memory, disk);
     Ok(row.with_heartbeats(heartbeats).with_log(log_before, log))
 }
 
 /// Measures the throughput once, on a new cluster whose nodes are processes of their own. The clients run in this
 /// process.
 async fn measure_processes(options: &RaftBench, clients: usize, through: Through) -> Result<Row, BenchError> {
-    let memory = Memory::watch();
-    let processes = Processes::start(options, CALM).await?;
-    let (meter, before) = (processes.meter(), processes.seen());
+    let memory = MemoryUsage::watch();
+    let processes = ProcessCluster::start(options, SLOW_TIMING).await?;
+    let (meter, before) = (processes.meter(), processes.leader_contacts());
     let result = match through {
         Through::Http => load::run(&[processes.http_client().await?], options, clients, &meter).await?,
         Through::Client => load::run(&[processes.client().await?], options, clients, &meter).await?,
     };
-    let memory = memory.peaked();
-    let heartbeats = Heartbeats::between(&before, &processes.seen(), options.timing(CALM).election_timeout_ms);
+    let memory = memory.read_peak();
+    let heartbeats =
+        HeartbeatGaps::between(&before, &processes.leader_contacts(), options.timing(SLOW_TIMING).election_timeout_ms);
     let directory = processes.stop();
-    let disk = DiskTimes::measure(directory.path(), options.nodes())?;
-    let system = System { through: Some(through.name()), ..System::ours(options) };
+    let disk = DiskLatencies::measure(directory.path(), options.nodes())?;
+    let system = MeasuredSystem { through: Some(through.name()), ..MeasuredSystem::raft_actor(options) };
     let row = Row::new(options, system, clients, &result, memory, Some(disk));
     Ok(row.with_heartbeats(heartbeats))
 }

@@ -11,12 +11,12 @@ use raft_transport::RemoteClient;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use super::heartbeats::Seen;
+use super::heartbeats::LeaderContact;
 use super::http::HttpClient;
-use super::keys::Keys;
-use super::machine::Data;
+use super::keys::KeySequence;
+use super::machine::Payload;
 use super::options::{RaftBench, ReadKind, Timing};
-use super::process::Meter;
+use super::resource_usage::ResourceMeter;
 use super::target::Target;
 use super::{BenchError, certificates};
 use crate::kv::state_machine::{self, Kv, Query};
@@ -24,29 +24,29 @@ use crate::kv::state_machine::{self, Kv, Query};
 const CLUSTER: &str = "bench";
 
 /// How long to wait for an answer of the cluster.
-const PATIENCE: Duration = Duration::from_secs(30);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How often a node is asked whether it is the leader.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The running nodes, with their addresses and directory.
-pub(super) struct Processes {
+pub(super) struct ProcessCluster {
     program: PathBuf,
     timing: Timing,
     snapshot_every: Option<u64>,
     lease_reads: bool,
     /// The Raft address and the HTTP address of each node.
     addresses: BTreeMap<u64, (String, String)>,
-    running: BTreeMap<u64, Running>,
+    running: BTreeMap<u64, ChildGuard>,
     directory: TempDir,
     /// The directory with the nodes' certificates, or `None` without TLS.
     certificates: Option<PathBuf>,
 }
 
 /// A process that is killed when it is dropped.
-pub(super) struct Running(pub(super) Child);
+pub(super) struct ChildGuard(pub(super) Child);
 
-impl Drop for Running {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         // Ignore errors, because the process may already have ended.
         let _ = self.0.kill();
@@ -54,7 +54,7 @@ impl Drop for Running {
     }
 }
 
-impl Processes {
+impl ProcessCluster {
     pub(super) async fn start(options: &RaftBench, timing: Timing) -> Result<Self, BenchError> {
         let program = env::current_exe()?.with_file_name(format!("raft-kv{}", env::consts::EXE_SUFFIX));
         if !program.is_file() {
@@ -87,14 +87,14 @@ impl Processes {
             certificates,
         };
         for id in 1..=options.nodes() {
-            processes.revive(id)?;
+            processes.restart(id)?;
         }
         processes.leader().await?;
         Ok(processes)
     }
 
     /// Starts a stopped node with its former data.
-    pub(super) fn revive(&mut self, id: u64) -> Result<(), BenchError> {
+    pub(super) fn restart(&mut self, id: u64) -> Result<(), BenchError> {
         let (raft, http) = &self.addresses[&id];
         let mut command = Command::new(&self.program);
         command.args(["node", "--cluster", CLUSTER, "--listen", raft, "--http", http, "--json"]);
@@ -119,7 +119,7 @@ impl Processes {
             command.arg("--tls-key").arg(dir.join(format!("node-{id}.key")));
         }
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::inherit()).spawn()?;
-        self.running.insert(id, Running(child));
+        self.running.insert(id, ChildGuard(child));
         Ok(())
     }
 
@@ -130,29 +130,29 @@ impl Processes {
 
     /// Waits for a leader, and returns its id.
     pub(super) async fn leader(&self) -> Result<u64, BenchError> {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + ANSWER_TIMEOUT;
         loop {
             let leads = |id: &u64| status(&self.addresses[id].1).is_some_and(|status| status["role"] == "leader");
             if let Some(leader) = self.running.keys().copied().find(leads) {
                 return Ok(leader);
             }
             if Instant::now() > give_up {
-                return Err(BenchError::NoLeader { seconds: PATIENCE.as_secs() });
+                return Err(BenchError::NoLeader { seconds: ANSWER_TIMEOUT.as_secs() });
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Waits until all nodes run and have applied everything that any of them knows to be committed now.
-    pub(super) async fn level(&self) -> Result<(), BenchError> {
-        let give_up = Instant::now() + PATIENCE;
+    pub(super) async fn wait_until_applied(&self) -> Result<(), BenchError> {
+        let give_up = Instant::now() + ANSWER_TIMEOUT;
         let field = |id: &u64, name: &str| status(&self.addresses[id].1).and_then(|status| status[name].as_u64());
         let committed = self.running.keys().filter_map(|id| field(id, "commit_index")).max();
         while !self.running.keys().all(|id| field(id, "last_applied") >= committed) {
             if Instant::now() > give_up {
-                return Err(BenchError::NoLeader { seconds: PATIENCE.as_secs() });
+                return Err(BenchError::NoLeader { seconds: ANSWER_TIMEOUT.as_secs() });
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -162,10 +162,10 @@ impl Processes {
         let addresses = self.addresses.values().map(|(raft, _)| raft.clone());
         let mut client = RemoteClient::builder(CLUSTER, addresses);
         if let Some(dir) = &self.certificates {
-            client = certificates::give(dir, client)?;
+            client = certificates::configure_client(dir, client)?;
         }
         let kv = client.connect().await.map_err(io::Error::other)?;
-        Ok(KvClient { kv, keys: Keys::default() })
+        Ok(KvClient { kv, keys: KeySequence::default() })
     }
 
     /// Returns a client of the leader's HTTP interface.
@@ -176,18 +176,18 @@ impl Processes {
 
     /// Returns each node's term and the longest time that it has not heard from its leader. Both are zero for a node
     /// that does not answer.
-    pub(super) fn seen(&self) -> Vec<Vec<Seen>> {
+    pub(super) fn leader_contacts(&self) -> Vec<Vec<LeaderContact>> {
         let seen = self.running.keys().map(|id| {
             let status = status(&self.addresses[id].1);
             let field = |name: &str| status.as_ref().and_then(|status| status[name].as_u64()).unwrap_or(0);
-            Seen { term: field("term"), longest_silence_ms: field("longest_silence_ms") }
+            LeaderContact { term: field("term"), longest_silence_ms: field("longest_silence_ms") }
         });
         vec![seen.collect()]
     }
 
     /// Returns a meter for the running processes.
-    pub(super) fn meter(&self) -> Meter {
-        Meter::with_nodes(self.running.values().map(|running| running.0.id()))
+    pub(super) fn meter(&self) -> ResourceMeter {
+        ResourceMeter::with_nodes(self.running.values().map(|running| running.0.id()))
     }
 
     /// Stops all nodes, and returns the temporary directory with their data. Dropping that value removes the directory.
@@ -205,28 +205,28 @@ fn status(http: &str) -> Option<serde_json::Value> {
 #[derive(Clone)]
 pub(super) struct KvClient {
     kv: RemoteClient<Kv>,
-    keys: Keys,
+    keys: KeySequence,
 }
 
 impl KvClient {
-    fn put(&self, data: &Data) -> state_machine::Command {
+    fn put(&self, data: &Payload) -> state_machine::Command {
         let value = str::from_utf8(&data.0).expect("the payload is letters").to_owned();
         state_machine::Command::Put { key: self.keys.next(), value }
     }
 }
 
 impl Target for KvClient {
-    async fn write(&self, data: Data) -> Result<(), String> {
+    async fn write(&self, data: Payload) -> Result<(), String> {
         self.kv.write(self.put(&data)).await.map(drop).map_err(|error| error.to_string())
     }
 
-    async fn write_many(&self, data: Data, writes: usize) -> Result<(), String> {
+    async fn write_many(&self, data: Payload, writes: usize) -> Result<(), String> {
         let outcomes = self.kv.write_many((0..writes).map(|_| self.put(&data))).await;
         outcomes.into_iter().try_for_each(|outcome| outcome.map(drop).map_err(|error| error.to_string()))
     }
 
     async fn read(&self, kind: ReadKind) -> Result<(), String> {
-        let query = Query::Get { key: Keys::READ.to_owned() };
+        let query = Query::Get { key: KeySequence::READ.to_owned() };
         let answer = match kind {
             // This client does not support lease reads. Measure those through HTTP.
             ReadKind::Linearizable | ReadKind::Lease => self.kv.read(query),

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::BenchError;
 use super::groups::IdleRow;
-use super::heartbeats::Heartbeats;
+use super::heartbeats::HeartbeatGaps;
 use super::peer::RatioRow;
 use super::row::{FailoverRow, Row};
 use super::storage::{AppendRow, OpenRow};
@@ -17,7 +17,7 @@ pub(super) struct Report {
     json: bool,
     header_printed: bool,
     /// For each row of results that is not reliable: how regularly the followers heard from their leader.
-    irregular: Vec<Heartbeats>,
+    irregular: Vec<HeartbeatGaps>,
 }
 
 impl Report {
@@ -39,11 +39,11 @@ impl Report {
     ///
     /// # Errors
     /// If a cluster lost its leader, or almost did, while it was measured.
-    pub(super) fn verdict(&self) -> Result<(), BenchError> {
-        let Some(all) = self.irregular.iter().copied().reduce(Heartbeats::and) else {
+    pub(super) fn check_reliable(&self) -> Result<(), BenchError> {
+        let Some(all) = self.irregular.iter().copied().reduce(HeartbeatGaps::merge) else {
             return Ok(());
         };
-        let Heartbeats { longest_silence_ms: silence_ms, elections, election_timeout_ms: _ } = all;
+        let HeartbeatGaps { longest_silence_ms: silence_ms, elections, election_timeout_ms: _ } = all;
         Err(BenchError::Irregular { rows: self.irregular.len(), silence_ms, elections })
     }
 

@@ -4,15 +4,15 @@ use hdrhistogram::Histogram;
 use raft_actor::log_storage::LogCounts;
 use serde::Serialize;
 
-use super::disk::DiskTimes;
-use super::heartbeats::Heartbeats;
-use super::load::{Figures, LoadResult, Pace, Part};
+use super::disk::DiskLatencies;
+use super::heartbeats::HeartbeatGaps;
+use super::load::{Interval, IntervalResults, LoadResult, OpenLoopStats};
 use super::options::{RaftBench, ReadKind, Store, Threads, Transport};
-use super::process::Memory;
+use super::resource_usage::MemoryUsage;
 
 /// The measured system, with its threads and its connections to clients.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct System {
+pub(super) struct MeasuredSystem {
     pub(super) name: &'static str,
     pub(super) threads: Threads,
     /// The number of worker threads of its async runtime, if it has one.
@@ -23,16 +23,16 @@ pub(super) struct System {
     pub(super) connections: Option<usize>,
 }
 
-impl System {
+impl MeasuredSystem {
     /// Returns the description of raft-actor as the measured system.
-    pub(super) fn ours(options: &RaftBench) -> Self {
+    pub(super) fn raft_actor(options: &RaftBench) -> Self {
         Self { name: "raft-actor", threads: options.threads(), workers: None, through: None, connections: None }
     }
 }
 
 /// One of the choices of threads and connections with which a system was measured, and the results of its median run.
 #[derive(Debug, Clone, Copy, Serialize)]
-pub(super) struct Tried {
+pub(super) struct TriedSetup {
     pub(super) threads: Threads,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) workers: Option<usize>,
@@ -82,7 +82,7 @@ pub(super) struct Row {
     /// `None` if the log is in memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) entries_per_sync: Option<f64>,
-    /// The memory of this process, which contains both systems of a comparison; see [`Memory`].
+    /// The memory of this process, which contains both systems of a comparison; see [`MemoryUsage`].
     pub(super) peak_rss_bytes: u64,
     pub(super) rss_before_bytes: u64,
     /// The maximum memory of a node, if the nodes are processes.
@@ -99,30 +99,30 @@ pub(super) struct Row {
     slow_follower: Option<u32>,
     /// The request rate and the numbers of late and unsent requests, if requests were sent on a schedule (open loop).
     #[serde(flatten)]
-    pub(super) pace: Option<Pace>,
+    pub(super) pace: Option<OpenLoopStats>,
     /// The part of a run that this row describes, if it is not the whole run.
     #[serde(flatten)]
-    pub(super) part: Option<Part>,
+    pub(super) part: Option<Interval>,
     /// The results of the parts of this run. Each part gets a row of its own.
     #[serde(skip)]
-    pub(super) parts: Vec<Figures>,
+    pub(super) parts: Vec<IntervalResults>,
     /// How regularly the followers heard from their leader in all runs. `None` for other systems than raft-actor.
     #[serde(flatten)]
-    pub(super) heartbeats: Option<Heartbeats>,
+    pub(super) heartbeats: Option<HeartbeatGaps>,
     seconds: f64,
     runs: usize,
     /// All choices of threads and connections with which the system was measured, if there were several. This row shows
     /// the best one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) tried: Vec<Tried>,
-    /// How long durable writes take without Raft; see [`DiskTimes`].
+    pub(super) tried: Vec<TriedSetup>,
+    /// How long durable writes take without Raft; see [`DiskLatencies`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) synced_append_us: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) quorum_append_us: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     quorum_append_us_max: Option<f64>,
-    /// The time of a write without Raft, if the nodes are processes; see [`DiskTimes::floor_us`].
+    /// The time of a write without Raft, if the nodes are processes; see [`DiskLatencies::floor_us`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) floor_us: Option<f64>,
     /// The median latency divided by the time of a synced append.
@@ -133,11 +133,11 @@ pub(super) struct Row {
 impl Row {
     pub(super) fn new(
         options: &RaftBench,
-        system: System,
+        system: MeasuredSystem,
         clients: usize,
         result: &LoadResult,
-        memory: Memory,
-        disk: Option<DiskTimes>,
+        memory: MemoryUsage,
+        disk: Option<DiskLatencies>,
     ) -> Self {
         let done = result.latencies_ns.len() as f64;
         let ops_per_s = (done / result.seconds).round();
@@ -194,7 +194,7 @@ impl Row {
         Self { entries_per_sync: (syncs > 0).then(|| rounded(entries_per_sync, 10.0)), ..self }
     }
 
-    pub(super) fn with_heartbeats(self, heartbeats: Heartbeats) -> Self {
+    pub(super) fn with_heartbeats(self, heartbeats: HeartbeatGaps) -> Self {
         Self { heartbeats: Some(heartbeats), ..self }
     }
 
@@ -225,7 +225,7 @@ impl Row {
         runs.sort_by(|a, b| a.ops_per_s.total_cmp(&b.ops_per_s));
         let (min, max) = (runs[0].ops_per_s, runs[runs.len() - 1].ops_per_s);
         let n = runs.len();
-        let heartbeats = runs.iter().filter_map(|run| run.heartbeats).reduce(Heartbeats::and);
+        let heartbeats = runs.iter().filter_map(|run| run.heartbeats).reduce(HeartbeatGaps::merge);
         let median = runs.swap_remove(n / 2);
         Self { ops_per_s_min: min, ops_per_s_max: max, runs: n, heartbeats, ..median }
     }
@@ -252,7 +252,7 @@ pub(super) fn quantile_us(latencies_ns: &Histogram<u64>, quantile: f64) -> f64 {
 }
 
 /// Returns the median. There must be at least one value.
-pub(super) fn middle(mut values: Vec<f64>) -> f64 {
+pub(super) fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]
 }
@@ -279,8 +279,8 @@ pub(super) fn row_for_tests(ops_per_s: f64) -> Row {
         pace: None,
         parts: Vec::new(),
     };
-    let memory = Memory { before_bytes: 1 << 20, peak_bytes: 2 << 20 };
-    Row { ops_per_s, ..Row::new(&options, System::ours(&options), 64, &result, memory, None) }
+    let memory = MemoryUsage { before_bytes: 1 << 20, peak_bytes: 2 << 20 };
+    Row { ops_per_s, ..Row::new(&options, MeasuredSystem::raft_actor(&options), 64, &result, memory, None) }
 }
 
 #[cfg(test)]

@@ -13,8 +13,8 @@ use serde::Serialize;
 use super::BenchError;
 use super::disk::Appender;
 use super::options::StorageBench;
-use super::process::{self, Memory};
 use super::report::Report;
+use super::resource_usage::{self, MemoryUsage};
 use super::row::{quantile_us, rounded};
 
 const GROUP: GroupId = GroupId::new(1);
@@ -65,7 +65,7 @@ pub(super) struct OpenRow {
 }
 
 /// The measured times of a number of operations.
-struct Taken {
+struct Timings {
     latencies_ns: Histogram<u64>,
     elapsed: Duration,
     cpu_seconds: f64,
@@ -87,9 +87,9 @@ pub(super) fn run(options: &StorageBench, report: &mut Report) -> Result<(), Ben
 
 fn append(directory: &Path, options: &StorageBench, batch: u64) -> Result<AppendRow, BenchError> {
     let mut log = Wal::open(directory.join("wal"), WalOptions::default())?;
-    let mut source = Source::new(options.payload);
+    let mut source = EntryGenerator::new(options.payload);
     let mut bare = Appender::new(directory, source.record_bytes(batch))?;
-    let (mut logged, mut appended) = (Taken::nothing(), Taken::nothing());
+    let (mut logged, mut appended) = (Timings::nothing(), Timings::nothing());
     let mut batches = 0;
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_secs(options.seconds) {
@@ -120,19 +120,19 @@ fn append(directory: &Path, options: &StorageBench, batch: u64) -> Result<Append
 
 fn open(directory: &Path, options: &StorageBench) -> Result<OpenRow, BenchError> {
     let mut log = Wal::open(directory, WalOptions::default())?;
-    let mut source = Source::new(options.payload);
+    let mut source = EntryGenerator::new(options.payload);
     while source.last < options.entries {
         log.write(&[source.next(OPENED_BATCH.min(options.entries - source.last))])?;
         log.sync()?;
     }
     // Dropping the log without closing it is like a crash.
     drop(log);
-    let memory = Memory::watch();
-    let (begun, cpu) = (Instant::now(), process::thread_cpu_seconds());
+    let memory = MemoryUsage::watch();
+    let (begun, cpu) = (Instant::now(), resource_usage::thread_cpu_seconds());
     let mut log = Wal::open(directory, WalOptions { create: false, ..WalOptions::default() })?;
     let recovered = log.recover(GROUP)?;
-    let (open_s, cpu_s) = (begun.elapsed().as_secs_f64(), process::thread_cpu_seconds() - cpu);
-    let memory = memory.peaked();
+    let (open_s, cpu_s) = (begun.elapsed().as_secs_f64(), resource_usage::thread_cpu_seconds() - cpu);
+    let memory = memory.read_peak();
     assert_eq!(recovered.log.last().index.get(), options.entries, "all that was synced is found again");
     let files = std::fs::read_dir(directory)?.map(|file| Ok(file?.metadata()?.len()));
     Ok(OpenRow {
@@ -147,12 +147,12 @@ fn open(directory: &Path, options: &StorageBench) -> Result<OpenRow, BenchError>
 }
 
 /// Generates consecutive log entries of one Raft group for the storage benchmark.
-struct Source {
+struct EntryGenerator {
     payload: Bytes,
     last: u64,
 }
 
-impl Source {
+impl EntryGenerator {
     fn new(payload_bytes: usize) -> Self {
         Self { payload: Bytes::from(vec![0x5a; payload_bytes]), last: 0 }
     }
@@ -181,7 +181,7 @@ impl Source {
     }
 }
 
-impl Taken {
+impl Timings {
     fn nothing() -> Self {
         let latencies_ns = Histogram::new_with_bounds(1, 60_000_000_000, 3).expect("bounds and precision are valid");
         Self { latencies_ns, elapsed: Duration::ZERO, cpu_seconds: 0.0 }
@@ -193,7 +193,7 @@ impl Taken {
         items: impl IntoIterator<Item = T>,
         mut work: impl FnMut(T) -> Result<(), E>,
     ) -> Result<(), E> {
-        let (begun, cpu) = (Instant::now(), process::thread_cpu_seconds());
+        let (begun, cpu) = (Instant::now(), resource_usage::thread_cpu_seconds());
         let mut last = begun;
         for item in items {
             work(item)?;
@@ -201,7 +201,7 @@ impl Taken {
             self.latencies_ns.saturating_record(u64::try_from((now - last).as_nanos()).unwrap_or(u64::MAX));
             last = now;
         }
-        self.cpu_seconds += process::thread_cpu_seconds() - cpu;
+        self.cpu_seconds += resource_usage::thread_cpu_seconds() - cpu;
         self.elapsed += last - begun;
         Ok(())
     }
@@ -227,7 +227,7 @@ mod tests {
     fn batch_size_matches_bytes_written_by_log() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let options = options(directory.path());
-        let mut source = Source::new(options.payload);
+        let mut source = EntryGenerator::new(options.payload);
         let mut log = Wal::open(directory.path(), WalOptions::default()).expect("it opens");
         log.write(&[source.next(3)]).expect("it is written");
         let segment = std::fs::read(directory.path().join("segment-0000000001.wal")).expect("it is there");

@@ -4,7 +4,7 @@ use std::iter::repeat_n;
 
 use raft_actor::RaftHandle;
 
-use super::machine::{Data, Tally};
+use super::machine::{Payload, WriteCounter};
 use super::options::ReadKind;
 
 /// A system that commits and applies the clients' writes. Clones use the same system.
@@ -13,13 +13,13 @@ pub(super) trait Target: Clone + 'static {
     ///
     /// # Errors
     /// If the write fails. The error is the measured system's message.
-    async fn write(&self, data: Data) -> Result<(), String>;
+    async fn write(&self, data: Payload) -> Result<(), String>;
 
     /// Submits a number of writes with one call. Returns when all of them have been answered.
     ///
     /// # Errors
     /// The error of one of the writes, as text.
-    async fn write_many(&self, data: Data, writes: usize) -> Result<(), String>;
+    async fn write_many(&self, data: Payload, writes: usize) -> Result<(), String>;
 
     /// Sends a read.
     ///
@@ -28,12 +28,12 @@ pub(super) trait Target: Clone + 'static {
     async fn read(&self, kind: ReadKind) -> Result<(), String>;
 }
 
-impl Target for RaftHandle<Tally> {
-    async fn write(&self, data: Data) -> Result<(), String> {
+impl Target for RaftHandle<WriteCounter> {
+    async fn write(&self, data: Payload) -> Result<(), String> {
         RaftHandle::write(self, data).await.map(drop).map_err(|error| error.to_string())
     }
 
-    async fn write_many(&self, data: Data, writes: usize) -> Result<(), String> {
+    async fn write_many(&self, data: Payload, writes: usize) -> Result<(), String> {
         let outcomes = RaftHandle::write_many(self, repeat_n(data, writes)).await;
         outcomes.into_iter().try_for_each(|outcome| outcome.map(drop).map_err(|error| error.to_string()))
     }

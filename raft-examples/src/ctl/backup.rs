@@ -11,10 +11,10 @@ use raft_actor::backup::BackupWriter;
 use serde_json::json;
 
 use super::backup_file::{failed, is_dash};
-use super::node::Node;
-use super::progress::{Progress, size};
-use super::unfinished::Unfinished;
-use super::{Failure, Out};
+use super::node::NodeClient;
+use super::progress::{ProgressLine, size};
+use super::unfinished_file::UnfinishedFile;
+use super::{Failure, Printer};
 
 const EXAMPLE: &str = "\
 Example, from a follower, so that the leader has no work with it:
@@ -39,14 +39,14 @@ const PIECE_BYTES: usize = 256 << 10;
 /// How long to wait for the next bytes.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-pub(super) fn backup(node: &Node, out: Out, options: &Backup) -> Result<(), Failure> {
+pub(super) fn backup(node: &NodeClient, out: Printer, options: &Backup) -> Result<(), Failure> {
     if is_dash(&options.file) {
         return to_standard_output(node);
     }
     let mut partial = options.file.clone().into_os_string();
     partial.push(".partial");
     // Create the file first, so that a wrong name is noticed before the node saves its state.
-    let (mut writer, _unfinished) = Unfinished::create(partial.into(), || {
+    let (mut writer, _unfinished) = UnfinishedFile::create(partial.into(), || {
         if options.force { BackupWriter::replace(&options.file) } else { BackupWriter::create(&options.file) }
     })?;
     receive(node, !out.json, |piece| Ok(writer.append(piece)?))?;
@@ -62,7 +62,7 @@ pub(super) fn backup(node: &Node, out: Out, options: &Backup) -> Result<(), Fail
 }
 
 /// Writes the backup to a pipe as it arrives, and nothing else. The node has checked it, and its length is checked here.
-fn to_standard_output(node: &Node) -> Result<(), Failure> {
+fn to_standard_output(node: &NodeClient) -> Result<(), Failure> {
     // This is not `Failure::Output`, because a reader that has exited early is a failure here.
     let failed = || failed("write the backup to", Path::new("standard output"));
     let mut stdout = io::stdout().lock();
@@ -75,15 +75,15 @@ fn to_standard_output(node: &Node) -> Result<(), Failure> {
 
 /// Asks a node for a backup, and passes each piece of it to `take`.
 fn receive(
-    node: &Node,
+    node: &NodeClient,
     shows_progress: bool,
     mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let broke = |source| Failure::BackupBroke { url: node.url().to_owned(), source };
     let (size_bytes, body) = node.backup()?;
-    let progress = Progress::new("saved", size_bytes, shows_progress);
+    let progress = ProgressLine::new("saved", size_bytes, shows_progress);
     let mut saved = 0;
-    for piece in pieces(body) {
+    for piece in read_chunks(body) {
         let piece = piece.map_err(broke)?;
         take(&piece)?;
         saved += piece.len() as u64;
@@ -93,7 +93,7 @@ fn receive(
 }
 
 /// Reads on a thread of its own, so that a node that falls silent is noticed.
-fn pieces(mut body: impl Read + Send + 'static) -> impl Iterator<Item = io::Result<Vec<u8>>> {
+fn read_chunks(mut body: impl Read + Send + 'static) -> impl Iterator<Item = io::Result<Vec<u8>>> {
     let (sender, receiver) = sync_channel(2);
     thread::spawn(move || {
         loop {

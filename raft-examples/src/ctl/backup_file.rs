@@ -6,9 +6,9 @@ use std::path::Path;
 
 use raft_actor::backup::{BackupError, BackupFile};
 
-use super::progress::Progress;
-use super::unfinished::Unfinished;
-use super::{Failure, Out};
+use super::progress::ProgressLine;
+use super::unfinished_file::UnfinishedFile;
+use super::{Failure, Printer};
 
 /// Returns whether this name stands for standard input or output.
 pub(super) fn is_dash(path: &Path) -> bool {
@@ -17,7 +17,7 @@ pub(super) fn is_dash(path: &Path) -> bool {
 
 /// Opens a backup, and checks all of it. A pipe can be read only once, so its content is first copied to the directory
 /// `scratch`. The copy has no name any more when this returns.
-pub(super) fn open(path: &Path, scratch: &Path, out: Out) -> Result<BackupFile, Failure> {
+pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<BackupFile, Failure> {
     let mut pipe: Box<dyn Read> = if is_dash(path) {
         Box::new(io::stdin())
     } else if path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir()) {
@@ -31,15 +31,15 @@ pub(super) fn open(path: &Path, scratch: &Path, out: Out) -> Result<BackupFile, 
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let create = || options.write(true).create_new(true).open(&copy).map_err(failed("create", &copy));
-    let (mut file, _unfinished) = Unfinished::create(copy.clone(), create)?;
+    let (mut file, _unfinished) = UnfinishedFile::create(copy.clone(), create)?;
     let copied = io::copy(&mut pipe, &mut file).map_err(failed("copy the backup to", &copy));
     let opened = copied.and_then(|_| open_file(&copy, out));
     fs::remove_file(&copy).map_err(failed("remove", &copy))?;
     opened
 }
 
-fn open_file(path: &Path, out: Out) -> Result<BackupFile, Failure> {
-    let progress = Progress::new("read", path.metadata().map_or(0, |found| found.len()), !out.json);
+fn open_file(path: &Path, out: Printer) -> Result<BackupFile, Failure> {
+    let progress = ProgressLine::new("read", path.metadata().map_or(0, |found| found.len()), !out.json);
     Ok(BackupFile::open_with(path, move |position| progress.reached(position))?)
 }
 

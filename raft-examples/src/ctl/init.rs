@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::node::Node;
-use super::reach::Reach;
-use super::{Failure, Out, RaftCtl, members, show};
+use super::credentials::Credentials;
+use super::node::NodeClient;
+use super::{Failure, Printer, RaftCtl, members, show};
 use crate::kv::options::Peer;
 
 /// Returns the subcommand.
@@ -17,7 +17,7 @@ pub(super) fn command() -> clap::Command {
 
 /// Founds the cluster, and adds each node that the founder has met.
 pub(super) fn run(options: &RaftCtl) -> Result<(), Failure> {
-    let node = Node::new(&options.node, options.timeout, Reach::of(options)?)?;
+    let node = NodeClient::new(&options.node, options.timeout, Credentials::of(options)?)?;
     let founded = node.post("/raft/init", &Value::Null)?;
     let founder = &founded["node_id"];
     let mut left_out = Vec::new();
@@ -39,5 +39,5 @@ pub(super) fn run(options: &RaftCtl) -> Result<(), Failure> {
         let voters = show::ids(voters).unwrap_or_default();
         format!("node {founder} has founded cluster {cluster}; voters {voters}. Further nodes join with raftctl add")
     };
-    Out { json: options.json }.say(text, [json!({ "node_id": founder, "cluster": cluster, "voters": voters })])
+    Printer { json: options.json }.say(text, [json!({ "node_id": founder, "cluster": cluster, "voters": voters })])
 }

@@ -8,7 +8,7 @@ use raft_actor::recovery::{GroupFound, IdentityFound, Inspection, SegmentFound, 
 use serde_json::json;
 
 use super::progress::size;
-use super::{Failure, Out, backup_file, show};
+use super::{Failure, Printer, backup_file, show};
 
 /// Options of `raftctl inspect`.
 #[derive(Debug, Args)]
@@ -24,7 +24,7 @@ pub struct Inspecting {
     data_dir: Option<PathBuf>,
 }
 
-pub(super) fn run(options: &Inspecting, out: Out) -> Result<(), Failure> {
+pub(super) fn run(options: &Inspecting, out: Printer) -> Result<(), Failure> {
     let path = options.data_dir.as_deref().or(options.dir.as_deref()).unwrap_or(Path::new("."));
     let is_file = backup_file::is_dash(path) || path.metadata().is_ok_and(|found| !found.is_dir());
     if is_file {
@@ -35,7 +35,7 @@ pub(super) fn run(options: &Inspecting, out: Out) -> Result<(), Failure> {
 }
 
 /// Describes a backup that was checked.
-fn backup(path: &Path, info: &BackupInfo, out: Out) -> Result<(), Failure> {
+fn backup(path: &Path, info: &BackupInfo, out: Printer) -> Result<(), Failure> {
     let BackupInfo { cluster, group, position, configuration, written_by, size_bytes, .. } = info;
     let text = || {
         format!(

@@ -5,8 +5,8 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::Value;
 
-use super::node::Node;
-use super::{Failure, Out};
+use super::node::NodeClient;
+use super::{Failure, Printer};
 
 /// Options of `raftctl log-level`.
 #[derive(Debug, Args)]
@@ -20,7 +20,7 @@ pub struct LogLevel {
 }
 
 /// Shows or changes the log level of a node.
-pub(super) fn log_level(node: &Node, out: Out, options: &LogLevel) -> Result<(), Failure> {
+pub(super) fn log_level(node: &NodeClient, out: Printer, options: &LogLevel) -> Result<(), Failure> {
     let answer = match &options.level {
         None => node.get("/raft/log-level")?,
         Some(level) => {

@@ -3,8 +3,8 @@
 use clap::{Arg, ArgAction, ArgMatches, value_parser};
 use serde_json::json;
 
-use super::node::Node;
-use super::{Failure, Out};
+use super::node::NodeClient;
+use super::{Failure, Printer};
 
 /// The name of the subcommand.
 pub(super) const CAN_STOP: &str = "can-stop";
@@ -15,13 +15,13 @@ Example, before each restart of a node:
 
 /// What the command line says about the majority.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Majority {
+pub(super) struct MajorityOptions {
     /// The node of `raftctl can-stop`.
     pub(super) can_stop: Option<u64>,
     pub(super) is_forced: bool,
 }
 
-impl Majority {
+impl MajorityOptions {
     /// Adds the subcommand and the option to a command line.
     pub(super) fn augment(command: clap::Command) -> clap::Command {
         let id =
@@ -45,7 +45,7 @@ impl Majority {
 }
 
 /// Asks whether node `id` can be stopped. With `--json`, a refusal is printed as an object, too.
-pub(super) fn can_stop(node: &Node, out: Out, id: u64) -> Result<(), Failure> {
+pub(super) fn can_stop(node: &NodeClient, out: Printer, id: u64) -> Result<(), Failure> {
     match node.get(&format!("/raft/can-stop?id={id}&{}", node.leader_timeout_ms())) {
         Ok(answer) => out.say(|| format!("node {id} can be stopped: the others keep a majority"), [answer]),
         Err(Failure::Refused { error, detail }) => {

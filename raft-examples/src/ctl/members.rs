@@ -49,7 +49,7 @@ impl Member {
 
 /// A node that waits to be added, according to the status of one node.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Newcomer {
+pub(super) struct JoiningMember {
     pub(super) id: u64,
     /// The address of the waiting node. Empty if that node does not know where others reach it.
     pub(super) address: String,
@@ -59,7 +59,7 @@ pub(super) struct Newcomer {
     pub(super) has_other_disk: bool,
 }
 
-impl Newcomer {
+impl JoiningMember {
     pub(super) fn json(&self) -> Value {
         json!({
             "id": self.id, "role": "waiting", "becomes": null, "leader": false, "address": self.address,
@@ -70,14 +70,14 @@ impl Newcomer {
 }
 
 /// Returns the nodes that wait to be added. A node that belongs to no cluster itself cannot add any.
-pub(super) fn waiting(status: &Value) -> Vec<Newcomer> {
+pub(super) fn waiting(status: &Value) -> Vec<JoiningMember> {
     let belongs = !present(status).0.is_empty();
     let nodes = status["joining"].as_array().filter(|_| belongs).into_iter().flatten();
     let newcomer = |node: &Value| {
         let address = node["address"].as_str().unwrap_or_default().to_owned();
         let holds = |field: &str| node[field] == Value::Bool(true);
         let (is_reached, has_other_disk) = (holds("is_reached"), holds("has_other_disk"));
-        Some(Newcomer { id: node["node_id"].as_u64()?, address, is_reached, has_other_disk })
+        Some(JoiningMember { id: node["node_id"].as_u64()?, address, is_reached, has_other_disk })
     };
     nodes.filter_map(newcomer).collect()
 }
@@ -121,7 +121,7 @@ pub(super) fn with(status: &Value, peer: &Peer, as_learner: bool) -> Result<Valu
     if voters.is_empty() {
         return Err(Failure::KnowsNobody(format!("node {}", status["node_id"])));
     }
-    if let Some(other) = same_place(status, peer) {
+    if let Some(other) = member_at_address(status, peer) {
         return Err(Failure::AddressInUse { id: peer.id, other, address: peer.address.clone() });
     }
     voters.remove(&peer.id);
@@ -132,7 +132,7 @@ pub(super) fn with(status: &Value, peer: &Peer, as_learner: bool) -> Result<Valu
 }
 
 /// Returns another member that has the same address.
-fn same_place(status: &Value, peer: &Peer) -> Option<u64> {
+fn member_at_address(status: &Value, peer: &Peer) -> Option<u64> {
     let place: NodeAddress = peer.address.parse().ok()?;
     let (voters, learners) = present(status);
     let is_there = |id: &u64| {
@@ -143,7 +143,7 @@ fn same_place(status: &Value, peer: &Peer) -> Option<u64> {
 }
 
 /// Returns whether the node already is a member with this role and address, and no change is in progress.
-pub(super) fn holds(status: &Value, peer: &Peer, as_learner: bool) -> bool {
+pub(super) fn has_member(status: &Value, peer: &Peer, as_learner: bool) -> bool {
     let role = if as_learner { "learners" } else { "voters" };
     let address = status["addresses"][peer.id.to_string()].as_str();
     let is_same = |address: &str| address.parse::<NodeAddress>() == peer.address.parse();
@@ -152,7 +152,7 @@ pub(super) fn holds(status: &Value, peer: &Peer, as_learner: bool) -> bool {
 
 /// Returns whether the leader has heard from a member within this time. `None` if the status is not from the leader, or
 /// if the member is the leader.
-pub(super) fn is_heard(status: &Value, id: u64, within: Duration) -> Option<bool> {
+pub(super) fn is_in_contact(status: &Value, id: u64, within: Duration) -> Option<bool> {
     let peer = &status["peers"][id.to_string()];
     let is_asleep = status["rests"] == Value::Bool(true);
     (!peer.is_null() && !is_asleep)
@@ -227,16 +227,16 @@ mod tests {
 
     #[test]
     fn readded_member_is_distinguished_from_new_one() {
-        assert!(holds(&status(), &peer("3=a:3"), false) && holds(&status(), &peer("4=A:4"), true));
-        assert!(!holds(&status(), &peer("3=a:9"), false), "it moves");
-        assert!(!holds(&status(), &peer("3=a:3"), true), "it loses its vote");
-        assert!(!holds(&changing(), &peer("4=a:4"), false), "it is on its way");
+        assert!(has_member(&status(), &peer("3=a:3"), false) && has_member(&status(), &peer("4=A:4"), true));
+        assert!(!has_member(&status(), &peer("3=a:9"), false), "it moves");
+        assert!(!has_member(&status(), &peer("3=a:3"), true), "it loses its vote");
+        assert!(!has_member(&changing(), &peer("4=a:4"), false), "it is on its way");
         let second = Duration::from_secs(1);
-        assert_eq!((is_heard(&status(), 2, second), is_heard(&status(), 1, second)), (Some(true), None));
-        assert_eq!(is_heard(&status(), 2, Duration::ZERO), Some(false));
+        assert_eq!((is_in_contact(&status(), 2, second), is_in_contact(&status(), 1, second)), (Some(true), None));
+        assert_eq!(is_in_contact(&status(), 2, Duration::ZERO), Some(false));
         let mut silent = status();
         silent["peers"]["2"]["last_contact_ms"] = Value::Null;
-        assert_eq!(is_heard(&silent, 2, second), Some(false));
+        assert_eq!(is_in_contact(&silent, 2, second), Some(false));
     }
 
     #[test]
@@ -249,7 +249,7 @@ mod tests {
     fn only_members_know_pending_joins() {
         let mut status = status();
         status["joining"] = json!([{ "node_id": 5, "address": "b:5", "is_reached": true, "has_other_disk": false }]);
-        let newcomer = Newcomer { id: 5, address: "b:5".to_owned(), is_reached: true, has_other_disk: false };
+        let newcomer = JoiningMember { id: 5, address: "b:5".to_owned(), is_reached: true, has_other_disk: false };
         assert_eq!(waiting(&status), [newcomer]);
         assert!(!has_other_disk(&status, 5));
         status["voters"] = json!([]);

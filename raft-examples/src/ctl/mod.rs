@@ -4,7 +4,7 @@
 //! - `node` sends requests to a node and interprets the answers.
 //! - `log_level` changes what a node logs.
 //! - `init` founds a cluster.
-//! - `token` makes tokens, and `reach` sends them.
+//! - `token` makes tokens, and `credentials` sends them.
 //! - `members` computes the next membership from the present one.
 //! - `majority` asks whether a node can be stopped.
 //! - [`cert`] creates certificates for TLS.
@@ -24,7 +24,9 @@ mod backup;
 mod backup_file;
 pub mod cert;
 mod command_line;
+mod credentials;
 mod failure;
+mod file_owner;
 mod init;
 pub mod inspect;
 pub mod log_level;
@@ -33,30 +35,28 @@ mod members;
 mod next_steps;
 mod node;
 pub mod options;
-mod owner;
 mod progress;
-mod reach;
 mod record;
 pub mod recover;
 mod restore;
 mod show;
 pub mod token;
-mod unfinished;
+mod unfinished_file;
 mod watch;
 
 pub use command_line::CommandLine;
+use credentials::Credentials;
 pub use failure::Failure;
-use majority::Majority;
-use members::Newcomer;
-use node::Node;
+use majority::MajorityOptions;
+use members::JoiningMember;
+use node::NodeClient;
 use options::Command;
 pub use options::RaftCtl;
-use reach::Reach;
 
 use crate::kv::options::Peer;
 
 /// How long to wait before asking for the status again.
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait until the leader has heard from a member. Heartbeats are sent many times per second.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -65,10 +65,10 @@ const CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 /// # Errors
 /// The reason why the command failed, and what to do about it.
 pub fn run(options: &RaftCtl) -> Result<(), Failure> {
-    run_with(options, &restore::Indexes::default(), Majority::default())
+    run_with(options, &restore::IndexOptions::default(), MajorityOptions::default())
 }
 
-fn run_with(options: &RaftCtl, indexes: &restore::Indexes, majority: Majority) -> Result<(), Failure> {
+fn run_with(options: &RaftCtl, indexes: &restore::IndexOptions, majority: MajorityOptions) -> Result<(), Failure> {
     match perform(options, indexes, majority) {
         // The reader has exited, as in `raftctl status | head -1`. The command itself has succeeded.
         Err(Failure::Output(error)) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
@@ -76,12 +76,12 @@ fn run_with(options: &RaftCtl, indexes: &restore::Indexes, majority: Majority) -
     }
 }
 
-fn perform(options: &RaftCtl, indexes: &restore::Indexes, majority: Majority) -> Result<(), Failure> {
-    let out = Out { json: options.json };
+fn perform(options: &RaftCtl, indexes: &restore::IndexOptions, majority: MajorityOptions) -> Result<(), Failure> {
+    let out = Printer { json: options.json };
     if let Command::Token(options) = &options.command {
         return token::create(out, options);
     }
-    let node = Node::new(&options.node, options.timeout, Reach::of(options)?)?;
+    let node = NodeClient::new(&options.node, options.timeout, Credentials::of(options)?)?;
     if let Some(id) = majority.can_stop {
         return majority::can_stop(&node, out, id);
     }
@@ -95,7 +95,7 @@ fn perform(options: &RaftCtl, indexes: &restore::Indexes, majority: Majority) ->
             let (members, waiting) = (members::list(&status), members::waiting(&status));
             let text = || show::members(&status, &members, is_latest) + &show::waiting(&waiting, node.url());
             let objects = members.iter().map(|member| member.json(is_latest));
-            out.say(text, objects.chain(waiting.iter().map(Newcomer::json)))
+            out.say(text, objects.chain(waiting.iter().map(JoiningMember::json)))
         }
         Command::Add { peer, learner } => add(&node, out, peer, *learner, majority.is_forced),
         Command::Remove { id } => {
@@ -124,9 +124,9 @@ fn perform(options: &RaftCtl, indexes: &restore::Indexes, majority: Majority) ->
 
 /// Adds a node. If the node already is a member, reports that, because people try to add a node again if it does not
 /// work. If the disk of a member was replaced, removes the member first: its number belongs to the old disk.
-fn add(node: &Node, out: Out, peer: &Peer, learner: bool, is_forced: bool) -> Result<(), Failure> {
+fn add(node: &NodeClient, out: Printer, peer: &Peer, learner: bool, is_forced: bool) -> Result<(), Failure> {
     let contact = contact(node, peer.id)?;
-    if contact == Contact::OtherDisk {
+    if contact == ContactResult::OtherDisk {
         change(node, is_forced, |status| members::without(status, peer.id))?;
     }
     let (before, mut answer) = match change(node, is_forced, |status| members::with(status, peer, learner)) {
@@ -135,9 +135,9 @@ fn add(node: &Node, out: Out, peer: &Peer, learner: bool, is_forced: bool) -> Re
         }
         outcome => outcome?,
     };
-    let is_new = !members::holds(&before, peer, learner);
+    let is_new = !members::has_member(&before, peer, learner);
     answer["changed"] = is_new.into();
-    if !is_new && contact == Contact::Nothing {
+    if !is_new && contact == ContactResult::Nothing {
         return Err(Failure::MemberIsSilent { id: peer.id });
     }
     let sentence = || {
@@ -155,7 +155,7 @@ fn add(node: &Node, out: Out, peer: &Peer, learner: bool, is_forced: bool) -> Re
 
 /// Which node, if any, answers under the id of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Contact {
+enum ContactResult {
     /// The member itself answers, as far as the queried node knows. Also used if there is no such member.
     Member,
     /// A node with the same id but another disk answers, and waits to be added. The member is gone.
@@ -166,18 +166,18 @@ enum Contact {
 
 /// Finds out which node answers under the member id `id`. If none does, waits a moment for one. Only the leader knows
 /// whether a member answers.
-fn contact(node: &Node, id: u64) -> Result<Contact, Failure> {
+fn contact(node: &NodeClient, id: u64) -> Result<ContactResult, Failure> {
     let begun = Instant::now();
     let timeout = CONTACT_TIMEOUT.min(node.time_left());
     loop {
         let status = node.status()?;
         if members::has_other_disk(&status, id) {
-            return Ok(Contact::OtherDisk);
+            return Ok(ContactResult::OtherDisk);
         }
-        match members::is_heard(&status, id, begun.elapsed()) {
-            Some(false) if begun.elapsed() < timeout => thread::sleep(LOOK_AGAIN_AFTER),
-            Some(false) => return Ok(Contact::Nothing),
-            Some(true) | None => return Ok(Contact::Member),
+        match members::is_in_contact(&status, id, begun.elapsed()) {
+            Some(false) if begun.elapsed() < timeout => thread::sleep(POLL_INTERVAL),
+            Some(false) => return Ok(ContactResult::Nothing),
+            Some(true) | None => return Ok(ContactResult::Member),
         }
     }
 }
@@ -185,7 +185,7 @@ fn contact(node: &Node, id: u64) -> Result<Contact, Failure> {
 /// Applies a change to the present membership. If another change is in progress or was made meanwhile, waits and tries
 /// again. Returns the status before the change, and the answer.
 fn change(
-    node: &Node,
+    node: &NodeClient,
     is_forced: bool,
     next: impl Fn(&Value) -> Result<Value, Failure>,
 ) -> Result<(Value, Value), Failure> {
@@ -201,8 +201,8 @@ fn change(
         }
         match node.post("/raft/membership", &body) {
             // Try again only if there is enough time to wait and to ask for the status again.
-            Err(failure) if is_anothers(&failure) && node.time_left() > 2 * LOOK_AGAIN_AFTER => {
-                thread::sleep(LOOK_AGAIN_AFTER);
+            Err(failure) if is_anothers(&failure) && node.time_left() > 2 * POLL_INTERVAL => {
+                thread::sleep(POLL_INTERVAL);
             }
             answer => return Ok((before, answer?)),
         }
@@ -216,11 +216,11 @@ fn changed(answer: &Value) -> String {
 
 /// Prints results as text for people, or as one JSON object per line.
 #[derive(Debug, Clone, Copy)]
-struct Out {
+struct Printer {
     json: bool,
 }
 
-impl Out {
+impl Printer {
     fn say(self, text: impl FnOnce() -> String, objects: impl IntoIterator<Item = Value>) -> Result<(), Failure> {
         let mut out = io::stdout().lock();
         let lines = || {

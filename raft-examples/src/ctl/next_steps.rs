@@ -1,7 +1,7 @@
 //! The commands that begin a cluster with the data of one node, after a restore or a recovery.
 
 /// The only node of a restored or recovered cluster, and the former members that may join it.
-pub(super) struct Beginning<'a> {
+pub(super) struct NewClusterPlan<'a> {
     pub(super) cluster: &'a str,
     pub(super) node: u64,
     /// Where the node listens for other nodes.
@@ -11,13 +11,13 @@ pub(super) struct Beginning<'a> {
     pub(super) others: &'a [(u64, &'a str)],
 }
 
-impl Beginning<'_> {
+impl NewClusterPlan<'_> {
     /// Returns the shell commands that start the cluster, with instructions for the operator.
     pub(super) fn commands(&self) -> String {
         let Self { cluster, node, address, data_dir, others } = *self;
-        let (cluster, data_dir, http) = (word(cluster), word(data_dir), http_of(address));
+        let (cluster, data_dir, http) = (shell_quote(cluster), shell_quote(data_dir), http_of(address));
         let peers: Vec<String> = [(node, address)].iter().chain(others).map(|(id, at)| format!("{id}={at}")).collect();
-        let peers = word(&peers.join(","));
+        let peers = shell_quote(&peers.join(","));
         // With `--join`, no node founds a cluster if its directory is empty one day.
         let mut text = format!(
             "Start this node:\n  \
@@ -48,7 +48,7 @@ fn http_of(address: &str) -> String {
 }
 
 /// Quotes a word for a shell, if it needs that.
-pub(super) fn word(text: &str) -> String {
+pub(super) fn shell_quote(text: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "-_./:=,@%+".contains(letter);
     if !text.is_empty() && text.chars().all(is_plain) {
         text.to_owned()
@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn no_printed_command_founds_a_cluster() {
-        let text = Beginning { cluster: "c", node: 1, address: "a:1", data_dir: "d", others: &[(2, "b:2")] }.commands();
+        let text =
+            NewClusterPlan { cluster: "c", node: 1, address: "a:1", data_dir: "d", others: &[(2, "b:2")] }.commands();
         let starts = text.lines().filter(|line| line.contains("raft-kv node"));
         let is_safe = |line: &str| line.contains(" --join ") && line.ends_with(" --peer 1=a:1,2=b:2");
         assert_eq!(starts.map(is_safe).collect::<Vec<_>>(), [true; 2], "{text}");
@@ -71,7 +72,7 @@ mod tests {
 
     #[test]
     fn printed_commands_quote_names_and_guess_ports() {
-        assert_eq!([word("shop"), word("d 1"), word("it's")], ["shop", "'d 1'", r"'it'\''s'"]);
+        assert_eq!([shell_quote("shop"), shell_quote("d 1"), shell_quote("it's")], ["shop", "'d 1'", r"'it'\''s'"]);
         assert_eq!([http_of("[::1]:7102"), http_of("db:65000")], ["[::1]:8102", "HOST:PORT"]);
     }
 }

@@ -9,7 +9,7 @@ use ureq::Agent;
 use ureq::http::{Method, Request, Response, Uri};
 
 use super::Failure;
-use super::reach::Reach;
+use super::credentials::Credentials;
 
 /// How long to wait for the answer after a request's timeout has passed. The node also knows the timeout, and then
 /// answers with an error.
@@ -21,27 +21,27 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The node that gets the requests of a command, and the time when the command has to end.
-pub(super) struct Node {
+pub(super) struct NodeClient {
     agent: Agent,
     url: String,
     give_up_at: Instant,
-    reach: Reach,
+    reach: Credentials,
 }
 
-impl Node {
-    pub(super) fn new(url: &str, timeout: Duration, reach: Reach) -> Result<Self, Failure> {
+impl NodeClient {
+    pub(super) fn new(url: &str, timeout: Duration, reach: Credentials) -> Result<Self, Failure> {
         let (url, host) = base(url).ok_or_else(|| Failure::BadNode { url: url.to_owned() })?;
         let mut config = Agent::config_builder().http_status_as_error(false).timeout_connect(Some(CONNECT_TIMEOUT));
         if is_loopback(&host) {
             // With HTTP_PROXY, the request would go to another machine, where the loopback address means that machine.
             config = config.proxy(None);
         }
-        let config = reach.secure(config);
+        let config = reach.configure_tls(config);
         Ok(Self { agent: config.build().new_agent(), url, give_up_at: Instant::now() + timeout, reach })
     }
 
     /// Returns the token and TLS settings, so that the caller can use them for other nodes of the same cluster.
-    pub(super) fn reach(&self) -> &Reach {
+    pub(super) fn reach(&self) -> &Credentials {
         &self.reach
     }
 
@@ -222,8 +222,14 @@ mod tests {
             assert!(is_loopback(host), "{host}");
         }
         assert!(!is_loopback("10.0.0.1") && !is_loopback("db-1.local"));
-        let has_proxy =
-            |url| Node::new(url, Duration::ZERO, Reach::default()).expect("a node").agent.config().proxy().is_some();
+        let has_proxy = |url| {
+            NodeClient::new(url, Duration::ZERO, Credentials::default())
+                .expect("a node")
+                .agent
+                .config()
+                .proxy()
+                .is_some()
+        };
         assert!(!has_proxy("localhost:8101"));
     }
 
@@ -231,7 +237,8 @@ mod tests {
     /// as the user allowed.
     #[test]
     fn requests_of_a_command_share_its_timeout() {
-        let mut node = Node::new("http://127.0.0.1:8101", Duration::from_secs(60), Reach::default()).expect("a node");
+        let mut node =
+            NodeClient::new("http://127.0.0.1:8101", Duration::from_secs(60), Credentials::default()).expect("a node");
         // Pretend that the earlier requests have used all the time.
         node.give_up_at = Instant::now();
         assert_eq!(node.timeout_ms(), "timeout_ms=1");

@@ -9,7 +9,7 @@ const SHOWN_FOR: Duration = Duration::from_millis(100);
 
 /// A progress line on standard error, shown only if that is a terminal. The line is removed at the end.
 #[derive(Debug)]
-pub(super) struct Progress {
+pub(super) struct ProgressLine {
     /// The verb that the progress line uses for the bytes, for example `saved`.
     done: &'static str,
     total_bytes: u64,
@@ -17,7 +17,7 @@ pub(super) struct Progress {
     next: Mutex<Option<Instant>>,
 }
 
-impl Progress {
+impl ProgressLine {
     pub(super) fn new(done: &'static str, total_bytes: u64, is_wanted: bool) -> Self {
         // Fast commands end before anything is shown.
         let next = (is_wanted && stderr().is_terminal()).then(|| Instant::now() + SHOWN_FOR);
@@ -42,7 +42,7 @@ impl Progress {
     }
 }
 
-impl Drop for Progress {
+impl Drop for ProgressLine {
     fn drop(&mut self) {
         if self.next.get_mut().unwrap_or_else(PoisonError::into_inner).is_some() {
             let _ = write!(stderr(), "\r\x1b[K");
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn progress_line_shows_completed_share() {
-        let progress = Progress::new("saved", 2_000_000, false);
+        let progress = ProgressLine::new("saved", 2_000_000, false);
         assert_eq!(progress.line(500_000), "#####...............  25 %  500.0 kB of 2.0 MB saved");
         assert_eq!([size(999), size(1_234), size(73_400_000_000)], ["999 bytes", "1.2 kB", "73.4 GB"]);
     }

@@ -10,20 +10,20 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use super::node::Node;
+use super::credentials::Credentials;
+use super::node::NodeClient;
 use super::options::Recording;
-use super::reach::Reach;
-use super::{Failure, Out, show};
-use crate::kv::serve::asked_to_end;
+use super::{Failure, Printer, show};
+use crate::kv::serve::shutdown_signal;
 
 /// Maximum number of events that wait to be written to the file. If the disk is slower than that, the nodes drop events
 /// and report how many.
 const WAITING_MAX: usize = 10_000;
 /// How long to wait before connecting again to a node that does not answer.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
+const RECONNECT_DELAY: Duration = Duration::from_millis(250);
 
 /// What the threads that listen to the nodes send to the thread that writes the file.
-enum Heard {
+enum RecorderMessage {
     /// A line of a node's event stream.
     Line(String),
     /// The stream of a node has begun, with the node's status.
@@ -35,26 +35,26 @@ enum Heard {
 }
 
 /// Records until the user presses Ctrl-C, or until the file is full. Then prints what the file contains.
-pub(super) fn record(node: Node, out: Out, options: &Recording) -> Result<(), Failure> {
+pub(super) fn record(node: NodeClient, out: Printer, options: &Recording) -> Result<(), Failure> {
     let (sender, heard) = sync_channel(WAITING_MAX);
-    let mut nodes = Nodes { known: BTreeSet::new(), sender, options, reach: node.reach().clone() };
+    let mut nodes = RecordedNodes { known: BTreeSet::new(), sender, options, reach: node.reach().clone() };
     let status = node.status()?;
     nodes.follow(&status, node);
     for url in &options.also {
-        let node = Node::new(url, ASK_AGAIN_AFTER, nodes.reach.clone())?;
+        let node = NodeClient::new(url, RECONNECT_DELAY, nodes.reach.clone())?;
         let status = node.status()?;
         nodes.follow(&status, node);
     }
     nodes.find_more(&status);
     let file = File::options().write(true).create_new(true).open(&options.file);
     let failed = |source| Failure::Recording { path: options.file.clone(), source };
-    let mut tape = Tape { file: BufWriter::new(file.map_err(failed)?), bytes: 0, events: 0 };
+    let mut tape = RecordingFile { file: BufWriter::new(file.map_err(failed)?), bytes: 0, events: 0 };
     let stop = nodes.sender.clone();
     thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         // This thread waits for Ctrl-C. If its runtime cannot be created, Ctrl-C ends the program at once, as usual.
-        if runtime.is_ok_and(|runtime| runtime.block_on(asked_to_end()).is_ok()) {
-            let _ = stop.send(Heard::Enough);
+        if runtime.is_ok_and(|runtime| runtime.block_on(shutdown_signal()).is_ok()) {
+            let _ = stop.send(RecorderMessage::Enough);
         }
     });
     if !out.json {
@@ -65,8 +65,8 @@ pub(super) fn record(node: Node, out: Out, options: &Recording) -> Result<(), Fa
             out.say(|| format!("node {} does not know where the others serve HTTP: {advice}", status["node_id"]), [])?;
         }
     }
-    let is_full = tape.fill(&heard, &mut nodes, options.max_bytes).map_err(failed)?;
-    let Tape { bytes, events, .. } = tape;
+    let is_full = tape.write_events(&heard, &mut nodes, options.max_bytes).map_err(failed)?;
+    let RecordingFile { bytes, events, .. } = tape;
     let (file, ids) = (options.file.display(), nodes.ids());
     let sentence = || {
         let end = if is_full { "it is full (--max-bytes)" } else { "open it on the page of a node" };
@@ -78,20 +78,20 @@ pub(super) fn record(node: Node, out: Out, options: &Recording) -> Result<(), Fa
 }
 
 /// The nodes that are being recorded. Each has its own thread.
-struct Nodes<'a> {
+struct RecordedNodes<'a> {
     known: BTreeSet<u64>,
-    sender: SyncSender<Heard>,
+    sender: SyncSender<RecorderMessage>,
     options: &'a Recording,
-    reach: Reach,
+    reach: Credentials,
 }
 
-impl Nodes<'_> {
+impl RecordedNodes<'_> {
     fn ids(&self) -> String {
         show::ids(&json!(self.known)).unwrap_or_default()
     }
 
     /// Starts recording the events of the node that reported this status, unless they are recorded already.
-    fn follow(&mut self, status: &Value, node: Node) {
+    fn follow(&mut self, status: &Value, node: NodeClient) {
         if let Some(id) = status["node_id"].as_u64() {
             self.begin(id, node);
         }
@@ -100,14 +100,14 @@ impl Nodes<'_> {
     /// Starts recording the events of the nodes whose HTTP addresses this status lists.
     fn find_more(&mut self, status: &Value) {
         for (id, url) in status["http"].as_object().into_iter().flatten() {
-            let node = url.as_str().and_then(|url| Node::new(url, ASK_AGAIN_AFTER, self.reach.clone()).ok());
+            let node = url.as_str().and_then(|url| NodeClient::new(url, RECONNECT_DELAY, self.reach.clone()).ok());
             if let (Ok(id), Some(node)) = (id.parse(), node) {
                 self.begin(id, node);
             }
         }
     }
 
-    fn begin(&mut self, id: u64, node: Node) {
+    fn begin(&mut self, id: u64, node: NodeClient) {
         if self.known.insert(id) {
             let (sender, per_second) = (self.sender.clone(), self.options.per_second);
             thread::spawn(move || listen(id, &node, per_second, &sender));
@@ -116,37 +116,42 @@ impl Nodes<'_> {
 }
 
 /// Passes on the events of a node, also after the node restarts. Ends when the thread that writes the file has ended.
-fn listen(id: u64, node: &Node, per_second: Option<u32>, sender: &SyncSender<Heard>) {
+fn listen(id: u64, node: &NodeClient, per_second: Option<u32>, sender: &SyncSender<RecorderMessage>) {
     loop {
         let mut has_begun = false;
         for line in node.event_lines(per_second).into_iter().flatten() {
             let heard = if line.starts_with(r#"{"event":"status""#) {
                 has_begun = true;
-                serde_json::from_str(&line).map_or(Heard::Line(line), Heard::Begins)
+                serde_json::from_str(&line).map_or(RecorderMessage::Line(line), RecorderMessage::Begins)
             } else {
-                Heard::Line(line)
+                RecorderMessage::Line(line)
             };
             if sender.send(heard).is_err() {
                 return;
             }
         }
-        if has_begun && sender.send(Heard::Gone(id)).is_err() {
+        if has_begun && sender.send(RecorderMessage::Gone(id)).is_err() {
             return;
         }
-        thread::sleep(ASK_AGAIN_AFTER);
+        thread::sleep(RECONNECT_DELAY);
     }
 }
 
 /// The file with the recorded events, its size, and the number of events.
-struct Tape {
+struct RecordingFile {
     file: BufWriter<File>,
     bytes: u64,
     events: u64,
 }
 
-impl Tape {
+impl RecordingFile {
     /// Writes the events as they arrive. Returns whether the file is full.
-    fn fill(&mut self, heard: &Receiver<Heard>, nodes: &mut Nodes<'_>, bytes_max: u64) -> std::io::Result<bool> {
+    fn write_events(
+        &mut self,
+        heard: &Receiver<RecorderMessage>,
+        nodes: &mut RecordedNodes<'_>,
+        bytes_max: u64,
+    ) -> std::io::Result<bool> {
         let by = concat!("raftctl ", env!("CARGO_PKG_VERSION"));
         let mut next = Some(json!({ "event": "recording", "version": 1, "by": by }).to_string());
         loop {
@@ -169,18 +174,18 @@ impl Tape {
                 Err(TryRecvError::Disconnected) => unreachable!("`nodes` has a sender"),
             };
             next = Some(match message {
-                Heard::Line(line) => {
+                RecorderMessage::Line(line) => {
                     self.events += 1;
                     line
                 }
-                Heard::Begins(mut status) => {
+                RecorderMessage::Begins(mut status) => {
                     nodes.find_more(&status);
                     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                     status["unix_ms"] = u64::try_from(now.as_millis()).unwrap_or(u64::MAX).into();
                     status.to_string()
                 }
-                Heard::Gone(node) => json!({ "event": "disconnected", "node": node }).to_string(),
-                Heard::Enough => {
+                RecorderMessage::Gone(node) => json!({ "event": "disconnected", "node": node }).to_string(),
+                RecorderMessage::Enough => {
                     self.file.flush()?;
                     return Ok(false);
                 }

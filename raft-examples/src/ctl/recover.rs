@@ -6,10 +6,10 @@ use clap::Args;
 use raft_actor::recovery::{self, GroupRecovery, Recovery};
 use serde_json::json;
 
+use super::file_owner::keeping_owner;
 use super::inspect::ENDS_ABRUPTLY;
-use super::next_steps::{Beginning, word};
-use super::owner::keeping_owner;
-use super::{Failure, Out, show};
+use super::next_steps::{NewClusterPlan, shell_quote};
+use super::{Failure, Printer, show};
 
 /// Options of `raftctl recover`.
 #[derive(Debug, Args)]
@@ -27,7 +27,7 @@ pub struct Recovering {
     yes: bool,
 }
 
-pub(super) fn run(options: &Recovering, out: Out) -> Result<(), Failure> {
+pub(super) fn run(options: &Recovering, out: Printer) -> Result<(), Failure> {
     let path = &options.data_dir;
     let (recovery, note) = if options.yes {
         keeping_owner(path, || Ok(recovery::recover(path)?))?
@@ -42,19 +42,19 @@ pub(super) fn run(options: &Recovering, out: Out) -> Result<(), Failure> {
              directory is a copy from before other members were added, empty theirs first.",
             recovery.node_id, recovery.cluster
         ),
-        (true, false) => intended(&recovery, path),
-        (true, true) => done(&recovery, path, &note),
+        (true, false) => describe_plan(&recovery, path),
+        (true, true) => describe_result(&recovery, path, &note),
     };
     out.say(text, [object])
 }
 
 /// Returns a description of what `raftctl recover` would do.
-fn intended(recovery: &Recovery, path: &Path) -> String {
+fn describe_plan(recovery: &Recovery, path: &Path) -> String {
     let Recovery { node_id, cluster, groups, .. } = recovery;
-    let path = word(&path.to_string_lossy());
+    let path = shell_quote(&path.to_string_lossy());
     let mut text =
         format!("Node {node_id} can become the only member of cluster {cluster:?}. Nothing was changed yet.\n\n");
-    groups.iter().for_each(|group| text.push_str(&kept(recovery, group)));
+    groups.iter().for_each(|group| text.push_str(&describe_kept(recovery, group)));
     text.push_str(&damage(recovery));
     text.push_str(&format!(
         "
@@ -70,7 +70,7 @@ To go on: raftctl recover --data-dir {path} --yes"
 }
 
 /// Returns a description of the data that this node has for one Raft group.
-fn kept(recovery: &Recovery, group: &GroupRecovery) -> String {
+fn describe_kept(recovery: &Recovery, group: &GroupRecovery) -> String {
     let of_group = if recovery.groups.len() == 1 { String::new() } else { format!("Group {}: ", group.group) };
     let voters = show::list(&group.voters);
     let GroupRecovery { last_log_index, last_log_term, .. } = group;
@@ -116,7 +116,7 @@ fn damage(recovery: &Recovery) -> String {
 const PLACES_MAX: usize = 10;
 
 /// Returns a description of the completed recovery, and the operator's next steps.
-fn done(recovery: &Recovery, path: &Path, note: &str) -> String {
+fn describe_result(recovery: &Recovery, path: &Path, note: &str) -> String {
     let Recovery { node_id, cluster, groups, copy, .. } = recovery;
     let mut text = format!("Node {node_id} is the only member of cluster {cluster:?} now.\n");
     for group in groups {
@@ -135,6 +135,6 @@ fn done(recovery: &Recovery, path: &Path, note: &str) -> String {
     let others = addresses.into_iter().flatten().filter(|(id, _)| *id != node_id);
     let others: Vec<(u64, &str)> = others.map(|(id, address)| (id.get(), address.as_str())).collect();
     let data_dir = &path.to_string_lossy();
-    let beginning = Beginning { cluster, node: node_id.get(), address: own, data_dir, others: &others };
+    let beginning = NewClusterPlan { cluster, node: node_id.get(), address: own, data_dir, others: &others };
     text + &beginning.commands()
 }

@@ -9,9 +9,9 @@ use raft_actor::backup::{self, BackupInfo, NewCluster, Restored};
 use raft_transport::tcp::{AddressError, NodeAddress};
 use serde_json::json;
 
-use super::next_steps::{Beginning, word};
-use super::owner::keeping_owner;
-use super::{Failure, Out, backup_file};
+use super::file_owner::keeping_owner;
+use super::next_steps::{NewClusterPlan, shell_quote};
+use super::{Failure, Printer, backup_file};
 
 const EXAMPLE: &str = "\
 Example, on the machine of node 1, after all nodes of the old cluster were stopped:
@@ -42,7 +42,7 @@ pub struct Restore {
 
 /// The options of `raftctl restore` that choose the indexes of the new cluster.
 #[derive(Debug, Default, Args)]
-pub(super) struct Indexes {
+pub(super) struct IndexOptions {
     /// Continue with the index after the backup's last entry. Those of later writes are then used again. By default, the
     /// clock chooses an index above all earlier ones
     #[arg(long, conflicts_with = "above")]
@@ -57,7 +57,7 @@ fn address(text: &str) -> Result<String, String> {
     Ok(text.trim().to_owned())
 }
 
-pub(super) fn restore(out: Out, options: &Restore, indexes: &Indexes) -> Result<(), Failure> {
+pub(super) fn restore(out: Printer, options: &Restore, indexes: &IndexOptions) -> Result<(), Failure> {
     let mut cluster = NewCluster::of(options.id);
     if let Some(above) = indexes.above {
         cluster = cluster.above(LogIndex::new(above));
@@ -90,12 +90,12 @@ fn others<'a>(info: &'a BackupInfo, restored: &Restored) -> Vec<(u64, &'a str)> 
 fn next_steps(options: &Restore, info: &BackupInfo, restored: &Restored, others: &[(u64, &str)], note: &str) -> String {
     let Restored { cluster, node, address, continues_above, .. } = restored;
     let (index, data_dir) = (info.position.index, &options.data_dir.to_string_lossy());
-    let beginning = Beginning { cluster, node: node.get(), address, data_dir, others };
+    let beginning = NewClusterPlan { cluster, node: node.get(), address, data_dir, others };
     format!(
         "{} has the state of cluster {:?} after entry {index}, as a new cluster with node {node} alone.\n\
          Its indexes continue above {continues_above}.\n\
          Restore on one node only: a second restore would begin a second cluster.\n{note}{}",
-        word(data_dir),
+        shell_quote(data_dir),
         info.cluster,
         beginning.commands()
     )

@@ -6,7 +6,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use raft_actor::NodeId;
 use serde_json::Value;
 
-use super::members::{Member, Newcomer};
+use super::members::{JoiningMember, Member};
 
 /// Formats a status with one line for each field, followed by the leader's view of the other members.
 pub(super) fn status(status: &Value) -> String {
@@ -121,8 +121,8 @@ fn labels(labels: &Value) -> String {
 }
 
 /// Formats a line for each node that waits to be added, with the command that adds it through the node at `url`.
-pub(super) fn waiting(newcomers: &[Newcomer], url: &str) -> String {
-    let line = |Newcomer { id, address, is_reached, has_other_disk }: &Newcomer| {
+pub(super) fn waiting(newcomers: &[JoiningMember], url: &str) -> String {
+    let line = |JoiningMember { id, address, is_reached, has_other_disk }: &JoiningMember| {
         let (address, warning) = match (address.as_str(), is_reached) {
             ("", _) => ("HOST:PORT", "; it does not know where others reach it".to_owned()),
             (address, _) if *has_other_disk => (address, " again, with a new disk".to_owned()),

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::json;
 
-use super::{Failure, Out};
+use super::{Failure, Printer};
 use crate::kv::access::{AccessList, Role};
 
 /// Options of `raftctl token`.
@@ -23,7 +23,7 @@ pub struct Token {
 }
 
 /// Makes a token, adds its hash to the file, and prints the token.
-pub(super) fn create(out: Out, options: &Token) -> Result<(), Failure> {
+pub(super) fn create(out: Printer, options: &Token) -> Result<(), Failure> {
     let token = add(options)?;
     let Token { role, name, tokens } = options;
     let object = json!({ "token": token, "role": role.to_string(), "name": name, "file": tokens });

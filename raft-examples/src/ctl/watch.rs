@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use super::node::Node;
-use super::{Failure, Out};
+use super::node::NodeClient;
+use super::{Failure, Printer};
 
 /// Prints the events of a node until the stream ends or the reader has exited. Both are errors here.
-pub(super) fn watch(node: &Node, out: Out, only: &[String]) -> Result<(), Failure> {
+pub(super) fn watch(node: &NodeClient, out: Printer, only: &[String]) -> Result<(), Failure> {
     for event in node.events()? {
         let is_wanted = only.is_empty() || only.iter().any(|name| event["event"] == name.as_str());
         if !is_wanted {
@@ -22,24 +22,24 @@ fn line(event: &Value) -> String {
     let name = event["event"].as_str().unwrap_or("?");
     if name == "status" {
         let Value::Object(fields) = event else { return name.to_owned() };
-        return format!("status{}", words(fields.iter().filter(|(field, _)| *field != "event")));
+        return format!("status{}", format_fields(fields.iter().filter(|(field, _)| *field != "event")));
     }
     let seconds = std::time::Duration::from_micros(event["at_us"].as_u64().unwrap_or_default()).as_secs_f64();
     let is_told = |field: &str| ["event", "node", "group", "term", "at_us"].contains(&field);
     let fields = event.as_object().into_iter().flatten();
-    let rest = words(fields.filter(|(field, _)| !is_told(field)));
+    let rest = format_fields(fields.filter(|(field, _)| !is_told(field)));
     format!("{seconds:12.6} n{}@{} {name}{rest}", event["node"], event["term"])
 }
 
-fn words<'a>(fields: impl Iterator<Item = (&'a String, &'a Value)>) -> String {
-    fields.map(|(field, value)| word(field, value)).collect()
+fn format_fields<'a>(fields: impl Iterator<Item = (&'a String, &'a Value)>) -> String {
+    fields.map(|(field, value)| format_field(field, value)).collect()
 }
 
 /// Formats a field of an event as ` field=value`. If the field is a Raft message, the fields of the message are printed
 /// in the same way.
-fn word(field: &str, value: &Value) -> String {
+fn format_field(field: &str, value: &Value) -> String {
     match value {
-        Value::Object(message) if field == "message" => words(message.iter()),
+        Value::Object(message) if field == "message" => format_fields(message.iter()),
         Value::Object(position) if position.len() == 2 && position.contains_key("index") => {
             format!(" {field}={}@{}", value["index"], value["term"])
         }

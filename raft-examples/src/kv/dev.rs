@@ -11,12 +11,12 @@ use serde_json::json;
 
 use super::browsers::HttpPeer;
 use super::failure::Failure;
-use super::network::Network;
+use super::network::TransportStatus;
+use super::node_slot::NodeSlot;
 use super::options::Dev;
-use super::report::Report;
-use super::seat::Seat;
-use super::serve::{Served, listen, prepare_process, serve};
-use super::snapshots::Snapshots;
+use super::report::Reporter;
+use super::serve::{ServedNode, listen, prepare_process, serve};
+use super::snapshots::SnapshotPolicy;
 use crate::output::{Lines, Output};
 
 /// Runs the nodes until the process is asked to stop. Only `snapshot_every` decides when snapshots are taken;
@@ -33,15 +33,15 @@ pub async fn run(options: Dev) -> Result<(), Failure> {
 /// # Errors
 /// The same errors as [`run`].
 pub async fn run_with_log(options: Dev, log: Option<Lines>) -> Result<(), Failure> {
-    run_with(options, Snapshots::AsOrdered, log).await
+    run_with(options, SnapshotPolicy::AsOrdered, log).await
 }
 
-pub(super) async fn run_with(options: Dev, snapshots: Snapshots, log: Option<Lines>) -> Result<(), Failure> {
+pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Option<Lines>) -> Result<(), Failure> {
     options.check()?;
     let guard = options.access.guard()?;
     prepare_process();
     let out = Output::stdout();
-    let report = Report::new(&out, options.json);
+    let report = Reporter::new(&out, options.json);
     check_size(&options.data_dir, options.nodes)?;
     report.say(
         &format!(
@@ -65,33 +65,33 @@ pub(super) async fn run_with(options: Dev, snapshots: Snapshots, log: Option<Lin
     let mut ports = Vec::new();
     for (id, raft, http) in members {
         let listener = listen(http, "--http-base")?;
-        let network = Network::default();
+        let network = TransportStatus::default();
         let of_seat = network.clone();
         let bind = move || of_seat.listen(raft, "--raft-base");
         let (options, peers) = (options.clone(), peers.clone());
-        let seat = Arc::new(Seat::new(id, true, bind, move || snapshots.apply_to(host(id, &options, &peers))));
-        ports.push((seat.bind()?, Served { seat, listener, page: page.clone(), https: None, network }, http));
+        let slot = Arc::new(NodeSlot::new(id, true, bind, move || snapshots.apply_to(host(id, &options, &peers))));
+        ports.push((slot.bind()?, ServedNode { slot, listener, page: page.clone(), https: None, network }, http));
     }
     make_directories(&options.data_dir, options.nodes)?;
     let mut nodes = Vec::new();
     for (transport, node, http) in ports {
-        let id = node.seat.id();
-        node.seat.start(transport).await?;
+        let id = node.slot.id();
+        node.slot.start(transport).await?;
         report.say(
             &format!("node {id}: http://{http}"),
             &json!({ "event": "serving", "node_id": id, "http": http.to_string() }),
         );
-        actix_web::rt::spawn(report.clone().leaders(node.seat.runs()));
+        actix_web::rt::spawn(report.clone().leaders(node.slot.watch_node()));
         nodes.push(node);
     }
-    report.hint(&what_to_try(&addresses));
+    report.hint(&example_commands(&addresses));
     serve(nodes, log, guard).await?;
     report.say("stopped; the data is kept", &json!({ "event": "stopped" }));
     Ok(())
 }
 
 /// Returns example commands for a first-time user. `nodes` are the HTTP addresses.
-fn what_to_try(nodes: &[SocketAddr]) -> String {
+fn example_commands(nodes: &[SocketAddr]) -> String {
     let (first, last) = (nodes[0], nodes[nodes.len() - 1]);
     format!(
         "\nTry this in another terminal:\n  curl -X PUT {first}/kv/x -d 3\n  curl {last}/kv/x\n\

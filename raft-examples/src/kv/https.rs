@@ -14,7 +14,7 @@ pub(super) type Config = std::convert::Infallible;
 #[cfg(not(feature = "tls"))]
 pub(super) fn config(
     options: &super::options::Node,
-    _: &super::network::Network,
+    _: &super::network::TransportStatus,
 ) -> Result<Option<Config>, super::failure::Failure> {
     if options.https.files(&options.tls)?.is_some() { Err(super::failure::Failure::NoTls) } else { Ok(None) }
 }
@@ -51,7 +51,7 @@ mod present {
 
     use crate::kv::failure::Failure;
     use crate::kv::http::access::CertificateNames;
-    use crate::kv::network::Network;
+    use crate::kv::network::TransportStatus;
     use crate::kv::options::{HttpsFiles, Node};
 
     /// How often the files are read, to notice when they change.
@@ -60,13 +60,13 @@ mod present {
     pub(in crate::kv) type Config = ServerConfig;
 
     /// Returns the settings for HTTPS, or `None` if the node serves plain HTTP. Run this in the runtime of the server.
-    pub(in crate::kv) fn config(options: &Node, network: &Network) -> Result<Option<Config>, Failure> {
+    pub(in crate::kv) fn config(options: &Node, network: &TransportStatus) -> Result<Option<Config>, Failure> {
         match options.https.files(&options.tls)? {
             None => Ok(None),
             // The transport reloads the node's TLS files when they change, so HTTPS need not watch them.
             Some(HttpsFiles::OfNode) => Ok(network.certificate(&options.tls)?.map(|tls| tls.server_config())),
             Some(HttpsFiles::Own([certificate, key])) => {
-                let own = Arc::new(Own::open([certificate.clone(), key.clone()])?);
+                let own = Arc::new(HttpsCertificate::open([certificate.clone(), key.clone()])?);
                 actix_web::rt::spawn(Arc::clone(&own).keep_current());
                 let config = ServerConfig::builder_with_provider(Arc::new(provider()));
                 let config = config.with_protocol_versions(&[&version::TLS13]).expect("the library has TLS 1.3");
@@ -97,20 +97,20 @@ mod present {
 
     /// A certificate that only HTTPS uses.
     #[derive(Debug)]
-    struct Own {
+    struct HttpsCertificate {
         /// The files of the certificate and of its key.
         paths: [PathBuf; 2],
-        present: Mutex<Present>,
+        present: Mutex<CurrentCertificate>,
     }
 
     #[derive(Debug)]
-    struct Present {
+    struct CurrentCertificate {
         /// The certificate file and the key file as they were last read, even if they could not be used.
         files: [Vec<u8>; 2],
         certified: Arc<CertifiedKey>,
     }
 
-    impl Own {
+    impl HttpsCertificate {
         fn open(paths: [PathBuf; 2]) -> Result<Self, Failure> {
             let failed = |reason: String| {
                 let [certificate, key] = paths.clone();
@@ -119,7 +119,7 @@ mod present {
             let read = |path: &PathBuf| fs::read(path).map_err(|error| failed(format!("{}: {error}", path.display())));
             let files = [read(&paths[0])?, read(&paths[1])?];
             let certified = certified(&files).map_err(failed)?;
-            Ok(Self { present: Mutex::new(Present { files, certified }), paths })
+            Ok(Self { present: Mutex::new(CurrentCertificate { files, certified }), paths })
         }
 
         async fn keep_current(self: Arc<Self>) -> Infallible {
@@ -151,12 +151,12 @@ mod present {
             present.files = files;
         }
 
-        fn present(&self) -> MutexGuard<'_, Present> {
+        fn present(&self) -> MutexGuard<'_, CurrentCertificate> {
             self.present.lock().unwrap_or_else(PoisonError::into_inner)
         }
     }
 
-    impl ResolvesServerCert for Own {
+    impl ResolvesServerCert for HttpsCertificate {
         fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
             Some(Arc::clone(&self.present().certified))
         }
@@ -189,7 +189,7 @@ mod present {
             create("ca");
             create("node 1 2 --cluster demo");
             let [certificate, key] = ["node-1.pem", "node-1.key"].map(|name| dir.path().join(name));
-            let own = Own::open([certificate.clone(), key.clone()]).expect("a certificate");
+            let own = HttpsCertificate::open([certificate.clone(), key.clone()]).expect("a certificate");
             let before = Arc::clone(&own.present().certified);
             let replace = |name: &str, path: &PathBuf| fs::copy(dir.path().join(name), path).expect("both exist");
             replace("node-2.pem", &certificate);
@@ -198,7 +198,7 @@ mod present {
             replace("node-2.key", &key);
             own.reload();
             assert!(!Arc::ptr_eq(&own.present().certified, &before));
-            assert!(Own::open([key, certificate]).is_err());
+            assert!(HttpsCertificate::open([key, certificate]).is_err());
         }
     }
 }

@@ -7,22 +7,22 @@
 //! - [`access`] knows who may use the HTTP interface.
 //! - `https` has the certificate of the HTTP port.
 //! - `network` opens a node's port for the other nodes.
-//! - `seat` starts and stops a node. `switch` cuts it off or lets it hang, if people may do that.
+//! - `node_slot` starts and stops a node. `fault_switch` cuts it off or lets it hang, if people may do that.
 
 pub mod access;
 pub mod browsers;
 pub mod config;
-mod crowd;
+mod connection_limit;
 pub mod dev;
 pub mod failure;
+mod fault_switch;
 pub mod http;
 mod https;
 mod network;
 pub mod node;
+mod node_slot;
 pub mod options;
 mod report;
-mod seat;
 pub(crate) mod serve;
 mod snapshots;
 pub mod state_machine;
-mod switch;

@@ -12,10 +12,10 @@ use super::options::{Node, Tls};
 
 /// The counters and the certificate of a node's current transport. A node that is restarted has a new transport.
 #[derive(Clone, Default)]
-pub(super) struct Network(Arc<Mutex<Reported>>);
+pub(super) struct TransportStatus(Arc<Mutex<TransportReport>>);
 
 #[derive(Default)]
-struct Reported {
+struct TransportReport {
     counters: Option<Arc<TcpCounters>>,
     /// Returns when the certificate of the node expires.
     expiry: Option<Expiry>,
@@ -27,7 +27,7 @@ struct Reported {
 
 type Expiry = Box<dyn Fn() -> SystemTime + Send>;
 
-impl Network {
+impl TransportStatus {
     /// Opens the port for the other nodes.
     pub(super) fn listen(&self, address: SocketAddr, option: &'static str) -> Result<Tcp, Failure> {
         let transport = Tcp::bind(address).map_err(|source| Failure::Port { address, option, source })?;
@@ -50,7 +50,7 @@ impl Network {
         Ok(transport)
     }
 
-    fn reported(&self) -> MutexGuard<'_, Reported> {
+    fn reported(&self) -> MutexGuard<'_, TransportReport> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -86,7 +86,7 @@ impl Network {
 }
 
 #[cfg(feature = "tls")]
-impl Network {
+impl TransportStatus {
     /// Returns the certificate of the node, or `None` if it has none.
     pub(super) fn certificate(&self, options: &Tls) -> Result<Option<raft_transport::tls::Tls>, Failure> {
         use raft_transport::tls;
@@ -115,7 +115,7 @@ impl Network {
 }
 
 #[cfg(not(feature = "tls"))]
-impl Network {
+impl TransportStatus {
     fn with_tls(&self, transport: Tcp, options: &Tls) -> Result<(Tcp, Option<Expiry>), Failure> {
         if options.files()?.is_some() { Err(Failure::NoTls) } else { Ok((transport, None)) }
     }
@@ -129,23 +129,23 @@ mod tests {
     use super::*;
     use crate::kv::options::{Command, RaftKv};
 
-    fn address_told(peers: &[&str]) -> String {
+    fn advertised_address(peers: &[&str]) -> String {
         let line = "raft-kv node --id 2 --cluster c --data-dir d --listen 127.0.0.1:0 --http 127.0.0.1:1";
         let peers = peers.iter().flat_map(|peer| ["--peer", peer]);
         let Some(Command::Node(node)) = RaftKv::parse_from(line.split(' ').chain(peers)).command else {
             panic!("it says node");
         };
-        Network::default().transport(&node).expect("a free port").address()
+        TransportStatus::default().transport(&node).expect("a free port").address()
     }
 
     #[test]
     fn node_advertises_its_own_peer_address() {
-        assert_eq!(address_told(&["1=a.example:7101", "2=b.example:7102"]), "b.example:7102");
+        assert_eq!(advertised_address(&["1=a.example:7101", "2=b.example:7102"]), "b.example:7102");
     }
 
     #[test]
     fn unlisted_node_advertises_listen_address() {
-        let told = address_told(&[]);
+        let told = advertised_address(&[]);
         assert!(told.starts_with("127.0.0.1:") && !told.ends_with(":0"), "{told}");
     }
 }

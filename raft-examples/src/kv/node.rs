@@ -7,12 +7,12 @@ use serde_json::json;
 
 use super::failure::Failure;
 use super::https;
-use super::network::Network;
+use super::network::TransportStatus;
+use super::node_slot::NodeSlot;
 use super::options::{Node, Timing};
-use super::report::Report;
-use super::seat::Seat;
-use super::serve::{Served, listen, prepare_process, serve};
-use super::snapshots::Snapshots;
+use super::report::Reporter;
+use super::serve::{ServedNode, listen, prepare_process, serve};
+use super::snapshots::SnapshotPolicy;
 use crate::output::{Lines, Output};
 
 /// Runs one node until the process is asked to stop. Only `snapshot_every` decides when snapshots are taken;
@@ -29,32 +29,32 @@ pub async fn run(options: Node) -> Result<(), Failure> {
 /// # Errors
 /// The same errors as [`run`].
 pub async fn run_with_log(options: Node, log: Option<Lines>) -> Result<(), Failure> {
-    run_with(options, Snapshots::AsOrdered, log).await
+    run_with(options, SnapshotPolicy::AsOrdered, log).await
 }
 
-pub(super) async fn run_with(options: Node, snapshots: Snapshots, log: Option<Lines>) -> Result<(), Failure> {
+pub(super) async fn run_with(options: Node, snapshots: SnapshotPolicy, log: Option<Lines>) -> Result<(), Failure> {
     options.check()?;
     let guard = options.access.guard()?;
     prepare_process();
     let out = Output::stdout();
-    let report = Report::new(&out, options.json);
+    let report = Reporter::new(&out, options.json);
     let listener = listen(options.http, "--http")?;
     let page = options.readers.page(options.http_peers.iter().cloned(), options.allow_chaos);
     let Node { id, http, listen: raft, ref cluster, .. } = options;
-    let (of_transport, of_host, network) = (options.clone(), options.clone(), Network::default());
+    let (of_transport, of_host, network) = (options.clone(), options.clone(), TransportStatus::default());
     let of_seat = network.clone();
     let https = https::config(&options, &network)?;
     let tls = if options.tls.tls_cert.is_some() { ", with TLS" } else { "" };
     let scheme = if https.is_some() { "https" } else { "http" };
     let bind = move || of_seat.transport(&of_transport);
-    let seat = Seat::new(id, options.allow_chaos, bind, move || snapshots.apply_to(host(&of_host)));
-    seat.start(seat.bind()?).await?;
+    let slot = NodeSlot::new(id, options.allow_chaos, bind, move || snapshots.apply_to(host(&of_host)));
+    slot.start(slot.bind()?).await?;
 
     report.say(
         &format!("node {id} of cluster {cluster:?} serves {scheme}://{http} (raft on {raft}{tls})"),
         &json!({ "event": "serving", "node_id": id, "http": http.to_string(), "raft": raft.to_string() }),
     );
-    if seat.node().is_some_and(|node| node.status().voters.is_empty()) && options.joining.join.is_some() {
+    if slot.node().is_some_and(|node| node.status().voters.is_empty()) && options.joining.join.is_some() {
         tracing::info!(
             "this node belongs to no cluster yet, and waits. If its cluster exists, add it through a member: raftctl \
              --node URL add {id}=HOST:PORT. If the cluster is new, found it once: raftctl --node {scheme}://{http} init"
@@ -65,8 +65,8 @@ pub(super) async fn run_with(options: Node, snapshots: Snapshots, log: Option<Li
             "whoever reaches {http} can read and change all data, and remove nodes; --tokens FILE asks for a token"
         );
     }
-    actix_web::rt::spawn(report.leaders(seat.runs()));
-    serve(vec![Served { seat: Arc::new(seat), listener, page, network, https }], log, guard).await
+    actix_web::rt::spawn(report.leaders(slot.watch_node()));
+    serve(vec![ServedNode { slot: Arc::new(slot), listener, page, network, https }], log, guard).await
 }
 
 /// Returns the settings of the node, except for its transport.

@@ -11,14 +11,14 @@ use crate::output::{Lines, Output};
 
 /// The output for the reports. If the reader exits, as in `raft-kv dev | head`, the program continues.
 #[derive(Debug, Clone)]
-pub(super) struct Report {
+pub(super) struct Reporter {
     out: Lines,
     json: bool,
     /// The last leader that was reported. The nodes of this process share it.
     leader: Arc<Mutex<Option<(Term, NodeId)>>>,
 }
 
-impl Report {
+impl Reporter {
     pub(super) fn new(out: &Output, json: bool) -> Self {
         Self { out: out.lines(), json, leader: Arc::default() }
     }

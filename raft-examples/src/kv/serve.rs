@@ -10,21 +10,21 @@ use raft_actor::web::PageOptions;
 use raft_transport::descriptors;
 
 use super::access::Guard;
-use super::crowd::Doorkeeper;
+use super::connection_limit::ConnectionLimiter;
 use super::failure::Failure;
-use super::http::present::PresentNode;
+use super::http::current_node::CurrentNode;
 use super::http::{self, chaos};
 use super::https;
-use super::network::Network;
-use super::seat::Seat;
+use super::network::TransportStatus;
+use super::node_slot::NodeSlot;
 use crate::output::Lines;
 
 /// A node, and the socket for its HTTP requests.
-pub(super) struct Served {
-    pub(super) seat: Arc<Seat>,
+pub(super) struct ServedNode {
+    pub(super) slot: Arc<NodeSlot>,
     pub(super) listener: TcpListener,
     pub(super) page: PageOptions,
-    pub(super) network: Network,
+    pub(super) network: TransportStatus,
     /// `None` for plain HTTP.
     pub(super) https: Option<https::Config>,
 }
@@ -52,27 +52,31 @@ pub(super) fn listen(address: SocketAddr, option: &'static str) -> Result<TcpLis
 
 /// Serves HTTP until the process is asked to stop, or a node stops by itself. If `guard` is set, clients need a token
 /// or certificate from its access list.
-pub(super) async fn serve(nodes: Vec<Served>, log: Option<Lines>, guard: Option<Arc<Guard>>) -> Result<(), Failure> {
+pub(super) async fn serve(
+    nodes: Vec<ServedNode>,
+    log: Option<Lines>,
+    guard: Option<Arc<Guard>>,
+) -> Result<(), Failure> {
     if let Some(guard) = guard.clone() {
         actix_web::rt::spawn(guard.keep_current());
     }
     if let Some(filter) = log.as_ref().and_then(Lines::filter) {
         actix_web::rt::spawn(async move { filter.keep_times().await });
     }
-    let seats: Vec<Arc<Seat>> = nodes.iter().map(|node| Arc::clone(&node.seat)).collect();
+    let slots: Vec<Arc<NodeSlot>> = nodes.iter().map(|node| Arc::clone(&node.slot)).collect();
     let mut servers = Vec::new();
-    for Served { seat, listener, page, network, https } in nodes {
-        let (seats, log) = (chaos::Seats { own: seat, all: seats.clone() }, log.clone());
-        let (doorkeeper, guard) = (Doorkeeper::default(), guard.clone());
+    for ServedNode { slot, listener, page, network, https } in nodes {
+        let (slots, log) = (chaos::NodeSlots { own: slot, all: slots.clone() }, log.clone());
+        let (limiter, guard) = (ConnectionLimiter::default(), guard.clone());
         let app = move || {
-            let app = App::new().app_data(seats.clone()).app_data(page.clone()).app_data(log.clone());
-            let app = app.app_data(network.clone()).app_data(guard.clone()).app_data(PresentNode::of(&seats.own));
-            app.wrap(from_fn(http::gate::pass)).configure(http::routes)
+            let app = App::new().app_data(slots.clone()).app_data(page.clone()).app_data(log.clone());
+            let app = app.app_data(network.clone()).app_data(guard.clone()).app_data(CurrentNode::of(&slots.own));
+            app.wrap(from_fn(http::middleware::check_request)).configure(http::routes)
         };
         let server = HttpServer::new(app)
             .on_connect(move |connection, data| {
                 if let Some(socket) = https::socket(connection, data) {
-                    doorkeeper.look_at(socket, data);
+                    limiter.check_connection(socket, data);
                 }
             })
             .workers(1)
@@ -89,14 +93,14 @@ pub(super) async fn serve(nodes: Vec<Served>, log: Option<Lines>, guard: Option<
         servers.push((server.handle(), actix_web::rt::spawn(server)));
     }
 
-    let stopped = seats.iter().map(|seat| Box::pin(seat.stopped()));
+    let stopped = slots.iter().map(|slot| Box::pin(slot.stopped()));
     let result = tokio::select! {
-        signal = asked_to_end() => signal.map_err(Failure::from),
+        signal = shutdown_signal() => signal.map_err(Failure::from),
         (failure, _, _) = select_all(stopped) => Err(failure),
     };
 
     // Stop the nodes first. They answer all waiting requests, so that the servers do not have to wait for any.
-    join_all(seats.iter().map(|seat| seat.shut_down())).await;
+    join_all(slots.iter().map(|slot| slot.shut_down())).await;
     join_all(servers.into_iter().map(|(handle, server)| async move {
         handle.stop(true).await;
         let _ = server.await;
@@ -106,7 +110,7 @@ pub(super) async fn serve(nodes: Vec<Served>, log: Option<Lines>, guard: Option<
 }
 
 /// Waits for Ctrl-C, or on Unix also for SIGTERM.
-pub(crate) async fn asked_to_end() -> std::io::Result<()> {
+pub(crate) async fn shutdown_signal() -> std::io::Result<()> {
     #[cfg(unix)]
     {
         use tokio::signal::unix::{SignalKind, signal};

@@ -9,7 +9,7 @@ const LOG_BYTES_MAX: u64 = 1 << 30;
 
 /// What the number of `--snapshot-every` means.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Snapshots {
+pub(super) enum SnapshotPolicy {
     /// The operator has set `--snapshot-every`, so only that number of entries decides when a snapshot is taken.
     AsOrdered,
     /// `--snapshot-every` has its default value. The nodes then take snapshots of a large state less often, because
@@ -17,7 +17,7 @@ pub(super) enum Snapshots {
     BySize,
 }
 
-impl Snapshots {
+impl SnapshotPolicy {
     /// Adds this snapshot policy to the settings of a node.
     pub(super) fn apply_to(self, host: HostBuilder) -> HostBuilder {
         match self {

@@ -13,13 +13,13 @@ use tracing_subscriber::reload::{Handle, Layer};
 #[derive(Debug, Clone)]
 pub struct LogFilter {
     targets: Handle<Targets, Registry>,
-    levels: Arc<Mutex<Levels>>,
+    levels: Arc<Mutex<LevelState>>,
     /// Notified when the log level is changed, so that the timer for a temporary level is set again.
     changed: Arc<Notify>,
 }
 
 #[derive(Debug)]
-struct Levels {
+struct LevelState {
     usual: String,
     /// The temporary log level, if there is one, and when it ends.
     passing: Option<(String, Instant)>,
@@ -47,7 +47,7 @@ impl LogFilter {
     /// Returns a filter, and the layer that applies it.
     pub(super) fn new(level: &str, targets: Targets) -> (Self, Layer<Targets, Registry>) {
         let (layer, targets) = Layer::new(targets);
-        let levels = Levels { usual: level.to_owned(), passing: None };
+        let levels = LevelState { usual: level.to_owned(), passing: None };
         (Self { targets, levels: Arc::new(Mutex::new(levels)), changed: Arc::default() }, layer)
     }
 
@@ -61,7 +61,7 @@ impl LogFilter {
         let mut levels = self.levels();
         match time {
             Some(time) => levels.passing = Some((level.to_owned(), Instant::now() + time)),
-            None => *levels = Levels { usual: level.to_owned(), passing: None },
+            None => *levels = LevelState { usual: level.to_owned(), passing: None },
         }
         self.apply(targets);
         self.changed.notify_one();
@@ -81,14 +81,14 @@ impl LogFilter {
                     // A timeout means that the temporary log level has ended. Otherwise, the level was changed
                     // meanwhile.
                     let _ = tokio::time::timeout(left, self.changed.notified()).await;
-                    self.end_passing(Instant::now());
+                    self.end_temporary_level(Instant::now());
                 }
                 None => self.changed.notified().await,
             }
         }
     }
 
-    fn end_passing(&self, now: Instant) {
+    fn end_temporary_level(&self, now: Instant) {
         let mut levels = self.levels();
         if levels.passing.take_if(|(_, end)| *end <= now).is_some()
             && let Ok(usual) = levels.usual.parse()
@@ -103,12 +103,12 @@ impl LogFilter {
         let _ = self.targets.reload(targets);
     }
 
-    fn levels(&self) -> MutexGuard<'_, Levels> {
+    fn levels(&self) -> MutexGuard<'_, LevelState> {
         self.levels.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Levels {
+impl LevelState {
     fn present(&self) -> LogLevel {
         let usual = self.usual.clone();
         match &self.passing {

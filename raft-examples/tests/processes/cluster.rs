@@ -71,7 +71,7 @@ impl Cluster {
     }
 
     /// Like `start`, with a proxy between each pair of nodes. The nodes also survive a full disk.
-    pub(crate) fn start_under_fire(size: usize) -> Self {
+    pub(crate) fn start_with_proxies(size: usize) -> Self {
         let mut cluster = Self::planned(size);
         let address = |at| cluster.ports.raft(at).parse().expect("an address");
         let targets: Vec<SocketAddr> = (0..size).map(address).collect();

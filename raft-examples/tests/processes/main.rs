@@ -15,8 +15,8 @@ mod dev;
 mod directories;
 mod examples;
 mod founding;
-mod http_surface;
-mod live;
+mod http_api;
+mod live_page;
 mod majority;
 mod membership;
 mod nemesis;
@@ -28,7 +28,7 @@ mod raftctl;
 mod recovery;
 mod released_api;
 mod remote_client;
-mod rolling;
+mod rolling_restart;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../../../raft-actor/lab/tests/page/tab.rs"]
 mod tab;

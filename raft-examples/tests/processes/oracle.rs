@@ -6,7 +6,7 @@ use crate::client::{Answer, NoAnswer};
 
 /// What the responses tell about the outcome of a write. No other write uses the same value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum WriteOutcome {
     /// The write was acknowledged, so its value must exist.
     Done,
     /// The write was certainly not applied, so its value must never be seen.
@@ -19,9 +19,9 @@ pub(crate) enum Fate {
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
     /// The outcome of each write, by its key. Each key is written once, with its own name as the value.
-    pub(crate) once: BTreeMap<String, Fate>,
+    pub(crate) once: BTreeMap<String, WriteOutcome>,
     /// The outcome of each compare-and-swap, by its new value.
-    pub(crate) swaps: BTreeMap<String, Fate>,
+    pub(crate) swaps: BTreeMap<String, WriteOutcome>,
     /// The log indexes of all acknowledged writes.
     indexes: HashSet<u64>,
 }
@@ -32,7 +32,7 @@ impl Oracle {
         if answer.as_ref().err() == Some(&NoAnswer::NotSent) {
             return;
         }
-        let fate = self.fate(answer.as_ref().ok());
+        let fate = self.outcome_of(answer.as_ref().ok());
         if let Ok(answer) = &answer
             && answer.status == 200
         {
@@ -46,26 +46,26 @@ impl Oracle {
         let fate = match &answer {
             Ok(answer) if answer.status == 409 => {
                 assert_ne!(answer.json()["current"], value, "refused by its own first application: applied twice");
-                Fate::Refused
+                WriteOutcome::Refused
             }
-            Ok(answer) => self.fate(Some(answer)),
+            Ok(answer) => self.outcome_of(Some(answer)),
             Err(NoAnswer::NotSent) => return,
-            Err(NoAnswer::Unknown) => Fate::Unknown,
+            Err(NoAnswer::Unknown) => WriteOutcome::Unknown,
         };
         assert_eq!(self.swaps.insert(value.to_owned(), fate), None, "a value is used once");
     }
 
-    fn fate(&mut self, answer: Option<&Answer>) -> Fate {
+    fn outcome_of(&mut self, answer: Option<&Answer>) -> WriteOutcome {
         match answer {
-            None => Fate::Unknown,
+            None => WriteOutcome::Unknown,
             Some(answer) if answer.status == 200 => {
                 let index = answer.json()["index"].as_u64().expect("an acknowledged write has an index");
                 assert!(self.indexes.insert(index), "two writes were acknowledged with index {index}");
-                Fate::Done
+                WriteOutcome::Done
             }
             Some(answer) => {
                 assert_eq!(answer.status, 503, "neither done nor unavailable: {answer:?}");
-                if answer.maybe_applied() { Fate::Unknown } else { Fate::Refused }
+                if answer.maybe_applied() { WriteOutcome::Unknown } else { WriteOutcome::Refused }
             }
         }
     }
@@ -73,17 +73,19 @@ impl Oracle {
     /// Checks the result of a linearizable read, after all clients have stopped writing. The key was written once.
     pub(crate) fn check_read(&self, key: &str, found: Option<&str>) {
         match (self.once[key], found) {
-            (Fate::Done, None) => panic!("{key} was acknowledged and is lost"),
-            (Fate::Refused, Some(_)) => panic!("{key} was refused with maybe_applied: false, and is there"),
-            (Fate::Done | Fate::Unknown, Some(value)) => assert_eq!(value, key, "{key} has a value nobody wrote"),
-            (Fate::Refused | Fate::Unknown, None) => {}
+            (WriteOutcome::Done, None) => panic!("{key} was acknowledged and is lost"),
+            (WriteOutcome::Refused, Some(_)) => panic!("{key} was refused with maybe_applied: false, and is there"),
+            (WriteOutcome::Done | WriteOutcome::Unknown, Some(value)) => {
+                assert_eq!(value, key, "{key} has a value nobody wrote")
+            }
+            (WriteOutcome::Refused | WriteOutcome::Unknown, None) => {}
         }
     }
 
     /// Checks how many compare-and-swaps have changed the register, which is a key that all clients change.
     pub(crate) fn check_swaps(&self, counted: usize) {
         let count = |fate| self.swaps.values().filter(|known| **known == fate).count();
-        let (done, unknown) = (count(Fate::Done), count(Fate::Unknown));
+        let (done, unknown) = (count(WriteOutcome::Done), count(WriteOutcome::Unknown));
         assert!(
             (done..=done + unknown).contains(&counted),
             "{counted} swaps happened, but {done} were acknowledged and {unknown} are unknown"
@@ -93,15 +95,15 @@ impl Oracle {
     /// Checks that a value which a client has read from the register was written, and that this write was not refused.
     pub(crate) fn check_seen(&self, value: &str) {
         match self.swaps.get(value) {
-            Some(Fate::Done | Fate::Unknown) => {}
-            Some(Fate::Refused) => panic!("{value:?} was refused, and then seen"),
+            Some(WriteOutcome::Done | WriteOutcome::Unknown) => {}
+            Some(WriteOutcome::Refused) => panic!("{value:?} was refused, and then seen"),
             None => panic!("{value:?} was seen, and nobody wrote it"),
         }
     }
 
     /// Returns the number of acknowledged writes.
     pub(crate) fn acknowledged(&self) -> usize {
-        self.once.values().chain(self.swaps.values()).filter(|fate| **fate == Fate::Done).count()
+        self.once.values().chain(self.swaps.values()).filter(|fate| **fate == WriteOutcome::Done).count()
     }
 }
 

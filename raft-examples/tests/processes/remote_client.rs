@@ -11,7 +11,7 @@ use crate::client::eventually;
 use crate::cluster::Cluster;
 
 /// How long a write may take while leaders are killed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Sets a key to 1, 2, 3, ... and checks the previous value each time. A write that was applied twice or too late would
 /// be found by the next one.
@@ -37,7 +37,7 @@ async fn count(kv: RemoteClient<Kv>, key: String, stop: Arc<AtomicBool>, counted
 fn count_all(addresses: Vec<String>, stop: &Arc<AtomicBool>, counted: &Arc<AtomicU64>) -> Vec<u64> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
-        let kv = RemoteClient::<Kv>::connect("test", addresses).await.expect("connected").with_timeout(PATIENCE);
+        let kv = RemoteClient::<Kv>::connect("test", addresses).await.expect("connected").with_timeout(WAIT_MAX);
         let tasks: Vec<_> = (0..16)
             .map(|task| count(kv.clone(), format!("count-{task}"), Arc::clone(stop), Arc::clone(counted)))
             .map(tokio::spawn)

@@ -8,7 +8,7 @@ use raft_transport::RemoteClient;
 use raft_transport::tls::Tls;
 
 use crate::cluster::Cluster;
-use crate::rolling::{self, restart};
+use crate::rolling_restart::{self, restart};
 use crate::writers::Writers;
 
 /// Runs `raftctl cert` to create certificates, and returns its output.
@@ -38,7 +38,7 @@ fn rolling_switch_to_tls_fails_no_write() {
     cert(&dir, "ca");
     let options = cert(&dir, "node 1 2 3 --cluster test");
     cert(&dir, "client counter --cluster test");
-    let load = Writers::start(&cluster.clients, 2, rolling::write);
+    let load = Writers::start(&cluster.clients, 2, rolling_restart::write);
     load.progress();
     for mode in ["prefer", "require"] {
         for (at, line) in options.lines().enumerate() {

@@ -7,7 +7,7 @@ use super::*;
 
 /// A simulated system that answers each request after 20 ms, and counts the requests.
 #[derive(Clone, Default)]
-struct Slow {
+struct SlowTarget {
     under_way: Rc<Cell<usize>>,
     under_way_max: Rc<Cell<usize>>,
     answered: Rc<Cell<u64>>,
@@ -15,8 +15,8 @@ struct Slow {
 
 const TAKES: Duration = Duration::from_millis(20);
 
-impl Target for Slow {
-    async fn write(&self, _: Data) -> Result<(), String> {
+impl Target for SlowTarget {
+    async fn write(&self, _: Payload) -> Result<(), String> {
         self.under_way.set(self.under_way.get() + 1);
         self.under_way_max.set(self.under_way_max.get().max(self.under_way.get()));
         tokio::time::sleep(TAKES).await;
@@ -25,18 +25,18 @@ impl Target for Slow {
         Ok(())
     }
 
-    async fn write_many(&self, data: Data, _: usize) -> Result<(), String> {
+    async fn write_many(&self, data: Payload, _: usize) -> Result<(), String> {
         self.write(data).await
     }
 
     async fn read(&self, _: ReadKind) -> Result<(), String> {
-        self.write(Data(Bytes::new())).await
+        self.write(Payload(Bytes::new())).await
     }
 }
 
-async fn run_against(target: &Slow, clients: usize, arguments: &[&str]) -> LoadResult {
+async fn run_against(target: &SlowTarget, clients: usize, arguments: &[&str]) -> LoadResult {
     let options = RaftBench::parse_from([&["raft-bench", "--seconds", "1"], arguments].concat());
-    let meter = Meter::default();
+    let meter = ResourceMeter::default();
     LocalSet::new()
         .run_until(run(std::slice::from_ref(target), &options, clients, &meter))
         .await
@@ -45,7 +45,7 @@ async fn run_against(target: &Slow, clients: usize, arguments: &[&str]) -> LoadR
 
 #[tokio::test]
 async fn open_loop_counts_the_time_since_a_request_was_due() {
-    let target = Slow::default();
+    let target = SlowTarget::default();
     // An answer takes 20 ms, so the only client can send 50 requests per second, and not 200.
     let result = run_against(&target, 1, &["--rate", "200"]).await;
     let pace = result.pace.expect("it was an open loop");
@@ -58,7 +58,7 @@ async fn open_loop_counts_the_time_since_a_request_was_due() {
 
 #[tokio::test]
 async fn open_loop_sends_all_due_requests() {
-    let result = run_against(&Slow::default(), 1000, &["--rate", "500"]).await;
+    let result = run_against(&SlowTarget::default(), 1000, &["--rate", "500"]).await;
     let pace = result.pace.expect("it was an open loop");
     assert_eq!((pace.late, pace.missed), (0, 0));
     assert!((499..=501).contains(&result.latencies_ns.len()), "{}", result.latencies_ns.len());
@@ -66,12 +66,12 @@ async fn open_loop_sends_all_due_requests() {
 
 #[tokio::test]
 async fn entry_limit_ends_run_and_parts_add_up() {
-    let target = Slow::default();
+    let target = SlowTarget::default();
     // Two clients together send 100 requests per second, so 150 requests take longer than the first part, which is a
     // second.
     let result = {
         let options = RaftBench::parse_from(["raft-bench", "--entries", "150", "--every", "1"]);
-        let meter = Meter::default();
+        let meter = ResourceMeter::default();
         LocalSet::new()
             .run_until(run(std::slice::from_ref(&target), &options, 2, &meter))
             .await
@@ -86,7 +86,7 @@ async fn entry_limit_ends_run_and_parts_add_up() {
 
 #[test]
 fn reads_are_spread_evenly_among_the_requests() {
-    let mut mix = Mix { reads: 25, share: 0 };
+    let mut mix = ReadWriteMix { reads: 25, share: 0 };
     let reads = (0..8).map(|_| mix.next_is_read()).collect::<Vec<_>>();
     assert_eq!(reads, [false, false, false, true, false, false, false, true]);
 }

@@ -6,7 +6,7 @@ use super::super::options::RaftBench;
 use super::{BenchError, Placement};
 
 /// Returns the error that this build does not contain openraft.
-pub(super) fn built_in() -> Result<(), BenchError> {
+pub(super) fn require_built_in() -> Result<(), BenchError> {
     Err(BenchError::PeerNotBuilt { peer: Peer::Openraft.name() })
 }
 

@@ -17,9 +17,9 @@ use tokio::sync::oneshot;
 use tokio::task::LocalSet;
 
 use super::super::load::{self, LoadResult};
-use super::super::machine::Data;
+use super::super::machine::Payload;
 use super::super::options::{Peer, RaftBench, ReadKind};
-use super::super::process::Meter;
+use super::super::resource_usage::ResourceMeter;
 use super::super::target::Target;
 use super::network::Network;
 use super::store::{Machine, MemoryLog, Types};
@@ -30,7 +30,7 @@ const ELECTION: Duration = Duration::from_secs(30);
 
 /// Succeeds, because this build contains openraft.
 #[expect(clippy::unnecessary_wraps, reason = "a build without it has an error here")]
-pub(super) fn built_in() -> Result<(), BenchError> {
+pub(super) fn require_built_in() -> Result<(), BenchError> {
     Ok(())
 }
 
@@ -46,7 +46,7 @@ pub(super) async fn run(options: &RaftBench, clients: usize, placement: Placemen
 async fn run_on_workers(options: &RaftBench, clients: usize, workers: usize) -> Result<LoadResult, BenchError> {
     let runtime = Builder::new_multi_thread().worker_threads(workers).thread_name("openraft").enable_all().build()?;
     let cluster = runtime.spawn(Cluster::start(options.nodes())).await.map_err(io::Error::other)??;
-    let result = load::run(&[cluster.leader()], options, clients, &Meter::default()).await;
+    let result = load::run(&[cluster.leader()], options, clients, &ResourceMeter::default()).await;
     runtime.spawn(cluster.shutdown()).await.map_err(io::Error::other)??;
     // End the runtime, so that its threads do not take processor time from the next run. Dropping a runtime needs a
     // thread that may block.
@@ -61,7 +61,7 @@ async fn run_on_one_thread(options: RaftBench, clients: usize) -> Result<LoadRes
         let outcome = Builder::new_current_thread().enable_all().build().map_err(BenchError::Io).and_then(|runtime| {
             LocalSet::new().block_on(&runtime, async {
                 let cluster = Cluster::start(options.nodes()).await?;
-                let result = load::run(&[cluster.leader()], &options, clients, &Meter::default()).await;
+                let result = load::run(&[cluster.leader()], &options, clients, &ResourceMeter::default()).await;
                 cluster.shutdown().await?;
                 result
             })
@@ -109,8 +109,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    fn leader(&self) -> Leader {
-        Leader { raft: self.nodes[0].clone(), writes: Arc::clone(&self.writes) }
+    fn leader(&self) -> LeaderClient {
+        LeaderClient { raft: self.nodes[0].clone(), writes: Arc::clone(&self.writes) }
     }
 
     async fn shutdown(self) -> Result<(), BenchError> {
@@ -127,17 +127,17 @@ impl Cluster {
 
 /// A client of the leader.
 #[derive(Clone)]
-struct Leader {
+struct LeaderClient {
     raft: Raft<Types, Machine>,
     writes: Arc<AtomicU64>,
 }
 
-impl Target for Leader {
-    async fn write(&self, data: Data) -> Result<(), String> {
+impl Target for LeaderClient {
+    async fn write(&self, data: Payload) -> Result<(), String> {
         self.raft.client_write(data).await.map(drop).map_err(|error| error.to_string())
     }
 
-    async fn write_many(&self, data: Data, writes: usize) -> Result<(), String> {
+    async fn write_many(&self, data: Payload, writes: usize) -> Result<(), String> {
         let answers = self.raft.client_write_many(repeat_n(data, writes)).await;
         let mut answers = answers.map_err(|error| error.to_string())?;
         while let Some(answer) = answers.try_next().await.map_err(|error| error.to_string())? {
@@ -191,7 +191,7 @@ mod tests {
     #[tokio::test]
     async fn openraft_answers_only_applied_writes() {
         let cluster = Cluster::start(3).await.expect("three nodes start");
-        let (leader, data) = (cluster.leader(), Data(Bytes::from_static(b"some data")));
+        let (leader, data) = (cluster.leader(), Payload(Bytes::from_static(b"some data")));
         for _ in 0..10 {
             leader.write(data.clone()).await.expect("it is answered");
         }

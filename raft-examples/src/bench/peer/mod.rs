@@ -6,9 +6,9 @@
 use serde::Serialize;
 
 use super::options::{Peer, RaftBench, Store, Threads, Through, Transport};
-use super::process::Memory;
 use super::report::Report;
-use super::row::{Row, System, Tried, middle, rounded};
+use super::resource_usage::MemoryUsage;
+use super::row::{MeasuredSystem, Row, TriedSetup, median, rounded};
 use super::{BenchError, measure};
 
 #[cfg(feature = "openraft")]
@@ -42,15 +42,15 @@ impl Placement {
         }
     }
 
-    fn system(self) -> System {
+    fn system(self) -> MeasuredSystem {
         match self {
             Self::Workers(workers) => Self::on(Threads::Nodes, workers),
             Self::WithClients => Self::on(Threads::One, 1),
         }
     }
 
-    fn on(threads: Threads, workers: usize) -> System {
-        System { name: "openraft", threads, workers: Some(workers), through: None, connections: None }
+    fn on(threads: Threads, workers: usize) -> MeasuredSystem {
+        MeasuredSystem { name: "openraft", threads, workers: Some(workers), through: None, connections: None }
     }
 }
 
@@ -67,7 +67,7 @@ pub(super) async fn compare(options: &RaftBench, peer: Peer, report: &mut Report
 }
 
 async fn compare_with_openraft(options: &RaftBench, report: &mut Report) -> Result<(), BenchError> {
-    cluster::built_in()?;
+    cluster::require_built_in()?;
     if options.store != Store::Memory || options.transport != Transport::Local {
         return Err(BenchError::PeerInMemoryOnly);
     }
@@ -81,9 +81,9 @@ async fn compare_with_openraft(options: &RaftBench, report: &mut Report) -> Resu
             ours.push(measure(options, *clients, Through::Client).await?);
             for (placement, rows) in placements.iter().zip(&mut theirs) {
                 report.progress(&format!("{turn}: openraft, {placement:?}"));
-                let memory = Memory::watch();
+                let memory = MemoryUsage::watch();
                 let result = cluster::run(options, *clients, *placement).await?;
-                rows.push(Row::new(options, placement.system(), *clients, &result, memory.peaked(), None));
+                rows.push(Row::new(options, placement.system(), *clients, &result, memory.read_peak(), None));
             }
         }
         let (theirs, tried) = best(theirs);
@@ -97,9 +97,9 @@ async fn compare_with_openraft(options: &RaftBench, report: &mut Report) -> Resu
 }
 
 /// Returns the runs of the placement on threads that had the best median throughput, and the medians of all placements.
-fn best(placements: Vec<Vec<Row>>) -> (Vec<Row>, Vec<Tried>) {
+fn best(placements: Vec<Vec<Row>>) -> (Vec<Row>, Vec<TriedSetup>) {
     let medians = placements.iter().map(|runs| Row::median_of(runs.clone()));
-    let tried = medians.map(|Row { threads, workers, connections, ops_per_s, cpu_us_per_op, .. }| Tried {
+    let tried = medians.map(|Row { threads, workers, connections, ops_per_s, cpu_us_per_op, .. }| TriedSetup {
         threads,
         workers,
         connections,
@@ -161,9 +161,9 @@ impl RatioRow {
             reads: first.reads,
             batch: first.batch,
             min: hundredths(ops.iter().copied().fold(f64::INFINITY, f64::min)),
-            median: hundredths(middle(ops.clone())),
+            median: hundredths(median(ops.clone())),
             max: hundredths(ops.iter().copied().fold(0.0, f64::max)),
-            cpu_median: hundredths(middle(cpu)),
+            cpu_median: hundredths(median(cpu)),
             runs: ops.len(),
         }
     }

@@ -14,14 +14,14 @@ use openraft::raft::{
 };
 use openraft::{OptionalSend, Raft};
 
-use super::super::machine::Tally;
+use super::super::machine::WriteCounter;
 use super::store::{Machine, Types};
 
 /// The nodes of a cluster that have started.
 #[derive(Clone, Default)]
 pub(super) struct Network(Arc<Mutex<BTreeMap<u64, Raft<Types, Machine>>>>);
 
-type Answers<'a> = BoxStream<'a, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+type AppendReplies<'a> = BoxStream<'a, Result<StreamAppendResult<Types>, RPCError<Types>>>;
 
 /// A connection to one node.
 pub(super) struct Link {
@@ -64,7 +64,7 @@ impl RaftNetworkFactory<Types> for Network {
 }
 
 impl RaftNetworkV2<Types> for Link {
-    type SnapshotData = Tally;
+    type SnapshotData = WriteCounter;
 
     async fn append_entries(
         &mut self,
@@ -80,14 +80,14 @@ impl RaftNetworkV2<Types> for Link {
         &'s mut self,
         requests: S,
         _: RPCOption,
-    ) -> BoxFuture<'s, Result<Answers<'s>, RPCError<Types>>>
+    ) -> BoxFuture<'s, Result<AppendReplies<'s>, RPCError<Types>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
             let answers = self.node()?.stream_append(requests);
             let answers = answers.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)));
-            Ok(Box::pin(answers) as Answers<'s>)
+            Ok(Box::pin(answers) as AppendReplies<'s>)
         })
     }
 
@@ -102,7 +102,7 @@ impl RaftNetworkV2<Types> for Link {
     async fn full_snapshot(
         &mut self,
         vote: VoteOf<Types>,
-        snapshot: SnapshotOf<Types, Tally>,
+        snapshot: SnapshotOf<Types, WriteCounter>,
         _: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {

@@ -12,15 +12,15 @@ use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMember
 use openraft::storage::{EntryResponder, IOFlushed, LogState, RaftLogStorage, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader, RaftSnapshotBuilder};
 
-use super::super::machine::{Data, Tally};
+use super::super::machine::{Payload, WriteCounter};
 
 openraft::declare_raft_types!(
     /// The types for openraft. The payload and the answer are those of raft-actor's state machine.
-    pub(super) Types: D = Data, R = u64, Node = ()
+    pub(super) Types: D = Payload, R = u64, Node = ()
 );
 
 /// openraft requires this for requests, to print them in its log.
-impl fmt::Display for Data {
+impl fmt::Display for Payload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes", self.0.len())
     }
@@ -123,29 +123,29 @@ impl RaftLogStorage<Types> for MemoryLog {
 /// The state machine of a node. It counts writes, like that of raft-actor.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Machine {
-    state: State,
+    state: MachineState,
     /// The number of applied writes, where clients can read it.
     pub(super) writes: Arc<AtomicU64>,
-    snapshot: Arc<Mutex<Option<State>>>,
+    snapshot: Arc<Mutex<Option<MachineState>>>,
 }
 
 /// The contents of the benchmark's openraft state machine. A snapshot is a copy of them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct State {
-    tally: Tally,
+pub(super) struct MachineState {
+    tally: WriteCounter,
     applied: Option<LogIdOf<Types>>,
     membership: StoredMembershipOf<Types>,
 }
 
-impl State {
-    fn into_snapshot(self) -> SnapshotOf<Types, Tally> {
+impl MachineState {
+    fn into_snapshot(self) -> SnapshotOf<Types, WriteCounter> {
         let meta = SnapshotMetaOf::<Types> { last_log_id: self.applied, last_membership: self.membership };
-        SnapshotOf::<Types, Tally> { meta, snapshot: self.tally }
+        SnapshotOf::<Types, WriteCounter> { meta, snapshot: self.tally }
     }
 }
 
 impl RaftStateMachine<Types> for Machine {
-    type SnapshotData = Tally;
+    type SnapshotData = WriteCounter;
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)> {
@@ -180,23 +180,23 @@ impl RaftStateMachine<Types> for Machine {
         self.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, tally: Tally) -> io::Result<()> {
-        self.state = State { tally, applied: meta.last_log_id, membership: meta.last_membership.clone() };
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, tally: WriteCounter) -> io::Result<()> {
+        self.state = MachineState { tally, applied: meta.last_log_id, membership: meta.last_membership.clone() };
         self.writes.store(tally.writes, Ordering::Release);
         *self.snapshot.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.state.clone());
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, Tally>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, WriteCounter>>> {
         let newest = self.snapshot.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        Ok(newest.map(State::into_snapshot))
+        Ok(newest.map(MachineState::into_snapshot))
     }
 }
 
 impl RaftSnapshotBuilder<Types> for Machine {
-    type SnapshotData = Tally;
+    type SnapshotData = WriteCounter;
 
-    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, Tally>> {
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, WriteCounter>> {
         *self.snapshot.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.state.clone());
         Ok(self.state.clone().into_snapshot())
     }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::BenchError;
 use super::options::Axis;
 
-mod picture;
+mod svg;
 
 /// The fields of a row of results that are drawn, or that distinguish the lines of a picture.
 #[derive(Debug, Clone, Deserialize)]
@@ -69,7 +69,7 @@ pub(super) fn draw(files: &[PathBuf], directory: &Path, x: Axis) -> Result<Vec<P
         let chart = Chart::of(&text, x).map_err(|reason| no_plot(file, &reason))?;
         let stem = file.file_stem().unwrap_or(file.as_os_str()).to_string_lossy();
         let (throughput, latency) = (format!("{stem}-throughput.svg"), format!("{stem}-latency.svg"));
-        for (name, svg) in [(throughput, picture::throughput(&chart)?), (latency, picture::latency(&chart)?)] {
+        for (name, svg) in [(throughput, svg::throughput(&chart)?), (latency, svg::latency(&chart)?)] {
             let path = directory.join(name);
             fs::write(&path, svg).map_err(|error| no_plot(&path, &error))?;
             pictures.push(path);

@@ -23,7 +23,7 @@ const CA_DAYS: u32 = 3650;
 const CLOCKS_BEHIND: Duration = Duration::from_secs(3600);
 
 /// A new certificate and its key.
-pub(super) struct Created {
+pub(super) struct IssuedCert {
     certificate: PathBuf,
     key: PathBuf,
     /// Path of the certificate of the issuing CA. `None` if the new certificate is itself a CA.
@@ -31,13 +31,13 @@ pub(super) struct Created {
     is_node: bool,
 }
 
-impl Created {
+impl IssuedCert {
     pub(super) fn json(&self) -> Value {
         json!({ "certificate": self.certificate, "key": self.key, "ca": self.ca })
     }
 }
 
-impl fmt::Display for Created {
+impl fmt::Display for IssuedCert {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (certificate, key) = (self.certificate.display(), self.key.display());
         match &self.ca {
@@ -56,7 +56,7 @@ impl fmt::Display for Created {
     }
 }
 
-pub(super) fn create(kind: &Kind) -> Result<Vec<Created>, Failure> {
+pub(super) fn create(kind: &Kind) -> Result<Vec<IssuedCert>, Failure> {
     match kind {
         Kind::Ca(place) => Ok(vec![create_ca(place)?]),
         Kind::Node { ids, host, terms } => {
@@ -64,20 +64,20 @@ pub(super) fn create(kind: &Kind) -> Result<Vec<Created>, Failure> {
             hosts.extend(host.iter().cloned());
             let usages = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
             let node = |id: &u64| {
-                let params = holder(&CertificateName::node(&terms.cluster, *id), &hosts, &usages)?;
+                let params = holder_params(&CertificateName::node(&terms.cluster, *id), &hosts, &usages)?;
                 issue(terms, &format!("node-{id}"), params)
             };
             ids.iter().map(node).collect()
         }
         Kind::Client { name, terms } => {
             let usages = [ExtendedKeyUsagePurpose::ClientAuth];
-            let params = holder(&CertificateName::client(&terms.cluster, name), &[], &usages)?;
+            let params = holder_params(&CertificateName::client(&terms.cluster, name), &[], &usages)?;
             Ok(vec![issue(terms, &format!("client-{name}"), params)?])
         }
     }
 }
 
-fn create_ca(place: &Place) -> Result<Created, Failure> {
+fn create_ca(place: &Place) -> Result<IssuedCert, Failure> {
     let key = new_key()?;
     let certificate = valid_for(ca(&key), CA_DAYS).self_signed(&key).map_err(unissued)?;
     write(&place.dir, "ca", &certificate.pem(), &key, None)
@@ -95,7 +95,7 @@ fn ca(key: &KeyPair) -> CertificateParams {
 }
 
 /// Returns the settings of a certificate for a node or client.
-fn holder(
+fn holder_params(
     name: &CertificateName,
     hosts: &[String],
     usages: &[ExtendedKeyUsagePurpose],
@@ -123,7 +123,7 @@ fn valid_for(mut params: CertificateParams, days: u32) -> CertificateParams {
 }
 
 /// Issues a certificate with a new key.
-fn issue(terms: &Terms, file: &str, params: CertificateParams) -> Result<Created, Failure> {
+fn issue(terms: &Terms, file: &str, params: CertificateParams) -> Result<IssuedCert, Failure> {
     let dir = &terms.place.dir;
     let (ca_file, ca_key) = (dir.join("ca.pem"), dir.join("ca.key"));
     let ca_pem = fs::read_to_string(&ca_key).map_err(|source| Failure::NoCa { path: ca_key, source })?;
@@ -152,9 +152,9 @@ fn unissued(error: rcgen::Error) -> Failure {
 }
 
 /// Writes a certificate and its key to new files.
-fn write(dir: &Path, file: &str, certificate: &str, key: &KeyPair, ca: Option<PathBuf>) -> Result<Created, Failure> {
+fn write(dir: &Path, file: &str, certificate: &str, key: &KeyPair, ca: Option<PathBuf>) -> Result<IssuedCert, Failure> {
     let (certificate_path, is_node) = (dir.join(format!("{file}.pem")), file.starts_with("node-"));
-    let created = Created { certificate: certificate_path, key: dir.join(format!("{file}.key")), ca, is_node };
+    let created = IssuedCert { certificate: certificate_path, key: dir.join(format!("{file}.key")), ca, is_node };
     let fail = |path: &Path| {
         let path = path.to_owned();
         |source| Failure::CertificateFile { path, source }
@@ -189,7 +189,7 @@ mod tests {
     use crate::ctl::RaftCtl;
     use crate::ctl::options::Command;
 
-    fn run(dir: &Path, args: &str) -> Result<Vec<Created>, String> {
+    fn run(dir: &Path, args: &str) -> Result<Vec<IssuedCert>, String> {
         let words = format!("raftctl cert {args} --dir {}", dir.display());
         match RaftCtl::try_parse_from(words.split(' ')).map_err(|error| error.to_string())?.command {
             Command::Cert(cert) => create(&cert.kind).map_err(|error| error.to_string()),

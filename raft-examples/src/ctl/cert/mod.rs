@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::{Failure, Out};
+use super::{Failure, Printer};
 
 #[cfg(feature = "tls")]
 mod issue;
@@ -96,13 +96,13 @@ pub(crate) fn create_files(kind: &Kind) -> Result<(), Failure> {
 }
 
 #[cfg(feature = "tls")]
-pub(super) fn create(cert: &Cert, out: Out) -> Result<(), Failure> {
+pub(super) fn create(cert: &Cert, out: Printer) -> Result<(), Failure> {
     let created = issue::create(&cert.kind)?;
     let text = || created.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n");
-    out.say(text, created.iter().map(issue::Created::json))
+    out.say(text, created.iter().map(issue::IssuedCert::json))
 }
 
 #[cfg(not(feature = "tls"))]
-pub(super) fn create(_: &Cert, _: Out) -> Result<(), Failure> {
+pub(super) fn create(_: &Cert, _: Printer) -> Result<(), Failure> {
     Err(Failure::NoTls)
 }

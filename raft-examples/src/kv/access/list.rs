@@ -57,11 +57,11 @@ pub struct Holder {
 /// such as those of `raftctl token`.
 #[derive(Debug, Clone)]
 pub struct AccessList {
-    entries: Vec<(Proof, Holder)>,
+    entries: Vec<(Credential, Holder)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Proof {
+enum Credential {
     /// The SHA-256 of a token.
     Token([u8; 32]),
     /// The name in a client certificate.
@@ -95,15 +95,15 @@ impl AccessList {
         let hash = Sha256::digest(token);
         let is_hash = |expected: &[u8]| hash.iter().zip(expected).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0;
         self.entries.iter().fold(None, |found, (proof, holder)| match proof {
-            Proof::Token(expected) if is_hash(expected) => Some(holder),
-            Proof::Token(_) | Proof::Certificate(_) => found,
+            Credential::Token(expected) if is_hash(expected) => Some(holder),
+            Credential::Token(_) | Credential::Certificate(_) => found,
         })
     }
 
     /// Returns the holder of the certificate with these names. If several holders match, returns the one with the
     /// highest role.
     pub fn holder_of_certificate(&self, names: &[String]) -> Option<&Holder> {
-        let is_named = |proof: &Proof| matches!(proof, Proof::Certificate(name) if names.contains(name));
+        let is_named = |proof: &Credential| matches!(proof, Credential::Certificate(name) if names.contains(name));
         let holders = self.entries.iter().filter(|(proof, _)| is_named(proof)).map(|(_, holder)| holder);
         holders.max_by_key(|holder| holder.role)
     }
@@ -113,7 +113,7 @@ impl FromStr for AccessList {
     type Err = AccessListError;
 
     fn from_str(text: &str) -> Result<Self, AccessListError> {
-        let mut entries: Vec<(Proof, Holder)> = Vec::new();
+        let mut entries: Vec<(Credential, Holder)> = Vec::new();
         for (at, line) in text.lines().enumerate() {
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
@@ -130,10 +130,10 @@ impl FromStr for AccessList {
     }
 }
 
-fn entry(line: &str) -> Result<(Proof, Holder), String> {
+fn entry(line: &str) -> Result<(Credential, Holder), String> {
     let mut words = line.split_whitespace();
     let role = words.next().unwrap_or_default().parse()?;
-    let proof = proof(words.next().unwrap_or_default())?;
+    let proof = parse_credential(words.next().unwrap_or_default())?;
     let name = words.collect::<Vec<_>>().join(" ");
     if name.is_empty() {
         return Err("the name is missing; expected ROLE sha256:HASH NAME".into());
@@ -143,9 +143,9 @@ fn entry(line: &str) -> Result<(Proof, Holder), String> {
 
 /// Parses the second word of a line of the access list: a token's hash or a certificate's name. The error message must
 /// not repeat the word, because it may be a token.
-fn proof(word: &str) -> Result<Proof, String> {
+fn parse_credential(word: &str) -> Result<Credential, String> {
     if word.starts_with("raft:") {
-        return Ok(Proof::Certificate(word.to_owned()));
+        return Ok(Credential::Certificate(word.to_owned()));
     }
     let hash = word.strip_prefix("sha256:").and_then(|hex| {
         let byte = |at: usize| u8::from_str_radix(hex.get(2 * at..2 * at + 2)?, 16).ok();
@@ -158,7 +158,7 @@ fn proof(word: &str) -> Result<Proof, String> {
     if hash == Some(Sha256::digest("").into()) {
         return Err("this is the SHA-256 of an empty token: the program that made it got nothing".into());
     }
-    hash.map(Proof::Token).ok_or_else(|| {
+    hash.map(Credential::Token).ok_or_else(|| {
         "the second word has to be sha256: and the SHA-256 of a token in 64 hexadecimal digits, not the token itself \
          (raftctl token makes both), or the name in a certificate, as in raft:demo/client/billing"
             .into()

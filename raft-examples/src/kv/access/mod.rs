@@ -53,11 +53,11 @@ pub enum AccessError {
 #[derive(Debug)]
 pub struct Guard {
     path: PathBuf,
-    present: Mutex<Present>,
+    present: Mutex<CurrentList>,
 }
 
 #[derive(Debug)]
-struct Present {
+struct CurrentList {
     /// The content of the token file, to notice when it changes.
     text: String,
     list: Arc<AccessList>,
@@ -73,7 +73,7 @@ impl Guard {
     pub fn open(path: &Path) -> Result<Self, AccessError> {
         let text = read(path)?;
         let list = Arc::new(parse(path, &text)?);
-        Ok(Self { path: path.to_owned(), present: Mutex::new(Present { text, list, warning: None }) })
+        Ok(Self { path: path.to_owned(), present: Mutex::new(CurrentList { text, list, warning: None }) })
     }
 
     /// Returns the current access list.
@@ -101,7 +101,7 @@ impl Guard {
         match read {
             Ok(None) => present.warning = None,
             Ok(Some((list, text))) => {
-                *present = Present { text, list: Arc::new(list), warning: None };
+                *present = CurrentList { text, list: Arc::new(list), warning: None };
                 tracing::info!("{} has changed, and counts from now on", self.path.display());
             }
             Err(error) => {
@@ -114,7 +114,7 @@ impl Guard {
         }
     }
 
-    fn present(&self) -> MutexGuard<'_, Present> {
+    fn present(&self) -> MutexGuard<'_, CurrentList> {
         self.present.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -9,11 +9,15 @@ use std::path::Path;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
-use super::known::{self, Value, arguments};
-use super::{ConfigError, Given, Known, Origin};
+use super::known_options::{self, OptionValue, arguments};
+use super::{ConfigError, KnownOptions, Origin, SetOption};
 
 /// Reads the file that this option or variable names.
-pub(super) fn read(known: &Known, path: &Path, named_by: &Origin) -> Result<BTreeMap<String, Given>, ConfigError> {
+pub(super) fn read(
+    known: &KnownOptions,
+    path: &Path,
+    named_by: &Origin,
+) -> Result<BTreeMap<String, SetOption>, ConfigError> {
     let text = fs::read_to_string(path).map_err(|source| ConfigError::File {
         path: path.to_owned(),
         named_by: named_by.clone(),
@@ -23,7 +27,7 @@ pub(super) fn read(known: &Known, path: &Path, named_by: &Origin) -> Result<BTre
 }
 
 /// Reads the values in a text that is in the file at `path`.
-pub(super) fn parse(known: &Known, path: &Path, text: &str) -> Result<BTreeMap<String, Given>, ConfigError> {
+pub(super) fn parse(known: &KnownOptions, path: &Path, text: &str) -> Result<BTreeMap<String, SetOption>, ConfigError> {
     let at = |place: Range<usize>| {
         let line = 1 + text.bytes().take(place.start).filter(|byte| *byte == b'\n').count();
         Origin::File { path: path.to_owned(), line }
@@ -35,21 +39,21 @@ pub(super) fn parse(known: &Known, path: &Path, text: &str) -> Result<BTreeMap<S
     let mut found = BTreeMap::new();
     for (name, value) in table.into_inner() {
         let (origin, name) = (at(name.span()), name.into_inner().into_owned());
-        let option = known.option(&name).filter(|_| name != known::CONFIG);
+        let option = known.option(&name).filter(|_| name != known_options::CONFIG);
         let given = option.ok_or_else(|| unknown(known, &name)).and_then(|option| {
             let value = value_of(value.into_inner()).ok_or_else(|| format!("{name} takes no such value"))?;
             arguments(option, value)
         });
         let args = given.map_err(|reason| ConfigError::Value { origin: origin.clone(), reason })?;
-        found.insert(name, Given { args, origin });
+        found.insert(name, SetOption { args, origin });
     }
     Ok(found)
 }
 
 /// Returns the error for a name that is no option of the command.
-fn unknown(known: &Known, name: &str) -> String {
+fn unknown(known: &KnownOptions, name: &str) -> String {
     let command = known.command();
-    if name == known::CONFIG {
+    if name == known_options::CONFIG {
         return "a file cannot name another one; --config and RAFT_KV_CONFIG do".into();
     }
     if let Some(other) = known.other_command_with(name) {
@@ -64,11 +68,11 @@ fn unknown(known: &Known, name: &str) -> String {
 
 /// Converts a TOML value into an option's value. A table stands for a list of `NAME=VALUE`, such as the addresses of
 /// the nodes.
-fn value_of(value: DeValue<'_>) -> Option<Value> {
+fn value_of(value: DeValue<'_>) -> Option<OptionValue> {
     match value {
-        DeValue::Boolean(value) => Some(Value::Switch(value)),
+        DeValue::Boolean(value) => Some(OptionValue::Switch(value)),
         DeValue::Array(values) => {
-            values.iter().map(|value| word(value.get_ref())).collect::<Option<_>>().map(Value::Many)
+            values.iter().map(|value| word(value.get_ref())).collect::<Option<_>>().map(OptionValue::Many)
         }
         DeValue::Table(values) => {
             let mut values: Vec<_> = values.into_iter().collect();
@@ -78,10 +82,10 @@ fn value_of(value: DeValue<'_>) -> Option<Value> {
                 pair.push(word(value.get_ref())?);
                 Some(pair)
             };
-            values.into_iter().map(pair).collect::<Option<_>>().map(Value::Many)
+            values.into_iter().map(pair).collect::<Option<_>>().map(OptionValue::Many)
         }
         DeValue::String(_) | DeValue::Integer(_) | DeValue::Float(_) | DeValue::Datetime(_) => {
-            word(&value).map(Value::One)
+            word(&value).map(OptionValue::One)
         }
     }
 }

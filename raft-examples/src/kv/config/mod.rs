@@ -19,22 +19,22 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 
 use super::failure::Failure;
 use super::options::{Command, RaftKv};
-use super::snapshots::Snapshots;
+use super::snapshots::SnapshotPolicy;
 use super::{dev, node};
 use crate::output::Lines;
 
+mod environment;
 mod error;
 mod file;
-mod known;
+mod known_options;
 mod origin;
 mod overview;
 #[cfg(test)]
 mod tests;
-mod variables;
 
 pub use error::ConfigError;
-use known::{Given, Known};
-use origin::Origins;
+use known_options::{KnownOptions, SetOption};
+use origin::OptionOrigins;
 pub use origin::{Origin, Setting};
 
 /// A valid configuration.
@@ -66,18 +66,18 @@ impl Start {
         variables: impl IntoIterator<Item = (OsString, OsString)>,
     ) -> Result<Self, ConfigError> {
         let mut args: Vec<OsString> = args.into_iter().collect();
-        let lenient = known::without_required();
+        let lenient = known_options::without_required();
         let all = lenient.clone().try_get_matches_from(&args).map_err(|error| {
             // Report the error of the parser that still has its required options, because its messages and its help
             // show the complete usage.
             ConfigError::usage(RaftKv::try_parse_from(&args).err().unwrap_or(error), String::new())
         })?;
         let (command, typed) = all.subcommand().unwrap_or(("dev", &all));
-        let known = Known::new(lenient, command);
+        let known = KnownOptions::new(lenient, command);
 
-        let variables = variables::read(&known, variables)?;
-        let mut origins = Origins::default();
-        let path = match typed.get_one::<PathBuf>(known::CONFIG) {
+        let variables = environment::read(&known, variables)?;
+        let mut origins = OptionOrigins::default();
+        let path = match typed.get_one::<PathBuf>(known_options::CONFIG) {
             Some(path) => Some((path.clone(), Origin::CommandLine)),
             None => variables.path(),
         };
@@ -98,8 +98,8 @@ impl Start {
     /// Parses the command line after the values from the configuration file and the environment have been added to it.
     fn complete(
         args: &[OsString],
-        known: &Known,
-        origins: &Origins,
+        known: &KnownOptions,
+        origins: &OptionOrigins,
         unknown_variables: Vec<String>,
     ) -> Result<Self, ConfigError> {
         let explained = |error: clap::Error| {
@@ -133,9 +133,9 @@ impl Start {
         }
     }
 
-    fn snapshots(&self) -> Snapshots {
+    fn snapshots(&self) -> SnapshotPolicy {
         let is_default = |setting: &Setting| setting.name == "snapshot-every" && setting.origin == Origin::Default;
-        if self.settings.iter().any(is_default) { Snapshots::BySize } else { Snapshots::AsOrdered }
+        if self.settings.iter().any(is_default) { SnapshotPolicy::BySize } else { SnapshotPolicy::AsOrdered }
     }
 
     /// Reads the files that the options name, as a start would.

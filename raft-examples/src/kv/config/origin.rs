@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::ArgMatches;
 
-use super::Known;
+use super::KnownOptions;
 
 /// Where the value of an option was set.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,9 +51,9 @@ pub struct Setting {
 
 /// The origin of each option that is not at its default.
 #[derive(Debug, Default)]
-pub(super) struct Origins(BTreeMap<String, Origin>);
+pub(super) struct OptionOrigins(BTreeMap<String, Origin>);
 
-impl Origins {
+impl OptionOrigins {
     pub(super) fn insert(&mut self, name: &str, origin: Origin) {
         self.0.insert(name.to_owned(), origin);
     }
@@ -70,7 +70,7 @@ impl Origins {
     }
 
     /// Returns all options with their values.
-    pub(super) fn settings(&self, known: &Known, matches: &ArgMatches) -> Vec<Setting> {
+    pub(super) fn settings(&self, known: &KnownOptions, matches: &ArgMatches) -> Vec<Setting> {
         let setting = |option: &clap::Arg| {
             let name = option.get_long().unwrap_or_default().to_owned();
             let values = matches.get_raw(option.get_id().as_str()).into_iter().flatten();

@@ -142,7 +142,7 @@ fn explicit_snapshot_interval_is_exact() {
         let variables = variable.map(|value| ("RAFT_KV_SNAPSHOT_EVERY".into(), value.into()));
         Start::read(args.split(' ').map(Into::into), variables).expect("it is valid").snapshots()
     };
-    assert_eq!(snapshots("raft-kv", None), Snapshots::BySize);
-    assert_eq!(snapshots("raft-kv dev --snapshot-every 100000", None), Snapshots::AsOrdered);
-    assert_eq!(snapshots("raft-kv dev", Some("0")), Snapshots::AsOrdered);
+    assert_eq!(snapshots("raft-kv", None), SnapshotPolicy::BySize);
+    assert_eq!(snapshots("raft-kv dev --snapshot-every 100000", None), SnapshotPolicy::AsOrdered);
+    assert_eq!(snapshots("raft-kv dev", Some("0")), SnapshotPolicy::AsOrdered);
 }

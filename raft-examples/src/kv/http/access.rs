@@ -25,7 +25,7 @@ pub(crate) struct CertificateNames(pub(crate) Vec<String>);
 
 /// Returns the role that a request needs, or `None` if everybody may send it: supervisors and load balancers have no
 /// token, and the page at `/` contains no data.
-fn needed(method: &Method, path: &str) -> Option<Role> {
+fn required_role(method: &Method, path: &str) -> Option<Role> {
     let is_read = [Method::GET, Method::HEAD].contains(method);
     let path = if path == "/" { path } else { path.trim_end_matches('/') };
     match path {
@@ -55,7 +55,7 @@ pub(super) fn refusal(request: &ServiceRequest) -> Option<HttpResponse> {
 fn allow(guard: &Guard, request: &ServiceRequest) -> Result<(), Problem> {
     // The router decodes the path before it looks for a route. Other ways to write a path must not need another role.
     let path = request.match_info().as_str();
-    let Some(needed) = needed(request.method(), path) else { return Ok(()) };
+    let Some(needed) = required_role(request.method(), path) else { return Ok(()) };
     let list = guard.list();
     let certificate = request.conn_data::<CertificateNames>();
     let holder = match (token(request), certificate) {
@@ -115,7 +115,7 @@ mod tests {
     use actix_web::test::{TestRequest, call_service, init_service, read_body};
     use actix_web::{App, web};
 
-    use super::super::gate;
+    use super::super::middleware;
     use super::*;
     use crate::kv::access::AccessList;
 
@@ -138,7 +138,7 @@ mod tests {
             (Method::POST, "/", administer),
             (Method::GET, "//", administer),
         ] {
-            assert_eq!(needed(&method, path), role, "{method} {path}");
+            assert_eq!(required_role(&method, path), role, "{method} {path}");
         }
     }
 
@@ -150,7 +150,7 @@ mod tests {
         std::fs::write(&path, lines.join("\n")).expect("a temporary directory");
         let guard = Some(Arc::new(Guard::open(&path).expect("a list")));
         let page = PageOptions::default().node(2, "http://b:8101");
-        let app = App::new().app_data(guard).app_data(page).wrap(from_fn(gate::pass));
+        let app = App::new().app_data(guard).app_data(page).wrap(from_fn(middleware::check_request));
         let app = init_service(app.default_service(web::to(HttpResponse::Ok))).await;
         let bearer = |token: &str| ("authorization", format!("Bearer {token}"));
 

@@ -10,47 +10,48 @@ use raft_actor::web::PageOptions;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::present::PresentNode;
+use super::current_node::CurrentNode;
 use super::{Problem, body};
-use crate::kv::seat::{Act, Seat};
+use crate::kv::node_slot::{ChaosAction, NodeSlot};
 
 /// Paths that are served even while the node is stopped.
 const SERVED_WITHOUT_NODE: [&str; 5] = ["/", "/raft/chaos", "/raft/chaos/", "/raft/log-level", "/raft/log-level/"];
 
 /// The nodes that people can stop, pause or cut off through this server: all nodes of this process.
 #[derive(Clone)]
-pub(crate) struct Seats {
-    pub(crate) own: Arc<Seat>,
-    pub(crate) all: Vec<Arc<Seat>>,
+pub(crate) struct NodeSlots {
+    pub(crate) own: Arc<NodeSlot>,
+    pub(crate) all: Vec<Arc<NodeSlot>>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wish {
-    act: Act,
+struct ChaosRequest {
+    act: ChaosAction,
     /// The node to act on. Without an id, it is the node that serves the request.
     node: Option<u64>,
 }
 
 /// `GET /raft/chaos`: whether people may stop, pause and cut off nodes here, and the condition of each node.
 pub(super) async fn conditions(http: HttpRequest) -> HttpResponse {
-    let seats = http.app_data::<Seats>().filter(|seats| seats.own.allows_chaos());
-    let nodes: Vec<_> = seats.into_iter().flat_map(|seats| &seats.all).map(|seat| seat.condition()).collect();
+    let slots = http.app_data::<NodeSlots>().filter(|slots| slots.own.allows_chaos());
+    let nodes: Vec<_> = slots.into_iter().flat_map(|slots| &slots.all).map(|slot| slot.condition()).collect();
     HttpResponse::Ok().json(json!({ "allowed": !nodes.is_empty(), "nodes": nodes }))
 }
 
 /// `POST /raft/chaos` `{"act":"stop","node":2}`: 200 with the condition of the node when it is done.
 pub(super) async fn act(http: HttpRequest, body: web::Payload) -> actix_web::Result<HttpResponse> {
-    let seats = http.app_data::<Seats>().filter(|seats| seats.own.allows_chaos()).ok_or(Problem::ChaosNotAllowed)?;
+    let slots =
+        http.app_data::<NodeSlots>().filter(|slots| slots.own.allows_chaos()).ok_or(Problem::ChaosNotAllowed)?;
     check_sender(&http)?;
     let bad = |detail: String| Problem::BadAct { detail };
-    let body = body::short(body, bad).await?;
-    let Wish { act, node } = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
-    let id = node.unwrap_or(seats.own.id());
-    let seat = seats.all.iter().find(|seat| seat.id() == id).cloned();
-    let seat = seat.ok_or_else(|| bad(format!("node {id} does not run in this process; ask the node itself")))?;
+    let body = body::read_short(body, bad).await?;
+    let ChaosRequest { act, node } = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
+    let id = node.unwrap_or(slots.own.id());
+    let slot = slots.all.iter().find(|slot| slot.id() == id).cloned();
+    let slot = slot.ok_or_else(|| bad(format!("node {id} does not run in this process; ask the node itself")))?;
     // Use a separate task, so that the action is completed even if the browser closes the connection.
-    let done = actix_web::rt::spawn(async move { seat.act(act).await.map(|()| seat.condition()) });
+    let done = actix_web::rt::spawn(async move { slot.act(act).await.map(|()| slot.condition()) });
     match done.await.map_err(actix_web::error::ErrorInternalServerError)? {
         Ok(condition) => Ok(HttpResponse::Ok().json(condition)),
         Err(failure) => Ok(node_stopped(&failure.to_string())),
@@ -62,7 +63,7 @@ fn check_sender(http: &HttpRequest) -> Result<(), Problem> {
     let header = |name: HeaderName| http.headers().get(name).and_then(|value| value.to_str().ok());
     let host = header(HOST).unwrap_or_default();
     let is_own_page = header(ORIGIN).is_none_or(|origin| origin.split_once("://").is_some_and(|(_, own)| own == host));
-    if !is_own_page || !is_ours(host, http.app_data::<PageOptions>()) {
+    if !is_own_page || !is_same_origin(host, http.app_data::<PageOptions>()) {
         return Err(Problem::ForeignPage);
     }
     // Accept only JSON. A browser does not send it to another origin without asking that server for permission first.
@@ -76,7 +77,7 @@ fn check_sender(http: &HttpRequest) -> Result<(), Problem> {
 
 /// Returns whether this host is an address or a known name of a node. The owner of another site can let its domain name
 /// point to this machine. Its page would then have the same origin as the node, so unknown names are refused.
-fn is_ours(host: &str, page: Option<&PageOptions>) -> bool {
+fn is_same_origin(host: &str, page: Option<&PageOptions>) -> bool {
     let name = match host.rsplit_once(':') {
         Some((name, port)) if port.bytes().all(|digit| digit.is_ascii_digit()) => name,
         _ => host,
@@ -90,8 +91,8 @@ fn is_ours(host: &str, page: Option<&PageOptions>) -> bool {
 }
 
 /// Adds the handle of the running node to a request. If the node is stopped, returns an answer that says so.
-pub(super) fn add_present_node(request: &mut ServiceRequest) -> Option<HttpResponse> {
-    if let Some(data) = request.app_data::<PresentNode>()?.data() {
+pub(super) fn add_current_node(request: &mut ServiceRequest) -> Option<HttpResponse> {
+    if let Some(data) = request.app_data::<CurrentNode>()?.data() {
         request.add_data_container(data);
         return None;
     }

@@ -12,8 +12,8 @@ use raft_actor::handle::ConflictReason;
 use serde_json::{Value, json};
 
 use super::Problem;
-use super::chaos::Seats;
-use crate::kv::seat::Seat;
+use super::chaos::NodeSlots;
+use crate::kv::node_slot::NodeSlot;
 
 /// How long the node listens for members first. They try to connect to a missing node once a second.
 const LISTENS_FOR: Duration = Duration::from_secs(2);
@@ -24,20 +24,20 @@ const ELECTED_WITHIN: Duration = Duration::from_secs(30);
 
 /// Answers 200 when the node leads its new cluster, with the nodes that wait to be added.
 pub(super) async fn init(http: HttpRequest) -> actix_web::Result<HttpResponse> {
-    let seat = http.app_data::<Seats>().map(|seats| seats.own.clone());
-    let seat = seat.ok_or_else(|| Problem::NoSuchRoute { path: http.path().to_owned() })?;
+    let slot = http.app_data::<NodeSlots>().map(|slots| slots.own.clone());
+    let slot = slot.ok_or_else(|| Problem::NoSuchRoute { path: http.path().to_owned() })?;
     // Use a separate task, so that the node starts again even if the client closes the connection.
-    let founded = actix_web::rt::spawn(async move { found(&seat).await });
+    let founded = actix_web::rt::spawn(async move { found(&slot).await });
     let founded = founded.await.map_err(actix_web::error::ErrorInternalServerError)?;
     Ok(HttpResponse::Ok().json(founded.map_err(|detail| Problem::CannotFound { detail })?))
 }
 
-async fn found(seat: &Seat) -> Result<Value, String> {
-    let running = || seat.node().map(|node| node.admin()).ok_or_else(|| "this node was stopped".to_owned());
+async fn found(slot: &NodeSlot) -> Result<Value, String> {
+    let running = || slot.node().map(|node| node.admin()).ok_or_else(|| "this node was stopped".to_owned());
     let waiting = running()?;
     may_found(&waiting)?;
-    if let Some(port) = seat.port_without_host() {
-        let id = seat.id();
+    if let Some(port) = slot.port_without_host() {
+        let id = slot.id();
         return Err(format!(
             "this node listens on all interfaces, so it does not know where the others reach it. Start it with --peer \
              {id}=HOST:{port} beside --join, and run this again"
@@ -45,13 +45,13 @@ async fn found(seat: &Seat) -> Result<Value, String> {
     }
     tokio::time::sleep(LISTENS_FOR).await;
     // If several nodes are asked at once, the lowest id goes first, and the others meet it as a member.
-    let before = waiting.joining().into_iter().filter(|other| other.node_id.get() < seat.id());
+    let before = waiting.joining().into_iter().filter(|other| other.node_id.get() < slot.id());
     for _ in before.take(TURNS_MAX) {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     // The restart forgets them, and they take some seconds to connect again.
     let mut others = waiting.joining();
-    seat.found_if(may_found).await?;
+    slot.found_if(may_found).await?;
 
     let founder = running()?;
     let elected = founder.with_timeout(ELECTED_WITHIN).read_barrier().await;
@@ -64,7 +64,7 @@ async fn found(seat: &Seat) -> Result<Value, String> {
     others.sort_by_key(|other| (other.node_id, other.address.is_empty()));
     others.dedup_by_key(|other| other.node_id);
     tracing::info!("this node has founded a new cluster");
-    Ok(json!({ "node_id": seat.id(), "joining": others }))
+    Ok(json!({ "node_id": slot.id(), "joining": others }))
 }
 
 /// Returns why a node must not found a cluster, if it knows of one.

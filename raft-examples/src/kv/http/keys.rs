@@ -14,7 +14,7 @@ use crate::kv::state_machine::Kv;
 
 /// The routes below `/kv/`.
 #[derive(Debug, PartialEq, Eq)]
-enum Place {
+enum KeyRoute {
     /// The route `/kv/{key}`, which reads, sets or deletes a key.
     Key,
     /// The route `/kv/{key}/cas`, for compare-and-swap.
@@ -25,7 +25,7 @@ enum Place {
 /// paths below `/kv`.
 pub(super) fn is_known(request: &GuardContext<'_>) -> bool {
     let url = Url::new(request.head().uri.clone());
-    url.path().strip_prefix("/kv").and_then(place_of).is_some()
+    url.path().strip_prefix("/kv").and_then(route_of).is_some()
 }
 
 /// Answers a request about a key.
@@ -34,26 +34,26 @@ pub(super) async fn answer(
     raft: RaftHandle<Kv>,
     body: web::Payload,
 ) -> actix_web::Result<HttpResponse> {
-    let place = place_of(http.match_info().unprocessed());
+    let place = route_of(http.match_info().unprocessed());
     match (place, http.method()) {
-        (Some(Place::Key), &Method::PUT) => write::put(http, raft, body).await,
-        (Some(Place::Key), &Method::GET | &Method::HEAD) => read::get(http, raft).await,
-        (Some(Place::Key), &Method::DELETE) => write::delete(http, raft).await,
-        (Some(Place::Key), _) => Ok(wrong_method("PUT, GET, HEAD, DELETE").await),
-        (Some(Place::Swap), &Method::POST) => write::compare_and_swap(http, raft, body).await,
-        (Some(Place::Swap), _) => Ok(wrong_method("POST").await),
+        (Some(KeyRoute::Key), &Method::PUT) => write::put(http, raft, body).await,
+        (Some(KeyRoute::Key), &Method::GET | &Method::HEAD) => read::get(http, raft).await,
+        (Some(KeyRoute::Key), &Method::DELETE) => write::delete(http, raft).await,
+        (Some(KeyRoute::Key), _) => Ok(wrong_method("PUT, GET, HEAD, DELETE").await),
+        (Some(KeyRoute::Swap), &Method::POST) => write::compare_and_swap(http, raft, body).await,
+        (Some(KeyRoute::Swap), _) => Ok(wrong_method("POST").await),
         (None, _) => Ok(no_such_route(http).await),
     }
 }
 
 /// Returns the route that a path matches. `path` is the part after `/kv`.
-fn place_of(path: &str) -> Option<Place> {
+fn route_of(path: &str) -> Option<KeyRoute> {
     let path = path.strip_prefix('/')?;
     let (key, rest) = path.split_once('/').map_or((path, None), |(key, rest)| (key, Some(rest)));
     match rest {
         _ if key.is_empty() => None,
-        None => Some(Place::Key),
-        Some("cas" | "cas/") => Some(Place::Swap),
+        None => Some(KeyRoute::Key),
+        Some("cas" | "cas/") => Some(KeyRoute::Swap),
         Some(_) => None,
     }
 }
@@ -76,10 +76,10 @@ mod tests {
     #[test]
     fn path_maps_to_key_swap_or_nothing() {
         for (path, place) in [
-            ("/x", Some(Place::Key)),
-            ("/cas", Some(Place::Key)),
-            ("/x/cas", Some(Place::Swap)),
-            ("/x/cas/", Some(Place::Swap)),
+            ("/x", Some(KeyRoute::Key)),
+            ("/cas", Some(KeyRoute::Key)),
+            ("/x/cas", Some(KeyRoute::Swap)),
+            ("/x/cas/", Some(KeyRoute::Swap)),
             ("", None),
             ("/", None),
             ("//cas", None),
@@ -87,7 +87,7 @@ mod tests {
             ("/x/y", None),
             ("/x/cas/y", None),
         ] {
-            assert_eq!(place_of(path), place, "{path:?}");
+            assert_eq!(route_of(path), place, "{path:?}");
         }
     }
 }

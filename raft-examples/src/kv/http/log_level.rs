@@ -14,7 +14,7 @@ const TIME_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Parameters {
+struct LogLevelQuery {
     #[serde(rename = "for")]
     time: Option<String>,
 }
@@ -29,7 +29,7 @@ pub(super) async fn change(http: HttpRequest, body: web::Payload) -> Result<Http
     let filter = filter(&http)?;
     let time = time(&http)?;
     let bad = |detail| Problem::BadLogLevel { detail };
-    let level = body::short(body, bad).await?;
+    let level = body::read_short(body, bad).await?;
     let level = std::str::from_utf8(&level).map_err(|_| bad("the body is not UTF-8".into()))?;
     let level = filter.set(level, time).map_err(|error| bad(error.to_string()))?;
     tracing::info!("logging {}", level.level);
@@ -45,7 +45,7 @@ fn filter(http: &HttpRequest) -> Result<LogFilter, Problem> {
 
 fn time(http: &HttpRequest) -> Result<Option<Duration>, Problem> {
     let bad = |detail: String| Problem::BadParameter { detail };
-    let parameters = web::Query::<Parameters>::from_query(http.query_string());
+    let parameters = web::Query::<LogLevelQuery>::from_query(http.query_string());
     let parameters = parameters.map_err(|error| bad(format!("{error}; known here: for=TIME, such as for=10m")))?;
     let Some(text) = &parameters.time else { return Ok(None) };
     match humantime::parse_duration(text) {

@@ -5,7 +5,7 @@ use actix_web::HttpRequest;
 use raft_actor::RaftHandle;
 use raft_actor::web::Metrics;
 
-use crate::kv::network::Network;
+use crate::kv::network::TransportStatus;
 use crate::kv::state_machine::Kv;
 use crate::output::Lines;
 
@@ -19,7 +19,7 @@ pub(super) async fn metrics(http: HttpRequest, raft: RaftHandle<Kv>) -> Metrics 
             log.dropped(),
         );
     }
-    if let Some(network) = http.app_data::<Network>() {
+    if let Some(network) = http.app_data::<TransportStatus>() {
         network.describe(&mut metrics);
     }
     metrics

@@ -57,7 +57,7 @@ pub(super) struct KeyRequest {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Parameters {
+struct KeyQuery {
     timeout_ms: Option<u64>,
     consistency: Option<String>,
 }
@@ -66,7 +66,7 @@ impl KeyRequest {
     /// Parses the key and the other parts of an HTTP request, except for its body.
     pub(super) fn of(request: &HttpRequest) -> Result<Self, Problem> {
         let key = key_of(request.uri().path())?;
-        let parameters = web::Query::<Parameters>::from_query(request.query_string())
+        let parameters = web::Query::<KeyQuery>::from_query(request.query_string())
             .map_err(|error| bad_parameter(&error, "timeout_ms=MILLISECONDS and consistency=linearizable|lease|stale"))?
             .into_inner();
         let timeout = timeout_of(parameters.timeout_ms)?;
@@ -78,7 +78,7 @@ impl KeyRequest {
 
     /// Like [`KeyRequest::of`], for a write.
     pub(super) fn of_write(request: &HttpRequest) -> Result<Self, Problem> {
-        let once = once_of(request)?;
+        let once = session_of(request)?;
         Ok(Self { once, ..Self::of(request)? })
     }
 
@@ -132,13 +132,13 @@ impl KeyRequest {
             return Err(Problem::ValueTooLong);
         }
         let too_slow = Problem::BodyTooSlow { timeout_ms: self.timeout.as_millis().try_into().unwrap_or(u64::MAX) };
-        tokio::time::timeout(self.time_left(), joined(body, limit)).await.unwrap_or(Err(too_slow))
+        tokio::time::timeout(self.time_left(), join_chunks(body, limit)).await.unwrap_or(Err(too_slow))
     }
 }
 
 /// Joins the chunks of a body. Most bodies arrive in one chunk, so the first one determines how much memory is
 /// allocated. `Payload::to_bytes_limited` would begin with 32 KiB.
-async fn joined(mut body: web::Payload, limit: usize) -> Result<Vec<u8>, Problem> {
+async fn join_chunks(mut body: web::Payload, limit: usize) -> Result<Vec<u8>, Problem> {
     let mut bytes = Vec::new();
     while let Some(chunk) = body.next().await {
         let chunk = chunk.map_err(|error| Problem::BadBody { detail: error.to_string() })?;
@@ -174,7 +174,7 @@ fn timeout_of(asked_ms: Option<u64>) -> Result<Duration, Problem> {
 }
 
 /// Reads the headers that name the client and number its write. A request must have both or neither.
-fn once_of(request: &HttpRequest) -> Result<Option<(String, u64)>, Problem> {
+fn session_of(request: &HttpRequest) -> Result<Option<(String, u64)>, Problem> {
     let bad = |detail| Err(Problem::BadSession { detail });
     let header = |name: HeaderName| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
     match (header(CLIENT_ID), header(SEQUENCE)) {

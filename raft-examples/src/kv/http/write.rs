@@ -39,7 +39,7 @@ pub(super) async fn compare_and_swap(
     let (expect, value) = request.compare_and_swap(body).await?;
     let command = Command::CompareAndSwap { key: request.take_key(), expect, value };
     Ok(match outcome(&request, &raft, command).await? {
-        Outcome::Done { index, previous: _ } => json(StatusCode::OK, &Swapped { index }),
+        Outcome::Done { index, previous: _ } => json(StatusCode::OK, &SwapResponse { index }),
         mismatch @ Outcome::Mismatch { .. } => changed(&mismatch),
     })
 }
@@ -49,18 +49,18 @@ async fn outcome(request: &KeyRequest, raft: &RaftHandle<Kv>, command: Command) 
 }
 
 #[derive(Serialize)]
-struct Changed<'a> {
+struct WriteResponse<'a> {
     index: u64,
     previous: Option<&'a str>,
 }
 
 #[derive(Serialize)]
-struct Swapped {
+struct SwapResponse {
     index: u64,
 }
 
 #[derive(Serialize)]
-struct Mismatch<'a> {
+struct MismatchResponse<'a> {
     current: Option<&'a str>,
 }
 
@@ -68,9 +68,9 @@ struct Mismatch<'a> {
 fn changed(outcome: &Outcome) -> HttpResponse {
     match outcome {
         Outcome::Done { index, previous } => {
-            json(StatusCode::OK, &Changed { index: *index, previous: previous.as_deref() })
+            json(StatusCode::OK, &WriteResponse { index: *index, previous: previous.as_deref() })
         }
-        Outcome::Mismatch { current } => json(StatusCode::CONFLICT, &Mismatch { current: current.as_deref() }),
+        Outcome::Mismatch { current } => json(StatusCode::CONFLICT, &MismatchResponse { current: current.as_deref() }),
     }
 }
 

@@ -35,6 +35,6 @@ pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
 
 /// Returns the address under which other machines reach a node that listens on this one. `0.0.0.0` would mean each of
 /// those machines itself.
-pub(super) fn for_others(listen: &SocketAddr) -> String {
+pub(super) fn public_address(listen: &SocketAddr) -> String {
     if listen.ip().is_unspecified() { format!("HOST:{}", listen.port()) } else { listen.to_string() }
 }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::address::for_others;
+use super::address::public_address;
 
 /// An error in the command line. The text says what to change.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -18,8 +18,8 @@ pub enum OptionsError {
     #[error(
         "node {id} is not among the first members (--peer). If their cluster runs already, start this node with --join \
          HOST:PORT, the address of a member, and add it (raftctl add {id}={}). If the cluster is new, give all nodes the same list with {id}={} in it",
-        for_others(listen),
-        for_others(listen)
+        public_address(listen),
+        public_address(listen)
     )]
     NotAmongPeers {
         /// The id of this node, which is missing from `--peer`.

@@ -56,10 +56,10 @@ impl Fault {
     ];
 
     /// The faults of the connections between nodes.
-    pub(super) const OF_LINES: [Self; 6] =
+    pub(super) const NETWORK_FAULTS: [Self; 6] =
         [Self::Halves, Self::OneWay, Self::Bridge, Self::LostLeader, Self::Resets, Self::BadLines];
 
     /// The faults of processes that can happen during a fault of the connections. The other faults wait until new
     /// writes are committed, which may be impossible without these connections.
-    pub(super) const FOR_DOUBLE_STRIKES: [Self; 3] = [Self::Pause, Self::Kill, Self::KillAll];
+    pub(super) const COMBINABLE: [Self; 3] = [Self::Pause, Self::Kill, Self::KillAll];
 }

@@ -9,7 +9,7 @@
 
 mod disk;
 mod fault;
-mod lines;
+mod network_faults;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -24,11 +24,11 @@ use rand::{RngExt, SeedableRng};
 use crate::client::{DEADLINE, eventually};
 use crate::cluster::Cluster;
 use fault::Fault;
-use watch::Watch;
+use watch::StatusPoller;
 
 const NODES: usize = 5;
 /// Number of combinations of two faults in each round.
-const DOUBLE_STRIKES: usize = 6;
+const DOUBLE_FAULTS: usize = 6;
 
 /// The faults strike nodes, connections and disks.
 #[test]
@@ -55,18 +55,18 @@ fn setting(name: &str) -> Option<u64> {
 struct Nemesis {
     cluster: Cluster,
     load: Load,
-    watch: Watch,
+    watch: StatusPoller,
     chance: StdRng,
     happened: BTreeMap<Fault, usize>,
 }
 
 impl Nemesis {
     fn start(seed: u64) -> Self {
-        let cluster = Cluster::start_under_fire(NODES);
+        let cluster = Cluster::start_with_proxies(NODES);
         let pause = Duration::from_millis(4);
         let plan = Plan { clients: 10, keys: 4, reads_percent: 35, pause, timeout_ms: 1_500, retries: false, seed };
         let load = Load::start(&cluster.clients, plan);
-        let watch = Watch::start(&cluster.clients);
+        let watch = StatusPoller::start(&cluster.clients);
         load.progress();
         Self { cluster, load, watch, chance: StdRng::seed_from_u64(seed), happened: BTreeMap::new() }
     }
@@ -77,35 +77,35 @@ impl Nemesis {
         faults.shuffle(&mut self.chance);
         for fault in faults {
             self.load.next_keys();
-            self.strike(fault);
+            self.inject_fault(fault);
             self.recovered(&format!("{fault:?}"));
         }
-        for _ in 0..DOUBLE_STRIKES {
+        for _ in 0..DOUBLE_FAULTS {
             self.load.next_keys();
-            let line = self.pick(&Fault::OF_LINES);
-            let process = self.pick(&Fault::FOR_DOUBLE_STRIKES);
+            let line = self.pick(&Fault::NETWORK_FAULTS);
+            let process = self.pick(&Fault::COMBINABLE);
             self.begin(line);
             // Do not wait for new writes during both faults, because they may leave no majority.
-            self.strike_process(process, false);
-            self.a_while();
+            self.inject_process_fault(process, false);
+            self.random_duration();
             self.finish(line);
             self.recovered(&format!("{line:?} and {process:?}"));
         }
     }
 
     /// Causes one fault. A majority of the nodes is left, and must continue to commit writes.
-    fn strike(&mut self, fault: Fault) {
-        if Fault::OF_LINES.contains(&fault) {
+    fn inject_fault(&mut self, fault: Fault) {
+        if Fault::NETWORK_FAULTS.contains(&fault) {
             self.begin(fault);
             self.load.progress();
-            self.a_while();
+            self.random_duration();
             self.finish(fault);
         } else {
-            self.strike_process(fault, true);
+            self.inject_process_fault(fault, true);
         }
     }
 
-    fn strike_process(&mut self, fault: Fault, alone: bool) {
+    fn inject_process_fault(&mut self, fault: Fault, alone: bool) {
         let victim = self.victim();
         match fault {
             Fault::Pause => self.pause(victim, alone),
@@ -130,7 +130,7 @@ impl Nemesis {
         if alone {
             self.load.progress();
         }
-        self.a_while();
+        self.random_duration();
         self.cluster.nodes[victim].resume();
     }
 
@@ -174,7 +174,7 @@ impl Nemesis {
 
     /// Waits for the duration of a fault, from less than an election timeout to several. This is not a wait for an
     /// event.
-    fn a_while(&mut self) {
+    fn random_duration(&mut self) {
         std::thread::sleep(Duration::from_millis(self.chance.random_range(50..1_500)));
     }
 

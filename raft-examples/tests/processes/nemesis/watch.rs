@@ -11,25 +11,25 @@ use serde_json::Value;
 use crate::client::Client;
 
 /// How long to wait for the status of a node before asking the others.
-const PATIENCE: Duration = Duration::from_millis(200);
+const WAIT_MAX: Duration = Duration::from_millis(200);
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// A thread that polls the status of all nodes during the test.
-pub(super) struct Watch {
+pub(super) struct StatusPoller {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<BTreeMap<u64, u64>>,
 }
 
-impl Watch {
+impl StatusPoller {
     pub(super) fn start(nodes: &[Client]) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
-        let nodes: Vec<Client> = nodes.iter().map(|node| node.impatient(PATIENCE)).collect();
+        let nodes: Vec<Client> = nodes.iter().map(|node| node.impatient(WAIT_MAX)).collect();
         let stopped = Arc::clone(&stop);
         let thread = std::thread::spawn(move || {
             let mut leaders = BTreeMap::new();
             while !stopped.load(Ordering::Relaxed) {
                 for status in nodes.iter().filter_map(|node| node.status().ok()) {
-                    look_at(&status, &mut leaders);
+                    check_status(&status, &mut leaders);
                 }
                 std::thread::sleep(PAUSE);
             }
@@ -46,7 +46,7 @@ impl Watch {
     }
 }
 
-fn look_at(status: &Value, leaders: &mut BTreeMap<u64, u64>) {
+fn check_status(status: &Value, leaders: &mut BTreeMap<u64, u64>) {
     let number = |field: &str| status[field].as_u64().unwrap_or_else(|| panic!("no {field} in {status}"));
     let (applied, commit, last) = (number("last_applied"), number("commit_index"), number("last_log_index"));
     assert!(applied <= commit && commit <= last, "applied <= committed <= last does not hold: {status}");
@@ -66,6 +66,6 @@ fn two_leaders_of_a_term_are_noticed() {
         })
     };
     let mut leaders = BTreeMap::new();
-    look_at(&status(1), &mut leaders);
-    look_at(&status(2), &mut leaders);
+    check_status(&status(1), &mut leaders);
+    check_status(&status(2), &mut leaders);
 }

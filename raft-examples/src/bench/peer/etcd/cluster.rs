@@ -9,13 +9,13 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use super::super::super::cluster::CALM;
-use super::super::super::disk::DiskTimes;
+use super::super::super::cluster::SLOW_TIMING;
+use super::super::super::disk::DiskLatencies;
 use super::super::super::load;
 use super::super::super::options::{Peer, RaftBench, Threads};
-use super::super::super::process::{Memory, Meter};
-use super::super::super::processes::Running;
-use super::super::super::row::{Row, System};
+use super::super::super::processes::ChildGuard;
+use super::super::super::resource_usage::{MemoryUsage, ResourceMeter};
+use super::super::super::row::{MeasuredSystem, Row};
 use super::BenchError;
 use super::grpc::GrpcClient;
 
@@ -23,7 +23,7 @@ use super::grpc::GrpcClient;
 const ELECTION: Duration = Duration::from_secs(30);
 
 /// How often a member is asked whether it is the leader.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Maximum size of etcd's database. This is the highest value that etcd recommends, so that no run ends because the
 /// database is full.
@@ -41,32 +41,33 @@ pub(super) fn is_here(options: &RaftBench) -> Result<(), BenchError> {
 
 /// Measures the throughput once, on a new cluster of etcd.
 pub(super) async fn measure(options: &RaftBench, clients: usize, connections: usize) -> Result<Row, BenchError> {
-    let memory = Memory::watch();
-    let mut members = Members::start(options)?;
+    let memory = MemoryUsage::watch();
+    let mut members = EtcdCluster::start(options)?;
     let leader = members.leader().await?;
     let client = GrpcClient::connect(&leader, connections).await?;
-    let meter = Meter::with_nodes(members.running.iter().map(|member| member.0.id()));
+    let meter = ResourceMeter::with_nodes(members.running.iter().map(|member| member.0.id()));
     let result = load::run(&[client], options, clients, &meter).await?;
-    let memory = memory.peaked();
+    let memory = memory.read_peak();
     if members.leader().await? != leader {
         eprintln!("raft-bench: leadership changed during this run of etcd; it measured the election, too");
     }
-    let Members { running, directory, .. } = members;
+    let EtcdCluster { running, directory, .. } = members;
     drop(running);
-    let disk = DiskTimes::measure(directory.path(), options.nodes())?;
+    let disk = DiskLatencies::measure(directory.path(), options.nodes())?;
     let (name, connections) = (Peer::Etcd.name(), Some(connections));
-    let system = System { name, threads: Threads::Processes, workers: None, through: Some("grpc"), connections };
+    let system =
+        MeasuredSystem { name, threads: Threads::Processes, workers: None, through: Some("grpc"), connections };
     Ok(Row::new(options, system, clients, &result, memory, Some(disk)))
 }
 
-struct Members {
-    running: Vec<Running>,
+struct EtcdCluster {
+    running: Vec<ChildGuard>,
     /// The address of each member for clients.
     addresses: Vec<String>,
     directory: TempDir,
 }
 
-impl Members {
+impl EtcdCluster {
     /// Starts a new cluster with the same election timeout and heartbeat as raft-actor.
     fn start(options: &RaftBench) -> Result<Self, BenchError> {
         let parent = options.data_dir.clone().unwrap_or_else(env::temp_dir);
@@ -83,7 +84,7 @@ impl Members {
         let peers = (0..options.nodes()).map(|_| port()).collect::<io::Result<Vec<_>>>()?;
         drop(held);
         let all = (1..).zip(&peers).map(|(id, peer)| format!("m{id}=http://{peer}")).collect::<Vec<_>>().join(",");
-        let timing = options.timing(CALM);
+        let timing = options.timing(SLOW_TIMING);
         let mut running = Vec::new();
         for ((id, client), peer) in (1..).zip(&clients).zip(&peers) {
             let (client, peer) = (format!("http://{client}"), format!("http://{peer}"));
@@ -97,7 +98,7 @@ impl Members {
             command.args(["--quota-backend-bytes", &QUOTA_BYTES.to_string()]);
             command.args(["--logger", "zap", "--log-level", "fatal"]);
             let command = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::inherit());
-            running.push(Running(command.spawn()?));
+            running.push(ChildGuard(command.spawn()?));
         }
         Ok(Self { running, addresses: clients, directory })
     }
@@ -117,7 +118,7 @@ impl Members {
             if Instant::now() > give_up {
                 return Err(failed(format!("no leader was elected within {} s", ELECTION.as_secs())));
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

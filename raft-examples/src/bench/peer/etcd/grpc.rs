@@ -12,8 +12,8 @@ use http::{HeaderMap, Method, Request, Uri, header};
 use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 
-use super::super::super::keys::Keys;
-use super::super::super::machine::Data;
+use super::super::super::keys::KeySequence;
+use super::super::super::machine::Payload;
 use super::super::super::options::ReadKind;
 use super::super::super::target::Target;
 use super::message;
@@ -25,7 +25,7 @@ pub(super) struct GrpcClient {
     turn: Rc<Cell<usize>>,
     put: Uri,
     range: Uri,
-    keys: Keys,
+    keys: KeySequence,
 }
 
 impl GrpcClient {
@@ -37,7 +37,7 @@ impl GrpcClient {
         let uri = |method| format!("http://{address}/etcdserverpb.KV/{method}").parse().map_err(io::Error::other);
         let (put, range) = (uri("Put")?, uri("Range")?);
         let connections = try_join_all((0..connections).map(|_| open(address))).await?;
-        Ok(Self { connections: connections.into(), turn: Rc::default(), put, range, keys: Keys::default() })
+        Ok(Self { connections: connections.into(), turn: Rc::default(), put, range, keys: KeySequence::default() })
     }
 
     /// Makes a gRPC call, each time over the next connection.
@@ -49,13 +49,13 @@ impl GrpcClient {
 }
 
 impl Target for GrpcClient {
-    async fn write(&self, data: Data) -> Result<(), String> {
+    async fn write(&self, data: Payload) -> Result<(), String> {
         self.call(&self.put, message::put(&self.keys.next(), &data.0)).await
     }
 
     /// Sends each write as a request of its own, all at the same time. A single etcd transaction would be different
     /// work.
-    async fn write_many(&self, data: Data, writes: usize) -> Result<(), String> {
+    async fn write_many(&self, data: Payload, writes: usize) -> Result<(), String> {
         try_join_all((0..writes).map(|_| self.write(data.clone()))).await.map(drop)
     }
 
@@ -65,7 +65,7 @@ impl Target for GrpcClient {
             ReadKind::Linearizable | ReadKind::Lease => false,
             ReadKind::Stale => true,
         };
-        self.call(&self.range, message::range(Keys::READ, is_stale)).await
+        self.call(&self.range, message::range(KeySequence::READ, is_stale)).await
     }
 }
 
@@ -150,7 +150,7 @@ mod tests {
         let address = listener.local_addr().expect("it is bound").to_string();
         let client = async {
             let client = GrpcClient::connect(&address, 1).await.expect("somebody listens");
-            client.write(Data(Bytes::from_static(b"value"))).await
+            client.write(Payload(Bytes::from_static(b"value"))).await
         };
         let both = async { tokio::join!(client, serve(listener, status)) };
         let (written, (path, sent)) = LocalSet::new().run_until(both).await;

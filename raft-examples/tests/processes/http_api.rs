@@ -19,8 +19,8 @@ fn http_surface_is_as_documented() {
     writes_and_reads(node);
     swaps(node);
     bad_input(node);
-    a_write_that_comes_again(node);
-    a_body_that_never_comes(node);
+    repeated_write(node);
+    missing_body(node);
     status(node);
     snapshot(node);
     membership(node);
@@ -205,7 +205,7 @@ fn bad_input(node: &Client) {
     assert_eq!(ask(node, "GET", "/kv/large", "").text, largest);
 }
 
-fn a_write_that_comes_again(node: &Client) {
+fn repeated_write(node: &Client) {
     let put = |sequence: &str, value: &[u8]| {
         let headers = [("Raft-Client-Id", "till-7"), ("Raft-Sequence", sequence)];
         node.send_with("PUT", "/kv/till", value, &headers).expect("an answer")
@@ -240,7 +240,7 @@ fn a_write_that_comes_again(node: &Client) {
     assert_eq!(ask(node, "GET", "/kv/till", "").text, "30");
 }
 
-fn a_body_that_never_comes(node: &Client) {
+fn missing_body(node: &Client) {
     let head = "PUT /kv/slow?timeout_ms=200 HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nx";
     let answer = Asked::send(node, head).answer();
     assert!(answer.starts_with("HTTP/1.1 408") && answer.contains("body_too_slow"), "{answer}");

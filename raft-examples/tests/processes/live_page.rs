@@ -15,7 +15,7 @@ use crate::process::Ports;
 use crate::tab::Tab;
 
 /// What the page draws of each server: its role and term, the last entry of its log, and the last committed one.
-const DRAWN: &str = r#"[...document.querySelectorAll("[data-node]")].map((server) => {
+const READ_PICTURE_JS: &str = r#"[...document.querySelectorAll("[data-node]")].map((server) => {
     const entries = [...document.querySelectorAll(`[data-log="${server.dataset.node}"] [data-index]`)].map((one) => one.dataset);
     const last = (list) => list.length ? [Number(list.at(-1).index), Number(list.at(-1).entryTerm)] : null;
     return { node: Number(server.dataset.node), role: server.dataset.role, term: Number(server.dataset.term),
@@ -44,7 +44,7 @@ fn reported(nodes: &[Client]) -> Vec<Value> {
 fn assert_shows(tab: &mut Tab, nodes: &[Client]) {
     eventually("the page draws what the nodes report", || {
         let before = reported(nodes);
-        let mut drawn: Vec<Value> = tab.get(DRAWN);
+        let mut drawn: Vec<Value> = tab.get(READ_PICTURE_JS);
         for server in drawn.iter_mut().filter(|server| server["role"] == "stopped") {
             *server = json!({ "node": server["node"], "role": "stopped" });
         }

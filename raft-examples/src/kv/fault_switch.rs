@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 
 /// Cuts off a node from the others, or lets it hang. A node that was cut off remains so when it restarts.
 #[derive(Debug, Default)]
-pub(super) struct Switch {
+pub(super) struct FaultSwitch {
     /// Whether people have cut off the node.
     is_cut: AtomicBool,
     /// Whether the node is being killed. Then it must not send the others a notice that it stops.
@@ -28,11 +28,11 @@ pub(super) struct Switch {
     paused: Notify,
 }
 
-impl Switch {
+impl FaultSwitch {
     /// Returns a transport for the next start of the node. It uses `tcp`, and loses all messages while the node is cut
     /// off.
     pub(super) fn on(self: &Arc<Self>, tcp: Tcp) -> impl Transport + use<> {
-        Switched { tcp, switch: Arc::clone(self) }
+        SwitchedTransport { tcp, switch: Arc::clone(self) }
     }
 
     /// Drops all messages from and to the node, or lets them through again.
@@ -78,12 +78,12 @@ impl Switch {
     }
 }
 
-struct Switched {
+struct SwitchedTransport {
     tcp: Tcp,
-    switch: Arc<Switch>,
+    switch: Arc<FaultSwitch>,
 }
 
-impl Transport for Switched {
+impl Transport for SwitchedTransport {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
         let Self { tcp, switch } = *self;
         let inbound = Arc::new(SwitchedInbound { inbound, switch: Arc::clone(&switch) });
@@ -119,7 +119,7 @@ impl Transport for Switched {
 
 struct SwitchedOutbound {
     outbound: Rc<dyn Outbound>,
-    switch: Arc<Switch>,
+    switch: Arc<FaultSwitch>,
     hangs: JoinHandle<()>,
 }
 
@@ -147,7 +147,7 @@ impl Drop for SwitchedOutbound {
 
 struct SwitchedInbound {
     inbound: Arc<dyn Inbound>,
-    switch: Arc<Switch>,
+    switch: Arc<FaultSwitch>,
 }
 
 impl Inbound for SwitchedInbound {

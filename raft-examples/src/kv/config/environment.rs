@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use super::known::{self, Value, arguments, is_switch};
-use super::{ConfigError, Given, Known, Origin};
+use super::known_options::{self, OptionValue, arguments, is_switch};
+use super::{ConfigError, KnownOptions, Origin, SetOption};
 
 /// The prefix of the environment variables that set options.
 const PREFIX: &str = "RAFT_KV_";
 
 /// The configuration that was read from environment variables.
-pub(super) struct Variables {
+pub(super) struct EnvConfig {
     /// The options that environment variables set, by option name.
-    pub(super) given: BTreeMap<String, Given>,
+    pub(super) given: BTreeMap<String, SetOption>,
     /// The path of the configuration file, and the variable that names it.
     path: Option<(PathBuf, Origin)>,
     /// Variables with the prefix `RAFT_KV_` that match no option. Other programs have some, and Kubernetes sets more
@@ -21,7 +21,7 @@ pub(super) struct Variables {
     pub(super) unknown: Vec<String>,
 }
 
-impl Variables {
+impl EnvConfig {
     pub(super) fn path(&self) -> Option<(PathBuf, Origin)> {
         self.path.clone()
     }
@@ -33,10 +33,10 @@ impl Variables {
 /// If a variable has an invalid value, or its name looks like a misspelled option. Ignoring a misspelled name could
 /// leave a node without a protection that the operator meant to switch on.
 pub(super) fn read(
-    known: &Known,
+    known: &KnownOptions,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
-) -> Result<Variables, ConfigError> {
-    let mut found = Variables { given: BTreeMap::new(), path: None, unknown: Vec::new() };
+) -> Result<EnvConfig, ConfigError> {
+    let mut found = EnvConfig { given: BTreeMap::new(), path: None, unknown: Vec::new() };
     for (variable, value) in variables {
         let Some(variable) = variable.to_str() else { continue };
         let Some(name) = variable.strip_prefix(PREFIX) else { continue };
@@ -53,16 +53,16 @@ pub(super) fn read(
             found.unknown.push(variable.to_owned());
             continue;
         };
-        if name == known::CONFIG {
+        if name == known_options::CONFIG {
             found.path = Some((PathBuf::from(&value), origin.clone()));
         }
         let value = match value.to_str().map(str::to_lowercase).as_deref() {
-            Some("true") if is_switch(option) => Value::Switch(true),
-            Some("false") if is_switch(option) => Value::Switch(false),
-            _ => Value::One(value),
+            Some("true") if is_switch(option) => OptionValue::Switch(true),
+            Some("false") if is_switch(option) => OptionValue::Switch(false),
+            _ => OptionValue::One(value),
         };
         let args = arguments(option, value).map_err(|reason| ConfigError::Value { origin: origin.clone(), reason })?;
-        found.given.insert(name, Given { args, origin });
+        found.given.insert(name, SetOption { args, origin });
     }
     found.unknown.sort();
     Ok(found)

@@ -19,23 +19,23 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 const ALWAYS_ANSWERED: [&str; 3] = ["/health/live", "/raft/status", "/raft/metrics"];
 
 /// Marks an HTTP connection whose requests are refused, because few file descriptors are left.
-struct Refused;
+struct RefusedConnection;
 
 /// Checks for each new HTTP connection whether the process has enough file descriptors left.
 #[derive(Default)]
-pub(super) struct Doorkeeper {
+pub(super) struct ConnectionLimiter {
     last_warning: Mutex<Option<Instant>>,
 }
 
-impl Doorkeeper {
+impl ConnectionLimiter {
     /// Marks a connection that uses one of the last file descriptors.
-    pub(super) fn look_at(&self, connection: &TcpStream, data: &mut Extensions) {
+    pub(super) fn check_connection(&self, connection: &TcpStream, data: &mut Extensions) {
         let supply = descriptors::supply(connection);
         if supply == Supply::Ample {
             return;
         }
         self.warn();
-        data.insert(Refused);
+        data.insert(RefusedConnection);
         if supply == Supply::Exhausted {
             // Close the connection at once. It would keep its file descriptor until the client sends a request that can
             // be refused, which may never happen. An error means that the client has gone.
@@ -58,7 +58,7 @@ impl Doorkeeper {
 /// Returns whether few file descriptors were left when this request's connection was accepted. Such a connection has to
 /// close after one response.
 pub(super) fn is_marked(request: &ServiceRequest) -> bool {
-    request.conn_data::<Refused>().is_some()
+    request.conn_data::<RefusedConnection>().is_some()
 }
 
 /// Returns a 503 response if the request's connection was accepted while file descriptors were scarce. Returns `None`

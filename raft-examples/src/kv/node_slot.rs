@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, watch};
 
 use super::failure::Failure;
+use super::fault_switch::FaultSwitch;
 use super::state_machine::Kv;
-use super::switch::Switch;
 
 /// A fault that a user can cause or undo on a node, for demonstrations and tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Act {
+pub(super) enum ChaosAction {
     /// The node ends without notifying the others, as if its process were killed.
     Stop,
     /// The stopped node starts again with the data on its disk.
@@ -36,7 +36,7 @@ pub(super) enum Act {
 
 /// The present condition of a node.
 #[derive(Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Condition {
+pub(super) struct NodeCondition {
     node_id: u64,
     is_running: bool,
     is_paused: bool,
@@ -44,25 +44,25 @@ pub(super) struct Condition {
 }
 
 /// Opens the node's Raft port.
-type Bind = Box<dyn Fn() -> Result<Tcp, Failure> + Send + Sync>;
+type BindFn = Box<dyn Fn() -> Result<Tcp, Failure> + Send + Sync>;
 /// Returns the settings of the node, except for its transport.
-type Build = Box<dyn Fn() -> HostBuilder + Send + Sync>;
+type BuildFn = Box<dyn Fn() -> HostBuilder + Send + Sync>;
 
 /// A node of this process that can be stopped and started again, with everything that a new start needs.
-pub(super) struct Seat {
+pub(super) struct NodeSlot {
     id: u64,
-    bind: Bind,
-    build: Build,
+    bind: BindFn,
+    build: BuildFn,
     /// The switch that pauses or cuts off the node. `None` if users may not stop, pause or cut off the node.
-    switch: Option<Arc<Switch>>,
+    switch: Option<Arc<FaultSwitch>>,
     node: watch::Sender<Option<RaftHandle<Kv>>>,
-    /// See [`Seat::port_without_host`]. Zero stands for `None`.
+    /// See [`NodeSlot::port_without_host`]. Zero stands for `None`.
     port_without_host: AtomicU16,
     /// Held while the node is being started or stopped. Has the reason if it could not start again, and has to.
     turn: Mutex<Option<Failure>>,
 }
 
-impl Seat {
+impl NodeSlot {
     pub(super) fn new(
         id: u64,
         allows_chaos: bool,
@@ -137,13 +137,13 @@ impl Seat {
 
     /// Returns a receiver for the node's handle. The node has a new handle after each start, and `None` while it is
     /// stopped.
-    pub(super) fn runs(&self) -> watch::Receiver<Option<RaftHandle<Kv>>> {
+    pub(super) fn watch_node(&self) -> watch::Receiver<Option<RaftHandle<Kv>>> {
         self.node.subscribe()
     }
 
     /// Waits until the node stops by itself.
     pub(super) async fn stopped(&self) -> Failure {
-        let mut node = self.runs();
+        let mut node = self.watch_node();
         loop {
             let stopped = node.borrow_and_update().as_ref().map(|raft| raft.stopped());
             if let Some(stopped) = stopped {
@@ -173,8 +173,8 @@ impl Seat {
         }
     }
 
-    pub(super) fn condition(&self) -> Condition {
-        Condition {
+    pub(super) fn condition(&self) -> NodeCondition {
+        NodeCondition {
             node_id: self.id,
             is_running: self.node.borrow().is_some(),
             is_paused: self.switch.as_ref().is_some_and(|switch| switch.is_paused()),
@@ -184,25 +184,25 @@ impl Seat {
 
     /// Stops, pauses or isolates the node, or undoes that. Does nothing if the operator has not allowed it, or if the
     /// node already is in the requested condition.
-    pub(super) async fn act(&self, act: Act) -> Result<(), Failure> {
+    pub(super) async fn act(&self, act: ChaosAction) -> Result<(), Failure> {
         let Some(switch) = &self.switch else { return Ok(()) };
         let _turn = self.turn.lock().await;
         match act {
-            Act::Stop => self.kill(switch).await,
-            Act::Resume => self.resume().await?,
-            Act::Restart => {
+            ChaosAction::Stop => self.kill(switch).await,
+            ChaosAction::Resume => self.resume().await?,
+            ChaosAction::Restart => {
                 self.kill(switch).await;
                 self.resume().await?;
             }
-            Act::Pause => switch.pause(self.node.borrow().is_some()),
-            Act::Unpause => switch.pause(false),
-            Act::Isolate => switch.cut(true),
-            Act::Heal => switch.cut(false),
+            ChaosAction::Pause => switch.pause(self.node.borrow().is_some()),
+            ChaosAction::Unpause => switch.pause(false),
+            ChaosAction::Isolate => switch.cut(true),
+            ChaosAction::Heal => switch.cut(false),
         }
         Ok(())
     }
 
-    async fn kill(&self, switch: &Switch) {
+    async fn kill(&self, switch: &FaultSwitch) {
         if let Some(raft) = self.node.send_replace(None) {
             switch.dies(true);
             switch.pause(false);

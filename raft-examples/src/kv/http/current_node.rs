@@ -7,17 +7,17 @@ use actix_web::dev::Extensions;
 use raft_actor::RaftHandle;
 use tokio::sync::watch;
 
-use crate::kv::seat::Seat;
+use crate::kv::node_slot::NodeSlot;
 use crate::kv::state_machine::Kv;
 
-type Runs = watch::Receiver<Option<RaftHandle<Kv>>>;
+type NodeWatch = watch::Receiver<Option<RaftHandle<Kv>>>;
 
 /// The node's handle as data for requests. Each worker keeps its own, so that a request neither locks nor allocates.
-pub(crate) struct PresentNode(RefCell<(Runs, Option<Rc<Extensions>>)>);
+pub(crate) struct CurrentNode(RefCell<(NodeWatch, Option<Rc<Extensions>>)>);
 
-impl PresentNode {
-    pub(crate) fn of(seat: &Seat) -> Self {
-        let mut runs = seat.runs();
+impl CurrentNode {
+    pub(crate) fn of(slot: &NodeSlot) -> Self {
+        let mut runs = slot.watch_node();
         runs.mark_changed();
         Self(RefCell::new((runs, None)))
     }

@@ -13,11 +13,11 @@ fn peak_rss_bytes_of(id: &str) -> Option<u64> {
 
 /// Measures the processor time and memory of a run: those of this process, and of the nodes if they are processes.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Meter {
+pub(super) struct ResourceMeter {
     nodes: Vec<u32>,
 }
 
-impl Meter {
+impl ResourceMeter {
     /// Returns a meter for this process and for the node processes with these process ids.
     pub(super) fn with_nodes(nodes: impl IntoIterator<Item = u32>) -> Self {
         Self { nodes: nodes.into_iter().collect() }
@@ -51,14 +51,14 @@ fn resident_bytes_of(id: &str) -> u64 {
 
 /// The memory of this process during a run. It includes memory that the allocator has kept from earlier runs.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Memory {
+pub(super) struct MemoryUsage {
     /// Resident memory at the beginning of the run.
     pub(super) before_bytes: u64,
     /// Maximum resident memory during the run.
     pub(super) peak_bytes: u64,
 }
 
-impl Memory {
+impl MemoryUsage {
     /// Begins a run: resets the maximum that the system has recorded for this process. If the system does not allow
     /// that, the result includes the maximum of earlier runs.
     pub(super) fn watch() -> Self {
@@ -68,7 +68,7 @@ impl Memory {
     }
 
     /// Ends the run, and reads the maximum resident memory.
-    pub(super) fn peaked(self) -> Self {
+    pub(super) fn read_peak(self) -> Self {
         Self { peak_bytes: peak_rss_bytes(), ..self }
     }
 }

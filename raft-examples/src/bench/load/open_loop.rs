@@ -14,11 +14,11 @@ use tokio::sync::Notify;
 use tokio::task::{JoinSet, yield_now};
 
 use super::alarm::Alarm;
-use super::{Client, Mix, Target};
+use super::{Client, ReadWriteMix, Target};
 
 /// The schedule of an open loop, and how many requests were late or not sent. The row of results contains these fields.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub(in super::super) struct Pace {
+pub(in super::super) struct OpenLoopStats {
     /// The number of requests per second in the schedule.
     pub(in super::super) rate: f64,
     /// The number of requests that were sent late, because all clients were waiting for answers. Their delay is part of
@@ -48,11 +48,11 @@ impl Schedule {
 }
 
 /// The state that the clients share with the task that wakes them.
-struct Shared {
+struct OpenLoopState {
     schedule: Schedule,
     /// The position in the schedule of the next request to send.
     next: Cell<u64>,
-    mix: RefCell<Mix>,
+    mix: RefCell<ReadWriteMix>,
     late: Cell<u64>,
     /// The number of clients that wait until the next request is due.
     idle: Cell<usize>,
@@ -66,8 +66,13 @@ struct Shared {
 ///
 /// # Errors
 /// If the system has no timer left.
-pub(super) async fn run<T: Target>(clients: Vec<Client<T>>, mix: Mix, rate: f64, end: Instant) -> io::Result<Pace> {
-    let shared = Rc::new(Shared {
+pub(super) async fn run<T: Target>(
+    clients: Vec<Client<T>>,
+    mix: ReadWriteMix,
+    rate: f64,
+    end: Instant,
+) -> io::Result<OpenLoopStats> {
+    let shared = Rc::new(OpenLoopState {
         schedule: Schedule { start: Instant::now(), end, rate },
         next: Cell::new(0),
         mix: RefCell::new(mix),
@@ -91,11 +96,11 @@ pub(super) async fn run<T: Target>(clients: Vec<Client<T>>, mix: Mix, rate: f64,
         ended = all => ended?,
         error = wake_clients(&shared, &alarm) => return Err(error),
     }
-    Ok(Pace { rate, late: shared.late.get(), missed: shared.schedule.count() - shared.next.get() })
+    Ok(OpenLoopStats { rate, late: shared.late.get(), missed: shared.schedule.count() - shared.next.get() })
 }
 
 /// Runs a client. It sends the requests that are due, one after another, and waits if none is due.
-async fn take_requests<T: Target>(client: Client<T>, shared: Rc<Shared>) {
+async fn take_requests<T: Target>(client: Client<T>, shared: Rc<OpenLoopState>) {
     let (mut now, mut has_waited) = (Instant::now(), false);
     loop {
         shared.skip_warm_up(client.begin, now);
@@ -126,7 +131,7 @@ async fn take_requests<T: Target>(client: Client<T>, shared: Rc<Shared>) {
 
 /// Wakes as many waiting clients as there are requests due. After the last request, wakes all clients. Returns only
 /// after an error.
-async fn wake_clients(shared: &Shared, alarm: &Alarm) -> io::Error {
+async fn wake_clients(shared: &OpenLoopState, alarm: &Alarm) -> io::Error {
     loop {
         let number = shared.next.get();
         if number >= shared.schedule.count() {
@@ -149,7 +154,7 @@ async fn wake_clients(shared: &Shared, alarm: &Alarm) -> io::Error {
     }
 }
 
-impl Shared {
+impl OpenLoopState {
     /// Skips requests that were due during the warm-up but not sent, so that they do not delay the measured ones.
     fn skip_warm_up(&self, begin: Instant, now: Instant) {
         if now >= begin && self.schedule.due(self.next.get()) < begin {

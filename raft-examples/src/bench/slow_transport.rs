@@ -14,19 +14,19 @@ use tokio::task::spawn_local;
 use tokio::time::sleep;
 
 /// A transport whose node handles messages slowly.
-pub(super) struct Slow<T> {
+pub(super) struct SlowTransport<T> {
     pub(super) transport: T,
     /// How many times longer than usual the node needs for a message.
     pub(super) factor: u32,
 }
 
-impl<T: Transport> Transport for Slow<T> {
+impl<T: Transport> Transport for SlowTransport<T> {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
         // This queue has no limit of its own, but it cannot grow without end. A sender may only have a limited number
         // of unhandled messages: each keeps its credit until the node has handled it. A leader also waits for missing
         // answers before it sends more.
         let (queue, waiting) = mpsc::unbounded_channel();
-        spawn_local(hand_over(waiting, Arc::clone(&inbound), self.factor));
+        spawn_local(deliver_slowly(waiting, Arc::clone(&inbound), self.factor));
         Box::new(self.transport).start(hello, Arc::new(Queue { inbound, queue }))
     }
 
@@ -44,7 +44,11 @@ impl<T: Transport> Transport for Slow<T> {
 }
 
 /// Delivers one message after another to the slow node, until the transport has ended.
-async fn hand_over(mut waiting: mpsc::UnboundedReceiver<(Envelope, Credit)>, inbound: Arc<dyn Inbound>, factor: u32) {
+async fn deliver_slowly(
+    mut waiting: mpsc::UnboundedReceiver<(Envelope, Credit)>,
+    inbound: Arc<dyn Inbound>,
+    factor: u32,
+) {
     let handled = Arc::new(Semaphore::new(1));
     while let Some((envelope, credit)) = waiting.recv().await {
         let begun = Instant::now();
@@ -57,7 +61,7 @@ async fn hand_over(mut waiting: mpsc::UnboundedReceiver<(Envelope, Credit)>, inb
     }
 }
 
-/// Queues the messages from other nodes, for [`hand_over`]. Client requests and everything else reach the node at once.
+/// Queues the messages from other nodes, for [`deliver_slowly`]. Client requests and everything else reach the node at once.
 struct Queue {
     inbound: Arc<dyn Inbound>,
     queue: mpsc::UnboundedSender<(Envelope, Credit)>,

@@ -25,9 +25,9 @@ pub(super) fn keeping_owner<T>(
     // Work that has failed may have left files, too. But the directory may also be a wrong one, which must stay as it is.
     let given = match owner {
         (0, _) => false,
-        _ => is_data_dir() && data_dir.canonicalize().and_then(|path| give(&path, owner)).is_ok(),
+        _ => is_data_dir() && data_dir.canonicalize().and_then(|path| change_owner(&path, owner)).is_ok(),
     };
-    let path = super::next_steps::word(&data_dir.to_string_lossy());
+    let path = super::next_steps::shell_quote(&data_dir.to_string_lossy());
     let note = format!("The files belong to root. If the node runs as another user: chown -R USER: {path}\n");
     Ok((result?, if given { String::new() } else { note }))
 }
@@ -39,7 +39,7 @@ pub(super) fn keeping_owner<T>(_: &Path, work: impl FnOnce() -> Result<T, Failur
 
 /// Changes the owner of a data directory, and of those files of root in it that a node writes. Follows no links.
 #[cfg(unix)]
-fn give(path: &Path, (user, group): (u32, u32)) -> std::io::Result<()> {
+fn change_owner(path: &Path, (user, group): (u32, u32)) -> std::io::Result<()> {
     use std::os::unix::fs::{MetadataExt, lchown};
 
     let is_of_node = |name: &str| {

@@ -15,7 +15,7 @@ const VARIABLE: &str = "RAFT_TOKEN";
 
 /// The token and the TLS settings for requests to a node.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Reach {
+pub(super) struct Credentials {
     /// The value of the `Authorization` header, which contains the token.
     token: Option<HeaderValue>,
     /// The CA that must have issued the nodes' certificates, and the client certificate of `raftctl`.
@@ -23,7 +23,7 @@ pub(super) struct Reach {
     tls: Option<ureq::tls::TlsConfig>,
 }
 
-impl Reach {
+impl Credentials {
     /// Reads the token and the certificates that the command line or the environment gives.
     pub(super) fn of(options: &RaftCtl) -> Result<Self, Failure> {
         let token = match &options.token_file {
@@ -47,7 +47,7 @@ impl Reach {
     }
 
     /// Adds the certificates to the settings of a client.
-    pub(super) fn secure(&self, config: ConfigBuilder<AgentScope>) -> ConfigBuilder<AgentScope> {
+    pub(super) fn configure_tls(&self, config: ConfigBuilder<AgentScope>) -> ConfigBuilder<AgentScope> {
         #[cfg(feature = "tls")]
         if let Some(tls) = &self.tls {
             return config.tls_config(tls.clone());

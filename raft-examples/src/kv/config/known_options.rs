@@ -23,14 +23,14 @@ pub(super) fn without_required() -> Command {
 }
 
 /// The options of the command that runs.
-pub(super) struct Known {
+pub(super) struct KnownOptions {
     program: Command,
     name: String,
 }
 
 /// The value of an option in the configuration file or in an environment variable.
 #[derive(Debug)]
-pub(super) enum Value {
+pub(super) enum OptionValue {
     /// `true` or `false`.
     Switch(bool),
     /// A single value.
@@ -41,13 +41,13 @@ pub(super) enum Value {
 
 /// An option with a value from a file or a variable.
 #[derive(Debug)]
-pub(super) struct Given {
+pub(super) struct SetOption {
     /// The command-line arguments that give the option the same value. There are none if the option is switched off.
     pub(super) args: Vec<OsString>,
     pub(super) origin: Origin,
 }
 
-impl Known {
+impl KnownOptions {
     pub(super) fn new(program: Command, name: &str) -> Self {
         Self { program, name: name.to_owned() }
     }
@@ -80,7 +80,7 @@ impl Known {
     }
 
     /// Checks a value by itself, so that the error can say where it comes from.
-    pub(super) fn check(&self, given: &Given) -> Result<(), ConfigError> {
+    pub(super) fn check(&self, given: &SetOption) -> Result<(), ConfigError> {
         let args = ["raft-kv", &self.name].map(OsString::from).into_iter().chain(given.args.iter().cloned());
         match self.program.clone().try_get_matches_from(args) {
             Ok(_) => Ok(()),
@@ -107,7 +107,7 @@ pub(super) fn is_switch(option: &Arg) -> bool {
 }
 
 /// Returns the arguments that give an option this value on a command line.
-pub(super) fn arguments(option: &Arg, value: Value) -> Result<Vec<OsString>, String> {
+pub(super) fn arguments(option: &Arg, value: OptionValue) -> Result<Vec<OsString>, String> {
     let name = option.get_long().unwrap_or_default();
     let never_has_value = matches!(option.get_action(), ArgAction::SetTrue);
     let with = |value: &OsStr| {
@@ -116,14 +116,14 @@ pub(super) fn arguments(option: &Arg, value: Value) -> Result<Vec<OsString>, Str
         argument
     };
     match value {
-        Value::Switch(true) if is_switch(option) => Ok(vec![format!("--{name}").into()]),
-        Value::Switch(false) if is_switch(option) => Ok(Vec::new()),
-        Value::Switch(value) => Err(format!("{name} takes a value, not {value}")),
-        Value::One(_) | Value::Many(_) if never_has_value => Err(format!("{name} takes true or false")),
-        Value::One(value) => Ok(vec![with(&value)]),
-        Value::Many(values) if matches!(option.get_action(), ArgAction::Append) => {
+        OptionValue::Switch(true) if is_switch(option) => Ok(vec![format!("--{name}").into()]),
+        OptionValue::Switch(false) if is_switch(option) => Ok(Vec::new()),
+        OptionValue::Switch(value) => Err(format!("{name} takes a value, not {value}")),
+        OptionValue::One(_) | OptionValue::Many(_) if never_has_value => Err(format!("{name} takes true or false")),
+        OptionValue::One(value) => Ok(vec![with(&value)]),
+        OptionValue::Many(values) if matches!(option.get_action(), ArgAction::Append) => {
             Ok(values.iter().map(|value| with(value)).collect())
         }
-        Value::Many(_) => Err(format!("{name} takes one value, not several")),
+        OptionValue::Many(_) => Err(format!("{name} takes one value, not several")),
     }
 }

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// A file that is removed if the program is interrupted while this value exists.
-pub(super) struct Unfinished(Arc<Mutex<Option<PathBuf>>>);
+pub(super) struct UnfinishedFile(Arc<Mutex<Option<PathBuf>>>);
 
-impl Unfinished {
+impl UnfinishedFile {
     /// Calls `create`, which creates the file at `path`. An interruption meanwhile waits for it.
     pub(super) fn create<T, E>(path: PathBuf, create: impl FnOnce() -> Result<T, E>) -> Result<(T, Self), E> {
         let unfinished = Self(Arc::default());
@@ -21,7 +21,7 @@ impl Unfinished {
     }
 }
 
-impl Drop for Unfinished {
+impl Drop for UnfinishedFile {
     fn drop(&mut self) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }

@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use super::super::process::Meter;
+use super::super::resource_usage::ResourceMeter;
 use super::super::row::{quantile_us, rounded};
-use super::Notes;
+use super::Measurements;
 
 /// The end of one part of a run, and the memory at that time. The part's row of results contains these fields.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub(in super::super) struct Part {
+pub(in super::super) struct Interval {
     /// The time from the beginning of the run to the end of this part.
     pub(in super::super) until_s: f64,
     /// The resident memory at that time, of this process and the nodes.
@@ -22,8 +22,8 @@ pub(in super::super) struct Part {
 
 /// The results of one part of a run. The part's row of results contains them instead of those of the whole run.
 #[derive(Debug, Clone, Copy)]
-pub(in super::super) struct Figures {
-    pub(in super::super) part: Part,
+pub(in super::super) struct IntervalResults {
+    pub(in super::super) part: Interval,
     pub(in super::super) seconds: f64,
     pub(in super::super) ops_per_s: f64,
     pub(in super::super) p50_us: f64,
@@ -34,18 +34,18 @@ pub(in super::super) struct Figures {
 }
 
 /// Divides a run into parts while the clients work, and computes the results of each part.
-pub(super) struct Cutter {
-    notes: Rc<RefCell<Notes>>,
-    meter: Meter,
+pub(super) struct IntervalRecorder {
+    notes: Rc<RefCell<Measurements>>,
+    meter: ResourceMeter,
     begin: Instant,
     begun: Instant,
     cpu_seconds: f64,
     errors: u64,
 }
 
-impl Cutter {
+impl IntervalRecorder {
     /// Begins the first part.
-    pub(super) fn new(notes: Rc<RefCell<Notes>>, meter: Meter) -> Self {
+    pub(super) fn new(notes: Rc<RefCell<Measurements>>, meter: ResourceMeter) -> Self {
         let (now, cpu_seconds) = (Instant::now(), meter.cpu_seconds());
         Self { notes, meter, begin: now, begun: now, cpu_seconds, errors: 0 }
     }
@@ -66,8 +66,8 @@ impl Cutter {
         // Avoid a division by zero if no request was answered.
         let per_op = |value: f64| if done > 0.0 { value / done } else { 0.0 };
         let quantile = |at| quantile_us(&notes.since_cut, at);
-        let figures = Figures {
-            part: Part {
+        let figures = IntervalResults {
+            part: Interval {
                 until_s: rounded((now - self.begin).as_secs_f64(), 1000.0),
                 rss_bytes: self.meter.resident_bytes(),
             },
@@ -85,7 +85,7 @@ impl Cutter {
     }
 }
 
-impl Notes {
+impl Measurements {
     /// Adds the latencies of the part that has ended to those of the whole run.
     pub(super) fn merge_cut(&mut self) {
         let since_cut: &Histogram<u64> = &self.since_cut;

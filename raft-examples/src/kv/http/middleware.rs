@@ -10,18 +10,18 @@ use actix_web::http::ConnectionType;
 use actix_web::middleware::Next;
 
 use super::{access, chaos};
-use crate::kv::crowd;
+use crate::kv::connection_limit;
 
 /// Lets a request pass, or answers it: if the process runs out of file descriptors, if the sender lacks the role that the
 /// request needs, or if the node was stopped on its page.
-pub(crate) async fn pass(
+pub(crate) async fn check_request(
     mut request: ServiceRequest,
     next: Next<impl MessageBody + 'static>,
 ) -> Result<ServiceResponse<impl MessageBody>, Error> {
-    let closes = crowd::is_marked(&request);
-    let refusal = crowd::refusal(&request)
+    let closes = connection_limit::is_marked(&request);
+    let refusal = connection_limit::refusal(&request)
         .or_else(|| access::refusal(&request))
-        .or_else(|| chaos::add_present_node(&mut request));
+        .or_else(|| chaos::add_current_node(&mut request));
     let mut answer = match refusal {
         Some(refusal) => request.into_response(refusal).map_into_right_body(),
         None => next.call(request).await?.map_into_left_body(),
