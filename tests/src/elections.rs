@@ -3,7 +3,7 @@
 //! It consists of the consensus cores of the servers, a queue of messages, and random numbers from a seed. There are no
 //! disks, threads or sockets, so it measures the rules of the election, not a machine.
 
-mod line;
+mod experiment;
 mod options;
 mod picture;
 mod program;
@@ -12,8 +12,8 @@ mod summary;
 mod tests;
 mod trial;
 
-pub use line::{Graph, Line, Variant};
+pub use experiment::{Experiment, Graph, Variant};
 pub use options::Options;
 pub use program::{main, measure};
 pub use summary::Summary;
-pub use trial::{CAP, Network, trial};
+pub use trial::{CAP, NetworkDelays, trial};

@@ -7,23 +7,23 @@
 //! | file | content |
 //! |---|---|
 //! | `list` | reading the mutations, and applying them to a text |
-//! | `workshop` | the copy of the workspace, and its builds |
-//! | `hunt` | running more and more seeds until one fails |
+//! | `workspace_copy` | the copy of the workspace, and its builds |
+//! | `search` | running more and more seeds until one fails |
 //! | `options`, `program`, `report` | the command line, the actions and the output of `raft-mutants` |
 
-mod hunt;
 mod list;
 mod options;
 mod program;
 mod report;
-mod workshop;
+mod search;
+mod workspace_copy;
 
-pub use hunt::{Hunt, Outcome};
-pub use list::{ListError, Misfit, Mutation, Replacement, mutations, parse, without_second_opinion};
+pub use list::{ListError, Mutation, Replacement, StaleMutation, disabled_self_checks, mutations, parse};
 pub use options::Options;
 pub use program::main;
 pub use report::Row;
-pub use workshop::{Workshop, WorkshopError};
+pub use search::{Outcome, SearchLimits};
+pub use workspace_copy::{WorkspaceCopy, WorkspaceCopyError};
 
 use std::path::{Path, PathBuf};
 

@@ -7,11 +7,11 @@ use raft_actor::{ApplyContext, StateMachine, View};
 use serde::{Deserialize, Serialize};
 
 mod clients;
-mod judged;
+mod histories;
 mod on_disk;
 
 pub use clients::RegisterClients;
-pub use judged::{Counts, Judged};
+pub use histories::{CheckCounts, KeyHistories};
 pub use on_disk::DiskRegister;
 
 /// Identifies a key.
@@ -92,7 +92,7 @@ impl StateMachine for Register {
     type Answer = Option<Value>;
 
     fn apply(&mut self, _: &mut ApplyContext<'_>, command: Command) -> Response {
-        self.carry_out(command)
+        self.execute(command)
     }
 
     fn query(&self, Get(key): Get) -> Option<Value> {
@@ -105,7 +105,7 @@ impl StateMachine for Register {
 }
 
 impl Register {
-    fn carry_out(&mut self, command: Command) -> Response {
+    fn execute(&mut self, command: Command) -> Response {
         match command {
             Command::Put { key, value, filler: _ } => Response::Changed { previous: self.values.insert(key, value) },
             Command::Delete { key } => Response::Changed { previous: self.values.remove(&key) },

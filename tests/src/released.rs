@@ -10,7 +10,7 @@
 //! |---|---|---|
 //! | `members` | voters 1 to 3, learner 4 | addresses, lease reads, a snapshot and the log after it; shut down in order |
 //! | `groups` | 1 | a group in memory, one with a state machine on disk, one that was destroyed; the process was killed |
-//! | `grown` | voters 1, 5 and 6 | node 1 was the only founder; the disk of node 6 was replaced |
+//! | `grown_clusters` | voters 1, 5 and 6 | node 1 was the only founder; the disk of node 6 was replaced |
 //! | `restored` | voters 1 and 5; node 3 of the old cluster | node 1 was restored from the backup that is on the disk of node 3 |
 //! | `recovered` | voters 1 and 5; node 3 of the old cluster | node 1 was recovered |
 use std::collections::BTreeMap;
@@ -19,23 +19,23 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+mod client_view;
 mod contents;
 mod frames;
 mod greeting;
 mod groups;
-mod grown;
+mod grown_clusters;
 mod members;
 mod pack;
-mod told;
 
+pub use client_view::{AnyRegister, ClientView};
 pub use contents::{contents, is_within};
 pub use frames::{frame_bytes, frame_digits, messages};
 pub use greeting::{LABELS, greeted_host, greeting};
-pub use groups::Groups;
-pub use grown::{IN_BACKUP, restore_backup};
-pub use members::Members;
+pub use groups::RunningGroups;
+pub use grown_clusters::{IN_BACKUP, restore_backup};
+pub use members::RunningHosts;
 pub use pack::{pack, unpack};
-pub use told::{AnyRegister, Told};
 
 /// The disk of each host, by its node id.
 pub type Disks = BTreeMap<u64, SimDisk>;
@@ -75,9 +75,9 @@ impl Scenario {
         let (disks, told) = match self {
             Self::Members => members::write().await,
             Self::Groups => groups::write().await,
-            Self::Grown => grown::write_founded().await,
-            Self::Restored => grown::write_restored().await,
-            Self::Recovered => grown::write_recovered().await,
+            Self::Grown => grown_clusters::write_founded().await,
+            Self::Restored => grown_clusters::write_restored().await,
+            Self::Recovered => grown_clusters::write_recovered().await,
         };
         let contents = disks.iter().map(|(node, disk)| (*node, contents(disk))).collect();
         (disks, Expected { contents, told })
@@ -90,5 +90,5 @@ pub struct Expected {
     /// For each host, its identity, and the hard state and the log of each group.
     pub contents: BTreeMap<u64, Json>,
     /// For each group, its members, its state and the answers to clients. [`IN_BACKUP`] stands for the backup.
-    pub told: BTreeMap<u64, Told>,
+    pub told: BTreeMap<u64, ClientView>,
 }

@@ -15,8 +15,8 @@ mod show_regions;
 mod tests;
 
 pub use deployment::{Deployment, Operation};
-pub use groups::{Fleet, Measured, measure};
-pub use options::{GroupsOptions, Options, RegionsOptions, Subject};
+pub use groups::{Fleet, MeasuredRates, measure};
+pub use options::{GroupsOptions, Options, RegionsOptions, Topic};
 pub use program::main;
 pub use regions::simulate;
 pub use round_trips::RoundTrips;

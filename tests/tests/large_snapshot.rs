@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use raft_actor::transport::Transport;
 use raft_actor::{ApplyContext, RaftHandle, RaftHost, Settings, Snapshot, StateMachine};
-use raft_tests::proxy::Mesh;
+use raft_tests::proxy::ProxyMesh;
 use raft_transport::{Count, Tcp, TcpCounters, TcpOptions};
 use tempfile::TempDir;
 
@@ -22,11 +22,11 @@ const STATE_MIB: u64 = 160;
 /// the log, the allocator, and three hosts in one process.
 const MEMORY_MIB_MAX: u64 = 64;
 /// Maximum number of times that a condition is checked, every few milliseconds.
-const LOOKS_MAX: u32 = 60_000;
+const POLLS_MAX: u32 = 60_000;
 
 /// A state machine whose state has the requested size. The position of each byte determines its value.
 #[derive(Debug, Default)]
-struct Large {
+struct LargeState {
     mib: u64,
     applied: u64,
 }
@@ -42,7 +42,7 @@ fn blocks(mib: u64) -> u64 {
     (mib << 20) / BLOCK_BYTES as u64
 }
 
-impl Snapshot for Large {
+impl Snapshot for LargeState {
     type Frozen = (u64, u64);
 
     fn freeze(&self) -> (u64, u64) {
@@ -73,7 +73,7 @@ impl Snapshot for Large {
     }
 }
 
-impl StateMachine for Large {
+impl StateMachine for LargeState {
     type Command = u64;
     type Response = u64;
     type Query = ();
@@ -91,13 +91,13 @@ impl StateMachine for Large {
 }
 
 struct Host {
-    raft: RaftHandle<Large>,
+    raft: RaftHandle<LargeState>,
     counters: Arc<TcpCounters>,
 }
 
 /// Three servers, with links that the test can break.
 struct Cluster {
-    mesh: Mesh,
+    mesh: ProxyMesh,
     addresses: Vec<std::net::SocketAddr>,
     dir: TempDir,
 }
@@ -121,12 +121,12 @@ impl Cluster {
             .settings(settings)
             .transport(tcp.options(options))
             .peers(peers);
-        Host { raft: host.start(Large::default()).await.expect("starts"), counters }
+        Host { raft: host.start(LargeState::default()).await.expect("starts"), counters }
     }
 }
 
 async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    for _ in 0..LOOKS_MAX {
+    for _ in 0..POLLS_MAX {
         if let Some(found) = look().await {
             return found;
         }
@@ -151,7 +151,7 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     let mib = std::env::var("RAFT_LARGE_SNAPSHOT_MIB").map_or(STATE_MIB, |mib| mib.parse().expect("a number"));
     let transports: Vec<Tcp> = (0..3).map(|_| Tcp::bind("127.0.0.1:0").expect("a port")).collect();
     let addresses: Vec<_> = transports.iter().map(Tcp::local_addr).collect();
-    let mesh = Mesh::start(&addresses).expect("ports");
+    let mesh = ProxyMesh::start(&addresses).expect("ports");
     let cluster = Cluster { mesh, addresses, dir: TempDir::new().expect("a temporary directory") };
     let mut hosts = Vec::new();
     for (at, tcp) in transports.into_iter().enumerate() {

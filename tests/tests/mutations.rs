@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_tests::mutants::{mutations, without_second_opinion, workspace};
+use raft_tests::mutants::{disabled_self_checks, mutations, workspace};
 
 #[test]
 fn every_mutation_still_applies_exactly_once() {
     let workspace = workspace();
-    let beside = without_second_opinion(&workspace).expect("it can be read");
+    let beside = disabled_self_checks(&workspace).expect("it can be read");
     let mut misfits = Vec::new();
     for mutation in mutations(&workspace).expect("the list can be read") {
         let mut texts = BTreeMap::new();

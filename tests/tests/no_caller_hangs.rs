@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 /// The kind of fault that the test causes in a part of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kill {
+enum FaultKind {
     Panic,
     /// Ends the thread's arbiter, which drops everything on that thread.
     StopArbiter,
@@ -32,8 +32,8 @@ enum Kill {
 
 /// Counts the calls of one part of the node, and causes the fault at a chosen call.
 #[derive(Debug, Clone)]
-struct Trigger {
-    kill: Kill,
+struct FaultTrigger {
+    kill: FaultKind,
     calls_left: Arc<AtomicU64>,
     /// Set when the hosts run. Earlier calls do not count, because founding a cluster also writes.
     armed: Arc<AtomicBool>,
@@ -41,13 +41,13 @@ struct Trigger {
     over: Arc<(std::sync::Mutex<bool>, std::sync::Condvar)>,
 }
 
-impl Trigger {
-    fn new(kill: Kill, calls_before: u64) -> Self {
+impl FaultTrigger {
+    fn new(kill: FaultKind, calls_before: u64) -> Self {
         Self { kill, calls_left: Arc::new(AtomicU64::new(calls_before)), armed: Arc::default(), over: Arc::default() }
     }
 
     /// Counts a call, and causes the fault if it is the chosen one. Returns whether the call should return an error.
-    fn pull(&self) -> bool {
+    fn fire(&self) -> bool {
         if !self.armed.load(Ordering::SeqCst) {
             return false;
         }
@@ -56,11 +56,11 @@ impl Trigger {
             return false;
         }
         match self.kill {
-            Kill::Panic => panic!("killed on purpose"),
-            Kill::StopArbiter => drop(actix::Arbiter::current().stop()),
-            Kill::StopSystem => actix::System::current().stop(),
-            Kill::Fail => return true,
-            Kill::Hang => {
+            FaultKind::Panic => panic!("killed on purpose"),
+            FaultKind::StopArbiter => drop(actix::Arbiter::current().stop()),
+            FaultKind::StopSystem => actix::System::current().stop(),
+            FaultKind::Fail => return true,
+            FaultKind::Hang => {
                 let (over, told) = &*self.over;
                 let guard = over.lock().expect("no thread panics with this lock");
                 drop(told.wait_while(guard, |over| !*over).expect("no thread panics with this lock"));
@@ -77,7 +77,7 @@ impl Trigger {
 
 /// The part of the node in which the fault happens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Part {
+enum NodePart {
     Apply,
     Query,
     LogWrite,
@@ -86,22 +86,22 @@ enum Part {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Machine {
+struct KillableMachine {
     sum: u64,
     #[serde(skip)]
-    apply: Option<Trigger>,
+    apply: Option<FaultTrigger>,
     #[serde(skip)]
-    query: Option<Trigger>,
+    query: Option<FaultTrigger>,
 }
 
 // The fault trigger is not part of the replicated state, so a snapshot contains nothing of it.
-impl Serialize for Trigger {
+impl Serialize for FaultTrigger {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_unit()
     }
 }
 
-impl StateMachine for Machine {
+impl StateMachine for KillableMachine {
     type Command = u64;
     type Response = u64;
     type Query = ();
@@ -109,7 +109,7 @@ impl StateMachine for Machine {
 
     fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
         if let Some(trigger) = &self.apply {
-            trigger.pull();
+            trigger.fire();
         }
         self.sum += add;
         self.sum
@@ -117,23 +117,23 @@ impl StateMachine for Machine {
 
     fn query(&self, (): ()) -> u64 {
         if let Some(trigger) = &self.query {
-            trigger.pull();
+            trigger.fire();
         }
         self.sum
     }
 }
 
 /// A memory log that claims to be durable, so that it gets its own thread. It can be killed.
-struct Log {
+struct KillableLog {
     inner: MemoryLog,
-    write: Option<Trigger>,
-    sync: Option<Trigger>,
+    write: Option<FaultTrigger>,
+    sync: Option<FaultTrigger>,
 }
 
-impl Log {
-    fn pull(trigger: &Option<Trigger>) -> Result<(), LogError> {
+impl KillableLog {
+    fn fire(trigger: &Option<FaultTrigger>) -> Result<(), LogError> {
         match trigger {
-            Some(trigger) if trigger.pull() => {
+            Some(trigger) if trigger.fire() => {
                 Err(LogError::Io { action: "write to", path: "a broken disk".into(), source: io::Error::other("no") })
             }
             Some(_) | None => Ok(()),
@@ -141,7 +141,7 @@ impl Log {
     }
 }
 
-impl LogStorage for Log {
+impl LogStorage for KillableLog {
     fn groups(&self) -> Vec<GroupId> {
         self.inner.groups()
     }
@@ -151,12 +151,12 @@ impl LogStorage for Log {
     }
 
     fn write(&mut self, writes: &[GroupWrite]) -> Result<(), LogError> {
-        Self::pull(&self.write)?;
+        Self::fire(&self.write)?;
         self.inner.write(writes)
     }
 
     fn sync(&mut self) -> Result<(), LogError> {
-        Self::pull(&self.sync)?;
+        Self::fire(&self.sync)?;
         self.inner.sync()
     }
 
@@ -167,7 +167,7 @@ impl LogStorage for Log {
 
 struct KillableTransport<T> {
     inner: T,
-    trigger: Option<Trigger>,
+    trigger: Option<FaultTrigger>,
 }
 
 impl<T: Transport> Transport for KillableTransport<T> {
@@ -183,13 +183,13 @@ impl<T: Transport> Transport for KillableTransport<T> {
 
 struct KillableOutbound {
     inner: Rc<dyn Outbound>,
-    trigger: Option<Trigger>,
+    trigger: Option<FaultTrigger>,
 }
 
 impl Outbound for KillableOutbound {
     fn send(&self, envelope: Envelope) -> bool {
         if let Some(trigger) = &self.trigger {
-            trigger.pull();
+            trigger.fire();
         }
         self.inner.send(envelope)
     }
@@ -204,26 +204,30 @@ impl Outbound for KillableOutbound {
 }
 
 /// Starts `nodes` nodes that share the trigger, so the fault happens in only one of them.
-async fn start(nodes: u64, part: Part, trigger: &Trigger) -> Vec<RaftHandle<Machine>> {
+async fn start(nodes: u64, part: NodePart, trigger: &FaultTrigger) -> Vec<RaftHandle<KillableMachine>> {
     let network = LocalNetwork::default();
-    let at = |wanted: Part| (part == wanted).then(|| trigger.clone());
+    let at = |wanted: NodePart| (part == wanted).then(|| trigger.clone());
     let mut handles = Vec::new();
     for node in 1..=nodes {
         let host = RaftHost::builder()
             .node(node)
-            .transport(KillableTransport { inner: network.transport(node), trigger: at(Part::Send) })
+            .transport(KillableTransport { inner: network.transport(node), trigger: at(NodePart::Send) })
             .peers((1..=nodes).map(|peer| (peer, format!("local:{peer}"))))
             .settings(Settings { election_timeout_ms_min: 100, heartbeat_ms: 20, ..Settings::default() })
-            .log_storage(Log { inner: MemoryLog::new(), write: at(Part::LogWrite), sync: at(Part::LogSync) });
-        let machine = Machine { sum: 0, apply: at(Part::Apply), query: at(Part::Query) };
+            .log_storage(KillableLog {
+                inner: MemoryLog::new(),
+                write: at(NodePart::LogWrite),
+                sync: at(NodePart::LogSync),
+            });
+        let machine = KillableMachine { sum: 0, apply: at(NodePart::Apply), query: at(NodePart::Query) };
         handles.push(host.start(machine).await.expect("starts"));
     }
     handles
 }
 
 /// Sends requests to all nodes until shortly after the kill. Every caller must get an answer.
-async fn everybody_is_answered(nodes: u64, part: Part, kill: Kill, calls_before: u64) {
-    let trigger = Trigger::new(kill, calls_before);
+async fn assert_all_answered(nodes: u64, part: NodePart, kill: FaultKind, calls_before: u64) {
+    let trigger = FaultTrigger::new(kill, calls_before);
     let handles = start(nodes, part, &trigger).await;
     trigger.armed.store(true, Ordering::SeqCst);
     let clients: Vec<_> = handles
@@ -259,11 +263,11 @@ async fn everybody_is_answered(nodes: u64, part: Part, kill: Kill, calls_before:
     }
 }
 
-async fn at_many_points(part: Part, kill: Kill) {
+async fn at_many_points(part: NodePart, kill: FaultKind) {
     for (nodes, calls_before) in [(1, 1), (1, 2), (1, 17), (3, 3), (3, 40)] {
         // A single node sends no messages, so no fault can happen while it sends one.
-        if part != Part::Send || nodes > 1 {
-            everybody_is_answered(nodes, part, kill, calls_before).await;
+        if part != NodePart::Send || nodes > 1 {
+            assert_all_answered(nodes, part, kill, calls_before).await;
         }
     }
 }
@@ -273,7 +277,7 @@ macro_rules! nobody_hangs {
         $(
             #[tokio::test]
             async fn $name() {
-                at_many_points(Part::$part, Kill::$kill).await;
+                at_many_points(NodePart::$part, FaultKind::$kill).await;
             }
         )*
     };

@@ -11,13 +11,13 @@ use raft_actor::transport::{Hello, Inbound, LocalNetwork, LocalTransport, Outbou
 use raft_actor::{NodeId, RaftHost, Settings};
 use raft_tests::counter::Counter;
 
-struct Twice(LocalTransport);
+struct DuplicatingTransport(LocalTransport);
 
-struct TwiceOutbound(Rc<dyn Outbound>);
+struct DuplicatingOutbound(Rc<dyn Outbound>);
 
-impl Transport for Twice {
+impl Transport for DuplicatingTransport {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
-        Ok(Rc::new(TwiceOutbound(Box::new(self.0).start(hello, inbound)?)))
+        Ok(Rc::new(DuplicatingOutbound(Box::new(self.0).start(hello, inbound)?)))
     }
 
     fn address(&self) -> String {
@@ -25,7 +25,7 @@ impl Transport for Twice {
     }
 }
 
-impl Outbound for TwiceOutbound {
+impl Outbound for DuplicatingOutbound {
     fn send(&self, envelope: Envelope) -> bool {
         self.0.send(envelope.clone());
         self.0.send(envelope)
@@ -48,7 +48,7 @@ async fn forward_that_arrives_twice_is_applied_once() {
         let host = RaftHost::builder()
             .node(node)
             .in_memory()
-            .transport(Twice(network.transport(node)))
+            .transport(DuplicatingTransport(network.transport(node)))
             .peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}"))))
             .settings(Settings { election_timeout_ms_min: 150, heartbeat_ms: 30, ..Settings::default() })
             .start(Counter::default())

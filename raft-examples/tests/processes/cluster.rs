@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use raft_tests::proxy::Mesh;
+use raft_tests::proxy::ProxyMesh;
 use tempfile::TempDir;
 
 use crate::client::{Client, eventually};
-use crate::process::{Ports, Process, node_args};
+use crate::process::{PortBlock, Process, node_args};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-kv");
 const ELECTION_TIMEOUT_MS: u64 = 300;
@@ -27,12 +27,12 @@ pub(crate) struct Cluster {
     pub(crate) dir: TempDir,
     pub(crate) clients: Vec<Client>,
     /// The proxies between the nodes, if there are any.
-    pub(crate) mesh: Option<Mesh>,
+    pub(crate) mesh: Option<ProxyMesh>,
     /// The number of the cluster's initial members.
     size: usize,
-    ports: Ports,
+    ports: PortBlock,
     /// The ports of the nodes that joined later.
-    more_ports: Vec<Ports>,
+    more_ports: Vec<PortBlock>,
     /// Additional command-line options for the initial members.
     options: Vec<String>,
 }
@@ -55,7 +55,7 @@ impl Cluster {
     /// Starts up to five more nodes that know the address of the first one, and wait until they are added. Returns their
     /// Raft addresses.
     pub(crate) fn join(&mut self, count: usize) -> Vec<String> {
-        let ports = Ports::reserve();
+        let ports = PortBlock::reserve();
         let addresses = (0..count).map(|at| {
             let id = self.nodes.len() + 1;
             self.clients.push(ports.client(at));
@@ -75,7 +75,7 @@ impl Cluster {
         let mut cluster = Self::planned(size);
         let address = |at| cluster.ports.raft(at).parse().expect("an address");
         let targets: Vec<SocketAddr> = (0..size).map(address).collect();
-        cluster.mesh = Some(Mesh::start(&targets).expect("ports"));
+        cluster.mesh = Some(ProxyMesh::start(&targets).expect("ports"));
         cluster.spawn_first(size);
         cluster.has_leader();
         cluster
@@ -97,7 +97,7 @@ impl Cluster {
 
     fn planned(size: usize) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
-        let ports = Ports::reserve();
+        let ports = PortBlock::reserve();
         let clients = (0..size).map(|at| ports.client(at)).collect();
         let (nodes, more_ports) = (Vec::new(), Vec::new());
         Self { dir, nodes, clients, mesh: None, size, ports, more_ports, options: Vec::new() }

@@ -8,10 +8,10 @@ use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::client::{Asked, Client, DEADLINE, eventually};
+use crate::client::{Client, DEADLINE, PendingResponse, eventually};
 use crate::cluster::Cluster;
 use crate::dev;
-use crate::process::{Ports, Process};
+use crate::process::{PortBlock, Process};
 
 /// Maximum number of open files of the node.
 const FILES_MAX: u64 = 200;
@@ -33,7 +33,8 @@ fn node_out_of_descriptors_refuses_new_clients() {
     limit_open_files(&cluster.nodes[at]);
     let leader = cluster.clients[at].clone();
     assert_eq!(leader.put("x", "before", 5_000).expect("it leads").status, 200);
-    let listeners: Vec<Asked> = (0..LISTENERS).map(|_| Asked::get(&leader, "/raft/events")).collect();
+    let listeners: Vec<PendingResponse> =
+        (0..LISTENERS).map(|_| PendingResponse::get(&leader, "/raft/events")).collect();
 
     let newcomer = || Client::new(leader.base());
     let refused = eventually("a newcomer is refused", || newcomer().put("x", "refused", 5_000).ok());
@@ -56,7 +57,7 @@ fn node_out_of_descriptors_refuses_new_clients() {
 /// operating system, so the node has to wait for the client.
 #[test]
 fn large_responses_arrive_complete_and_in_order() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 1);
     let values: Vec<String> = ('a'..='l').map(|letter| letter.to_string().repeat(1 << 20)).collect();
     for (at, value) in values.iter().enumerate() {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::client::{Asked, Client, eventually};
+use crate::client::{Client, PendingResponse, eventually};
 use crate::cluster::Cluster;
 use crate::oracle::Oracle;
 use crate::workload::{REGISTER, Workload, swaps_of};
@@ -111,7 +111,8 @@ fn paused_leader_serves_no_stale_read() {
         });
         // These requests are sent after the write was answered, so they must not return the old value. They wait in the
         // sockets of the paused node. When it resumes, it finds them before it can hear of the new leader.
-        let asked: Vec<Asked> = (0..4).map(|_| Asked::get(&cluster.clients[paused], "/kv/x?timeout_ms=5000")).collect();
+        let asked: Vec<PendingResponse> =
+            (0..4).map(|_| PendingResponse::get(&cluster.clients[paused], "/kv/x?timeout_ms=5000")).collect();
         cluster.nodes[paused].resume();
         for asked in asked {
             let answer = asked.answer();

@@ -4,9 +4,9 @@ use tempfile::TempDir;
 
 use crate::client::{Client, eventually};
 use crate::cluster::start_kv;
-use crate::process::{Ports, Process};
+use crate::process::{PortBlock, Process};
 
-fn args(dir: &TempDir, ports: &Ports, nodes: usize) -> Vec<String> {
+fn args(dir: &TempDir, ports: &PortBlock, nodes: usize) -> Vec<String> {
     let mut args: Vec<String> = ["dev"].map(str::to_owned).into();
     let mut option = |name: &str, value: String| args.extend([name.to_owned(), value]);
     option("--nodes", nodes.to_string());
@@ -19,7 +19,7 @@ fn args(dir: &TempDir, ports: &Ports, nodes: usize) -> Vec<String> {
 }
 
 /// Starts `raft-kv dev` with at most four nodes, and waits until they know a leader.
-pub(crate) fn start(dir: &TempDir, ports: &Ports, nodes: usize) -> (Process, Vec<Client>) {
+pub(crate) fn start(dir: &TempDir, ports: &PortBlock, nodes: usize) -> (Process, Vec<Client>) {
     let mut process = start_kv(args(dir, ports, nodes), &dir.path().join("dev.txt"));
     let clients: Vec<Client> = (0..nodes).map(|at| ports.client(at)).collect();
     eventually("it serves", || {
@@ -32,7 +32,7 @@ pub(crate) fn start(dir: &TempDir, ports: &Ports, nodes: usize) -> (Process, Vec
 
 #[test]
 fn dev_serves_through_every_node_and_keeps_its_data() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (mut process, nodes) = start(&dir, &ports, 3);
     let put = eventually("a write is accepted", || nodes[0].put("x", "3", 5000).ok().filter(|put| put.status == 200));
     assert!(put.json()["index"].is_u64() && put.json()["previous"].is_null(), "{put:?}");
@@ -50,7 +50,7 @@ fn dev_serves_through_every_node_and_keeps_its_data() {
 
 #[test]
 fn dev_refuses_changed_node_count_on_same_data() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (mut process, _) = start(&dir, &ports, 1);
     assert!(process.terminate().success());
     let mut process = start_kv(args(&dir, &ports, 3), &dir.path().join("dev.txt"));
@@ -60,11 +60,11 @@ fn dev_refuses_changed_node_count_on_same_data() {
 
 #[test]
 fn dev_finds_its_nodes_again_on_other_ports() {
-    let (dir, before) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, before) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (mut process, nodes) = start(&dir, &before, 3);
     assert_eq!(nodes[1].put("x", "3", 20_000).expect("an answer").status, 200);
     assert!(process.terminate().success());
-    let after = Ports::reserve();
+    let after = PortBlock::reserve();
     let (_process, nodes) = start(&dir, &after, 3);
     assert_eq!(nodes[0].get("x", 20_000).expect("an answer").text, "3");
 }

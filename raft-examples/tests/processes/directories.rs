@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::client::eventually;
 use crate::cluster::{Cluster, start_kv};
-use crate::process::Ports;
+use crate::process::PortBlock;
 
 /// Replaces the value of an option.
 fn with(mut args: Vec<String>, option: &str, value: &str) -> Vec<String> {
@@ -54,7 +54,7 @@ fn wiped_directory_under_known_id_gets_no_vote() {
 #[test]
 fn second_process_on_the_same_directory_is_refused() {
     let mut cluster = Cluster::start(1);
-    let ports = Ports::reserve();
+    let ports = PortBlock::reserve();
     let args = with(cluster.args(0), "--listen", &ports.raft(0));
     let printed = refused(&cluster, with(args, "--http", &ports.http(0)));
     assert!(printed.contains("in use by another process"), "{printed}");
@@ -65,7 +65,7 @@ fn second_process_on_the_same_directory_is_refused() {
 #[test]
 fn port_in_use_is_reported_before_any_write() {
     let cluster = Cluster::start(1);
-    let ports = Ports::reserve();
+    let ports = PortBlock::reserve();
     let fresh = with(cluster.args(0), "--data-dir", &cluster.dir.path().join("fresh").display().to_string());
     let taken_raft = with(fresh.clone(), "--http", &ports.http(0));
     let taken_http = with(fresh, "--listen", &ports.raft(0));
@@ -93,7 +93,7 @@ fn file_in_place_of_the_directory_is_refused() {
     let cluster = Cluster::start(1);
     let file = cluster.dir.path().join("file");
     fs::write(&file, "not a directory").expect("the temporary directory");
-    let ports = Ports::reserve();
+    let ports = PortBlock::reserve();
     let args = with(cluster.args(0), "--data-dir", &file.display().to_string());
     let args = with(with(args, "--listen", &ports.raft(0)), "--http", &ports.http(0));
     let printed = refused(&cluster, args);

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use crate::client::{Client, eventually};
 use crate::cluster::Cluster;
-use crate::process::{Ports, Process};
+use crate::process::{PortBlock, Process};
 
 /// Returns the path of an example.
 fn program(name: &str) -> PathBuf {
@@ -80,7 +80,7 @@ fn remote_client_example_counts_across_processes() {
 
 #[test]
 fn chat_shows_every_line_at_every_node() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let addresses = [0, 1, 2].map(|at| ports.raft(at));
     let args = |id: usize| [vec![id.to_string()], addresses.to_vec()].concat();
     let mut nodes: Vec<Process> = (1..=3).map(|id| start(&program("remote_nodes"), &args(id), &dir)).collect();
@@ -103,7 +103,7 @@ fn web_example_reserves_each_seat_once() {
 
 /// Runs the web service as three processes, and stops one of them.
 pub(crate) fn seats_are_reserved_once(program: &Path) {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let addresses = [0, 1, 2].map(|at| ports.raft(at));
     let args = |id: usize| [vec![id.to_string(), "127.0.0.1:0".to_owned()], addresses.to_vec()].concat();
     let nodes = [1, 2, 3].map(|id| start(program, &args(id), &dir));

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::client::{Client, eventually};
 use crate::cluster::{Cluster, start_kv};
-use crate::process::{Ports, Process};
+use crate::process::{PortBlock, Process};
 use crate::raftctl::{done, objects, refused};
 
 fn is_unready_as(node: &Client, error: &str) -> Option<()> {
@@ -17,7 +17,7 @@ fn is_unready_as(node: &Client, error: &str) -> Option<()> {
 /// The same command on an empty directory serves nothing.
 #[test]
 fn init_founds_only_once() {
-    let (dir, ports) = (tempfile::tempdir().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (tempfile::tempdir().expect("a temporary directory"), PortBlock::reserve());
     let all = [0, 1, 2].map(|at| ports.raft(at)).join(",");
     let data_dir = |at: usize| dir.path().join(format!("data-{at}"));
     let mut nodes = [0, 1, 2].map(|at| {
@@ -92,7 +92,8 @@ fn separately_restored_nodes_are_not_ready() {
 /// Nodes 2 and 3 know only the address of node 1, and their logs have the old addresses of each other.
 #[test]
 fn members_that_all_move_find_each_other_through_a_third() {
-    let (dir, ports, moved) = (tempfile::tempdir().expect("a temporary directory"), Ports::reserve(), Ports::reserve());
+    let (dir, ports, moved) =
+        (tempfile::tempdir().expect("a temporary directory"), PortBlock::reserve(), PortBlock::reserve());
     let args = |at: usize, raft: String| {
         let (id, http, seed) = (at + 1, ports.http(at), ports.raft(0));
         let line = format!("node --id {id} --cluster test --listen {raft} --http {http} --join {seed} --data-dir");

@@ -3,17 +3,17 @@
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::client::{Answer, Asked, Client};
+use crate::client::{Client, PendingResponse, Response};
 use crate::dev;
-use crate::process::Ports;
+use crate::process::PortBlock;
 
-fn ask(node: &Client, method: &str, path: &str, body: &str) -> Answer {
+fn ask(node: &Client, method: &str, path: &str, body: &str) -> Response {
     node.send(method, path, body.as_bytes()).expect("an answer")
 }
 
 #[test]
 fn http_surface_is_as_documented() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 1);
     let node = &nodes[0];
     writes_and_reads(node);
@@ -75,11 +75,11 @@ fn metrics_and_events(node: &Client) {
         assert!(value.parse::<f64>().is_ok(), "{line}");
     }
 
-    let mut events = Asked::get(node, "/raft/events");
+    let mut events = PendingResponse::get(node, "/raft/events");
     // The stream begins with the node's status. After that has arrived, the stream contains every later event.
-    let begin = events.hear(r#""event":"status""#);
+    let begin = events.read_response(r#""event":"status""#);
     assert_eq!(ask(node, "PUT", "/kv/heard", "x").status, 200);
-    let heard = begin + &events.hear(r#"data: {"event":"applied","#);
+    let heard = begin + &events.read_response(r#"data: {"event":"applied","#);
     assert!(heard.starts_with("HTTP/1.1 200") && heard.contains("text/event-stream"), "{heard}");
     let (_, first) = heard.split_once("data: ").expect("an event");
     assert!(first.starts_with(r#"{"event":"status","node_id":1,"#), "{heard}");
@@ -108,7 +108,7 @@ fn load_balancers_ask_with_head(node: &Client) {
     ];
     for path in paths {
         let request = format!("HEAD {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-        let answer = Asked::send(node, &request).answer();
+        let answer = PendingResponse::send(node, &request).answer();
         let (head, body) = answer.split_once("\r\n\r\n").expect("a head");
         assert!(head.starts_with("HTTP/1.1 200") && body.is_empty(), "{path}: {answer}");
     }
@@ -130,7 +130,7 @@ fn writes_and_reads(node: &Client) {
         (ask(node, "GET", "/kv/empty", "").status, ask(node, "GET", "/kv/empty", "").text),
         (200, String::new())
     );
-    let head = Asked::send(node, "HEAD /kv/empty HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").answer();
+    let head = PendingResponse::send(node, "HEAD /kv/empty HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").answer();
     assert!(head.starts_with("HTTP/1.1 200"), "{head}");
     // Keys with characters that a path cannot contain.
     assert_eq!(ask(node, "PUT", "/kv/a%2Fb%20%C3%A4", "slash").status, 200);
@@ -242,10 +242,10 @@ fn repeated_write(node: &Client) {
 
 fn missing_body(node: &Client) {
     let head = "PUT /kv/slow?timeout_ms=200 HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nx";
-    let answer = Asked::send(node, head).answer();
+    let answer = PendingResponse::send(node, head).answer();
     assert!(answer.starts_with("HTTP/1.1 408") && answer.contains("body_too_slow"), "{answer}");
     let head = "PUT /kv/slow HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999\r\n\r\n";
-    let answer = Asked::send(node, head).answer();
+    let answer = PendingResponse::send(node, head).answer();
     assert!(answer.starts_with("HTTP/1.1 413") && answer.contains("value_too_long"), "{answer}");
     assert_eq!(ask(node, "GET", "/kv/slow", "").status, 404);
 }

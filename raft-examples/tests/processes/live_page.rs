@@ -4,14 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_tests::raft_sim::{Recording, Run, attempt_recorded};
+use raft_tests::raft_sim::{Recording, RunConfig, attempt_recorded};
 use raft_tests::register::Register;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::client::{Client, eventually};
 use crate::dev;
-use crate::process::Ports;
+use crate::process::PortBlock;
 use crate::tab::Tab;
 
 /// What the page draws of each server: its role and term, the last entry of its log, and the last committed one.
@@ -64,7 +64,7 @@ fn choose(tab: &mut Tab, label: &str) {
 /// The picture equals the status of the nodes while a user stops them on the page.
 #[test]
 fn live_picture_matches_node_status() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 3);
     let Some(mut tab) = Tab::navigate(nodes[1].base(), 1280, 800) else { return };
     assert_eq!(nodes[0].put("x", "1", 20_000).expect("an answer").status, 200);
@@ -91,12 +91,12 @@ fn live_picture_matches_node_status() {
 
 #[test]
 fn simulation_recording_plays_forward_and_back() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 1);
     let Some(mut tab) = Tab::navigate(nodes[0].base(), 1280, 800) else { return };
     let file = dir.path().join("run.jsonl");
     let faults = "crash,loss".parse().expect("kinds of faults");
-    let run = Run { nodes: 3, groups: 1, lasting: Duration::from_secs(3), faults, ..Run::of(5) };
+    let run = RunConfig { nodes: 3, groups: 1, lasting: Duration::from_secs(3), faults, ..RunConfig::of(5) };
     let recording = Arc::new(Recording::create(&file, "a test").expect("a file"));
     assert!(attempt_recorded::<Register>(&run, false, Some(Arc::clone(&recording))).failed.is_none());
     recording.finish().expect("there is room");

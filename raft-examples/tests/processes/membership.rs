@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::client::{Client, eventually};
 use crate::cluster::Cluster;
-use crate::process::Ports;
+use crate::process::PortBlock;
 use crate::writers::Writers;
 
 /// Sends a write to one node after another, as long as it certainly was not applied. Any other failure fails the test.
@@ -44,7 +44,7 @@ fn cluster_adds_pending_nodes_if_allowed() {
 fn moved_members_address_is_recorded_in_log() {
     let mut cluster = Cluster::start(3);
     let at = (cluster.settled() + 1) % 3;
-    let (old, ports) = (cluster.raft_address(at), Ports::reserve());
+    let (old, ports) = (cluster.raft_address(at), PortBlock::reserve());
     let args = cluster.args(at).iter().map(|arg| arg.replace(&old, &ports.raft(0))).collect();
     cluster.nodes[at].terminate();
     cluster.nodes[at].restart_with(args);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use crate::client::{Answer, NoAnswer};
+use crate::client::{NoResponse, Response};
 
 /// What the responses tell about the outcome of a write. No other write uses the same value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,8 +28,8 @@ pub(crate) struct Oracle {
 
 impl Oracle {
     /// Records the response to a `PUT` of a new key.
-    pub(crate) fn put(&mut self, key: &str, answer: Result<Answer, NoAnswer>) {
-        if answer.as_ref().err() == Some(&NoAnswer::NotSent) {
+    pub(crate) fn put(&mut self, key: &str, answer: Result<Response, NoResponse>) {
+        if answer.as_ref().err() == Some(&NoResponse::NotSent) {
             return;
         }
         let fate = self.outcome_of(answer.as_ref().ok());
@@ -42,20 +42,20 @@ impl Oracle {
     }
 
     /// Records the response to a compare-and-swap with a new value that is used only once.
-    pub(crate) fn swap(&mut self, value: &str, answer: Result<Answer, NoAnswer>) {
+    pub(crate) fn swap(&mut self, value: &str, answer: Result<Response, NoResponse>) {
         let fate = match &answer {
             Ok(answer) if answer.status == 409 => {
                 assert_ne!(answer.json()["current"], value, "refused by its own first application: applied twice");
                 WriteOutcome::Refused
             }
             Ok(answer) => self.outcome_of(Some(answer)),
-            Err(NoAnswer::NotSent) => return,
-            Err(NoAnswer::Unknown) => WriteOutcome::Unknown,
+            Err(NoResponse::NotSent) => return,
+            Err(NoResponse::Unknown) => WriteOutcome::Unknown,
         };
         assert_eq!(self.swaps.insert(value.to_owned(), fate), None, "a value is used once");
     }
 
-    fn outcome_of(&mut self, answer: Option<&Answer>) -> WriteOutcome {
+    fn outcome_of(&mut self, answer: Option<&Response>) -> WriteOutcome {
         match answer {
             None => WriteOutcome::Unknown,
             Some(answer) if answer.status == 200 => {
@@ -111,8 +111,8 @@ impl Oracle {
 mod proof {
     use super::*;
 
-    fn answer(status: u16, text: &str) -> Result<Answer, NoAnswer> {
-        Ok(Answer { status, text: text.to_owned() })
+    fn answer(status: u16, text: &str) -> Result<Response, NoResponse> {
+        Ok(Response { status, text: text.to_owned() })
     }
 
     #[test]
@@ -163,8 +163,8 @@ mod proof {
     #[test]
     fn unknown_write_may_or_may_not_be_applied() {
         let mut oracle = Oracle::default();
-        oracle.put("k", Err(NoAnswer::Unknown));
-        oracle.put("gone", Err(NoAnswer::NotSent));
+        oracle.put("k", Err(NoResponse::Unknown));
+        oracle.put("gone", Err(NoResponse::NotSent));
         oracle.check_read("k", None);
         oracle.check_read("k", Some("k"));
         assert_eq!((oracle.acknowledged(), oracle.once.len()), (0, 1));

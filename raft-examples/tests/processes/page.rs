@@ -7,14 +7,14 @@ use std::process::Command;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::client::{Answer, Asked, Client, eventually};
+use crate::client::{Client, PendingResponse, Response, eventually};
 use crate::cluster::Cluster;
-use crate::process::{Ports, spawn};
+use crate::process::{PortBlock, spawn};
 use crate::{dev, raftctl};
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
-fn act(node: &Client, act: &str, id: u64) -> Answer {
+fn act(node: &Client, act: &str, id: u64) -> Response {
     let body = json!({ "act": act, "node": id }).to_string();
     node.send_with("POST", "/raft/chaos", body.as_bytes(), &[JSON]).expect("an answer")
 }
@@ -39,10 +39,10 @@ fn leader_among(nodes: &[Client], ids: &[u64], term: u64) -> u64 {
 
 #[test]
 fn every_dev_node_serves_page_and_lists_peers() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 3);
     for node in &nodes {
-        let answer = Asked::get(node, "/").answer();
+        let answer = PendingResponse::get(node, "/").answer();
         let (head, page) = answer.split_once("\r\n\r\n").expect("a head");
         let head = head.to_lowercase();
         assert!(head.starts_with("http/1.1 200") && page.starts_with("<!doctype html>"), "{head}");
@@ -54,16 +54,16 @@ fn every_dev_node_serves_page_and_lists_peers() {
     // The page of one node may read the other nodes, but a foreign page may not.
     let origin =
         format!("GET /raft/status HTTP/1.1\r\nHost: x\r\nConnection: close\r\nOrigin: {}\r\n\r\n", nodes[0].base());
-    let answer = Asked::send(&nodes[1], &origin).answer().to_lowercase();
+    let answer = PendingResponse::send(&nodes[1], &origin).answer().to_lowercase();
     assert!(answer.contains(&format!("access-control-allow-origin: {}\r\n", nodes[0].base())), "{answer}");
     let stranger = origin.replace(nodes[0].base(), "http://evil.example");
-    let answer = Asked::send(&nodes[1], &stranger).answer().to_lowercase();
+    let answer = PendingResponse::send(&nodes[1], &stranger).answer().to_lowercase();
     assert!(!answer.contains("access-control"), "{answer}");
 }
 
 #[test]
 fn page_can_stop_pause_and_isolate_dev_nodes() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (mut process, nodes) = dev::start(&dir, &ports, 3);
     let mut leader = leader_among(&nodes, &[1, 2, 3], 0);
     for (harm, repair) in [("stop", "resume"), ("pause", "unpause"), ("isolate", "heal")] {
@@ -141,7 +141,7 @@ fn lines(file: &Path) -> Vec<Value> {
 
 #[test]
 fn recording_covers_all_nodes_and_ends_on_ctrl_c() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 3);
     let file = dir.path().join("incident.jsonl");
     let record = |args: &[&str]| spawn(raftctl::command(&["--node", nodes[1].base(), "record"]).arg(&file).args(args));

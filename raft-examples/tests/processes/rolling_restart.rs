@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::client::{Client, NoAnswer, eventually};
+use crate::client::{Client, NoResponse, eventually};
 use crate::cluster::Cluster;
 use crate::writers::Writers;
 
@@ -22,7 +22,7 @@ pub(crate) fn write(clients: &[Client], writer: usize, turn: usize, key: &str) {
                     assert_eq!(was["error"], json!("shutting_down"), "a write failed: {answer:?}");
                     assert!(!answer.maybe_applied(), "a node that stops takes nothing it cannot answer: {answer:?}");
                 }
-                Err(NoAnswer::NotSent | NoAnswer::Unknown) => {}
+                Err(NoResponse::NotSent | NoResponse::Unknown) => {}
             }
         }
         None

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::client::{Client, eventually};
 use crate::cluster::start_kv;
-use crate::process::{Ports, spawn};
+use crate::process::{PortBlock, spawn};
 use crate::tab::Tab;
 
 fn raftctl(args: &[&str], token_file: Option<&Path>) -> Output {
@@ -18,7 +18,7 @@ fn raftctl(args: &[&str], token_file: Option<&Path>) -> Output {
 
 #[test]
 fn node_configured_by_file_requires_token() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let file = |name: &str| dir.path().join(name);
     let tokens = file("tokens");
     let token_of = |role: &str| {
@@ -71,7 +71,7 @@ fn node_configured_by_file_requires_token() {
 
 #[test]
 fn client_certificate_replaces_token_over_https() {
-    let (dir, ports) = (TempDir::new().expect("a temporary directory"), Ports::reserve());
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let file = |name: &str| dir.path().join(name).display().to_string();
     for args in ["ca", "node 1 --cluster demo", "client ada --cluster demo"] {
         let (args, place) = (args.split(' ').collect::<Vec<_>>(), file(""));

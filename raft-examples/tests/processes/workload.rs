@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use crate::client::{Client, NoAnswer, eventually};
+use crate::client::{Client, NoResponse, eventually};
 use crate::oracle::Oracle;
 
 /// The key that all clients change with compare-and-swap.
@@ -63,7 +63,7 @@ fn write(writer: usize, clients: &[Client], stop: &AtomicBool, oracle: &Mutex<Or
         let client = &clients[(writer + turn) % clients.len()];
         let key = format!("w{writer}-{turn}");
         let answer = client.put(&key, &key, TIMEOUT_MS);
-        if answer.as_ref().err() == Some(&NoAnswer::NotSent) {
+        if answer.as_ref().err() == Some(&NoResponse::NotSent) {
             // No process listens at this address. Leave the processor to the processes that are starting.
             std::thread::sleep(Duration::from_millis(5));
             continue;

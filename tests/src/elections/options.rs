@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use super::trial::Network;
+use super::trial::NetworkDelays;
 
 /// Measures how long five servers have no leader after it crashes, for several ranges of election timeouts: Figure 16
 /// of the Raft paper (§9.3), with the core of raft-actor in simulated time. The same seed gives the same results on
@@ -51,7 +51,7 @@ Examples:
 
 impl Options {
     /// Returns the travel times of messages.
-    pub fn network(&self) -> Network {
-        Network::new(Duration::from_millis(self.broadcast_ms), self.request_percent)
+    pub fn network(&self) -> NetworkDelays {
+        NetworkDelays::new(Duration::from_millis(self.broadcast_ms), self.request_percent)
     }
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use super::{Line, Network, Options, Summary, Variant, main, measure};
+use super::{Experiment, NetworkDelays, Options, Summary, Variant, main, measure};
 
 const BROADCAST: Duration = Duration::from_millis(15);
 
 fn measured(timeouts_ms: (u64, u64), variant: Variant) -> Summary {
-    measure(&Line { timeouts_ms, variant }, &Network::new(BROADCAST, 20), 1, 50)
+    measure(&Experiment { timeouts_ms, variant }, &NetworkDelays::new(BROADCAST, 20), 1, 50)
 }
 
 fn ms(value: Option<Duration>) -> u128 {

@@ -11,7 +11,7 @@ use rand::rngs::ChaCha8Rng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::line::Line;
+use super::experiment::Experiment;
 
 /// Maximum duration of a trial.
 pub const CAP: Duration = Duration::from_secs(30);
@@ -23,7 +23,7 @@ const TERM: Term = Term::new(1);
 
 /// The travel times of messages. Each message draws its own, up to a fifth more or less than the mean.
 #[derive(Debug, Clone, Copy)]
-pub struct Network {
+pub struct NetworkDelays {
     /// The mean travel time of a request. It also applies to the heartbeat and to the notice that a connection was
     /// closed.
     pub request: Duration,
@@ -31,7 +31,7 @@ pub struct Network {
     pub reply: Duration,
 }
 
-impl Network {
+impl NetworkDelays {
     /// Creates a network with this broadcast time (§5.6). `request_percent` of it passes before the requests arrive.
     pub fn new(broadcast: Duration, request_percent: u64) -> Self {
         // The broadcast time is the round trip to the slowest of four servers, which takes about a tenth longer than
@@ -47,7 +47,7 @@ impl Network {
 /// The leader sends a last heartbeat to all members at the same time, and crashes before the next one is due. All logs
 /// have different lengths, so that two of the four survivors cannot be elected. Both is as in the paper, which aims for
 /// split votes. Disks take no time.
-pub fn trial(line: &Line, network: &Network, seed: u64) -> Option<Duration> {
+pub fn trial(line: &Experiment, network: &NetworkDelays, seed: u64) -> Option<Duration> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let heartbeat_us = line.timeouts_ms.0 * 1000 / 2;
     let crash = Time::from_micros(rng.random_range(0..heartbeat_us));
@@ -73,8 +73,8 @@ pub fn trial(line: &Line, network: &Network, seed: u64) -> Option<Duration> {
 }
 
 struct Cluster {
-    line: Line,
-    network: Network,
+    line: Experiment,
+    network: NetworkDelays,
     rng: ChaCha8Rng,
     servers: BTreeMap<NodeId, Raft>,
     /// Messages and notices by the time of their arrival. Simultaneous ones arrive in the order in which they were

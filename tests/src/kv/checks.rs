@@ -6,12 +6,12 @@ use raft_simulator::history::Key;
 use raft_simulator::linearizable;
 
 use super::client::Client;
-use super::load::{Record, name};
+use super::load::{LoadRecord, name};
 use crate::log_order;
 
 /// Returns everything that is wrong with the answers to the clients. They must be linearizable for each key, and all
 /// writes must have one common order, which is that of the log.
-pub fn wrong_answers(record: &Record) -> Vec<String> {
+pub fn wrong_answers(record: &LoadRecord) -> Vec<String> {
     let mut wrong = record.errors.clone();
     wrong.extend(linearizable::check(&record.operations).err().map(|refused| refused.to_string()));
     wrong.extend(log_order::check(&record.operations).err());
@@ -27,7 +27,7 @@ pub fn have_applied_all(nodes: &[Client]) -> bool {
 }
 
 /// Returns the keys whose values differ between the nodes. All nodes must have applied everything.
-pub fn differing_values(nodes: &[Client], record: &Record) -> Vec<String> {
+pub fn differing_values(nodes: &[Client], record: &LoadRecord) -> Vec<String> {
     let keys: BTreeSet<Key> = record.operations.iter().map(|operation| operation.key).collect();
     let differing = keys.into_iter().map(name).filter_map(|key| {
         let value = |node: &Client| {
@@ -48,7 +48,7 @@ mod tests {
     use crate::log_order::tests::put;
 
     fn wrong(history: &History) -> String {
-        wrong_answers(&Record { operations: history.operations().to_vec(), errors: Vec::new() }).concat()
+        wrong_answers(&LoadRecord { operations: history.operations().to_vec(), errors: Vec::new() }).concat()
     }
 
     #[test]

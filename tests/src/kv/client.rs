@@ -13,14 +13,14 @@ pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The response of a node.
 #[derive(Debug, Clone)]
-pub struct Answer {
+pub struct Response {
     /// The HTTP status.
     pub status: u16,
     /// The body.
     pub text: String,
 }
 
-impl Answer {
+impl Response {
     /// Returns the body as JSON, or `null` if it is not JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or(Value::Null)
@@ -37,14 +37,14 @@ impl Answer {
 
 /// The reasons for a missing response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NoAnswer {
+pub enum NoResponse {
     /// No process listened, so the request was not sent.
     NotSent,
     /// The connection broke or stayed silent, so the outcome of the request is unknown.
     Unknown,
 }
 
-impl From<ureq::Error> for NoAnswer {
+impl From<ureq::Error> for NoResponse {
     fn from(error: ureq::Error) -> Self {
         match error {
             ureq::Error::Io(error) if error.kind() == ErrorKind::ConnectionRefused => Self::NotSent,
@@ -82,7 +82,7 @@ impl Client {
     }
 
     /// Sends a request, and waits for the response.
-    pub fn send(&self, method: &str, path: &str, body: &[u8]) -> Result<Answer, NoAnswer> {
+    pub fn send(&self, method: &str, path: &str, body: &[u8]) -> Result<Response, NoResponse> {
         self.send_with(method, path, body, &[])
     }
 
@@ -93,45 +93,45 @@ impl Client {
         path: &str,
         body: &[u8],
         headers: &[(&str, &str)],
-    ) -> Result<Answer, NoAnswer> {
+    ) -> Result<Response, NoResponse> {
         let mut request = Request::builder().method(method).uri(format!("{}{path}", self.base));
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
         let request = request.body(body.to_vec()).expect("a valid request");
         let mut response = self.agent.run(request)?;
-        let text = response.body_mut().read_to_string().map_err(|_| NoAnswer::Unknown)?;
-        Ok(Answer { status: response.status().as_u16(), text })
+        let text = response.body_mut().read_to_string().map_err(|_| NoResponse::Unknown)?;
+        Ok(Response { status: response.status().as_u16(), text })
     }
 
     /// Writes a key.
-    pub fn put(&self, key: &str, value: &str, timeout_ms: u64) -> Result<Answer, NoAnswer> {
+    pub fn put(&self, key: &str, value: &str, timeout_ms: u64) -> Result<Response, NoResponse> {
         self.send("PUT", &format!("/kv/{key}?timeout_ms={timeout_ms}"), value.as_bytes())
     }
 
     /// Reads a key linearizably.
-    pub fn get(&self, key: &str, timeout_ms: u64) -> Result<Answer, NoAnswer> {
+    pub fn get(&self, key: &str, timeout_ms: u64) -> Result<Response, NoResponse> {
         self.send("GET", &format!("/kv/{key}?timeout_ms={timeout_ms}"), b"")
     }
 
     /// Reads a key from the state of this node.
-    pub fn get_stale(&self, key: &str) -> Result<Answer, NoAnswer> {
+    pub fn get_stale(&self, key: &str) -> Result<Response, NoResponse> {
         self.send("GET", &format!("/kv/{key}?consistency=stale"), b"")
     }
 
     /// Writes a key if it has the expected value.
-    pub fn cas(&self, key: &str, expect: Option<&str>, value: &str, timeout_ms: u64) -> Result<Answer, NoAnswer> {
+    pub fn cas(&self, key: &str, expect: Option<&str>, value: &str, timeout_ms: u64) -> Result<Response, NoResponse> {
         let body = serde_json::json!({ "expect": expect, "value": value }).to_string();
         self.send("POST", &format!("/kv/{key}/cas?timeout_ms={timeout_ms}"), body.as_bytes())
     }
 
     /// Returns the status of the node.
-    pub fn status(&self) -> Result<Value, NoAnswer> {
+    pub fn status(&self) -> Result<Value, NoResponse> {
         let answer = self.send("GET", "/raft/status", b"")?;
         if answer.status == 408 {
             // The test has paused the process after it accepted the connection. When the process continued, the time
             // for receiving the request had passed, so it refused the request.
-            return Err(NoAnswer::Unknown);
+            return Err(NoResponse::Unknown);
         }
         assert_eq!(answer.status, 200, "the status is always answered: {answer:?}");
         Ok(answer.json())
@@ -139,11 +139,11 @@ impl Client {
 }
 
 /// A request that has been sent. Its response is read later.
-pub struct Asked {
+pub struct PendingResponse {
     stream: TcpStream,
 }
 
-impl Asked {
+impl PendingResponse {
     /// Sends a `GET`. Returns when the operating system has the request, even if the node does not read it yet.
     pub fn get(node: &Client, path: &str) -> Self {
         Self::send(node, &format!("GET {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n"))
@@ -159,7 +159,7 @@ impl Asked {
     }
 
     /// Reads from an endless response, such as a stream of events, until it contains `part`.
-    pub fn hear(&mut self, part: &str) -> String {
+    pub fn read_response(&mut self, part: &str) -> String {
         let (mut answer, mut buffer) = (Vec::new(), [0; 4096]);
         loop {
             let text = String::from_utf8_lossy(&answer);

@@ -11,7 +11,7 @@ use raft_simulator::history::{Action, Answer as Told, History, Key, Operation, O
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::client::{Answer, Client, DEADLINE, NoAnswer, eventually};
+use super::client::{Client, DEADLINE, NoResponse, Response, eventually};
 
 /// Number of operations of each client after which they use new keys, so that the history of each key stays short.
 const OPERATIONS_PER_KEYS: u64 = 4_000;
@@ -22,7 +22,7 @@ const ATTEMPTS_BYTES_MAX: usize = 1_000;
 
 /// What the clients do.
 #[derive(Debug, Clone, Copy)]
-pub struct Plan {
+pub struct LoadPlan {
     /// Number of clients. Each sends one request at a time.
     pub clients: u64,
     /// Number of keys in use at a time. With few keys, the clients conflict often.
@@ -42,46 +42,46 @@ pub struct Plan {
 
 /// The running clients.
 pub struct Load {
-    shared: Arc<Shared>,
+    shared: Arc<LoadState>,
     threads: Vec<JoinHandle<()>>,
 }
 
-struct Shared {
-    plan: Plan,
+struct LoadState {
+    plan: LoadPlan,
     stop: AtomicBool,
     first_key: AtomicU64,
     next_value: AtomicU64,
-    book: Mutex<Book>,
+    book: Mutex<OperationLog>,
     /// All times in the history are counted from this moment.
     started: Instant,
 }
 
 /// Everything that the clients have recorded.
 #[derive(Debug, Default)]
-struct Book {
+struct OperationLog {
     history: History,
-    lap: Lap,
+    lap: IntervalStats,
     errors: Vec<String>,
 }
 
-/// What the clients did since the last call of [`Load::lap`].
+/// What the clients did since the last call of [`Load::take_interval`].
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Lap {
+pub(crate) struct IntervalStats {
     pub(crate) writes: u64,
     pub(crate) reads: u64,
-    pub(crate) longest_write: Wait,
-    pub(crate) longest_read: Wait,
+    pub(crate) longest_write: OperationLatency,
+    pub(crate) longest_read: OperationLatency,
 }
 
 /// How long an operation took with all its attempts, and what each node said.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Wait {
+pub(crate) struct OperationLatency {
     pub(crate) took: Duration,
     pub(crate) attempts: String,
 }
 
 /// The complete record of all clients.
-pub struct Record {
+pub struct LoadRecord {
     /// All operations, with their times and outcomes.
     pub operations: Vec<Operation>,
     /// The operations that got a senseless response, or none despite all retries.
@@ -90,9 +90,9 @@ pub struct Record {
 
 impl Load {
     /// Starts clients that use all nodes.
-    pub fn start(nodes: &[Client], plan: Plan) -> Self {
+    pub fn start(nodes: &[Client], plan: LoadPlan) -> Self {
         let (stop, first_key, book) = Default::default();
-        let shared = Arc::new(Shared { plan, stop, first_key, next_value: 1.into(), book, started: Instant::now() });
+        let shared = Arc::new(LoadState { plan, stop, first_key, next_value: 1.into(), book, started: Instant::now() });
         let threads = (0..plan.clients).map(|number| {
             let worker = Worker::new(number, nodes, &shared);
             thread::spawn(move || worker.run())
@@ -106,13 +106,13 @@ impl Load {
     }
 
     /// Returns what the clients did since the last call.
-    pub(crate) fn lap(&self) -> Lap {
-        std::mem::take(&mut self.shared.book().lap)
+    pub(crate) fn take_interval(&self) -> IntervalStats {
+        std::mem::take(&mut self.shared.operation_log().lap)
     }
 
     /// Returns the number of acknowledged writes in this lap, which is the whole run unless laps are taken.
     pub fn writes(&self) -> u64 {
-        self.shared.book().lap.writes
+        self.shared.operation_log().lap.writes
     }
 
     /// Waits until some more writes have been acknowledged.
@@ -123,32 +123,32 @@ impl Load {
 
     /// Returns a line with the numbers of operations, acknowledged writes and unknown outcomes so far.
     pub fn summary(&self) -> String {
-        let book = self.shared.book();
+        let book = self.shared.operation_log();
         let operations = book.history.operations();
         let unknown = operations.iter().filter(|operation| operation.outcome == Outcome::Unknown).count();
         format!("{} operations, {} writes acknowledged, {unknown} outcomes unknown", operations.len(), book.lap.writes)
     }
 
     /// Lets the clients finish their last operations, and then reads every key once more.
-    pub fn stop(self, nodes: &[Client]) -> Record {
+    pub fn stop(self, nodes: &[Client]) -> LoadRecord {
         self.shared.stop.store(true, Ordering::Relaxed);
         let panicked = self.threads.into_iter().filter_map(|thread| thread.join().err()).count();
         let mut reader = Worker::new(u64::MAX, nodes, &self.shared);
         let keys = self.shared.first_key.load(Ordering::Relaxed) + self.shared.plan.keys;
         // Stop at the first error, because each further one could take a minute.
-        for key in (0..keys).take_while(|_| self.shared.book().errors.is_empty()) {
+        for key in (0..keys).take_while(|_| self.shared.operation_log().errors.is_empty()) {
             reader.execute(key, Action::Get, true);
         }
-        let mut book = self.shared.book();
+        let mut book = self.shared.operation_log();
         if panicked > 0 {
             book.errors.push(format!("{panicked} clients panicked"));
         }
-        Record { operations: book.history.operations().to_vec(), errors: std::mem::take(&mut book.errors) }
+        LoadRecord { operations: book.history.operations().to_vec(), errors: std::mem::take(&mut book.errors) }
     }
 }
 
-impl Shared {
-    fn book(&self) -> MutexGuard<'_, Book> {
+impl LoadState {
+    fn operation_log(&self) -> MutexGuard<'_, OperationLog> {
         self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -165,7 +165,7 @@ impl Shared {
 struct Worker {
     number: u64,
     nodes: Vec<Client>,
-    shared: Arc<Shared>,
+    shared: Arc<LoadState>,
     chance: StdRng,
     /// The last value that this client saw for each key.
     seen: BTreeMap<Key, Option<Value>>,
@@ -174,7 +174,7 @@ struct Worker {
 }
 
 impl Worker {
-    fn new(number: u64, nodes: &[Client], shared: &Arc<Shared>) -> Self {
+    fn new(number: u64, nodes: &[Client], shared: &Arc<LoadState>) -> Self {
         let nodes =
             nodes.iter().map(|node| node.impatient(Duration::from_millis(2 * shared.plan.timeout_ms))).collect();
         let chance = StdRng::seed_from_u64(shared.plan.seed.wrapping_add(number));
@@ -212,7 +212,7 @@ impl Worker {
     fn execute(&mut self, key: Key, action: Action, retries: bool) {
         let is_write = action != Action::Get;
         self.sequence += u64::from(is_write);
-        let id = self.shared.book().history.called(self.number, key, action, self.shared.now_us());
+        let id = self.shared.operation_log().history.called(self.number, key, action, self.shared.now_us());
         let begun = Instant::now();
         let mut attempts = String::new();
         let mut node = self.chance.random_range(0..self.nodes.len());
@@ -224,9 +224,9 @@ impl Worker {
                 let _ = write!(attempts, "node {} after {} ms: {answer:?}; ", node + 1, sent.elapsed().as_millis());
             }
             let outcome = match &answer {
-                Ok(answer) => meaning(action, answer),
-                Err(NoAnswer::NotSent) => Some(Outcome::Failed),
-                Err(NoAnswer::Unknown) => Some(Outcome::Unknown),
+                Ok(answer) => outcome_of(action, answer),
+                Err(NoResponse::NotSent) => Some(Outcome::Failed),
+                Err(NoResponse::Unknown) => Some(Outcome::Unknown),
             };
             match outcome {
                 None => break Err("an answer that makes no sense"),
@@ -237,9 +237,9 @@ impl Worker {
             }
             node = (node + 1) % self.nodes.len();
         };
-        let wait = Wait { took: begun.elapsed(), attempts };
+        let wait = OperationLatency { took: begun.elapsed(), attempts };
         let at_us = self.shared.now_us();
-        let mut book = self.shared.book();
+        let mut book = self.shared.operation_log();
         match outcome {
             Ok(outcome) => book.history.returned(id, at_us, outcome),
             Err(error) => book.errors.push(format!("client {}, {action}: {error}: {}", self.number, wait.attempts)),
@@ -258,7 +258,7 @@ impl Worker {
         }
     }
 
-    fn send(&self, node: usize, key: Key, action: Action) -> Result<Answer, NoAnswer> {
+    fn send(&self, node: usize, key: Key, action: Action) -> Result<Response, NoResponse> {
         let (method, route, body) = match action {
             Action::Get => ("GET", "", String::new()),
             Action::Put(value) => ("PUT", "", value.to_string()),
@@ -291,7 +291,7 @@ fn value_after(action: Action, told: Told) -> Option<Value> {
 }
 
 /// Returns the outcome that a response means for an operation, or `None` if the response does not fit.
-fn meaning(action: Action, answer: &Answer) -> Option<Outcome> {
+fn outcome_of(action: Action, answer: &Response) -> Option<Outcome> {
     let json = answer.json();
     let value_in = |field: &str| json[field].as_str().map(str::parse::<Value>).transpose().ok();
     let changed = |previous| Some(Told::Changed { index: Some(json["index"].as_u64()?), previous });
@@ -331,8 +331,8 @@ mod tests {
             (Action::Put(2), 503, r#"{"error":"no_leader","maybe_applied":false}"#, Some(Outcome::Failed)),
             (Action::Put(2), 200, "{}", None),
         ] {
-            let answer = Answer { status, text: text.to_owned() };
-            assert_eq!(meaning(action, &answer), meant, "{action} was answered {status} {text}");
+            let answer = Response { status, text: text.to_owned() };
+            assert_eq!(outcome_of(action, &answer), meant, "{action} was answered {status} {text}");
         }
     }
 }

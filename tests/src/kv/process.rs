@@ -171,13 +171,13 @@ pub fn node_args(id: usize, data_dir: &Path, raft: &str, http: &str, election_ti
 
 /// A block of neighbouring ports that no other test uses while this value exists, even if a node of this test is down
 /// and its port is free. The ports are below the range for outgoing connections.
-pub struct Ports {
+pub struct PortBlock {
     first: u16,
     /// Holds the port before the block. While it is bound, other tests use another block.
     _guard: TcpListener,
 }
 
-impl Ports {
+impl PortBlock {
     /// The number of ports in a reserved block.
     const COUNT: u16 = 11;
 

@@ -72,7 +72,7 @@ pub enum ListError {
 /// Why a mutation does not apply any more. The code has changed, and the mutation must be adapted.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum Misfit {
+pub enum StaleMutation {
     /// The source file that the mutation changes cannot be read.
     #[error("cannot read {file}: {source}")]
     Unreadable {
@@ -118,7 +118,7 @@ pub fn mutations(workspace: &Path) -> Result<Vec<Mutation>, ListError> {
 ///
 /// # Errors
 /// If the file with these changes cannot be read.
-pub fn without_second_opinion(workspace: &Path) -> Result<Vec<Mutation>, ListError> {
+pub fn disabled_self_checks(workspace: &Path) -> Result<Vec<Mutation>, ListError> {
     read(&workspace.join(LISTS), SECOND_OPINION)
 }
 
@@ -175,7 +175,7 @@ impl Replacement {
     ///
     /// # Errors
     /// If the lines to replace do not occur exactly once in `text`.
-    pub fn apply(&self, text: &str) -> Result<String, Misfit> {
+    pub fn apply(&self, text: &str) -> Result<String, StaleMutation> {
         let lines: Vec<&str> = text.lines().collect();
         let count = self.original.len();
         let is_here = |at: &usize| {
@@ -185,7 +185,7 @@ impl Replacement {
         let places: Vec<usize> = (0..lines.len()).filter(is_here).collect();
         let [place] = places[..] else {
             let (file, original) = (self.file.clone(), self.original.join("\n"));
-            return Err(Misfit::NotOnce { file, original, found: places.len() });
+            return Err(StaleMutation::NotOnce { file, original, found: places.len() });
         };
         let mutated = self.mutated.iter().map(String::as_str);
         let changed: Vec<&str> =
@@ -204,12 +204,12 @@ impl Mutation {
         &self,
         read: impl Fn(&str) -> io::Result<String>,
         changed: &mut BTreeMap<String, String>,
-    ) -> Result<(), Misfit> {
+    ) -> Result<(), StaleMutation> {
         for replacement in &self.replacements {
             let file = &replacement.file;
             let text = match changed.get(file) {
                 Some(text) => text.clone(),
-                None => read(file).map_err(|source| Misfit::Unreadable { file: file.clone(), source })?,
+                None => read(file).map_err(|source| StaleMutation::Unreadable { file: file.clone(), source })?,
             };
             changed.insert(file.clone(), replacement.apply(&text)?);
         }
@@ -253,7 +253,7 @@ flags --nodes 5
         let once = "fn f() {\n        a - b\n    }\nfn g() {}\n";
         assert_eq!(replacement.apply(once).expect("once"), "fn f() {\n    a + b\n}\nfn g() {}\n");
         for text in ["fn f() {}\n", &format!("{once}{once}")] {
-            assert!(matches!(replacement.apply(text), Err(Misfit::NotOnce { .. })), "{text}");
+            assert!(matches!(replacement.apply(text), Err(StaleMutation::NotOnce { .. })), "{text}");
         }
     }
 

@@ -7,17 +7,17 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::hunt::{Hunt, Outcome};
-use super::list::{ListError, Misfit, Mutation, mutations, without_second_opinion};
+use super::list::{ListError, Mutation, StaleMutation, disabled_self_checks, mutations};
 use super::options::Options;
 use super::report::{HEAD, Row};
-use super::workshop::{Workshop, WorkshopError};
+use super::search::{Outcome, SearchLimits};
 use super::workspace;
+use super::workspace_copy::{WorkspaceCopy, WorkspaceCopyError};
 
 /// Number of seeds that must pass without a mutation. Otherwise a failure would say nothing about a mutation.
 const BASELINE_SEEDS: u64 = 32;
 /// Time limit for a run of `raft-sim`. Even thousands of seeds take less time, so only an endless loop exceeds it.
-const PATIENCE: Duration = Duration::from_secs(3_600);
+const WAIT_MAX: Duration = Duration::from_secs(3_600);
 
 /// Why `raft-mutants` ends without results.
 #[derive(Debug, thiserror::Error)]
@@ -28,10 +28,10 @@ pub enum Error {
     List(#[from] ListError),
     /// A change that is combined with every mutation does not apply any more.
     #[error(transparent)]
-    Misfit(#[from] Misfit),
+    Misfit(#[from] StaleMutation),
     /// The copy of the workspace cannot be created or built.
     #[error(transparent)]
-    Workshop(#[from] WorkshopError),
+    Workshop(#[from] WorkspaceCopyError),
     /// The results cannot be written.
     #[error("cannot write what was found: {0}")]
     Write(#[from] io::Error),
@@ -58,22 +58,22 @@ pub enum Error {
 /// # Errors
 /// If the mutations cannot be tested, or the results cannot be written.
 pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
-    let wanted = wanted(options)?;
+    let wanted = selected_mutations(options)?;
     if options.list {
         for mutation in &wanted {
             writeln!(out, "{}\n    {}", mutation.name, mutation.breaks)?;
         }
         return Ok(ExitCode::SUCCESS);
     }
-    let beside = if options.second_opinion { Vec::new() } else { without_second_opinion(&workspace())? };
-    let mut workshop = Workshop::open(&workspace(), options.workshop.clone())?;
+    let beside = if options.second_opinion { Vec::new() } else { disabled_self_checks(&workspace())? };
+    let mut workshop = WorkspaceCopy::open(&workspace(), options.workshop.clone())?;
     if options.check {
         let broken = not_compiling(&wanted.iter().collect::<Vec<_>>(), &beside, &mut workshop)?;
         broken.iter().try_for_each(|complaint| writeln!(out, "{complaint}"))?;
         writeln!(out, "{} of {} mutations compile", wanted.len() - broken.len(), wanted.len())?;
         return Ok(if broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
-    let hunt = hunt(options);
+    let hunt = test_mutations(options);
     if !options.skip_baseline {
         eprintln!("building raft-sim without a mutation, and running {BASELINE_SEEDS} seeds");
         check_baseline(&mut workshop, &hunt, &beside)?;
@@ -84,7 +84,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     let begun = Instant::now();
     let mut rows = Vec::new();
     for mutation in wanted {
-        let row = try_out(mutation, &beside, &mut workshop, &hunt);
+        let row = test_mutation(mutation, &beside, &mut workshop, &hunt);
         if options.json {
             writeln!(out, "{}", row.to_json())?;
         } else {
@@ -98,7 +98,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     Ok(if rows.iter().all(Row::is_caught) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn wanted(options: &Options) -> Result<Vec<Mutation>, Error> {
+fn selected_mutations(options: &Options) -> Result<Vec<Mutation>, Error> {
     let mut all = mutations(&workspace())?;
     for name in &options.only {
         if !all.iter().any(|mutation| mutation.name.contains(name)) {
@@ -111,7 +111,7 @@ fn wanted(options: &Options) -> Result<Vec<Mutation>, Error> {
 
 /// Returns a complaint for each mutation that does not compile. Mutations of different lines are checked together, and
 /// a batch that fails is checked again in halves.
-fn not_compiling(all: &[&Mutation], beside: &[Mutation], workshop: &mut Workshop) -> Result<Vec<String>, Error> {
+fn not_compiling(all: &[&Mutation], beside: &[Mutation], workshop: &mut WorkspaceCopy) -> Result<Vec<String>, Error> {
     let (mut texts, mut batch, mut later, mut broken) = (BTreeMap::new(), Vec::new(), Vec::new(), Vec::new());
     for mutation in beside {
         mutation.apply(|file| workshop.original(file), &mut texts)?;
@@ -130,8 +130,8 @@ fn not_compiling(all: &[&Mutation], beside: &[Mutation], workshop: &mut Workshop
     workshop.change(&texts)?;
     let halves = match (workshop.check(), &batch[..]) {
         (Ok(()), _) => Vec::new(),
-        (Err(WorkshopError::DoesNotCompile(_)), [_, _, ..]) => batch.chunks(batch.len().div_ceil(2)).collect(),
-        (Err(error @ WorkshopError::DoesNotCompile(_)), [only]) => {
+        (Err(WorkspaceCopyError::DoesNotCompile(_)), [_, _, ..]) => batch.chunks(batch.len().div_ceil(2)).collect(),
+        (Err(error @ WorkspaceCopyError::DoesNotCompile(_)), [only]) => {
             broken.push(format!("{}: {error}", only.name));
             Vec::new()
         }
@@ -143,22 +143,22 @@ fn not_compiling(all: &[&Mutation], beside: &[Mutation], workshop: &mut Workshop
     Ok(broken)
 }
 
-fn hunt(options: &Options) -> Hunt {
+fn test_mutations(options: &Options) -> SearchLimits {
     let mut flags = vec!["--virtual-seconds".to_owned(), options.virtual_seconds.to_string()];
     if let Some(faults) = &options.faults {
         flags.extend(["--faults".to_owned(), faults.clone()]);
     }
-    Hunt { seeds_max: options.seeds_max, flags, patience: PATIENCE }
+    SearchLimits { seeds_max: options.seeds_max, flags, patience: WAIT_MAX }
 }
 
-fn check_baseline(workshop: &mut Workshop, hunt: &Hunt, beside: &[Mutation]) -> Result<(), Error> {
+fn check_baseline(workshop: &mut WorkspaceCopy, hunt: &SearchLimits, beside: &[Mutation]) -> Result<(), Error> {
     let mut texts = BTreeMap::new();
     for mutation in beside {
         mutation.apply(|file| workshop.original(file), &mut texts)?;
     }
     workshop.change(&texts)?;
     let program = workshop.build()?;
-    let hunt = Hunt { seeds_max: BASELINE_SEEDS, ..hunt.clone() };
+    let hunt = SearchLimits { seeds_max: BASELINE_SEEDS, ..hunt.clone() };
     match hunt.run(&program, &[]) {
         Outcome::Survived { .. } => Ok(()),
         Outcome::Caught { by, what, seeds } => Err(Error::Baseline { by, what, seed: seeds - 1 }),
@@ -166,13 +166,18 @@ fn check_baseline(workshop: &mut Workshop, hunt: &Hunt, beside: &[Mutation]) -> 
     }
 }
 
-fn try_out(mutation: Mutation, beside: &[Mutation], workshop: &mut Workshop, hunt: &Hunt) -> Row {
+fn test_mutation(mutation: Mutation, beside: &[Mutation], workshop: &mut WorkspaceCopy, hunt: &SearchLimits) -> Row {
     let begun = Instant::now();
     let outcome = outcome(&mutation, beside, workshop, hunt).unwrap_or_else(|reason| Outcome::Failed { reason });
     Row { mutation, outcome, took: begun.elapsed() }
 }
 
-fn outcome(mutation: &Mutation, beside: &[Mutation], workshop: &mut Workshop, hunt: &Hunt) -> Result<Outcome, String> {
+fn outcome(
+    mutation: &Mutation,
+    beside: &[Mutation],
+    workshop: &mut WorkspaceCopy,
+    hunt: &SearchLimits,
+) -> Result<Outcome, String> {
     let mut texts = BTreeMap::new();
     for each in beside.iter().chain([mutation]) {
         each.apply(|file| workshop.original(file), &mut texts)

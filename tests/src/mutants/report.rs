@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::hunt::Outcome;
 use super::list::Mutation;
+use super::search::Outcome;
 
 /// Maximum length of a violation's description in the table.
 const SHOWN_CHARS: usize = 160;

@@ -11,10 +11,10 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::counts::{Recorded, add, one};
-use super::frames::Frames;
-use super::link::{Orders, Shared};
-use super::{Cut, Flow, Weather};
+use super::counts::{AtomicCounts, add, increment};
+use super::frames::FrameTracker;
+use super::link::{LinkState, RequestedFaults};
+use super::{CutPoint, Flow, LinkFaults};
 
 /// Maximum number of bytes to read at a time.
 const PIECE_BYTES: usize = 16 << 10;
@@ -23,7 +23,7 @@ const PIECES_MAX: usize = 64;
 
 /// Why a connection ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum End {
+enum CloseReason {
     /// The test has requested a reset.
     Requested,
     /// The test has requested a reset at one end only.
@@ -38,12 +38,12 @@ enum End {
 
 /// The direction of data on a connection: from the node that opened it, or back to that node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Direction {
     There,
     Back,
 }
 
-impl Way {
+impl Direction {
     fn other(self) -> Self {
         match self {
             Self::There => Self::Back,
@@ -52,7 +52,7 @@ impl Way {
     }
 
     /// Returns the counter for the bytes that got through.
-    fn through(self, counts: &Recorded) -> &AtomicU64 {
+    fn forwarded_bytes(self, counts: &AtomicCounts) -> &AtomicU64 {
         match self {
             Self::There => &counts.there_bytes,
             Self::Back => &counts.back_bytes,
@@ -60,7 +60,7 @@ impl Way {
     }
 
     /// Returns the counter for the bytes that were dropped.
-    fn swallowed(self, counts: &Recorded) -> &AtomicU64 {
+    fn dropped_bytes(self, counts: &AtomicCounts) -> &AtomicU64 {
         match self {
             Self::There => &counts.swallowed_there_bytes,
             Self::Back => &counts.swallowed_back_bytes,
@@ -68,23 +68,23 @@ impl Way {
     }
 }
 
-impl Weather {
-    fn flow(&self, way: Way) -> Flow {
+impl LinkFaults {
+    fn flow(&self, way: Direction) -> Flow {
         match way {
-            Way::There => self.there,
-            Way::Back => self.back,
+            Direction::There => self.there,
+            Direction::Back => self.back,
         }
     }
 }
 
-impl Orders {
-    fn flow(&self, way: Way) -> Flow {
-        self.weather.flow(way)
+impl RequestedFaults {
+    fn flow(&self, way: Direction) -> Flow {
+        self.faults.flow(way)
     }
 }
 
 /// Data on its way from the reader of one direction to the writer.
-enum Piece {
+enum Chunk {
     Bytes(Vec<u8>),
     /// The sender has closed its direction of the connection.
     Close,
@@ -93,20 +93,20 @@ enum Piece {
 }
 
 pub(super) struct Connection {
-    shared: Arc<Shared>,
-    orders: watch::Receiver<Orders>,
+    shared: Arc<LinkState>,
+    orders: watch::Receiver<RequestedFaults>,
     /// The faults that the test had requested before this connection was opened. Those earlier resets do not affect it.
-    opened_at: Orders,
+    opened_at: RequestedFaults,
 }
 
 impl Connection {
-    pub(super) fn new(shared: Arc<Shared>, orders: watch::Receiver<Orders>) -> Self {
+    pub(super) fn new(shared: Arc<LinkState>, orders: watch::Receiver<RequestedFaults>) -> Self {
         let opened_at = *orders.borrow();
         Self { shared, orders, opened_at }
     }
 
     /// Forwards data between the two ends, until one of them or the test ends the connection.
-    pub(super) async fn carry(self, mut client: TcpStream) {
+    pub(super) async fn forward(self, mut client: TcpStream) {
         let opened = tokio::select! {
             biased;
             end = self.ended_by_test() => Err(end),
@@ -126,8 +126,8 @@ impl Connection {
             let (server_in, server_out) = server.split();
             let both = async {
                 tokio::try_join!(
-                    self.pump(Way::There, client_in, server_out),
-                    self.pump(Way::Back, server_in, client_out),
+                    self.pump(Direction::There, client_in, server_out),
+                    self.pump(Direction::Back, server_in, client_out),
                 )
             };
             tokio::select! {
@@ -141,53 +141,53 @@ impl Connection {
         reset_on_close(&client);
         reset_on_close(&server);
         drop(client);
-        if end == End::Abandoned {
+        if end == CloseReason::Abandoned {
             self.until(|orders| orders.resets != self.opened_at.resets).await;
         }
     }
 
-    async fn ended_by_test(&self) -> End {
-        let Orders { resets, abandons, .. } = self.opened_at;
+    async fn ended_by_test(&self) -> CloseReason {
+        let RequestedFaults { resets, abandons, .. } = self.opened_at;
         self.until(|orders| orders.resets != resets || orders.abandons != abandons).await;
-        if self.orders.borrow().resets != resets { End::Requested } else { End::Abandoned }
+        if self.orders.borrow().resets != resets { CloseReason::Requested } else { CloseReason::Abandoned }
     }
 
-    async fn until(&self, wanted: impl Fn(&Orders) -> bool) {
+    async fn until(&self, wanted: impl Fn(&RequestedFaults) -> bool) {
         let mut orders = self.orders.clone();
         let _orders = orders.wait_for(|orders| wanted(orders)).await.expect("the link owns the sender");
     }
 
     /// Connects to the target as soon as data can get there.
-    async fn open(&self, client: &mut TcpStream) -> Result<TcpStream, End> {
+    async fn open(&self, client: &mut TcpStream) -> Result<TcpStream, CloseReason> {
         let (mut reader, _) = client.split();
         self.first_passes(&mut reader).await?;
         match TcpStream::connect(self.shared.target).await {
             Ok(server) => Ok(server),
             Err(_) => {
-                one(&self.shared.counts.unreachable);
-                self.passes(Way::Back).await;
-                Err(End::Broken)
+                increment(&self.shared.counts.unreachable);
+                self.passes(Direction::Back).await;
+                Err(CloseReason::Broken)
             }
         }
     }
 
     /// Waits until data can get to the target. Returns an error if bytes were lost meanwhile.
-    async fn first_passes(&self, reader: &mut ReadHalf<'_>) -> Result<(), End> {
+    async fn first_passes(&self, reader: &mut ReadHalf<'_>) -> Result<(), CloseReason> {
         let mut lost = false;
         let mut orders = self.orders.clone();
         loop {
-            let flow = orders.borrow_and_update().flow(Way::There);
+            let flow = orders.borrow_and_update().flow(Direction::There);
             match flow {
-                Flow::Pass | Flow::Trickle { .. } | Flow::Delay(_) if lost => return Err(End::Gap),
+                Flow::Pass | Flow::Trickle { .. } | Flow::Delay(_) if lost => return Err(CloseReason::Gap),
                 Flow::Pass | Flow::Trickle { .. } | Flow::Delay(_) => return Ok(()),
                 Flow::Hold => orders.changed().await.expect("the link owns the sender"),
-                Flow::Swallow => lost |= self.swallow(Way::There, reader).await,
+                Flow::Swallow => lost |= self.discard(Direction::There, reader).await,
             }
         }
     }
 
     /// Drops all data as long as the test wants that. Returns whether there was any.
-    async fn swallow(&self, way: Way, reader: &mut ReadHalf<'_>) -> bool {
+    async fn discard(&self, way: Direction, reader: &mut ReadHalf<'_>) -> bool {
         let over = self.until(|orders| orders.flow(way) != Flow::Swallow);
         tokio::pin!(over);
         let mut buffer = vec![0; PIECE_BYTES];
@@ -200,7 +200,7 @@ impl Connection {
             };
             lost = true;
             match read {
-                Ok(bytes) if bytes > 0 => add(way.swallowed(&self.shared.counts), bytes),
+                Ok(bytes) if bytes > 0 => add(way.dropped_bytes(&self.shared.counts), bytes),
                 Ok(_) | Err(_) => {
                     // The sender has closed the connection. The notice of that is dropped like the data, so wait until
                     // data may pass again.
@@ -212,28 +212,28 @@ impl Connection {
     }
 
     /// Waits until data can pass in this direction.
-    async fn passes(&self, way: Way) {
+    async fn passes(&self, way: Direction) {
         self.until(|orders| orders.flow(way).passes()).await;
     }
 
     /// Forwards the bytes of one direction. Returns when that direction was closed in order.
-    async fn pump(&self, way: Way, reader: ReadHalf<'_>, writer: WriteHalf<'_>) -> Result<(), End> {
+    async fn pump(&self, way: Direction, reader: ReadHalf<'_>, writer: WriteHalf<'_>) -> Result<(), CloseReason> {
         let (pieces, to_write) = mpsc::channel(PIECES_MAX);
         tokio::try_join!(self.read(way, reader, pieces), self.write(way, writer, to_write)).map(drop)
     }
 
     async fn read(
         &self,
-        way: Way,
+        way: Direction,
         mut reader: ReadHalf<'_>,
-        pieces: mpsc::Sender<(Instant, Piece)>,
-    ) -> Result<(), End> {
+        pieces: mpsc::Sender<(Instant, Chunk)>,
+    ) -> Result<(), CloseReason> {
         let mut orders = self.orders.clone();
-        let mut cutter = Cutter::new(way);
+        let mut cutter = CutFinder::new(way);
         let mut buffer = vec![0; PIECE_BYTES];
         loop {
-            let Orders { weather, .. } = *orders.borrow_and_update();
-            let flow = weather.flow(way);
+            let RequestedFaults { faults, .. } = *orders.borrow_and_update();
+            let flow = faults.flow(way);
             let (room, delay, pause) = match flow {
                 Flow::Pass => (PIECE_BYTES, Duration::ZERO, Duration::ZERO),
                 Flow::Delay(delay) => (PIECE_BYTES, delay, Duration::ZERO),
@@ -242,9 +242,9 @@ impl Connection {
                     self.hold(&reader, &mut orders).await;
                     continue;
                 }
-                Flow::Swallow if self.swallow(way, &mut reader).await => {
+                Flow::Swallow if self.discard(way, &mut reader).await => {
                     self.passes(way).await;
-                    return Err(End::Gap);
+                    return Err(CloseReason::Gap);
                 }
                 Flow::Swallow => continue,
             };
@@ -258,16 +258,16 @@ impl Connection {
             };
             let Ok(bytes) = read else {
                 self.passes(way).await;
-                return Err(End::Broken);
+                return Err(CloseReason::Broken);
             };
-            let (bytes, last) = match (bytes, cutter.find(&buffer[..bytes], weather.cut)) {
-                (0, _) => (0, Some(Piece::Close)),
-                (_, Some(bytes)) => (bytes, Some(Piece::Cut)),
+            let (bytes, last) = match (bytes, cutter.find(&buffer[..bytes], faults.cut)) {
+                (0, _) => (0, Some(Chunk::Close)),
+                (_, Some(bytes)) => (bytes, Some(Chunk::Cut)),
                 (bytes, None) => (bytes, None),
             };
             let due = Instant::now() + delay;
             let is_last = last.is_some();
-            for piece in (bytes > 0).then(|| Piece::Bytes(buffer[..bytes].to_vec())).into_iter().chain(last) {
+            for piece in (bytes > 0).then(|| Chunk::Bytes(buffer[..bytes].to_vec())).into_iter().chain(last) {
                 // Sending fails only if the writing task has failed, and that ends the connection anyway.
                 let _ = pieces.send((due, piece)).await;
             }
@@ -281,71 +281,71 @@ impl Connection {
 
     fn count_piece(&self, flow: Flow) {
         match flow {
-            Flow::Trickle { .. } => one(&self.shared.counts.trickles),
-            Flow::Delay(_) => one(&self.shared.counts.delays),
+            Flow::Trickle { .. } => increment(&self.shared.counts.trickles),
+            Flow::Delay(_) => increment(&self.shared.counts.delays),
             Flow::Pass | Flow::Swallow | Flow::Hold => {}
         }
     }
 
-    async fn hold(&self, reader: &ReadHalf<'_>, orders: &mut watch::Receiver<Orders>) {
+    async fn hold(&self, reader: &ReadHalf<'_>, orders: &mut watch::Receiver<RequestedFaults>) {
         tokio::select! {
             biased;
             changed = orders.changed() => return changed.expect("the link owns the sender"),
-            _ = reader.readable() => one(&self.shared.counts.held),
+            _ = reader.readable() => increment(&self.shared.counts.held),
         }
         orders.changed().await.expect("the link owns the sender");
     }
 
     async fn write(
         &self,
-        way: Way,
+        way: Direction,
         mut writer: WriteHalf<'_>,
-        mut pieces: mpsc::Receiver<(Instant, Piece)>,
-    ) -> Result<(), End> {
+        mut pieces: mpsc::Receiver<(Instant, Chunk)>,
+    ) -> Result<(), CloseReason> {
         while let Some((due, piece)) = pieces.recv().await {
             tokio::time::sleep_until(due).await;
             let (written, bytes) = match piece {
-                Piece::Bytes(bytes) => (writer.write_all(&bytes).await, bytes.len()),
-                Piece::Close => (writer.shutdown().await, 0),
-                Piece::Cut => return Err(End::Cut),
+                Chunk::Bytes(bytes) => (writer.write_all(&bytes).await, bytes.len()),
+                Chunk::Close => (writer.shutdown().await, 0),
+                Chunk::Cut => return Err(CloseReason::Cut),
             };
             if written.is_err() {
                 // The receiver is gone. The sender learns that from a notice in the opposite direction, so wait until
                 // data can pass in that direction.
                 self.passes(way.other()).await;
-                return Err(End::Broken);
+                return Err(CloseReason::Broken);
             }
-            add(way.through(&self.shared.counts), bytes);
+            add(way.forwarded_bytes(&self.shared.counts), bytes);
         }
         Ok(())
     }
 }
 
-impl End {
-    fn count(self, shared: &Shared) {
+impl CloseReason {
+    fn count(self, shared: &LinkState) {
         match self {
-            Self::Requested => one(&shared.counts.resets),
-            Self::Abandoned => one(&shared.counts.abandoned),
-            Self::Cut => one(&shared.counts.cuts),
-            Self::Gap => one(&shared.counts.broken),
+            Self::Requested => increment(&shared.counts.resets),
+            Self::Abandoned => increment(&shared.counts.abandoned),
+            Self::Cut => increment(&shared.counts.cuts),
+            Self::Gap => increment(&shared.counts.broken),
             Self::Broken => {}
         }
     }
 }
 
 /// Finds the position in a stream at which the test wants the connection to be reset.
-struct Cutter {
-    frames: Option<Frames>,
+struct CutFinder {
+    frames: Option<FrameTracker>,
     /// The position at which the test wants the connection reset, and how many frames were complete when it asked.
-    asked: Option<(Cut, u64)>,
+    asked: Option<(CutPoint, u64)>,
 }
 
-impl Cutter {
-    fn new(way: Way) -> Self {
-        Self { frames: (way == Way::There).then(Frames::default), asked: None }
+impl CutFinder {
+    fn new(way: Direction) -> Self {
+        Self { frames: (way == Direction::There).then(FrameTracker::default), asked: None }
     }
 
-    fn find(&mut self, piece: &[u8], cut: Option<Cut>) -> Option<usize> {
+    fn find(&mut self, piece: &[u8], cut: Option<CutPoint>) -> Option<usize> {
         let frames = self.frames.as_mut()?;
         if self.asked.map(|(cut, _)| cut) != cut {
             self.asked = cut.map(|cut| (cut, frames.complete));

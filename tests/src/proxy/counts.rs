@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Counts events on one link, or on all links of a cluster together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Counts {
+pub struct LinkCounts {
     /// Connections accepted.
     pub accepted: u64,
     /// Connections reset because the node behind the proxy could not be reached.
@@ -39,17 +39,17 @@ macro_rules! recorded {
     ($($field:ident),* $(,)?) => {
         /// The same counters as atomic numbers, which all connections of a link can update.
         #[derive(Debug, Default)]
-        pub(super) struct Recorded {
+        pub(super) struct AtomicCounts {
             $(pub(super) $field: AtomicU64,)*
         }
 
-        impl Recorded {
-            pub(super) fn counts(&self) -> Counts {
-                Counts { $($field: self.$field.load(Ordering::Relaxed),)* }
+        impl AtomicCounts {
+            pub(super) fn counts(&self) -> LinkCounts {
+                LinkCounts { $($field: self.$field.load(Ordering::Relaxed),)* }
             }
         }
 
-        impl std::ops::AddAssign for Counts {
+        impl std::ops::AddAssign for LinkCounts {
             fn add_assign(&mut self, other: Self) {
                 $(self.$field += other.$field;)*
             }
@@ -63,7 +63,7 @@ recorded! {
 }
 
 /// Adds 1 to a counter.
-pub(super) fn one(counter: &AtomicU64) {
+pub(super) fn increment(counter: &AtomicU64) {
     add(counter, 1);
 }
 

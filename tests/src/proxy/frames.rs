@@ -1,12 +1,12 @@
 //! Finds the beginnings and ends of frames in a stream.
 
-use super::Cut;
+use super::CutPoint;
 
 const PREFIX_BYTES: usize = 4;
 
 /// Follows a stream of frames. Each frame begins with its length.
 #[derive(Debug, Default)]
-pub(super) struct Frames {
+pub(super) struct FrameTracker {
     /// Number of complete frames.
     pub(super) complete: u64,
     /// Number of bytes of the next frame so far, including its length field.
@@ -14,10 +14,10 @@ pub(super) struct Frames {
     prefix: [u8; PREFIX_BYTES],
 }
 
-impl Frames {
+impl FrameTracker {
     /// Advances through `chunk`, the next bytes of the stream, and stops at `cut`, the position of a requested reset.
     /// That position is counted after the first `since` frames. Returns its offset in `chunk`, if it lies there.
-    pub(super) fn follow(&mut self, chunk: &[u8], cut: Option<Cut>, since: u64) -> Option<usize> {
+    pub(super) fn follow(&mut self, chunk: &[u8], cut: Option<CutPoint>, since: u64) -> Option<usize> {
         for (at, byte) in chunk.iter().enumerate() {
             if cut.is_some_and(|cut| self.is_at(cut, since)) {
                 return Some(at);
@@ -27,7 +27,7 @@ impl Frames {
         None
     }
 
-    fn is_at(&self, cut: Cut, since: u64) -> bool {
+    fn is_at(&self, cut: CutPoint, since: u64) -> bool {
         let in_a_frame_to_cut = self.complete >= since + cut.frames && self.seen > 0;
         // A frame's length is unknown until its length field is complete. No frame ends before that, so the next byte
         // cannot be its last one then.
@@ -65,9 +65,9 @@ mod tests {
         for (cut, expected) in [((0, 1), 1), ((0, 4), 4), ((0, 100), 4), ((1, 3), 8), ((1, 5), 10), ((2, 6), 17)] {
             let (frames, bytes) = cut;
             for piece in 1..=STREAM.len() {
-                let (mut follower, mut before, mut found) = (Frames::default(), 0, None);
+                let (mut follower, mut before, mut found) = (FrameTracker::default(), 0, None);
                 for chunk in STREAM.chunks(piece) {
-                    found = follower.follow(chunk, Some(Cut { frames, bytes }), 0).map(|at| before + at);
+                    found = follower.follow(chunk, Some(CutPoint { frames, bytes }), 0).map(|at| before + at);
                     if found.is_some() {
                         break;
                     }
@@ -80,9 +80,9 @@ mod tests {
 
     #[test]
     fn frames_are_counted_from_cut_request() {
-        let mut frames = Frames::default();
+        let mut frames = FrameTracker::default();
         assert_eq!(frames.follow(&STREAM[..7], None, 0), None);
         assert_eq!(frames.complete, 1);
-        assert_eq!(frames.follow(&STREAM[7..], Some(Cut { frames: 1, bytes: 1 }), 1), Some(5));
+        assert_eq!(frames.follow(&STREAM[7..], Some(CutPoint { frames: 1, bytes: 1 }), 1), Some(5));
     }
 }

@@ -11,8 +11,8 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::connection::Connection;
-use super::counts::{Recorded, one};
-use super::{Counts, Weather};
+use super::counts::{AtomicCounts, increment};
+use super::{LinkCounts, LinkFaults};
 
 /// Maximum number of connections that wait to be accepted. It is larger than any burst of reconnects.
 const BACKLOG: i32 = 1024;
@@ -22,22 +22,22 @@ const RECEIVE_BUFFER_BYTES: usize = 32 << 10;
 /// The proxy for the connections that one node opens to another. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Link {
-    shared: Arc<Shared>,
+    shared: Arc<LinkState>,
 }
 
 /// The state that the handle, the listener and the connections share.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(super) struct LinkState {
     address: SocketAddr,
     pub(super) target: SocketAddr,
-    orders: watch::Sender<Orders>,
-    pub(super) counts: Recorded,
+    orders: watch::Sender<RequestedFaults>,
+    pub(super) counts: AtomicCounts,
 }
 
 /// The faults that the test has requested from a proxy link.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Orders {
-    pub(super) weather: Weather,
+pub(super) struct RequestedFaults {
+    pub(super) faults: LinkFaults,
     /// Number of times that the test has requested to reset all connections.
     pub(super) resets: u64,
     /// Number of times that the test has requested to abandon all connections; see [`Link::abandon`].
@@ -46,11 +46,11 @@ pub(super) struct Orders {
 
 impl Link {
     pub(super) fn open(runtime: &Handle, target: SocketAddr) -> io::Result<Self> {
-        let port = Port::reserve()?;
+        let port = ReservedPort::reserve()?;
         let listener = port.listen()?;
         let address = port.address;
-        let orders = watch::Sender::new(Orders::default());
-        let shared = Arc::new(Shared { address, target, orders, counts: Recorded::default() });
+        let orders = watch::Sender::new(RequestedFaults::default());
+        let shared = Arc::new(LinkState { address, target, orders, counts: AtomicCounts::default() });
         runtime.spawn(accept(Arc::clone(&shared), port, listener));
         Ok(Self { shared })
     }
@@ -61,10 +61,10 @@ impl Link {
     }
 
     /// Sets the behaviour of the link, also for open connections.
-    pub fn set(&self, weather: Weather) {
+    pub fn set(&self, faults: LinkFaults) {
         self.shared.orders.send_if_modified(|orders| {
-            let news = orders.weather != weather;
-            orders.weather = weather;
+            let news = orders.faults != faults;
+            orders.faults = faults;
             news
         });
     }
@@ -81,21 +81,21 @@ impl Link {
     }
 
     /// Returns the counters of this link's traffic and faults.
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> LinkCounts {
         self.shared.counts.counts()
     }
 }
 
 /// Reserves a port, so that no other process gets it while the link is not listening.
 #[derive(Debug)]
-struct Port {
+struct ReservedPort {
     address: SocketAddr,
     /// A socket that reserves the port, but never listens. If no other socket listens there, the kernel refuses
     /// connections.
     _guard: Socket,
 }
 
-impl Port {
+impl ReservedPort {
     fn reserve() -> io::Result<Self> {
         let guard = bound(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
         let address = guard.local_addr()?.as_socket().expect("an IPv4 socket has an address");
@@ -123,13 +123,13 @@ fn bound(address: SocketAddr) -> io::Result<Socket> {
 }
 
 /// Accepts connections until the runtime ends.
-async fn accept(shared: Arc<Shared>, port: Port, first: Socket) {
+async fn accept(shared: Arc<LinkState>, port: ReservedPort, first: Socket) {
     let mut orders = shared.orders.subscribe();
     let mut listener = Some(TcpListener::from_std(first.into()).expect("a listening socket"));
     loop {
-        let refuse = orders.borrow_and_update().weather.refuse;
+        let refuse = orders.borrow_and_update().faults.refuse;
         if refuse && listener.take().is_some() {
-            one(&shared.counts.deaf);
+            increment(&shared.counts.deaf);
         }
         if !refuse && listener.is_none() {
             let socket = port.listen().expect("the port is reserved");
@@ -144,8 +144,8 @@ async fn accept(shared: Arc<Shared>, port: Port, first: Socket) {
             accepted = listener.accept() => {
                 // If accepting fails, the connection was already closed again. Continue with the next one.
                 if let Ok((stream, _)) = accepted {
-                    one(&shared.counts.accepted);
-                    tokio::spawn(Connection::new(Arc::clone(&shared), orders.clone()).carry(stream));
+                    increment(&shared.counts.accepted);
+                    tokio::spawn(Connection::new(Arc::clone(&shared), orders.clone()).forward(stream));
                 }
             }
         }

@@ -4,22 +4,22 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 
-use super::{Counts, Link, Proxies, Weather};
+use super::{Link, LinkCounts, LinkFaults, ProxyRuntime};
 
 /// A link for every ordered pair of nodes. The nodes are numbered from 0.
 #[derive(Debug)]
-pub struct Mesh {
+pub struct ProxyMesh {
     links: BTreeMap<(usize, usize), Link>,
-    _proxies: Proxies,
+    _proxies: ProxyRuntime,
 }
 
-impl Mesh {
+impl ProxyMesh {
     /// Opens links between nodes that listen at `targets`.
     ///
     /// # Errors
     /// If there are no free ports.
     pub fn start(targets: &[SocketAddr]) -> io::Result<Self> {
-        let proxies = Proxies::start()?;
+        let proxies = ProxyRuntime::start()?;
         let mut links = BTreeMap::new();
         for from in 0..targets.len() {
             for (to, target) in targets.iter().enumerate().filter(|(to, _)| *to != from) {
@@ -44,20 +44,20 @@ impl Mesh {
     }
 
     /// Sets the behaviour of each link.
-    pub fn set(&self, weather: impl Fn(usize, usize) -> Weather) {
+    pub fn set(&self, faults: impl Fn(usize, usize) -> LinkFaults) {
         for (from, to, link) in self.links() {
-            link.set(weather(from, to));
+            link.set(faults(from, to));
         }
     }
 
     /// Ends the faults of all links.
-    pub fn calm(&self) {
-        self.set(|_, _| Weather::default());
+    pub fn heal(&self) {
+        self.set(|_, _| LinkFaults::default());
     }
 
     /// Returns the counters summed over all links.
-    pub fn counts(&self) -> Counts {
-        let mut sum = Counts::default();
+    pub fn counts(&self) -> LinkCounts {
+        let mut sum = LinkCounts::default();
         for link in self.links.values() {
             sum += link.counts();
         }

@@ -4,7 +4,7 @@
 //! node 1 --connects to--> link(1,2) --connects to--> node 2
 //! ```
 //! The sockets, the kernel and the code at both ends are real. Only the data between them is manipulated. The
-//! [`Weather`] of a link determines what happens to its connections. The test can change it at any time:
+//! [`LinkFaults`] of a link determines what happens to its connections. The test can change it at any time:
 //!
 //! | fault | how |
 //! |---|---|
@@ -13,12 +13,12 @@
 //! | temporary interruption | [`Flow::Hold`]: no data arrives until the link works again, then all of it |
 //! | slow reader | [`Flow::Trickle`] |
 //! | high latency | [`Flow::Delay`] |
-//! | connection refused | [`Weather::refuse`] |
-//! | RST | [`Link::reset`]; in the middle of a frame with [`Weather::cut`] |
+//! | connection refused | [`LinkFaults::refuse`] |
+//! | RST | [`Link::reset`]; in the middle of a frame with [`LinkFaults::cut`] |
 //!
 //! TCP never delivers data after a gap. So a connection that has lost bytes is reset as soon as its link works again,
 //! and the end of a connection is only forwarded if its data is. A fault counts when it has affected a connection
-//! ([`Counts`]), not when it is requested.
+//! ([`LinkCounts`]), not when it is requested.
 
 mod connection;
 mod counts;
@@ -34,9 +34,9 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-pub use counts::Counts;
+pub use counts::LinkCounts;
 pub use link::Link;
-pub use mesh::Mesh;
+pub use mesh::ProxyMesh;
 
 /// What happens to the bytes of one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -71,7 +71,7 @@ impl Flow {
 
 /// What a link does to its connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Weather {
+pub struct LinkFaults {
     /// What happens to data from the node that opens a connection to the node that accepts it.
     pub there: Flow,
     /// What happens to data in the opposite direction, from the accepting node.
@@ -79,10 +79,10 @@ pub struct Weather {
     /// Whether the kernel refuses new connections. Open ones continue.
     pub refuse: bool,
     /// Breaks connections in the middle of a frame.
-    pub cut: Option<Cut>,
+    pub cut: Option<CutPoint>,
 }
 
-impl Weather {
+impl LinkFaults {
     /// Returns a link behaviour that treats the data of both directions in the same way.
     pub fn both(flow: Flow) -> Self {
         Self { there: flow, back: flow, ..Self::default() }
@@ -95,14 +95,14 @@ impl Weather {
 
     /// Returns a behaviour that resets every connection after this number of complete frames and further bytes.
     pub fn cut(frames: u64, bytes: u64) -> Self {
-        Self { cut: Some(Cut { frames, bytes }), ..Self::default() }
+        Self { cut: Some(CutPoint { frames, bytes }), ..Self::default() }
     }
 }
 
 /// The position in a stream at which the proxy resets the connection. It counts the data from the connecting node since
 /// the test requested the reset, or since the connection was opened if that was later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Cut {
+pub struct CutPoint {
     /// Number of complete frames before the reset. Each frame begins with its length as a big-endian `u32`.
     pub frames: u64,
     /// Number of bytes of the next frame before the reset: at least one, and at most all except the last.
@@ -111,13 +111,13 @@ pub struct Cut {
 
 /// The thread that runs the proxies for any number of links. The links end when this value is dropped.
 #[derive(Debug)]
-pub struct Proxies {
+pub struct ProxyRuntime {
     runtime: Handle,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Proxies {
+impl ProxyRuntime {
     /// Starts the thread.
     ///
     /// # Errors
@@ -142,7 +142,7 @@ impl Proxies {
     }
 }
 
-impl Drop for Proxies {
+impl Drop for ProxyRuntime {
     fn drop(&mut self) {
         self.stop.take();
         if let Some(thread) = self.thread.take() {

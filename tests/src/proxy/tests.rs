@@ -7,19 +7,19 @@ use std::time::Instant;
 use super::*;
 
 /// How long to wait for an event. Only a failing test waits that long.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// A link, with both ends controlled by the test.
-struct Line {
+struct TestLink {
     target: TcpListener,
     link: Link,
-    _proxies: Proxies,
+    _proxies: ProxyRuntime,
 }
 
-impl Line {
+impl TestLink {
     fn new() -> Self {
         let target = TcpListener::bind("127.0.0.1:0").unwrap();
-        let proxies = Proxies::start().unwrap();
+        let proxies = ProxyRuntime::start().unwrap();
         let link = proxies.link(target.local_addr().unwrap()).unwrap();
         Self { target, link, _proxies: proxies }
     }
@@ -33,8 +33,8 @@ impl Line {
         (client, patient(self.target.accept().unwrap().0))
     }
 
-    fn until(&self, what: &str, is_it: impl Fn(Counts) -> bool) {
-        let give_up = Instant::now() + PATIENCE;
+    fn until(&self, what: &str, is_it: impl Fn(LinkCounts) -> bool) {
+        let give_up = Instant::now() + WAIT_MAX;
         while !is_it(self.link.counts()) {
             assert!(Instant::now() < give_up, "not {what}: {:?}", self.link.counts());
             std::thread::yield_now();
@@ -43,7 +43,7 @@ impl Line {
 }
 
 fn patient(stream: TcpStream) -> TcpStream {
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_MAX)).unwrap();
     stream
 }
 
@@ -63,7 +63,7 @@ fn is_reset(stream: &mut TcpStream) {
 
 #[test]
 fn healthy_link_carries_bytes_and_eof_both_ways() {
-    let line = Line::new();
+    let line = TestLink::new();
     let (mut client, mut server) = line.pair();
     arrives(&mut client, &mut server, b"there");
     arrives(&mut server, &mut client, b"back!");
@@ -78,17 +78,17 @@ fn healthy_link_carries_bytes_and_eof_both_ways() {
 
 #[test]
 fn black_hole_drops_bytes_then_breaks_connection() {
-    let line = Line::new();
+    let line = TestLink::new();
     let (mut client, mut server) = line.pair();
     arrives(&mut client, &mut server, b"before");
-    line.link.set(Weather::black_hole());
+    line.link.set(LinkFaults::black_hole());
     client.write_all(b"lost").unwrap();
     let mut stranger = line.connect();
     stranger.write_all(b"lost too").unwrap();
     line.until("swallowed", |counts| counts.swallowed_there_bytes == 12);
     line.target.set_nonblocking(true).unwrap();
     assert_eq!(line.target.accept().unwrap_err().kind(), ErrorKind::WouldBlock, "no connection got through");
-    line.link.set(Weather::default());
+    line.link.set(LinkFaults::default());
     is_reset(&mut client);
     is_reset(&mut server);
     is_reset(&mut stranger);
@@ -97,9 +97,9 @@ fn black_hole_drops_bytes_then_breaks_connection() {
 
 #[test]
 fn one_way_link_carries_one_way_and_hides_eof() {
-    let line = Line::new();
+    let line = TestLink::new();
     let (mut client, mut server) = line.pair();
-    line.link.set(Weather { back: Flow::Swallow, ..Weather::default() });
+    line.link.set(LinkFaults { back: Flow::Swallow, ..LinkFaults::default() });
     server.write_all(b"lost").unwrap();
     arrives(&mut client, &mut server, b"there");
     drop(server);
@@ -111,13 +111,13 @@ fn one_way_link_carries_one_way_and_hides_eof() {
 
 #[test]
 fn held_bytes_arrive_when_link_resumes() {
-    let line = Line::new();
+    let line = TestLink::new();
     let (mut client, mut server) = line.pair();
-    line.link.set(Weather::both(Flow::Hold));
+    line.link.set(LinkFaults::both(Flow::Hold));
     client.write_all(b"late").unwrap();
     line.until("held", |counts| counts.held == 1);
     assert_eq!(line.link.counts().there_bytes, 0);
-    line.link.set(Weather::default());
+    line.link.set(LinkFaults::default());
     arrives(&mut client, &mut server, b"");
     let mut heard = [0; 4];
     server.read_exact(&mut heard).unwrap();
@@ -127,7 +127,7 @@ fn held_bytes_arrive_when_link_resumes() {
 
 #[test]
 fn reset_reaches_both_ends() {
-    let line = Line::new();
+    let line = TestLink::new();
     let (mut client, mut server) = line.pair();
     arrives(&mut client, &mut server, b"x");
     line.link.reset();
@@ -140,7 +140,7 @@ fn reset_reaches_both_ends() {
 
 #[test]
 fn half_open_end_sees_nothing_until_reset() {
-    let line = Line::new();
+    let line = TestLink::new();
     let (mut client, mut server) = line.pair();
     arrives(&mut client, &mut server, b"x");
     line.link.abandon();
@@ -160,8 +160,8 @@ fn half_open_end_sees_nothing_until_reset() {
 
 #[test]
 fn cut_falls_into_requested_frame() {
-    let line = Line::new();
-    line.link.set(Weather::cut(1, 6));
+    let line = TestLink::new();
+    line.link.set(LinkFaults::cut(1, 6));
     let (mut client, mut server) = line.pair();
     client.write_all(&[0, 0, 0, 1, 1, 0, 0, 0, 4, 2, 2, 2, 2]).unwrap();
     is_reset(&mut client);
@@ -174,16 +174,16 @@ fn cut_falls_into_requested_frame() {
 
 #[test]
 fn refusing_port_accepts_again_later() {
-    let line = Line::new();
+    let line = TestLink::new();
     let (mut client, mut server) = line.pair();
     for round in 1..=3 {
-        line.link.set(Weather { refuse: true, ..Weather::default() });
+        line.link.set(LinkFaults { refuse: true, ..LinkFaults::default() });
         line.until("deaf", |counts| counts.deaf == round);
         let refused = TcpStream::connect(line.link.address()).unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
         arrives(&mut client, &mut server, b"open connections stay");
-        line.link.set(Weather::default());
-        let give_up = Instant::now() + PATIENCE;
+        line.link.set(LinkFaults::default());
+        let give_up = Instant::now() + WAIT_MAX;
         while TcpStream::connect(line.link.address()).is_err() {
             assert!(Instant::now() < give_up);
         }
@@ -193,13 +193,13 @@ fn refusing_port_accepts_again_later() {
 
 #[test]
 fn slow_and_delayed_links_lose_nothing() {
-    let line = Line::new();
+    let line = TestLink::new();
     let (mut client, mut server) = line.pair();
     let text: Vec<u8> = (0..200).collect();
-    line.link.set(Weather::both(Flow::Trickle { bytes: 3, pause: Duration::from_millis(1) }));
+    line.link.set(LinkFaults::both(Flow::Trickle { bytes: 3, pause: Duration::from_millis(1) }));
     arrives(&mut client, &mut server, &text);
     let delay = Duration::from_millis(30);
-    line.link.set(Weather::both(Flow::Delay(delay)));
+    line.link.set(LinkFaults::both(Flow::Delay(delay)));
     // A round trip ensures that the new behaviour is in effect.
     arrives(&mut server, &mut client, &text);
     let sent = Instant::now();
@@ -211,7 +211,7 @@ fn slow_and_delayed_links_lose_nothing() {
 
 #[test]
 fn connection_to_missing_target_is_reset() {
-    let proxies = Proxies::start().unwrap();
+    let proxies = ProxyRuntime::start().unwrap();
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let link = proxies.link(nobody).unwrap();
     let mut client = patient(TcpStream::connect(link.address()).unwrap());
@@ -223,18 +223,18 @@ fn connection_to_missing_target_is_reset() {
 fn mesh_has_a_link_for_every_ordered_pair() {
     let listeners: Vec<TcpListener> = (0..3).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     let targets: Vec<SocketAddr> = listeners.iter().map(|listener| listener.local_addr().unwrap()).collect();
-    let mesh = Mesh::start(&targets).unwrap();
+    let mesh = ProxyMesh::start(&targets).unwrap();
     assert_eq!(mesh.links().count(), 6);
     let mut from_0 = patient(TcpStream::connect(mesh.link(0, 2).address()).unwrap());
     let mut at_2 = listeners[2].accept().unwrap().0;
     arrives(&mut from_0, &mut at_2, b"x");
-    mesh.set(|from, _| if from == 0 { Weather::black_hole() } else { Weather::default() });
+    mesh.set(|from, _| if from == 0 { LinkFaults::black_hole() } else { LinkFaults::default() });
     from_0.write_all(b"y").unwrap();
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + WAIT_MAX;
     while mesh.counts().swallowed_there_bytes == 0 {
         assert!(Instant::now() < give_up);
         std::thread::yield_now();
     }
-    mesh.calm();
+    mesh.heal();
     is_reset(&mut from_0);
 }

@@ -8,22 +8,22 @@ use std::time::Duration;
 
 use raft_simulator::{Failure, Report};
 
-use super::automatic;
+use super::autopilot;
 use super::recording::Recording;
-use super::run::{Machine, Run};
-use crate::register::{Counts, RegisterClients};
+use super::run::{Machine, RunConfig};
+use crate::register::{CheckCounts, RegisterClients};
 
 /// The result of a simulated run.
 #[derive(Debug)]
-pub struct Attempt {
+pub struct RunResult {
     /// The seed and the parameters of the simulated run.
-    pub run: Run,
+    pub run: RunConfig,
     /// The statistics of the run, up to a failure. `None` if the simulator itself has panicked.
     pub report: Option<Report>,
     /// The violated invariant, if a check of the run has failed.
-    pub failed: Option<Box<Failed>>,
+    pub failed: Option<Box<RunFailure>>,
     /// Counts the client histories that were checked for linearizability.
-    pub judged: Arc<Counts>,
+    pub judged: Arc<CheckCounts>,
 }
 
 /// Number of last events to show with a failure.
@@ -31,7 +31,7 @@ const LAST_EVENTS: usize = 40;
 
 /// A violation in a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Failed {
+pub struct RunFailure {
     /// The name of the invariant.
     pub invariant: String,
     /// A description with the values that were found.
@@ -42,13 +42,13 @@ pub struct Failed {
     pub trace: Vec<String>,
 }
 
-impl fmt::Display for Failed {
+impl fmt::Display for RunFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} at {:.6}s: {}", self.invariant, self.at.as_secs_f64(), self.what)
     }
 }
 
-impl Failed {
+impl RunFailure {
     /// Returns whether both failures violate the same invariant.
     pub fn is_like(&self, other: &Self) -> bool {
         self.invariant == other.invariant
@@ -61,26 +61,26 @@ impl Failed {
 }
 
 /// Runs a simulation with this state machine. If `traced`, every event goes to standard output.
-pub fn attempt<S: Machine>(run: &Run, traced: bool) -> Attempt {
+pub fn attempt<S: Machine>(run: &RunConfig, traced: bool) -> RunResult {
     attempt_recorded::<S>(run, traced, None)
 }
 
 /// Runs a simulation like [`attempt`], and saves the events that the nodes report.
-pub fn attempt_recorded<S: Machine>(run: &Run, traced: bool, recording: Option<Arc<Recording>>) -> Attempt {
+pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Option<Arc<Recording>>) -> RunResult {
     let (clients, judged) = RegisterClients::new();
     let mut cluster = run.cluster::<S>();
     if traced {
         cluster = cluster.traced();
     }
     if let Some(recording) = recording {
-        cluster = cluster.listener(move |at, heard| recording.hear(at, heard));
+        cluster = cluster.listener(move |at, heard| recording.record(at, heard));
     }
-    let attempt = |report, failed| Attempt { run: run.clone(), report, failed, judged };
+    let attempt = |report, failed| RunResult { run: run.clone(), report, failed, judged };
     // A panic counts as a violation, and does not end the other runs.
     let simulate = || {
         let mut report = cluster.run(run.seed, clients)?;
-        if automatic::is_chosen(run) {
-            report.situations.add(&automatic::run(run.seed, traced)?.situations);
+        if autopilot::is_chosen(run) {
+            report.situations.add(&autopilot::run(run.seed, traced)?.situations);
         }
         Ok::<_, Box<Failure>>(report)
     };
@@ -88,12 +88,12 @@ pub fn attempt_recorded<S: Machine>(run: &Run, traced: bool, recording: Option<A
         Ok(Ok(report)) => attempt(Some(report), None),
         Ok(Err(failure)) => {
             let Failure { at, violation, trace, report, .. } = *failure;
-            let failed = Failed { invariant: violation.invariant.to_owned(), what: violation.what, at, trace };
+            let failed = RunFailure { invariant: violation.invariant.to_owned(), what: violation.what, at, trace };
             attempt(Some(report), Some(Box::new(failed)))
         }
         Err(panic) => {
             let (at, trace) = (Duration::ZERO, Vec::new());
-            let failed = Failed { invariant: "panic".to_owned(), what: message(&*panic), at, trace };
+            let failed = RunFailure { invariant: "panic".to_owned(), what: message(&*panic), at, trace };
             attempt(None, Some(Box::new(failed)))
         }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::Parser;
 use raft_simulator::Faults;
 
-use super::run::Run;
+use super::run::RunConfig;
 
 /// Simulates whole clusters: the real actors, on a network, disks and clocks that a seed determines, with faults of all
 /// kinds and checks after every event. The same seed gives the same run on every machine.
@@ -25,7 +25,7 @@ pub struct Options {
     pub seed: Option<u64>,
     /// Runs all seeds from A to before B, in parallel
     #[arg(long, value_name = "A..B")]
-    pub seeds: Option<Seeds>,
+    pub seeds: Option<SeedRange>,
     /// How long faults occur in each run, in virtual time; the recovery comes after that
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
     pub virtual_seconds: Duration,
@@ -57,7 +57,7 @@ pub struct Options {
     pub clients: Option<u64>,
     /// Runs only the planned faults with these numbers, or none
     #[arg(long, value_name = "N,.. | none", conflicts_with = "seeds")]
-    pub only_faults: Option<Numbers>,
+    pub only_faults: Option<FaultNumbers>,
     /// The state machine keeps its state on the servers' disks, and loses what it has not synced
     #[arg(long)]
     pub on_disk: bool,
@@ -103,12 +103,12 @@ Examples:
 
 /// A range of seeds, which does not include its end.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seeds(
+pub struct SeedRange(
     /// The seeds to run, without the end of the range.
     pub Range<u64>,
 );
 
-impl FromStr for Seeds {
+impl FromStr for SeedRange {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -121,12 +121,12 @@ impl FromStr for Seeds {
 
 /// The planned faults that `--only-faults` selects.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Numbers(
+pub struct FaultNumbers(
     /// The numbers that identify the selected faults in the run's plan.
     pub Vec<usize>,
 );
 
-impl FromStr for Numbers {
+impl FromStr for FaultNumbers {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -152,7 +152,7 @@ impl Options {
     /// Returns the seeds to run.
     pub fn range(&self) -> Range<u64> {
         match (&self.seeds, self.seed) {
-            (Some(Seeds(range)), _) => range.clone(),
+            (Some(SeedRange(range)), _) => range.clone(),
             (None, Some(seed)) => seed..seed.saturating_add(1),
             (None, None) => 0..0,
         }
@@ -171,15 +171,15 @@ impl Options {
 
     /// Returns a number from the command line that no planned fault of the run has, if there is one.
     pub(super) fn unknown_fault(&self) -> Option<usize> {
-        let Numbers(chosen) = self.only_faults.as_ref()?;
-        let planned = self.run(self.range().start).without_choice().planned();
+        let FaultNumbers(chosen) = self.only_faults.as_ref()?;
+        let planned = self.run(self.range().start).with_all_faults().planned();
         chosen.iter().copied().find(|number| planned.iter().all(|fault| fault.number != *number))
     }
 
     /// Returns the run of a seed. The command line overrides what the seed would determine.
-    pub fn run(&self, seed: u64) -> Run {
-        let drawn = Run::of(seed);
-        Run {
+    pub fn run(&self, seed: u64) -> RunConfig {
+        let drawn = RunConfig::of(seed);
+        RunConfig {
             seed,
             on_disk: self.on_disk,
             nodes: self.nodes.unwrap_or(drawn.nodes),
@@ -190,7 +190,7 @@ impl Options {
             lasting: self.virtual_seconds,
             faults: self.faults.clone().unwrap_or(drawn.faults),
             replaces: self.replace,
-            only_faults: self.only_faults.clone().map(|Numbers(numbers)| numbers),
+            only_faults: self.only_faults.clone().map(|FaultNumbers(numbers)| numbers),
         }
     }
 }

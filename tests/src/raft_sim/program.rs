@@ -7,13 +7,13 @@ use std::sync::Arc;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 
-use super::attempt::{Attempt, Failed, attempt, attempt_recorded};
-use super::effort::Since;
+use super::attempt::{RunFailure, RunResult, attempt, attempt_recorded};
 use super::options::Options;
 use super::range::run_all;
 use super::recording::Recording;
-use super::run::{Machine, Run};
-use super::shrink::{Budget, Shrunk, shrink};
+use super::run::{Machine, RunConfig};
+use super::run_time::Stopwatch;
+use super::shrink::{ShrinkLimits, SmallestRun, shrink};
 use super::totals::{Totals, failure_to_json, smallest_to_json};
 use crate::register::{DiskRegister, Register};
 
@@ -34,13 +34,13 @@ pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<ExitCode> {
 /// If writing to `out` fails.
 pub fn main_with<S: Machine>(options: &Options, out: &mut dyn Write) -> io::Result<ExitCode> {
     if let Some(unknown) = options.unknown_fault() {
-        let planned = options.run(options.range().start).without_choice().planned().len();
+        let planned = options.run(options.range().start).with_all_faults().planned().len();
         writeln!(out, "there is no fault {unknown}: {planned} are planned in this run, and they count from 0")?;
         return Ok(ExitCode::from(2));
     }
     let seeds = options.range();
     let jobs = options.jobs().min(usize::try_from(seeds.end - seeds.start).unwrap_or(usize::MAX));
-    let since = Since::now();
+    let since = Stopwatch::now();
     let bar = bar(seeds.end - seeds.start).with_message("0 failed");
     let mut totals = Totals::default();
     let mut written = Ok(());
@@ -85,7 +85,7 @@ fn style(template: &str) -> ProgressStyle {
 }
 
 /// Prints the result of a single run as soon as it is known.
-fn show(options: &Options, attempt: &Attempt, out: &mut dyn Write) -> io::Result<()> {
+fn show(options: &Options, attempt: &RunResult, out: &mut dyn Write) -> io::Result<()> {
     let Some(failed) = &attempt.failed else { return Ok(()) };
     if options.json {
         return writeln!(out, "{}", json!({ "violation": failure_to_json(&attempt.run, failed) }));
@@ -97,19 +97,24 @@ fn show(options: &Options, attempt: &Attempt, out: &mut dyn Write) -> io::Result
     show_how_to_replay(&attempt.run, out)
 }
 
-fn show_how_to_replay(run: &Run, out: &mut dyn Write) -> io::Result<()> {
+fn show_how_to_replay(run: &RunConfig, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "replay it with: {run} --trace")?;
     writeln!(out, "watch it with:  {run} --events run.jsonl, and open that in raft-actor/page/raft.html\n")
 }
 
-fn show_last_events(failed: &Failed, out: &mut dyn Write) -> io::Result<()> {
+fn show_last_events(failed: &RunFailure, out: &mut dyn Write) -> io::Result<()> {
     failed.last_events().iter().try_for_each(|line| writeln!(out, "  {line}"))
 }
 
 /// Looks for a smaller run that fails in the same way, and prints the smallest.
-fn show_smallest<S: Machine>(options: &Options, run: &Run, failed: &Failed, out: &mut dyn Write) -> io::Result<()> {
+fn show_smallest<S: Machine>(
+    options: &Options,
+    run: &RunConfig,
+    failed: &RunFailure,
+    out: &mut dyn Write,
+) -> io::Result<()> {
     let bar = bar(u64::MAX).with_style(style("{spinner} {pos} runs for a smaller one that fails, {elapsed} so far"));
-    let budget = Budget { runs: options.shrink_runs_max, jobs: options.jobs() };
+    let budget = ShrinkLimits { runs: options.shrink_runs_max, jobs: options.jobs() };
     let found = shrink(run.clone(), Box::new(failed.clone()), budget, |run| {
         bar.inc(1);
         attempt::<S>(run, false).failed
@@ -119,7 +124,7 @@ fn show_smallest<S: Machine>(options: &Options, run: &Run, failed: &Failed, out:
         return writeln!(out, "{}", json!({ "smallest": smallest_to_json(&found) }));
     }
     let seed = run.seed;
-    let Shrunk { run, failed, attempts } = &found;
+    let SmallestRun { run, failed, attempts } = &found;
     let planned = run.planned();
     writeln!(
         out,

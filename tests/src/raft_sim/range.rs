@@ -5,15 +5,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
-use super::attempt::Attempt;
+use super::attempt::RunResult;
 
 /// Calls `make` for all seeds of the range on `jobs` threads, and passes each result to `made` as soon as it is ready.
 /// When `made` returns false, no further runs begin, but the results of the current ones are still passed on.
 pub fn run_all(
     seeds: Range<u64>,
     jobs: usize,
-    make: impl Fn(u64) -> Attempt + Sync,
-    mut made: impl FnMut(Attempt) -> bool,
+    make: impl Fn(u64) -> RunResult + Sync,
+    mut made: impl FnMut(RunResult) -> bool,
 ) {
     // Count the seeds from 0 and add the first seed afterwards, to avoid an overflow.
     let begun = AtomicU64::new(0);

@@ -13,11 +13,11 @@ use serde_json::{Value, json};
 /// The file to which the events of a simulated run are written.
 #[derive(Debug)]
 pub struct Recording {
-    state: Mutex<State>,
+    state: Mutex<RecordingState>,
 }
 
 #[derive(Debug)]
-struct State {
+struct RecordingState {
     file: BufWriter<File>,
     written: io::Result<()>,
 }
@@ -32,11 +32,11 @@ impl Recording {
         let mut file =
             BufWriter::new(file.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))?);
         writeln!(file, "{}", json!({ "event": "recording", "version": 1, "by": run, "common_clock": true }))?;
-        Ok(Self { state: Mutex::new(State { file, written: Ok(()) }) })
+        Ok(Self { state: Mutex::new(RecordingState { file, written: Ok(()) }) })
     }
 
     /// Adds an event of a node to the file. `at` is the simulated time since the run began.
-    pub fn hear(&self, at: Duration, heard: Notification<'_>) {
+    pub fn record(&self, at: Duration, heard: Notification<'_>) {
         let mut line = match heard {
             Notification::Begins(group, status) => {
                 let mut line = json!(status);
@@ -50,7 +50,7 @@ impl Recording {
         };
         // Write the time of the run, because the clocks of the nodes differ and some are wrong.
         line["at_us"] = Value::from(u64::try_from(at.as_micros()).unwrap_or(u64::MAX));
-        let State { file, written } = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let RecordingState { file, written } = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if written.is_ok() {
             *written = writeln!(file, "{line}");
         }
@@ -61,7 +61,7 @@ impl Recording {
     /// # Errors
     /// If an event could not be written to the file.
     pub fn finish(&self) -> io::Result<()> {
-        let State { file, written } = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let RecordingState { file, written } = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::replace(written, Ok(())).and_then(|()| file.flush())
     }
 }

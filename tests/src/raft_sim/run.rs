@@ -10,7 +10,7 @@ use crate::register::{Command, DiskRegister, Get, Register, Response, Value};
 
 /// The seed and the parameters of a simulated run. Equal values always give the same run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Run {
+pub struct RunConfig {
     /// Determines all random choices.
     pub seed: u64,
     /// Whether the state machine keeps its state on the servers' disks.
@@ -83,7 +83,7 @@ const LIFE_PARTS: [(LifeEvent, u32); 5] = [
 /// Probability that disks are replaced in runs with one of these events, and in all others, in parts per million.
 const NEW_DISKS_PARTS: (u32, u32) = (850_000, 60_000);
 
-impl Run {
+impl RunConfig {
     /// Returns the run of a seed. The seed determines the size of the cluster, mostly 3 or 5, and whether all or only
     /// some kinds of faults occur. With many kinds, one can hide the effects of another.
     pub fn of(seed: u64) -> Self {
@@ -130,7 +130,7 @@ impl Run {
     }
 
     /// Returns the same run with all planned faults, not only the selected ones.
-    pub(super) fn without_choice(&self) -> Self {
+    pub(super) fn with_all_faults(&self) -> Self {
         Self { only_faults: None, ..self.clone() }
     }
 
@@ -156,7 +156,7 @@ fn groups_of(seed: u64) -> u64 {
 }
 
 /// Formats the command line for this run.
-impl fmt::Display for Run {
+impl fmt::Display for RunConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { seed, on_disk, nodes, groups, no_time, clients, lasting, faults, replaces, only_faults } = self;
         let drawn = Self::of(*seed);

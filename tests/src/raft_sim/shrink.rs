@@ -7,26 +7,26 @@
 use std::thread;
 use std::time::Duration;
 
-use super::attempt::Failed;
-use super::run::Run;
+use super::attempt::RunFailure;
+use super::run::RunConfig;
 
 #[cfg(test)]
 mod tests;
 
 /// The smallest run that was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shrunk {
+pub struct SmallestRun {
     /// The seed and the parameters of the smallest failing run.
-    pub run: Run,
+    pub run: RunConfig,
     /// The violation in the smallest run.
-    pub failed: Box<Failed>,
+    pub failed: Box<RunFailure>,
     /// Number of runs that the search for the smallest one has executed.
     pub attempts: u64,
 }
 
 /// The limits of a search for a smaller run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Budget {
+pub struct ShrinkLimits {
     /// Maximum cost of the search, as a number of runs as long as the original failing run. Shorter runs cost less.
     pub runs: u32,
     /// Number of simulations that run at the same time.
@@ -35,15 +35,15 @@ pub struct Budget {
 
 /// Looks for the smallest run that fails like this one. `attempt` executes a run and returns its violation.
 pub fn shrink(
-    run: Run,
-    failed: Box<Failed>,
-    budget: Budget,
-    attempt: impl Fn(&Run) -> Option<Box<Failed>> + Sync,
-) -> Shrunk {
+    run: RunConfig,
+    failed: Box<RunFailure>,
+    budget: ShrinkLimits,
+    attempt: impl Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync,
+) -> SmallestRun {
     let all = cost(&run) * budget.runs;
     let jobs = budget.jobs.max(1);
-    let best = Shrunk { run, failed, attempts: 0 };
-    let mut search = Search { best, spent: Duration::ZERO, may_spend: all / 4, jobs, attempt };
+    let best = SmallestRun { run, failed, attempts: 0 };
+    let mut search = Shrinker { best, spent: Duration::ZERO, may_spend: all / 4, jobs, attempt };
     search.smaller();
     if search.best.run.planned().len() > FEW_FAULTS {
         search.another_seed(all / 8);
@@ -58,8 +58,8 @@ const FEW_FAULTS: usize = 4;
 /// Durations of runs with other seeds, in seconds of virtual time.
 const SHORT_RUNS: [u64; 4] = [2, 5, 10, 20];
 
-struct Search<A> {
-    best: Shrunk,
+struct Shrinker<A> {
+    best: SmallestRun,
     /// The cost of all runs so far, in virtual time.
     spent: Duration,
     may_spend: Duration,
@@ -68,18 +68,18 @@ struct Search<A> {
 }
 
 /// Returns the cost of a run in virtual time, including the recovery.
-fn cost(run: &Run) -> Duration {
+fn cost(run: &RunConfig) -> Duration {
     run.lasting + Duration::from_secs(2)
 }
 
-impl<A: Fn(&Run) -> Option<Box<Failed>> + Sync> Search<A> {
+impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
     fn is_over(&self) -> bool {
         self.spent >= self.may_spend
     }
 
     /// Returns whether one of these runs violates the same invariant. The first such run becomes the smallest known
     /// one, and is shortened to end at its failure.
-    fn any_fails(&mut self, runs: impl IntoIterator<Item = Run>) -> bool {
+    fn any_fails(&mut self, runs: impl IntoIterator<Item = RunConfig>) -> bool {
         if !self.finds(runs) {
             return false;
         }
@@ -87,17 +87,17 @@ impl<A: Fn(&Run) -> Option<Box<Failed>> + Sync> Search<A> {
         true
     }
 
-    fn finds(&mut self, runs: impl IntoIterator<Item = Run>) -> bool {
+    fn finds(&mut self, runs: impl IntoIterator<Item = RunConfig>) -> bool {
         let mut runs = runs.into_iter();
         loop {
-            let some: Vec<Run> = runs.by_ref().take(self.jobs).collect();
+            let some: Vec<RunConfig> = runs.by_ref().take(self.jobs).collect();
             if some.is_empty() || self.is_over() {
                 return false;
             }
             self.best.attempts += some.len() as u64;
             self.spent += some.iter().map(cost).sum::<Duration>();
-            let failed = make_all(&some, &self.attempt);
-            let is_it = |failed: &Failed| failed.is_like(&self.best.failed);
+            let failed = run_all(&some, &self.attempt);
+            let is_it = |failed: &RunFailure| failed.is_like(&self.best.failed);
             let found = some
                 .into_iter()
                 .zip(failed)
@@ -131,14 +131,14 @@ impl<A: Fn(&Run) -> Option<Box<Failed>> + Sync> Search<A> {
         let lasting = self.best.failed.at + Duration::from_micros(1);
         // If the simulator has panicked, the time of the failure is unknown.
         if self.best.failed.at > Duration::ZERO && lasting < self.best.run.lasting {
-            self.finds([Run { lasting, ..self.best.run.clone() }]);
+            self.finds([RunConfig { lasting, ..self.best.run.clone() }]);
         }
     }
 
     /// Ends the faults earlier. If the failure came only after the faults, fewer of them may be sufficient.
     fn shorter(&mut self) {
         let run = self.best.run.clone();
-        let sooner = |parts| Run { lasting: whole_micros(run.lasting * parts / 8), ..run.clone() };
+        let sooner = |parts| RunConfig { lasting: whole_micros(run.lasting * parts / 8), ..run.clone() };
         self.any_fails([0, 1, 2, 4, 6, 7].map(sooner));
     }
 
@@ -153,7 +153,8 @@ impl<A: Fn(&Run) -> Option<Box<Failed>> + Sync> Search<A> {
         while left.len() >= 2 && !self.is_over() {
             let size = left.len().div_ceil(pieces);
             let without = |start: usize| [&left[..start], &left[(start + size).min(left.len())..]].concat();
-            let smaller: Vec<Run> = (0..left.len()).step_by(size).map(|start| self.with_only(without(start))).collect();
+            let smaller: Vec<RunConfig> =
+                (0..left.len()).step_by(size).map(|start| self.with_only(without(start))).collect();
             if self.any_fails(smaller) {
                 pieces = (pieces - 1).max(2);
                 left = self.faults();
@@ -170,30 +171,30 @@ impl<A: Fn(&Run) -> Option<Box<Failed>> + Sync> Search<A> {
         self.best.run.planned().iter().map(|fault| fault.number).collect()
     }
 
-    fn with_only(&self, faults: Vec<usize>) -> Run {
-        Run { only_faults: Some(faults), ..self.best.run.clone() }
+    fn with_only(&self, faults: Vec<usize>) -> RunConfig {
+        RunConfig { only_faults: Some(faults), ..self.best.run.clone() }
     }
 
     fn fewer_clients(&mut self) {
         let run = self.best.run.clone();
-        self.any_fails((0..run.clients).map(|clients| Run { clients, ..run.clone() }));
+        self.any_fails((0..run.clients).map(|clients| RunConfig { clients, ..run.clone() }));
     }
 
     fn fewer_servers(&mut self) {
         let run = self.best.run.clone();
         let fewer = [1, 3, 5].into_iter().filter(|nodes| *nodes < run.nodes);
-        self.any_fails(fewer.map(|nodes| Run { nodes, ..run.clone() }));
+        self.any_fails(fewer.map(|nodes| RunConfig { nodes, ..run.clone() }));
     }
 
     fn fewer_groups(&mut self) {
         let run = self.best.run.clone();
-        self.any_fails((1..run.groups).map(|groups| Run { groups, ..run.clone() }));
+        self.any_fails((1..run.groups).map(|groups| RunConfig { groups, ..run.clone() }));
     }
 
     /// Looks for a short run of another seed that fails in the same way. Tries several durations, and may use `spend`
     /// of virtual time for each.
     fn another_seed(&mut self, spend: Duration) {
-        let run = Run { only_faults: None, ..self.best.run.clone() };
+        let run = RunConfig { only_faults: None, ..self.best.run.clone() };
         for lasting in SHORT_RUNS.map(Duration::from_secs) {
             if lasting * 2 > run.lasting {
                 return;
@@ -202,7 +203,7 @@ impl<A: Fn(&Run) -> Option<Box<Failed>> + Sync> Search<A> {
             let seeds = (1..u64::MAX).map(|more| run.seed.wrapping_add(more));
             // Skip the largest number, because the command line does not accept it as a seed.
             let seeds = seeds.filter(|seed| *seed != u64::MAX);
-            if self.any_fails(seeds.map(|seed| Run { seed, lasting, ..run.clone() })) {
+            if self.any_fails(seeds.map(|seed| RunConfig { seed, lasting, ..run.clone() })) {
                 return;
             }
         }
@@ -210,7 +211,10 @@ impl<A: Fn(&Run) -> Option<Box<Failed>> + Sync> Search<A> {
 }
 
 /// Executes these runs at the same time, and returns their violations.
-fn make_all(runs: &[Run], attempt: &(impl Fn(&Run) -> Option<Box<Failed>> + Sync)) -> Vec<Option<Box<Failed>>> {
+fn run_all(
+    runs: &[RunConfig],
+    attempt: &(impl Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync),
+) -> Vec<Option<Box<RunFailure>>> {
     thread::scope(|scope| {
         let threads: Vec<_> = runs.iter().map(|run| scope.spawn(move || attempt(run))).collect();
         threads

@@ -7,10 +7,10 @@ use std::time::Duration;
 use raft_simulator::{Fault, Situations, Tally};
 use serde_json::{Value, json};
 
-use super::attempt::{Attempt, Failed};
-use super::effort::Effort;
-use super::run::Run;
-use super::shrink::Shrunk;
+use super::attempt::{RunFailure, RunResult};
+use super::run::RunConfig;
+use super::run_time::RunTime;
+use super::shrink::SmallestRun;
 
 /// The statistics of many runs.
 #[derive(Debug, Default)]
@@ -44,13 +44,13 @@ pub struct Totals {
     /// A hash of all runs. The same runs always have the same hash.
     pub hash: u64,
     /// The runs in which a check failed.
-    pub failures: BTreeMap<u64, (Run, Box<Failed>)>,
+    pub failures: BTreeMap<u64, (RunConfig, Box<RunFailure>)>,
 }
 
 impl Totals {
     /// Adds the result of a run.
-    pub fn add(&mut self, attempt: Attempt) {
-        let Attempt { run, report, failed, judged } = attempt;
+    pub fn add(&mut self, attempt: RunResult) {
+        let RunResult { run, report, failed, judged } = attempt;
         self.seeds += 1;
         self.runs_with_several_groups += u64::from(run.groups > 1);
         self.keys += judged.keys();
@@ -77,7 +77,7 @@ impl Totals {
     }
 
     /// Returns the statistics of all runs as one JSON object.
-    pub fn to_json(&self, effort: &Effort) -> Value {
+    pub fn to_json(&self, effort: &RunTime) -> Value {
         let violations: Vec<Value> = self.failures.values().map(|(run, failed)| failure_to_json(run, failed)).collect();
         let situations: BTreeMap<&str, u64> = self.situations.rows().collect();
         json!({
@@ -116,7 +116,7 @@ impl Totals {
         })
     }
 
-    fn per_core(&self, effort: &Effort) -> u64 {
+    fn per_core(&self, effort: &RunTime) -> u64 {
         (self.events as f64 / effort.core_seconds()) as u64
     }
 
@@ -124,7 +124,7 @@ impl Totals {
     ///
     /// # Errors
     /// If writing to `out` fails.
-    pub fn show(&self, effort: &Effort, out: &mut dyn Write) -> io::Result<()> {
+    pub fn show(&self, effort: &RunTime, out: &mut dyn Write) -> io::Result<()> {
         let (virtual_seconds, seconds) = (self.lasted.as_secs_f64(), effort.took.as_secs_f64());
         let seeds = if self.seeds == 1 { "1 seed".to_owned() } else { format!("{} seeds", self.seeds) };
         writeln!(out, "{seeds}, {virtual_seconds:.0} virtual seconds in {seconds:.1} s")?;
@@ -168,7 +168,7 @@ impl Totals {
 }
 
 /// Returns a failure as JSON.
-pub(super) fn failure_to_json(run: &Run, failed: &Failed) -> Value {
+pub(super) fn failure_to_json(run: &RunConfig, failed: &RunFailure) -> Value {
     json!({
         "seed": run.seed,
         "invariant": failed.invariant,
@@ -180,8 +180,8 @@ pub(super) fn failure_to_json(run: &Run, failed: &Failed) -> Value {
 }
 
 /// Returns the smallest run that was found as JSON.
-pub(super) fn smallest_to_json(found: &Shrunk) -> Value {
-    let Shrunk { run, failed, attempts } = found;
+pub(super) fn smallest_to_json(found: &SmallestRun) -> Value {
+    let SmallestRun { run, failed, attempts } = found;
     let faults: Vec<Value> = run.planned().iter().map(fault_to_json).collect();
     let mut smallest = failure_to_json(run, failed);
     smallest["faults"] = faults.into();

@@ -8,7 +8,7 @@ use raft_actor::consensus::GroupId;
 use raft_simulator::history::{Action, Answer, Outcome as Ended};
 use raft_simulator::{Call, Chance, Outcome, Request, Return, Workload};
 
-use super::judged::{Counts, FOR_EVER, Judged, key_of};
+use super::histories::{CheckCounts, FOR_EVER, KeyHistories, key_of};
 use super::{Command, Get, Key, Response, Value};
 
 /// Clients that read, write and compare-and-swap a few keys, and check the answers.
@@ -24,8 +24,8 @@ use super::{Command, Get, Key, Response, Value};
 #[derive(Debug)]
 pub struct RegisterClients {
     /// For each Raft group, the requests of its clients and their outcomes.
-    judged: BTreeMap<GroupId, Judged>,
-    counts: Arc<Counts>,
+    judged: BTreeMap<GroupId, KeyHistories>,
+    counts: Arc<CheckCounts>,
     /// The time of the latest event, in microseconds.
     now_us: u64,
     /// The key for which each value was created. Values are numbered from 1.
@@ -43,14 +43,14 @@ const LONG_BYTES_MAX: u64 = 1_500;
 
 impl RegisterClients {
     /// Creates the clients, and the counters of their checks.
-    pub fn new() -> (Self, Arc<Counts>) {
-        let counts = Arc::new(Counts::default());
+    pub fn new() -> (Self, Arc<CheckCounts>) {
+        let counts = Arc::new(CheckCounts::default());
         let (judged, told) = (BTreeMap::new(), Arc::clone(&counts));
         (Self { judged, counts, now_us: 0, made_for: Vec::new(), believed: Vec::new() }, told)
     }
 
-    fn of(&mut self, group: GroupId) -> &mut Judged {
-        self.judged.entry(group).or_insert_with(|| Judged::new(Arc::clone(&self.counts)))
+    fn of(&mut self, group: GroupId) -> &mut KeyHistories {
+        self.judged.entry(group).or_insert_with(|| KeyHistories::new(Arc::clone(&self.counts)))
     }
 
     fn new_value(&mut self, key: Key) -> Value {
@@ -65,7 +65,7 @@ impl RegisterClients {
         value.filter(|_| of == key)
     }
 
-    fn believes(&mut self, client: usize, key: Key, value: Option<Value>) {
+    fn note_value(&mut self, client: usize, key: Key, value: Option<Value>) {
         if self.believed.len() <= client {
             self.believed.resize(client + 1, None);
         }
@@ -83,7 +83,7 @@ impl RegisterClients {
             45..=64 => {
                 // Use the key that this client used last, if it is still in use, because the client knows its value.
                 if let Some((known, _)) = self.believed.get(client).copied().flatten() {
-                    key = if Judged::is_in_use(known, self.now_us) { known } else { key };
+                    key = if KeyHistories::is_in_use(known, self.now_us) { known } else { key };
                 }
                 let expect = self.expected(client, key);
                 Request::Write(Command::Cas { key, expect, value: self.new_value(key) })
@@ -96,7 +96,7 @@ impl RegisterClients {
     }
 
     /// Checks the answer to a local read. It may be an old value of the key, but not one that was never written to it.
-    fn judge_stale(&self, key: Key, value: Option<Value>) -> Result<(), String> {
+    fn check_stale(&self, key: Key, value: Option<Value>) -> Result<(), String> {
         let Some(value) = value else { return Ok(()) };
         let place = usize::try_from(value).ok().and_then(|value| value.checked_sub(1));
         if place.and_then(|place| self.made_for.get(place)) == Some(&key) {
@@ -129,7 +129,7 @@ where
         let client = returned.client;
         if let Some(key) = self.of(returned.group).returned_stale(returned.request) {
             return match returned.outcome {
-                Outcome::Answered(value) => self.judge_stale(key, *value),
+                Outcome::Answered(value) => self.check_stale(key, *value),
                 Outcome::Applied(_) | Outcome::Failed | Outcome::Unknown => Ok(()),
             };
         }
@@ -146,19 +146,19 @@ where
         let (key, action) = self.of(returned.group).returned(returned.request, returned.at_us, ended);
         match (ended, action) {
             (Ended::Done(Answer::Found(value) | Answer::Mismatch { current: value }), _) => {
-                self.believes(client, key, value);
+                self.note_value(client, key, value);
             }
             (Ended::Done(Answer::Changed { .. }), Action::Put(value) | Action::Cas { value, .. }) => {
-                self.believes(client, key, Some(value));
+                self.note_value(client, key, Some(value));
             }
-            (Ended::Done(Answer::Changed { .. }), Action::Delete | Action::Get) => self.believes(client, key, None),
+            (Ended::Done(Answer::Changed { .. }), Action::Delete | Action::Get) => self.note_value(client, key, None),
             (Ended::Failed | Ended::Unknown, _) => {}
         }
-        self.of(returned.group).judge_what_is_over(returned.at_us)
+        self.of(returned.group).check_finished_keys(returned.at_us)
     }
 
     fn finished(&mut self) -> Result<(), String> {
-        self.judged.values_mut().try_for_each(Judged::judge_the_rest)
+        self.judged.values_mut().try_for_each(KeyHistories::check_remaining_keys)
     }
 }
 

@@ -32,7 +32,7 @@ pub struct DiskRegister {
     last: u64,
     records: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The changes since the last commit.
-    batch: Frame,
+    batch: JournalFrame,
     journal: io::Result<Journal>,
 }
 
@@ -49,7 +49,7 @@ struct Journal {
 
 /// One transaction in the journal of the state machine.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Frame {
+struct JournalFrame {
     /// Whether this frame replaces all earlier ones.
     replaces: bool,
     last: u64,
@@ -60,13 +60,13 @@ struct Frame {
 impl DiskRegister {
     /// Opens the state on a disk. An error is not returned here, but later by `records`.
     pub fn open(disk: Arc<dyn Disk>) -> Self {
-        let (register, records, batch) = (Register::default(), BTreeMap::new(), Frame::default());
+        let (register, records, batch) = (Register::default(), BTreeMap::new(), JournalFrame::default());
         let mut opened = Self { register, last: 0, records, batch, journal: Err(ErrorKind::NotFound.into()) };
-        opened.journal = Journal::open(disk, |frame| opened.take_in(frame));
+        opened.journal = Journal::open(disk, |frame| opened.apply_frame(frame));
         opened
     }
 
-    fn take_in(&mut self, frame: Frame) {
+    fn apply_frame(&mut self, frame: JournalFrame) {
         if frame.replaces {
             self.register.values.clear();
         }
@@ -91,7 +91,7 @@ impl DiskRegister {
 }
 
 impl Journal {
-    fn open(disk: Arc<dyn Disk>, mut each: impl FnMut(Frame)) -> io::Result<Self> {
+    fn open(disk: Arc<dyn Disk>, mut each: impl FnMut(JournalFrame)) -> io::Result<Self> {
         let path = Path::new(JOURNAL);
         disk.create_directory(Path::new(DIRECTORY))?;
         let file = match disk.open(path) {
@@ -112,7 +112,7 @@ impl Journal {
         Ok(journal)
     }
 
-    fn append(&mut self, frame: &Frame) -> io::Result<()> {
+    fn append(&mut self, frame: &JournalFrame) -> io::Result<()> {
         let content = rmp_serde::to_vec(frame).map_err(io::Error::other)?;
         let crc = crc_after(self.crc, &content);
         let mut bytes = u32::try_from(content.len()).map_err(io::Error::other)?.to_le_bytes().to_vec();
@@ -132,7 +132,7 @@ impl Journal {
     }
 
     /// Starts a new journal with this frame. After a crash, either the old or the new one exists.
-    fn replace(&mut self, frame: &Frame) -> io::Result<()> {
+    fn replace(&mut self, frame: &JournalFrame) -> io::Result<()> {
         let file = self.disk.create(Path::new(NEW_JOURNAL))?;
         let mut new = Self { disk: Arc::clone(&self.disk), file, end: 0, crc: 0, name_is_open: true };
         new.append(frame)?;
@@ -152,7 +152,7 @@ fn crc_after(before: u32, content: &[u8]) -> u32 {
 
 /// Decodes the next frame of the journal. `before` is the CRC of the previous frame. Returns the frame, its CRC, and
 /// the remaining bytes.
-fn next_frame(bytes: &[u8], before: u32) -> Option<(Frame, u32, &[u8])> {
+fn next_frame(bytes: &[u8], before: u32) -> Option<(JournalFrame, u32, &[u8])> {
     let (head, rest) = bytes.split_at_checked(FRAME_HEAD_BYTES)?;
     let number = |at: usize| Some(u32::from_le_bytes(head[at..at + 4].try_into().ok()?));
     let (length, crc) = (usize::try_from(number(0)?).ok()?, number(4)?);
@@ -178,7 +178,7 @@ impl StateMachine for DiskRegister {
             self.last
         );
         let key = command.key();
-        let response = self.register.carry_out(command);
+        let response = self.register.execute(command);
         self.last = ctx.index().get();
         self.batch.values.insert(key, self.register.values.get(&key).copied());
         response
@@ -233,7 +233,7 @@ impl OnDisk for DiskRegister {
         }
         let values = self.register.values.iter().map(|(key, value)| (*key, Some(*value))).collect();
         let records = self.records.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
-        let all = Frame { replaces: true, last: self.last, values, records };
+        let all = JournalFrame { replaces: true, last: self.last, values, records };
         self.journal()?.replace(&all)
     }
 }
@@ -254,7 +254,7 @@ impl Snapshot for DiskRegister {
         Snapshot::load(&mut loaded, input)?;
         (self.register, self.last) = loaded;
         let values = self.register.values.iter().map(|(key, value)| (*key, Some(*value))).collect();
-        self.batch = Frame { replaces: true, values, ..Frame::default() };
+        self.batch = JournalFrame { replaces: true, values, ..JournalFrame::default() };
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupError, GroupOptions, RaftHandle, RaftHost};
 
 use super::contents::DATA;
-use super::{Disks, Told};
+use super::{ClientView, Disks};
 use crate::register::{DiskRegister, Register};
 
 const IN_MEMORY: u64 = 1;
@@ -17,7 +17,7 @@ const ON_DISK: u64 = 2;
 const DESTROYED: u64 = 3;
 
 /// The host and its groups while they are running.
-pub struct Groups {
+pub struct RunningGroups {
     disk: SimDisk,
     host: RaftHost,
     /// Group 1, whose state machine is in memory.
@@ -26,7 +26,7 @@ pub struct Groups {
     pub on_disk: RaftHandle<DiskRegister>,
 }
 
-impl Groups {
+impl RunningGroups {
     /// Starts the host, and opens its groups.
     ///
     /// # Panics
@@ -69,18 +69,18 @@ async fn start_host(process: &Arc<dyn Disk>) -> RaftHost {
     builder.start_host().await.expect("the host starts")
 }
 
-pub(super) async fn write() -> (Disks, BTreeMap<u64, Told>) {
+pub(super) async fn write() -> (Disks, BTreeMap<u64, ClientView>) {
     let disk = SimDisk::new(1);
     let process = disk.process();
     let host = start_host(&process).await;
     let destroyed = host.create_group(DESTROYED, Register::default(), options()).await.expect("it is new");
-    Told::default().write(&destroyed, 5).await;
+    ClientView::default().write(&destroyed, 5).await;
     // Drop the handle, because the host continues as long as a handle exists.
     drop(destroyed);
     host.destroy_group(DESTROYED).await.expect("it is there");
     let in_memory = host.create_group(IN_MEMORY, Register::default(), options()).await.expect("it is new");
     let on_disk = host.create_group(ON_DISK, DiskRegister::open(process), options()).await.expect("it is new");
-    let (mut in_memory_told, mut on_disk_told) = (Told::default(), Told::default());
+    let (mut in_memory_told, mut on_disk_told) = (ClientView::default(), ClientView::default());
     for round in 0..4 {
         if round == 3 {
             // The snapshots that the groups begin by themselves may not be finished when the host is killed.
@@ -90,6 +90,6 @@ pub(super) async fn write() -> (Disks, BTreeMap<u64, Told>) {
         in_memory_told.write(&in_memory, 16).await;
         on_disk_told.write(&on_disk, 16).await;
     }
-    Groups { disk: disk.clone(), host, in_memory, on_disk }.kill().await;
+    RunningGroups { disk: disk.clone(), host, in_memory, on_disk }.kill().await;
     (Disks::from([(1, disk)]), BTreeMap::from([(IN_MEMORY, in_memory_told), (ON_DISK, on_disk_told)]))
 }

@@ -6,9 +6,9 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{LeaseChange, Membership, RaftHandle, RaftHost, Settings};
 
+use super::client_view::WAIT_MAX;
 use super::contents::DATA;
-use super::told::PATIENCE;
-use super::{Disks, Told};
+use super::{ClientView, Disks};
 use crate::register::Register;
 
 /// The id of the group on a host with a single group.
@@ -17,7 +17,7 @@ pub(super) const FOUNDERS: [u64; 3] = [1, 2, 3];
 const LEARNER: u64 = 4;
 
 /// The hosts while they are running.
-pub struct Members {
+pub struct RunningHosts {
     /// The handle of each running node, by its node id.
     pub nodes: BTreeMap<u64, RaftHandle<Register>>,
     network: LocalNetwork,
@@ -25,7 +25,7 @@ pub struct Members {
     founders: &'static [u64],
 }
 
-impl Members {
+impl RunningHosts {
     /// Starts a host on each disk, for a cluster with three founders.
     ///
     /// # Panics
@@ -66,14 +66,14 @@ impl Members {
         let disk = SimDisk::new(node + self.nodes[&1].status().last_log_index.get() * 100);
         self.nodes.insert(node, start_one(node, &disk, &self.network, self.founders).await);
         let wanted = self.membership(|_| true, Some(node)).address(node, format!("local:{node}"));
-        self.nodes[&1].with_timeout(PATIENCE).change_membership(wanted).await.expect("the voter is added");
+        self.nodes[&1].with_timeout(WAIT_MAX).change_membership(wanted).await.expect("the voter is added");
         disk
     }
 
     /// Removes a voter, and shuts its host down.
     pub(super) async fn remove_voter(&mut self, node: u64) {
         let wanted = self.membership(|voter| voter != node, None);
-        self.nodes[&1].with_timeout(PATIENCE).change_membership(wanted).await.expect("the voter is removed");
+        self.nodes[&1].with_timeout(WAIT_MAX).change_membership(wanted).await.expect("the voter is removed");
         self.nodes.remove(&node).expect("it runs").shutdown().await;
     }
 
@@ -117,17 +117,17 @@ async fn start_one(node: u64, disk: &SimDisk, network: &LocalNetwork, founders: 
     builder.start(Register::default()).await.expect("the host starts")
 }
 
-pub(super) async fn write() -> (Disks, BTreeMap<u64, Told>) {
+pub(super) async fn write() -> (Disks, BTreeMap<u64, ClientView>) {
     let disks: Disks = FOUNDERS.into_iter().chain([LEARNER]).map(|node| (node, SimDisk::new(node))).collect();
-    let members = Members::start(&disks).await;
-    let (raft, mut told) = (&members.nodes[&1].with_timeout(PATIENCE), Told::default());
+    let members = RunningHosts::start(&disks).await;
+    let (raft, mut told) = (&members.nodes[&1].with_timeout(WAIT_MAX), ClientView::default());
     told.write(raft, 30).await;
     let membership = Membership::of_voters(FOUNDERS).learners([LEARNER]).address(LEARNER, "local:4");
     raft.change_membership(membership).await.expect("the learner is added");
     told.write(raft, 30).await;
     members.agree().await;
     for raft in members.nodes.values() {
-        raft.with_timeout(PATIENCE).snapshot().await.expect("there is something to take a snapshot of");
+        raft.with_timeout(WAIT_MAX).snapshot().await.expect("there is something to take a snapshot of");
     }
     let membership = Membership::of_voters(FOUNDERS).learners([LEARNER]).lease_reads(LeaseChange::Off);
     raft.change_membership(membership).await.expect("lease reads are switched off");

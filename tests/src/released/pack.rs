@@ -50,7 +50,7 @@ fn pack_file(bytes: &[u8], out: &mut Vec<u8>) {
 /// # Panics
 /// If the bytes are not from [`pack`].
 pub fn unpack(packed: &[u8]) -> Disks {
-    let (mut disks, mut rest) = (Disks::new(), Packed(packed));
+    let (mut disks, mut rest) = (Disks::new(), PackedDisk(packed));
     while !rest.0.is_empty() {
         let length = rest.number::<2>();
         let name = std::str::from_utf8(rest.take(length)).expect("a name is text");
@@ -80,9 +80,9 @@ fn write_file(disk: &SimDisk, path: &Path, bytes: &[u8]) {
     written.expect("a new disk takes it");
 }
 
-struct Packed<'a>(&'a [u8]);
+struct PackedDisk<'a>(&'a [u8]);
 
-impl<'a> Packed<'a> {
+impl<'a> PackedDisk<'a> {
     fn take(&mut self, length: usize) -> &'a [u8] {
         let (taken, rest) = self.0.split_at(length);
         self.0 = rest;

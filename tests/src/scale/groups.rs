@@ -62,7 +62,7 @@ impl Fleet {
 
 /// The rates of messages and syncs in a simulation, summed over all hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub struct Measured {
+pub struct MeasuredRates {
     /// Messages per second while all groups were idle.
     pub idle_messages_per_s: f64,
     /// Messages per second while the busy groups got their writes.
@@ -76,10 +76,10 @@ pub struct Measured {
 ///
 /// # Errors
 /// If a check of the simulation fails.
-pub fn measure(fleet: &Fleet, seed: u64) -> Result<Measured, Box<Failure>> {
+pub fn measure(fleet: &Fleet, seed: u64) -> Result<MeasuredRates, Box<Failure>> {
     let settings = Settings { rest_after_ms: 2 * Settings::DEFAULT.election_timeout_ms_min, ..Settings::default() };
     let cluster = SimCluster::<Counter>::of(fleet.hosts).groups(fleet.groups).settings(settings);
-    let mut measured = Measured::default();
+    let mut measured = MeasuredRates::default();
     cluster.direct(seed, |sim| {
         let sent = Rc::new(Cell::new(0_u64));
         let counted = Rc::clone(&sent);

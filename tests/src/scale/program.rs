@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use super::options::{Options, Subject};
+use super::options::{Options, Topic};
 use super::{show_groups, show_regions};
 use crate::chart::Figure;
 
@@ -14,8 +14,8 @@ use crate::chart::Figure;
 /// If a place or a table is invalid, a simulation fails, or the output cannot be written.
 pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<()> {
     let (name, figure) = match &options.subject {
-        Subject::Regions(regions) => ("regions", show_regions::show(regions, options, out)?),
-        Subject::Groups(groups) => ("groups", show_groups::show(groups, options, out)?),
+        Topic::Regions(regions) => ("regions", show_regions::show(regions, options, out)?),
+        Topic::Groups(groups) => ("groups", show_groups::show(groups, options, out)?),
     };
     options.plot.as_deref().map_or(Ok(()), |directory| store(directory, name, &figure))
 }

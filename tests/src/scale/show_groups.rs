@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
-use super::groups::{Fleet, Measured, measure};
+use super::groups::{Fleet, MeasuredRates, measure};
 use super::options::{GroupsOptions, Options};
 use crate::chart::{Curve, Figure};
 
@@ -92,7 +92,7 @@ fn print(fleet: &Fleet, options: &Options, out: &mut dyn Write) -> io::Result<()
     writeln!(out, "{row}")
 }
 
-fn compare(fleet: &Fleet, measured: &Measured, options: &Options, out: &mut dyn Write) -> io::Result<()> {
+fn compare(fleet: &Fleet, measured: &MeasuredRates, options: &Options, out: &mut dyn Write) -> io::Result<()> {
     let idle = Fleet { busy: 0, ..*fleet };
     let pairs = [
         (idle.messages_per_s(), measured.idle_messages_per_s),

@@ -48,7 +48,7 @@ pub(super) fn show(regions: &RegionsOptions, options: &Options, out: &mut dyn Wr
             }
         }
         let simulated = simulate(&deployment, options.seed).map_err(|failure| io::Error::other(failure.to_string()))?;
-        let table = Table { deployment: &deployment, clients: &clients, simulated: &simulated };
+        let table = LatencyTable { deployment: &deployment, clients: &clients, simulated: &simulated };
         if options.json {
             table.print_json(out)?
         } else {
@@ -69,14 +69,14 @@ pub(super) fn show(regions: &RegionsOptions, options: &Options, out: &mut dyn Wr
 }
 
 /// How long requests take with one placement of the members and the leader.
-struct Table<'a> {
+struct LatencyTable<'a> {
     deployment: &'a Deployment<'a>,
     clients: &'a [usize],
     /// For each member, the simulated time of each operation.
     simulated: &'a [[f64; 4]],
 }
 
-impl Table<'_> {
+impl LatencyTable<'_> {
     fn name(&self, place: usize) -> &str {
         &self.deployment.trips.places()[place]
     }

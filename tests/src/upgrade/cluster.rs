@@ -8,12 +8,12 @@ use serde_json::Value;
 
 use super::builds::Build;
 use crate::kv::client::{Client, DEADLINE, poll};
-use crate::kv::process::{Ports, Process, node_args};
+use crate::kv::process::{PortBlock, Process, node_args};
 
 pub(super) const NODES: usize = 3;
 
 /// How long to wait for the status of a node.
-const PATIENCE: Duration = Duration::from_secs(10);
+const WAIT_MAX: Duration = Duration::from_secs(10);
 /// Number of entries after which a node takes a snapshot. It is small, so that nodes get snapshots of the other build.
 const SNAPSHOT_EVERY: u64 = 300;
 /// How many entries a node that returns may lack and still count as caught up. Clients write continually.
@@ -58,14 +58,14 @@ pub(super) struct Cluster {
     /// Each node's process, and the name of its build.
     nodes: Vec<(Process, String)>,
     pub(super) clients: Vec<Client>,
-    _ports: Ports,
+    _ports: PortBlock,
 }
 
 impl Cluster {
     /// Prepares a cluster that keeps its data and its output in `dir`. Starts no node.
     pub(super) fn new(dir: &Path, election_timeout_ms: u64) -> Result<Self, ClusterError> {
         fs::create_dir_all(dir).map_err(io_error(format!("create {}", dir.display())))?;
-        let ports = Ports::reserve();
+        let ports = PortBlock::reserve();
         let node = |at: usize| {
             let data_dir = dir.join(format!("data-{}", at + 1));
             let mut args = node_args(at + 1, &data_dir, &ports.raft(at), &ports.http(at), election_timeout_ms);
@@ -75,7 +75,7 @@ impl Cluster {
             );
             (Process::new("raft-kv", args, &dir.join(format!("node-{}.txt", at + 1))), String::new())
         };
-        let clients = (0..NODES).map(|at| ports.client(at).impatient(PATIENCE)).collect();
+        let clients = (0..NODES).map(|at| ports.client(at).impatient(WAIT_MAX)).collect();
         Ok(Self { nodes: (0..NODES).map(node).collect(), clients, _ports: ports })
     }
 

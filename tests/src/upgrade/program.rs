@@ -11,7 +11,7 @@ use super::builds::{Build, BuildError};
 use super::cluster::{Cluster, ClusterError, NODES};
 use super::options::Options;
 use crate::kv::checks;
-use crate::kv::load::{Lap, Load, Plan};
+use crate::kv::load::{IntervalStats, Load, LoadPlan};
 use crate::mutants::workspace;
 
 /// Number of writes that must be acknowledged between two steps.
@@ -35,7 +35,7 @@ pub enum Error {
 }
 
 /// The record of one step of the upgrade, in which a node was restarted with another build.
-struct Step {
+struct UpgradeStep {
     node: usize,
     from: String,
     to: String,
@@ -44,7 +44,7 @@ struct Step {
     stopping: Duration,
     /// How long the node took from its start until it had caught up.
     returning: Duration,
-    lap: Lap,
+    lap: IntervalStats,
 }
 
 /// Carries out the command line. The results go to `out`, the progress to standard error.
@@ -67,7 +67,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     }
     cluster.wait_for("a leader is elected", Cluster::leader)?;
     let (nodes, clients, pause) = (cluster.clients.clone(), options.clients.into(), Duration::from_millis(1));
-    let plan = Plan { clients, keys: 8, reads_percent: 25, pause, timeout_ms: 5_000, retries: true, seed: 0 };
+    let plan = LoadPlan { clients, keys: 8, reads_percent: 25, pause, timeout_ms: 5_000, retries: true, seed: 0 };
     let load = Load::start(&nodes, plan);
     let is_busy = |_: &Cluster| (load.writes() >= WRITES_BETWEEN).then_some(());
     cluster.wait_for("writes are acknowledged", is_busy)?;
@@ -103,8 +103,8 @@ fn replace(
     led: bool,
     (before, after): (&Build, &Build),
     options: &Options,
-) -> Result<Step, ClusterError> {
-    load.lap();
+) -> Result<UpgradeStep, ClusterError> {
+    load.take_interval();
     let had = cluster.wait_for("the node answers", |cluster| cluster.last_log_index(node))?;
     let begun = Instant::now();
     cluster.stop(node, options.kill)?;
@@ -117,17 +117,17 @@ fn replace(
     let target = load.writes() + WRITES_BETWEEN;
     cluster.wait_for("writes are acknowledged", |_| (load.writes() >= target).then_some(()))?;
     let (from, to) = (before.name.clone(), after.name.clone());
-    Ok(Step { node: node + 1, from, to, led, stopping, returning, lap: load.lap() })
+    Ok(UpgradeStep { node: node + 1, from, to, led, stopping, returning, lap: load.take_interval() })
 }
 
-fn too_long(step: &Step) -> String {
+fn too_long(step: &UpgradeStep) -> String {
     let wait = &step.lap.longest_write;
-    let Step { node, to, .. } = step;
+    let UpgradeStep { node, to, .. } = step;
     format!("while node {node} changed to {to}, a write took {} ms: {}", wait.took.as_millis(), wait.attempts)
 }
 
-fn show(options: &Options, step: &Step, out: &mut dyn Write) -> io::Result<()> {
-    let Step { node, from, to, led, stopping, returning, lap } = step;
+fn show(options: &Options, step: &UpgradeStep, out: &mut dyn Write) -> io::Result<()> {
+    let UpgradeStep { node, from, to, led, stopping, returning, lap } = step;
     let (write, read) = (&lap.longest_write, &lap.longest_read);
     if options.json {
         let row = json!({
@@ -154,7 +154,7 @@ fn show(options: &Options, step: &Step, out: &mut dyn Write) -> io::Result<()> {
 
 fn conclude(
     options: &Options,
-    steps: &[Step],
+    steps: &[UpgradeStep],
     (from, to): (&Build, &Build),
     wrong: &[String],
     out: &mut dyn Write,

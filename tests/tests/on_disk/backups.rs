@@ -17,10 +17,10 @@ use raft_actor::{ApplyContext, LocalCluster, RaftAdmin, RaftHandle, RaftHost, St
 use raft_tests::register::{DiskRegister, Get};
 use serde::{Deserialize, Serialize};
 
-use crate::bank::{Till, host, kill, start};
 use crate::recovered::damage;
+use crate::register_host::{NumberingClient, host, kill, start};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_MAX: Duration = Duration::from_secs(60);
 const FILE: &str = "/backups/one";
 const ACCOUNTS: usize = 8;
 
@@ -65,7 +65,7 @@ impl StateMachine for Bank {
 /// Makes a backup and puts it on a disk, durably.
 async fn back_up(node: &RaftAdmin, disk: &dyn Disk) {
     let mut bytes = Vec::new();
-    let mut backup = node.with_timeout(PATIENCE).backup().await.expect("no other backup is made");
+    let mut backup = node.with_timeout(WAIT_MAX).backup().await.expect("no other backup is made");
     backup.read_to_end(&mut bytes).expect("it is readable");
     disk.create_directory(Path::new("/backups")).expect("there is room");
     let file = disk.create(Path::new(FILE)).expect("there is room");
@@ -87,7 +87,7 @@ fn in_2030(seconds: u64) -> SystemTime {
 async fn start_new<S: StateMachine>(disk: &Arc<dyn Disk>, machine: S) -> Result<RaftHandle<S>, StartError> {
     let host = RaftHost::builder().node(1).cluster("local").disk(Arc::clone(disk)).data_dir("/data");
     let raft = host.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]).start(machine).await?;
-    Ok(raft.with_timeout(PATIENCE))
+    Ok(raft.with_timeout(WAIT_MAX))
 }
 
 #[actix_rt::test]
@@ -99,7 +99,7 @@ async fn backup_under_load_is_consistent_and_current() {
     let clients: Vec<_> = (0..12)
         .map(|client| {
             let (told, ended) = (Rc::clone(&told), ended.clone());
-            let node = cluster.node(client as u64 % 3 + 1).with_timeout(PATIENCE);
+            let node = cluster.node(client as u64 % 3 + 1).with_timeout(WAIT_MAX);
             actix_rt::spawn(async move {
                 for turn in 0.. {
                     let transfer = (client % ACCOUNTS, (client + turn) % ACCOUNTS, turn as i64 % 97);
@@ -151,7 +151,7 @@ async fn concurrent_backup_is_refused_at_once() {
 /// If nothing is written, the newest snapshot may be old, and its file may have been damaged since.
 #[actix_rt::test]
 async fn damaged_snapshot_is_retaken_for_backup() {
-    let (disk, mut till) = (SimDisk::new(1), Till::default());
+    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
     let raft = start(&disk).await.expect("starts");
     for _ in 0..5 {
         till.write(&raft).await.expect("it works");
@@ -225,7 +225,7 @@ async fn backup_of_another_application_is_refused() {
 /// The sessions of clients are part of the backup, so each repeated write gets its first response.
 #[actix_rt::test]
 async fn disk_machine_is_restored_with_its_sessions() {
-    let (old, new, mut till) = (SimDisk::new(1), SimDisk::new(2), Till::default());
+    let (old, new, mut till) = (SimDisk::new(1), SimDisk::new(2), NumberingClient::default());
     let raft = start(&old).await.expect("starts");
     for _ in 0..30 {
         till.write(&raft).await.expect("it works");
@@ -252,7 +252,7 @@ async fn disk_machine_is_restored_with_its_sessions() {
 #[actix_rt::test]
 async fn restore_never_lowers_indexes_or_terms() {
     let (older, newer) = (SimDisk::new(1).process(), SimDisk::new(2).process());
-    let (first, mut till) = (SimDisk::new(3), Till::default());
+    let (first, mut till) = (SimDisk::new(3), NumberingClient::default());
     let raft = start(&first).await.expect("starts");
     till.write(&raft).await.expect("it works");
     back_up(&raft.admin(), older.as_ref()).await;

@@ -1,8 +1,8 @@
 //! A state machine on the disk of its host, in complete hosts, with all kinds of disk faults.
 
 mod backups;
-mod bank;
-mod deaths;
-mod misfits;
+mod crashes;
+mod mismatches;
 mod recovered;
+mod register_host;
 mod snapshots;

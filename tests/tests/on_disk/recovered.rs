@@ -9,7 +9,7 @@ use raft_actor::recovery::{inspect_on, recover_on};
 use raft_actor::{LogIndex, RaftHandle};
 use raft_tests::register::{DiskRegister, Get};
 
-use crate::bank::{Till, host, kill};
+use crate::register_host::{NumberingClient, host, kill};
 
 /// Starts a node that never takes a snapshot, so that its log has all entries.
 async fn start(disk: &SimDisk) -> Result<RaftHandle<DiskRegister>, raft_actor::StartError> {
@@ -39,7 +39,7 @@ fn damage_entry(disk: &SimDisk, text: &[u8], skipped: usize) -> PathBuf {
 
 #[actix_rt::test]
 async fn disk_machine_keeps_entries_lost_from_log() {
-    let (disk, mut till) = (SimDisk::new(1), Till::default());
+    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
     let raft = start(&disk).await.expect("starts");
     raft.read(Get(0)).await.expect("it leads");
     for _ in 0..20 {
@@ -73,7 +73,7 @@ async fn disk_machine_keeps_entries_lost_from_log() {
 #[actix_rt::test]
 async fn log_continues_after_recovered_state() {
     for writes in 1..4 {
-        let (disk, mut till) = (SimDisk::new(1), Till::default());
+        let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
         let raft = start(&disk).await.expect("starts");
         raft.read(Get(0)).await.expect("it leads");
         for _ in 0..writes {

@@ -8,11 +8,11 @@ use raft_actor::transport::LocalNetwork;
 use raft_actor::{LogIndex, Settings, StartError, StateMachine};
 use raft_tests::register::{Command, DiskRegister};
 
-use crate::bank::{Handle, Till, host, kill, start};
+use crate::register_host::{Handle, NumberingClient, host, kill, start};
 
 #[actix_rt::test]
 async fn log_is_purged_only_up_to_durable_state() {
-    let (disk, mut till) = (SimDisk::new(1), Till::default());
+    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
     let raft = start(&disk).await.expect("starts");
     for _ in 0..50 {
         till.write(&raft).await.expect("it works");
@@ -43,7 +43,7 @@ async fn start_in(network: &LocalNetwork, node: u64, disk: &SimDisk) -> Result<H
 async fn returning_member_stores_snapshot_in_machine() {
     let network = LocalNetwork::default();
     let disks = [1, 2, 3].map(SimDisk::new);
-    let mut till = Till::default();
+    let mut till = NumberingClient::default();
     let mut nodes = Vec::new();
     for (node, disk) in (1..).zip(&disks) {
         nodes.push(start_in(&network, node, disk).await.expect("starts"));

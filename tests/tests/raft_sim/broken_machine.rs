@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 
 /// A state machine with a bug: once it has a few keys, it forgets them all after each change of the leader.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Forgetful {
+struct ForgetfulMachine {
     register: Register,
     term: Option<Term>,
 }
 
-impl StateMachine for Forgetful {
+impl StateMachine for ForgetfulMachine {
     type Command = Command;
     type Response = Response;
     type Query = Get;
@@ -35,7 +35,7 @@ fn program(arguments: &[&str]) -> (String, bool) {
     let arguments = ["raft-sim"].iter().chain(arguments);
     let options = <Options as clap::Parser>::try_parse_from(arguments).unwrap_or_else(|error| panic!("{error}"));
     let mut out = Vec::new();
-    let code = raft_sim::main_with::<Forgetful>(&options, &mut out).expect("there is room");
+    let code = raft_sim::main_with::<ForgetfulMachine>(&options, &mut out).expect("there is room");
     (String::from_utf8(out).expect("it prints text"), code == std::process::ExitCode::SUCCESS)
 }
 

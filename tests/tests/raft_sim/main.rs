@@ -2,5 +2,5 @@
 
 mod broken_machine;
 mod command_line;
-mod life;
+mod lifecycle;
 mod seeds;

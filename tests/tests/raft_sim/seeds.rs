@@ -10,7 +10,7 @@ use serde_json::Value;
 
 /// Runs the seeds, or a part of them in a short test run. All checks must pass. Returns the summary if all seeds ran,
 /// because only then is every fault and situation expected to come up.
-pub(crate) fn held(seeds: Range<u64>, arguments: &[&str]) -> Option<Value> {
+pub(crate) fn assert_seeds_pass(seeds: Range<u64>, arguments: &[&str]) -> Option<Value> {
     let end = seeds.start + scaled(seeds.end - seeds.start);
     let range = format!("{}..{end}", seeds.start);
     let arguments = [&["raft-sim", "--json", "--seeds", &range], arguments].concat();
@@ -27,7 +27,7 @@ pub(crate) fn held(seeds: Range<u64>, arguments: &[&str]) -> Option<Value> {
 
 #[test]
 fn two_hundred_seeds_pass() {
-    let Some(summary) = held(0..200, &["--virtual-seconds", "20"]) else { return };
+    let Some(summary) = assert_seeds_pass(0..200, &["--virtual-seconds", "20"]) else { return };
     // A fault that did not occur proves nothing.
     for (kind, count) in summary["faults"].as_object().expect("an object") {
         assert!(count.as_u64() >= Some(5), "{kind} happened {count} times");
@@ -39,7 +39,7 @@ fn two_hundred_seeds_pass() {
 #[test]
 fn seeds_with_disk_machines_pass() {
     // Disks are rarely wiped, but these seeds include such a case.
-    let Some(summary) = held(50..90, &["--virtual-seconds", "20", "--on-disk"]) else { return };
+    let Some(summary) = assert_seeds_pass(50..90, &["--virtual-seconds", "20", "--on-disk"]) else { return };
     for kind in ["crash", "power_loss", "sync_failure", "disk_full", "bit_flip", "wiped_disk"] {
         assert!(summary["faults"][kind].as_u64() >= Some(1), "{kind}: {summary}");
     }
@@ -51,7 +51,10 @@ fn seeds_with_disk_machines_pass() {
 
 #[test]
 fn seeds_with_several_groups_pass() {
-    let Some(summary) = held(0..30, &["--virtual-seconds", "20", "--groups", "3", "--clients", "3"]) else { return };
+    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--groups", "3", "--clients", "3"])
+    else {
+        return;
+    };
     let groups = &summary["groups"];
     assert_eq!(groups["runs_with_several"], summary["seeds"]);
     for count in ["begun", "destroyed", "stops"] {
@@ -61,7 +64,7 @@ fn seeds_with_several_groups_pass() {
 
 #[test]
 fn seeds_with_instant_work_pass() {
-    let Some(summary) = held(0..30, &["--virtual-seconds", "20", "--no-time", "true"]) else { return };
+    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--no-time", "true"]) else { return };
     for kind in ["crash", "power_loss", "sync_failure", "disk_full"] {
         assert!(summary["faults"][kind].as_u64() >= Some(1), "{kind}: {summary}");
     }
@@ -72,13 +75,13 @@ fn seeds_with_instant_work_pass() {
 /// A check in the simulator ensures that no voter is replaced while it answers.
 #[test]
 fn seeds_with_automatic_replacement_pass() {
-    let Some(summary) = held(0..30, &["--virtual-seconds", "40", "--replace"]) else { return };
+    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "40", "--replace"]) else { return };
     assert!(summary["faults"]["membership_change"].as_u64() >= Some(10), "{summary}");
 }
 
 #[test]
 fn clusters_losing_majority_stall_safely() {
-    let Some(summary) = held(0..30, &["--virtual-seconds", "20", "--faults", "all,lost"]) else { return };
+    let Some(summary) = assert_seeds_pass(0..30, &["--virtual-seconds", "20", "--faults", "all,lost"]) else { return };
     assert!(summary["unbearable_losses"].as_u64() >= Some(20), "{summary}");
     assert!(summary["standstills"].as_u64() >= Some(5), "{summary}");
 }
@@ -86,7 +89,8 @@ fn clusters_losing_majority_stall_safely() {
 #[test]
 fn clusters_recovered_from_one_server_keep_its_data() {
     // When this test was written, the state machine of seed 52104 had applied more than its damaged log had left.
-    let Some(summary) = held(52100..52120, &["--virtual-seconds", "20", "--faults", "all,recovery", "--on-disk"])
+    let Some(summary) =
+        assert_seeds_pass(52100..52120, &["--virtual-seconds", "20", "--faults", "all,recovery", "--on-disk"])
     else {
         return;
     };
@@ -95,6 +99,8 @@ fn clusters_recovered_from_one_server_keep_its_data() {
 
 #[test]
 fn clusters_on_small_disks_get_their_space_back() {
-    let Some(summary) = held(0..12, &["--virtual-seconds", "20", "--faults", "all,small_disks"]) else { return };
+    let Some(summary) = assert_seeds_pass(0..12, &["--virtual-seconds", "20", "--faults", "all,small_disks"]) else {
+        return;
+    };
     assert!(summary["situations"]["full_disk_freed"].as_u64() >= Some(5), "{summary}");
 }

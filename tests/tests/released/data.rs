@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use raft_actor::OnDisk;
 use raft_tests::register::DiskRegister;
 use raft_tests::released::{
-    Disks, Expected, Groups, IN_BACKUP, Members, Scenario, Told, contents, is_within, pack, restore_backup, unpack,
+    ClientView, Disks, Expected, IN_BACKUP, RunningGroups, RunningHosts, Scenario, contents, is_within, pack,
+    restore_backup, unpack,
 };
 
 /// Returns the directories of all builds whose data is kept.
@@ -53,8 +54,8 @@ async fn go_on(scenario: Scenario, mut disks: Disks, mut expected: Expected) {
     // Start the hosts twice. The second time, there is also data of this build, and a voter that it has added.
     for new_voter in [7, 8] {
         let mut members = match scenario {
-            Scenario::Members => Members::start(&disks).await,
-            _ => Members::start_grown(&disks).await,
+            Scenario::Members => RunningHosts::start(&disks).await,
+            _ => RunningHosts::start_grown(&disks).await,
         };
         let old_member = match &old_disk {
             Some(disk) => Some(members.start_old_member(3, disk).await),
@@ -71,11 +72,11 @@ async fn go_on(scenario: Scenario, mut disks: Disks, mut expected: Expected) {
     }
 }
 
-async fn check_and_ask_again(members: &Members, told: &Told) {
+async fn check_and_ask_again(members: &RunningHosts, told: &ClientView) {
     for raft in members.nodes.values() {
         told.check(raft).await;
     }
-    told.ask_again(members.nodes.values().last().expect("there are members")).await;
+    told.retry_commands(members.nodes.values().last().expect("there are members")).await;
     for raft in members.nodes.values() {
         told.check(raft).await;
     }
@@ -89,15 +90,15 @@ async fn released_data_goes_on(scenario: Scenario) {
 
 async fn groups_go_on(disks: &Disks, expected: &mut Expected) {
     for _ in 0..2 {
-        let groups = Groups::start(disks).await;
+        let groups = RunningGroups::start(disks).await;
         let told = expected.told.get_mut(&1).expect("the group in memory");
         told.check(&groups.in_memory).await;
-        told.ask_again(&groups.in_memory).await;
+        told.retry_commands(&groups.in_memory).await;
         told.check(&groups.in_memory).await;
         told.write(&groups.in_memory, 20).await;
         let told = expected.told.get_mut(&2).expect("the group on disk");
         told.check(&groups.on_disk).await;
-        told.ask_again(&groups.on_disk).await;
+        told.retry_commands(&groups.on_disk).await;
         told.check(&groups.on_disk).await;
         told.write(&groups.on_disk, 20).await;
         groups.kill().await;
@@ -133,7 +134,7 @@ async fn released_recovered_cluster_runs_beside_old_member() {
 #[actix_rt::test]
 async fn released_backup_restores_values_and_sessions() {
     for (disks, mut expected) in read(Scenario::Restored) {
-        let members = Members::start_grown(&Disks::from([(1, restore_backup(&disks[&3]))])).await;
+        let members = RunningHosts::start_grown(&Disks::from([(1, restore_backup(&disks[&3]))])).await;
         let told = expected.told.get_mut(&IN_BACKUP).expect("the content of the backup");
         told.members = serde_json::json!({ "voters": [1], "learners": [] });
         check_and_ask_again(&members, told).await;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::none;
-use crate::source::{Source, files, manifest_keys, read, sources, workspace};
+use crate::assert_none;
+use crate::source::{SourceFile, files, manifest_keys, read, sources, workspace};
 
 /// Returns the lines of a page that are not in code blocks.
 fn prose(page: &str) -> impl Iterator<Item = &str> {
@@ -20,9 +20,12 @@ fn quoted(page: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the pages in `docs` and those at the root.
-fn pages() -> Vec<Source> {
+fn pages() -> Vec<SourceFile> {
     let root = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"];
-    root.map(|path| Source { path: path.into(), text: read(path) }).into_iter().chain(files("docs", ".md")).collect()
+    root.map(|path| SourceFile { path: path.into(), text: read(path) })
+        .into_iter()
+        .chain(files("docs", ".md"))
+        .collect()
 }
 
 /// Returns whether the anchor is empty, or GitHub makes it from one of the page's headings.
@@ -47,7 +50,7 @@ fn links_and_anchors_resolve() {
             }
         }
     }
-    none(broken, "these links lead nowhere");
+    assert_none(broken, "these links lead nowhere");
 }
 
 /// Comments, error messages and alerts name pages by their path or by their file name alone.
@@ -58,13 +61,14 @@ fn pages_named_in_code_exist() {
         for word in source.text.split(|c: char| !c.is_ascii_alphanumeric() && !"_-./#".contains(c)) {
             let (path, anchor) = word.trim_end_matches('.').split_once('#').unwrap_or((word.trim_end_matches('.'), ""));
             let path = format!("/{}", path.find("docs/").map_or(path.trim_start_matches(['.', '/']), |at| &path[at..]));
-            let is_named = |page: &Source| format!("/{}", page.path).ends_with(&path) && has_anchor(&page.text, anchor);
+            let is_named =
+                |page: &SourceFile| format!("/{}", page.path).ends_with(&path) && has_anchor(&page.text, anchor);
             if path.ends_with(".md") && !pages.iter().any(is_named) {
                 broken.push(format!("{}: {word}", source.path));
             }
         }
     }
-    none(broken, "these pages or anchors do not exist");
+    assert_none(broken, "these pages or anchors do not exist");
 }
 
 #[test]
@@ -86,7 +90,7 @@ fn paths_named_in_internals_exist() {
         missing
             .extend(paths.filter(|path| !workspace().join(path).exists()).map(|path| format!("{}: {path}", page.path)));
     }
-    none(missing, "these paths do not exist");
+    assert_none(missing, "these paths do not exist");
 }
 
 #[test]

@@ -6,7 +6,7 @@
 mod documents;
 mod source;
 
-use source::{manifest_keys, offences, read, sources};
+use source::{manifest_keys, read, sources, violations};
 
 /// The directories with Rust code of this project.
 const CRATES: [&str; 6] = [
@@ -19,7 +19,7 @@ const CRATES: [&str; 6] = [
 ];
 
 #[track_caller]
-fn none(found: Vec<String>, rule: &str) {
+fn assert_none(found: Vec<String>, rule: &str) {
     assert!(found.is_empty(), "{rule}:\n{}", found.join("\n"));
 }
 
@@ -43,18 +43,21 @@ fn consensus_uses_no_io_clock_or_threads() {
         "println!",
         "eprintln!",
     ];
-    none(offences("raft-actor/core/src", &words), "the core is pure: the caller passes in time and randomness");
+    assert_none(
+        violations("raft-actor/core/src", &words),
+        "the core is pure: the caller passes in time and randomness",
+    );
 }
 
 #[test]
 fn consensus_contains_no_await() {
-    none(offences("raft-actor/core/src", &["async", ".await", "Future", "Pin"]), "the core never waits");
+    assert_none(violations("raft-actor/core/src", &["async", ".await", "Future", "Pin"]), "the core never waits");
 }
 
 #[test]
 fn consensus_is_deterministic() {
     let words = ["HashMap", "HashSet", "thread_rng", "RandomState", "rand::rng()", "random", "SysRng", "from_os_rng"];
-    none(offences("raft-actor/core/src", &words), "the same inputs and seed give the same effects");
+    assert_none(violations("raft-actor/core/src", &words), "the same inputs and seed give the same effects");
 }
 
 #[test]
@@ -64,7 +67,7 @@ fn consensus_has_no_io_dependencies() {
         .into_iter()
         .filter(|key| !allowed.contains(&key.as_str()))
         .collect();
-    none(foreign, "the dependencies of the core must be unable to do I/O");
+    assert_none(foreign, "the dependencies of the core must be unable to do I/O");
 }
 
 #[test]
@@ -99,18 +102,18 @@ fn modules_use_only_lower_modules() {
             }
         }
     }
-    none(found, "move the shared item down to the lower of the two modules");
+    assert_none(found, "move the shared item down to the lower of the two modules");
 }
 
 /// The files that may have thread-local state: a buffer that is empty between uses, and whether the thread polls for
 /// work.
-const OF_A_THREAD: [&str; 2] = ["raft-actor/src/encoding.rs", "raft-actor/src/busy_poll.rs"];
+const THREAD_LOCAL_FILES: [&str; 2] = ["raft-actor/src/encoding.rs", "raft-actor/src/busy_poll.rs"];
 
 #[test]
 fn no_static_variables_exist() {
     let mut found = Vec::new();
     for folder in CRATES {
-        found.extend(offences(folder, &["static mut", "thread_local!", "lazy_static!", "OnceLock", "LazyLock"]));
+        found.extend(violations(folder, &["static mut", "thread_local!", "lazy_static!", "OnceLock", "LazyLock"]));
         for source in sources(folder).iter().filter(|source| !source.is_test()) {
             let items = source.product_code().filter(|(_, line)| {
                 let line = line.trim_start().trim_start_matches("pub(crate) ").trim_start_matches("pub ");
@@ -119,10 +122,10 @@ fn no_static_variables_exist() {
             found.extend(items.map(|(number, line)| format!("{}:{number}: {}", source.path, line.trim())));
         }
     }
-    found.retain(|place| !OF_A_THREAD.iter().any(|file| place.starts_with(file)));
+    found.retain(|place| !THREAD_LOCAL_FILES.iter().any(|file| place.starts_with(file)));
     // A program chooses its allocator with a static.
     found.retain(|place| !(place.starts_with("raft-examples/src/bin/") && place.contains("static ALLOCATOR:")));
-    none(found, "hosts, clusters and tests run in one process, so there must be no global state");
+    assert_none(found, "hosts, clusters and tests run in one process, so there must be no global state");
 }
 
 #[test]
@@ -142,28 +145,28 @@ fn node_contains_no_raft_rules() {
         "RequestVoteReply",
         "PreVote",
     ];
-    none(offences("raft-actor/src/node", &words), "the core decides elections, commits and what to send next");
+    assert_none(violations("raft-actor/src/node", &words), "the core decides elections, commits and what to send next");
     let words = ["next_index", "match_index", "majority", "quorum", "Role", "RequestVote"];
-    none(offences("raft-actor/src/replication", &words), "a stream sends only what the core has ordered");
+    assert_none(violations("raft-actor/src/replication", &words), "a stream sends only what the core has ordered");
 }
 
 #[test]
 fn logs_know_neither_roles_nor_messages() {
     let words = ["Role", "Envelope", "AppendEntries", "RequestVote", "Transport", "Outbound"];
-    none(offences("raft-actor/src/log_storage", &words), "to a log, terms and indexes are labels");
+    assert_none(violations("raft-actor/src/log_storage", &words), "to a log, terms and indexes are labels");
 }
 
 #[test]
 fn state_machines_know_no_wall_clock_and_no_network() {
     let words = ["SystemTime", "Instant", "std::net", "tokio::net", "std::fs", "Role", "AppendEntries", "RequestVote"];
-    none(offences("raft-actor/src/state_machine", &words), "apply must see the same on every member");
+    assert_none(violations("raft-actor/src/state_machine", &words), "apply must see the same on every member");
 }
 
 #[test]
 fn transports_have_no_unbounded_queues() {
     let words = ["unbounded_channel", "UnboundedSender", "unbounded", "mpsc::channel::<", "std::sync::mpsc"];
-    none(
-        offences("raft-transport/src", &words),
+    assert_none(
+        violations("raft-transport/src", &words),
         "a transport must drop messages and report that, instead of queueing without limit",
     );
 }
@@ -171,23 +174,23 @@ fn transports_have_no_unbounded_queues() {
 #[test]
 fn transports_do_not_look_into_bodies() {
     let words = ["RequestVote", "PreVote", "AppendEntries", "HardState", "LogPosition", "Term", "LogIndex"];
-    none(offences("raft-transport/src", &words), "a transport must not interpret messages");
+    assert_none(violations("raft-transport/src", &words), "a transport must not interpret messages");
 }
 
 #[test]
 fn log_checker_shares_no_code_with_log() {
     let words = ["Wal", "WalOptions", "LogStorage", "LogReader", "RecoveredGroup", "GroupWrite"];
-    none(
-        offences("raft-actor/simulator/src/durable", &words),
+    assert_none(
+        violations("raft-actor/simulator/src/durable", &words),
         "the reader for the checks must be independent of the log",
     );
 }
 
 #[test]
 fn examples_use_only_public_api() {
-    let mut found = offences("raft-examples/src", &["consensus::", "raft_actor_core"]);
-    found.extend(offences("raft-examples/examples", &["consensus::", "raft_actor_core"]));
-    none(found, "if an example needs an internal item, a user would need it as well");
+    let mut found = violations("raft-examples/src", &["consensus::", "raft_actor_core"]);
+    found.extend(violations("raft-examples/examples", &["consensus::", "raft_actor_core"]));
+    assert_none(found, "if an example needs an internal item, a user would need it as well");
 }
 
 #[test]
@@ -206,7 +209,7 @@ fn no_test_is_ignored_or_left_empty() {
             }
         }
     }
-    none(found, "every test must run");
+    assert_none(found, "every test must run");
 }
 
 #[test]
@@ -229,5 +232,5 @@ fn no_file_exceeds_600_lines() {
         .filter(|(lines, _)| *lines > 600)
         .map(|(lines, path)| format!("{path} has {lines} lines"))
         .collect();
-    none(long, "split these files, with one concept in each");
+    assert_none(long, "split these files, with one concept in each");
 }

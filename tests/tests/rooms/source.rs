@@ -4,14 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// One file of the workspace.
-pub(crate) struct Source {
+pub(crate) struct SourceFile {
     /// The path relative to the workspace, with `/` between directories.
     pub(crate) path: String,
     /// The complete text.
     pub(crate) text: String,
 }
 
-impl Source {
+impl SourceFile {
     /// Returns the lines of product code with their numbers. Comments are removed, and the code ends before the
     /// `#[cfg(test)]` of an inline test module.
     pub(crate) fn product_code(&self) -> impl Iterator<Item = (usize, &str)> {
@@ -60,12 +60,12 @@ pub(crate) fn read(path: &str) -> String {
 }
 
 /// Returns all Rust files in `folder` in a fixed order. It is an error if there are none.
-pub(crate) fn sources(folder: &str) -> Vec<Source> {
+pub(crate) fn sources(folder: &str) -> Vec<SourceFile> {
     files(folder, ".rs")
 }
 
 /// Returns all files in `folder` whose names have this ending, in a fixed order. It is an error if there are none.
-pub(crate) fn files(folder: &str, ending: &str) -> Vec<Source> {
+pub(crate) fn files(folder: &str, ending: &str) -> Vec<SourceFile> {
     let root = workspace();
     let mut found = Vec::new();
     collect(&root.join(folder), ending, &mut found);
@@ -73,7 +73,7 @@ pub(crate) fn files(folder: &str, ending: &str) -> Vec<Source> {
     assert!(!found.is_empty(), "no files *{ending} in {folder}: was it moved?");
     let relative =
         |path: &Path| path.strip_prefix(&root).expect("it is in the workspace").to_string_lossy().replace('\\', "/");
-    found.iter().map(|path| Source { path: relative(path), text: fs::read_to_string(path).unwrap() }).collect()
+    found.iter().map(|path| SourceFile { path: relative(path), text: fs::read_to_string(path).unwrap() }).collect()
 }
 
 fn collect(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
@@ -90,11 +90,11 @@ fn collect(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
 }
 
 /// Returns every place in the product code of `folder` that contains one of `words` as a whole word.
-pub(crate) fn offences(folder: &str, words: &[&str]) -> Vec<String> {
+pub(crate) fn violations(folder: &str, words: &[&str]) -> Vec<String> {
     let mut found = Vec::new();
     for source in sources(folder).iter().filter(|source| !source.is_test()) {
         for (number, line) in source.product_code() {
-            for word in words.iter().filter(|word| stands_in(word, line)) {
+            for word in words.iter().filter(|word| contains_word(word, line)) {
                 found.push(format!("{}:{number}: `{word}` in: {}", source.path, line.trim()));
             }
         }
@@ -103,7 +103,7 @@ pub(crate) fn offences(folder: &str, words: &[&str]) -> Vec<String> {
 }
 
 /// Returns whether `line` contains `word`, and not only as a part of a longer name.
-fn stands_in(word: &str, line: &str) -> bool {
+fn contains_word(word: &str, line: &str) -> bool {
     let is_name = |c: char| c.is_alphanumeric() || c == '_';
     line.match_indices(word).any(|(at, _)| {
         let before = line[..at].chars().next_back();
@@ -132,10 +132,10 @@ pub(crate) fn manifest_keys(path: &str, section: &str) -> Vec<String> {
 fn scanner_finds_words_outside_comments_and_tests() {
     let text = "let a = std::fs::read(b); // tokio\nlet tokio_like = \"http://x\"; let c = 1; // std::net\n\
                 #[cfg(test)]\nmod tests {\n    use tokio;\n}\n";
-    let source = Source { path: "x/src/a.rs".into(), text: text.into() };
+    let source = SourceFile { path: "x/src/a.rs".into(), text: text.into() };
     let code: Vec<&str> = source.product_code().map(|(_, line)| line).collect();
     assert_eq!(code.len(), 2);
-    assert!(stands_in("std::fs", code[0]) && !stands_in("tokio", code[0]));
-    assert!(!stands_in("tokio", code[1]) && stands_in("c", code[1]) && !stands_in("std::net", code[1]));
-    assert!(stands_in(".await", "x.await?") && !stands_in(".await", "x.awaited()"));
+    assert!(contains_word("std::fs", code[0]) && !contains_word("tokio", code[0]));
+    assert!(!contains_word("tokio", code[1]) && contains_word("c", code[1]) && !contains_word("std::net", code[1]));
+    assert!(contains_word(".await", "x.await?") && !contains_word(".await", "x.awaited()"));
 }

@@ -8,15 +8,16 @@ use raft_actor::remote::Sequence;
 use raft_simulator::{Outcome, Ticket, Transit, Violation};
 
 use crate::support::{
-    Script, all_agree, append_reply, begin_write, elect, is_applied, is_on, ms, play, read, settle_under, write,
+    Script, all_agree, append_reply, begin_write, elect, elect_and_converge, is_applied, is_on, ms, read, run_script,
+    write,
 };
 
 /// A leader that steps down does not remove its entries, and does not fail their callers (CCF #5674). The next leader
 /// may have the entries and commit them.
 #[test]
 fn deposed_leader_acks_write_that_survived() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         // Server 2 receives the entry. Its acknowledgement does not reach server 1.
         sim.intercept(|sent| {
             if append_reply(sent).is_some() && sent.to == 1.into() { Transit::Lost } else { Transit::Arrives }
@@ -41,8 +42,8 @@ fn deposed_leader_acks_write_that_survived() {
 /// applied, and never will be.
 #[test]
 fn overwritten_writes_are_never_acked() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(1);
         let lost: Vec<_> = (0..3).map(|number| begin_write(sim, 1, &format!("lost {number}"))).collect();
         sim.run_for(ms(10))?;
@@ -64,8 +65,8 @@ fn overwritten_writes_are_never_acked() {
 /// failed if it may have been applied. The client decides whether to retry, and then the command may be applied twice.
 #[test]
 fn retry_of_unknown_write_can_apply_it_twice() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.intercept(|sent| {
             if append_reply(sent).is_some() && sent.to == 1.into() { Transit::Lost } else { Transit::Arrives }
         });
@@ -86,8 +87,8 @@ fn retry_of_unknown_write_can_apply_it_twice() {
 /// A follower forwards a write, and the network delivers it twice. It must not be applied twice.
 #[test]
 fn duplicated_forward_is_applied_once() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.intercept(|sent| {
             let is_forward = matches!(sent.body, Body::Forward(_));
             if is_forward { Transit::Copied } else { Transit::Arrives }
@@ -107,7 +108,7 @@ fn duplicated_forward_is_applied_once() {
 /// leader.
 #[test]
 fn forward_repeated_after_restart_is_applied_once() {
-    play(3, |sim| {
+    run_script(3, |sim| {
         let ticket = forwarded_and_applied_unanswered(sim)?;
         sim.crash_in_silence(1);
         sim.start(1);
@@ -125,7 +126,7 @@ fn forward_repeated_after_restart_is_applied_once() {
 /// has restarted and knows only that it does not lead. The answer "not appended, try again" would be wrong.
 #[test]
 fn restarted_leader_never_claims_not_appended() {
-    play(3, |sim| {
+    run_script(3, |sim| {
         let ticket = forwarded_and_applied_unanswered(sim)?;
         sim.crash_in_silence(1);
         sim.start(1);
@@ -147,7 +148,7 @@ fn restarted_leader_never_claims_not_appended() {
 /// Makes server 2 forward a write to server 1, which applies it. The answer is lost, and the network holds a copy of
 /// the write.
 fn forwarded_and_applied_unanswered(sim: &mut Script) -> Result<Ticket, Violation> {
-    settle_under(sim, 1)?;
+    elect_and_converge(sim, 1)?;
     sim.intercept(|sent| match sent.body {
         Body::Forward(_) => Transit::Copied,
         Body::ForwardReply(_) => Transit::Lost,
@@ -165,8 +166,8 @@ fn forwarded_and_applied_unanswered(sim: &mut Script) -> Result<Ticket, Violatio
 /// failed.
 #[test]
 fn forward_with_lost_reply_is_unknown() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.intercept(|sent| {
             let is_answer = is_on(sent, 1, 2) && matches!(sent.body, Body::ForwardReply(_));
             if is_answer { Transit::Lost } else { Transit::Arrives }
@@ -183,8 +184,8 @@ fn forward_with_lost_reply_is_unknown() {
 /// The write was never sent to a server that could apply it, so the client is told that it certainly failed.
 #[test]
 fn unappended_write_is_certainly_not_applied() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.crash(1);
         sim.crash(3);
         let ticket = begin_write(sim, 2, "to nobody");
@@ -203,8 +204,8 @@ fn unappended_write_is_certainly_not_applied() {
 /// seconds. A write without a session may have been applied, so it is not repeated.
 #[test]
 fn lost_reply_fails_no_retryable_request() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         write(sim, 2, "before")?;
         let lose_one_answer = |sim: &mut Script| {
             let lost = Cell::new(false);

@@ -5,15 +5,15 @@ use std::time::Duration;
 use raft_actor::consensus::{NodeId, Role};
 use raft_simulator::{Keep, Outcome};
 
-use crate::rot::write_much;
-use crate::support::{Script, all_agree, begin_write, is_applied, ms, play, read, settle_under, write};
+use crate::bit_rot::write_much;
+use crate::support::{Script, all_agree, begin_write, elect_and_converge, is_applied, ms, read, run_script, write};
 
 /// A leader with a stuck disk could still send heartbeats. If it kept the leadership, no write would ever succeed (etcd
 /// #13527, hashicorp/raft #503).
 #[test]
 fn leader_with_stuck_disk_is_replaced() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.slow_disk(1, Duration::from_secs(3_600));
         begin_write(sim, 1, "which finds out");
         sim.expect("another server leads", |sim| sim.leader().is_some_and(|leader| leader != 1.into()))?;
@@ -28,8 +28,8 @@ fn leader_with_stuck_disk_is_replaced() {
 /// Slow disks of followers must not depose a healthy leader.
 #[test]
 fn followers_with_slow_disks_keep_their_leader() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         let term = sim.seen(1).expect("it runs").term;
         sim.slow_disk(2, ms(900));
         sim.slow_disk(3, ms(900));
@@ -44,8 +44,8 @@ fn followers_with_slow_disks_keep_their_leader() {
 /// to wait for this sync. The check after the faults must tolerate that.
 #[test]
 fn recovery_waits_for_stalled_sync() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.slow_disk(3, Duration::from_secs(20));
         begin_write(sim, 1, "which 3 is busy with");
         sim.run_for(ms(50))?;
@@ -58,8 +58,8 @@ fn recovery_waits_for_stalled_sync() {
 /// for a moment. The check after the faults must tolerate that.
 #[test]
 fn recovery_waits_for_server_shutting_down() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.slow_disk(2, ms(150));
         begin_write(sim, 1, "which 2 is busy with");
         sim.run_for(ms(20))?;
@@ -73,7 +73,7 @@ fn recovery_waits_for_server_shutting_down() {
 /// not lost.
 #[test]
 fn disk_full_mid_record_loses_only_that_record() {
-    play(1, |sim| {
+    run_script(1, |sim| {
         sim.await_leader()?;
         all_agree(sim)?;
         write(sim, 1, "before")?;
@@ -103,9 +103,9 @@ fn disk_full_mid_record_loses_only_that_record() {
 /// when there is space again.
 #[test]
 fn cluster_on_full_disks_reads_elects_and_recovers() {
-    play(3, |sim| {
+    run_script(3, |sim| {
         (1..=3).for_each(|node| sim.size_disk(node, Some(4 << 20)));
-        settle_under(sim, 1)?;
+        elect_and_converge(sim, 1)?;
         write(sim, 1, "before")?;
         (1..=3).for_each(|node| sim.size_disk(node, Some(0)));
         sim.run_for(Duration::from_secs(2))?;
@@ -131,9 +131,9 @@ fn cluster_on_full_disks_reads_elects_and_recovers() {
 /// Only the leader's disk is full. Another server takes over, and the former leader catches up when it has space again.
 #[test]
 fn leader_on_full_disk_hands_over_and_no_write_fails() {
-    play(3, |sim| {
+    run_script(3, |sim| {
         sim.size_disk(1, Some(4 << 20));
-        settle_under(sim, 1)?;
+        elect_and_converge(sim, 1)?;
         sim.size_disk(1, Some(0));
         for number in 0..100 {
             write(sim, 1, &format!("line {number} {}", "long ".repeat(1_000)))?;
@@ -150,7 +150,7 @@ fn leader_on_full_disk_hands_over_and_no_write_fails() {
 /// last intact record.
 #[test]
 fn torn_tail_is_cut_and_server_continues() {
-    play(1, |sim| {
+    run_script(1, |sim| {
         sim.await_leader()?;
         all_agree(sim)?;
         write(sim, 1, "before")?;
@@ -178,8 +178,8 @@ fn torn_tail_is_cut_and_server_continues() {
 /// others continue.
 #[test]
 fn server_with_possibly_lost_vote_refuses_to_start() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         for number in 0..3 {
             write(sim, 1, &format!("line {number}"))?;
         }
@@ -202,8 +202,8 @@ fn server_with_possibly_lost_vote_refuses_to_start() {
 /// The leader restores the entries of a damaged follower without any action by an operator.
 #[test]
 fn damaged_follower_is_repaired_automatically() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         write_much(sim)?;
         let is_damaged = sim.damage_disk(3);
         sim.require(is_damaged, "a bit flips")?;
@@ -223,8 +223,8 @@ fn damaged_follower_is_repaired_automatically() {
 /// A leader restarts with a damaged log, and so loses the leadership. The next leader restores the entries.
 #[test]
 fn damaged_leader_is_repaired_by_successor() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         write_much(sim)?;
         let is_damaged = sim.damage_disk(1);
         sim.require(is_damaged, "a bit flips")?;
@@ -240,8 +240,8 @@ fn damaged_leader_is_repaired_by_successor() {
 /// vote, server 2 could lead without that entry.
 #[test]
 fn damaged_server_does_not_vote_until_repaired() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         write_much(sim)?;
         sim.isolate(2);
         write(sim, 1, "on 1 and 3")?;
@@ -270,8 +270,8 @@ fn damaged_server_does_not_vote_until_repaired() {
 /// acknowledgements, so its vote must not count.
 #[test]
 fn server_returning_with_empty_disk_gets_no_vote() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(2);
         write(sim, 1, "on 1 and 3")?;
         sim.wipe(3);
@@ -299,8 +299,8 @@ fn server_returning_with_empty_disk_gets_no_vote() {
 /// elected have the entry.
 #[test]
 fn ack_from_before_wipe_still_counts() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.cut(1, 2);
         // Slow down the leader's disk, so that it is the last one to confirm the entry.
         sim.slow_disk(1, ms(200));

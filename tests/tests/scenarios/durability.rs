@@ -6,8 +6,8 @@ use raft_actor::consensus::{AppendOutcome, LogIndex};
 use raft_simulator::{Keep, Outcome, Transit};
 
 use crate::support::{
-    Script, all_agree, append, append_reply, begin_write, durable_terms, elect, is_applied, is_on, ms, play, read,
-    settle_under, write,
+    Script, all_agree, append, append_reply, begin_write, durable_terms, elect, elect_and_converge, is_applied, is_on,
+    ms, read, run_script, write,
 };
 
 /// Returns the last entry that would remain on this server after a power loss. Its log begins with entry 1.
@@ -18,7 +18,7 @@ fn on_disk(sim: &Script, id: u64) -> LogIndex {
 /// A single server is a majority, but only once its own disk has confirmed the entry (etcd #14370).
 #[test]
 fn single_server_acks_survive_power_loss() {
-    play(1, |sim| {
+    run_script(1, |sim| {
         sim.await_leader()?;
         all_agree(sim)?;
         write(sim, 1, "acknowledged")?;
@@ -44,8 +44,8 @@ fn single_server_acks_survive_power_loss() {
 /// A follower's acknowledgement counts towards a majority, so the entry must be on its disk (tikv #994).
 #[test]
 fn follower_acks_survive_power_loss() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(3);
         let before = sim.seen(2).expect("it runs").last;
         sim.slow_disk(2, ms(150));
@@ -73,8 +73,8 @@ fn follower_acks_survive_power_loss() {
 /// confirm the entries that have replaced it.
 #[test]
 fn sync_of_overwritten_entries_confirms_no_others() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         let before = sim.seen(1).expect("it runs").last;
         let sync = ms(400);
         sim.isolate(1);
@@ -117,8 +117,8 @@ fn sync_of_overwritten_entries_confirms_no_others() {
 /// that data.
 #[test]
 fn restarted_server_syncs_page_cache_before_acking() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(3);
         let before = sim.seen(2).expect("it runs").last;
         sim.slow_disk(2, Duration::from_secs(60));
@@ -137,7 +137,7 @@ fn restarted_server_syncs_page_cache_before_acking() {
 /// After a failed sync, the page cache marks its pages as clean (fsyncgate). So a later successful sync proves nothing.
 #[test]
 fn failed_sync_stops_server_without_ack() {
-    play(1, |sim| {
+    run_script(1, |sim| {
         sim.await_leader()?;
         all_agree(sim)?;
         write(sim, 1, "before")?;
@@ -163,8 +163,8 @@ fn failed_sync_stops_server_without_ack() {
 /// If a sync fails in a cluster, the other servers continue, and the failed server catches up.
 #[test]
 fn leader_with_failed_sync_is_replaced_without_loss() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         write(sim, 1, "before")?;
         sim.fail_next_sync(1);
         let ticket = begin_write(sim, 1, "while the sync fails");

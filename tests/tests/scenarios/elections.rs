@@ -4,16 +4,16 @@ use raft_actor::consensus::{NodeId, Role};
 use raft_simulator::{Keep, Transit};
 
 use crate::support::{
-    Script, TIMEOUT, all_agree, begin_write, campaign, elect, is_on, is_request, ms, play, read, settle_under, vote,
-    write,
+    Script, TIMEOUT, all_agree, begin_write, campaign, elect, elect_and_converge, is_on, is_request, ms, read,
+    run_script, vote, write,
 };
 
 /// Servers must update stable storage before they respond (Figure 2). Two candidates in the same term request the vote
 /// of one server. Its machine crashes in between, and returns with the content of its disk.
 #[test]
 fn vote_survives_power_loss_and_is_given_once() {
-    play(5, |sim| {
-        settle_under(sim, 1)?;
+    run_script(5, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.crash(1);
         // Neither candidate receives messages from the other.
         sim.cut(2, 3);
@@ -55,8 +55,8 @@ fn vote_survives_power_loss_and_is_given_once() {
 /// §5.4.1: the log with the later last term wins, and the length counts only if these terms are equal.
 #[test]
 fn longer_log_of_an_older_term_is_not_elected() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(1);
         for number in 0..5 {
             begin_write(sim, 1, &format!("lost {number}"));
@@ -83,8 +83,8 @@ fn longer_log_of_an_older_term_is_not_elected() {
 /// #8243).
 #[test]
 fn better_log_is_elected_despite_lowest_term() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(1);
         begin_write(sim, 1, "only 1 has it");
         sim.run_for(ms(10))?;
@@ -108,8 +108,8 @@ fn better_log_is_elected_despite_lowest_term() {
 /// term must stay.
 #[test]
 fn partial_partition_causes_no_election() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         let term = sim.seen(1).expect("it runs").term;
         sim.cut(1, 3);
         sim.cut(3, 1);
@@ -131,8 +131,8 @@ fn partial_partition_causes_no_election() {
 /// If only one server can reach a majority, that server must become the leader, whichever servers campaign most often.
 #[test]
 fn only_server_hearing_a_majority_is_elected() {
-    play(5, |sim| {
-        settle_under(sim, 1)?;
+    run_script(5, |sim| {
+        elect_and_converge(sim, 1)?;
         let hub = 3;
         let others = [1, 2, 4, 5];
         for from in others {
@@ -153,8 +153,8 @@ fn only_server_hearing_a_majority_is_elected() {
 /// (dissertation 9.6).
 #[test]
 fn long_isolated_server_returns_without_election() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         let term = sim.seen(1).expect("it runs").term;
         sim.isolate(3);
         sim.run_for(TIMEOUT * 50)?;
@@ -169,8 +169,8 @@ fn long_isolated_server_returns_without_election() {
 /// Two servers request the same votes at the same time. The loser must not prevent the winner from leading.
 #[test]
 fn simultaneous_candidates_yield_one_leader() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.crash(1);
         // Neither candidate receives the other's request before both have sent theirs, so each votes for itself.
         sim.intercept(|sent| {

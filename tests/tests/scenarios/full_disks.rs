@@ -10,14 +10,14 @@ use raft_actor::{ApplyContext, RaftHost, StateMachine, TakeSnapshotError};
 use raft_simulator::{Outcome, Report, Sim, SimCluster, Violation};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{Played, settings};
+use crate::support::{ScriptResult, settings};
 
 /// The size of a segment of the log in simulations, and so of its reserve.
 const SEGMENT: u64 = 64 << 10;
 
 /// A text to which commands add.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Text(String);
+struct TextMachine(String);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Edit {
@@ -26,7 +26,7 @@ enum Edit {
     Clear,
 }
 
-impl StateMachine for Text {
+impl StateMachine for TextMachine {
     type Command = Edit;
     type Response = ();
     type Query = ();
@@ -49,11 +49,11 @@ impl StateMachine for Text {
     }
 }
 
-type Script = Sim<Text>;
+type Script = Sim<TextMachine>;
 
 /// Runs a script on servers whose disks have these sizes, in segments. It begins when each group has a leader.
-fn play(segments: &[u64], groups: u64, script: impl FnOnce(&mut Script) -> Played + Send) -> Report {
-    let cluster = SimCluster::<Text>::of(segments.len() as u64).groups(groups).settings(settings());
+fn play(segments: &[u64], groups: u64, script: impl FnOnce(&mut Script) -> ScriptResult + Send) -> Report {
+    let cluster = SimCluster::<TextMachine>::of(segments.len() as u64).groups(groups).settings(settings());
     let played = cluster.direct(7, |sim| {
         (1..).zip(segments).for_each(|(node, count): (u64, _)| sim.size_disk(node, Some(count * SEGMENT)));
         sim.run_for(Duration::from_secs(3))?;
@@ -76,14 +76,14 @@ fn is_written(sim: &mut Script, node: u64, edit: Edit) -> Result<bool, Violation
     Ok(sim.outcome(ticket) != Some(Outcome::Failed))
 }
 
-fn overwrite(sim: &mut Script, times: u32) -> Played {
+fn overwrite(sim: &mut Script, times: u32) -> ScriptResult {
     (0..times).try_for_each(|number| {
         let is_written = is_written(sim, 1, Edit::Set(thousand()))?;
         sim.require(is_written, &format!("write {number} succeeds"))
     })
 }
 
-fn has_room(sim: &Script, node: u64, room: DiskSpace) -> bool {
+fn has_space(sim: &Script, node: u64, room: DiskSpace) -> bool {
     sim.status(node).is_some_and(|status| status.disk_room == room)
 }
 
@@ -99,7 +99,7 @@ fn overwriting_one_value_never_fills_disk() {
             sim.run_for(Duration::from_secs(100))?;
             sim.require(sim.situations().snapshot_taken == taken, "no more are taken")?;
             sim.require(
-                (1..=segments.len() as u64).all(|node| has_room(sim, node, DiskSpace::Enough)),
+                (1..=segments.len() as u64).all(|node| has_space(sim, node, DiskSpace::Enough)),
                 "all have space",
             )
         });
@@ -144,7 +144,7 @@ fn externally_filled_disk_is_freed_by_snapshot() {
                 }
             }
             sim.run_for(Duration::from_secs(5))?;
-            sim.require((1..=3).all(|node| has_room(sim, node, DiskSpace::Enough)), "all have space")?;
+            sim.require((1..=3).all(|node| has_space(sim, node, DiskSpace::Enough)), "all have space")?;
             overwrite(sim, 300)
         });
     }
@@ -161,11 +161,11 @@ fn state_that_has_outgrown_its_disks_can_be_deleted() {
         let failed_writes = |sim: &Script| (1..=3).map(|node| sim.happened_to_disk(node).full_writes).sum::<u64>();
         sim.require(failed_writes(sim) == 0, "no snapshot has taken the last free space")?;
         let is_added = is_written(sim, 1, Edit::Add(thousand()))?;
-        sim.require(!is_added && (1..=3).all(|node| has_room(sim, node, DiskSpace::Low)), "no snapshot helps")?;
+        sim.require(!is_added && (1..=3).all(|node| has_space(sim, node, DiskSpace::Low)), "no snapshot helps")?;
         let is_cleared = is_written(sim, 2, Edit::Clear)?;
         sim.require(is_cleared, "a command that frees space is taken")?;
         sim.run_for(Duration::from_secs(610))?;
-        sim.require((1..=3).all(|node| has_room(sim, node, DiskSpace::Enough)), "all have space")?;
+        sim.require((1..=3).all(|node| has_space(sim, node, DiskSpace::Enough)), "all have space")?;
         overwrite(sim, 10)
     });
 }
@@ -194,7 +194,7 @@ async fn backup_needs_no_space_on_the_disk() {
     disk.set_quota(Some(100 * SEGMENT));
     let builder = RaftHost::builder().node(1).disk(disk.process()).data_dir("/data").log_segment_bytes(SEGMENT);
     let builder = builder.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]);
-    let raft = builder.start(Text::default()).await.expect("it starts");
+    let raft = builder.start(TextMachine::default()).await.expect("it starts");
     raft.write(Edit::Set("x".repeat(500_000))).await.expect("there is space");
     disk.set_quota(Some(0));
     let refused = raft.admin().snapshot().await.expect_err("the disk is full");

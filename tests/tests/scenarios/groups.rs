@@ -12,7 +12,7 @@ const FIRST: GroupId = GroupId::new(1);
 const SECOND: GroupId = GroupId::new(2);
 
 /// Runs a script on three hosts with two groups, which become quiescent soon and purge their logs early.
-fn play_groups(script: impl FnOnce(&mut Script) -> Played + Send) {
+fn play_groups(script: impl FnOnce(&mut Script) -> ScriptResult + Send) {
     let settings = raft_actor::Settings {
         rest_after_ms: 100,
         snapshot_entries: 5,
@@ -20,7 +20,7 @@ fn play_groups(script: impl FnOnce(&mut Script) -> Played + Send) {
         log_tail_bytes_max: 0,
         ..settings()
     };
-    play_on(&SimCluster::of(3).groups(2).settings(settings), script);
+    run_script_on(&SimCluster::of(3).groups(2).settings(settings), script);
 }
 
 /// Returns the leader of the current group, and another member.

@@ -1,12 +1,12 @@
 //! Transfers of the leadership, and their effects on clients.
 
-use crate::support::{TIMEOUT, begin_write, is_applied, ms, play, read, settle_under, write};
+use crate::support::{TIMEOUT, begin_write, elect_and_converge, is_applied, ms, read, run_script, write};
 
 /// A rolling restart. The other servers do not need an election timeout to notice that the leader has stopped.
 #[test]
 fn graceful_leader_stop_loses_no_time_or_write() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         let term = sim.seen(1).expect("it runs").term;
         // When the leader is told to stop, these writes are in its queue, in its log, or on their way from followers.
         let before: Vec<_> = (1..=3).map(|node| begin_write(sim, node, "before")).collect();
@@ -24,8 +24,8 @@ fn graceful_leader_stop_loses_no_time_or_write() {
 /// The operating system closes the connections of a process that ends.
 #[test]
 fn dead_leader_is_replaced_before_election_timeout() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.crash(1);
         sim.run_for(TIMEOUT / 5)?;
         sim.require(sim.leader().is_some_and(|leader| leader != 1.into()), "another server leads")?;
@@ -38,8 +38,8 @@ fn dead_leader_is_replaced_before_election_timeout() {
 /// 4.2.3).
 #[test]
 fn closed_connection_between_two_deposes_no_leader() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         let term = sim.seen(1).expect("it runs").term;
         for line in 0..20 {
             sim.hang_up(1, 2);
@@ -55,8 +55,8 @@ fn closed_connection_between_two_deposes_no_leader() {
 /// an election timeout at the latest. Until then they wait.
 #[test]
 fn transfer_to_isolated_server_times_out() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.cut(1, 3);
         write(sim, 1, "of which 3 does not hear")?;
         assert!(sim.transfer_leadership(2, Some(3.into())), "2 runs");
@@ -76,8 +76,8 @@ fn transfer_to_isolated_server_times_out() {
 /// them.
 #[test]
 fn transfer_target_catches_up_before_timeout_now() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.cut(1, 3);
         write(sim, 1, "of which 3 does not hear")?;
         let last = sim.seen(1).expect("it runs").last;

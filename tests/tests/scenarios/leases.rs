@@ -5,8 +5,8 @@ use raft_actor::envelope::{Body, Envelope};
 use raft_simulator::{SimCluster, Ticket, Transit};
 
 use crate::support::{
-    Journal, Played, Script, TIMEOUT, all_agree, answer, campaign, elect, is_on, ms, play_on, settings, settle_under,
-    write,
+    Journal, Script, ScriptResult, TIMEOUT, all_agree, answer, campaign, elect, elect_and_converge, is_on, ms,
+    run_script_on, settings, write,
 };
 
 /// Configures a cluster whose clocks are wrong by at most 10 % of an election timeout.
@@ -41,7 +41,7 @@ fn others(leader: u64) -> [u64; 2] {
 /// contacts the others and gets no reply.
 #[test]
 fn isolated_leader_reads_only_during_lease() {
-    play_on(&with_leases(), |sim| {
+    run_script_on(&with_leases(), |sim| {
         let leader = begin(sim)?;
         sim.run_for(ms(100))?;
         sim.isolate(leader);
@@ -64,7 +64,7 @@ fn isolated_leader_reads_only_during_lease() {
 /// A leader that was paused must not rely on its expired lease when it continues (etcd #20418).
 #[test]
 fn paused_leader_does_not_use_expired_lease() {
-    play_on(&with_leases(), |sim| {
+    run_script_on(&with_leases(), |sim| {
         let leader = begin(sim)?;
         sim.pause(leader);
         // This read waits in the queue of the paused leader, which processes it first when it continues.
@@ -87,7 +87,7 @@ fn paused_leader_does_not_use_expired_lease() {
 /// The client's thread notices by itself that the lease has ended.
 #[test]
 fn view_serves_lease_reads_only_during_lease() {
-    play_on(&with_leases(), |sim| {
+    run_script_on(&with_leases(), |sim| {
         // The simulator lets a server publish read views only after every other start. Server 1 does so after its
         // first.
         let leader = begin(sim)?;
@@ -112,7 +112,7 @@ fn view_serves_lease_reads_only_during_lease() {
 /// a restart, and refuse its vote to a server that does not hear the leader.
 #[test]
 fn restarted_server_does_not_break_lease() {
-    play_on(&with_leases(), |sim| {
+    run_script_on(&with_leases(), |sim| {
         let leader = begin(sim)?;
         let [bound, cut_off] = others(leader);
         sim.cut(leader, cut_off);
@@ -143,7 +143,7 @@ fn is_timeout_now(sent: &Envelope) -> bool {
 /// all servers have heard the leader.
 #[test]
 fn late_timeout_now_does_not_break_lease() {
-    play_on(&with_leases(), |sim| {
+    run_script_on(&with_leases(), |sim| {
         let leader = begin(sim)?;
         let [target, _] = others(leader);
         sim.intercept(|sent| if is_timeout_now(sent) { Transit::Held } else { Transit::Arrives });
@@ -177,8 +177,8 @@ fn late_timeout_now_does_not_break_lease() {
 /// reads old data.
 #[test]
 fn excess_clock_drift_breaks_lease_and_is_caught() {
-    let script = |sim: &mut Script| -> Played {
-        settle_under(sim, 1)?;
+    let script = |sim: &mut Script| -> ScriptResult {
+        elect_and_converge(sim, 1)?;
         write(sim, 1, "old")?;
         all_agree(sim)?;
         sim.run_for(TIMEOUT * 2)?;
@@ -203,7 +203,7 @@ fn excess_clock_drift_breaks_lease_and_is_caught() {
 #[test]
 fn lease_reads_can_be_enabled_at_run_time() {
     use raft_actor::{LeaseChange, LeaseReads, Membership};
-    play_on(&SimCluster::of(3).settings(settings()), |sim| {
+    run_script_on(&SimCluster::of(3).settings(settings()), |sim| {
         elect(sim, 1)?;
         all_agree(sim)?;
         let asks = |sim: &mut Script| -> Result<bool, raft_simulator::Violation> {

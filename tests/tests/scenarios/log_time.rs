@@ -7,13 +7,13 @@ use raft_actor::{ApplyContext, StateMachine};
 use raft_simulator::{Outcome, Sim, SimCluster, Violation};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{Played, ms, settings};
+use crate::support::{ScriptResult, ms, settings};
 
 /// Responds with the log time.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Watch {}
+struct LogTimeMachine {}
 
-impl StateMachine for Watch {
+impl StateMachine for LogTimeMachine {
     type Command = ();
     type Response = Duration;
     type Query = ();
@@ -26,7 +26,7 @@ impl StateMachine for Watch {
     fn query(&self, (): ()) {}
 }
 
-fn log_time(sim: &mut Sim<Watch>) -> Result<Duration, Violation> {
+fn log_time(sim: &mut Sim<LogTimeMachine>) -> Result<Duration, Violation> {
     let leader = sim.await_leader()?;
     sim.run_for(ms(1))?;
     let ticket = sim.write(leader, ()).expect("the leader runs");
@@ -37,9 +37,9 @@ fn log_time(sim: &mut Sim<Watch>) -> Result<Duration, Violation> {
 
 /// Requires that log time loses at most `loss_max` of 170 idle seconds and of `script`, with and without quiescence.
 /// The simulator itself checks that it gains nothing.
-fn loses_at_most(nodes: u64, loss_max: Duration, script: fn(&mut Sim<Watch>) -> Played) {
+fn loses_at_most(nodes: u64, loss_max: Duration, script: fn(&mut Sim<LogTimeMachine>) -> ScriptResult) {
     for rest_after_ms in [0, 100] {
-        let cluster = SimCluster::<Watch>::of(nodes).settings(Settings { rest_after_ms, ..settings() });
+        let cluster = SimCluster::<LogTimeMachine>::of(nodes).settings(Settings { rest_after_ms, ..settings() });
         let played = cluster.direct(7, |sim| {
             let (first, began) = (log_time(sim)?, sim.now());
             sim.run_for(ms(170_000))?;
@@ -51,7 +51,7 @@ fn loses_at_most(nodes: u64, loss_max: Duration, script: fn(&mut Sim<Watch>) -> 
     }
 }
 
-fn restart_all(sim: &mut Sim<Watch>) {
+fn restart_all(sim: &mut Sim<LogTimeMachine>) {
     sim.ids().into_iter().for_each(|id| sim.crash(id));
     sim.ids().into_iter().for_each(|id| sim.start(id));
 }

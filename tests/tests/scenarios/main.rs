@@ -1,6 +1,8 @@
 //! Bugs that other systems had, as scripts for the simulator. They use the real actors and the real log on simulated
 //! disks, networks and clocks. `docs/internals/TESTING.md` lists the bugs.
 
+mod autopilot;
+mod bit_rot;
 mod clients;
 mod disks;
 mod durability;
@@ -17,10 +19,8 @@ mod removed_members;
 mod repeatability;
 mod replaced_disks;
 mod replication;
-mod rot;
 mod sessions;
+mod snapshot_transfers;
 mod snapshots;
-mod streams;
 mod support;
-mod upkeep;
 mod versions;

@@ -8,8 +8,8 @@ use raft_actor::envelope::Body;
 use raft_simulator::{SimCluster, Transit};
 
 use crate::support::{
-    Script, TIMEOUT, all_agree, append, begin_write, elect, is_applied, is_on, ms, play_on, read, settings,
-    settle_under, vote, write,
+    Script, TIMEOUT, all_agree, append, begin_write, elect, elect_and_converge, is_applied, is_on, ms, read,
+    run_script_on, settings, vote, write,
 };
 
 /// Configures a cluster with this number of founders, and of servers that wait to be added.
@@ -31,8 +31,8 @@ fn voters_at(sim: &Script, node: u64) -> Vec<u64> {
 /// changes the membership before it knows which configuration is committed.
 #[test]
 fn new_leader_commits_own_entry_before_any_change() {
-    play_on(&cluster(4, 1), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(4, 1), |sim| {
+        elect_and_converge(sim, 1)?;
         // The first leader appends a configuration with server 5, and no other server receives it.
         [2, 3, 4].into_iter().for_each(|other| sim.cut(1, other));
         sim.force_membership(1, of_voters(&[1, 2, 3, 4, 5]));
@@ -63,7 +63,7 @@ fn new_leader_commits_own_entry_before_any_change() {
 /// alone.
 #[test]
 fn configuration_takes_effect_on_append() {
-    play_on(&cluster(1, 1), |sim| {
+    run_script_on(&cluster(1, 1), |sim| {
         sim.await_leader()?;
         all_agree(sim)?;
         // Server 2 catches up as a learner, and does not receive the configuration that makes it a voter.
@@ -90,8 +90,8 @@ fn configuration_takes_effect_on_append() {
 /// If a configuration is truncated from the log, the previous one is in force again, also after each restart.
 #[test]
 fn overwritten_configuration_stays_gone_on_restart() {
-    play_on(&cluster(3, 2), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(3, 2), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(1);
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("it is in force at once", |sim| sim.status(1).is_some_and(|status| !status.learners.is_empty()))?;
@@ -119,8 +119,8 @@ fn overwritten_configuration_stays_gone_on_restart() {
 /// A server that was removed and does not know it campaigns for ever (hashicorp/raft #524).
 #[test]
 fn unaware_removed_server_causes_no_election() {
-    play_on(&cluster(4, 0), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(4, 0), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(4);
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 is removed", |sim| [1, 2, 3].into_iter().all(|id| voters_at(sim, id) == [1, 2, 3]))?;
@@ -143,8 +143,8 @@ fn unaware_removed_server_causes_no_election() {
 /// A learner that has become a voter without knowing it is needed for a majority, so it must not refuse to vote.
 #[test]
 fn server_believing_itself_learner_still_votes() {
-    play_on(&cluster(3, 1), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(3, 1), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("4 learns", |sim| {
             sim.seen(4).is_some_and(|seen| seen.role == Role::Learner && seen.last.get() >= 3)
@@ -183,8 +183,8 @@ fn server_believing_itself_learner_still_votes() {
 /// A majority must not depend on a server that has nothing of the log yet.
 #[test]
 fn majority_never_depends_on_lagging_joiner() {
-    play_on(&cluster(3, 1), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(3, 1), |sim| {
+        elect_and_converge(sim, 1)?;
         write(sim, 1, "before")?;
         sim.cut(1, 4);
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
@@ -208,8 +208,8 @@ fn majority_never_depends_on_lagging_joiner() {
 /// second.
 #[test]
 fn competing_membership_changes_converge_on_one() {
-    play_on(&cluster(3, 2), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(3, 2), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.cut(1, 2);
         sim.cut(1, 3);
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
@@ -233,7 +233,7 @@ fn competing_membership_changes_converge_on_one() {
     });
 }
 
-fn all_agree_of(sim: &mut Script, ids: &[u64]) -> crate::support::Played {
+fn all_agree_of(sim: &mut Script, ids: &[u64]) -> crate::support::ScriptResult {
     sim.expect("they have applied the whole log", |sim| {
         let seen: Vec<_> = ids.iter().filter_map(|id| sim.seen(*id)).collect();
         seen.len() == ids.len()
@@ -247,8 +247,8 @@ fn all_agree_of(sim: &mut Script, ids: &[u64]) -> crate::support::Played {
 /// disk, and it could return with another one and vote.
 #[test]
 fn server_that_was_added_again_is_known_by_its_disk() {
-    play_on(&cluster(4, 0), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(4, 0), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 is removed", |sim| (1..=3).all(|id| voters_at(sim, id) == [1, 2, 3]))?;
         sim.run_for(Duration::from_secs(2))?;
@@ -268,11 +268,11 @@ fn server_that_was_added_again_is_known_by_its_disk() {
 /// A process that dies while it records a peer must end at once, even if it needs its disk for nothing else.
 #[test]
 fn crash_while_recording_peer_is_recoverable() {
-    play_on(&cluster(3, 1), |sim| {
+    run_script_on(&cluster(3, 1), |sim| {
         // Server 3 learns that server 4 is a member, but does not connect to it. So server 3 does not know the disk of
         // server 4, because the configuration does not contain the disk of a learner.
         sim.cut(4, 3);
-        settle_under(sim, 1)?;
+        elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("3 knows that 4 is a member", |sim| {
             sim.status(3).is_some_and(|status| status.learners.contains(&4.into()))
@@ -292,10 +292,10 @@ fn crash_while_recording_peer_is_recoverable() {
 /// second disk it is a normal member, and the check after the faults must accept it as leader.
 #[test]
 fn joiner_wiped_before_being_added_may_lead() {
-    play_on(&cluster(3, 1), |sim| {
+    run_script_on(&cluster(3, 1), |sim| {
         sim.wipe(4);
         sim.start(4);
-        settle_under(sim, 1)?;
+        elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("4 is a voter", |sim| voters_at(sim, 1) == [1, 2, 3, 4] && voters_at(sim, 4) == [1, 2, 3, 4])?;
         all_agree(sim)?;
@@ -310,8 +310,8 @@ fn joiner_wiped_before_being_added_may_lead() {
 /// Meanwhile the change was undone.
 #[test]
 fn change_repeated_after_restart_is_made_once() {
-    play_on(&cluster(3, 1), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(3, 1), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.intercept(|sent| if matches!(sent.body, Body::Forward(_)) { Transit::Copied } else { Transit::Arrives });
         sim.change_membership(2, of_voters(&[1, 2, 3]).learners([4]));
         let learners_are = |sim: &Script, learners: &[u64]| {

@@ -4,14 +4,14 @@ use raft_actor::transport::Refusal;
 use raft_simulator::Transit;
 
 use crate::support::{
-    all_agree, append, append_reply, begin_write, is_applied, is_on, ms, play, read, settle_under, write,
+    all_agree, append, append_reply, begin_write, elect_and_converge, is_applied, is_on, ms, read, run_script, write,
 };
 
 /// All messages to one peer are lost without notice. The other servers are not affected.
 #[test]
 fn black_holed_link_does_not_delay_others() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         let term = sim.seen(1).expect("it runs").term;
         sim.cut(1, 3);
         for number in 0..50 {
@@ -35,8 +35,8 @@ fn black_holed_link_does_not_delay_others() {
 /// has no effect here.
 #[test]
 fn server_of_other_cluster_is_refused_with_reason() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         write(sim, 1, "ours")?;
         let term = sim.seen(1).expect("it runs").term;
         sim.wipe(3);
@@ -62,8 +62,8 @@ fn server_of_other_cluster_is_refused_with_reason() {
 /// sender's current state.
 #[test]
 fn late_messages_of_old_leader_change_nothing() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.intercept(|sent| {
             let is_late = is_on(sent, 1, 3) && (append(sent).is_some() || append_reply(sent).is_some());
             if is_late { Transit::Held } else { Transit::Arrives }

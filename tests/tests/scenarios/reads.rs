@@ -3,13 +3,13 @@
 use raft_actor::consensus::Term;
 use raft_simulator::Transit;
 
-use crate::support::{TIMEOUT, all_agree, answer, append, elect, ms, play, read, settle_under, write};
+use crate::support::{TIMEOUT, all_agree, answer, append, elect, elect_and_converge, ms, read, run_script, write};
 
 /// §8: a leader does not know what is committed before an entry of its own term is committed (tikv #9239).
 #[test]
 fn new_leader_serves_no_read_before_no_op_commits() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         // Servers 2 and 3 have the entry, but only server 1 knows that it is committed.
         sim.intercept(|sent| match append(sent) {
             Some(message) if message.entries.is_empty() => Transit::Lost,
@@ -43,8 +43,8 @@ fn new_leader_serves_no_read_before_no_op_commits() {
 /// A leader that was paused (SIGSTOP, or a long pause of its machine) does not know that there is a new leader.
 #[test]
 fn paused_leader_answers_no_read_locally() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         write(sim, 1, "old")?;
         all_agree(sim)?;
         // One read arrives before the pause, one during the pause, and one when the leader continues.
@@ -71,8 +71,8 @@ fn paused_leader_answers_no_read_locally() {
 /// A leader that is cut off cannot know whether it still leads, so it must not answer.
 #[test]
 fn isolated_leader_answers_no_linearizable_read() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         write(sim, 1, "old")?;
         sim.isolate(1);
         let tickets: Vec<_> = (0..5)

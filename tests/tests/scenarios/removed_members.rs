@@ -7,8 +7,8 @@ use raft_simulator::Transit;
 
 use crate::membership::{cluster, of_voters};
 use crate::support::{
-    Played, Script, TIMEOUT, all_agree, append, append_reply, begin_write, elect, is_applied, is_on, ms, play_on,
-    settle_under,
+    Script, ScriptResult, TIMEOUT, all_agree, append, append_reply, begin_write, elect, elect_and_converge, is_applied,
+    is_on, ms, run_script_on,
 };
 
 fn last(sim: &Script, node: u64) -> LogIndex {
@@ -21,8 +21,8 @@ fn commit(sim: &Script, node: u64) -> LogIndex {
 
 /// Makes server 1 the leader of the voters 1 to 3, and then cuts it off from all servers except 4, a learner that is
 /// being removed.
-fn remove_the_only_follower(sim: &mut Script) -> Played {
-    settle_under(sim, 1)?;
+fn remove_the_only_follower(sim: &mut Script) -> ScriptResult {
+    elect_and_converge(sim, 1)?;
     sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
     sim.expect("4 learns", |sim| sim.status(1).is_some_and(|status| status.learners.len() == 1))?;
     all_agree(sim)?;
@@ -41,7 +41,7 @@ fn remove_the_only_follower(sim: &mut Script) -> Played {
 /// 6.2).
 #[test]
 fn removed_member_does_not_count_for_check_quorum() {
-    play_on(&cluster(3, 1), |sim| {
+    run_script_on(&cluster(3, 1), |sim| {
         remove_the_only_follower(sim)?;
         for other in [2, 3] {
             sim.cut(other, 4);
@@ -55,7 +55,7 @@ fn removed_member_does_not_count_for_check_quorum() {
 /// current leader (dissertation 4.2.3).
 #[test]
 fn removed_members_term_deposes_no_leader() {
-    play_on(&cluster(3, 1), |sim| {
+    run_script_on(&cluster(3, 1), |sim| {
         remove_the_only_follower(sim)?;
         let term = sim.seen(1).expect("it runs").term;
         sim.intercept(move |sent| match append_reply(sent) {
@@ -74,8 +74,8 @@ fn removed_members_term_deposes_no_leader() {
 /// The notice that tells a server of its removal may be lost, so it must be repeated.
 #[test]
 fn lost_removal_notice_is_resent() {
-    play_on(&cluster(4, 0), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(4, 0), |sim| {
+        elect_and_converge(sim, 1)?;
         // The removal appends two entries: the joint configuration, and then the configuration without server 4.
         let removed_by = last(sim, 1).plus(2);
         let is_lost = Cell::new(false);
@@ -94,8 +94,8 @@ fn lost_removal_notice_is_resent() {
 /// The leader crashes before it can notify the removed servers.
 #[test]
 fn next_leader_sends_removal_notice() {
-    play_on(&cluster(5, 0), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(5, 0), |sim| {
+        elect_and_converge(sim, 1)?;
         let removed_by = last(sim, 1).plus(2);
         sim.intercept(move |sent| match append(sent) {
             Some(message)
@@ -121,8 +121,8 @@ fn next_leader_sends_removal_notice() {
 /// forward writes to the leader, whose answer then has to open a connection.
 #[test]
 fn write_that_a_removed_server_forwards_is_answered() {
-    play_on(&cluster(4, 0), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(4, 0), |sim| {
+        elect_and_converge(sim, 1)?;
         let removed_by = last(sim, 1).plus(2);
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 knows that it was removed", |sim| commit(sim, 4) >= removed_by)?;

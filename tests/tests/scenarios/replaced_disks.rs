@@ -6,7 +6,8 @@ use raft_actor::consensus::{Role, Settings};
 use raft_simulator::SimCluster;
 
 use crate::support::{
-    Journal, Script, all_agree, begin_write, elect, is_applied, ms, play_on, read, settings, settle_under, write,
+    Journal, Script, all_agree, begin_write, elect, elect_and_converge, is_applied, ms, read, run_script_on, settings,
+    write,
 };
 
 /// Returns a membership with these voters and the addresses of all servers.
@@ -38,9 +39,9 @@ fn new_leader_does_not_count_replaced_disk() {
     // With a long election timeout, server 2 keeps the leadership long enough while the clocks of the others jump.
     let patient = Settings { election_timeout_ms_min: 3000, ..settings() };
     let cluster: SimCluster<Journal> = SimCluster::of(2).joiners(1).settings(patient);
-    play_on(&cluster, |sim| {
+    run_script_on(&cluster, |sim| {
         cut_both(sim, 2, 3);
-        settle_under(sim, 1)?;
+        elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("3 has a vote", |sim| (1..=3).all(|id| voters_at(sim, id) == [1, 2, 3]))?;
         sim.transfer_leadership(1, Some(2.into()));
@@ -84,9 +85,9 @@ fn new_leader_does_not_count_replaced_disk() {
 #[test]
 fn wiped_joiner_votes_with_disk_that_caught_up() {
     let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
-    play_on(&cluster, |sim| {
+    run_script_on(&cluster, |sim| {
         cut_both(sim, 2, 4);
-        settle_under(sim, 1)?;
+        elect_and_converge(sim, 1)?;
         write(sim, 1, "for all")?;
         sim.slow_disk(4, ms(200));
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
@@ -120,8 +121,8 @@ fn wiped_joiner_votes_with_disk_that_caught_up() {
 /// with its old disk. So it tells server 3 to campaign, which has no effect.
 #[test]
 fn transfer_to_wiped_server_keeps_the_leader() {
-    play_on(&SimCluster::of(3).settings(settings()), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&SimCluster::of(3).settings(settings()), |sim| {
+        elect_and_converge(sim, 1)?;
         write(sim, 1, "which 3 has on its disk")?;
         all_agree(sim)?;
         let term = sim.seen(1).expect("it runs").term;
@@ -144,8 +145,8 @@ fn transfer_to_wiped_server_keeps_the_leader() {
 #[test]
 fn wiped_learner_is_promoted_with_its_new_disk() {
     let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
-    play_on(&cluster, |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("4 is a learner", |sim| voters_at(sim, 4) == [1, 2, 3])?;
         all_agree(sim)?;

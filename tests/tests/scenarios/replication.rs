@@ -4,8 +4,8 @@ use raft_actor::consensus::{AppendEntries, LogIndex, Role, Settings};
 use raft_simulator::{SimCluster, Transit};
 
 use crate::support::{
-    TIMEOUT, all_agree, append, append_reply, begin_write, durable_terms, elect, is_applied, is_on, ms, play, play_on,
-    read, settings, settle_under, write,
+    TIMEOUT, all_agree, append, append_reply, begin_write, durable_terms, elect, elect_and_converge, is_applied, is_on,
+    ms, read, run_script, run_script_on, settings, write,
 };
 
 /// Figure 8: an entry of an older term is on a majority, but that does not commit it (§5.4.2).
@@ -13,8 +13,8 @@ use crate::support::{
 fn older_term_entry_on_majority_can_be_overwritten() {
     // With one entry in each message, an old entry can arrive without the one that would commit it.
     let one_by_one = Settings { append_batch_bytes_max: 1, ..settings() };
-    play_on(&SimCluster::of(5).settings(one_by_one), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&SimCluster::of(5).settings(one_by_one), |sim| {
+        elect_and_converge(sim, 1)?;
         let committed = sim.seen(1).expect("it runs").commit;
 
         // (a) S1 leads and replicates an entry to S2 only.
@@ -76,8 +76,8 @@ fn older_term_entry_on_majority_can_be_overwritten() {
 /// §5.3: only an entry that conflicts is a reason to truncate the log.
 #[test]
 fn late_duplicate_append_truncates_nothing() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.intercept(
             |sent| if append(sent).is_some() && is_on(sent, 1, 2) { Transit::Copied } else { Transit::Arrives },
         );
@@ -107,8 +107,8 @@ fn late_duplicate_append_truncates_nothing() {
 /// The commit index never decreases, whatever the order in which acknowledgements arrive.
 #[test]
 fn reordered_acks_commit_monotonically() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(3);
         sim.intercept(|sent| if append_reply(sent).is_some() { Transit::Held } else { Transit::Arrives });
         let before = sim.seen(1).expect("it runs").commit;
@@ -139,8 +139,8 @@ fn reordered_acks_commit_monotonically() {
 #[test]
 fn later_entries_are_never_sent_under_older_term() {
     let one_by_one = Settings { inflight_appends_max: 1, ..settings() };
-    play_on(&SimCluster::of(3).settings(one_by_one), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&SimCluster::of(3).settings(one_by_one), |sim| {
+        elect_and_converge(sim, 1)?;
         let first_term = sim.seen(1).expect("it runs").term;
         // When server 1 is paused, one message is on its way to server 3, and three more entries wait behind it.
         sim.cut(1, 2);
@@ -175,8 +175,8 @@ fn later_entries_are_never_sent_under_older_term() {
 #[test]
 fn paused_follower_costs_at_most_one_window() {
     let narrow = Settings { inflight_appends_max: 4, append_batch_bytes_max: 1_000, ..settings() };
-    play_on(&SimCluster::of(3).settings(narrow), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&SimCluster::of(3).settings(narrow), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.pause(3);
         sim.intercept(|sent| if is_on(sent, 1, 3) { Transit::Copied } else { Transit::Arrives });
         for number in 0..200 {
@@ -194,8 +194,8 @@ fn paused_follower_costs_at_most_one_window() {
 #[test]
 fn stalled_leader_bounds_uncommitted_entries() {
     let tight = Settings { uncommitted_bytes_max: 10_000, ..settings() };
-    play_on(&SimCluster::of(3).settings(tight), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&SimCluster::of(3).settings(tight), |sim| {
+        elect_and_converge(sim, 1)?;
         let before = sim.seen(1).expect("it runs").last;
         sim.intercept(|sent| match append(sent) {
             Some(message) if !message.entries.is_empty() => Transit::Lost,
@@ -222,8 +222,8 @@ fn stalled_leader_bounds_uncommitted_entries() {
 /// A server that lacks committed entries must not be elected while the leader is cut off from it.
 #[test]
 fn follower_whose_log_is_behind_is_not_elected() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(3);
         write(sim, 1, "that 3 does not have")?;
         sim.crash(1);

@@ -5,7 +5,9 @@ use raft_actor::envelope::{Body, ForwardKind};
 use raft_actor::remote::Sequence;
 use raft_simulator::{Outcome, SimCluster, Transit};
 
-use crate::support::{append_reply, elect, is_applied, ms, play, play_on, read, settings, settle_under, write};
+use crate::support::{
+    append_reply, elect, elect_and_converge, is_applied, ms, read, run_script, run_script_on, settings, write,
+};
 
 fn number(sequence: u64, acknowledged: u64) -> Sequence<'static> {
     Sequence { client: "till-7", sequence, acknowledged, may_open: sequence == 1 }
@@ -14,8 +16,8 @@ fn number(sequence: u64, acknowledged: u64) -> Sequence<'static> {
 /// The leader crashes before it answers, and the next leader has the command. Repeating the command is safe (§8).
 #[test]
 fn command_retried_after_leader_death_applies_once() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.intercept(|sent| {
             if append_reply(sent).is_some() && sent.to == 1.into() { Transit::Lost } else { Transit::Arrives }
         });
@@ -40,8 +42,8 @@ fn command_retried_after_leader_death_applies_once() {
 /// command has failed.
 #[test]
 fn maybe_applied_command_never_fails_as_no_leader() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.intercept(|sent| {
             if append_reply(sent).is_some() && sent.to == 1.into() { Transit::Lost } else { Transit::Arrives }
         });
@@ -83,8 +85,8 @@ fn maybe_applied_command_never_fails_as_no_leader() {
 /// The network delivers a copy after the client has confirmed the answer. The copy must not count as a new command.
 #[test]
 fn duplicate_after_ack_is_not_applied() {
-    play(3, |sim| {
-        settle_under(sim, 1)?;
+    run_script(3, |sim| {
+        elect_and_converge(sim, 1)?;
         sim.intercept(|sent| {
             let is_forward = matches!(sent.body, Body::Forward(_));
             if is_forward { Transit::Held } else { Transit::Arrives }
@@ -109,8 +111,8 @@ fn duplicate_after_ack_is_not_applied() {
 fn retry_after_snapshot_install_applies_once() {
     let settings =
         raft_actor::Settings { snapshot_entries: 10, log_tail_entries: 0, log_tail_bytes_max: 0, ..settings() };
-    play_on(&SimCluster::of(3).settings(settings), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&SimCluster::of(3).settings(settings), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(3);
         let ticket = sim.write_sequenced(1, number(1, 0), "once".to_owned()).expect("it runs");
         sim.expect("it is answered", |sim| is_applied(sim, ticket))?;
@@ -130,8 +132,8 @@ fn retry_after_snapshot_install_applies_once() {
 fn session_survives_outage_longer_than_lifetime() {
     let lifetime = ms(2_000);
     let cluster = SimCluster::of(3).settings(settings()).session_lifetime(lifetime);
-    play_on(&cluster, |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster, |sim| {
+        elect_and_converge(sim, 1)?;
         let first = sim.write_sequenced(1, number(1, 0), "one".to_owned()).expect("it runs");
         sim.expect("it is answered", |sim| is_applied(sim, first))?;
         // Cut off all servers from each other, so that there is no leader. Their clocks continue.

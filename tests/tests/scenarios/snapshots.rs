@@ -6,7 +6,8 @@ use raft_actor::envelope::{Body, Envelope};
 use raft_simulator::{FaultKind, SimCluster, Transit};
 
 use crate::support::{
-    Journal, Played, Script, begin_write, elect, is_applied, ms, play_on, read, settings, settle_under, write,
+    Journal, Script, ScriptResult, begin_write, elect, elect_and_converge, is_applied, ms, read, run_script_on,
+    settings, write,
 };
 
 /// Configures servers that often take a snapshot, and keep no entries that it covers.
@@ -19,7 +20,7 @@ fn is_piece(sent: &Envelope) -> bool {
     matches!(&sent.body, Body::SnapshotChunk(chunk) if !chunk.is_question())
 }
 
-fn write_many(sim: &mut Script, node: u64, count: u64) -> Played {
+fn write_many(sim: &mut Script, node: u64, count: u64) -> ScriptResult {
     (0..count).try_for_each(|number| write(sim, node, &format!("line {number}")))
 }
 
@@ -27,7 +28,7 @@ fn applied(sim: &Script, node: u64) -> LogIndex {
     sim.seen(node).map(|seen| seen.applied).unwrap_or_default()
 }
 
-fn catches_up(sim: &mut Script, node: u64, with: u64) -> Played {
+fn catches_up(sim: &mut Script, node: u64, with: u64) -> ScriptResult {
     sim.expect(&format!("n{node} catches up"), |sim| {
         let goal = applied(sim, with);
         goal > LogIndex::ZERO && applied(sim, node) == goal
@@ -38,8 +39,8 @@ fn catches_up(sim: &mut Script, node: u64, with: u64) -> Played {
 /// 7).
 #[test]
 fn snapshot_discards_longer_conflicting_log() {
-    let report = play_on(&cluster(3, 0), |sim| {
-        settle_under(sim, 1)?;
+    let report = run_script_on(&cluster(3, 0), |sim| {
+        elect_and_converge(sim, 1)?;
         write_many(sim, 1, 3)?;
         sim.isolate(1);
         // These are many more entries than the other servers will have written when they take a snapshot.
@@ -63,7 +64,7 @@ fn snapshot_discards_longer_conflicting_log() {
 #[test]
 fn crash_while_snapshotting_leaves_valid_snapshot() {
     for changes in 0..40 {
-        play_on(&cluster(1, 0), |sim| {
+        run_script_on(&cluster(1, 0), |sim| {
             sim.await_leader()?;
             write_many(sim, 1, 8)?;
             sim.kill_after(1, changes);
@@ -88,8 +89,8 @@ fn crash_while_snapshotting_leaves_valid_snapshot() {
 
 #[test]
 fn joiner_catches_up_by_snapshot() {
-    let report = play_on(&cluster(3, 1), |sim| {
-        settle_under(sim, 1)?;
+    let report = run_script_on(&cluster(3, 1), |sim| {
+        elect_and_converge(sim, 1)?;
         write_many(sim, 1, 35)?;
         let members = (1..=4_u64)
             .fold(Membership::of_voters([1, 2, 3, 4]), |members, id| members.address(id, format!("sim:{id}")));
@@ -105,12 +106,12 @@ fn joiner_catches_up_by_snapshot() {
 /// The server is first removed, so that its forgotten promises no longer count, and then added like a new one.
 #[test]
 fn wiped_server_catches_up_by_snapshot() {
-    let report = play_on(&cluster(4, 0), |sim| {
+    let report = run_script_on(&cluster(4, 0), |sim| {
         let of = |voters: &[u64]| {
             let members = Membership::of_voters(voters.iter().copied());
             (1..=4_u64).fold(members, |members, id| members.address(id, format!("sim:{id}")))
         };
-        settle_under(sim, 1)?;
+        elect_and_converge(sim, 1)?;
         write_many(sim, 1, 5)?;
         sim.crash(4);
         sim.change_membership(1, of(&[1, 2, 3]));
@@ -128,8 +129,8 @@ fn wiped_server_catches_up_by_snapshot() {
 /// Parts of the snapshot are lost. Those that have arrived are not sent again.
 #[test]
 fn snapshot_transfer_survives_lost_chunks() {
-    let report = play_on(&cluster(3, 0), |sim| {
-        settle_under(sim, 1)?;
+    let report = run_script_on(&cluster(3, 0), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(3);
         write_many(sim, 1, 30)?;
         let mut count = 0;
@@ -150,8 +151,8 @@ fn snapshot_transfer_survives_lost_chunks() {
 fn crash_during_snapshot_install_is_recoverable() {
     let mut deaths = 0;
     for changes in 0..24 {
-        let report = play_on(&cluster(3, 0), |sim| {
-            settle_under(sim, 1)?;
+        let report = run_script_on(&cluster(3, 0), |sim| {
+            elect_and_converge(sim, 1)?;
             sim.isolate(3);
             write_many(sim, 1, 30)?;
             // Server 3 has nothing else to write, so `kill_after` counts only the changes for the snapshot.
@@ -177,8 +178,8 @@ fn crash_during_snapshot_install_is_recoverable() {
 /// All parts are lost for so long that the leader gives up and starts again, more than once (canonical/raft #174).
 #[test]
 fn failed_snapshot_transfer_costs_no_term_or_write() {
-    play_on(&cluster(3, 0), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(3, 0), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(3);
         write_many(sim, 1, 30)?;
         sim.intercept(|sent| if is_piece(sent) { Transit::Lost } else { Transit::Arrives });

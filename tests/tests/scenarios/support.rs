@@ -33,7 +33,7 @@ impl StateMachine for Journal {
 }
 
 pub(crate) type Script = Sim<Journal>;
-pub(crate) type Played = Result<(), Violation>;
+pub(crate) type ScriptResult = Result<(), Violation>;
 
 /// The minimum election timeout of these clusters.
 pub(crate) const TIMEOUT: Duration = Duration::from_millis(300);
@@ -47,17 +47,20 @@ pub(crate) fn settings() -> Settings {
 }
 
 /// Runs a script with this number of servers, none of which has run yet.
-pub(crate) fn play(nodes: u64, script: impl FnOnce(&mut Script) -> Played + Send) -> Report {
-    play_on(&SimCluster::of(nodes).settings(settings()), script)
+pub(crate) fn run_script(nodes: u64, script: impl FnOnce(&mut Script) -> ScriptResult + Send) -> Report {
+    run_script_on(&SimCluster::of(nodes).settings(settings()), script)
 }
 
-pub(crate) fn play_on(cluster: &SimCluster<Journal>, script: impl FnOnce(&mut Script) -> Played + Send) -> Report {
+pub(crate) fn run_script_on(
+    cluster: &SimCluster<Journal>,
+    script: impl FnOnce(&mut Script) -> ScriptResult + Send,
+) -> Report {
     cluster.direct(7, script).unwrap_or_else(|failure| panic!("{failure}"))
 }
 
 /// Makes `id` begin an election, before any other server does. It repeats its pre-vote until the others have not heard
 /// from a leader for long enough to grant it.
-pub(crate) fn campaign(sim: &mut Script, id: u64) -> Played {
+pub(crate) fn campaign(sim: &mut Script, id: u64) -> ScriptResult {
     sim.expect(&format!("n{id} runs"), |sim| sim.seen(id).is_some())?;
     let before = sim.seen(id).map(|seen| seen.term);
     for _ in 0..1_000 {
@@ -71,7 +74,7 @@ pub(crate) fn campaign(sim: &mut Script, id: u64) -> Played {
 }
 
 /// Makes `id` campaign until it is elected.
-pub(crate) fn elect(sim: &mut Script, id: u64) -> Played {
+pub(crate) fn elect(sim: &mut Script, id: u64) -> ScriptResult {
     for _ in 0..20 {
         campaign(sim, id)?;
         if sim.run_until(ms(20), |sim| sim.leader() == Some(id.into()))? {
@@ -82,13 +85,13 @@ pub(crate) fn elect(sim: &mut Script, id: u64) -> Played {
 }
 
 /// Makes `id` the leader, and waits until all running members are up-to-date.
-pub(crate) fn settle_under(sim: &mut Script, id: u64) -> Played {
+pub(crate) fn elect_and_converge(sim: &mut Script, id: u64) -> ScriptResult {
     elect(sim, id)?;
     all_agree(sim)
 }
 
 /// Waits until all running members have applied the whole log.
-pub(crate) fn all_agree(sim: &mut Script) -> Played {
+pub(crate) fn all_agree(sim: &mut Script) -> ScriptResult {
     sim.expect("all members have applied the whole log", |sim| {
         let Some(leader) = sim.leader().and_then(|leader| sim.status(leader)) else { return false };
         let is_member =
@@ -99,7 +102,7 @@ pub(crate) fn all_agree(sim: &mut Script) -> Played {
 }
 
 /// Writes a line of text, and waits for the acknowledgement.
-pub(crate) fn write(sim: &mut Script, node: u64, line: &str) -> Played {
+pub(crate) fn write(sim: &mut Script, node: u64, line: &str) -> ScriptResult {
     let ticket = begin_write(sim, node, line);
     sim.expect(&format!("{line:?} is acknowledged by n{node}"), |sim| is_applied(sim, ticket))
 }

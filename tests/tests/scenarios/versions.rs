@@ -3,7 +3,9 @@
 use raft_actor::consensus::Role;
 use raft_simulator::Violation;
 
-use crate::support::{Played, Script, all_agree, begin_write, elect, is_applied, ms, play, read, settle_under, write};
+use crate::support::{
+    Script, ScriptResult, all_agree, begin_write, elect, elect_and_converge, is_applied, ms, read, run_script, write,
+};
 
 /// Returns the version that the group uses, if all running members agree on it.
 fn in_use(sim: &Script) -> Option<u32> {
@@ -14,18 +16,18 @@ fn in_use(sim: &Script) -> Option<u32> {
 }
 
 /// Replaces the first builds of three servers, which know no versions, and waits until the group uses version 1.
-fn begin_with_version_1(sim: &mut Script) -> Played {
-    settle_under(sim, 1)?;
+fn begin_with_version_1(sim: &mut Script) -> ScriptResult {
+    elect_and_converge(sim, 1)?;
     for id in [2, 3, 1] {
         sim.require(in_use(sim) == Some(0), "the group uses no version yet")?;
         replace(sim, id, 1)?;
     }
-    settle_under(sim, 1)?;
+    elect_and_converge(sim, 1)?;
     sim.expect("the group uses version 1", |sim| in_use(sim) == Some(1))
 }
 
 /// Replaces the build of a server, and waits until the server runs again.
-fn replace(sim: &mut Script, id: u64, version: u32) -> Played {
+fn replace(sim: &mut Script, id: u64, version: u32) -> ScriptResult {
     sim.crash(id);
     sim.install_version(id, version);
     sim.start(id);
@@ -35,7 +37,7 @@ fn replace(sim: &mut Script, id: u64, version: u32) -> Played {
 /// The simulator's checker also verifies that all members see the same version at each command.
 #[test]
 fn version_is_used_once_all_members_support_it() {
-    play(3, |sim| {
+    run_script(3, |sim| {
         begin_with_version_1(sim)?;
         for id in [3, 2, 1] {
             // A server that has restarted applies its log again, and so gets to version 1 a moment later.
@@ -53,7 +55,7 @@ fn version_is_used_once_all_members_support_it() {
 /// would stop applying entries.
 #[test]
 fn absent_member_holds_version_back() {
-    play(3, |sim| {
+    run_script(3, |sim| {
         begin_with_version_1(sim)?;
         sim.crash(3);
         replace(sim, 2, 2)?;
@@ -72,7 +74,7 @@ fn absent_member_holds_version_back() {
 /// differently from the others. As a follower it is still useful.
 #[test]
 fn downgraded_member_stops_applying_until_upgraded() {
-    play(3, |sim| {
+    run_script(3, |sim| {
         write_under_version_1(sim)?;
         replace(sim, 3, 0)?;
         let cannot_apply = |sim: &Script| sim.status(3).and_then(|status| status.cannot_apply.clone());

@@ -1,14 +1,14 @@
 //! Links that accept all data and deliver nothing.
 
-use raft_tests::proxy::{Flow, Weather};
+use raft_tests::proxy::{Flow, LinkFaults};
 use raft_transport::Count;
 
-use crate::cluster::{BRISK, CALM, Cluster, Reign, eventually, options};
+use crate::cluster::{Cluster, FAST_ELECTIONS, SLOW_ELECTIONS, TermAndLeader, eventually, options};
 
 #[tokio::test]
 async fn black_holed_follower_is_harmless_and_catches_up() {
-    let cluster = Cluster::start(CALM, options()).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.leadership().await;
     let [lost, friend] = Cluster::followers(reign.leader);
     cluster.around(lost, Flow::Swallow, Flow::Swallow);
     for at in [reign.leader, friend] {
@@ -20,24 +20,24 @@ async fn black_holed_follower_is_harmless_and_catches_up() {
     })
     .await;
     cluster.commits(friend, 20, 100).await;
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     assert!(cluster.mesh.counts().swallowed_there_bytes > 0);
-    cluster.mesh.calm();
-    eventually("it follows again", async || (cluster.reign().await == reign).then_some(())).await;
-    cluster.still(reign);
+    cluster.mesh.heal();
+    eventually("it follows again", async || (cluster.leadership().await == reign).then_some(())).await;
+    cluster.assert_still_leads(reign);
     cluster.check().await;
 }
 
 #[tokio::test]
 async fn black_holed_leader_is_replaced_and_acks_nothing() {
-    let cluster = Cluster::start(BRISK, options()).await;
+    let cluster = Cluster::start(FAST_ELECTIONS, options()).await;
     the_leader_is_replaced(&cluster, Flow::Swallow, Flow::Swallow).await;
     cluster.check().await;
 }
 
 #[tokio::test]
 async fn leader_unable_to_send_is_replaced() {
-    let cluster = Cluster::start(BRISK, options()).await;
+    let cluster = Cluster::start(FAST_ELECTIONS, options()).await;
     the_leader_is_replaced(&cluster, Flow::Swallow, Flow::Pass).await;
     cluster.check().await;
 }
@@ -46,17 +46,17 @@ async fn leader_unable_to_send_is_replaced() {
 /// nothing.
 #[tokio::test]
 async fn leader_unable_to_receive_is_replaced() {
-    let cluster = Cluster::start(BRISK, options()).await;
+    let cluster = Cluster::start(FAST_ELECTIONS, options()).await;
     the_leader_is_replaced(&cluster, Flow::Pass, Flow::Swallow).await;
     cluster.check().await;
 }
 
 async fn the_leader_is_replaced(cluster: &Cluster, from_it: Flow, to_it: Flow) {
-    let Reign { leader: lost, term } = cluster.reign().await;
+    let TermAndLeader { leader: lost, term } = cluster.leadership().await;
     let others = Cluster::followers(lost);
     cluster.around(lost, from_it, to_it);
     let new = eventually("the others elect another", async || {
-        let reign = cluster.reign_among(&others).await;
+        let reign = cluster.leadership_among(&others).await;
         (reign.term > term).then_some(reign)
     })
     .await;
@@ -68,45 +68,45 @@ async fn the_leader_is_replaced(cluster: &Cluster, from_it: Flow, to_it: Flow) {
         (cluster.nodes[lost].status().role != raft_actor::Role::Leader).then_some(())
     })
     .await;
-    cluster.mesh.calm();
-    assert!(cluster.reign().await.term >= new.term);
+    cluster.mesh.heal();
+    assert!(cluster.leadership().await.term >= new.term);
 }
 
 /// Two of three nodes cannot communicate, but both can communicate with the third. The leader must keep the leadership.
 #[tokio::test]
 async fn black_hole_between_two_deposes_no_leader() {
-    let cluster = Cluster::start(CALM, options()).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.leadership().await;
     let [lost, bridge] = Cluster::followers(reign.leader);
     for (from, to) in [(reign.leader, lost), (lost, reign.leader)] {
-        cluster.mesh.link(from, to).set(Weather::black_hole());
+        cluster.mesh.link(from, to).set(LinkFaults::black_hole());
     }
     eventually("the lost node gives up its leader", async || {
         cluster.nodes[lost].status().leader_id.is_none().then_some(())
     })
     .await;
     cluster.commits(bridge, 50, 100).await;
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     cluster.check().await;
 }
 
 #[tokio::test]
 async fn refusing_port_costs_only_connection_attempts() {
-    let cluster = Cluster::start(CALM, options()).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.leadership().await;
     let [refusing, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, refusing);
     let leader = &cluster.nodes[reign.leader];
     let (failed, unsent) = (leader.count(Count::ConnectFailed), leader.count(Count::DroppedUnconnected));
     // The leader also tries the address at which the other follower reaches the node.
     for line in [line, cluster.mesh.link(friend, refusing)] {
-        line.set(Weather { refuse: true, ..Weather::default() });
+        line.set(LinkFaults { refuse: true, ..LinkFaults::default() });
         eventually("the port refuses connections", async || (line.counts().deaf == 1).then_some(())).await;
     }
     line.reset();
     cluster.commits(friend, 50, 100).await;
     cluster.counted(reign.leader, Count::ConnectFailed, failed, 20).await;
     cluster.counted(reign.leader, Count::DroppedUnconnected, unsent, 1).await;
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     cluster.check().await;
 }

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use raft_actor::transport::Transport;
 use raft_actor::{RaftHandle, RaftHost, Settings, Status};
-use raft_tests::proxy::{Flow, Mesh, Weather};
+use raft_tests::proxy::{Flow, LinkFaults, ProxyMesh};
 use raft_transport::{Count, Tcp, TcpCounters, TcpOptions};
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 
-use crate::ledger::{Known, Ledger, Line};
+use crate::ledger::{KnownWrites, Ledger, LedgerLine};
 
 /// How long a test waits for an expected event. Only a failing test waits that long.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Timeout of client requests. It is short, so that a client soon continues after a failure.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of clients that write during `load`.
@@ -25,9 +25,9 @@ const LINES_AT_A_TIME: usize = 16;
 
 /// Election timeouts for tests without a change of the leader. They are long, so that a busy machine does not cause an
 /// election.
-pub(crate) const CALM: Settings = settings(2_500, 100);
+pub(crate) const SLOW_ELECTIONS: Settings = settings(2_500, 100);
 /// Election timeouts for tests that need an election.
-pub(crate) const BRISK: Settings = settings(500, 50);
+pub(crate) const FAST_ELECTIONS: Settings = settings(500, 50);
 
 const fn settings(election_timeout_ms_min: u64, heartbeat_ms: u64) -> Settings {
     Settings {
@@ -54,9 +54,9 @@ pub(crate) fn options() -> TcpOptions {
 }
 
 pub(crate) struct Cluster {
-    pub(crate) mesh: Mesh,
+    pub(crate) mesh: ProxyMesh,
     pub(crate) nodes: Vec<Node>,
-    known: Mutex<Known>,
+    known: Mutex<KnownWrites>,
     _dir: TempDir,
 }
 
@@ -77,7 +77,7 @@ impl Node {
 
 /// A term and its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Reign {
+pub(crate) struct TermAndLeader {
     /// The leader's index in the list of nodes.
     pub(crate) leader: usize,
     pub(crate) term: u64,
@@ -94,7 +94,7 @@ impl Cluster {
         let dir = TempDir::new().expect("a temporary directory");
         let transports: Vec<Tcp> = (0..3).map(|_| Tcp::bind("127.0.0.1:0").expect("a port")).collect();
         let targets: Vec<_> = transports.iter().map(Tcp::local_addr).collect();
-        let mesh = Mesh::start(&targets).expect("ports");
+        let mesh = ProxyMesh::start(&targets).expect("ports");
         let mut nodes = Vec::new();
         for (at, tcp) in transports.into_iter().enumerate() {
             let own = tcp.address();
@@ -117,28 +117,28 @@ impl Cluster {
             nodes.push(Node { raft: raft.with_timeout(CLIENT_TIMEOUT), counters });
         }
         let cluster = Self { mesh, nodes, known: Mutex::default(), _dir: dir };
-        cluster.reign().await;
+        cluster.leadership().await;
         cluster.connected().await;
         cluster
     }
 
     /// Waits until all nodes agree on the leader.
-    pub(crate) async fn reign(&self) -> Reign {
+    pub(crate) async fn leadership(&self) -> TermAndLeader {
         eventually("all nodes agree on a leader", async || self.agreed(&[0, 1, 2])).await
     }
 
     /// Waits until these nodes agree on one of them as leader.
-    pub(crate) async fn reign_among(&self, nodes: &[usize]) -> Reign {
+    pub(crate) async fn leadership_among(&self, nodes: &[usize]) -> TermAndLeader {
         eventually("some nodes agree on one of them", async || {
             self.agreed(nodes).filter(|reign| nodes.contains(&reign.leader))
         })
         .await
     }
 
-    fn agreed(&self, nodes: &[usize]) -> Option<Reign> {
+    fn agreed(&self, nodes: &[usize]) -> Option<TermAndLeader> {
         let mut reigns = nodes.iter().map(|at| {
             let status = self.nodes[*at].status();
-            Some(Reign { leader: place_of(status.leader_id?.get()), term: status.term.get() })
+            Some(TermAndLeader { leader: index_of(status.leader_id?.get()), term: status.term.get() })
         });
         let first = reigns.next()??;
         reigns.all(|reign| reign == Some(first)).then_some(first)
@@ -151,13 +151,13 @@ impl Cluster {
 
     /// Checks that this leader still leads in the same term, and that no node has entered a later one.
     #[track_caller]
-    pub(crate) fn still(&self, reign: Reign) {
+    pub(crate) fn assert_still_leads(&self, reign: TermAndLeader) {
         for (at, node) in self.nodes.iter().enumerate() {
             let status = node.status();
             assert_eq!(status.term.get(), reign.term, "node {at} is in another term: {status:?}");
         }
         let leader = self.nodes[reign.leader].status();
-        assert_eq!(leader.leader_id.map(|id| place_of(id.get())), Some(reign.leader), "it stepped down: {leader:?}");
+        assert_eq!(leader.leader_id.map(|id| index_of(id.get())), Some(reign.leader), "it stepped down: {leader:?}");
     }
 
     /// Sets the behaviour of all links from and to `node`. The other links work.
@@ -165,23 +165,23 @@ impl Cluster {
         self.mesh.set(|from, to| match (from == node, to == node) {
             // Nodes reply over connections of their own. So the direction `back`, towards the node that connected, only
             // carries the notice that the connection has ended.
-            (true, _) => Weather { there: from_it, back: to_it, ..Weather::default() },
-            (_, true) => Weather { there: to_it, back: from_it, ..Weather::default() },
-            (false, false) => Weather::default(),
+            (true, _) => LinkFaults { there: from_it, back: to_it, ..LinkFaults::default() },
+            (_, true) => LinkFaults { there: to_it, back: from_it, ..LinkFaults::default() },
+            (false, false) => LinkFaults::default(),
         });
     }
 
     /// Writes a line of text, `bytes` long, on node `at`, and records the outcome. Returns whether it was acknowledged.
     pub(crate) async fn write(&self, at: usize, bytes: usize) -> bool {
         let number = self.known.lock().await.next();
-        let outcome = self.nodes[at].raft.write(Line { number, padding: "x".repeat(bytes) }).await;
+        let outcome = self.nodes[at].raft.write(LedgerLine { number, padding: "x".repeat(bytes) }).await;
         self.known.lock().await.note(number, &outcome);
         outcome.is_ok()
     }
 
     /// Writes lines of text, each `bytes` long, on node `at` until this number of them was acknowledged.
     pub(crate) async fn commits(&self, at: usize, lines: usize, bytes: usize) {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + WAIT_MAX;
         let mut acknowledged = 0;
         while acknowledged < lines {
             assert!(Instant::now() < give_up, "node {at} commits nothing: {:?}", self.nodes[at].status());
@@ -234,9 +234,9 @@ impl Cluster {
 
     /// Ends all faults. Then every node must catch up, commit writes, and have all acknowledged lines.
     pub(crate) async fn check(self) {
-        self.mesh.calm();
+        self.mesh.heal();
         self.connected().await;
-        self.reign().await;
+        self.leadership().await;
         for at in 0..3 {
             self.commits(at, 1, 10).await;
         }
@@ -260,18 +260,18 @@ fn id_of(place: usize) -> u64 {
     u64::try_from(place).expect("few nodes") + 1
 }
 
-fn place_of(id: u64) -> usize {
+fn index_of(id: u64) -> usize {
     usize::try_from(id - 1).expect("few nodes")
 }
 
 /// Calls the closure `what` repeatedly until it returns a value.
 pub(crate) async fn eventually<T>(claim: &str, mut what: impl AsyncFnMut() -> Option<T>) -> T {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + WAIT_MAX;
     loop {
         if let Some(result) = what().await {
             return result;
         }
-        assert!(Instant::now() < give_up, "not within {PATIENCE:?}: {claim}");
+        assert!(Instant::now() < give_up, "not within {WAIT_MAX:?}: {claim}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

@@ -1,47 +1,47 @@
 //! Links that work in one direction only, without notice to the sender.
 
-use raft_tests::proxy::{Flow, Weather};
+use raft_tests::proxy::{Flow, LinkFaults};
 use raft_transport::Count;
 
-use crate::cluster::{CALM, Cluster, eventually, options};
+use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
 
 /// The link drops what the leader sends. This is as if the follower's machine had lost power and returned. The leader's
 /// kernel still accepts the data.
 #[tokio::test]
 async fn leader_serves_and_heals_half_open_connection() {
-    let cluster = Cluster::start(CALM, options()).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.leadership().await;
     let [cut_off, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, cut_off);
     let before = cluster.nodes[reign.leader].count(Count::Disconnected);
-    line.set(Weather { there: Flow::Swallow, ..Weather::default() });
+    line.set(LinkFaults { there: Flow::Swallow, ..LinkFaults::default() });
 
     for at in [reign.leader, friend] {
         cluster.commits(at, 100, 1000).await;
     }
     eventually("the link drops data", async || (line.counts().swallowed_there_bytes > 0).then_some(())).await;
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     assert_eq!(cluster.nodes[reign.leader].count(Count::Disconnected), before, "nothing could have reported the loss");
     let behind = cluster.nodes[cut_off].status();
     assert!(behind.commit_index < cluster.nodes[reign.leader].status().commit_index, "{behind:?}");
 
     // TCP never fills a gap, so the connection breaks now. The leader notices that and opens a new one.
-    line.set(Weather::default());
+    line.set(LinkFaults::default());
     cluster.counted(reign.leader, Count::Disconnected, before, 1).await;
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     cluster.check().await;
 }
 
 /// The leader's messages arrive, but its peer's answers do not.
 #[tokio::test]
 async fn handshake_with_lost_reply_is_retried() {
-    let cluster = Cluster::start(CALM, options()).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.leadership().await;
     let [deaf_to, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, deaf_to);
     let failed = cluster.nodes[reign.leader].count(Count::ConnectFailed);
     let admitted = cluster.nodes[deaf_to].count(Count::Admitted);
-    line.set(Weather { back: Flow::Swallow, ..Weather::default() });
+    line.set(LinkFaults { back: Flow::Swallow, ..LinkFaults::default() });
     line.reset();
 
     // The peer accepts each new connection and closes the previous one. The leader never gets an answer, so its
@@ -49,8 +49,8 @@ async fn handshake_with_lost_reply_is_retried() {
     cluster.counted(reign.leader, Count::ConnectFailed, failed, 3).await;
     cluster.counted(deaf_to, Count::Admitted, admitted, 3).await;
     cluster.commits(friend, 50, 100).await;
-    cluster.still(reign);
-    line.set(Weather::default());
+    cluster.assert_still_leads(reign);
+    line.set(LinkFaults::default());
     cluster.check().await;
 }
 
@@ -58,8 +58,8 @@ async fn handshake_with_lost_reply_is_retried() {
 /// peer.
 #[tokio::test]
 async fn new_connection_replaces_half_open_one() {
-    let cluster = Cluster::start(CALM, options()).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.leadership().await;
     let [follower, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, follower);
     let replaced = cluster.nodes[follower].count(Count::ClosedReplaced);
@@ -67,7 +67,7 @@ async fn new_connection_replaces_half_open_one() {
     line.abandon();
     cluster.counted(follower, Count::ClosedReplaced, replaced, 1).await;
     cluster.commits(friend, 50, 100).await;
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     line.reset();
     cluster.check().await;
 }

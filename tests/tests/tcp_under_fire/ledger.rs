@@ -11,7 +11,7 @@ pub(crate) struct Ledger(BTreeMap<u64, u32>);
 
 /// A command of the ledger: one line of text.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Line {
+pub(crate) struct LedgerLine {
     /// The number that identifies this command.
     pub(crate) number: u64,
     /// Padding that makes the command as long as a test needs.
@@ -19,12 +19,12 @@ pub(crate) struct Line {
 }
 
 impl StateMachine for Ledger {
-    type Command = Line;
+    type Command = LedgerLine;
     type Response = ();
     type Query = ();
     type Answer = BTreeMap<u64, u32>;
 
-    fn apply(&mut self, _: &mut ApplyContext<'_>, line: Line) {
+    fn apply(&mut self, _: &mut ApplyContext<'_>, line: LedgerLine) {
         *self.0.entry(line.number).or_default() += 1;
     }
 
@@ -35,13 +35,13 @@ impl StateMachine for Ledger {
 
 /// The writes of the clients: whether they were acknowledged, or their outcome is unknown.
 #[derive(Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct KnownWrites {
     next: u64,
     acknowledged: BTreeSet<u64>,
     unknown: BTreeSet<u64>,
 }
 
-impl Known {
+impl KnownWrites {
     /// Returns a new number, which identifies the next line of text.
     pub(crate) fn next(&mut self) -> u64 {
         self.next += 1;

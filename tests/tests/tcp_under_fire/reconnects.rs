@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use raft_tests::proxy::Weather;
+use raft_tests::proxy::LinkFaults;
 use raft_transport::{Count, TcpOptions};
 
-use crate::cluster::{CALM, Cluster, eventually, options};
+use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
 
 const RECONNECTS: u64 = 2_000;
 /// Number of resets between two checks for a commit.
@@ -16,8 +16,8 @@ const TURNS_BETWEEN_COMMITS: usize = 30;
 #[tokio::test]
 async fn thousands_of_reconnects_leak_nothing() {
     let quick = TcpOptions { reconnect_delay_max: Duration::from_millis(2), ..options() };
-    let cluster = Cluster::start(CALM, quick).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, quick).await;
+    let reign = cluster.leadership().await;
     let descriptors_before = open_descriptors();
     let connected_before = cluster.sum(Count::Connected);
     let stop = AtomicBool::new(false);
@@ -42,7 +42,7 @@ async fn thousands_of_reconnects_leak_nothing() {
         stop.store(true, Ordering::Relaxed);
     };
     tokio::join!(fire, cluster.load(100, &stop));
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     let (connected, acknowledged) = (cluster.sum(Count::Connected), cluster.acknowledged().await);
     println!("{} reconnects, {acknowledged} lines acknowledged meanwhile", connected - connected_before);
     assert!(acknowledged > 0, "nothing was acknowledged during the resets");
@@ -62,19 +62,19 @@ async fn thousands_of_reconnects_leak_nothing() {
 /// on their waiting.
 #[tokio::test]
 async fn storm_of_refused_attempts_ends_when_ports_are_back() {
-    let cluster = Cluster::found(CALM, options(), Some(10)).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::found(SLOW_ELECTIONS, options(), Some(10)).await;
+    let reign = cluster.leadership().await;
     for round in 1..=5 {
         let failed = cluster.sum(Count::ConnectFailed);
-        cluster.mesh.set(|_, _| Weather { refuse: true, ..Weather::default() });
+        cluster.mesh.set(|_, _| LinkFaults { refuse: true, ..LinkFaults::default() });
         eventually("nobody listens", async || (cluster.mesh.counts().deaf == 6 * round).then_some(())).await;
         cluster.mesh.links().for_each(|(_, _, link)| link.reset());
         eventually("everybody tries", async || (cluster.sum(Count::ConnectFailed) >= failed + 30).then_some(())).await;
-        cluster.mesh.calm();
+        cluster.mesh.heal();
         cluster.connected().await;
         cluster.commits(0, 5, 100).await;
     }
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     cluster.check().await;
 }
 

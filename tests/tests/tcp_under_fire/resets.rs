@@ -2,30 +2,30 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use raft_tests::proxy::Weather;
+use raft_tests::proxy::LinkFaults;
 use raft_transport::Count;
 
-use crate::cluster::{CALM, Cluster, eventually, options};
+use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
 
 /// Cuts connections at all kinds of positions: within the length, the head, the header and the entries of a frame.
 #[tokio::test]
 async fn connections_cut_mid_frame_lose_nothing() {
-    let cluster = Cluster::start(CALM, options()).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.leadership().await;
     let stop = AtomicBool::new(false);
     let fire = async {
         for round in 0..12_u64 {
             let before = cluster.mesh.counts().cuts;
             // Each connection is cut at a certain byte of a certain frame. Change both often. Let the handshake and a
             // few frames pass first, so that some messages arrive.
-            cluster.mesh.set(|_, _| Weather::cut(2 + round % 5, [1, 3, 4, 7, 30, 200, 5_000][(round % 7) as usize]));
+            cluster.mesh.set(|_, _| LinkFaults::cut(2 + round % 5, [1, 3, 4, 7, 30, 200, 5_000][(round % 7) as usize]));
             let claim = format!("connections are cut, round {round}");
             eventually(&claim, async || (cluster.mesh.counts().cuts >= before + 10).then_some(())).await;
         }
         stop.store(true, Ordering::Relaxed);
     };
     tokio::join!(fire, cluster.load(8_000, &stop));
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     assert!(cluster.acknowledged().await > 0, "nothing was acknowledged during the cuts");
     let cuts = cluster.mesh.counts().cuts;
     assert!(cluster.sum(Count::Disconnected) >= cuts / 2, "{cuts} cuts, some of them during a handshake");
@@ -35,27 +35,27 @@ async fn connections_cut_mid_frame_lose_nothing() {
 
 #[tokio::test]
 async fn cut_handshakes_are_counted_and_retried() {
-    let cluster = Cluster::start(CALM, options()).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.leadership().await;
     let [cut_off, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, cut_off);
     let failed = cluster.nodes[reign.leader].count(Count::ConnectFailed);
     for bytes in [1, 4, 5, 20, 1 << 20] {
         let cut_off_before = cluster.nodes[cut_off].count(Count::HandshakeCutOff);
-        line.set(Weather::cut(0, bytes));
+        line.set(LinkFaults::cut(0, bytes));
         line.reset();
         cluster.counted(cut_off, Count::HandshakeCutOff, cut_off_before, 2).await;
     }
     cluster.commits(friend, 20, 100).await;
     assert!(cluster.nodes[reign.leader].count(Count::ConnectFailed) >= failed + 10);
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     cluster.check().await;
 }
 
 #[tokio::test]
 async fn repeated_resets_of_all_links_cause_no_election() {
-    let cluster = Cluster::start(CALM, options()).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.leadership().await;
     let stop = AtomicBool::new(false);
     let fire = async {
         for round in 1..=30 {
@@ -69,7 +69,7 @@ async fn repeated_resets_of_all_links_cause_no_election() {
         stop.store(true, Ordering::Relaxed);
     };
     tokio::join!(fire, cluster.load(1000, &stop));
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     assert!(cluster.mesh.counts().resets >= 6 * 30);
     cluster.check().await;
 }

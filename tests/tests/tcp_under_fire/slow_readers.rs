@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use raft_actor::Settings;
-use raft_tests::proxy::{Flow, Weather};
+use raft_tests::proxy::{Flow, LinkFaults};
 use raft_transport::{Count, TcpOptions};
 
-use crate::cluster::{CALM, Cluster, WINDOW_BYTES, eventually, options};
+use crate::cluster::{Cluster, SLOW_ELECTIONS, WINDOW_BYTES, eventually, options};
 
 const LINE_BYTES: usize = 16 << 10;
 /// Number of lines to write. With 16 MiB in total, they are much more than a window and the kernel's buffers can hold.
@@ -18,22 +18,25 @@ const OVERHEAD_BYTES: u64 = 128 << 10;
 /// A follower that reads slowly slows down no other member, and costs one window of memory.
 #[tokio::test]
 async fn slow_reader_costs_only_one_window_of_memory() {
-    let cluster = Cluster::start(CALM, options()).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.leadership().await;
     let [slow, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, slow);
-    line.set(Weather { there: Flow::Trickle { bytes: 512, pause: Duration::from_millis(5) }, ..Weather::default() });
+    line.set(LinkFaults {
+        there: Flow::Trickle { bytes: 512, pause: Duration::from_millis(5) },
+        ..LinkFaults::default()
+    });
 
     cluster.commits(friend, LINES, LINE_BYTES).await;
     eventually("the slow one reads slowly", async || (line.counts().trickles >= 20).then_some(())).await;
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     let leader = &cluster.nodes[reign.leader];
     assert!(cluster.nodes[slow].status().last_log_index < leader.status().commit_index, "it was not slow");
     let peak = leader.counters.queue_bytes_peak();
     assert!(peak <= WINDOW_BYTES + OVERHEAD_BYTES, "{peak} bytes waited for one peer");
     assert_eq!(leader.count(Count::DroppedQueueFull), 0, "the window is smaller than the queue");
     println!("at most {peak} bytes waited for the slow one while {} went to others", LINES * LINE_BYTES);
-    line.set(Weather::default());
+    line.set(LinkFaults::default());
     cluster.check().await;
 }
 
@@ -42,51 +45,51 @@ async fn slow_reader_costs_only_one_window_of_memory() {
 #[tokio::test]
 async fn full_queue_drops_and_reports_messages() {
     let queue_bytes_max = 128 << 10;
-    let large_window = Settings { inflight_appends_max: 1_000, inflight_bytes_max: 64 << 20, ..CALM };
+    let large_window = Settings { inflight_appends_max: 1_000, inflight_bytes_max: 64 << 20, ..SLOW_ELECTIONS };
     let cluster = Cluster::start(large_window, TcpOptions { queue_bytes_max, ..options() }).await;
-    let reign = cluster.reign().await;
+    let reign = cluster.leadership().await;
     let [stuck, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, stuck);
-    line.set(Weather { there: Flow::Hold, ..Weather::default() });
+    line.set(LinkFaults { there: Flow::Hold, ..LinkFaults::default() });
     let leader = &cluster.nodes[reign.leader];
     while leader.count(Count::DroppedQueueFull) == 0 {
         cluster.commits(friend, 16, LINE_BYTES).await;
     }
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     let peak = leader.counters.queue_bytes_peak();
     assert!(peak <= u64::try_from(queue_bytes_max).expect("small"), "{peak} bytes waited for one peer");
-    line.set(Weather::default());
+    line.set(LinkFaults::default());
     cluster.check().await;
 }
 
 #[tokio::test]
 async fn non_reading_follower_is_dropped_and_retried() {
     let stall_timeout = Duration::from_millis(500);
-    let cluster = Cluster::start(CALM, TcpOptions { stall_timeout, ..options() }).await;
-    let reign = cluster.reign().await;
+    let cluster = Cluster::start(SLOW_ELECTIONS, TcpOptions { stall_timeout, ..options() }).await;
+    let reign = cluster.leadership().await;
     let [stuck, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, stuck);
     let before = cluster.nodes[reign.leader].count(Count::Disconnected);
-    line.set(Weather { there: Flow::Hold, ..Weather::default() });
+    line.set(LinkFaults { there: Flow::Hold, ..LinkFaults::default() });
     while cluster.nodes[reign.leader].count(Count::Disconnected) == before {
         cluster.commits(friend, 16, LINE_BYTES).await;
     }
     assert!(line.counts().held >= 1);
-    cluster.still(reign);
-    line.set(Weather::default());
+    cluster.assert_still_leads(reign);
+    line.set(LinkFaults::default());
     cluster.check().await;
 }
 
 /// Messages that take long to arrive are not lost. The connections stay open, and there is no election.
 #[tokio::test]
 async fn high_latency_breaks_no_connection() {
-    let cluster = Cluster::start(CALM, options()).await;
-    let reign = cluster.reign().await;
-    cluster.mesh.set(|_, _| Weather::both(Flow::Delay(Duration::from_millis(40))));
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.leadership().await;
+    cluster.mesh.set(|_, _| LinkFaults::both(Flow::Delay(Duration::from_millis(40))));
     for at in 0..3 {
         cluster.commits(at, 64, 1000).await;
     }
     assert!(cluster.mesh.counts().delays > 0);
-    cluster.still(reign);
+    cluster.assert_still_leads(reign);
     cluster.check().await;
 }

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use raft_tests::kv::checks;
-use raft_tests::kv::load::{Load, Plan};
+use raft_tests::kv::load::{Load, LoadPlan};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
@@ -64,7 +64,7 @@ impl Nemesis {
     fn start(seed: u64) -> Self {
         let cluster = Cluster::start_with_proxies(NODES);
         let pause = Duration::from_millis(4);
-        let plan = Plan { clients: 10, keys: 4, reads_percent: 35, pause, timeout_ms: 1_500, retries: false, seed };
+        let plan = LoadPlan { clients: 10, keys: 4, reads_percent: 35, pause, timeout_ms: 1_500, retries: false, seed };
         let load = Load::start(&cluster.clients, plan);
         let watch = StatusPoller::start(&cluster.clients);
         load.progress();

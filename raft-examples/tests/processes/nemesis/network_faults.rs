@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use raft_tests::proxy::{Counts, Flow, Mesh, Weather};
+use raft_tests::proxy::{Flow, LinkCounts, LinkFaults, ProxyMesh};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
@@ -22,7 +22,7 @@ impl Nemesis {
             // If these nodes send no messages, nothing is lost. Then cause the fault between other nodes.
             let struck = is_soon(|| happened(fault, before, self.mesh().counts()));
             if !struck {
-                self.mesh().calm();
+                self.mesh().heal();
             }
             struck.then_some(())
         });
@@ -55,11 +55,15 @@ impl Nemesis {
             Fault::LostLeader => self.cut(flow, |from, to| from == leader || to == leader),
             Fault::Resets => self.mesh().set(|from, to| {
                 let place = u64::try_from(from * NODES + to).expect("few nodes");
-                Weather::cut(20 + place, 1 + place * 7)
+                LinkFaults::cut(20 + place, 1 + place * 7)
             }),
             Fault::BadLines => self.mesh().set(|from, _| {
                 let slow = Flow::Trickle { bytes: 256, pause: Duration::from_millis(1) };
-                if from == leader { Weather::both(slow) } else { Weather::both(Flow::Delay(Duration::from_millis(20))) }
+                if from == leader {
+                    LinkFaults::both(slow)
+                } else {
+                    LinkFaults::both(Flow::Delay(Duration::from_millis(20)))
+                }
             }),
             Fault::Pause
             | Fault::Kill
@@ -77,20 +81,20 @@ impl Nemesis {
         if fault == Fault::Resets {
             self.mesh().links().for_each(|(_, _, link)| link.reset());
         }
-        self.mesh().calm();
+        self.mesh().heal();
     }
 
-    fn mesh(&self) -> &Mesh {
+    fn mesh(&self) -> &ProxyMesh {
         self.cluster.mesh.as_ref().expect("a cluster under fire")
     }
 
     /// Loses or delays all messages in the chosen directions, whichever connection they use.
     fn cut(&self, flow: Flow, lost: impl Fn(usize, usize) -> bool) {
         let of = |lost| if lost { flow } else { Flow::Pass };
-        self.mesh().set(|from, to| Weather {
+        self.mesh().set(|from, to| LinkFaults {
             there: of(lost(from, to)),
             back: of(lost(to, from)),
-            ..Weather::default()
+            ..LinkFaults::default()
         });
     }
 }
@@ -106,7 +110,7 @@ fn is_soon(mut it: impl FnMut() -> bool) -> bool {
     true
 }
 
-fn happened(fault: Fault, before: Counts, now: Counts) -> bool {
+fn happened(fault: Fault, before: LinkCounts, now: LinkCounts) -> bool {
     match fault {
         Fault::Resets => now.cuts >= before.cuts + 10,
         Fault::BadLines => now.delays >= before.delays + 20 && now.trickles >= before.trickles + 20,

@@ -3,31 +3,31 @@ use std::time::Duration;
 
 use raft_simulator::Faults;
 
-use super::{Budget, Shrunk, cost, shrink};
-use crate::raft_sim::{Failed, Run};
+use super::{ShrinkLimits, SmallestRun, cost, shrink};
+use crate::raft_sim::{RunConfig, RunFailure};
 
-fn big() -> Run {
-    Run { nodes: 7, clients: 8, faults: Faults::all(), ..Run::of(1) }
+fn big() -> RunConfig {
+    RunConfig { nodes: 7, clients: 8, faults: Faults::all(), ..RunConfig::of(1) }
 }
 
-fn failed(at: Duration) -> Box<Failed> {
-    Box::new(Failed { invariant: "it".to_owned(), what: String::new(), at, trace: Vec::new() })
+fn failed(at: Duration) -> Box<RunFailure> {
+    Box::new(RunFailure { invariant: "it".to_owned(), what: String::new(), at, trace: Vec::new() })
 }
 
-fn has(run: &Run, number: usize) -> bool {
+fn has(run: &RunConfig, number: usize) -> bool {
     run.planned().iter().any(|fault| fault.number == number)
 }
 
 /// Returns when a fault of the run happens.
-fn time_of(run: &Run, number: usize) -> Duration {
+fn time_of(run: &RunConfig, number: usize) -> Duration {
     let planned = run.planned();
     let fault = planned.iter().find(|fault| fault.number == number).expect("it is planned");
     Duration::from_micros(fault.at_us)
 }
 
-fn shrunk(runs: u32, attempt: impl Fn(&Run) -> Option<Box<Failed>> + Sync) -> Shrunk {
+fn shrunk(runs: u32, attempt: impl Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync) -> SmallestRun {
     let whole = attempt(&big()).expect("the whole run fails");
-    shrink(big(), whole, Budget { runs, jobs: 2 }, attempt)
+    shrink(big(), whole, ShrinkLimits { runs, jobs: 2 }, attempt)
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn late_failure_shortens_the_fault_period() {
 fn shrinker_ignores_a_different_failure() {
     let found = shrunk(300, |run| {
         let invariant = if has(run, 3) { "it" } else { "another" }.to_owned();
-        Some(Box::new(Failed { invariant, ..*failed(Duration::from_secs(50)) }))
+        Some(Box::new(RunFailure { invariant, ..*failed(Duration::from_secs(50)) }))
     });
     assert_eq!((found.run.only_faults, found.failed.invariant.as_str()), (Some(vec![3]), "it"));
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 /// The time that runs have taken.
 #[derive(Debug, Clone)]
-pub struct Effort {
+pub struct RunTime {
     /// Elapsed real time.
     pub took: Duration,
     /// Processor time, if the operating system provides it.
@@ -15,23 +15,23 @@ pub struct Effort {
 }
 
 /// The real time and the processor time at the beginning of a measurement.
-pub(super) struct Since {
+pub(super) struct Stopwatch {
     begun: Instant,
     cpu: Option<Duration>,
 }
 
-impl Since {
+impl Stopwatch {
     pub(super) fn now() -> Self {
         Self { begun: Instant::now(), cpu: cpu_time() }
     }
 
-    pub(super) fn effort(&self, jobs: usize) -> Effort {
+    pub(super) fn effort(&self, jobs: usize) -> RunTime {
         let cpu = self.cpu.zip(cpu_time()).map(|(before, after)| after.saturating_sub(before));
-        Effort { took: self.begun.elapsed(), cpu, jobs }
+        RunTime { took: self.begun.elapsed(), cpu, jobs }
     }
 }
 
-impl Effort {
+impl RunTime {
     /// Returns the processor time in seconds. It says more than the elapsed time, because other programs may use the
     /// machine as well.
     pub(super) fn core_seconds(&self) -> f64 {

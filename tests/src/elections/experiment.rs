@@ -80,14 +80,14 @@ impl Variant {
 
 /// One curve of a graph in Figure 16 of the paper: a range of election timeouts, and the election rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Line {
+pub struct Experiment {
     /// The range of election timeouts in milliseconds.
     pub timeouts_ms: (u64, u64),
     /// The rules of the election.
     pub variant: Variant,
 }
 
-impl Line {
+impl Experiment {
     /// Returns the settings of a server. The leader sends two heartbeats in a minimum election timeout (§9.3).
     pub fn settings(&self, is_preferred: bool) -> Settings {
         let (min, max) = self.timeouts_ms;
@@ -101,7 +101,7 @@ impl Line {
     }
 }
 
-impl fmt::Display for Line {
+impl fmt::Display for Experiment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (min, max) = self.timeouts_ms;
         write!(f, "{min}-{max} ms")

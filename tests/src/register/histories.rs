@@ -32,13 +32,13 @@ fn end_us(key: Key) -> u64 {
 
 /// Counts the histories and operations that were checked for linearizability.
 #[derive(Debug, Default)]
-pub struct Counts {
+pub struct CheckCounts {
     operations: AtomicU64,
     keys: AtomicU64,
     undecided: AtomicU64,
 }
 
-impl Counts {
+impl CheckCounts {
     /// Returns the number of operations in the histories that were checked.
     pub fn operations(&self) -> u64 {
         self.operations.load(Ordering::Relaxed)
@@ -57,16 +57,16 @@ impl Counts {
 
 /// The requests for each key and their outcomes. A history is checked as soon as its key is no longer in use.
 #[derive(Debug)]
-pub struct Judged {
+pub struct KeyHistories {
     keys: BTreeMap<Key, History>,
     /// The requests in progress whose outcomes will be added to a history, by their numbers.
     under_way: BTreeMap<u64, (Key, Action, OperationId)>,
     stale: BTreeMap<u64, Key>,
-    counts: Arc<Counts>,
+    counts: Arc<CheckCounts>,
 }
 
-impl Judged {
-    pub(super) fn new(counts: Arc<Counts>) -> Self {
+impl KeyHistories {
+    pub(super) fn new(counts: Arc<CheckCounts>) -> Self {
         Self { keys: BTreeMap::new(), under_way: BTreeMap::new(), stale: BTreeMap::new(), counts }
     }
 
@@ -99,24 +99,24 @@ impl Judged {
     }
 
     /// Checks the keys that are no longer in use.
-    pub(super) fn judge_what_is_over(&mut self, now_us: u64) -> Result<(), String> {
+    pub(super) fn check_finished_keys(&mut self, now_us: u64) -> Result<(), String> {
         while let Some((&key, _)) = self.keys.range(FOR_EVER + 1..).next() {
             let is_asked_about = || self.under_way.values().any(|(about, ..)| *about == key);
             if now_us < end_us(key).saturating_add(GRACE_US) || is_asked_about() {
                 break;
             }
             let history = self.keys.remove(&key).expect("it was just found");
-            self.judge(&history)?;
+            self.check_key(&history)?;
         }
         Ok(())
     }
 
     /// Checks all remaining keys.
-    pub(super) fn judge_the_rest(&mut self) -> Result<(), String> {
-        std::mem::take(&mut self.keys).values().try_for_each(|history| self.judge(history))
+    pub(super) fn check_remaining_keys(&mut self) -> Result<(), String> {
+        std::mem::take(&mut self.keys).values().try_for_each(|history| self.check_key(history))
     }
 
-    fn judge(&self, history: &History) -> Result<(), String> {
+    fn check_key(&self, history: &History) -> Result<(), String> {
         let operations = history.operations();
         self.counts.keys.fetch_add(1, Ordering::Relaxed);
         self.counts.operations.fetch_add(operations.len() as u64, Ordering::Relaxed);

@@ -9,7 +9,7 @@ use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupError, GroupOptions, MachineError, RaftHost, StartError};
 use raft_tests::register::{DiskRegister, Get};
 
-use crate::bank::{Till, kill, start};
+use crate::register_host::{NumberingClient, kill, start};
 
 const JOURNAL: &str = "/machine/journal";
 
@@ -29,7 +29,7 @@ fn put_machine(disk: &SimDisk, bytes: &[u8]) {
     process.sync_directory(Path::new("/machine")).expect("there is room");
 }
 
-async fn live(disk: &SimDisk, till: &mut Till, writes: usize) {
+async fn run_host(disk: &SimDisk, till: &mut NumberingClient, writes: usize) {
     let raft = start(disk).await.expect("starts");
     raft.read(Get(0)).await.expect("it leads");
     for _ in 0..writes {
@@ -40,7 +40,7 @@ async fn live(disk: &SimDisk, till: &mut Till, writes: usize) {
 
 /// Takes a snapshot, and waits until the log on the disk is purged through it. A node that is killed may not have
 /// finished the snapshots that it began by itself.
-async fn purge_log(disk: &SimDisk, till: &mut Till) {
+async fn purge_log(disk: &SimDisk, till: &mut NumberingClient) {
     let raft = start(disk).await.expect("starts");
     raft.read(Get(0)).await.expect("it leads");
     let through = raft.snapshot().await.expect("there is room");
@@ -59,10 +59,10 @@ async fn refusal(disk: &SimDisk) -> StartError {
 
 #[actix_rt::test]
 async fn machine_ahead_of_log_is_refused_with_advice() {
-    let (disk, mut till) = (SimDisk::new(1), Till::default());
-    live(&disk, &mut till, 3).await;
+    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
+    run_host(&disk, &mut till, 3).await;
     let backup = disk.fork();
-    live(&disk, &mut till, 3).await;
+    run_host(&disk, &mut till, 3).await;
     put_machine(&backup, &machine_of(&disk));
     let error = refusal(&backup).await;
     assert!(matches!(error, StartError::MachineMismatch { .. }), "{error}");
@@ -71,10 +71,10 @@ async fn machine_ahead_of_log_is_refused_with_advice() {
 
 #[actix_rt::test]
 async fn machine_behind_log_loads_snapshot() {
-    let (disk, mut till) = (SimDisk::new(1), Till::default());
-    live(&disk, &mut till, 3).await;
+    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
+    run_host(&disk, &mut till, 3).await;
     let backup = machine_of(&disk);
-    live(&disk, &mut till, 40).await;
+    run_host(&disk, &mut till, 40).await;
     purge_log(&disk, &mut till).await;
     put_machine(&disk, &backup);
     let raft = start(&disk).await.expect("the snapshot covers the purged entries");
@@ -90,10 +90,10 @@ async fn machine_behind_log_loads_snapshot() {
 
 #[actix_rt::test]
 async fn machine_behind_log_without_snapshot_is_refused() {
-    let (disk, mut till) = (SimDisk::new(1), Till::default());
-    live(&disk, &mut till, 3).await;
+    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
+    run_host(&disk, &mut till, 3).await;
     let backup = machine_of(&disk);
-    live(&disk, &mut till, 40).await;
+    run_host(&disk, &mut till, 40).await;
     purge_log(&disk, &mut till).await;
     put_machine(&disk, &backup);
     let process = disk.process();
@@ -109,13 +109,13 @@ async fn machine_behind_log_without_snapshot_is_refused() {
 
 #[actix_rt::test]
 async fn machine_of_another_history_is_refused_by_name() {
-    let (disk, mut till) = (SimDisk::new(1), Till::default());
-    live(&disk, &mut till, 3).await;
+    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
+    run_host(&disk, &mut till, 3).await;
     // Create a different log. Each start leads to an election, so its entries have other terms at the same indexes.
-    let (other, mut another) = (SimDisk::new(2), Till::default());
-    live(&other, &mut another, 0).await;
-    live(&other, &mut another, 0).await;
-    live(&other, &mut another, 2).await;
+    let (other, mut another) = (SimDisk::new(2), NumberingClient::default());
+    run_host(&other, &mut another, 0).await;
+    run_host(&other, &mut another, 0).await;
+    run_host(&other, &mut another, 2).await;
     put_machine(&other, &machine_of(&disk));
     let error = refusal(&other).await;
     assert!(matches!(error, StartError::MachineDiverges { .. }), "{error}");
@@ -136,7 +136,7 @@ async fn machine_of_another_group_is_refused_by_name() {
         .start_host()
         .await
         .expect("starts");
-    let mut till = Till::default();
+    let mut till = NumberingClient::default();
     let open = || DiskRegister::open(Arc::clone(&process));
     let raft = host.create_group(7, open(), GroupOptions::default()).await.expect("it is new");
     till.write(&raft).await.expect("it works");
@@ -151,13 +151,17 @@ async fn machine_of_another_group_is_refused_by_name() {
 
 #[actix_rt::test]
 async fn unreadable_machine_is_refused_with_disk_error() {
-    let (disk, mut till) = (SimDisk::new(1), Till::default());
-    live(&disk, &mut till, 3).await;
+    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
+    run_host(&disk, &mut till, 3).await;
     let process = disk.process();
     // The state machine is the next to read the disk, so its read fails.
     disk.fail_next_read();
     let machine = DiskRegister::open(Arc::clone(&process));
-    let error = crate::bank::host(process).start(machine).await.map(|raft| raft.status()).expect_err("it has no state");
+    let error = crate::register_host::host(process)
+        .start(machine)
+        .await
+        .map(|raft| raft.status())
+        .expect_err("it has no state");
     assert!(matches!(error, StartError::Machine(MachineError::Failed { .. })), "{error}");
     let raft = start(&disk).await.expect("only that read fails");
     till.check(&raft).await;

@@ -14,7 +14,7 @@ use raft_actor::consensus::{Message, NodeId, Settings};
 use raft_actor::envelope::Body;
 use raft_simulator::{Chance, Failure, FaultKind, Outcome, Report, Sim, SimCluster, Transit, Violation};
 
-use super::run::Run;
+use super::run::RunConfig;
 use crate::counter::Counter;
 
 /// Probability that a seed has such a run, in parts per million.
@@ -32,7 +32,7 @@ const VOTERS_MAX: usize = 7;
 
 /// Returns whether this run is followed by one without an operator. That needs wiped disks and changes of the members
 /// among its faults.
-pub(super) fn is_chosen(run: &Run) -> bool {
+pub(super) fn is_chosen(run: &RunConfig) -> bool {
     let has_faults = run.faults.contains(FaultKind::WipedDisk) && run.faults.contains(FaultKind::MembershipChange);
     has_faults && Chance::new(run.seed ^ u64::from_be_bytes(*b"operator")).happens(CHOSEN_PARTS)
 }
@@ -53,7 +53,7 @@ pub(super) fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
     let mut counts = Counts::default();
     let mut report = if traced { cluster.traced() } else { cluster }.direct(seed, |sim| {
         let voters = (1..=*chance.pick(&[3, 3, 4, 5])).map(NodeId::from).collect();
-        Life { sim, chance, voters, learners: BTreeSet::new(), counts: &mut counts }.live()
+        AutopilotRun { sim, chance, voters, learners: BTreeSet::new(), counts: &mut counts }.live()
     })?;
     report.situations.automatic_replacements_in_a_row += u64::from(counts.replaced > 1);
     report.situations.leader_changed_in_automatic_change += counts.leaders_changed;
@@ -69,7 +69,7 @@ struct Counts {
 }
 
 /// A cluster, and the members that it should have.
-struct Life<'a> {
+struct AutopilotRun<'a> {
     sim: &'a mut Sim<Counter>,
     chance: Chance,
     voters: BTreeSet<NodeId>,
@@ -77,17 +77,17 @@ struct Life<'a> {
     counts: &'a mut Counts,
 }
 
-type Checked = Result<(), Violation>;
+type CheckedRun = Result<(), Violation>;
 
-impl Life<'_> {
-    fn live(mut self) -> Checked {
+impl AutopilotRun<'_> {
+    fn live(mut self) -> CheckedRun {
         self.sim.ids().into_iter().filter(|id| !self.voters.contains(id)).for_each(|id| self.sim.crash(id));
-        self.settles("the cluster has grown")?;
+        self.check_members_converge("the cluster has grown")?;
         for _ in 0..LOSSES {
             match self.chance.between(0..=7) {
                 0 | 1 => self.loses_a_voter()?,
                 2 if self.voters.len() < VOTERS_MAX => self.misses_a_voter()?,
-                3 if self.voters.len() % 2 == 1 => self.is_asked_for_too_much()?,
+                3 if self.voters.len() % 2 == 1 => self.request_impossible_change()?,
                 4 if self.voters.len() > 3 => self.loses_the_disk_of_a_learner()?,
                 _ => {
                     let voter = self.any_voter();
@@ -98,7 +98,7 @@ impl Life<'_> {
         Ok(())
     }
 
-    fn loses_a_disk(&mut self, id: NodeId) -> Checked {
+    fn loses_a_disk(&mut self, id: NodeId) -> CheckedRun {
         self.sim.wipe(id);
         self.sim.run_for(Duration::from_millis(self.chance.between(0..=3_000)))?;
         self.sim.start(id);
@@ -107,21 +107,21 @@ impl Life<'_> {
             self.sim.run_until(ENDS_WITHIN, |sim| sim.leader().is_some() && !sim.voters().contains(&id))?;
         }
         self.disturb()?;
-        self.settles(&format!("n{id} has a new disk"))
+        self.check_members_converge(&format!("n{id} has a new disk"))
     }
 
-    fn loses_the_disk_of_a_learner(&mut self) -> Checked {
+    fn loses_the_disk_of_a_learner(&mut self) -> CheckedRun {
         let id = self.any_voter();
         self.voters.remove(&id);
         self.learners.insert(id);
         let leader = self.sim.await_leader()?;
         self.sim.change_membership(leader, Membership::of_voters(self.voters.clone()).learners(self.learners.clone()));
-        self.settles(&format!("n{id} was made a learner"))?;
+        self.check_members_converge(&format!("n{id} was made a learner"))?;
         self.loses_a_disk(id)
     }
 
     /// A voter dies for good, and a spare waits. Sometimes a server that answers but never catches up was there first.
-    fn loses_a_voter(&mut self) -> Checked {
+    fn loses_a_voter(&mut self) -> CheckedRun {
         let (dead, spares) = (self.any_voter(), self.spares());
         let [stuck, spare, ..] = spares[..] else { return Ok(()) };
         let has_stuck = self.chance.happens(500_000) && self.voters.len() < VOTERS_MAX - 1;
@@ -143,11 +143,11 @@ impl Life<'_> {
             self.restart_sometimes(stuck)?;
             self.voters.insert(stuck);
         }
-        self.settles(&format!("n{dead} was replaced, and all others can catch up"))
+        self.check_members_converge(&format!("n{dead} was replaced, and all others can catch up"))
     }
 
     /// A voter returns while a spare catches up to replace it. Then the spare is only added.
-    fn misses_a_voter(&mut self) -> Checked {
+    fn misses_a_voter(&mut self) -> CheckedRun {
         let (away, Some(spare)) = (self.any_voter(), self.spares().pop()) else { return Ok(()) };
         self.sim.crash_in_silence(away);
         self.sim.run_for(Duration::from_secs(4))?;
@@ -162,11 +162,11 @@ impl Life<'_> {
         })?;
         self.sim.intercept_nothing();
         self.voters.insert(spare);
-        self.settles(&format!("n{away} has returned before n{spare} could replace it"))
+        self.check_members_converge(&format!("n{away} has returned before n{spare} could replace it"))
     }
 
     /// As many voters die as the group can bear. A moment later, an operator removes a healthy one.
-    fn is_asked_for_too_much(&mut self) -> Checked {
+    fn request_impossible_change(&mut self) -> CheckedRun {
         let mut running: Vec<NodeId> = self.voters.iter().copied().collect();
         running.rotate_left(usize::try_from(self.chance.number() % self.voters.len() as u64).unwrap_or(0));
         let dead = running.split_off(running.len() / 2 + 1);
@@ -177,12 +177,12 @@ impl Life<'_> {
         self.sim.change_membership(asked, Membership::of_voters(voters).learners(self.learners.clone()));
         self.counts.risky_requests += 1;
         self.sim.run_for(Duration::from_secs(7))?;
-        if !self.takes_a_write(&running)? {
+        if !self.accepts_a_write(&running)? {
             let what = format!("{running:?} run, but take no write after n{asked} was asked to remove n{removed}");
             return Err(Violation { invariant: "majority_remains", node: Some(asked), what });
         }
         dead.iter().for_each(|id| self.sim.start(*id));
-        self.settles("the dead voters are back")
+        self.check_members_converge("the dead voters are back")
     }
 
     /// Starts a server that gets heartbeats, but neither entries nor snapshots.
@@ -201,13 +201,13 @@ impl Life<'_> {
         self.sim.start(id);
     }
 
-    fn awaits_a_change(&mut self) -> Checked {
+    fn awaits_a_change(&mut self) -> CheckedRun {
         self.ends("a server waits", |sim| {
             sim.leader().and_then(|leader| sim.status(leader)).is_some_and(|leader| leader.changing_to.is_some())
         })
     }
 
-    fn restart_sometimes(&mut self, id: NodeId) -> Checked {
+    fn restart_sometimes(&mut self, id: NodeId) -> CheckedRun {
         if self.chance.happens(500_000) {
             self.sim.crash(id);
             self.sim.run_for(Duration::from_millis(self.chance.between(0..=500)))?;
@@ -217,7 +217,7 @@ impl Life<'_> {
     }
 
     /// Lets a few short faults hit the leader, while a client writes.
-    fn disturb(&mut self) -> Checked {
+    fn disturb(&mut self) -> CheckedRun {
         let before = self.sim.leader();
         for _ in 0..self.chance.between(0..=3) {
             let leader = self.sim.await_leader()?;
@@ -237,7 +237,7 @@ impl Life<'_> {
     }
 
     /// Checks that the members become those that the cluster should have, and that all of them get the log.
-    fn settles(&mut self, after: &str) -> Checked {
+    fn check_members_converge(&mut self, after: &str) -> CheckedRun {
         let (voters, learners) = (self.voters.clone(), self.learners.clone());
         let is_settled = |sim: &mut Sim<Counter>| {
             let Some(leader) = sim.leader().and_then(|leader| sim.status(leader)) else { return false };
@@ -252,13 +252,13 @@ impl Life<'_> {
         self.ends(after, is_settled)?;
         let members: Vec<NodeId> = voters.iter().copied().collect();
         for _ in 0..3 {
-            let is_written = self.takes_a_write(&members)?;
+            let is_written = self.accepts_a_write(&members)?;
             self.sim.require(is_written, "a settled cluster takes writes")?;
         }
         self.ends(after, is_settled)
     }
 
-    fn ends(&mut self, after: &str, mut has_ended: impl FnMut(&mut Sim<Counter>) -> bool) -> Checked {
+    fn ends(&mut self, after: &str, mut has_ended: impl FnMut(&mut Sim<Counter>) -> bool) -> CheckedRun {
         if self.sim.run_until(ENDS_WITHIN, |sim| sim.leader().is_some() && has_ended(sim))? {
             return Ok(());
         }
@@ -271,7 +271,7 @@ impl Life<'_> {
     }
 
     /// Returns whether one of a few writes through these servers is acknowledged.
-    fn takes_a_write(&mut self, through: &[NodeId]) -> Result<bool, Violation> {
+    fn accepts_a_write(&mut self, through: &[NodeId]) -> Result<bool, Violation> {
         for _ in 0..3 {
             let Some(ticket) = self.sim.write(*self.chance.pick(through), 1) else { continue };
             self.sim.run_until(Duration::from_secs(5), |sim| sim.is_done(ticket))?;

@@ -8,12 +8,12 @@ use std::{fs, io};
 use tempfile::TempDir;
 
 /// Maximum number of lines to keep of the compiler's output.
-const COMPLAINT_LINES: usize = 30;
+const ERROR_LINES_MAX: usize = 30;
 
 /// A copy of the workspace with its own target directory. From one mutation to the next, only the changed files are
 /// compiled again.
 #[derive(Debug)]
-pub struct Workshop {
+pub struct WorkspaceCopy {
     source: PathBuf,
     target: PathBuf,
     /// The original texts of the files that are changed at the moment.
@@ -25,7 +25,7 @@ pub struct Workshop {
 /// Why a copy of the workspace cannot be created or built.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum WorkshopError {
+pub enum WorkspaceCopyError {
     /// A file cannot be copied or written.
     #[error("cannot {action} {path}: {source}")]
     File {
@@ -52,17 +52,17 @@ pub enum WorkshopError {
     DoesNotCompile(String),
 }
 
-fn file(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WorkshopError {
+fn file(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WorkspaceCopyError {
     let path = path.to_owned();
-    move |source| WorkshopError::File { action, path, source }
+    move |source| WorkspaceCopyError::File { action, path, source }
 }
 
-impl Workshop {
+impl WorkspaceCopy {
     /// Copies the tracked files of `workspace` to `place`, or to a temporary directory if there is no `place`.
     ///
     /// # Errors
     /// If Git cannot list the files, or one cannot be copied.
-    pub fn open(workspace: &Path, place: Option<PathBuf>) -> Result<Self, WorkshopError> {
+    pub fn open(workspace: &Path, place: Option<PathBuf>) -> Result<Self, WorkspaceCopyError> {
         let (place, temporary) = match place {
             Some(place) => (place, None),
             None => {
@@ -79,7 +79,7 @@ impl Workshop {
         for name in &tracked {
             let (from, to) = (workspace.join(name), source.join(name));
             let content = fs::read(&from).map_err(file("read", &from))?;
-            write_if_other(&to, &content)?;
+            write_if_changed(&to, &content)?;
         }
         remove_others(&source, &source, &tracked)?;
         Ok(Self { source, target, originals: BTreeMap::new(), _temporary: temporary })
@@ -97,7 +97,7 @@ impl Workshop {
     ///
     /// # Errors
     /// If a file cannot be written.
-    pub fn change(&mut self, texts: &BTreeMap<String, String>) -> Result<(), WorkshopError> {
+    pub fn change(&mut self, texts: &BTreeMap<String, String>) -> Result<(), WorkspaceCopyError> {
         let mut originals = BTreeMap::new();
         for name in texts.keys() {
             let original = self.original(name).map_err(file("read", &self.source.join(name)))?;
@@ -105,11 +105,11 @@ impl Workshop {
         }
         for (name, original) in std::mem::replace(&mut self.originals, originals) {
             if !texts.contains_key(&name) {
-                write_if_other(&self.source.join(&name), original.as_bytes())?;
+                write_if_changed(&self.source.join(&name), original.as_bytes())?;
             }
         }
         for (name, text) in texts {
-            write_if_other(&self.source.join(name), text.as_bytes())?;
+            write_if_changed(&self.source.join(name), text.as_bytes())?;
         }
         Ok(())
     }
@@ -118,7 +118,7 @@ impl Workshop {
     ///
     /// # Errors
     /// If the copy of the workspace does not compile.
-    pub fn build(&self) -> Result<PathBuf, WorkshopError> {
+    pub fn build(&self) -> Result<PathBuf, WorkspaceCopyError> {
         self.cargo(&["build", "--release", "-p", "raft-tests", "--bin", "raft-sim"])?;
         Ok(self.target.join("release").join(format!("raft-sim{}", std::env::consts::EXE_SUFFIX)))
     }
@@ -127,11 +127,11 @@ impl Workshop {
     ///
     /// # Errors
     /// If they do not.
-    pub fn check(&self) -> Result<(), WorkshopError> {
+    pub fn check(&self) -> Result<(), WorkspaceCopyError> {
         self.cargo(&["check", "-p", "raft-actor", "--features", "sim"])
     }
 
-    fn cargo(&self, arguments: &[&str]) -> Result<(), WorkshopError> {
+    fn cargo(&self, arguments: &[&str]) -> Result<(), WorkspaceCopyError> {
         let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let output = Command::new(cargo)
             .args(arguments)
@@ -143,19 +143,19 @@ impl Workshop {
             .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "s")
             .env("CARGO_INCREMENTAL", "1")
             .output()
-            .map_err(WorkshopError::Cargo)?;
+            .map_err(WorkspaceCopyError::Cargo)?;
         if output.status.success() {
             return Ok(());
         }
         let said = String::from_utf8_lossy(&output.stderr);
-        let errors = said.lines().skip_while(|line| !line.starts_with("error")).take(COMPLAINT_LINES);
-        Err(WorkshopError::DoesNotCompile(errors.collect::<Vec<_>>().join("\n")))
+        let errors = said.lines().skip_while(|line| !line.starts_with("error")).take(ERROR_LINES_MAX);
+        Err(WorkspaceCopyError::DoesNotCompile(errors.collect::<Vec<_>>().join("\n")))
     }
 }
 
 /// Returns the files that Git tracks and that exist.
-fn tracked(workspace: &Path) -> Result<BTreeSet<String>, WorkshopError> {
-    let git = |reason: String| WorkshopError::Git { workspace: workspace.to_owned(), reason };
+fn tracked(workspace: &Path) -> Result<BTreeSet<String>, WorkspaceCopyError> {
+    let git = |reason: String| WorkspaceCopyError::Git { workspace: workspace.to_owned(), reason };
     let output = Command::new("git").args(["ls-files", "-z"]).current_dir(workspace).output();
     let output = output.map_err(|error| git(error.to_string()))?;
     if !output.status.success() {
@@ -168,7 +168,7 @@ fn tracked(workspace: &Path) -> Result<BTreeSet<String>, WorkshopError> {
 
 /// Writes a file only if its content differs. Unchanged files keep their modification time, so they are not compiled
 /// again.
-fn write_if_other(path: &Path, content: &[u8]) -> Result<(), WorkshopError> {
+fn write_if_changed(path: &Path, content: &[u8]) -> Result<(), WorkspaceCopyError> {
     if fs::read(path).is_ok_and(|there| there == content) {
         return Ok(());
     }
@@ -179,7 +179,7 @@ fn write_if_other(path: &Path, content: &[u8]) -> Result<(), WorkshopError> {
 }
 
 /// Deletes the files that belong to an earlier copy and not to this one.
-fn remove_others(source: &Path, directory: &Path, tracked: &BTreeSet<String>) -> Result<(), WorkshopError> {
+fn remove_others(source: &Path, directory: &Path, tracked: &BTreeSet<String>) -> Result<(), WorkspaceCopyError> {
     for entry in fs::read_dir(directory).map_err(file("list", directory))? {
         let path = entry.map_err(file("list", directory))?.path();
         let name = path.strip_prefix(source).expect("it was found in there").to_string_lossy().replace('\\', "/");
@@ -200,7 +200,7 @@ mod tests {
     fn next_mutation_reverts_the_previous_one() {
         let place = tempfile::tempdir().expect("a directory");
         let workspace = super::super::workspace();
-        let mut workshop = Workshop::open(&workspace, Some(place.path().to_owned())).expect("a copy");
+        let mut workshop = WorkspaceCopy::open(&workspace, Some(place.path().to_owned())).expect("a copy");
         let text = |name: &str| fs::read_to_string(place.path().join("source").join(name)).expect("it was copied");
         let change = |name: &str| BTreeMap::from([(name.to_owned(), "changed".to_owned())]);
         workshop.change(&change("Cargo.toml")).expect("written");
@@ -211,7 +211,7 @@ mod tests {
         assert_eq!(text("README.md"), "changed");
         // Create the copy again in the same directory, which now contains a file that does not belong to the workspace.
         fs::write(place.path().join("source/left.rs"), "").expect("written");
-        Workshop::open(&workspace, Some(place.path().to_owned())).expect("a copy");
+        WorkspaceCopy::open(&workspace, Some(place.path().to_owned())).expect("a copy");
         assert_ne!(text("README.md"), "changed");
         assert!(!place.path().join("source/left.rs").exists());
     }

@@ -39,12 +39,12 @@ pub(crate) async fn kill(disk: &SimDisk, raft: Handle) {
 
 /// A client. It numbers its writes from 1.
 #[derive(Default)]
-pub(crate) struct Till {
+pub(crate) struct NumberingClient {
     /// The key of each write, and the response if there was one.
     asked: Vec<(Key, Option<Response>)>,
 }
 
-impl Till {
+impl NumberingClient {
     fn command(&self, number: usize) -> Command {
         Command::Put { key: self.asked[number].0, value: number as Value + 1, filler: "x".repeat(40) }
     }

@@ -11,7 +11,7 @@ use super::is_within;
 use crate::register::{Command, Get, Key, Response, Value};
 
 /// How long a request may take on a machine that is busy with other tests.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Number of different keys. Commands use the keys from 0 to `KEYS - 1`.
 const KEYS: Key = 8;
 
@@ -43,7 +43,7 @@ impl<S> AnyRegister for S where
 
 /// The content of a group, as its clients see it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Told {
+pub struct ClientView {
     /// Voters, learners and addresses.
     pub members: Json,
     /// The value of each key, or `None` if the key is absent.
@@ -52,13 +52,13 @@ pub struct Told {
     pub answers: Vec<Response>,
 }
 
-impl Told {
+impl ClientView {
     /// Writes `count` more commands, and records the responses.
     ///
     /// # Panics
     /// If a command fails.
     pub async fn write<S: AnyRegister>(&mut self, raft: &RaftHandle<S>, count: u64) {
-        let raft = &raft.with_timeout(PATIENCE);
+        let raft = &raft.with_timeout(WAIT_MAX);
         for _ in 0..count {
             let (client, sequence, command) = command(self.answers.len() as u64);
             let key = command.key();
@@ -73,7 +73,7 @@ impl Told {
     /// # Panics
     /// If the members or the values differ from the expected ones.
     pub async fn check<S: AnyRegister>(&self, raft: &RaftHandle<S>) {
-        let raft = &raft.with_timeout(PATIENCE);
+        let raft = &raft.with_timeout(WAIT_MAX);
         // This read is linearizable. Once it is answered, the node has applied all commands that were answered before.
         raft.read(Get(0)).await.expect("it is answered");
         for (key, value) in &self.values {
@@ -87,8 +87,8 @@ impl Told {
     ///
     /// # Panics
     /// If a repeated command gets another response than the first time.
-    pub async fn ask_again<S: AnyRegister>(&self, raft: &RaftHandle<S>) {
-        let raft = &raft.with_timeout(PATIENCE);
+    pub async fn retry_commands<S: AnyRegister>(&self, raft: &RaftHandle<S>) {
+        let raft = &raft.with_timeout(WAIT_MAX);
         for (number, first) in self.answers.iter().enumerate() {
             let (client, sequence, command) = command(number as u64);
             let again = raft.write_once(client, sequence, command).await.expect("it is remembered");

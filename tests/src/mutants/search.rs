@@ -14,7 +14,7 @@ const STEPS: [u64; 7] = [8, 32, 128, 512, 2_000, 10_000, 100_000];
 
 /// The limits of the search for a failure.
 #[derive(Debug, Clone)]
-pub struct Hunt {
+pub struct SearchLimits {
     /// A mutation survives if this many seeds find nothing.
     pub seeds_max: u64,
     /// Additional arguments for each `raft-sim`.
@@ -48,13 +48,13 @@ pub enum Outcome {
 }
 
 /// The violation that `raft-sim` found in a range of seeds.
-struct Found {
+struct FoundViolation {
     seed: u64,
     by: String,
     what: String,
 }
 
-impl Hunt {
+impl SearchLimits {
     /// Runs this `raft-sim` with the seeds from 0 on, until one fails or the maximum is reached.
     pub fn run(&self, program: &Path, flags: &[String]) -> Outcome {
         let mut from = 0;
@@ -63,16 +63,21 @@ impl Hunt {
             if from >= to {
                 break;
             }
-            match self.look(program, flags, from..to) {
+            match self.run_seeds(program, flags, from..to) {
                 Ok(None) => from = to,
-                Ok(Some(Found { seed, by, what })) => return Outcome::Caught { by, what, seeds: seed + 1 },
+                Ok(Some(FoundViolation { seed, by, what })) => return Outcome::Caught { by, what, seeds: seed + 1 },
                 Err(reason) => return Outcome::Failed { reason },
             }
         }
         Outcome::Survived { seeds: from }
     }
 
-    fn look(&self, program: &Path, flags: &[String], seeds: std::ops::Range<u64>) -> Result<Option<Found>, String> {
+    fn run_seeds(
+        &self,
+        program: &Path,
+        flags: &[String],
+        seeds: std::ops::Range<u64>,
+    ) -> Result<Option<FoundViolation>, String> {
         let mut child = Command::new(program)
             .arg("--json")
             .arg("--seeds")
@@ -85,14 +90,14 @@ impl Hunt {
             .stderr(Stdio::piped())
             .spawn()
             .map_err(|error| format!("cannot run {}: {error}", program.display()))?;
-        let said = self.listen(&mut child);
+        let said = self.read_output(&mut child);
         if said.is_err() {
             // Killing the process fails if it has already ended.
             let _ = child.kill();
         }
         let status = child.wait().map_err(|error| format!("cannot wait for raft-sim: {error}"))?;
         let (out, err) = said?;
-        judge(&out).map_err(|what| {
+        first_failure(&out).map_err(|what| {
             let last: Vec<&str> = err.lines().rev().take(5).collect();
             let last: Vec<&str> = last.into_iter().rev().collect();
             format!("{what}; raft-sim ended with {status}: {}", last.join("\n"))
@@ -100,7 +105,7 @@ impl Hunt {
     }
 
     /// Returns the complete output of the process.
-    fn listen(&self, child: &mut Child) -> Result<(String, String), String> {
+    fn read_output(&self, child: &mut Child) -> Result<(String, String), String> {
         let (done, ended) = mpsc::channel();
         let mut out = child.stdout.take().expect("it is piped");
         let mut err = child.stderr.take().expect("it is piped");
@@ -123,7 +128,7 @@ impl Hunt {
 }
 
 /// Returns the first seed that failed, if there is one.
-fn judge(out: &str) -> Result<Option<Found>, String> {
+fn first_failure(out: &str) -> Result<Option<FoundViolation>, String> {
     let last = out.lines().last().ok_or("raft-sim has printed nothing")?;
     let summary: Value = serde_json::from_str(last).map_err(|error| format!("the last line is no summary: {error}"))?;
     let violations = summary["violations"].as_array().ok_or("the summary names no violations")?;
@@ -131,7 +136,7 @@ fn judge(out: &str) -> Result<Option<Found>, String> {
     for violation in violations {
         let text = |key: &str| violation[key].as_str().map(str::to_owned).ok_or_else(|| format!("no {key} is named"));
         let seed = violation["seed"].as_u64().ok_or("no seed is named")?;
-        found.push(Found { seed, by: text("invariant")?, what: text("what")? });
+        found.push(FoundViolation { seed, by: text("invariant")?, what: text("what")? });
     }
     Ok(found.into_iter().min_by_key(|found| found.seed))
 }
@@ -144,15 +149,15 @@ mod tests {
     fn first_failing_seed_is_reported() {
         let out = r#"{"violation":{"seed":7}}
 {"seeds":8,"violations":[{"seed":7,"invariant":"b","what":"."},{"seed":3,"invariant":"a","what":"."}]}"#;
-        let found = judge(out).expect("a summary").expect("a violation");
+        let found = first_failure(out).expect("a summary").expect("a violation");
         assert_eq!((found.seed, found.by.as_str()), (3, "a"));
-        assert!(judge(r#"{"seeds":8,"violations":[]}"#).expect("a summary").is_none());
+        assert!(first_failure(r#"{"seeds":8,"violations":[]}"#).expect("a summary").is_none());
     }
 
     #[test]
     fn crashed_or_silent_program_catches_no_mutant() {
         for out in ["", "thread panicked", r#"{"seeds":8}"#, r#"{"violations":[{"seed":1}]}"#] {
-            assert!(judge(out).is_err(), "{out}");
+            assert!(first_failure(out).is_err(), "{out}");
         }
     }
 }

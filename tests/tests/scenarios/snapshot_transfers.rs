@@ -7,7 +7,9 @@ use raft_actor::consensus::Settings;
 use raft_actor::envelope::{Body, Envelope};
 use raft_simulator::{SimCluster, Transit};
 
-use crate::support::{Journal, Played, Script, all_agree, elect, ms, play_on, read, settings, settle_under, write};
+use crate::support::{
+    Journal, Script, ScriptResult, all_agree, elect, elect_and_converge, ms, read, run_script_on, settings, write,
+};
 
 /// Configures servers that often take a snapshot and keep no entries that it covers, so a member that was away needs
 /// one.
@@ -23,7 +25,7 @@ fn line(number: usize) -> String {
 
 /// Makes S1 the leader and cuts off S3, until S1 has purged the entries that S3 needs. Returns the number of lines.
 fn leave_behind(sim: &mut Script) -> Result<usize, raft_simulator::Violation> {
-    settle_under(sim, 1)?;
+    elect_and_converge(sim, 1)?;
     sim.isolate(3);
     // After this time, the leader no longer keeps entries for S3.
     sim.run_for(ms(1_000))?;
@@ -43,7 +45,7 @@ fn chunk_bytes(sent: &Envelope) -> usize {
 }
 
 /// Lets S3 return, and waits until half of the snapshot was sent.
-fn send_half(sim: &mut Script) -> Played {
+fn send_half(sim: &mut Script) -> ScriptResult {
     let sent = Rc::new(Cell::new(0));
     let counted = Rc::clone(&sent);
     sim.intercept(move |envelope| {
@@ -54,12 +56,12 @@ fn send_half(sim: &mut Script) -> Played {
     sim.expect("half of it was sent", |_| sent.get() > 500_000)
 }
 
-fn is_of_snapshots(sent: &Envelope) -> bool {
+fn is_snapshot_message(sent: &Envelope) -> bool {
     matches!(sent.body, Body::SnapshotChunk(_) | Body::SnapshotReply(_))
 }
 
 /// Checks that S3 has all lines, from the log or from the snapshot.
-fn has_all(sim: &mut Script, lines: usize) -> Played {
+fn has_all(sim: &mut Script, lines: usize) -> ScriptResult {
     sim.heal_network();
     all_agree(sim)?;
     let read = read(sim, 3)?;
@@ -71,11 +73,11 @@ fn has_all(sim: &mut Script, lines: usize) -> Played {
 
 #[test]
 fn follower_gets_snapshot_over_bad_network() {
-    play_on(&purging(), |sim| {
+    run_script_on(&purging(), |sim| {
         let lines = leave_behind(sim)?;
         let mut turn = 0;
         sim.intercept(move |sent| {
-            if !is_of_snapshots(sent) {
+            if !is_snapshot_message(sent) {
                 return Transit::Arrives;
             }
             turn += 1;
@@ -89,7 +91,7 @@ fn follower_gets_snapshot_over_bad_network() {
         sim.heal_network();
         for _ in 0..20 {
             sim.run_for(ms(50))?;
-            sim.let_go_if(is_of_snapshots);
+            sim.let_go_if(is_snapshot_message);
         }
         sim.intercept_nothing();
         has_all(sim, lines)
@@ -98,7 +100,7 @@ fn follower_gets_snapshot_over_bad_network() {
 
 #[test]
 fn crashed_follower_resumes_snapshot_transfer() {
-    play_on(&purging(), |sim| {
+    run_script_on(&purging(), |sim| {
         let lines = leave_behind(sim)?;
         send_half(sim)?;
         sim.crash(3);
@@ -110,7 +112,7 @@ fn crashed_follower_resumes_snapshot_transfer() {
 
 #[test]
 fn new_leader_resumes_snapshot_transfer() {
-    play_on(&purging(), |sim| {
+    run_script_on(&purging(), |sim| {
         let lines = leave_behind(sim)?;
         send_half(sim)?;
         sim.crash(1);

@@ -2,7 +2,7 @@
 
 use raft_simulator::SimCluster;
 
-use crate::support::{Journal, Script, all_agree, ms, play_on, read, settings, write};
+use crate::support::{Journal, Script, all_agree, ms, read, run_script_on, settings, write};
 
 /// Returns the voters that the leader knows, or none while they change.
 fn voters(sim: &Script) -> Vec<u64> {
@@ -13,7 +13,7 @@ fn voters(sim: &Script) -> Vec<u64> {
 #[test]
 fn single_node_cluster_adds_pending_servers() {
     let cluster: SimCluster<Journal> = SimCluster::of(1).joiners(2).settings(settings());
-    play_on(&cluster.add_nodes(true), |sim| {
+    run_script_on(&cluster.add_nodes(true), |sim| {
         sim.await_leader()?;
         write(sim, 1, "alone")?;
         sim.expect("all are voters", |sim| voters(sim) == [1, 2, 3])?;
@@ -28,7 +28,7 @@ fn single_node_cluster_adds_pending_servers() {
 #[test]
 fn removed_running_server_is_not_readded() {
     let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
-    play_on(&cluster.add_nodes(true), |sim| {
+    run_script_on(&cluster.add_nodes(true), |sim| {
         sim.expect("server 4 is a voter", |sim| voters(sim) == [1, 2, 3, 4])?;
         all_agree(sim)?;
         sim.change_membership(1, raft_actor::Membership::of_voters([1, 2, 3]));
@@ -43,7 +43,7 @@ fn removed_running_server_is_not_readded() {
 #[test]
 fn member_with_replaced_disk_rejoins_automatically() {
     let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
-    play_on(&cluster.add_nodes(true), |sim| {
+    run_script_on(&cluster.add_nodes(true), |sim| {
         sim.expect("server 4 is a voter", |sim| voters(sim) == [1, 2, 3, 4])?;
         write(sim, 1, "on the old disk")?;
         sim.wipe(4);
@@ -61,7 +61,7 @@ fn member_with_replaced_disk_rejoins_automatically() {
 #[test]
 fn pending_server_replaces_dead_voter() {
     let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(2).settings(settings());
-    play_on(&cluster.replace_after(ms(30_000)), |sim| {
+    run_script_on(&cluster.replace_after(ms(30_000)), |sim| {
         sim.await_leader()?;
         write(sim, 1, "under three")?;
         sim.run_for(ms(60_000))?;

@@ -2,15 +2,15 @@
 
 use raft_actor::log_storage::sim_disk::{Keep, SimDisk};
 
-use crate::bank::{Till, kill, start};
+use crate::register_host::{NumberingClient, kill, start};
 
 const WRITES: usize = 16;
 /// Which unsynced data survives each simulated power loss. With `None`, only the process dies.
-const KEEPS: [Option<Keep>; 4] =
+const CRASH_MODES: [Option<Keep>; 4] =
     [None, Some(Keep::Nothing), Some(Keep::Bits(0b1010_1010_0110_1001)), Some(Keep::Bits(0x5555_3333_0f0f_00ff))];
 
 /// Runs a process that writes until something fails or it has written enough. Returns whether nothing has failed.
-async fn live(disk: &SimDisk, till: &mut Till) -> bool {
+async fn run_host(disk: &SimDisk, till: &mut NumberingClient) -> bool {
     let Ok(raft) = start(disk).await else { return false };
     let mut is_well = true;
     for write in 0..WRITES {
@@ -24,11 +24,11 @@ async fn live(disk: &SimDisk, till: &mut Till) -> bool {
 
 /// Runs three processes on one disk, one after the other. The first one meets no fault. `strikes` causes a fault in the
 /// second one. The third one checks that nothing is lost. Returns whether the second one ended without a fault.
-async fn survives(seed: u64, keep: Option<Keep>, strikes: impl Fn(&SimDisk)) -> bool {
-    let (disk, mut till) = (SimDisk::new(seed), Till::default());
-    assert!(live(&disk, &mut till).await, "there is no fault yet");
+async fn assert_survives(seed: u64, keep: Option<Keep>, strikes: impl Fn(&SimDisk)) -> bool {
+    let (disk, mut till) = (SimDisk::new(seed), NumberingClient::default());
+    assert!(run_host(&disk, &mut till).await, "there is no fault yet");
     strikes(&disk);
-    let is_unhurt = live(&disk, &mut till).await;
+    let is_unhurt = run_host(&disk, &mut till).await;
     disk.clear_orders();
     disk.set_room(None);
     if let Some(keep) = keep {
@@ -42,9 +42,9 @@ async fn survives(seed: u64, keep: Option<Keep>, strikes: impl Fn(&SimDisk)) -> 
 
 #[actix_rt::test]
 async fn crash_at_any_disk_change_applies_exactly_once() {
-    for keep in KEEPS {
+    for keep in CRASH_MODES {
         let mut changes = 0;
-        while !survives(u64::from(changes), keep, |disk| disk.kill_process_after(changes)).await {
+        while !assert_survives(u64::from(changes), keep, |disk| disk.kill_process_after(changes)).await {
             // The first changes to the disk belong to the start. Kill the process at each of them, and later only at
             // some.
             changes += 1 + changes / 24;
@@ -55,18 +55,18 @@ async fn crash_at_any_disk_change_applies_exactly_once() {
 
 #[actix_rt::test]
 async fn failed_sync_stops_host_and_keeps_acked_writes() {
-    for keep in KEEPS {
+    for keep in CRASH_MODES {
         for syncs in (0..40).step_by(3) {
-            survives(u64::from(syncs), keep, |disk| disk.fail_sync_after(syncs)).await;
+            assert_survives(u64::from(syncs), keep, |disk| disk.fail_sync_after(syncs)).await;
         }
     }
 }
 
 #[actix_rt::test]
 async fn full_disk_stops_host_and_keeps_acked_writes() {
-    for keep in KEEPS {
+    for keep in CRASH_MODES {
         for room in (0..6_000).step_by(379) {
-            survives(room, keep, |disk| disk.set_room(Some(room))).await;
+            assert_survives(room, keep, |disk| disk.set_room(Some(room))).await;
         }
     }
 }

@@ -7,8 +7,8 @@ use raft_actor::consensus::{NodeId, Settings};
 use raft_simulator::SimCluster;
 
 use crate::support::{
-    Journal, Played, Script, all_agree, begin_write, elect, is_applied, ms, play_on, read, settings, settle_under,
-    write,
+    Journal, Script, ScriptResult, all_agree, begin_write, elect, elect_and_converge, is_applied, ms, read,
+    run_script_on, settings, write,
 };
 
 /// Configures a cluster whose servers keep so little in memory that they read most entries from disk.
@@ -23,7 +23,7 @@ fn with_snapshots(founders: u64) -> SimCluster<Journal> {
 }
 
 /// Writes enough that later records also contain the term and the vote of each server.
-pub(crate) fn write_much(sim: &mut Script) -> Played {
+pub(crate) fn write_much(sim: &mut Script) -> ScriptResult {
     for number in 0..20 {
         write(sim, 1, &format!("line {number} {}", "long ".repeat(200)))?;
     }
@@ -37,8 +37,8 @@ fn has_all_of(sim: &Script, node: u64, other: u64) -> bool {
 /// The server never reads the damaged record, so it continues. Its next process finds the damage.
 #[test]
 fn bit_rot_is_found_at_restart_and_repaired() {
-    play_on(&cluster(3), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(3), |sim| {
+        elect_and_converge(sim, 1)?;
         write_much(sim)?;
         let rots = sim.rot_disk(3, 15);
         sim.require(rots, "a bit flips")?;
@@ -57,8 +57,8 @@ fn bit_rot_is_found_at_restart_and_repaired() {
 /// of another group as an error of the server.
 #[test]
 fn new_group_is_not_blamed_for_earlier_bit_rot() {
-    play_on(&cluster(3).groups(2), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(3).groups(2), |sim| {
+        elect_and_converge(sim, 1)?;
         write_much(sim)?;
         let rots = sim.rot_disk(1, 15);
         sim.require(rots, "a bit flips")?;
@@ -80,8 +80,8 @@ fn new_group_is_not_blamed_for_earlier_bit_rot() {
 /// the damage and what to do, and stops. Another server takes over, and repairs it when it restarts.
 #[test]
 fn leader_with_unreadable_log_is_replaced() {
-    play_on(&cluster(3), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&cluster(3), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(3);
         write_much(sim)?;
         sim.crash(1);
@@ -114,7 +114,7 @@ fn leader_with_unreadable_log_is_replaced() {
 /// A single voter has no other member that could repair it or take over. Its message must say so.
 #[test]
 fn sole_voter_with_damage_advises_backup() {
-    play_on(&cluster(1).joiners(1), |sim| {
+    run_script_on(&cluster(1).joiners(1), |sim| {
         sim.await_leader()?;
         write_much(sim)?;
         sim.crash(1);
@@ -147,8 +147,8 @@ fn sole_voter_with_damage_advises_backup() {
 #[test]
 fn corrupt_snapshot_is_retaken_instead_of_sent() {
     for writes_more in [false, true] {
-        let report = play_on(&with_snapshots(3), |sim| {
-            settle_under(sim, 1)?;
+        let report = run_script_on(&with_snapshots(3), |sim| {
+            elect_and_converge(sim, 1)?;
             sim.isolate(3);
             for number in 0..35 {
                 write(sim, 1, &format!("line {number}"))?;
@@ -179,8 +179,8 @@ fn corrupt_snapshot_is_retaken_instead_of_sent() {
 /// lags waits.
 #[test]
 fn corrupt_snapshot_is_retaken_when_space_returns() {
-    play_on(&with_snapshots(3), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&with_snapshots(3), |sim| {
+        elect_and_converge(sim, 1)?;
         sim.isolate(3);
         for number in 0..35 {
             write(sim, 1, &format!("line {number}"))?;
@@ -202,8 +202,8 @@ fn corrupt_snapshot_is_retaken_when_space_returns() {
 /// and does not start again by itself. The others continue.
 #[test]
 fn corrupt_snapshot_is_refused_at_start_with_advice() {
-    play_on(&with_snapshots(3), |sim| {
-        settle_under(sim, 1)?;
+    run_script_on(&with_snapshots(3), |sim| {
+        elect_and_converge(sim, 1)?;
         for number in 0..15 {
             write(sim, 1, &format!("line {number}"))?;
         }
