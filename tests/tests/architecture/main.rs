@@ -197,7 +197,7 @@ fn examples_use_only_public_api() {
 fn no_test_is_ignored_or_left_empty() {
     let mut found = Vec::new();
     for folder in CRATES.into_iter().chain(["raft-examples/tests", "raft-examples/examples"]) {
-        for source in sources(folder).iter().filter(|source| !source.path.ends_with("rooms/main.rs")) {
+        for source in sources(folder).iter().filter(|source| !source.path.ends_with("architecture/main.rs")) {
             let lines = source.text.lines().enumerate();
             let bad =
                 lines.filter(|(_, line)| ["#[ignore", "todo!(", "unimplemented!("].iter().any(|w| line.contains(w)));
