@@ -109,6 +109,14 @@ pub(crate) struct MembersChanged {
 }
 
 impl MembersChanged {
+    /// Returns whether a member has left and was not added again. The core still waits for what is being sent to one that
+    /// was added again.
+    pub(crate) fn is_gone(&self, peer: NodeId) -> bool {
+        self.left.contains(&peer) && !self.members.contains(&peer)
+    }
+}
+
+impl MembersChanged {
     /// Takes the remaining fields from the latest configuration of `log`.
     pub(crate) fn new(
         group: GroupId,

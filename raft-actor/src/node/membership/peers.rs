@@ -127,7 +127,7 @@ impl Part for Peers {
 /// Tells the other parts, the host and the transport if the members have changed. To be called after every step.
 pub(crate) fn follow_members(node: &mut RaftNode, now: Time) {
     if let Some(change) = node.parts.peers.follow(node.group, &node.raft, now, &*node.context.outbound) {
-        node.streams.retain(|peer, _| !change.left.contains(peer));
+        node.streams.retain(|peer, _| !change.is_gone(*peer));
         node.parts.on_members_change(&change);
         removal::follow_members(node, &change);
         node.members.do_send(change);

@@ -34,7 +34,7 @@ impl Part for SnapshotTransfers {
     }
 
     fn on_members_change(&mut self, change: &MembersChanged) {
-        self.sendings.retain(|peer, _| !change.left.contains(peer));
+        self.sendings.retain(|peer, _| !change.is_gone(*peer));
     }
 
     fn on_stop(&mut self, _: &StopReason) {
