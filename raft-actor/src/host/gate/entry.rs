@@ -34,6 +34,8 @@ impl FoundingProgress {
     /// Records that a host was admitted.
     pub(super) fn introduced(&mut self, node: NodeId) {
         self.strangers.remove(&node);
+        // Old volumes that return one after another are no majority.
+        self.claims.remove(&node);
         self.asked_again.entry(node).and_modify(|has_answered| *has_answered = true);
     }
 }
@@ -97,14 +99,15 @@ impl GateState {
     /// founded a second cluster.
     pub(super) fn on_claim(&mut self, by: NodeId, claim: Option<usize>) -> GateActions {
         // A member of both clusters may be on an old volume, as after a new installation. So several founders stop only
-        // for hosts that were added to the other cluster.
+        // for hosts that were added to the other cluster, and that are more than their own members.
         let is_founder = self.origin.founded_alone || (self.is_first_directory() && !self.is_member(by));
         let may_stop = is_founder && self.origin.stopped_by.is_none() && !self.closed;
         let Some(members) = claim.filter(|_| may_stop && self.entry.claims.len() < PEERS_MAX) else {
             return GateActions::default();
         };
         self.entry.claims.insert(by, members);
-        if !founding::is_second_founding(self.origin.founded_alone && self.is_alone(), &self.entry.claims) {
+        let is_outnumbered = self.origin.founded_alone || self.entry.claims.len() > self.others().len() + 1;
+        if !is_outnumbered || !founding::is_second_founding(self.is_alone(), &self.entry.claims) {
             return GateActions::default();
         }
         self.stop_for(by)
