@@ -253,8 +253,10 @@ impl LogStorageActor {
 
     /// Starts the log on the nodes' thread. If the log needs no disk, nodes write to it with a function call.
     pub(crate) fn start_here(self) -> (Addr<Self>, LogWriter) {
+        let is_immediate = self.storage.borrow().is_volatile() && self.clock.takes_no_time();
+        // Only the actor watches the free space, so it has to see the writes to a log whose space is limited.
         let here =
-            (self.storage.borrow().is_volatile() && self.clock.takes_no_time()).then(|| Rc::clone(&self.storage));
+            (is_immediate && self.storage.borrow_mut().measure_room().is_none()).then(|| Rc::clone(&self.storage));
         let share = self.share.clone();
         let actor = self.start();
         let orders = match here {
