@@ -5,6 +5,9 @@
 //! failure prints its seed.
 mod support;
 
+#[path = "../../../tests/src/length.rs"]
+pub mod length;
+
 #[path = "random/chaos.rs"]
 mod chaos;
 #[path = "random/event_counts.rs"]
@@ -15,9 +18,11 @@ use std::ops::Range;
 use chaos::FaultyCluster;
 use event_counts::EventCounts;
 
-/// Returns the seeds to run: `default`, or those in the environment.
+/// Returns the seeds to run: a part of `default`, or those in the environment.
 fn seeds(default: Range<u64>) -> Range<u64> {
-    let Ok(range) = std::env::var("RAFT_SEEDS") else { return default };
+    let Ok(range) = std::env::var("RAFT_SEEDS") else {
+        return default.start..default.start + length::scaled(default.end - default.start);
+    };
     let bounds = range.split_once("..").and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));
     let (from, to): (u64, u64) = bounds.unwrap_or_else(|| panic!("RAFT_SEEDS={range} is no range, 0..1000 is"));
     from..to

@@ -64,7 +64,7 @@ impl FaultSwitch {
         self.is_paused.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn is_off(&self) -> bool {
+    fn is_disconnected(&self) -> bool {
         self.is_cut() || self.is_dying.load(Ordering::Relaxed)
     }
 
@@ -127,7 +127,7 @@ impl Outbound for SwitchedOutbound {
     fn send(&self, envelope: Envelope) -> bool {
         // If the node is cut off, drop the message but report success. To the node, it looks as if the network had lost
         // the message later.
-        self.switch.is_off() || self.outbound.send(envelope)
+        self.switch.is_disconnected() || self.outbound.send(envelope)
     }
 
     fn set_address(&self, peer: NodeId, address: &str) {
@@ -180,7 +180,7 @@ impl Inbound for SwitchedInbound {
     }
 
     fn deliver(&self, envelope: Envelope, credit: Credit) {
-        if !self.switch.is_off() {
+        if !self.switch.is_disconnected() {
             self.inbound.deliver(envelope, credit);
         }
     }

@@ -103,4 +103,6 @@ fn clusters_on_small_disks_get_their_space_back() {
         return;
     };
     assert!(summary["situations"]["full_disk_freed"].as_u64() >= Some(5), "{summary}");
+    // When this was written, a server whose disk takes no time caught up between two periodic checks of its space.
+    assert_seeds_pass(2367..2368, &[]);
 }

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use raft_tests::kv::checks;
 use raft_tests::kv::load::{Load, LoadPlan};
+use raft_tests::length::scaled;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
@@ -28,7 +29,7 @@ use watch::StatusPoller;
 
 const NODES: usize = 5;
 /// Number of combinations of two faults in each round.
-const DOUBLE_FAULTS: usize = 6;
+const DOUBLE_FAULTS: u64 = 6;
 
 /// The faults strike nodes, connections and disks.
 #[test]
@@ -71,16 +72,17 @@ impl Nemesis {
         Self { cluster, load, watch, chance: StdRng::seed_from_u64(seed), happened: BTreeMap::new() }
     }
 
-    /// Causes every kind of fault once, and then some combinations.
+    /// Causes every kind of fault once, and then some combinations. A short test run takes a few of each.
     fn round(&mut self) {
         let mut faults = Fault::ALL.to_vec();
         faults.shuffle(&mut self.chance);
+        faults.truncate(scaled(faults.len() as u64) as usize);
         for fault in faults {
             self.load.next_keys();
             self.inject_fault(fault);
             self.recovered(&format!("{fault:?}"));
         }
-        for _ in 0..DOUBLE_FAULTS {
+        for _ in 0..scaled(DOUBLE_FAULTS) {
             self.load.next_keys();
             let line = self.pick(&Fault::NETWORK_FAULTS);
             let process = self.pick(&Fault::COMBINABLE);
@@ -193,7 +195,7 @@ impl Nemesis {
 
     /// Checks everything that must be true of the whole run.
     fn end(mut self) {
-        for fault in Fault::ALL {
+        for fault in Fault::ALL.iter().filter(|_| scaled(100) >= 100) {
             assert!(self.happened.contains_key(fault), "{fault:?} did not happen: {:?}", self.happened);
         }
         println!("faults: {:?}", self.happened);

@@ -16,7 +16,7 @@ use crate::clock::Clock;
 use crate::encoding::encode_to_bytes;
 use crate::envelope::{Envelope, ForwardKind};
 use crate::handle::{MembershipError, RaftHandle, ReadError, TransferError, WriteError};
-use crate::transport::{Credit, Hello, Inbound, Outbound, Transport};
+use crate::transport::{Credit, DirectoryId, Hello, Inbound, Outbound, Transport};
 use crate::{ApplyContext, Placement, RaftHost, StateMachine};
 
 const KINDS: [ForwardKind; 4] =
@@ -80,7 +80,11 @@ impl FakeNetwork {
 }
 
 impl Transport for FakeNetwork {
-    fn start(self: Box<Self>, _: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
+    fn start(self: Box<Self>, own: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
+        for peer in [1, 3] {
+            let (directory, address) = (DirectoryId(peer), format!("test:{peer}"));
+            inbound.admit(&Hello { node: peer.into(), directory, address, ..own.clone() }).expect("a founder");
+        }
         self.peers().inbound = Some(inbound);
         Ok(Rc::new(*self))
     }
