@@ -148,6 +148,11 @@ impl CommonState {
         self.directories.has_joined && self.directories.has_vote_of_founder(self.id, self.log.configuration())
     }
 
+    /// Returns whether this server is a voter that has connected with a new disk.
+    pub(crate) fn has_replaced_disk(&self, id: NodeId) -> bool {
+        self.directories.is_replaced(id, self.log.configuration())
+    }
+
     /// Returns whether this server is a voter that is tied to another disk than its current one.
     pub(crate) fn has_other_directory(&self, id: NodeId) -> bool {
         self.directories.has_other_disk(id, self.log.configuration())

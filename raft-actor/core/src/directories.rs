@@ -24,6 +24,10 @@
 //!   protects members that have never met the old disk. Its answers to heartbeats still confirm the reads of such a
 //!   member while that leads.
 //!
+//! A new disk may also found the group again by mistake. It then takes itself for the first member, and counts its own
+//! vote. So a leader sends no entries to a [replaced](DiskBindings::is_replaced) voter, and members ignore its candidacy
+//! unless its log is newer than their own, as it is once it was added again.
+//!
 //! # Why this is safe
 //!
 //! All members count a server as a voter because of the same log entry, and that entry also names the server's disk.
@@ -72,6 +76,11 @@ impl DiskBindings {
     pub(crate) fn has_other_disk(&self, id: NodeId, configuration: &Configuration) -> bool {
         let tied = configuration.directories.get(&id).or_else(|| self.bound.get(&id));
         tied.is_some_and(|tied| self.met.get(&id) != Some(tied)) && configuration.is_voter(id)
+    }
+
+    /// Returns whether server `id` is a voter that has connected with another disk than the one to which it is tied.
+    pub(crate) fn is_replaced(&self, id: NodeId, configuration: &Configuration) -> bool {
+        self.met.contains_key(&id) && self.has_other_disk(id, configuration)
     }
 
     /// Returns whether `configuration` gives this member, `own`, the vote of a first member whose disk it is not.

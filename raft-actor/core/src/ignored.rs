@@ -25,7 +25,7 @@ pub enum Ignored {
     BeyondSent,
     /// A reply from a server outside the configuration.
     UnknownSender,
-    /// A reply from a member whose disk is not the one that the configuration records. The disk with which it got its
+    /// A reply or a candidacy of a member whose disk is not the one that the configuration records. The disk with which it got its
     /// vote was wiped or replaced.
     OtherDirectory,
     /// A RequestVote while a leader is alive (dissertation 4.2.3). It comes from a removed or isolated member that

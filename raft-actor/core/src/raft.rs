@@ -402,6 +402,12 @@ impl Raft {
             return Err(Ignored::OtherDirectory);
         }
         match message {
+            // The candidate counts its own vote, and its log cannot hold a configuration that gives its new disk one.
+            Message::PreVote(PreVote { last, .. }) | Message::RequestVote(RequestVote { last, .. })
+                if *last <= common.log().last() && common.has_replaced_disk(from) =>
+            {
+                Err(Ignored::OtherDirectory)
+            }
             // While a leader is alive, a server may not disturb it, unless that leader told it to campaign
             // (dissertation 4.2.3). So this request is ignored, its term included.
             Message::RequestVote(m)

@@ -131,3 +131,26 @@ async fn copy_from_when_a_node_was_alone_stops_for_good() {
     assert!(raft_actor::recovery::recover(&directory).expect("recovers").is_needed);
     assert_eq!(start(joining(1)).await.write(7).await.expect("the old member stops it no more"), 7);
 }
+
+#[tokio::test]
+async fn new_disk_that_founds_a_group_again_gets_no_entries() {
+    let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
+    let (mut hosts, mut one, mut two) = (Vec::new(), Vec::new(), Vec::new());
+    let start_host = async |builder: HostBuilder| builder.peers(at(1..=3)).start_host().await.expect("starts");
+    for id in 1..=3 {
+        let host = start_host(host(&network, place.path(), id)).await;
+        one.push(create(&host, 1, GroupOptions::default()).await);
+        two.push(create(&host, 2, GroupOptions::default()).await);
+        hosts.push(host);
+    }
+    two[0].transfer_leadership(raft_actor::NodeId::new(1)).await.expect("all run");
+    hosts[2].shutdown().await;
+    std::fs::remove_dir_all(place.path().join("3")).expect("removes");
+    let new = start_host(host(&network, place.path(), 3).join()).await;
+    let joined = create(&new, 1, GroupOptions::default().join()).await;
+    let founded = create(&new, 2, GroupOptions::default().members(at(1..=3))).await;
+    one[0].change_membership(Membership::of_voters([1, 2])).await.expect("removes");
+    one[0].change_membership(Membership::of_voters(1..=3).address(3, "local:3")).await.expect("adds");
+    assert_eq!((two[0].write(1).await.expect("1 and 2 run"), joined.write(1).await.expect("all run")), (1, 1));
+    assert_eq!(founded.status().last_log_index.get(), 1, "with the entries, it could be elected");
+}

@@ -311,6 +311,10 @@ impl Leader {
     fn replicate(&mut self, common: &mut CommonState, effects: &mut Effects) {
         let mut peers = std::mem::take(&mut self.peers);
         for PeerReplication { id, progress } in &mut peers {
+            // With entries, a new disk could win an election with a vote that it was never given (`directories`).
+            if progress.acked_index() == LogIndex::ZERO && common.has_replaced_disk(*id) {
+                continue;
+            }
             while let Some(batch) = progress.next_batch(common.log(), &common.settings, common.now) {
                 let order = self.order_replication(common, *id, &batch);
                 progress.sent(&batch, order.round, common.now);
