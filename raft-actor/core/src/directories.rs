@@ -79,8 +79,9 @@ impl DiskBindings {
     }
 
     /// Returns whether server `id` is a voter that has connected with another disk than the one to which it is tied.
+    /// Always `false` if the driver binds no disks: it then relies on a new disk never founding the group.
     pub(crate) fn is_replaced(&self, id: NodeId, configuration: &Configuration) -> bool {
-        self.met.contains_key(&id) && self.has_other_disk(id, configuration)
+        self.bound.contains_key(&id) && self.met.contains_key(&id) && self.has_other_disk(id, configuration)
     }
 
     /// Returns whether `configuration` gives this member, `own`, the vote of a first member whose disk it is not.
