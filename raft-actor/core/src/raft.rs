@@ -528,12 +528,6 @@ impl Raft {
         self.first_led.is_some_and(|first| first <= term)
     }
 
-    /// Returns whether the state machine applies committed entries, that is, whether
-    /// [`cannot_apply`](Self::cannot_apply) was not called. A member that cannot apply does not lead.
-    pub fn can_apply(&self) -> bool {
-        self.common.can_apply
-    }
-
     /// Returns the voter to which this leader is handing over its leadership (dissertation 3.10). The leader appends
     /// nothing meanwhile.
     pub fn hands_over_to(&self) -> Option<NodeId> {
@@ -593,11 +587,6 @@ impl Raft {
     /// Returns how many messages were dropped, by reason.
     pub fn ignored(&self) -> &IgnoredCounts {
         &self.common.ignored
-    }
-
-    /// Returns whether this member stopped itself with [`Effect::Halt`].
-    pub fn is_halted(&self) -> bool {
-        self.is_halted
     }
 }
 

@@ -143,4 +143,15 @@ impl Raft {
             longest_silence: self.longest_silence(),
         }
     }
+
+    /// Returns whether the state machine applies committed entries, that is, whether
+    /// [`cannot_apply`](Self::cannot_apply) was not called. A member that cannot apply does not lead.
+    pub fn can_apply(&self) -> bool {
+        self.common.can_apply
+    }
+
+    /// Returns whether this member stopped itself with [`Effect::Halt`](crate::Effect::Halt).
+    pub fn is_halted(&self) -> bool {
+        self.is_halted
+    }
 }
