@@ -204,7 +204,7 @@ const RUN_ONE_FLAG: &str = "--alone";
 fn count_instructions(name: &str) -> u64 {
     let program = env::current_exe().expect("this program has a path");
     let out = Command::new("valgrind")
-        .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", "--toggle-collect=hot_path::measured*"])
+        .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", "--toggle-collect=hot_path::run_measured*"])
         .args([program.as_os_str(), RUN_ONE_FLAG.as_ref(), name.as_ref()])
         .output()
         .expect("valgrind is installed");
