@@ -32,7 +32,8 @@ impl<'a> PayloadReader<'a> {
         Ok(Self { bytes: payload, at: 0 })
     }
 
-    #[inline]
+    // A call for each entry costs a twentieth of decoding an append, and a hint alone does not always prevent it.
+    #[inline(always)]
     pub(super) fn varint(&mut self) -> Result<u64, DecodeError> {
         let mut value = 0_u64;
         for (position, byte) in self.bytes[self.at..].iter().take(VARINT_BYTES_MAX).enumerate() {
