@@ -98,16 +98,16 @@ impl GateState {
     /// Handles a host of another founding that may `claim` this node as a member. Stops this host, durably, if it has
     /// founded a second cluster.
     pub(super) fn on_claim(&mut self, by: NodeId, claim: Option<usize>) -> GateActions {
-        // A member of both clusters may be on an old volume, as after a new installation. So several founders stop only
-        // for hosts that were added to the other cluster, and that are more than their own members.
+        // A member of both clusters may be on an old volume, as after a new installation. So several founders count only
+        // hosts that were added to the other cluster.
         let is_founder = self.origin.founded_alone || (self.is_first_directory() && !self.is_member(by));
         let may_stop = is_founder && self.origin.stopped_by.is_none() && !self.closed;
         let Some(members) = claim.filter(|_| may_stop && self.entry.claims.len() < PEERS_MAX) else {
             return GateActions::default();
         };
         self.entry.claims.insert(by, members);
-        let is_outnumbered = self.origin.founded_alone || self.entry.claims.len() > self.others().len() + 1;
-        if !is_outnumbered || !founding::is_second_founding(self.is_alone(), &self.entry.claims) {
+        let to_outnumber = if self.origin.founded_alone { 0 } else { self.others().len() + 1 };
+        if !founding::is_second_founding(self.is_alone(), to_outnumber, &self.entry.claims) {
             return GateActions::default();
         }
         self.stop_for(by)

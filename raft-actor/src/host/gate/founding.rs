@@ -177,8 +177,11 @@ pub(super) fn claim_on(own: NodeId, theirs: &LogHistory) -> Option<usize> {
 ///
 /// While the node is alone, a single claim is enough. Once it has other members, a single old volume that returns must
 /// not stop it. It then stops only for a majority, which can serve its own clients.
-pub(super) fn is_second_founding(is_alone: bool, claims: &BTreeMap<NodeId, usize>) -> bool {
-    claims.values().any(|members| is_alone || claims.len() > members / 2)
+///
+/// The claims must also be more than `to_outnumber`. For one of several founders, that is the size of its own cluster: a
+/// true majority of later members is larger than that, and a few old volumes are not. For a single founder it is zero.
+pub(super) fn is_second_founding(is_alone: bool, to_outnumber: usize, claims: &BTreeMap<NodeId, usize>) -> bool {
+    claims.len() > to_outnumber && claims.values().any(|members| is_alone || claims.len() > members / 2)
 }
 
 /// Returns whether the directory of a host is an older copy, given another host of the same founding that is a voter of
