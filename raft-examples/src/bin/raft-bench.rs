@@ -9,28 +9,23 @@ use std::process::ExitCode;
 #[cfg(feature = "bench")]
 fn main() -> ExitCode {
     #[cfg(not(feature = "tls"))]
-    if wants_tls() {
-        return rebuild("bench,tls");
+    if std::env::args().any(|arg| arg == "--tls") {
+        return rebuild();
     }
     measure::main()
 }
 
 #[cfg(not(feature = "bench"))]
 fn main() -> ExitCode {
-    rebuild(if wants_tls() { "bench,tls" } else { "bench" })
+    rebuild()
 }
 
 #[cfg(not(all(feature = "bench", feature = "tls")))]
-fn wants_tls() -> bool {
-    std::env::args().any(|arg| arg == "--tls")
-}
-
-#[cfg(not(all(feature = "bench", feature = "tls")))]
-fn rebuild(features: &str) -> ExitCode {
+fn rebuild() -> ExitCode {
     raft_examples::rebuild::Rebuild {
         // Some of the measured nodes are processes of raft-kv. This program looks for that binary in its own directory.
         programs: &["raft-bench", "raft-kv"],
-        features,
+        features: "bench",
         profile: Some(if cfg!(debug_assertions) { "dev" } else { "full" }),
         purpose: "the packages for measuring",
     }
