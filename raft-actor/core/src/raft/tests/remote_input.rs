@@ -192,3 +192,18 @@ fn no_message_makes_any_role_panic() {
         }
     }
 }
+
+#[test]
+fn candidacy_of_a_new_disk_needs_a_newer_log() {
+    let with_new_disk_of_3 = || {
+        let mut raft = follower();
+        raft.bind(id(3), DirectoryId(30));
+        step(&mut raft, NOW, Input::Met { peer: id(3), directory: DirectoryId(31) });
+        raft
+    };
+    let request = |last| Message::RequestVote(RequestVote { term: Term::new(4), last, leadership_transfer: true });
+    is_dropped(with_new_disk_of_3(), 3, request(at(3, 3)), Ignored::OtherDirectory);
+    let mut raft = with_new_disk_of_3();
+    step(&mut raft, NOW, received(3, request(at(3, 9))));
+    assert_eq!(raft.term(), Term::new(4), "it may have been added again");
+}
