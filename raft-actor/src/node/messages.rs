@@ -114,9 +114,7 @@ impl MembersChanged {
     pub(crate) fn is_gone(&self, peer: NodeId) -> bool {
         self.left.contains(&peer) && !self.members.contains(&peer)
     }
-}
 
-impl MembersChanged {
     /// Takes the remaining fields from the latest configuration of `log`.
     pub(crate) fn new(
         group: GroupId,

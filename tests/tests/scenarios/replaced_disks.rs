@@ -150,6 +150,8 @@ fn wiped_learner_is_promoted_with_its_new_disk() {
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("4 is a learner", |sim| voters_at(sim, 4) == [1, 2, 3])?;
         all_agree(sim)?;
+        // Let the learner's acknowledgement reach the leader.
+        sim.run_for(ms(100))?;
         sim.wipe(4);
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.run_for(ms(2000))?;

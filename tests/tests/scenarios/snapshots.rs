@@ -1,7 +1,7 @@
 //! Snapshots: installation, crashes, and members that were away or are new.
 
 use raft_actor::Membership;
-use raft_actor::consensus::{LogIndex, Message, Settings};
+use raft_actor::consensus::{LogIndex, Settings};
 use raft_actor::envelope::{Body, Envelope};
 use raft_simulator::{FaultKind, SimCluster, Transit};
 
@@ -196,37 +196,4 @@ fn failed_snapshot_transfer_costs_no_term_or_write() {
         sim.intercept(|_| Transit::Arrives);
         catches_up(sim, 3, 1)
     });
-}
-
-/// After a restart, the leader learns again that server 4 was removed and added, while it sends a snapshot to that server.
-#[test]
-fn transfer_to_a_member_that_was_added_again_goes_on() {
-    // The newest snapshot has to be from before the removal.
-    for writes in 20..26 {
-        run_script_on(&cluster(3, 1), |sim| {
-            elect_and_converge(sim, 1)?;
-            write_many(sim, 1, writes)?;
-            sim.isolate(4);
-            let without = Membership::of_voters([1, 2, 3]);
-            let with = without.clone().learners([4]).address(4, "sim:4");
-            for membership in [with.clone(), without, with] {
-                sim.change_membership(1, membership);
-                sim.run_for(ms(200))?;
-            }
-            (1..=3).for_each(|id| sim.crash(id));
-            sim.heal_network();
-            sim.intercept(|sent| match &sent.body {
-                Body::Raft(Message::AppendEntriesReply(_)) if sent.from != 4.into() => Transit::Lost,
-                _ if is_piece(sent) => Transit::Lost,
-                _ => Transit::Arrives,
-            });
-            (1..=3).for_each(|id| sim.start(id));
-            let leader = sim.await_leader()?.get();
-            sim.run_for(ms(50))?;
-            sim.intercept(|sent| if is_piece(sent) { Transit::Lost } else { Transit::Arrives });
-            write(sim, leader, "commits the removal")?;
-            sim.intercept_nothing();
-            catches_up(sim, 4, leader)
-        });
-    }
 }

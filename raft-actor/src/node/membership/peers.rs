@@ -249,7 +249,9 @@ mod tests {
             let transport = RecordingTransport::default();
             let mut peers = Peers::new(BTreeMap::new(), LogIndex::ZERO);
             for count in steps {
-                peers.follow(GROUP, &node(&configurations[..count], count as u64), Time::ZERO, &transport);
+                let changed =
+                    peers.follow(GROUP, &node(&configurations[..count], count as u64), Time::ZERO, &transport);
+                assert_eq!(changed.is_some_and(|changed| changed.is_gone(NodeId::new(3))), count == 2);
             }
             assert_eq!(transport.take(), ["3 at c", "forget 3", "3 at c"]);
             assert_eq!(peers.next_disconnect(), Time::NEVER);
