@@ -42,6 +42,12 @@ pub(crate) fn start(n: u64, voters: impl IntoIterator<Item = u64>, terms: &[u64]
     }
 }
 
+/// Returns an AppendEntries of round 1 that commits nothing.
+pub(crate) fn append_entries(term: u64, prev: LogPosition, entries: Entries) -> AppendEntries {
+    let (term, commit, round) = (Term::new(term), LogIndex::ZERO, Round::new(1));
+    AppendEntries { term, prev, entries, commit, round, rest: false, repair: None }
+}
+
 /// Runs one step and returns its effects.
 pub(crate) fn step(raft: &mut Raft, now: Time, input: Input) -> Vec<Effect> {
     let mut effects = Effects::new();

@@ -15,7 +15,7 @@ use raft_actor_core::{
 };
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
-use support::single_node::heartbeat;
+use support::single_node::{append, heartbeat, matched, pre_vote, request_vote, vote};
 use support::{ClusterSetup, SingleNode, at, index, log_of_terms, term, voters};
 
 struct MessageForger {
@@ -97,15 +97,9 @@ impl MessageForger {
             3 => Message::RequestVoteReply(RequestVoteReply { term, granted }),
             4 | 5 => {
                 let entries = self.entries(lone, last).into();
-                Message::AppendEntries(AppendEntries {
-                    term,
-                    prev: last,
-                    entries,
-                    commit: self.index(lone),
-                    round,
-                    rest: false,
-                    repair: None,
-                })
+                let commit = self.index(lone);
+                let append = AppendEntries { term, prev: last, entries, commit, round, rest: false, repair: None };
+                Message::AppendEntries(append)
             }
             _ => {
                 let outcome = match self.rng.random_range(0..3) {
@@ -176,30 +170,14 @@ fn no_message_can_halt_a_server() {
 /// not make a follower remove entries whose acknowledgement still waits for the disk.
 #[test]
 fn leader_rewriting_own_entries_is_ignored() {
-    let append = |prev: LogPosition, terms: &[u64]| {
-        let entries: Vec<Entry> = (prev.index.get() + 1..)
-            .zip(terms)
-            .map(|(index, term)| Entry {
-                position: LogPosition::new(Term::new(*term), LogIndex::new(index)),
-                payload: Payload::Noop,
-            })
-            .collect();
-        let (commit, round) = (LogIndex::ZERO, Round::new(1));
-        Message::AppendEntries(AppendEntries {
-            term: Term::new(3),
-            prev,
-            entries: entries.into(),
-            commit,
-            round,
-            rest: false,
-            repair: None,
-        })
+    let noops = |terms: &[u64]| {
+        (1..).zip(terms).map(|(index, term)| Entry { position: at(index, *term), payload: Payload::Noop }).collect()
     };
     let mut lone = SingleNode::of(3);
     lone.member.disk.held = true;
-    lone.receive(2, append(LogPosition::ZERO, &[3, 3, 3]));
-    lone.receive(2, append(LogPosition::ZERO, &[2]));
-    assert_eq!(lone.status().last, LogPosition::new(Term::new(3), LogIndex::new(3)));
+    lone.receive(2, append(3, LogPosition::ZERO, noops(&[3, 3, 3]), 0));
+    lone.receive(2, append(3, LogPosition::ZERO, noops(&[2]), 0));
+    assert_eq!(lone.status().last, at(3, 3));
     lone.persist();
     assert!(lone.sent().iter().any(|(to, message)| *to == 2
         && matches!(message, Message::AppendEntriesReply(AppendEntriesReply {
@@ -221,8 +199,8 @@ fn odd_configuration_does_not_halt_leader() {
         for number in 1..20 {
             let status = lone.status();
             for voter in 2..=4 {
-                lone.receive(voter, support::single_node::vote(status.term.get(), true));
-                lone.receive(voter, support::single_node::matched(status.term.get(), number, status.last.index.get()));
+                lone.receive(voter, vote(status.term.get(), true));
+                lone.receive(voter, matched(status.term.get(), number, status.last.index.get()));
             }
             leaders += u32::from(lone.status().role == Role::Leader);
             liar.ordinary(&mut lone, number);
@@ -237,8 +215,8 @@ fn absurdly_high_term_is_not_adopted() {
     for absurd in [u64::MAX, u64::MAX - 1, 1 << 60] {
         let mut lone = SingleNode::of(3);
         lone.receive(2, heartbeat(absurd));
-        lone.receive(2, support::single_node::vote(absurd, false));
-        lone.receive(2, support::single_node::request_vote(absurd, LogPosition::ZERO));
+        lone.receive(2, vote(absurd, false));
+        lone.receive(2, request_vote(absurd, LogPosition::ZERO));
         assert_eq!(lone.status().term, Term::ZERO);
         lone.become_candidate();
         assert_eq!(lone.status().term, Term::new(1), "the server can still campaign");
@@ -253,8 +231,8 @@ fn replies_waiting_for_slow_disk_are_bounded() {
     lone.member.disk.held = true;
     for _ in 0..1000 {
         lone.receive(2, heartbeat(1));
-        lone.receive(3, support::single_node::request_vote(1, LogPosition::ZERO));
-        lone.receive(3, support::single_node::pre_vote(2, LogPosition::ZERO));
+        lone.receive(3, request_vote(1, LogPosition::ZERO));
+        lone.receive(3, pre_vote(2, LogPosition::ZERO));
     }
     assert_eq!(lone.sent(), []);
     lone.persist();
@@ -264,8 +242,7 @@ fn replies_waiting_for_slow_disk_are_bounded() {
 
 #[test]
 fn maximum_term_from_peer_disables_no_member() {
-    let mut cluster = ClusterSetup::of(3).fast().start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3).fast().start_led_by_1();
     let max = term(u64::MAX);
     let hostile = [
         Message::RequestVote(RequestVote { term: max, last: at(9, 9), leadership_transfer: true }),

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{at, entries, noop};
+use crate::testing::{append_entries, at, entries, noop};
 use crate::*;
 
 /// Returns a log whose entries have these terms, starting at index 1.
@@ -7,18 +7,6 @@ fn log(terms: &[u64]) -> Log {
     let mut log = Log::new(LogPosition::ZERO, Configuration::default());
     log.append(&entries(1, terms));
     log
-}
-
-fn message(term: u64, prev: LogPosition, entries: Entries) -> AppendEntries {
-    AppendEntries {
-        term: Term::new(term),
-        prev,
-        entries,
-        commit: LogIndex::ZERO,
-        round: Round::new(1),
-        rest: false,
-        repair: None,
-    }
 }
 
 fn accepted(change: LogChange, verified: u64) -> LogMatch {
@@ -29,7 +17,7 @@ const NONE: LogIndex = LogIndex::ZERO;
 
 #[test]
 fn entries_have_no_gaps_or_falling_terms() {
-    let check = |prev, list: Entries| is_well_formed(&message(3, prev, list));
+    let check = |prev, list: Entries| is_well_formed(&append_entries(3, prev, list));
     assert!(check(at(1, 4), entries(5, &[1, 2, 3])));
     assert!(check(at(0, 0), Entries::new()));
     assert!(!check(at(1, 4), entries(6, &[1])), "a gap");

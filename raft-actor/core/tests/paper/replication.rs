@@ -146,9 +146,11 @@ fn follow(leader: &mut SingleNode, from: u64) {
 /// §5.3, 19: a leader also commits an entry of a former leader that only one server held, here in a cluster.
 #[test]
 fn former_leaders_entries_are_applied_in_order() {
-    let mut cluster =
-        ClusterSetup::of(3).log(1, log_of_terms(&[1, 2])).log(2, log_of_terms(&[1])).log(3, log_of_terms(&[1])).start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3)
+        .log(1, log_of_terms(&[1, 2]))
+        .log(2, log_of_terms(&[1]))
+        .log(3, log_of_terms(&[1]))
+        .start_led_by_1();
     cluster.propose(1, "x");
     cluster.run(200);
     for n in 1..=3 {

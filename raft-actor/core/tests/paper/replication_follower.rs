@@ -116,8 +116,7 @@ fn all_figure_7_logs_converge_in_few_round_trips() {
     for (name, log) in FOLLOWERS {
         // A third server, with an empty log, grants its vote.
         let setup = ClusterSetup::of(3).log(1, log_of_terms(LEADER)).term(1, 7).log(2, log_of_terms(log)).term(2, 7);
-        let mut cluster = setup.start();
-        cluster.elect(1);
+        let mut cluster = setup.start_led_by_1();
         assert_eq!(cluster.term(1), term(8));
         assert_eq!(cluster.log(2), cluster.log(1), "({name}) without any further heartbeat");
         let arrow = "n1@8 -> n2 AppendEntries ";
@@ -137,8 +136,7 @@ fn long_divergent_log_converges_in_few_round_trips() {
         log.extend((0..400).map(|i| from + i / 100));
         log_of_terms(&log)
     };
-    let mut cluster = ClusterSetup::of(3).log(1, own(6)).log(2, own(2)).log(3, log_of_terms(&[1])).start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3).log(1, own(6)).log(2, own(2)).log(3, log_of_terms(&[1])).start_led_by_1();
     assert_eq!(cluster.log(2), cluster.log(1));
     let sent = cluster.trace.iter().filter(|line| line.contains("-> n2 AppendEntries ")).count();
     assert!(sent <= 4, "400 conflicting entries took {sent} AppendEntries");

@@ -135,8 +135,7 @@ fn quiescent_leader_unable_to_apply_hands_over() {
         settings.rest_after_ms = 200;
         settings.rest_ms_max = 30_000;
     });
-    let mut cluster = cluster.start();
-    cluster.elect(1);
+    let mut cluster = cluster.start_led_by_1();
     cluster.propose_all(1, &["a"]);
     cluster.run(20_000);
     cluster.cannot_apply(1);

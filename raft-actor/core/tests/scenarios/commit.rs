@@ -52,8 +52,7 @@ fn old_entry_commits_only_with_current_term_entry() {
 /// openraft #1802: acknowledgements that arrive out of order move the commit index forwards only.
 #[test]
 fn reordered_acks_never_lower_commit_index() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.partition(&[3]);
     // Two messages are in flight. Their replies arrive in reverse order, and then once more.
     for command in ["x", "y"] {
@@ -87,8 +86,7 @@ fn commit_index_beyond_the_log_waits_for_the_entries() {
 /// commit them, so removing them could lose committed entries.
 #[test]
 fn deposed_leader_keeps_uncommitted_entries() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, "x");
     // Both followers hold the entry, but the leader never learns of it.
     cluster.deliver(1, 2);
@@ -134,8 +132,7 @@ fn deposed_leader_commits_nothing_more() {
 /// leader's, and for the rest as they arrive.
 #[test]
 fn leader_commit_counts_only_where_logs_match() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, "x");
     cluster.settle();
     // Entry 3 is committed while it is still on its way to n2, with a commit index of 2.

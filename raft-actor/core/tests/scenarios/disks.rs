@@ -8,8 +8,7 @@ use crate::support::{Cluster, ClusterSetup, node, term};
 /// Returns a cluster of n1 and n2 under leader n1, in which all servers track disks. n3 and further servers up to
 /// `count` wait to be added.
 fn cluster(count: u64) -> Cluster {
-    let mut cluster = (3..=count).fold(ClusterSetup::of(2), ClusterSetup::joining).disks().start();
-    cluster.elect(1);
+    let mut cluster = (3..=count).fold(ClusterSetup::of(2), ClusterSetup::joining).disks().start_led_by_1();
     cluster.run(200);
     cluster
 }
@@ -181,8 +180,7 @@ fn wiped_joiner_restarts_its_catch_up() {
 /// with its second disk.
 #[test]
 fn recorded_disk_rolls_back_with_configuration() {
-    let mut cluster = ClusterSetup::of(3).joining(4).disks().start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3).joining(4).disks().start_led_by_1();
     cluster.run(200);
     cluster.change_membership(1, &[1, 2, 3, 4], &[]);
     cluster.deliver_round();
@@ -241,8 +239,7 @@ fn snapshot_carries_recorded_disks() {
         .settings(|settings| (settings.snapshot_entries, settings.log_tail_entries) = (5, 0))
         .joining(4);
     cluster = cluster.disks();
-    let mut cluster = cluster.start();
-    cluster.elect(1);
+    let mut cluster = cluster.start_led_by_1();
     cluster.run(200);
     cluster.crash(3);
     cluster.restart(3);

@@ -17,8 +17,7 @@ fn matches(lone: &mut SingleNode) -> Vec<u64> {
 /// etcd #14370: a single server commits and applies only entries that its own disk holds.
 #[test]
 fn single_server_acks_only_durable_entries() {
-    let mut cluster = Cluster::of(1);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(1);
     cluster.member_mut(1).disk.held = true;
     cluster.propose(1, "x");
     assert_eq!(cluster.status(1).commit, index(1), "only the no-op is committed");
@@ -140,8 +139,7 @@ fn rewritten_entries_are_durable_with_last_write() {
 /// A leader counts its own copy only when its own disk has confirmed it.
 #[test]
 fn leader_counts_itself_only_when_durable() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.partition(&[3]);
     cluster.member_mut(1).disk.held = true;
     cluster.propose(1, "x");
@@ -154,8 +152,7 @@ fn leader_counts_itself_only_when_durable() {
 /// hashicorp #503, etcd #13527: a leader whose disk hangs steps down, and the others elect a new one.
 #[test]
 fn leader_whose_disk_hangs_is_replaced() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.member_mut(1).disk.held = true;
     let id = cluster.propose(1, "x");
     cluster.run(10_000);
@@ -177,8 +174,7 @@ fn leader_whose_disk_hangs_is_replaced() {
 /// async-raft #76: a slow disk is not a stuck one. Slow disks of followers do not depose the leader.
 #[test]
 fn slow_follower_disk_does_not_depose_leader() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.member_mut(2).disk.held = true;
     cluster.member_mut(3).disk.held = true;
     for _ in 0..20 {
@@ -208,8 +204,7 @@ fn proposal_is_answered_at_once_with_its_position() {
 /// A leader with a stuck disk steps down, and neither campaigns nor votes until the disk answers.
 #[test]
 fn leader_with_stuck_disk_steps_down_and_abstains() {
-    let mut cluster = ClusterSetup::of(3).fast().start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3).fast().start_led_by_1();
     cluster.member_mut(1).disk.held = true;
     cluster.propose(1, "x");
     cluster.settle();
@@ -236,8 +231,7 @@ fn leader_with_stuck_disk_steps_down_and_abstains() {
 
 #[test]
 fn slow_follower_disks_do_not_depose_a_leader() {
-    let mut cluster = ClusterSetup::of(3).fast().start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3).fast().start_led_by_1();
     cluster.member_mut(2).disk.held = true;
     cluster.member_mut(3).disk.held = true;
     cluster.propose(1, "x");

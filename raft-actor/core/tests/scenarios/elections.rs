@@ -25,8 +25,7 @@ fn better_log_wins_despite_lower_term() {
 #[test]
 fn returning_server_does_not_disrupt_cluster() {
     for members in [3, 5] {
-        let mut cluster = Cluster::of(members);
-        cluster.elect(1);
+        let mut cluster = Cluster::led_by_1(members);
         cluster.partition(&[members]);
         cluster.run(20_000);
         cluster.propose(1, "x");
@@ -87,8 +86,7 @@ fn request_vote_is_ignored_while_leader_is_live() {
 /// leader and refuses n3.
 #[test]
 fn partial_partition_keeps_the_leader() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.cut_both(1, 3);
     for _ in 0..30 {
         cluster.propose(1, "x");
@@ -103,8 +101,7 @@ fn partial_partition_keeps_the_leader() {
 /// lost its quorum and must notice that, so that n3, the only server that can win, is elected and stays the leader.
 #[test]
 fn only_server_reaching_a_majority_is_elected() {
-    let mut cluster = Cluster::of(5);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(5);
     for a in 1..=5 {
         for b in 1..=5 {
             if a != b && a != 3 && b != 3 {
@@ -127,8 +124,7 @@ fn only_server_reaching_a_majority_is_elected() {
 /// One direction of a link fails: the leader's messages arrive, but not its follower's replies.
 #[test]
 fn follower_unable_to_reply_does_not_disrupt() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.network.cut(node(3), node(1));
     cluster.run(20_000);
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, term(1)));
@@ -145,8 +141,7 @@ fn follower_unable_to_reply_does_not_disrupt() {
 /// A leader whose messages do not reach a majority steps down, although it receives theirs.
 #[test]
 fn leader_that_reaches_no_other_member_is_replaced() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.network.cut(node(1), node(2));
     cluster.network.cut(node(1), node(3));
     cluster.run(10_000);
@@ -159,8 +154,7 @@ fn leader_that_reaches_no_other_member_is_replaced() {
 /// proves nothing about the present, and must not extend the leadership of a leader that the others have replaced.
 #[test]
 fn delayed_reply_does_not_extend_the_leadership() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.deadline(1);
     let sent_at = cluster.now;
     cluster.deliver(1, 2);
@@ -244,8 +238,7 @@ fn pre_vote_won_with_stuck_disk_starts_no_election() {
 
 #[test]
 fn isolated_leader_steps_down_and_follows_successor() {
-    let mut cluster = ClusterSetup::of(3).fast().start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3).fast().start_led_by_1();
     cluster.partition(&[1]);
     cluster.propose(1, "x");
     cluster.run(500);

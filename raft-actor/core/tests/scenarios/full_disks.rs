@@ -130,8 +130,7 @@ fn full_disk_follower_catches_up_if_quorum_needs_it() {
 
 #[test]
 fn full_disk_follower_stays_within_its_allowance() {
-    let mut cluster = ClusterSetup::of(3).settings(|settings| settings.uncommitted_bytes_max = 1_000).start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3).settings(|settings| settings.uncommitted_bytes_max = 1_000).start_led_by_1();
     cluster.run(300);
     let stored = cluster.log(3).len();
     (2..=3).for_each(|n| cluster.set_disk_space(n, DiskSpace::Full));

@@ -5,17 +5,19 @@ use raft_actor_core::{
     AppendEntriesReply, AppendOutcome, DamageId, Input, Message, PreVoteReply, RequestVoteReply, Round,
 };
 
+use crate::repair::cluster_with_damaged_n3;
 use crate::support::{Cluster, ClusterSetup, SingleNode, at, index, log_of_terms};
+
+/// Returns three servers under leader n1 that become quiescent when they are idle for 200 ms.
+fn quiescing_cluster() -> Cluster {
+    let setup = ClusterSetup::of(3);
+    setup.settings(|settings| (settings.rest_after_ms, settings.rest_ms_max) = (200, 60_000)).start_led_by_1()
+}
 
 /// n3 has recovered and acknowledged all lost entries, but crashes while its disk still marks the log as damaged.
 #[test]
 fn crash_at_end_of_repair_heals_without_writes() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
-    cluster.propose_all(1, &["a", "b", "c"]);
-    cluster.run(300);
-    cluster.crash(3);
-    cluster.damage(3, 1);
+    let mut cluster = cluster_with_damaged_n3();
     cluster.restart(3);
     // Deliver one message at a time until n3 holds all entries, while its log is still marked as damaged.
     while cluster.member(3).disk.durable().entries.len() < cluster.log(1).len() {
@@ -47,8 +49,7 @@ fn damaged_member_gets_snapshot_without_writes() {
         settings.log_tail_entries = 0;
         settings.log_tail_bytes_max = 0;
     });
-    let mut cluster = setup.start();
-    cluster.elect(1);
+    let mut cluster = setup.start_led_by_1();
     cluster.member_mut(3).snapshots.held = true;
     cluster.propose_all(1, &["a", "b", "c"]);
     cluster.run(300);
@@ -66,12 +67,7 @@ fn damaged_member_gets_snapshot_without_writes() {
 /// server breaks.
 #[test]
 fn damaged_member_of_a_quiescent_group_is_repaired() {
-    let setup = ClusterSetup::of(3).settings(|settings| {
-        settings.rest_after_ms = 200;
-        settings.rest_ms_max = 60_000;
-    });
-    let mut cluster = setup.start();
-    cluster.elect(1);
+    let mut cluster = quiescing_cluster();
     cluster.propose_all(1, &["a", "b", "c"]);
     cluster.run(2_000);
     assert!(cluster.status(1).rests && cluster.status(3).rests);
@@ -88,12 +84,7 @@ fn damaged_member_of_a_quiescent_group_is_repaired() {
 /// campaign against it.
 #[test]
 fn late_vote_reply_wakes_no_follower() {
-    let setup = ClusterSetup::of(3).settings(|settings| {
-        settings.rest_after_ms = 200;
-        settings.rest_ms_max = 60_000;
-    });
-    let mut cluster = setup.start();
-    cluster.elect(1);
+    let mut cluster = quiescing_cluster();
     cluster.run(2_000);
     let term = cluster.status(3).term;
     for message in [

@@ -26,8 +26,7 @@ fn lease_promise_outlasts_shorter_own_timeouts() {
 #[test]
 fn lease_length_comes_from_configuration() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 500, drift_percent_max: 20 };
-    let mut cluster = ClusterSetup::of(3).configuration(voters(3).with_lease_reads(lease_reads)).start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3).configuration(voters(3).with_lease_reads(lease_reads)).start_led_by_1();
     cluster.partition(&[1]);
     cluster.advance_time(299, false);
     let within = cluster.read_by_lease(1);
@@ -51,8 +50,7 @@ fn reads_ask_a_majority_without_leases() {
 /// leader later.
 #[test]
 fn restarted_cluster_waits_out_possible_leases() {
-    let mut cluster = ClusterSetup::of(3).lease_reads(10).start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3).lease_reads(10).start_led_by_1();
     for n in 1..=3 {
         cluster.crash(n);
         cluster.restart(n);
@@ -69,8 +67,7 @@ fn restarted_cluster_waits_out_possible_leases() {
 /// A member that answers heartbeats does not count for a lease until it durably holds the leader's first entry.
 #[test]
 fn ack_without_leaders_first_entry_gives_no_lease() {
-    let mut cluster = ClusterSetup::of(3).lease_reads(10).start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3).lease_reads(10).start_led_by_1();
     cluster.crash(3);
     cluster.transfer(1, Some(2));
     cluster.settle();

@@ -10,8 +10,7 @@ use crate::support::{Cluster, ClusterSetup, SingleNode, at, entry, index, log_of
 
 /// Returns three servers with some entries under leader n1, and a copy of n3's disk from before the last entries.
 fn with_copy() -> (Cluster, DiskImage) {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, "a");
     cluster.run(300);
     let copy = cluster.member(3).disk.durable().clone();
@@ -150,8 +149,7 @@ fn follower_that_lost_purged_entries_gets_a_snapshot() {
         settings.snapshot_entries = 2;
         settings.log_tail_entries = 0;
     });
-    let mut cluster = setup.start();
-    cluster.elect(1);
+    let mut cluster = setup.start_led_by_1();
     let copy = DiskImage { hard_state: cluster.member(3).disk.durable().hard_state, ..DiskImage::default() };
     cluster.member_mut(3).snapshots.held = true;
     cluster.propose_all(1, &["a", "b", "c", "d"]);

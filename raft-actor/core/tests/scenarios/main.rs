@@ -25,8 +25,7 @@ use support::Cluster;
 
 /// Returns a cluster under leader 1, in which all members have applied two commands.
 fn led_by_node_1(count: u64) -> Cluster {
-    let mut cluster = Cluster::of(count);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(count);
     cluster.propose_all(1, &["a", "b"]);
     cluster.run(300);
     cluster

@@ -16,8 +16,7 @@ fn ids(ns: &[u64]) -> Vec<NodeId> {
 /// Returns a cluster of n1, n2 and n3 under leader n1. Further servers up to `count` wait to be added. All members know
 /// the commit index.
 fn cluster(count: u64) -> Cluster {
-    let mut cluster = (4..=count).fold(ClusterSetup::of(3), ClusterSetup::joining).start();
-    cluster.elect(1);
+    let mut cluster = (4..=count).fold(ClusterSetup::of(3), ClusterSetup::joining).start_led_by_1();
     cluster.run(200);
     cluster
 }
@@ -272,8 +271,7 @@ fn removed_member_being_notified_does_not_count() {
 /// were notified.
 #[test]
 fn next_leader_notifies_removed_members() {
-    let mut cluster = ClusterSetup::of(5).start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(5).start_led_by_1();
     cluster.run(200);
     cluster.change_membership(1, &[1, 2, 3], &[]);
     cluster.deliver_round();
@@ -458,8 +456,7 @@ fn learner_is_promoted_when_it_has_caught_up() {
         settings.append_batch_bytes_max = 100;
         settings.inflight_bytes_max = 100;
     });
-    let mut cluster = setup.start();
-    cluster.elect(1);
+    let mut cluster = setup.start_led_by_1();
     (0..50).for_each(|_| {
         cluster.propose(1, "x");
     });

@@ -77,8 +77,7 @@ fn quiescent_leader_does_not_count_as_silent() {
 
 #[test]
 fn quiescence_needs_its_setting() {
-    let mut cluster = ClusterSetup::of(3).fast().start();
-    cluster.elect(1);
+    let mut cluster = ClusterSetup::of(3).fast().start_led_by_1();
     cluster.run(5000);
     assert!((1..=3).all(|n| !cluster.raft(n).is_quiescent()));
     let is_call = |message: &Message| matches!(message, Message::AppendEntries(append) if append.rest);

@@ -33,8 +33,7 @@ fn no_read_is_served_before_no_op_commits() {
 /// A reply to a heartbeat that was sent before the read arrived does not confirm the read.
 #[test]
 fn earlier_round_does_not_confirm_read() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.deadline(1);
     cluster.deliver(1, 2);
     // The reply to the heartbeat is in flight when the read arrives and n1 is cut off.
@@ -50,8 +49,7 @@ fn earlier_round_does_not_confirm_read() {
 /// A leader that was replaced without noticing serves no stale read.
 #[test]
 fn deposed_leader_refuses_its_reads() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.partition(&[1]);
     let stale = cluster.read(1);
     cluster.deadline(2);
@@ -85,8 +83,7 @@ fn concurrent_reads_share_a_round() {
 
 #[test]
 fn read_is_refused_when_its_leader_steps_down() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.partition(&[1]);
     let read = cluster.read(1);
     cluster.run(5000);

@@ -9,9 +9,8 @@ use crate::support::single_node::{append, pre_vote, pre_vote_reply, request_vote
 use crate::support::{Cluster, ClusterSetup, SingleNode, at, entry, index, log_of_terms};
 
 /// Returns three servers with some entries under leader n1. n3 is down, and its disk has lost all but the first entry.
-fn damaged() -> Cluster {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+pub(crate) fn cluster_with_damaged_n3() -> Cluster {
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose_all(1, &["a", "b", "c"]);
     cluster.run(300);
     cluster.crash(3);
@@ -21,7 +20,7 @@ fn damaged() -> Cluster {
 
 #[test]
 fn repaired_member_has_all_entries_and_can_lead() {
-    let mut cluster = damaged();
+    let mut cluster = cluster_with_damaged_n3();
     cluster.restart(3);
     assert!(cluster.is_damaged(3));
     cluster.run(500);
@@ -37,8 +36,7 @@ fn repaired_member_has_all_entries_and_can_lead() {
 /// The entry was on n1 and on n3's damaged disk. n2 never had it, and must not win with n3's vote.
 #[test]
 fn damaged_member_does_not_elect_stale_candidate() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.partition(&[2]);
     cluster.propose(1, "only on n1 and n3");
     cluster.run(300);
@@ -59,9 +57,7 @@ fn damaged_member_does_not_elect_stale_candidate() {
 
 #[test]
 fn damaged_member_does_not_campaign_with_longest_log() {
-    let mut member = ClusterSetup::of(3).log(1, log_of_terms(&[1, 1, 1])).member(1);
-    member.disk.damage(index(3));
-    let mut lone = SingleNode::started(member);
+    let mut lone = damaged_node(&[1, 1, 1], 3);
     for _ in 0..5 {
         lone.deadline();
         assert_eq!(lone.status().role, Role::Follower);
@@ -75,7 +71,7 @@ fn damaged_member_does_not_campaign_with_longest_log() {
 
 #[test]
 fn damaged_member_grants_neither_vote_nor_pre_vote() {
-    let mut lone = lone_damaged();
+    let mut lone = damaged_node(&[1, 1], 1);
     lone.deadline();
     lone.forget();
     lone.receive(2, pre_vote(9, at(50, 8)));
@@ -89,7 +85,7 @@ fn damaged_member_grants_neither_vote_nor_pre_vote() {
 /// towards no majority yet.
 #[test]
 fn damaged_member_is_in_no_commit_quorum() {
-    let mut cluster = damaged();
+    let mut cluster = cluster_with_damaged_n3();
     cluster.crash(2);
     cluster.restart(3);
     cluster.member_mut(3).disk.held = true;
@@ -106,7 +102,7 @@ fn damaged_member_is_in_no_commit_quorum() {
 
 #[test]
 fn repair_resumes_after_crash() {
-    let mut cluster = damaged();
+    let mut cluster = cluster_with_damaged_n3();
     cluster.restart(3);
     cluster.member_mut(3).disk.held = true;
     cluster.run(300);
@@ -124,7 +120,7 @@ fn repair_resumes_after_crash() {
 
 #[test]
 fn log_damaged_twice_is_repaired_twice() {
-    let mut cluster = damaged();
+    let mut cluster = cluster_with_damaged_n3();
     for command in ["d", "e", "f"] {
         cluster.restart(3);
         cluster.run(500);
@@ -142,7 +138,7 @@ fn log_damaged_twice_is_repaired_twice() {
 /// repairs both.
 #[test]
 fn leader_repairs_damaged_majority() {
-    let mut cluster = damaged();
+    let mut cluster = cluster_with_damaged_n3();
     cluster.crash(2);
     cluster.damage(2, 2);
     cluster.restart(2);
@@ -155,7 +151,7 @@ fn leader_repairs_damaged_majority() {
 
 #[test]
 fn no_leader_if_all_members_are_damaged() {
-    let mut cluster = damaged();
+    let mut cluster = cluster_with_damaged_n3();
     cluster.crash(1);
     cluster.crash(2);
     for n in 1..=3 {
@@ -171,7 +167,7 @@ fn no_leader_if_all_members_are_damaged() {
 /// members.
 #[test]
 fn damaged_leader_is_repaired_by_its_successor() {
-    let mut cluster = damaged();
+    let mut cluster = cluster_with_damaged_n3();
     cluster.restart(3);
     cluster.run(500);
     cluster.crash(1);
@@ -183,11 +179,11 @@ fn damaged_leader_is_repaired_by_its_successor() {
     assert_eq!(cluster.log(1), cluster.log(2));
 }
 
-/// Returns server 1 of three. Its log has lost all entries but the first, and is marked as damaged, with the damage id
-/// 1.
-fn lone_damaged() -> SingleNode {
-    let mut member = ClusterSetup::of(3).log(1, log_of_terms(&[1, 1])).member(1);
-    member.disk.damage(index(1));
+/// Returns server 1 of three. Its log had entries with these terms, has lost those after `through`, and is marked as
+/// damaged, with the damage id 1.
+fn damaged_node(terms: &[u64], through: u64) -> SingleNode {
+    let mut member = ClusterSetup::of(3).log(1, log_of_terms(terms)).member(1);
+    member.disk.damage(index(through));
     SingleNode::started(member)
 }
 
@@ -206,7 +202,7 @@ fn is_repaired(lone: &SingleNode) -> bool {
 
 #[test]
 fn repair_target_needs_log_equal_to_leaders() {
-    let mut lone = lone_damaged();
+    let mut lone = damaged_node(&[1, 1], 1);
     lone.receive(2, target(1, 1, 2));
     assert!(!is_repaired(&lone), "one entry is missing");
     lone.receive(2, append(1, at(1, 1), vec![entry(2, 1)], 0));
@@ -215,7 +211,7 @@ fn repair_target_needs_log_equal_to_leaders() {
 
 #[test]
 fn repair_target_of_earlier_damage_is_ignored() {
-    let mut lone = lone_damaged();
+    let mut lone = damaged_node(&[1, 1], 1);
     lone.receive(2, append(1, at(0, 0), vec![entry(1, 1)], 0));
     lone.receive(2, target(1, 7, 1));
     assert!(!is_repaired(&lone), "the target is for another damage");
@@ -225,7 +221,7 @@ fn repair_target_of_earlier_damage_is_ignored() {
 
 #[test]
 fn repair_target_ignores_other_leaders_entries() {
-    let mut lone = lone_damaged();
+    let mut lone = damaged_node(&[1, 1], 1);
     lone.receive(2, target(1, 1, 2));
     lone.receive(3, append(2, at(1, 1), vec![entry(2, 2)], 0));
     assert!(!is_repaired(&lone), "n3 has not named a target of its own");
@@ -237,9 +233,7 @@ fn repair_target_ignores_other_leaders_entries() {
 /// entries that are known to match count.
 #[test]
 fn repair_target_ignores_unverified_entries() {
-    let mut member = ClusterSetup::of(3).log(1, log_of_terms(&[1, 1, 1])).member(1);
-    member.disk.damage(index(2));
-    let mut lone = SingleNode::started(member);
+    let mut lone = damaged_node(&[1, 1, 1], 2);
     lone.receive(2, target(2, 1, 2));
     assert!(!is_repaired(&lone), "the member holds two entries, but the second differs from the leader's");
     lone.receive(2, append(2, at(1, 1), vec![entry(2, 2)], 0));
@@ -250,7 +244,7 @@ fn repair_target_ignores_unverified_entries() {
 /// not.
 #[test]
 fn damage_mark_outlasts_write_of_last_entries() {
-    let mut lone = lone_damaged();
+    let mut lone = damaged_node(&[1, 1], 1);
     lone.receive(2, target(1, 1, 2));
     lone.forget();
     lone.member.disk.held = true;
@@ -275,11 +269,8 @@ impl LeaderOfThree {
     fn heartbeat(&mut self) -> Round {
         self.0.forget();
         self.0.deadline();
-        let rounds = self.0.sent().into_iter().filter_map(|(to, message)| match message {
-            Message::AppendEntries(append) if to == 2 => Some(append.round),
-            _ => None,
-        });
-        rounds.last().expect("a heartbeat is due")
+        let to_n2 = self.0.sent_appends().into_iter().rfind(|(to, _)| *to == 2);
+        to_n2.expect("a heartbeat is due").1.round
     }
 
     /// Delivers n2's reply to the heartbeat with this number.

@@ -39,8 +39,7 @@ fn contradicting_committed_entries_changes_nothing() {
 /// that and sends nothing.
 #[test]
 fn send_of_overwritten_entries_is_dropped() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.member_mut(1).streams_held = true;
     cluster.propose(1, "lost");
     assert_eq!(cluster.member(1).orders.len(), 2);
@@ -63,8 +62,7 @@ fn send_of_overwritten_entries_is_dropped() {
 #[test]
 fn window_bounds_the_messages_in_flight() {
     let setup = ClusterSetup::of(3).settings(|settings| settings.inflight_appends_max = 3);
-    let mut cluster = setup.start();
-    cluster.elect(1);
+    let mut cluster = setup.start_led_by_1();
     for n in 0..100 {
         cluster.propose(1, &format!("{n}"));
     }
@@ -80,8 +78,7 @@ fn window_bounds_the_messages_in_flight() {
 /// Lost entries are sent again after the peer replies, without a new election.
 #[test]
 fn lost_messages_are_sent_again() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     for n in 0..10 {
         cluster.propose(1, &format!("{n}"));
         cluster.network.take_all(|_| true);
@@ -144,8 +141,7 @@ fn lagging_live_follower_gets_no_snapshot() {
         settings.snapshot_entries = 1;
         settings.log_tail_entries = 0;
     });
-    let mut cluster = setup.start();
-    cluster.elect(1);
+    let mut cluster = setup.start_led_by_1();
     cluster.run(300);
     cluster.member_mut(3).disk.held = true;
     for _ in 0..10 {
@@ -162,8 +158,7 @@ fn lagging_live_follower_gets_no_snapshot() {
 
 #[test]
 fn heartbeat_claims_no_more_than_match_index() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.partition(&[2]);
     cluster.propose_all(1, &["a", "b", "c"]);
     cluster.settle();
@@ -179,8 +174,7 @@ fn heartbeat_claims_no_more_than_match_index() {
 
 #[test]
 fn leader_refuses_proposals_over_uncommitted_limit() {
-    let mut cluster = Cluster::of(3);
-    cluster.elect(1);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.partition(&[1]);
     let large = Commands::from(vec![Bytes::from(vec![0; 40 << 20])]);
     let [_, second, third] = [(); 3].map(|()| {

@@ -64,6 +64,11 @@ impl Cluster {
         super::ClusterSetup::of(count).start()
     }
 
+    /// Starts the servers 1 to `count` with empty logs, and elects server 1.
+    pub fn led_by_1(count: u64) -> Self {
+        super::ClusterSetup::of(count).start_led_by_1()
+    }
+
     /// Starts a test cluster of the given members.
     pub fn start(members: Members) -> Self {
         let mut cluster = Self {

@@ -51,12 +51,6 @@ impl Network {
         self.cut.clear();
     }
 
-    /// Takes the oldest message for which `wanted` holds.
-    pub fn take_first(&mut self, wanted: impl Fn(&Packet) -> bool) -> Option<Packet> {
-        let place = self.in_flight.iter().position(wanted)?;
-        self.in_flight.remove(place)
-    }
-
     /// Takes all messages for which `wanted` holds.
     pub fn take_all(&mut self, wanted: impl Fn(&Packet) -> bool) -> Vec<Packet> {
         let (taken, left) = std::mem::take(&mut self.in_flight).into_iter().partition(|packet| wanted(packet));

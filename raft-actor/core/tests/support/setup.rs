@@ -118,4 +118,11 @@ impl ClusterSetup {
     pub fn start(&self) -> Cluster {
         Cluster::start((1..=self.count).map(|n| (node(n), self.member(n))).collect())
     }
+
+    /// Starts the cluster, and elects server 1.
+    pub fn start_led_by_1(&self) -> Cluster {
+        let mut cluster = self.start();
+        cluster.elect(1);
+        cluster
+    }
 }

@@ -11,16 +11,8 @@ fn request_vote(term: u64, last: LogPosition, leadership_transfer: bool) -> Mess
     Message::RequestVote(RequestVote { term: Term::new(term), last, leadership_transfer })
 }
 
-fn heartbeat(term: u64, round: u64) -> Message {
-    Message::AppendEntries(AppendEntries {
-        term: Term::new(term),
-        prev: LogPosition::ZERO,
-        entries: Entries::new(),
-        commit: LogIndex::ZERO,
-        round: Round::new(round),
-        rest: false,
-        repair: None,
-    })
+fn heartbeat(term: u64) -> Message {
+    Message::AppendEntries(append_entries(term, LogPosition::ZERO, Entries::new()))
 }
 
 /// Returns a leader of term 1 in a cluster of three, and the time of its election. No member has replied to it since.
@@ -38,13 +30,9 @@ pub(super) fn lone_leader() -> (Raft, Time) {
     (raft, now)
 }
 
-fn reply(round: u64, outcome: AppendOutcome) -> Message {
-    Message::AppendEntriesReply(AppendEntriesReply {
-        term: Term::new(1),
-        round: Round::new(round),
-        outcome,
-        damage: None,
-    })
+pub(super) fn reply(round: u64, outcome: AppendOutcome) -> Message {
+    let (term, round) = (Term::new(1), Round::new(round));
+    Message::AppendEntriesReply(AppendEntriesReply { term, round, outcome, damage: None })
 }
 
 pub(super) fn matched(round: u64, durable: u64) -> Message {
@@ -60,7 +48,7 @@ fn candidate_leads_only_after_own_vote_is_durable() {
 #[test]
 fn follower_with_live_leader_ignores_candidates() {
     let mut raft = Raft::new(start(2, [1, 2, 3], &[]));
-    step(&mut raft, Time::from_millis(50), received(1, heartbeat(1, 1)));
+    step(&mut raft, Time::from_millis(50), received(1, heartbeat(1)));
     let effects = step(&mut raft, Time::from_millis(149), received(3, request_vote(9, at(8, 8), false)));
     assert!(effects.is_empty(), "{effects:?}");
     assert_eq!((raft.term(), raft.ignored().count(Ignored::LeaderAlive)), (Term::new(1), 1));
@@ -71,7 +59,7 @@ fn follower_with_live_leader_ignores_candidates() {
 #[test]
 fn transfer_candidate_gets_vote_at_once() {
     let mut raft = Raft::new(start(2, [1, 2, 3], &[]));
-    step(&mut raft, Time::from_millis(50), received(1, heartbeat(1, 1)));
+    step(&mut raft, Time::from_millis(50), received(1, heartbeat(1)));
     step(&mut raft, Time::from_millis(51), received(3, request_vote(2, at(1, 1), true)));
     assert_eq!((raft.term(), raft.vote()), (Term::new(2), Some(id(3))));
 }

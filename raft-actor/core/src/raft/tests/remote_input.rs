@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::leadership::{lone_leader, matched};
+use super::leadership::{lone_leader, matched, reply};
 use crate::testing::*;
 use crate::*;
 
@@ -17,15 +17,9 @@ fn follower() -> Raft {
 }
 
 fn append(term: u64, prev: LogPosition, terms: &[u64], commit: u64, round: u64) -> Message {
-    Message::AppendEntries(AppendEntries {
-        term: Term::new(term),
-        prev,
-        entries: entries(prev.index.get().saturating_add(1).min(u64::MAX - 9), terms),
-        commit: LogIndex::new(commit),
-        round: Round::new(round),
-        rest: false,
-        repair: None,
-    })
+    let entries = entries(prev.index.get().saturating_add(1).min(u64::MAX - 9), terms);
+    let (commit, round) = (LogIndex::new(commit), Round::new(round));
+    Message::AppendEntries(AppendEntries { commit, round, ..append_entries(term, prev, entries) })
 }
 
 /// Checks that `raft` drops `message` and counts it for `reason`, sends nothing and changes nothing.
@@ -56,15 +50,7 @@ fn message_from_own_node_id_is_dropped() {
 #[test]
 fn entries_with_gaps_or_falling_terms_are_dropped() {
     is_dropped(follower(), 1, append(3, at(3, 3), &[3, 2], 3, 2), Ignored::Malformed);
-    let gap = AppendEntries {
-        term: Term::new(3),
-        prev: at(3, 3),
-        entries: entries(5, &[3]),
-        commit: LogIndex::ZERO,
-        round: Round::new(2),
-        rest: false,
-        repair: None,
-    };
+    let gap = AppendEntries { round: Round::new(2), ..append_entries(3, at(3, 3), entries(5, &[3])) };
     is_dropped(follower(), 1, Message::AppendEntries(gap), Ignored::Malformed);
 }
 
@@ -126,14 +112,6 @@ fn non_member_replies_and_their_terms_are_ignored() {
 
 #[test]
 fn ack_of_unsent_entries_is_dropped() {
-    let reply = |round, outcome| {
-        Message::AppendEntriesReply(AppendEntriesReply {
-            term: Term::new(1),
-            round: Round::new(round),
-            outcome,
-            damage: None,
-        })
-    };
     let matched = |index| AppendOutcome::Matched { durable: LogIndex::new(index) };
     let conflict = |refused, hint| AppendOutcome::Conflict { refused: LogIndex::new(refused), hint };
     is_dropped(leader(), 2, reply(1, matched(2)), Ignored::BeyondSent);

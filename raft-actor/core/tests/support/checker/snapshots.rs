@@ -14,11 +14,6 @@ impl Checker {
         snapshot.clone()
     }
 
-    /// Returns the number of different snapshots that were made.
-    pub fn snapshots_made(&self) -> usize {
-        self.snapshots.len()
-    }
-
     /// Checks a new snapshot: it holds the state after committed entries, and is the same on every member (State
     /// Machine Safety, §5.4.3).
     pub fn machine_frozen(&mut self, id: raft_actor_core::NodeId, snapshot: &Snapshot) -> Verdict {
