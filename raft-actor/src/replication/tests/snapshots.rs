@@ -39,11 +39,6 @@ fn write(store: &SnapshotStore, index: u64) -> SnapshotFile {
     store.write(&meta, |out| out.write_all(&state)).expect("a sound disk")
 }
 
-fn order(term: u64, round: u64, file: &SnapshotFile) -> SnapshotOrder {
-    let position = file.id().position;
-    SnapshotOrder { peer: FOLLOWER, term: Term::new(term), round: Round::new(round), position }
-}
-
 /// A message between the leader and the follower, or the outcome of a transfer.
 #[derive(Debug)]
 enum Event {
@@ -54,7 +49,9 @@ enum Event {
     Unreadable(SnapshotId, SnapshotError),
 }
 
-struct FakeNetwork(channel::UnboundedSender<Event>);
+type EventSender = channel::UnboundedSender<Event>;
+
+struct FakeNetwork(EventSender);
 
 impl Outbound for FakeNetwork {
     fn send(&self, envelope: Envelope) -> bool {
@@ -76,13 +73,7 @@ impl Handler<PeerUnreachable> for FakeNode {
     }
 }
 
-struct FollowerNode(channel::UnboundedSender<Event>);
-
-impl Actor for FollowerNode {
-    type Context = Context<Self>;
-}
-
-impl Handler<SnapshotReceived> for FollowerNode {
+impl Handler<SnapshotReceived> for FakeNode {
     type Result = ();
 
     fn handle(&mut self, received: SnapshotReceived, _: &mut Context<Self>) {
@@ -90,8 +81,8 @@ impl Handler<SnapshotReceived> for FollowerNode {
     }
 }
 
-/// Stands in for either node, and receives reports about its disk.
-struct FakeNode(channel::UnboundedSender<Event>);
+/// Stands in for either node, and receives its snapshots and the reports about its disk.
+struct FakeNode(EventSender);
 
 impl Actor for FakeNode {
     type Context = Context<Self>;
@@ -108,7 +99,7 @@ impl Handler<Unreadable> for FakeNode {
 
 /// A leader and a follower with their disks, and the network between them.
 struct World {
-    happens: channel::UnboundedSender<Event>,
+    happens: EventSender,
     events: channel::UnboundedReceiver<Event>,
     owner: Addr<FakeNode>,
     leader_disk: SimDisk,
@@ -125,14 +116,6 @@ struct World {
     questions: usize,
 }
 
-/// Why [`World::run`] returned.
-#[derive(Debug)]
-enum TransferEnd {
-    Received(Box<SnapshotReceived>),
-    Unreachable,
-    Unreadable(SnapshotId, SnapshotError),
-}
-
 impl World {
     fn new() -> Self {
         let (happens, events) = channel::unbounded_channel();
@@ -140,9 +123,8 @@ impl World {
         let (leader, follower) = (open(&leader_disk), open(&follower_disk));
         let clock = Clock::start();
         let owner = FakeNode(happens.clone()).start();
-        let reception = receive_with(&happens, &follower, &clock, &owner);
-        let (in_flight, sent_bytes, questions) = (Vec::new(), 0, 0);
-        let sending = None;
+        let context = context(FOLLOWER, &happens, &follower, &clock, &owner);
+        let reception = SnapshotReception::start(context, owner.clone().recipient());
         Self {
             happens,
             events,
@@ -151,16 +133,26 @@ impl World {
             leader,
             follower_disk,
             follower,
-            sending,
+            sending: None,
             reception,
             clock,
-            in_flight,
-            sent_bytes,
-            questions,
+            in_flight: Vec::new(),
+            sent_bytes: 0,
+            questions: 0,
         }
     }
 
-    fn send(&mut self, order: SnapshotOrder, file: &SnapshotFile) {
+    /// Returns a world in which the leader of term 5 has begun to send a snapshot in round 7, and that snapshot.
+    fn with_transfer() -> (Self, SnapshotFile) {
+        let mut world = Self::new();
+        let file = write(&world.leader, 9);
+        world.send(5, 7, &file);
+        (world, file)
+    }
+
+    fn send(&mut self, term: u64, round: u64, file: &SnapshotFile) {
+        let (term, round) = (Term::new(term), Round::new(round));
+        let order = SnapshotOrder { peer: FOLLOWER, term, round, position: file.id().position };
         let context = context(LEADER, &self.happens, &self.leader, &self.clock, &self.owner);
         self.sending = Some(SnapshotSending::start(context, order, file.clone()));
         (self.sent_bytes, self.questions) = (0, 0);
@@ -170,7 +162,8 @@ impl World {
     fn restart_follower(&mut self) {
         self.in_flight.clear();
         self.follower = open(&self.follower_disk);
-        self.reception = receive_with(&self.happens, &self.follower, &self.clock, &self.owner);
+        let context = context(FOLLOWER, &self.happens, &self.follower, &self.clock, &self.owner);
+        self.reception = SnapshotReception::start(context, self.owner.clone().recipient());
     }
 
     fn deliver(&mut self, envelope: Envelope) {
@@ -185,10 +178,7 @@ impl World {
 
     /// Runs both nodes until there is an outcome, or until `weather` returns `None`. After every message that is sent,
     /// `weather` gets all messages in flight, newest last, and returns those to deliver now.
-    async fn run(
-        &mut self,
-        mut weather: impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>>,
-    ) -> Option<TransferEnd> {
+    async fn run(&mut self, mut weather: impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>>) -> Option<Event> {
         loop {
             match self.events.recv().await.expect("this end is held") {
                 Event::Said(envelope) => {
@@ -200,18 +190,22 @@ impl World {
                     let arriving = weather(&mut self.in_flight)?;
                     arriving.into_iter().for_each(|envelope| self.deliver(envelope));
                 }
-                Event::Received(received) => return Some(TransferEnd::Received(Box::new(received))),
-                Event::Unreachable => return Some(TransferEnd::Unreachable),
-                Event::Unreadable(id, error) => return Some(TransferEnd::Unreadable(id, error)),
+                end @ (Event::Received(_) | Event::Unreachable | Event::Unreadable(..)) => return Some(end),
             }
         }
     }
 
     async fn received(&mut self, weather: impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>>) -> SnapshotReceived {
         match self.run(weather).await {
-            Some(TransferEnd::Received(received)) => *received,
+            Some(Event::Received(received)) => received,
             end => panic!("{end:?}"),
         }
+    }
+
+    /// Delivers all messages from now on, and checks that the follower gets this file.
+    async fn assert_arrives(&mut self, file: &SnapshotFile) {
+        let received = self.received(calm).await;
+        self.check(received, file);
     }
 
     /// Checks that the follower has the same file as the leader.
@@ -225,7 +219,7 @@ impl World {
 
 fn context(
     node: NodeId,
-    happens: &channel::UnboundedSender<Event>,
+    happens: &EventSender,
     store: &SnapshotStore,
     clock: &Clock,
     owner: &Addr<FakeNode>,
@@ -244,16 +238,6 @@ fn context(
         snapshot_limits: snapshot_limits(),
         clock: clock.clone(),
     }
-}
-
-fn receive_with(
-    happens: &channel::UnboundedSender<Event>,
-    store: &SnapshotStore,
-    clock: &Clock,
-    owner: &Addr<FakeNode>,
-) -> SnapshotReception {
-    let node = FollowerNode(happens.clone()).start();
-    SnapshotReception::start(context(FOLLOWER, happens, store, clock, owner), node.recipient())
 }
 
 /// Runs a test in virtual time: when all tasks wait, the clock jumps to the next timer.
@@ -277,6 +261,15 @@ fn cut_after(bytes: u64) -> impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelop
     }
 }
 
+/// Delivers all messages until the follower has replied this often that it has the whole file.
+fn until_reported_whole(times: usize) -> impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>> {
+    let mut wholes = 0;
+    move |in_flight| {
+        wholes += in_flight.iter().filter(|envelope| outcome(envelope) == Some(SnapshotOutcome::Whole)).count();
+        calm(in_flight).filter(|_| wholes < times)
+    }
+}
+
 fn chunk_bytes(envelope: &Envelope) -> u64 {
     match &envelope.body {
         Body::SnapshotChunk(chunk) => chunk.bytes.len() as u64,
@@ -294,9 +287,7 @@ fn outcome(envelope: &Envelope) -> Option<SnapshotOutcome> {
 #[test]
 fn snapshot_arrives_intact_with_senders_term() {
     virtually(async {
-        let mut world = World::new();
-        let file = write(&world.leader, 9);
-        world.send(order(5, 7, &file), &file);
+        let (mut world, file) = World::with_transfer();
         let received = world.received(calm).await;
         assert_eq!((received.from, received.term, received.round), (LEADER, Term::new(5), Round::new(7)));
         assert_eq!((world.sent_bytes, world.questions), (file.id().size_bytes, 1));
@@ -310,9 +301,7 @@ fn snapshot_survives_unreliable_network() {
     for seed in 0..100 {
         virtually(async {
             let mut chance = ChaCha8Rng::seed_from_u64(seed);
-            let mut world = World::new();
-            let file = write(&world.leader, 9);
-            world.send(order(5, 7, &file), &file);
+            let (mut world, file) = World::with_transfer();
             let received = world
                 .received(|in_flight| {
                     let mut arriving = Vec::new();
@@ -336,15 +325,13 @@ fn snapshot_survives_unreliable_network() {
 #[test]
 fn unacked_chunks_stay_within_window() {
     virtually(async {
-        let mut world = World::new();
-        let file = write(&world.leader, 9);
-        world.send(order(5, 7, &file), &file);
+        let (mut world, file) = World::with_transfer();
         // Of the follower's replies, only the first one arrives. It says how much of the file the follower has.
         let mut has_answered = false;
         let mut arrives =
             |envelope: &Envelope| outcome(envelope).is_none() || !std::mem::replace(&mut has_answered, true);
         let end = world.run(|in_flight| Some(in_flight.drain(..).filter(&mut arrives).collect())).await;
-        assert!(matches!(end, Some(TransferEnd::Unreachable)));
+        assert!(matches!(end, Some(Event::Unreachable)));
         assert!(world.sent_bytes <= snapshot_limits().window_bytes, "{} bytes", world.sent_bytes);
     });
 }
@@ -355,15 +342,12 @@ fn silent_peer_is_probed_and_given_up() {
         let mut world = World::new();
         let file = write(&world.leader, 9);
         let begun = world.clock.now();
-        world.send(order(5, 7, &file), &file);
+        world.send(5, 7, &file);
         let end = world.run(|_| Some(Vec::new())).await;
-        assert!(matches!(end, Some(TransferEnd::Unreachable)));
+        assert!(matches!(end, Some(Event::Unreachable)));
         let silence = world.clock.now().since(begun);
-        assert!(
-            silence >= snapshot_limits().give_up_after
-                && silence <= snapshot_limits().give_up_after + 2 * snapshot_limits().ask_after,
-            "{silence:?}"
-        );
+        let SnapshotLimits { ask_after, give_up_after, .. } = snapshot_limits();
+        assert!((give_up_after..=give_up_after + 2 * ask_after).contains(&silence), "{silence:?}");
         assert!((15..=20).contains(&world.questions), "{} questions", world.questions);
         assert_eq!(world.sent_bytes, 0);
     });
@@ -372,18 +356,13 @@ fn silent_peer_is_probed_and_given_up() {
 #[test]
 fn transfer_resumes_after_broken_connection() {
     virtually(async {
-        let mut world = World::new();
-        let file = write(&world.leader, 9);
-        world.send(order(5, 7, &file), &file);
+        let (mut world, file) = World::with_transfer();
         assert!(world.run(cut_after(150_000)).await.is_none());
-        world.send(order(5, 8, &file), &file);
+        world.send(5, 8, &file);
         let received = world.received(calm).await;
         assert_eq!(received.round, Round::new(8));
-        assert!(
-            world.sent_bytes <= file.id().size_bytes - 150_000 + 2 * snapshot_limits().window_bytes,
-            "{}",
-            world.sent_bytes
-        );
+        let bytes_max = file.id().size_bytes - 150_000 + 2 * snapshot_limits().window_bytes;
+        assert!(world.sent_bytes <= bytes_max, "{}", world.sent_bytes);
         world.check(received, &file);
     });
 }
@@ -392,29 +371,23 @@ fn transfer_resumes_after_broken_connection() {
 #[test]
 fn transfer_resumes_when_network_returns() {
     virtually(async {
-        let mut world = World::new();
-        let file = write(&world.leader, 9);
-        world.send(order(5, 7, &file), &file);
+        let (mut world, file) = World::with_transfer();
         assert!(world.run(cut_after(150_000)).await.is_none());
         world.in_flight.clear();
-        let received = world.received(calm).await;
+        world.assert_arrives(&file).await;
         assert!(world.sent_bytes <= file.id().size_bytes + 2 * snapshot_limits().window_bytes, "{}", world.sent_bytes);
-        world.check(received, &file);
     });
 }
 
 #[test]
 fn restarted_receiver_keeps_chunks_on_disk() {
     virtually(async {
-        let mut world = World::new();
-        let file = write(&world.leader, 9);
-        world.send(order(5, 7, &file), &file);
+        let (mut world, file) = World::with_transfer();
         assert!(world.run(cut_after(200_000)).await.is_none());
         world.restart_follower();
-        world.send(order(5, 8, &file), &file);
-        let received = world.received(calm).await;
+        world.send(5, 8, &file);
+        world.assert_arrives(&file).await;
         assert!(world.sent_bytes < 200_000, "{} bytes", world.sent_bytes);
-        world.check(received, &file);
     });
 }
 
@@ -422,27 +395,22 @@ fn restarted_receiver_keeps_chunks_on_disk() {
 #[test]
 fn transfer_survives_receiver_restart() {
     virtually(async {
-        let mut world = World::new();
-        let file = write(&world.leader, 9);
-        world.send(order(5, 7, &file), &file);
+        let (mut world, file) = World::with_transfer();
         assert!(world.run(cut_after(200_000)).await.is_none());
         world.restart_follower();
-        let received = world.received(calm).await;
-        world.check(received, &file);
+        world.assert_arrives(&file).await;
     });
 }
 
 #[test]
 fn new_leader_resumes_transfer_of_same_file() {
     virtually(async {
-        let mut world = World::new();
-        let file = write(&world.leader, 9);
-        world.send(order(5, 7, &file), &file);
+        let (mut world, file) = World::with_transfer();
         assert!(world.run(cut_after(200_000)).await.is_none());
         // Members with the same state write identical files.
         world.leader = open(&SimDisk::new(3));
         let same = write(&world.leader, 9);
-        world.send(order(6, 2, &same), &same);
+        world.send(6, 2, &same);
         let received = world.received(calm).await;
         assert_eq!((received.term, received.round), (Term::new(6), Round::new(2)));
         assert!(world.sent_bytes < 200_000, "{} bytes", world.sent_bytes);
@@ -454,9 +422,7 @@ fn new_leader_resumes_transfer_of_same_file() {
 #[test]
 fn new_leader_with_other_file_restarts_transfer() {
     virtually(async {
-        let mut world = World::new();
-        let file = write(&world.leader, 9);
-        world.send(order(5, 7, &file), &file);
+        let (mut world, file) = World::with_transfer();
         let mut late = Vec::new();
         let mut cut = cut_after(200_000);
         let keep_and_cut = |in_flight: &mut Vec<Envelope>| {
@@ -465,7 +431,7 @@ fn new_leader_with_other_file_restarts_transfer() {
         };
         assert!(world.run(keep_and_cut).await.is_none());
         let newer = write(&world.leader, 12);
-        world.send(order(6, 2, &newer), &newer);
+        world.send(6, 2, &newer);
         let received = world
             .received(|in_flight| {
                 let mut arriving = std::mem::take(in_flight);
@@ -481,9 +447,7 @@ fn new_leader_with_other_file_restarts_transfer() {
 #[test]
 fn mismatching_snapshot_is_refused_and_given_up() {
     virtually(async {
-        let mut world = World::new();
-        let file = write(&world.leader, 9);
-        world.send(order(5, 7, &file), &file);
+        let (mut world, file) = World::with_transfer();
         let mut outcomes = BTreeSet::new();
         let end = world
             .run(|in_flight| {
@@ -500,12 +464,11 @@ fn mismatching_snapshot_is_refused_and_given_up() {
                 Some(arriving)
             })
             .await;
-        assert!(matches!(end, Some(TransferEnd::Unreachable)), "{end:?}");
+        assert!(matches!(end, Some(Event::Unreachable)), "{end:?}");
         assert!(outcomes.contains(&(SnapshotOutcome::Failed as u8)));
         // The network had changed the bytes, so the next transfer succeeds.
-        world.send(order(5, 8, &file), &file);
-        let received = world.received(calm).await;
-        world.check(received, &file);
+        world.send(5, 8, &file);
+        world.assert_arrives(&file).await;
     });
 }
 
@@ -513,17 +476,9 @@ fn mismatching_snapshot_is_refused_and_given_up() {
 #[test]
 fn snapshot_is_resent_only_if_core_dropped_it() {
     virtually(async {
-        let mut world = World::new();
-        let file = write(&world.leader, 9);
-        world.send(order(5, 7, &file), &file);
+        let (mut world, file) = World::with_transfer();
         let kept = world.received(calm).await;
-        let mut wholes = 0;
-        let still_there = |in_flight: &mut Vec<Envelope>| {
-            wholes += in_flight.iter().filter(|envelope| outcome(envelope) == Some(SnapshotOutcome::Whole)).count();
-            let arriving = std::mem::take(in_flight);
-            (wholes < 5).then_some(arriving)
-        };
-        assert!(world.run(still_there).await.is_none());
+        assert!(world.run(until_reported_whole(5)).await.is_none());
         assert_eq!(world.sent_bytes, file.id().size_bytes);
         drop(kept);
         let again = world.received(calm).await;
@@ -531,13 +486,7 @@ fn snapshot_is_resent_only_if_core_dropped_it() {
         world.check(again, &file);
         // Once the core has accepted the snapshot, the follower keeps it, even while its state machine is still loading
         // it.
-        let mut wholes = 0;
-        let loading = |in_flight: &mut Vec<Envelope>| {
-            wholes += in_flight.iter().filter(|envelope| outcome(envelope) == Some(SnapshotOutcome::Whole)).count();
-            let arriving = std::mem::take(in_flight);
-            (wholes < 5).then_some(arriving)
-        };
-        assert!(world.run(loading).await.is_none());
+        assert!(world.run(until_reported_whole(5)).await.is_none());
         assert_eq!(world.sent_bytes, 2 * file.id().size_bytes);
     });
 }
@@ -545,9 +494,7 @@ fn snapshot_is_resent_only_if_core_dropped_it() {
 #[test]
 fn up_to_date_peer_ends_transfer() {
     virtually(async {
-        let mut world = World::new();
-        let file = write(&world.leader, 9);
-        world.send(order(5, 7, &file), &file);
+        let (mut world, file) = World::with_transfer();
         let covered = |in_flight: &mut Vec<Envelope>| {
             let asked = in_flight.drain(..).next_back()?;
             let Body::SnapshotChunk(SnapshotChunk { round, id, .. }) = asked.body else { return None };
@@ -569,14 +516,9 @@ fn invalid_replies_and_chunks_are_ignored() {
         let mut world = World::new();
         let file = write(&world.leader, 9);
         let id = file.id();
-        world.send(order(5, 7, &file), &file);
+        world.send(5, 7, &file);
         let strange = SnapshotId { checksum: !id.checksum, ..id };
-        let reply = |id: SnapshotId, round: u64, received, outcome| SnapshotReply {
-            id,
-            round: Round::new(round),
-            received,
-            outcome,
-        };
+        let reply = |id, round, received, outcome| SnapshotReply { id, round: Round::new(round), received, outcome };
         for reply in [
             reply(strange, 7, 0, SnapshotOutcome::Failed),
             reply(id, 6, 0, SnapshotOutcome::Covered),
@@ -585,15 +527,9 @@ fn invalid_replies_and_chunks_are_ignored() {
         ] {
             world.sending.as_ref().expect("it was begun").answered(reply);
         }
-        let beyond = SnapshotChunk {
-            term: Term::new(9),
-            round: Round::new(9),
-            id,
-            offset: u64::MAX,
-            bytes: Bytes::from_static(b"x"),
-        };
+        let (term, round) = (Term::new(9), Round::new(9));
+        let beyond = SnapshotChunk { term, round, id, offset: u64::MAX, bytes: Bytes::from_static(b"x") };
         world.reception.arrived(LEADER, beyond, Credit::none());
-        let received = world.received(calm).await;
-        world.check(received, &file);
+        world.assert_arrives(&file).await;
     });
 }

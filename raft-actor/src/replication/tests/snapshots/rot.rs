@@ -13,9 +13,9 @@ fn corrupt_snapshot_is_reported_and_not_sent() {
             let file = write(&world.leader, 9);
             let name = world.leader_disk.files().pop().expect("it is there");
             assert!(world.leader_disk.flip_bit(&name, offset, 3));
-            world.send(order(5, 7, &file), &file);
+            world.send(5, 7, &file);
             match world.run(calm).await {
-                Some(TransferEnd::Unreadable(id, error)) => {
+                Some(Event::Unreadable(id, error)) => {
                     assert_eq!(id, file.id());
                     let words = error.to_string();
                     assert!(words.contains(".snapshot is damaged") && words.contains("in its place"), "{words}");
@@ -24,13 +24,12 @@ fn corrupt_snapshot_is_reported_and_not_sent() {
             }
             assert_eq!(world.sent_bytes, 0, "nothing of it leaves");
             let told_at = world.clock.now();
-            assert!(matches!(world.run(calm).await, Some(TransferEnd::Unreachable)), "the core tries again");
+            assert!(matches!(world.run(calm).await, Some(Event::Unreachable)), "the core tries again");
             assert!(world.clock.now() > told_at, "not at once: another one has to be taken first");
             // The node takes a new snapshot, which replaces the damaged one.
             let file = write(&world.leader, 9);
-            world.send(order(5, 8, &file), &file);
-            let received = world.received(calm).await;
-            world.check(received, &file);
+            world.send(5, 8, &file);
+            world.assert_arrives(&file).await;
         });
     }
 }
@@ -42,7 +41,7 @@ fn snapshot_corrupted_in_transfer_is_not_resent() {
         let file = write(&world.leader, 9);
         let name = world.leader_disk.files().pop().expect("it is there");
         let disk = world.leader_disk.clone();
-        world.send(order(5, 7, &file), &file);
+        world.send(5, 7, &file);
         let mut sent = 0;
         let end = world
             .run(|in_flight| {
@@ -54,10 +53,10 @@ fn snapshot_corrupted_in_transfer_is_not_resent() {
                 calm(in_flight)
             })
             .await;
-        assert!(matches!(end, Some(TransferEnd::Unreachable)), "the follower has refused it: {end:?}");
-        world.send(order(5, 8, &file), &file);
+        assert!(matches!(end, Some(Event::Unreachable)), "the follower has refused it: {end:?}");
+        world.send(5, 8, &file);
         let end = world.run(calm).await;
-        assert!(matches!(end, Some(TransferEnd::Unreadable(..))), "{end:?}");
+        assert!(matches!(end, Some(Event::Unreadable(..))), "{end:?}");
         assert_eq!(world.sent_bytes, 0);
     });
 }
