@@ -9,10 +9,13 @@ use super::*;
 use crate::clock::TimeSource;
 use crate::log_storage::{LogReader, MemoryLog, RecoveredGroup};
 
-/// A log that claims to be durable and records the calls that it receives.
+/// A log that records the calls that it receives. By default it claims to be durable.
+#[derive(Default)]
 struct RecordingLog {
     log: MemoryLog,
     calls: Arc<Mutex<Vec<&'static str>>>,
+    is_volatile: bool,
+    refuses_next_write: bool,
 }
 
 impl LogStorage for RecordingLog {
@@ -24,13 +27,16 @@ impl LogStorage for RecordingLog {
     }
     fn write(&mut self, writes: &[GroupWrite]) -> Result<(), LogError> {
         self.calls.lock().unwrap().push("write");
-        self.log.write(writes)
+        if std::mem::take(&mut self.refuses_next_write) { Err(LogError::Stopped) } else { self.log.write(writes) }
     }
     fn sync(&mut self) -> Result<(), LogError> {
         self.log.sync()
     }
     fn reader(&self) -> Arc<dyn LogReader> {
         self.log.reader()
+    }
+    fn is_volatile(&self) -> bool {
+        self.is_volatile
     }
     fn idle(&mut self) -> Result<bool, LogError> {
         self.calls.lock().unwrap().push("idle");
@@ -45,19 +51,9 @@ impl Actor for FakeNode {
     type Context = Context<Self>;
 }
 
-impl Handler<Persisted> for FakeNode {
+impl<M: actix::Message<Result = ()>> Handler<M> for FakeNode {
     type Result = ();
-    fn handle(&mut self, _: Persisted, _: &mut Context<Self>) {}
-}
-
-impl Handler<StorageFailed> for FakeNode {
-    type Result = ();
-    fn handle(&mut self, _: StorageFailed, _: &mut Context<Self>) {}
-}
-
-impl Handler<SpaceNotice> for FakeNode {
-    type Result = ();
-    fn handle(&mut self, _: SpaceNotice, _: &mut Context<Self>) {}
+    fn handle(&mut self, _: M, _: &mut Context<Self>) {}
 }
 
 /// Returns where the log sends its answers to the node of group 1.
@@ -67,43 +63,18 @@ fn client_of(member: &Addr<FakeNode>) -> LogClient {
     LogClient { group: 1.into(), persisted: Arc::new(persisted), failed, room }
 }
 
-/// A log without a disk that refuses its first write.
-struct LogRefusingOnce {
-    log: MemoryLog,
-    has_refused: bool,
-}
-
-impl LogStorage for LogRefusingOnce {
-    fn groups(&self) -> Vec<GroupId> {
-        self.log.groups()
-    }
-    fn recover(&mut self, group: GroupId) -> Result<RecoveredGroup, LogError> {
-        self.log.recover(group)
-    }
-    fn write(&mut self, writes: &[GroupWrite]) -> Result<(), LogError> {
-        if std::mem::replace(&mut self.has_refused, true) { self.log.write(writes) } else { Err(LogError::Stopped) }
-    }
-    fn sync(&mut self) -> Result<(), LogError> {
-        self.log.sync()
-    }
-    fn reader(&self) -> Arc<dyn LogReader> {
-        self.log.reader()
-    }
-    fn is_volatile(&self) -> bool {
-        true
-    }
+/// Returns a write of group 1 that stores this term. Its sequence number is the term.
+fn persist_term(term: u64) -> Persist {
+    let hard_state = Some(HardState { term: Term::new(term), vote: None, damage: None });
+    Persist { group: 1.into(), seq: WriteSeq::new(term), hard_state, log: None }
 }
 
 #[actix_rt::test]
 async fn failed_log_confirms_no_further_writes() {
-    let storage = LogRefusingOnce { log: MemoryLog::new(), has_refused: false };
+    let storage = RecordingLog { is_volatile: true, refuses_next_write: true, ..RecordingLog::default() };
     let (_, orders) = LogStorageActor::new(Box::new(storage), Clock::start(), SharedLogState::default()).start_here();
-    let order = |seq| {
-        let hard_state = Some(HardState { term: Term::new(seq), vote: None, damage: None });
-        orders.submit(Persist { group: 1.into(), seq: WriteSeq::new(seq), hard_state, log: None })
-    };
-    assert!(order(1).is_none());
-    assert!(order(2).is_none(), "it would confirm the one before");
+    assert!(orders.submit(persist_term(1)).is_none());
+    assert!(orders.submit(persist_term(2)).is_none(), "it would confirm the one before");
 }
 
 #[actix_rt::test]
@@ -116,7 +87,7 @@ async fn only_diskless_log_is_written_synchronously() {
     assert!(orders.submit(write()).is_some_and(|persisted| persisted.seq == seq));
     let LogWriter::Here { storage, .. } = &orders else { panic!("it is volatile") };
     assert_eq!(storage.borrow_mut().recover(1.into()).unwrap().hard_state, hard_state);
-    let durable = RecordingLog { log: MemoryLog::new(), calls: Arc::default() };
+    let durable = RecordingLog::default();
     let (_, orders) = LogStorageActor::new(Box::new(durable), Clock::start(), SharedLogState::default()).start_here();
     assert!(orders.submit(write()).is_none());
 }
@@ -124,12 +95,9 @@ async fn only_diskless_log_is_written_synchronously() {
 #[actix_rt::test]
 async fn write_before_group_registration_is_executed() {
     let share = SharedLogState::default();
-    let calls = Arc::<Mutex<Vec<&'static str>>>::default();
-    let log = RecordingLog { log: MemoryLog::new(), calls: Arc::clone(&calls) };
-    let addr = LogStorageActor::new(Box::new(log), Clock::start(), share.clone()).start();
+    let addr = LogStorageActor::new(Box::<RecordingLog>::default(), Clock::start(), share.clone()).start();
     let orders = share.writer_to(addr.clone().recipient());
-    let hard_state = Some(HardState { term: Term::new(1), vote: None, damage: None });
-    orders.submit(Persist { group: 1.into(), seq: WriteSeq::new(1), hard_state, log: None });
+    orders.submit(persist_term(1));
     // The log's actor does not perform this write yet, because it does not know where to send the confirmation.
     addr.send(Flush).await.expect("it runs");
     assert_eq!(share.counters.read().writes, 0);
@@ -144,20 +112,14 @@ fn background_work_does_not_delay_writes() {
     let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     actix_rt::System::with_tokio_rt(move || paused().expect("a runtime")).block_on(async {
         let clock = Clock::start();
-        let calls = Arc::<Mutex<Vec<&'static str>>>::default();
-        let share = SharedLogState::default();
-        let log = LogStorageActor::new(
-            Box::new(RecordingLog { log: MemoryLog::new(), calls: Arc::clone(&calls) }),
-            clock.clone(),
-            share.clone(),
-        );
-        let addr = log.start();
+        let (log, share) = (RecordingLog::default(), SharedLogState::default());
+        let calls = Arc::clone(&log.calls);
+        let addr = LogStorageActor::new(Box::new(log), clock.clone(), share.clone()).start();
         let client = FakeNode.start();
         let orders = share.writer_to(addr.clone().recipient());
         addr.do_send(client_of(&client));
         for seq in 1..=200 {
-            let hard_state = Some(HardState { term: Term::new(seq), vote: None, damage: None });
-            orders.submit(Persist { group: 1.into(), seq: WriteSeq::new(seq), hard_state, log: None });
+            orders.submit(persist_term(seq));
             clock.sleep(Duration::from_millis(5)).await;
         }
         assert_eq!(*calls.lock().unwrap(), ["write"; 200]);

@@ -44,10 +44,14 @@ pub(super) fn vote(group: u64, term: u64) -> GroupWrite {
     GroupWrite { group: group.into(), hard_state: Some(hard_state), log: None }
 }
 
-/// Writes a batch to the log and to the model, and syncs.
-pub(super) fn write(wal: &mut Wal, model: &mut Model, writes: &[GroupWrite]) {
+pub(super) fn write_and_sync(wal: &mut Wal, writes: &[GroupWrite]) {
     wal.write(writes).expect("a write succeeds");
     wal.sync().expect("a sync succeeds");
+}
+
+/// Writes a batch to the log and to the model, and syncs.
+pub(super) fn write(wal: &mut Wal, model: &mut Model, writes: &[GroupWrite]) {
+    write_and_sync(wal, writes);
     model.write(writes);
 }
 

@@ -7,8 +7,7 @@ fn several_segments(directory: &Path) -> Vec<PathBuf> {
     let mut wal = open(directory);
     let mut next = 1;
     while segments(directory).len() < 4 {
-        wal.write(&[append(1, commands(1, next..=next + 9)), vote(2, next)]).unwrap();
-        wal.sync().unwrap();
+        write_and_sync(&mut wal, &[append(1, commands(1, next..=next + 9)), vote(2, next)]);
         next += 10;
     }
     drop(wal);
@@ -84,8 +83,7 @@ fn cut_in_an_older_segment_is_refused() {
 fn foreign_files_stay_and_unfinished_ones_are_removed() {
     let directory = temporary();
     let mut wal = open(directory.path());
-    wal.write(&[append(1, commands(1, 1..=3))]).unwrap();
-    wal.sync().unwrap();
+    write_and_sync(&mut wal, &[append(1, commands(1, 1..=3))]);
     drop(wal);
     let leftover = directory.path().join(segment::NEXT_NAME);
     let foreign = directory.path().join("segment-1.wal");
@@ -141,8 +139,7 @@ fn missing_required_log_is_not_created() {
 fn damage_while_open_is_detected_on_read() {
     let directory = temporary();
     let mut wal = open(directory.path());
-    wal.write(&[append(1, commands(1, 1..=9))]).unwrap();
-    wal.sync().unwrap();
+    write_and_sync(&mut wal, &[append(1, commands(1, 1..=9))]);
     let path = segments(directory.path()).pop().unwrap();
     let mut bytes = fs::read(&path).unwrap();
     let damaged = *records(&bytes).iter().find(|place| place.header.index == 6).unwrap();

@@ -5,6 +5,12 @@ use std::io::ErrorKind;
 use super::disk::FaultyDisk;
 use super::*;
 
+fn log_on_faulty_disk() -> (TempDir, FaultyDisk, Wal) {
+    let (directory, disk) = (temporary(), FaultyDisk::default());
+    let wal = disk.open(directory.path());
+    (directory, disk, wal)
+}
+
 fn assert_stopped(wal: &mut Wal) {
     assert!(matches!(wal.sync().unwrap_err(), LogError::Stopped));
     assert!(matches!(wal.write(&[vote(1, 9)]).unwrap_err(), LogError::Stopped));
@@ -17,11 +23,8 @@ fn assert_stopped(wal: &mut Wal) {
 /// After a failed sync, the kernel may have dropped the data, and the next sync succeeds without writing it.
 #[test]
 fn failed_sync_is_never_retried_or_acked() {
-    let directory = temporary();
-    let disk = FaultyDisk::default();
-    let mut wal = disk.open(directory.path());
-    wal.write(&[append(1, commands(1, 1..=3))]).unwrap();
-    wal.sync().unwrap();
+    let (_directory, disk, mut wal) = log_on_faulty_disk();
+    write_and_sync(&mut wal, &[append(1, commands(1, 1..=3))]);
     wal.write(&[append(1, commands(1, 4..=5))]).unwrap();
     disk.plan().syncs_left = Some(0);
     let error = wal.sync().unwrap_err();
@@ -35,9 +38,7 @@ fn failed_sync_is_never_retried_or_acked() {
 /// returning it.
 #[test]
 fn data_found_after_failed_sync_is_rewritten() {
-    let directory = temporary();
-    let disk = FaultyDisk::default();
-    let mut wal = disk.open(directory.path());
+    let (directory, disk, mut wal) = log_on_faulty_disk();
     wal.write(&[append(1, commands(1, 1..=3))]).unwrap();
     disk.plan().syncs_left = Some(0);
     wal.sync().unwrap_err();
@@ -62,11 +63,8 @@ fn data_found_after_failed_sync_is_rewritten() {
 #[test]
 fn full_disk_fails_write_without_ack() {
     for room in (0..4000).step_by(131) {
-        let directory = temporary();
-        let disk = FaultyDisk::default();
-        let mut wal = disk.open(directory.path());
-        wal.write(&[append(1, commands(1, 1..=3))]).unwrap();
-        wal.sync().unwrap();
+        let (directory, disk, mut wal) = log_on_faulty_disk();
+        write_and_sync(&mut wal, &[append(1, commands(1, 1..=3))]);
         disk.plan().room_bytes = Some(room);
         let mut acknowledged = 3;
         let error = loop {
@@ -98,8 +96,7 @@ fn disk_without_space_for_spare_takes_writes() {
     let mut wal = disk.open(directory.path());
     let mut last = 0;
     while wal.active.end < SMALL / 2 || wal.active.length < SMALL {
-        wal.write(&[append(1, commands(1, last + 1..=last + 9))]).unwrap();
-        wal.sync().unwrap();
+        write_and_sync(&mut wal, &[append(1, commands(1, last + 1..=last + 9))]);
         last += 9;
     }
     disk.plan().room_bytes = Some(1000);
@@ -108,8 +105,7 @@ fn disk_without_space_for_spare_takes_writes() {
     let names = fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().file_name());
     assert!(!names.into_iter().any(|name| name.to_string_lossy().starts_with("spare-")), "its room is given back");
     disk.plan().room_bytes = Some(1000);
-    wal.write(&[append(1, commands(1, last + 1..=last + 1))]).unwrap();
-    wal.sync().unwrap();
+    write_and_sync(&mut wal, &[append(1, commands(1, last + 1..=last + 1))]);
     assert_eq!(last_index(&mut wal), last + 1);
 }
 
@@ -117,10 +113,8 @@ fn disk_without_space_for_spare_takes_writes() {
 #[test]
 fn failed_sync_anywhere_loses_no_acked_write() {
     for syncs in 0..60 {
-        let directory = temporary();
-        let disk = FaultyDisk::default();
+        let (directory, disk, mut wal) = log_on_faulty_disk();
         let mut model = Model::default();
-        let mut wal = disk.open(directory.path());
         disk.plan().syncs_left = Some(syncs);
         let mut next = 1;
         loop {

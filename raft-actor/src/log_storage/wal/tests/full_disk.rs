@@ -58,8 +58,7 @@ fn file_size_limit_leads_to_more_segments() {
     disk.plan().file_bytes_max = Some(5_000);
     let mut wal = disk.open(directory.path());
     for first in (1..900).step_by(3) {
-        wal.write(&[append(1, commands(1, first..=first + 2))]).unwrap();
-        wal.sync().unwrap();
+        write_and_sync(&mut wal, &[append(1, commands(1, first..=first + 2))]);
         if first % 5 == 0 {
             while wal.idle().unwrap() {}
         }
@@ -81,8 +80,7 @@ fn log_releases_preallocated_space_when_needed() {
     let before = disk.bytes();
     wal.make_room().unwrap();
     assert!(wal.spare.is_none() && disk.bytes() < before / 2, "{} of {before} bytes", disk.bytes());
-    wal.write(&[append(1, commands(1, 4..=6))]).unwrap();
-    wal.sync().unwrap();
+    write_and_sync(&mut wal, &[append(1, commands(1, 4..=6))]);
     assert_eq!(last_index(&mut wal), 6);
 }
 
@@ -92,8 +90,7 @@ fn on_a_full_disk() -> (Wal, SimDisk) {
     let disk = SimDisk::new(0);
     disk.set_quota(Some(1 << 20));
     let mut wal = Wal::open_on(disk.process(), "/wal", options(64 << 10)).unwrap();
-    wal.write(&[append(1, commands(1, 1..=1))]).unwrap();
-    wal.sync().unwrap();
+    write_and_sync(&mut wal, &[append(1, commands(1, 1..=1))]);
     assert!(wal.measure_room().is_some_and(|free| free < 1 << 20));
     assert_eq!(wal.room(), DiskSpace::Enough);
     disk.set_quota(Some(0));
@@ -107,13 +104,11 @@ fn reserve_covers_in_flight_writes_and_votes() {
     let (mut wal, disk) = on_a_full_disk();
     let mut last = 1;
     while wal.room() != DiskSpace::Full {
-        wal.write(&[append(1, commands(1, last + 1..=last + 9))]).unwrap();
-        wal.sync().unwrap();
+        write_and_sync(&mut wal, &[append(1, commands(1, last + 1..=last + 9))]);
         last += 9;
     }
     for term in 2..500 {
-        wal.write(&[vote(1, term)]).unwrap();
-        wal.sync().unwrap();
+        write_and_sync(&mut wal, &[vote(1, term)]);
     }
     assert_eq!(last_index(&mut wal), last);
     wal.measure_room();
@@ -134,8 +129,7 @@ fn reserve_covers_in_flight_writes_and_votes() {
 #[test]
 fn log_opens_on_full_disk_using_reserve() {
     let (mut wal, disk) = on_a_full_disk();
-    wal.write(&[vote(1, 7)]).unwrap();
-    wal.sync().unwrap();
+    write_and_sync(&mut wal, &[vote(1, 7)]);
     drop(wal);
     let mut wal = Wal::open_on(disk.process(), "/wal", options(64 << 10)).unwrap();
     assert_eq!((last_index(&mut wal), wal.recover(1.into()).unwrap().hard_state.term), (1, Term::new(7)));

@@ -6,19 +6,21 @@ const FIRST_SEGMENT: &str = "segment-0000000001.wal";
 
 /// Writes four batches into one segment, with the entries 1..=9 of group 1. The last batch has three of them. No later
 /// record shows that it was durable.
-fn written(directory: &Path) -> Vec<u8> {
-    let mut wal = open(directory);
-    let mut model = Model::default();
-    write(&mut wal, &mut model, &[vote(1, 1), append(1, commands(1, 1..=2))]);
-    write(&mut wal, &mut model, &[append(1, commands(1, 3..=4)), vote(2, 5)]);
-    write(&mut wal, &mut model, &[append(1, commands(2, 5..=6))]);
-    write(&mut wal, &mut model, &[append(1, commands(2, 7..=9))]);
+/// Returns the directory, and the bytes and records of the segment.
+fn four_batches() -> (TempDir, Vec<u8>, Vec<RecordLocation>) {
+    let directory = temporary();
+    let mut wal = open(directory.path());
+    write_and_sync(&mut wal, &[vote(1, 1), append(1, commands(1, 1..=2))]);
+    write_and_sync(&mut wal, &[append(1, commands(1, 3..=4)), vote(2, 5)]);
+    write_and_sync(&mut wal, &[append(1, commands(2, 5..=6))]);
+    write_and_sync(&mut wal, &[append(1, commands(2, 7..=9))]);
     drop(wal);
-    let mut bytes = fs::read(directory.join(FIRST_SEGMENT)).unwrap();
-    let end = records(&bytes).last().unwrap().end().next_multiple_of(8);
+    let mut bytes = fs::read(directory.path().join(FIRST_SEGMENT)).unwrap();
+    let places = records(&bytes);
+    let end = places.last().unwrap().end().next_multiple_of(8);
     // Keep some of the zeros after the last record.
     bytes.truncate(end + 200);
-    bytes
+    (directory, bytes, places)
 }
 
 fn is_entry(place: &RecordLocation) -> bool {
@@ -40,9 +42,7 @@ fn body_start(places: &[RecordLocation]) -> usize {
 
 #[test]
 fn log_cut_anywhere_keeps_earlier_records() {
-    let directory = temporary();
-    let bytes = written(directory.path());
-    let places = records(&bytes);
+    let (directory, bytes, places) = four_batches();
     for cut in body_start(&places)..bytes.len() {
         for fill_with_zeros in [false, true] {
             let mut torn = bytes[..cut].to_vec();
@@ -54,8 +54,7 @@ fn log_cut_anywhere_keeps_earlier_records() {
             let mut wal = open_with(directory.path(), FIRST_SEGMENT, &torn)
                 .unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
             assert_eq!(last_index(&mut wal), expected, "cut at {cut}");
-            wal.write(&[append(1, commands(7, expected + 1..=expected + 1))]).unwrap();
-            wal.sync().unwrap();
+            write_and_sync(&mut wal, &[append(1, commands(7, expected + 1..=expected + 1))]);
             drop(wal);
             let mut wal = open(directory.path());
             assert_eq!(last_index(&mut wal), expected + 1, "cut at {cut}, after going on");
@@ -66,9 +65,7 @@ fn log_cut_anywhere_keeps_earlier_records() {
 /// The error names the file and the offset.
 #[test]
 fn flip_in_earlier_batch_is_refused_with_advice() {
-    let directory = temporary();
-    let bytes = written(directory.path());
-    let places = records(&bytes);
+    let (directory, bytes, places) = four_batches();
     let last_batch = places.last().unwrap().header.batch;
     for place in places.iter().filter(|place| place.header.batch < last_batch) {
         for bit in place.offset * 8..place.end() * 8 {
@@ -88,9 +85,7 @@ fn flip_in_earlier_batch_is_refused_with_advice() {
 
 #[test]
 fn every_flipped_bit_of_the_last_batch_is_a_torn_tail() {
-    let directory = temporary();
-    let bytes = written(directory.path());
-    let places = records(&bytes);
+    let (directory, bytes, places) = four_batches();
     let last_batch = places.last().unwrap().header.batch;
     for place in places.iter().filter(|place| place.header.batch == last_batch) {
         for bit in place.offset * 8..place.end() * 8 {
@@ -107,8 +102,7 @@ fn every_flipped_bit_of_the_last_batch_is_a_torn_tail() {
 fn barrier_turns_flip_in_last_batch_into_damage() {
     let directory = temporary();
     let mut wal = open(directory.path());
-    wal.write(&[append(1, commands(1, 1..=2))]).unwrap();
-    wal.sync().unwrap();
+    write_and_sync(&mut wal, &[append(1, commands(1, 1..=2))]);
     while wal.idle().unwrap() {}
     drop(wal);
     let mut bytes = fs::read(directory.path().join(FIRST_SEGMENT)).unwrap();
@@ -127,8 +121,7 @@ fn partial_record_followed_by_zeros_is_invalid() {
         let directory = temporary();
         let path = directory.path().join(FIRST_SEGMENT);
         let mut wal = open(directory.path());
-        wal.write(&[vote(1, 1)]).unwrap();
-        wal.sync().unwrap();
+        write_and_sync(&mut wal, &[vote(1, 1)]);
         while wal.idle().unwrap() {}
         wal.write(&[vote(1, 2)]).unwrap();
         drop(wal);
@@ -150,8 +143,7 @@ fn log_continues_in_same_segment_after_barrier() {
     let directory = temporary();
     let mut wal = open(directory.path());
     for round in 1..=5 {
-        wal.write(&[append(1, commands(1, round..=round))]).unwrap();
-        wal.sync().unwrap();
+        write_and_sync(&mut wal, &[append(1, commands(1, round..=round))]);
         while wal.idle().unwrap() {}
         drop(wal);
         wal = open(directory.path());
@@ -164,9 +156,7 @@ fn log_continues_in_same_segment_after_barrier() {
 /// previous one, so this is damage.
 #[test]
 fn hole_before_a_later_batch_is_damage() {
-    let directory = temporary();
-    let bytes = written(directory.path());
-    let places = records(&bytes);
+    let (directory, bytes, places) = four_batches();
     for hole in places.iter().filter(|place| place.header.batch == 3) {
         let mut holed = bytes.clone();
         holed[hole.offset..hole.end()].fill(0);
@@ -179,9 +169,7 @@ fn hole_before_a_later_batch_is_damage() {
 /// ones are still there.
 #[test]
 fn records_behind_hole_in_last_batch_never_come_back() {
-    let directory = temporary();
-    let bytes = written(directory.path());
-    let places = records(&bytes);
+    let (directory, bytes, places) = four_batches();
     let last: Vec<_> = places.iter().filter(|place| place.header.batch == 4).collect();
     let mut holed = bytes.clone();
     holed[last[0].offset..last[0].end()].fill(0);
@@ -191,8 +179,7 @@ fn records_behind_hole_in_last_batch_never_come_back() {
     // Each new entry is as long as a lost one. So an old record may be left exactly where the next record would be.
     for _ in 0..3 {
         expected += 1;
-        wal.write(&[append(1, commands(2, expected..=expected))]).unwrap();
-        wal.sync().unwrap();
+        write_and_sync(&mut wal, &[append(1, commands(2, expected..=expected))]);
         drop(wal);
         wal = open(directory.path());
         assert_eq!(last_index(&mut wal), expected);
@@ -201,9 +188,7 @@ fn records_behind_hole_in_last_batch_never_come_back() {
 
 #[test]
 fn huge_length_is_torn_tail_and_allocates_nothing() {
-    let directory = temporary();
-    let bytes = written(directory.path());
-    let places = records(&bytes);
+    let (directory, bytes, places) = four_batches();
     let last = places.last().unwrap();
     let mut raw = bytes.clone();
     raw[last.offset + 8..last.offset + 12].fill(0xff);
@@ -219,9 +204,8 @@ fn huge_length_is_torn_tail_and_allocates_nothing() {
 
 #[test]
 fn garbage_after_log_end_is_ignored() {
-    let directory = temporary();
-    let bytes = written(directory.path());
-    let end = records(&bytes).last().unwrap().end().next_multiple_of(8);
+    let (directory, bytes, places) = four_batches();
+    let end = places.last().unwrap().end().next_multiple_of(8);
     for pattern in [0xff_u8, 0x01, 0xa5] {
         let mut garbage = bytes.clone();
         garbage[end..].fill(pattern);
@@ -233,15 +217,12 @@ fn garbage_after_log_end_is_ignored() {
 /// A user may store a part of the log's file as a command. The records in it must not count.
 #[test]
 fn record_bytes_inside_command_are_not_parsed() {
-    let directory = temporary();
-    let bytes = written(directory.path());
-    let places = records(&bytes);
+    let (directory, bytes, places) = four_batches();
     let mut wal = open(directory.path());
     let payload = raft_actor_core::Payload::Command(Bytes::from(bytes.clone()));
     let position = raft_actor_core::LogPosition::new(Term::new(2), LogIndex::new(10));
     let entries = [raft_actor_core::Entry { position, payload }].into_iter().collect();
-    wal.write(&[append(1, entries)]).unwrap();
-    wal.sync().unwrap();
+    write_and_sync(&mut wal, &[append(1, entries)]);
     drop(wal);
     let newest = segments(directory.path()).pop().unwrap();
     let mut torn = fs::read(&newest).unwrap();
