@@ -12,12 +12,10 @@ use tokio::sync::{Semaphore, watch};
 
 use super::support::*;
 use crate::events::EventFeed;
-use crate::handle::SubscribeWithStatus;
 use crate::handle::gateway::{QueuedRead, QueuedWrite};
 use crate::handle::{
-    AskForSnapshot, AskForSnapshotFile, AwaitBarrier, ChangeMembership, ClientQueue, Gateway, HandleParts, HostControl,
-    NodeChannels, PendingRead, PendingWrite, PendingWrites, RaftAdmin, RaftHandle, SessionNameGenerator, Status,
-    StatusWatch, StopReason, Subscriptions, TransferLeadership,
+    ClientQueue, Gateway, HandleParts, HostControl, NodeChannels, PendingRead, PendingWrite, PendingWrites, RaftAdmin,
+    RaftHandle, SessionNameGenerator, Status, StatusWatch, StopReason, Subscriptions,
 };
 use crate::latency::GroupLatencies;
 
@@ -52,40 +50,10 @@ impl Actor for UnresponsiveNode {
     type Context = Context<Self>;
 }
 
-impl Handler<ChangeMembership> for UnresponsiveNode {
+impl<M: Message<Result = ()>> Handler<M> for UnresponsiveNode {
     type Result = ();
 
-    fn handle(&mut self, _: ChangeMembership, _: &mut Context<Self>) {}
-}
-
-impl Handler<AskForSnapshot> for UnresponsiveNode {
-    type Result = ();
-
-    fn handle(&mut self, _: AskForSnapshot, _: &mut Context<Self>) {}
-}
-
-impl Handler<AskForSnapshotFile> for UnresponsiveNode {
-    type Result = ();
-
-    fn handle(&mut self, _: AskForSnapshotFile, _: &mut Context<Self>) {}
-}
-
-impl Handler<AwaitBarrier> for UnresponsiveNode {
-    type Result = ();
-
-    fn handle(&mut self, _: AwaitBarrier, _: &mut Context<Self>) {}
-}
-
-impl Handler<SubscribeWithStatus> for UnresponsiveNode {
-    type Result = ();
-
-    fn handle(&mut self, _: SubscribeWithStatus, _: &mut Context<Self>) {}
-}
-
-impl Handler<TransferLeadership> for UnresponsiveNode {
-    type Result = ();
-
-    fn handle(&mut self, _: TransferLeadership, _: &mut Context<Self>) {}
+    fn handle(&mut self, _: M, _: &mut Context<Self>) {}
 }
 
 struct TestParts {
