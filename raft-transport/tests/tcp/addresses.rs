@@ -30,8 +30,7 @@ fn peer_is_found_if_any_of_its_addresses_is_right() {
 
 #[test]
 fn moved_member_is_followed_despite_old_address() {
-    let (a, b) = (Node::start(1), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair();
     b.connect(&a);
     drop(b);
     a.lost(node(2));
@@ -68,8 +67,7 @@ fn member_has_moved_only_if_old_address_fails() {
 
 #[test]
 fn host_finds_all_members_via_any_one_address() {
-    let (a, b) = (Node::start(1), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair();
     let tcp = Tcp::bind("127.0.0.1:0").unwrap().options(options());
     let newcomer = Node::start_on(tcp.seeds([unused_address(), a.address.clone()]), hello(4));
     let is_of = |event: &Event, id| matches!(event, Event::Confirmed(by) if by.node == node(id));
@@ -87,17 +85,14 @@ fn dial_to_old_address_does_not_delay_new_one() {
     let says_it_is_at = |address: &str| {
         let mut greeting = greeting(7, a.id);
         address.clone_into(&mut greeting.hello.address);
-        let mut raw = RawSocket::connect(&a);
-        raw.write(&handshake_frame(GREETING, &greeting));
+        let mut raw = RawSocket::greet(&greeting, &a);
         raw.read_frame();
         raw
     };
     let old_address = old.local_addr().unwrap().to_string();
     let _first = says_it_is_at(&old_address);
     a.set_address(node(7), &old_address);
-    let mut gone = RawSocket::over(old.accept().unwrap().0);
-    gone.read_frame();
-    gone.write(&handshake_frame(WELCOME, &Welcome { version: 1, hello: hello(7) }));
+    let (mut gone, _) = RawSocket::accept_as_seven(&old);
     a.confirmed_by(node(7));
 
     drop(old);
@@ -119,9 +114,8 @@ struct GreetingAddress {
 #[test]
 fn wildcard_listener_is_found_by_source_address() {
     let b = Node::start_on(Tcp::bind("0.0.0.0:0").unwrap().options(options()), hello(2));
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    b.set_address(node(7), &listener.local_addr().unwrap().to_string());
-    let (_, heard): (u8, GreetingAddress) = RawSocket::over(listener.accept().unwrap().0).read_header();
+    let listener = listen_as_seven(&b);
+    let (_, heard): (u8, GreetingAddress) = RawSocket::accept(&listener).read_header();
     assert_eq!(heard.hello.address, "");
     assert!(b.address.ends_with(&format!(":{}", heard.port.expect("a port"))));
 
@@ -135,8 +129,7 @@ fn wildcard_listener_is_found_by_source_address() {
 fn host_announces_its_configured_address() {
     let tcp = Tcp::bind("0.0.0.0:0").unwrap().advertise("raft.example:7101").options(options());
     let b = Node::start_on(tcp, hello(2));
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    b.set_address(node(7), &listener.local_addr().unwrap().to_string());
-    let (_, heard): (u8, GreetingAddress) = RawSocket::over(listener.accept().unwrap().0).read_header();
+    let listener = listen_as_seven(&b);
+    let (_, heard): (u8, GreetingAddress) = RawSocket::accept(&listener).read_header();
     assert_eq!((heard.hello.address.as_str(), heard.port), ("raft.example:7101", None));
 }

@@ -23,27 +23,11 @@ fn chunk(from: &Node, to: raft_actor::NodeId, offset: u64) -> Envelope {
     Envelope { from: from.id, to, group: GroupId::from(1), body }
 }
 
-fn listener() -> (TcpListener, String) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    (listener, address)
-}
-
-/// Accepts a connection as node 7. Returns it, and whether it is for Raft messages or for snapshots.
-fn accept(listener: &TcpListener) -> (RawSocket, String) {
-    let mut raw = RawSocket::over(listener.accept().unwrap().0);
-    let (kind, greeting): (u8, Greeting) = raw.read_header();
-    assert_eq!(kind, GREETING);
-    raw.write(&handshake_frame(WELCOME, &Welcome { version: 1, hello: hello(7) }));
-    (raw, greeting.lane)
-}
-
 /// Starts node 1 with a connection to node 7, which the test plays.
 fn with_seven(options: TcpOptions) -> (Node, TcpListener, RawSocket) {
     let a = Node::start_with(hello(1), options);
-    let (listener, address) = listener();
-    a.set_address(node(7), &address);
-    let (raft, lane) = accept(&listener);
+    let listener = listen_as_seven(&a);
+    let (raft, lane) = RawSocket::accept_as_seven(&listener);
     assert_eq!(lane, "Raft");
     a.confirmed_by(node(7));
     (a, listener, raft)
@@ -51,8 +35,7 @@ fn with_seven(options: TcpOptions) -> (Node, TcpListener, RawSocket) {
 
 #[test]
 fn snapshot_chunks_use_separate_connection() {
-    let (a, b) = (Node::start(1), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair();
     assert_eq!(a.count(Count::BulkConnected), 0);
     for at in 0..20 {
         a.send(chunk(&a, b.id, at));
@@ -67,8 +50,7 @@ fn snapshot_chunks_use_separate_connection() {
 
 #[test]
 fn snapshot_replies_use_heartbeat_connection() {
-    let (a, b) = (Node::start(1), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair();
     let reply = SnapshotReply { id: id(), round: Round::new(1), received: 5, outcome: SnapshotOutcome::Continue };
     let sent = Envelope { from: a.id, to: b.id, group: GroupId::from(1), body: Body::SnapshotReply(reply) };
     a.send(sent.clone());
@@ -87,7 +69,7 @@ fn stalled_snapshot_blocks_no_heartbeat() {
     };
     let (a, listener, mut raft) = with_seven(options);
     a.send(chunk(&a, node(7), 0));
-    let (_never_read, lane) = accept(&listener);
+    let (_never_read, lane) = RawSocket::accept_as_seven(&listener);
     assert_eq!(lane, "Bulk");
     // Send much more than fits into the kernel's buffers and the queue, with a heartbeat after each part.
     for at in 1..1000 {
@@ -133,7 +115,7 @@ fn stalled_bulk_connection_is_replaced() {
     let options = TcpOptions { bulk_queue_bytes_max: 16 << 20, stall_timeout: Duration::from_millis(300), ..options() };
     let (a, listener, mut raft) = with_seven(options);
     a.send(chunk(&a, node(7), 0));
-    let (_never_read, _) = accept(&listener);
+    let (_never_read, _) = RawSocket::accept_as_seven(&listener);
     (1..150).for_each(|at| a.send(chunk(&a, node(7), at)));
     a.eventually("the stalled connection is given up", |a| a.count(Count::BulkDisconnected) == 1);
     // Parts of the snapshot that are sent during the reconnect delay are dropped. The first part after it opens a
@@ -152,8 +134,7 @@ fn stalled_bulk_connection_is_replaced() {
 #[test]
 fn idle_bulk_connection_closes_and_reopens() {
     let options = TcpOptions { bulk_idle_timeout: Duration::from_millis(50), ..options() };
-    let (a, b) = (Node::start_with(hello(1), options), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair_with(options);
     for round in 1..=3 {
         a.send(chunk(&a, b.id, round));
         assert_eq!(mark(&b.delivered()), round);

@@ -9,8 +9,7 @@ use crate::support::*;
 
 #[test]
 fn two_hosts_exchange_messages_in_order() {
-    let (a, b) = (Node::start(1), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair();
     b.connect(&a);
     for mark in 0..100 {
         a.send(message(a.id, b.id, mark));
@@ -79,8 +78,7 @@ fn message_without_route_is_dropped_and_reported() {
 
 #[test]
 fn broken_idle_connection_is_reported() {
-    let (a, b) = (Node::start(1), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair();
     drop(b);
     a.lost(node(2));
     assert_eq!(a.count(Count::Disconnected), 1);
@@ -88,8 +86,7 @@ fn broken_idle_connection_is_reported() {
 
 #[test]
 fn peer_that_restarts_on_its_port_is_found_again() {
-    let (a, b) = (Node::start(1), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair();
     let address = b.address.clone();
     drop(b);
     a.lost(node(2));
@@ -102,17 +99,16 @@ fn peer_that_restarts_on_its_port_is_found_again() {
 
 #[test]
 fn incoming_connection_skips_reconnect_backoff() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let a = Node::start_with(hello(1), TcpOptions { reconnect_delay_max: 100 * WAIT_MAX, ..options() });
-    a.set_address(node(7), &listener.local_addr().unwrap().to_string());
-    let mut first = RawSocket::over(listener.accept().unwrap().0);
+    let listener = listen_as_seven(&a);
+    let mut first = RawSocket::accept(&listener);
     first.read_frame();
     let refusal = Refusal::Incarnation;
     first.write(&handshake_frame(REFUSED, &Refused { text: refusal.to_string(), refusal: refusal.clone() }));
     // After a refusal, the reconnect delay is at its maximum. Only a connection from the peer ends it earlier.
     assert_eq!(a.refused_by(node(7)), refusal);
     RawSocket::admitted(7, &a);
-    let mut second = RawSocket::over(listener.accept().unwrap().0);
+    let mut second = RawSocket::accept(&listener);
     let (kind, _): (u8, Greeting) = second.read_header();
     assert_eq!(kind, GREETING);
 }
@@ -122,25 +118,21 @@ fn peer_announcing_its_move_is_followed() {
     let (a, old, new) =
         (Node::start(1), TcpListener::bind("127.0.0.1:0").unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     for listener in [&old, &new] {
-        let mut raw = RawSocket::connect(&a);
         let mut greeting = greeting(7, a.id);
         greeting.hello.address = listener.local_addr().unwrap().to_string();
-        raw.write(&handshake_frame(GREETING, &greeting));
+        let mut raw = RawSocket::greet(&greeting, &a);
         raw.read_frame();
         // The first message to the peer opens a connection, and is queued until then.
         let sent = message(a.id, node(7), 1);
         a.send(sent.clone());
-        let mut accepted = RawSocket::over(listener.accept().unwrap().0);
-        accepted.read_frame();
-        accepted.write(&handshake_frame(WELCOME, &Welcome { version: 1, hello: hello(7) }));
+        let (mut accepted, _) = RawSocket::accept_as_seven(listener);
         assert_eq!(accepted.read_frame(), frame(&sent)[4..]);
     }
 }
 
 #[test]
 fn peer_that_moves_is_followed() {
-    let (a, b) = (Node::start(1), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair();
     let moved = Node::start(2);
     a.connect(&moved);
     a.send(message(a.id, moved.id, 9));
@@ -150,8 +142,7 @@ fn peer_that_moves_is_followed() {
 
 #[test]
 fn forgotten_peer_is_disconnected_both_ways() {
-    let (a, b) = (Node::start(1), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair();
     b.connect(&a);
     a.forget(b.id);
     b.lost(a.id);
@@ -174,9 +165,8 @@ fn newer_connection_of_a_peer_replaces_the_older() {
 fn lanes_of_a_peer_coexist() {
     let a = Node::start(1);
     let mut raft = RawSocket::admitted(9, &a);
-    let mut bulk = RawSocket::connect(&a);
     let lane = "Bulk".to_owned();
-    bulk.write(&handshake_frame(GREETING, &Greeting { lane, ..greeting(9, a.id) }));
+    let mut bulk = RawSocket::greet(&Greeting { lane, ..greeting(9, a.id) }, &a);
     bulk.read_frame();
     for (mark_sent, lane) in [(1, &mut raft), (2, &mut bulk)] {
         lane.write(&frame(&message(node(9), a.id, mark_sent)));
@@ -186,8 +176,7 @@ fn lanes_of_a_peer_coexist() {
 
 #[test]
 fn dropping_transport_frees_port_and_connections() {
-    let (a, b) = (Node::start(1), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair();
     b.connect(&a);
     let mut silent = RawSocket::connect(&a);
     let mut admitted = RawSocket::admitted(9, &a);

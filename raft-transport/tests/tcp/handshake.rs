@@ -1,6 +1,5 @@
 //! Which connections are accepted, and what is answered to the others.
 
-use std::net::TcpListener;
 use std::time::Duration;
 
 use raft_actor::transport::{Incarnation, Refusal};
@@ -67,8 +66,7 @@ fn peer_without_common_version_is_refused() {
     assert_eq!(RawSocket::refused(&past, &a), Refusal::Version { ours: 1 });
     assert_eq!(a.count(Count::RefusedVersion), 2);
     // A peer that supports this version and newer ones is accepted, and told to use this version.
-    let mut newer = RawSocket::connect(&a);
-    newer.write(&handshake_frame(GREETING, &Greeting { version_max: 9, ..greeting(9, a.id) }));
+    let mut newer = RawSocket::greet(&Greeting { version_max: 9, ..greeting(9, a.id) }, &a);
     let (kind, welcome): (u8, Welcome) = newer.read_header();
     assert_eq!((kind, welcome.version), (WELCOME, 1));
 }
@@ -76,10 +74,8 @@ fn peer_without_common_version_is_refused() {
 /// A listener gives these invalid answers to a handshake. The host must not accept any of them as a Welcome.
 #[test]
 fn invalid_handshake_reply_is_retried() {
-    let (a, friend) = (Node::start_with(hello(1), short_timeouts()), Node::start(2));
-    a.connect(&friend);
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    a.set_address(node(7), &listener.local_addr().unwrap().to_string());
+    let (a, friend) = connected_pair_with(short_timeouts());
+    let listener = listen_as_seven(&a);
     let welcome = |id, version| handshake_frame(WELCOME, &Welcome { version, hello: hello(id) });
     #[derive(Serialize)]
     struct NewerRefusal {
@@ -101,18 +97,18 @@ fn invalid_handshake_reply_is_retried() {
         ("a reason of a later build", handshake_frame(REFUSED, &later)),
     ];
     for (what, answer) in answers {
-        let mut raw = RawSocket::over(listener.accept().unwrap().0);
+        let mut raw = RawSocket::accept(&listener);
         let (kind, heard): (u8, Greeting) = raw.read_header();
         assert_eq!((kind, heard.to, heard.hello.node), (GREETING, 7, a.id), "{what}");
         raw.write(&answer);
         raw.finish();
     }
     // A silent listener is disconnected after the timeout.
-    let mut silent = RawSocket::over(listener.accept().unwrap().0);
+    let mut silent = RawSocket::accept(&listener);
     silent.read_frame();
     silent.wait_closed();
     // Finally the listener answers correctly, and the host accepts it.
-    let mut raw = RawSocket::over(listener.accept().unwrap().0);
+    let mut raw = RawSocket::accept(&listener);
     raw.read_frame();
     assert_eq!(a.count(Count::ConnectFailed), 10);
     raw.write(&welcome(7, 1));

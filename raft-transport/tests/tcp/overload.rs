@@ -1,6 +1,5 @@
 //! Peers that are too slow, or vanish without notice.
 
-use std::net::TcpListener;
 use std::time::Duration;
 
 use raft_actor::consensus::{AppendEntries, Entry, LogIndex, LogPosition, Message, Payload, Round, Term};
@@ -9,30 +8,13 @@ use raft_transport::{Count, TcpOptions};
 
 use crate::support::*;
 
-/// Accepts a connection from `from` as node 7, and completes the handshake.
-fn accept_as_seven(from: &Node, listener: &TcpListener) -> RawSocket {
-    let mut raw = RawSocket::over(listener.accept().unwrap().0);
-    let (kind, _): (u8, Greeting) = raw.read_header();
-    assert_eq!(kind, GREETING);
-    raw.write(&handshake_frame(WELCOME, &Welcome { version: 1, hello: hello(7) }));
-    from.confirmed_by(node(7));
-    raw
-}
-
-fn listener() -> (TcpListener, String) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    (listener, address)
-}
-
 #[test]
 fn peer_that_never_reads_is_disconnected() {
     let options = TcpOptions { queue_bytes_max: 1 << 20, stall_timeout: Duration::from_millis(500), ..options() };
-    let (a, friend) = (Node::start_with(hello(1), options), Node::start(2));
-    a.connect(&friend);
-    let (listener, address) = listener();
-    a.set_address(node(7), &address);
-    let _never_read = accept_as_seven(&a, &listener);
+    let (a, friend) = connected_pair_with(options);
+    let listener = listen_as_seven(&a);
+    let _never_read = RawSocket::accept_as_seven(&listener);
+    a.confirmed_by(node(7));
     // Send much more than fits into the kernel's buffers and the queue.
     for mark in 0..1000 {
         a.send(large_message(a.id, node(7), mark, 100_000));
@@ -44,7 +26,7 @@ fn peer_that_never_reads_is_disconnected() {
     a.send(message(a.id, friend.id, 1));
     assert_eq!(mark(&friend.delivered()), 1, "others do not wait for it");
     // After the timeout, the connection is closed and another one is opened.
-    let _second = RawSocket::over(listener.accept().unwrap().0);
+    let _second = RawSocket::accept(&listener);
     assert_eq!(a.count(Count::Disconnected), 1);
     assert_eq!(a.hung_up_so_far(), [], "silence is for election timeouts");
 }
@@ -53,11 +35,9 @@ fn peer_that_never_reads_is_disconnected() {
 #[test]
 fn black_holed_peer_does_not_delay_others() {
     let options = TcpOptions { handshake_timeout: 100 * WAIT_MAX, connect_timeout: 100 * WAIT_MAX, ..options() };
-    let (a, friend) = (Node::start_with(hello(1), options), Node::start(2));
-    a.connect(&friend);
+    let (a, friend) = connected_pair_with(options);
     // The kernel accepts the connection, but no answer ever comes.
-    let (_black_hole, address) = listener();
-    a.set_address(node(7), &address);
+    let _black_hole = listen_as_seven(&a);
     for mark in 0..100 {
         a.send(large_message(a.id, node(7), mark, 1000));
         a.send(message(a.id, friend.id, mark));
@@ -74,8 +54,7 @@ fn black_holed_peer_does_not_delay_others() {
 #[test]
 fn oversized_message_is_dropped_and_next_is_sent() {
     let options = TcpOptions { frame_bytes_max: 1000, ..options() };
-    let (a, b) = (Node::start_with(hello(1), options), Node::start(2));
-    a.connect(&b);
+    let (a, b) = connected_pair_with(options);
     a.send(large_message(a.id, b.id, 1, 1000));
     a.lost(b.id);
     a.send(large_message(a.id, b.id, 2, 100));

@@ -1,7 +1,7 @@
 //! Hosts that use the transport, and sockets with which tests speak its protocol directly.
 
 use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
@@ -222,17 +222,9 @@ impl Node {
     }
 
     /// Waits for an event, and ignores the earlier ones.
-    pub(crate) fn wait<T>(&self, what: &str, mut is_it: impl FnMut(Event) -> Option<T>) -> T {
-        loop {
-            match self.events.recv_timeout(WAIT_MAX) {
-                Ok(event) => {
-                    if let Some(it) = is_it(event) {
-                        return it;
-                    }
-                }
-                Err(_) => panic!("node {} has not got {what}; {:?}", self.id, self.counters),
-            }
-        }
+    pub(crate) fn wait<T>(&self, what: &str, is_it: impl FnMut(Event) -> Option<T>) -> T {
+        let mut events = std::iter::from_fn(|| self.events.recv_timeout(WAIT_MAX).ok());
+        events.find_map(is_it).unwrap_or_else(|| panic!("node {} has not got {what}; {:?}", self.id, self.counters))
     }
 
     pub(crate) fn confirmed_by(&self, peer: NodeId) {
@@ -265,35 +257,20 @@ impl Node {
 
     /// Returns the messages received so far.
     pub(crate) fn delivered_so_far(&self) -> Vec<Envelope> {
-        self.events
-            .try_iter()
-            .filter_map(|event| match event {
-                Event::Delivered(envelope) => Some(envelope),
-                _ => None,
-            })
-            .collect()
+        let message = |event| if let Event::Delivered(envelope) = event { Some(envelope) } else { None };
+        self.events.try_iter().filter_map(message).collect()
     }
 
     /// Returns the peers that were reported as unreachable so far.
     pub(crate) fn lost_so_far(&self) -> Vec<NodeId> {
-        self.events
-            .try_iter()
-            .filter_map(|event| match event {
-                Event::Unreachable(peer) => Some(peer),
-                _ => None,
-            })
-            .collect()
+        let peer = |event| if let Event::Unreachable(peer) = event { Some(peer) } else { None };
+        self.events.try_iter().filter_map(peer).collect()
     }
 
     /// Returns the peers that were reported to have ended their connection so far.
     pub(crate) fn hung_up_so_far(&self) -> Vec<NodeId> {
-        self.events
-            .try_iter()
-            .filter_map(|event| match event {
-                Event::HungUp(peer) => Some(peer),
-                _ => None,
-            })
-            .collect()
+        let peer = |event| if let Event::HungUp(peer) = event { Some(peer) } else { None };
+        self.events.try_iter().filter_map(peer).collect()
     }
 
     /// Waits for a condition that only the counters show.
@@ -338,6 +315,25 @@ impl Drop for Node {
             result.unwrap();
         }
     }
+}
+
+/// Starts nodes 1 and 2, and connects the first to the second.
+pub(crate) fn connected_pair() -> (Node, Node) {
+    connected_pair_with(options())
+}
+
+/// Like [`connected_pair`], with these options for node 1.
+pub(crate) fn connected_pair_with(options: TcpOptions) -> (Node, Node) {
+    let (a, b) = (Node::start_with(hello(1), options), Node::start(2));
+    a.connect(&b);
+    (a, b)
+}
+
+/// Opens a port at which the test plays node 7, and gives its address to `from`.
+pub(crate) fn listen_as_seven(from: &Node) -> TcpListener {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    from.set_address(node(7), &listener.local_addr().unwrap().to_string());
+    listener
 }
 
 /// Returns a small message. `mark` identifies it.
@@ -425,10 +421,30 @@ impl RawSocket {
         Self(stream)
     }
 
+    pub(crate) fn accept(listener: &TcpListener) -> Self {
+        Self::over(listener.accept().unwrap().0)
+    }
+
+    /// Accepts a connection as node 7, and completes the handshake. Also returns whether the connection is for Raft
+    /// messages or for snapshots.
+    pub(crate) fn accept_as_seven(listener: &TcpListener) -> (Self, String) {
+        let mut raw = Self::accept(listener);
+        let (kind, greeting): (u8, Greeting) = raw.read_header();
+        assert_eq!(kind, GREETING);
+        raw.write(&handshake_frame(WELCOME, &Welcome { version: 1, hello: hello(7) }));
+        (raw, greeting.lane)
+    }
+
+    /// Connects, and sends this greeting.
+    pub(crate) fn greet(greeting: &Greeting, to: &Node) -> Self {
+        let mut raw = Self::connect(to);
+        raw.write(&handshake_frame(GREETING, greeting));
+        raw
+    }
+
     /// Connects as node `from`, and completes the handshake.
     pub(crate) fn admitted(from: u64, to: &Node) -> Self {
-        let mut raw = Self::connect(to);
-        raw.write(&handshake_frame(GREETING, &greeting(from, to.id)));
+        let mut raw = Self::greet(&greeting(from, to.id), to);
         let (kind, welcome): (u8, Welcome) = raw.read_header();
         assert_eq!((kind, welcome.hello.node, welcome.version), (WELCOME, to.id, 1));
         raw

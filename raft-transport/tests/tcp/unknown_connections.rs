@@ -115,8 +115,7 @@ fn peers_over_limit_are_closed_until_slot_frees() {
     let pair = HostAndPeer::start(TcpOptions { connections_max: 3, ..options() });
     let first = RawSocket::admitted(11, &pair.target);
     let _second = RawSocket::admitted(12, &pair.target);
-    let mut third = RawSocket::connect(&pair.target);
-    third.write(&handshake_frame(GREETING, &greeting(13, pair.target.id)));
+    let mut third = RawSocket::greet(&greeting(13, pair.target.id), &pair.target);
     third.wait_closed();
     assert_eq!(pair.target.count(Count::ClosedTooMany), 1);
     // The host has its maximum number of connections. It still tells an invalid peer the reason of its refusal, and
