@@ -2,37 +2,32 @@
 
 use std::collections::BTreeMap;
 
-use raft_actor::consensus::Settings;
 use raft_actor::transport::Transport;
-use raft_actor::{Membership, RaftHandle, RaftHost, Status};
+use raft_actor::{Membership, RaftHandle, Status};
 use raft_transport::{Count, Tcp, TcpCounters};
 
 #[path = "remote_client/machine.rs"]
 mod machine;
 
-use machine::Sum;
+use machine::{Sum, bind_three, host_builder};
 
 type Hosts = BTreeMap<u64, (RaftHandle<Sum>, std::sync::Arc<TcpCounters>)>;
 
 async fn start_three() -> Hosts {
-    let transports: BTreeMap<u64, Tcp> = (1..=3).map(|id| (id, Tcp::bind("127.0.0.1:0").unwrap())).collect();
-    let peers: Vec<(u64, String)> = transports.iter().map(|(id, tcp)| (*id, tcp.address())).collect();
+    let (transports, peers) = bind_three();
     let mut hosts = Hosts::new();
     for (id, tcp) in transports {
         let counters = tcp.counters();
-        let host = RaftHost::builder()
-            .node(id)
-            .cluster("sum")
-            .in_memory()
-            .transport(tcp)
-            .peers(peers.clone())
-            .settings(Settings { election_timeout_ms_min: 500, heartbeat_ms: 50, ..Settings::default() })
-            .start(Sum::default())
-            .await
-            .unwrap();
+        let host = host_builder(id, tcp).in_memory().peers(peers.clone()).start(Sum::default()).await.unwrap();
         hosts.insert(id, (host, counters));
     }
     hosts
+}
+
+async fn shut_down(hosts: &Hosts) {
+    for (raft, _) in hosts.values() {
+        raft.shutdown().await;
+    }
 }
 
 #[actix_rt::test]
@@ -47,9 +42,7 @@ async fn three_hosts_each_take_writes_and_reads() {
         assert_eq!(raft.read(()).await.unwrap(), 1003);
         assert_eq!(counters.get(Count::IgnoredMalformed) + counters.get(Count::DroppedUnsendable), 0);
     }
-    for (raft, _) in hosts.values() {
-        raft.shutdown().await;
-    }
+    shut_down(&hosts).await;
 }
 
 #[actix_rt::test]
@@ -71,9 +64,7 @@ async fn cluster_survives_leader_loss() {
         let sum = raft.read(()).await.unwrap();
         assert!((applied..=applied + unknown).contains(&sum), "{sum} of {applied} and perhaps {unknown}");
     }
-    for (raft, _) in hosts.values() {
-        raft.shutdown().await;
-    }
+    shut_down(&hosts).await;
 }
 
 /// Addresses are part of the configuration. The founders were started without the address of the new host, and the new
@@ -83,9 +74,8 @@ async fn joiner_is_reached_by_address_in_configuration() {
     let mut hosts = start_three().await;
     let tcp = Tcp::bind("127.0.0.1:0").unwrap();
     let (address, counters) = (tcp.address(), tcp.counters());
-    let builder = RaftHost::builder().node(4).cluster("sum").in_memory().transport(tcp).join();
-    let settings = Settings { election_timeout_ms_min: 500, heartbeat_ms: 50, ..Settings::default() };
-    hosts.insert(4, (builder.settings(settings).start(Sum::default()).await.unwrap(), counters));
+    let builder = host_builder(4, tcp).in_memory().join();
+    hosts.insert(4, (builder.start(Sum::default()).await.unwrap(), counters));
 
     let patience = std::time::Duration::from_secs(60);
     hosts[&1].0.write(1).await.unwrap();
@@ -104,7 +94,5 @@ async fn joiner_is_reached_by_address_in_configuration() {
     joined.watch().wait_for(is_led).await.unwrap();
     assert_eq!(joined.write(1).await.unwrap(), 3);
     assert_eq!(hosts[&3].0.with_timeout(patience).read(()).await.unwrap(), 3);
-    for (raft, _) in hosts.values() {
-        raft.shutdown().await;
-    }
+    shut_down(&hosts).await;
 }

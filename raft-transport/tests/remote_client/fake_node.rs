@@ -112,6 +112,13 @@ impl ClientConnection {
         self.answer_with(forward, vec![outcome; forward.requests.len()]);
     }
 
+    /// Reads the next request of the client, gives it this answer, and returns it.
+    pub(crate) fn answer_next(&mut self, outcome: Result<u64, ForwardError>) -> Forward {
+        let forward = self.asked();
+        self.answer(&forward, outcome);
+        forward
+    }
+
     pub(crate) fn answer_with(&mut self, forward: &Forward, outcomes: Vec<Result<Bytes, ForwardError>>) {
         let body = Body::ForwardReply(ForwardReply { id: forward.id, first: 0, outcomes });
         let (from, to) = (NodeId::from(self.node), NodeId::from(0));

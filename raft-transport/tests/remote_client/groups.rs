@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_actor::consensus::Settings;
-use raft_actor::transport::Transport;
 use raft_actor::{GroupId, GroupOptions, RaftHandle, RaftHost};
+use raft_transport::RemoteClient;
 use raft_transport::client::ClientOptions;
-use raft_transport::{RemoteClient, Tcp};
 
-use super::machine::Sum;
+use super::machine::{Sum, bind_three, host_builder};
 
 /// Three running hosts with the ids 1 to 3, and handles of their Raft groups.
 struct Hosts {
@@ -20,17 +18,10 @@ struct Hosts {
 
 impl Hosts {
     async fn with(groups: [u64; 2]) -> Self {
-        let transports: BTreeMap<u64, Tcp> = (1..=3).map(|id| (id, Tcp::bind("127.0.0.1:0").unwrap())).collect();
-        let addresses: BTreeMap<u64, String> = transports.iter().map(|(id, tcp)| (*id, tcp.address())).collect();
+        let (transports, addresses) = bind_three();
         let mut all = Self { addresses, hosts: Vec::new(), groups: Vec::new() };
         for (id, tcp) in transports {
-            let builder = RaftHost::builder()
-                .node(id)
-                .cluster("sum")
-                .in_memory()
-                .transport(tcp)
-                .peers(all.addresses.clone())
-                .settings(Settings { election_timeout_ms_min: 500, heartbeat_ms: 50, ..Settings::default() });
+            let builder = host_builder(id, tcp).in_memory().peers(all.addresses.clone());
             let host = builder.start_host().await.unwrap();
             for group in groups {
                 all.groups.push(host.create_group(group, Sum::default(), GroupOptions::default()).await.unwrap());

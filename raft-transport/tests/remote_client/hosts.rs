@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use raft_actor::consensus::Settings;
-use raft_actor::transport::Transport;
-use raft_actor::{RaftHandle, RaftHost};
+use raft_actor::RaftHandle;
 use raft_transport::{RemoteClient, Tcp};
 
-use super::machine::Sum;
+use super::machine::{Sum, bind_three, host_builder};
 
 /// Hosts 1, 2 and 3, except those that were stopped.
 pub(crate) struct Hosts {
@@ -20,8 +18,7 @@ pub(crate) struct Hosts {
 impl Hosts {
     pub(crate) async fn start(name: &str) -> Self {
         let directory = std::env::temp_dir().join(format!("remote-client-{name}-{}", std::process::id()));
-        let transports: BTreeMap<u64, Tcp> = (1..=3).map(|id| (id, Tcp::bind("127.0.0.1:0").unwrap())).collect();
-        let addresses = transports.iter().map(|(id, tcp)| (*id, tcp.address())).collect();
+        let (transports, addresses) = bind_three();
         let mut hosts = Self { running: BTreeMap::new(), addresses, directory };
         for (id, tcp) in transports {
             hosts.start_on(id, tcp).await;
@@ -30,17 +27,8 @@ impl Hosts {
     }
 
     async fn start_on(&mut self, id: u64, tcp: Tcp) {
-        let host = RaftHost::builder()
-            .node(id)
-            .cluster("sum")
-            .data_dir(self.directory.join(id.to_string()))
-            .transport(tcp)
-            .peers(self.addresses.clone())
-            .settings(Settings { election_timeout_ms_min: 500, heartbeat_ms: 50, ..Settings::default() })
-            .start(Sum::default())
-            .await
-            .unwrap();
-        self.running.insert(id, host);
+        let builder = host_builder(id, tcp).data_dir(self.directory.join(id.to_string())).peers(self.addresses.clone());
+        self.running.insert(id, builder.start(Sum::default()).await.unwrap());
     }
 
     /// Starts a host again at the same address.

@@ -20,15 +20,10 @@ async fn connect(addresses: impl IntoIterator<Item = String>, options: ClientOpt
     RemoteClient::connect_with("sum", addresses, options).await.unwrap()
 }
 
-/// Runs the script of a node on its own thread.
-fn play<T: Send + 'static>(script: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-    thread::spawn(script)
-}
-
 /// Starts a node that runs its script when it has admitted a client. Returns its address.
 fn play_alone<T: Send + 'static>(script: fn(&FakeNode, ClientConnection) -> T) -> (String, JoinHandle<T>) {
     let node = FakeNode::new(1);
-    (node.address(), play(move || script(&node, node.admit())))
+    (node.address(), thread::spawn(move || script(&node, node.admit())))
 }
 
 #[tokio::test]
@@ -37,8 +32,7 @@ async fn lost_response_is_retried_with_same_sequence() {
         let first = line.asked();
         drop(line);
         let mut line = node.admit();
-        let again = line.asked();
-        line.answer(&again, Ok(7));
+        let again = line.answer_next(Ok(7));
         (first.requests, again.requests, line)
     });
     let client = connect([address], options()).await;
@@ -73,14 +67,12 @@ async fn lost_response_without_session_is_not_retried() {
 async fn client_follows_leader_hint() {
     let (follower, leader) = (FakeNode::new(1), FakeNode::new(2));
     let address = follower.address();
-    let nodes = play(move || {
+    let nodes = thread::spawn(move || {
         let mut line = follower.admit_telling(&[&leader]);
-        let asked = line.asked();
-        line.answer(&asked, Err(ForwardError::NotLeader { leader: Some(NodeId::from(2)) }));
+        let asked = line.answer_next(Err(ForwardError::NotLeader { leader: Some(NodeId::from(2)) }));
         line.left();
         let mut line = leader.admit();
-        let again = line.asked();
-        line.answer(&again, Ok(5));
+        let again = line.answer_next(Ok(5));
         (asked.requests, again.requests, line)
     });
     let client = connect([address], options()).await;
@@ -94,12 +86,11 @@ async fn client_follows_leader_hint() {
 async fn client_leaves_hung_leader_for_another_node() {
     let (hanging, other) = (FakeNode::new(1), FakeNode::new(2));
     let addresses = [hanging.address(), other.address()];
-    let nodes = play(move || {
+    let nodes = thread::spawn(move || {
         let mut line = hanging.admit();
         let first = line.asked();
         let mut line_to_other = other.admit();
-        let again = line_to_other.asked();
-        line_to_other.answer(&again, Ok(5));
+        let again = line_to_other.answer_next(Ok(5));
         assert_eq!(first.requests, again.requests);
         (line, line_to_other)
     });
@@ -112,18 +103,16 @@ async fn client_leaves_hung_leader_for_another_node() {
 async fn redirect_loop_backs_off() {
     let (a, b) = (FakeNode::new(1), FakeNode::new(2));
     let addresses = [a.address(), b.address()];
-    let nodes = play(move || {
+    let nodes = thread::spawn(move || {
         let nodes = [(&a, &b, 2), (&b, &a, 1)];
         // After a few redirects, the client waits before it sends the request to the same node again.
         for (node, other, leader) in nodes.into_iter().cycle().take(3) {
             let mut line = node.admit_telling(&[other]);
-            let asked = line.asked();
-            line.answer(&asked, Err(ForwardError::NotLeader { leader: Some(NodeId::from(leader)) }));
+            line.answer_next(Err(ForwardError::NotLeader { leader: Some(NodeId::from(leader)) }));
             line.left();
         }
         let mut line = b.admit_telling(&[&a]);
-        let asked = line.asked();
-        line.answer(&asked, Err(ForwardError::NotLeader { leader: Some(NodeId::from(1)) }));
+        line.answer_next(Err(ForwardError::NotLeader { leader: Some(NodeId::from(1)) }));
         line
     });
     let delay = Duration::from_secs(3_600);
@@ -138,12 +127,9 @@ async fn redirect_loop_backs_off() {
 #[tokio::test]
 async fn expired_session_fails_once_then_reopens() {
     let (address, node) = play_alone(|_, mut line| {
-        let known = line.asked();
-        line.answer(&known, Ok(1));
-        let forgotten = line.asked();
-        line.answer(&forgotten, Err(ForwardError::SessionExpired));
-        let new = line.asked();
-        line.answer(&new, Ok(3));
+        let known = line.answer_next(Ok(1));
+        let forgotten = line.answer_next(Err(ForwardError::SessionExpired));
+        let new = line.answer_next(Ok(3));
         [known, forgotten, new].map(|forward| session_of(&forward.requests[0]))
     });
     let client = connect([address], options()).await;
@@ -161,8 +147,7 @@ async fn expired_session_fails_once_then_reopens() {
 #[tokio::test]
 async fn idle_session_sends_keep_alive() {
     let (address, node) = play_alone(|_, mut line| {
-        let write = line.asked();
-        line.answer(&write, Ok(1));
+        let write = line.answer_next(Ok(1));
         let sign = line.asked();
         let mut lifetime_ms: u32 = 300;
         line.answer_with(&sign, vec![Ok(raft_actor::remote::encode_answer(&mut lifetime_ms).unwrap())]);
@@ -198,7 +183,7 @@ async fn hung_handshake_does_not_block_other_nodes() {
     let silent_address = silent.local_addr().unwrap().to_string();
     let options = ClientOptions { handshake_timeout: Duration::from_millis(50), ..options() };
     let addresses = [silent_address.clone(), node.address()];
-    let node = play(move || node.admit());
+    let node = thread::spawn(move || node.admit());
     let client = connect(addresses, options.clone()).await;
     assert_eq!(client.connected_to(), Some(NodeId::from(1)));
     node.join().unwrap();
@@ -249,8 +234,7 @@ fn client_without_runtime_fails_all_callers() {
 async fn client_without_any_deadline_is_served() {
     let (address, node) = play_alone(|_, mut line| {
         for answer in [7, 8] {
-            let asked = line.asked();
-            line.answer(&asked, Ok(answer));
+            line.answer_next(Ok(answer));
         }
         line
     });
