@@ -52,14 +52,8 @@ impl Command for CarelessCommand {
     }
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Sum<C>(u64, std::marker::PhantomData<fn() -> C>);
-
-impl<C> Clone for Sum<C> {
-    fn clone(&self) -> Self {
-        Self(self.0, std::marker::PhantomData)
-    }
-}
 
 impl<C: Command> StateMachine for Sum<C> {
     type Command = C;

@@ -15,7 +15,7 @@ use crate::counter::Counter;
 
 /// A second type of state machine besides [`Counter`]. It remembers the last word.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct LastWord(String);
+pub(crate) struct LastWord(String);
 
 impl StateMachine for LastWord {
     type Command = String;
@@ -86,9 +86,13 @@ impl Hosts {
 
     /// Creates the group on the hosts 1 to 3.
     async fn create<S: StateMachine + Default>(&self, group: u64) -> Vec<RaftHandle<S>> {
+        self.create_with(group, GroupOptions::default()).await
+    }
+
+    async fn create_with<S: StateMachine + Default>(&self, group: u64, options: GroupOptions) -> Vec<RaftHandle<S>> {
         let mut members = Vec::new();
         for id in 1..=3 {
-            let member = self.host(id).create_group(group, S::default(), GroupOptions::default()).await;
+            let member = self.host(id).create_group(group, S::default(), options.clone()).await;
             members.push(member.expect("a new group"));
         }
         members
@@ -210,12 +214,7 @@ async fn group_options_enable_lease_reads_from_start() {
     let hosts = Hosts::in_memory().await;
     let lease_reads = LeaseReads { election_timeout_ms_min: 300, drift_percent_max: 10 };
     for (group, drift_percent) in [(7, Some(10)), (9, None)] {
-        let options = GroupOptions::default().lease_reads(drift_percent);
-        let mut members = Vec::new();
-        for id in 1..=3 {
-            let member = hosts.host(id).create_group(group, Counter::default(), options.clone()).await;
-            members.push(member.expect("a new group"));
-        }
+        let members = hosts.create_with::<Counter>(group, GroupOptions::default().lease_reads(drift_percent)).await;
         assert_eq!(members[0].write(5).await.expect("a majority is there"), 5);
         assert_eq!(members[1].read_lease(()).await.expect("a majority is there"), 5);
         let wanted = Membership::of_voters([1, 2, 3]).lease_reads(LeaseChange::On(lease_reads));

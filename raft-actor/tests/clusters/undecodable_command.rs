@@ -6,26 +6,9 @@ use std::time::Duration;
 use raft_actor::consensus::{Configuration, Entry, HardState, LogIndex, LogPosition, LogWrite, Payload, Term};
 use raft_actor::log_storage::{GroupWrite, LogStorage, MemoryLog};
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{ApplyContext, GroupId, NodeId, QueueLimits, RaftHost, ReadError, StateMachine, WriteError};
-use serde::{Deserialize, Serialize};
+use raft_actor::{GroupId, NodeId, QueueLimits, RaftHost, ReadError, WriteError};
 
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct NoteList(Vec<String>);
-
-impl StateMachine for NoteList {
-    type Command = String;
-    type Response = ();
-    type Query = ();
-    type Answer = usize;
-
-    fn apply(&mut self, _: &mut ApplyContext<'_>, note: String) {
-        self.0.push(note);
-    }
-
-    fn query(&self, (): ()) -> usize {
-        self.0.len()
-    }
-}
+use crate::groups::LastWord;
 
 /// Returns the log of a cluster with one member that accepted a command of a newer build.
 fn log_from_a_newer_build() -> MemoryLog {
@@ -57,7 +40,7 @@ async fn node_unable_to_apply_fails_callers_at_once() {
         .transport(network.transport(1))
         .peers([(1, "local:1")])
         .queue_limits(QueueLimits { requests_max: 16, ..QueueLimits::default() })
-        .start(NoteList::default())
+        .start(LastWord::default())
         .await
         .expect("starts")
         .with_timeout(Duration::from_secs(30));
