@@ -89,11 +89,8 @@ mod tests {
         assert_eq!(compare(LogPosition::ZERO, &[], None), LogAtStart::Continues);
         assert_eq!(compare(LogPosition::ZERO, &[1, 2, 2], Some(at(2, 2))), LogAtStart::Continues);
         assert_eq!(compare(at(2, 2), &[], Some(at(2, 2))), LogAtStart::Continues);
-        assert_eq!(
-            compare(LogPosition::ZERO, &[1, 1, 1], Some(at(2, 2))),
-            lacks(at(2, 2)),
-            "the log belongs to another history"
-        );
+        let at_start = compare(LogPosition::ZERO, &[1, 1, 1], Some(at(2, 2)));
+        assert_eq!(at_start, lacks(at(2, 2)), "the log belongs to another history");
         assert_eq!(compare(at(1, 2), &[1], Some(at(2, 9))), lacks(at(2, 9)), "a gap");
         assert_eq!(compare(at(1, 5), &[1], Some(at(1, 4))), LogAtStart::BeginsAboveSnapshot);
         assert_eq!(compare(at(1, 5), &[1], Some(at(2, 5))), LogAtStart::BeginsAboveSnapshot);

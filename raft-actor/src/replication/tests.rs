@@ -220,9 +220,6 @@ async fn cached_entries_are_sent_inline_and_in_order() {
     assert_eq!(fixture.outcomes.recv().await, sent(2, position(3, 2), position(3, 5)));
     assert_eq!(fixture.outcomes.recv().await, sent(3, position(3, 6), position(3, 9)));
     peer.carry_out(&fixture.context, order(position(3, 7), position(3, 9), 4).0);
-    assert_eq!(
-        fixture.outcomes.try_recv().ok(),
-        sent(4, position(3, 8), position(3, 9)),
-        "nothing is left to wait for"
-    );
+    let outcome = fixture.outcomes.try_recv().ok();
+    assert_eq!(outcome, sent(4, position(3, 8), position(3, 9)), "nothing is left to wait for");
 }

@@ -124,11 +124,8 @@ async fn repeated_response_equals_the_first() {
     for id in cluster.ids() {
         let raft = cluster.node(id).with_timeout(LONG_TIMEOUT);
         assert_eq!(raft.write_once("till", 1, (1, Some(None))).await.expect("it is written"), None, "at node {id}");
-        assert_eq!(
-            raft.write_once("till", 2, (1, None)).await.expect("it is written"),
-            Some(Some(None)),
-            "at node {id}"
-        );
+        let previous = raft.write_once("till", 2, (1, None)).await.expect("it is written");
+        assert_eq!(previous, Some(Some(None)), "at node {id}");
         assert_eq!(raft.write_once("till", 3, (1, None)).await.expect("it is written"), Some(None), "at node {id}");
     }
     cluster.shutdown().await;
@@ -213,11 +210,8 @@ where
     }
     assert_refused(&raft).await;
     let status = raft.status();
-    assert_eq!(
-        (status.snapshot_index, status.first_log_index),
-        (LogIndex::ZERO, LogIndex::new(1)),
-        "nothing is purged"
-    );
+    let indexes = (status.snapshot_index, status.first_log_index);
+    assert_eq!(indexes, (LogIndex::ZERO, LogIndex::new(1)), "nothing is purged");
     cluster.stop(1).await;
     cluster.restart(1).await.expect("the log has everything");
     assert_eq!(cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("it runs"), written);

@@ -110,11 +110,8 @@ async fn leader_finding_damage_stops_and_is_repaired() {
         drop(cluster.leader().await.with_timeout(LONG_TIMEOUT).transfer_leadership(NodeId::from(1)).await);
     }
     flip(place.path(), 1, 9_000);
-    assert_eq!(
-        cluster.node(1).with_timeout(LONG_TIMEOUT).write(1).await.expect("two run"),
-        WRITES + 1,
-        "nobody noticed"
-    );
+    let written = cluster.node(1).with_timeout(LONG_TIMEOUT).write(1).await.expect("two run");
+    assert_eq!(written, WRITES + 1, "nobody noticed");
     cluster.restart(3).await.expect("it starts");
     let reason = cluster.node(1).stopped().await;
     assert!(matches!(&reason, StopReason::Log(error) if matches!(**error, LogError::Damaged { .. })), "{reason}");

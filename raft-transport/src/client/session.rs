@@ -227,11 +227,8 @@ mod tests {
         assert!(session.sequence(&old).is_none());
         let new = session.number(0).unwrap();
         session.expired(&name);
-        assert_eq!(
-            acknowledged(&session, &new),
-            (1, 0, true),
-            "the expiry is reported for each command of the old one"
-        );
+        let header = acknowledged(&session, &new);
+        assert_eq!(header, (1, 0, true), "the expiry is reported for each command of the old one");
     }
 
     #[test]

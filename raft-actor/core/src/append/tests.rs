@@ -54,16 +54,10 @@ fn conflict_hint_skips_terms_later_than_prev() {
 #[test]
 fn entries_are_removed_only_on_a_real_conflict() {
     let ours = log(&[1, 1, 2, 2]);
-    assert_eq!(
-        match_log(&ours, NONE, at(1, 1), entries(2, &[1])),
-        accepted(LogChange::Nothing, 2),
-        "a late message that covers fewer entries"
-    );
-    assert_eq!(
-        match_log(&ours, NONE, at(0, 0), entries(1, &[1, 1, 2, 2])),
-        accepted(LogChange::Nothing, 4),
-        "a repeated message"
-    );
+    let matched = match_log(&ours, NONE, at(1, 1), entries(2, &[1]));
+    assert_eq!(matched, accepted(LogChange::Nothing, 2), "a late message that covers fewer entries");
+    let matched = match_log(&ours, NONE, at(0, 0), entries(1, &[1, 1, 2, 2]));
+    assert_eq!(matched, accepted(LogChange::Nothing, 4), "a repeated message");
     assert_eq!(match_log(&ours, NONE, at(2, 3), Entries::new()), accepted(LogChange::Nothing, 3), "a heartbeat");
 }
 

@@ -65,16 +65,10 @@ fn pending_server_replaces_longest_absent_voter() {
 fn member_with_new_disk_is_removed_then_added() {
     assert_eq!(voters_after(&autopilot(ADDS, &[(3, MINUTE)]), &[1, 2, 3], &[3]), Some(ids(&[1, 2])));
     assert_eq!(voters_after(&autopilot(ADDS, &[]), &[1, 2], &[3]), Some(ids(&[1, 2, 3])));
-    assert_eq!(
-        voters_after(&autopilot(ADDS, &[]), &[1, 2, 3], &[3]),
-        None,
-        "the member with the old disk still answers"
-    );
-    assert_eq!(
-        voters_after(&autopilot(REPLACES, &[(3, MINUTE)]), &[1, 2, 3], &[3]),
-        None,
-        "it could not be added again"
-    );
+    let voters = voters_after(&autopilot(ADDS, &[]), &[1, 2, 3], &[3]);
+    assert_eq!(voters, None, "the member with the old disk still answers");
+    let voters = voters_after(&autopilot(REPLACES, &[(3, MINUTE)]), &[1, 2, 3], &[3]);
+    assert_eq!(voters, None, "it could not be added again");
 }
 
 #[test]
@@ -89,19 +83,13 @@ fn full_or_damaged_disk_makes_voter_count_as_absent() {
 #[test]
 fn replaced_disk_gets_its_old_role_back() {
     let with_learner = Configuration { learners: ids(&[4]), ..configuration([1, 2, 3]) };
-    assert_eq!(
-        autopilot(ADDS, &[(4, MINUTE)]).next_change(&with_learner, &waiting([4])),
-        None,
-        "a learner keeps its place"
-    );
+    let change = autopilot(ADDS, &[(4, MINUTE)]).next_change(&with_learner, &waiting([4]));
+    assert_eq!(change, None, "a learner keeps its place");
     let after_removal = Autopilot { former_voters: ids(&[9]), ..autopilot(ADDS, &[]) };
     assert_eq!(voters_after(&after_removal, &[1, 2, 3, 4, 5, 6], &[8, 9]), Some(ids(&[1, 2, 3, 4, 5, 6, 9])));
     assert_eq!(voters_after(&after_removal, &[1, 2, 3, 4, 5, 6, 7], &[9]), Some(ids(&[1, 2, 3, 4, 5, 6, 7, 9])));
-    assert_eq!(
-        voters_after(&autopilot(BOTH, &[(3, MINUTE)]), &[1, 2, 3], &[3, 4]),
-        Some(ids(&[1, 2])),
-        "not by a spare"
-    );
+    let voters = voters_after(&autopilot(BOTH, &[(3, MINUTE)]), &[1, 2, 3], &[3, 4]);
+    assert_eq!(voters, Some(ids(&[1, 2])), "not by a spare");
 }
 
 #[test]

@@ -163,11 +163,8 @@ mod change_state {
             "neither the wish nor the joint configuration ends the change"
         );
         assert_eq!(states[4..], [ChangeState::Done(at(5, 3)); 2], "the change is done, whichever leader ended it");
-        assert_eq!(
-            state(&log, 6, at(5, 3)),
-            ChangeState::Done(at(5, 3)),
-            "a request that joins the change late gets the same result"
-        );
+        let change = state(&log, 6, at(5, 3));
+        assert_eq!(change, ChangeState::Done(at(5, 3)), "a request that joins the change late gets the same result");
     }
 
     #[test]

@@ -224,11 +224,8 @@ fn send_snapshot(peer: &mut Peer, covered: u64) -> u64 {
     peer.last_round = peer.last_round.next();
     peer.progress.sent_snapshot(LogIndex::new(covered), peer.last_round);
     assert!(!wants_snapshot(peer), "a snapshot is sent only once");
-    assert_eq!(
-        peer.progress.needed_after(),
-        LogIndex::new(covered),
-        "the peer needs the entries after the snapshot next"
-    );
+    let needed = peer.progress.needed_after();
+    assert_eq!(needed, LogIndex::new(covered), "the peer needs the entries after the snapshot next");
     peer.last_round.get()
 }
 

@@ -32,11 +32,8 @@ fn promotion_records_disks_of_all_voters() {
     }
     cluster.change_membership(1, &[1, 3, 4], &[2]);
     cluster.run(300);
-    assert_eq!(
-        disks(&cluster, 4),
-        [(1, 10), (2, 20), (3, 30), (4, 40)],
-        "a voter that becomes a learner keeps its record"
-    );
+    let recorded = disks(&cluster, 4);
+    assert_eq!(recorded, [(1, 10), (2, 20), (3, 30), (4, 40)], "a voter that becomes a learner keeps its record");
     cluster.change_membership(1, &[1, 3], &[]);
     cluster.run(300);
     assert_eq!(disks(&cluster, 1), [(1, 10), (3, 30)], "a removed member has no record");

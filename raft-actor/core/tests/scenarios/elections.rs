@@ -56,11 +56,8 @@ fn follower_remembers_how_long_its_leader_was_silent() {
     }
     follower.now = Time::from_millis(1300);
     follower.receive(3, append(2, at(0, 0), vec![], 0));
-    assert_eq!(
-        follower.status().longest_silence,
-        ms(400),
-        "the silence of the old leader ends with the first message of the new one"
-    );
+    let silence = follower.status().longest_silence;
+    assert_eq!(silence, ms(400), "the silence of the old leader ends with the first message of the new one");
 }
 
 /// Dissertation 4.2.3, hashicorp #524: a follower that hears from a leader ignores a RequestVote, its term included.
@@ -221,11 +218,8 @@ fn pre_vote_won_with_stuck_disk_starts_no_election() {
         lone.member.disk.held = true;
         lone.receive(2, append(1, at(0, 0), log_of_terms(&[1]), 0));
         lone.deadline();
-        assert_eq!(
-            (lone.status().role, lone.status().term),
-            (Role::Candidate, term(1)),
-            "the candidate asks for pre-votes"
-        );
+        let role_and_term = (lone.status().role, lone.status().term);
+        assert_eq!(role_and_term, (Role::Candidate, term(1)), "the candidate asks for pre-votes");
         if waits_too_long {
             lone.now = lone.now.after(Duration::from_secs(60));
         }

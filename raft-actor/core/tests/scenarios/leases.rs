@@ -79,9 +79,6 @@ fn ack_without_leaders_first_entry_gives_no_lease() {
     cluster.run(1000);
     cluster.settle();
     let read = cluster.read_by_lease(2);
-    assert_eq!(
-        cluster.reads.get(&read),
-        None,
-        "the leader must ask a quorum, because n3 would forget its promise in a restart"
-    );
+    let outcome = cluster.reads.get(&read);
+    assert_eq!(outcome, None, "the leader must ask a quorum, because n3 would forget its promise in a restart");
 }

@@ -438,11 +438,8 @@ fn silent_server_blocks_only_its_own_promotion() {
     cluster.propose(1, "x");
     cluster.run(100);
     assert_eq!(cluster.status(1).commit, cluster.status(1).last.index, "the cluster still commits commands");
-    assert_eq!(
-        cluster.refuse_membership(1, &[1, 4, 5], &[]),
-        MembershipRefusal::Unchanged,
-        "the same change is already in progress"
-    );
+    let refusal = cluster.refuse_membership(1, &[1, 4, 5], &[]);
+    assert_eq!(refusal, MembershipRefusal::Unchanged, "the same change is already in progress");
     cluster.change_membership(1, &[1, 2, 3], &[]);
     cluster.run(100);
     assert_settled(&cluster, &[1, 2, 3], &[1, 2, 3]);

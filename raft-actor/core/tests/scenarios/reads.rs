@@ -23,11 +23,8 @@ fn no_read_is_served_before_no_op_commits() {
     assert_eq!(cluster.reads.get(&read), None);
     cluster.sync(node(2), usize::MAX);
     cluster.settle();
-    assert_eq!(
-        cluster.reads.get(&read),
-        Some(&ReadOutcome::Ready(index(3))),
-        "the read sees all entries of the former leader"
-    );
+    let outcome = cluster.reads.get(&read);
+    assert_eq!(outcome, Some(&ReadOutcome::Ready(index(3))), "the read sees all entries of the former leader");
 }
 
 /// A reply to a heartbeat that was sent before the read arrived does not confirm the read.

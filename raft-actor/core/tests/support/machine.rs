@@ -94,11 +94,8 @@ impl Machine {
         let entries = disk.written().range(self.applied(), through);
         let first = entries.first().map(|entry| entry.position.index);
         assert_eq!(first, Some(self.applied().next()), "the log must hold the entries to apply");
-        assert_eq!(
-            entries.last().map(|entry| entry.position.index),
-            Some(through),
-            "the log must hold the entries to apply"
-        );
+        let last = entries.last().map(|entry| entry.position.index);
+        assert_eq!(last, Some(through), "the log must hold the entries to apply");
         for entry in &entries {
             assert!(disk.durable().contains(entry.position), "{} is applied before it is durable", entry.position);
         }

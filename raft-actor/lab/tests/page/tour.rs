@@ -302,11 +302,8 @@ fn tour_can_be_interrupted_and_resumed() {
     tab.click("[data-node='3'] .disc");
     tab.click_text("#menu button", "Stop");
     continue_until(&mut tab, "servers.some((one) => one.role === 'leader')");
-    assert_eq!(
-        tab.get::<u64>("document.querySelectorAll('[data-marked]').length"),
-        0,
-        "the text speaks of another picture"
-    );
+    let marked = tab.get::<u64>("document.querySelectorAll('[data-marked]').length");
+    assert_eq!(marked, 0, "the text speaks of another picture");
     // Repeat the step of the tour, then go to the next one. With animations, the step must end in the same picture.
     tab.click("[aria-label='Show it again']");
     assert_eq!(tab.call(&json!({ "do": "view" })), before);

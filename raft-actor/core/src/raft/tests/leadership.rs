@@ -113,11 +113,8 @@ fn follower_that_just_acked_needs_no_heartbeat() {
     let [(2, of_2), (3, of_3)] = rounds[..] else { panic!("{proposed:?}") };
     step(&mut raft, at(half), received(2, matched(of_2, 1)));
     let mut deaf = raft.clone();
-    assert_eq!(
-        sent(&step(&mut deaf, at(heartbeat), Input::Deadline)).len(),
-        2,
-        "one follower has not echoed the entries"
-    );
+    let heartbeats = sent(&step(&mut deaf, at(heartbeat), Input::Deadline)).len();
+    assert_eq!(heartbeats, 2, "one follower has not echoed the entries");
     step(&mut raft, at(half), received(3, matched(of_3, 1)));
     assert!(sent(&step(&mut raft, at(heartbeat), Input::Deadline)).is_empty());
     assert_eq!(raft.next_deadline(), at(half + heartbeat), "the interval counts from when the entries were sent");
