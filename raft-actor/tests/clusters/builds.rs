@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{ApplyContext, NodeId, RaftHandle, RaftHost, ReadError, Settings, StateMachine, WriteError};
+use raft_actor::{ApplyContext, NodeId, RaftHandle, ReadError, Settings, StateMachine, WriteError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+use crate::support::{host_on_disk, local_peers};
 
 #[derive(Clone, Serialize, Deserialize)]
 enum OldCommand {
@@ -83,13 +85,9 @@ impl Servers {
 
     /// Starts server `id` with the build whose commands are `C`.
     async fn start<C: Command>(&self, id: u64) -> RaftHandle<Sum<C>> {
-        let builder = RaftHost::builder()
-            .node(id)
-            .data_dir(self.place.path().join(id.to_string()))
-            .log_segment_bytes(64 << 10)
-            .transport(self.network.transport(id))
-            .settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() })
-            .peers((1..=3).map(|peer| (peer, format!("local:{peer}"))));
+        let settings = Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() };
+        let builder = host_on_disk(&self.network, self.place.path(), id).log_segment_bytes(64 << 10);
+        let builder = builder.settings(settings).peers(local_peers(1..=3));
         let handle = builder.start(Sum(0, std::marker::PhantomData)).await.expect("starts");
         handle.with_timeout(Duration::from_secs(30))
     }

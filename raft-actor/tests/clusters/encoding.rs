@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::IpAddr;
-use std::time::Duration;
 
 use raft_actor::{
     ApplyContext, LocalCluster, LogIndex, RaftHandle, Snapshot, SnapshotError, StateMachine, TakeSnapshotError,
@@ -13,7 +12,7 @@ use raft_actor::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-const LONG_TIMEOUT: Duration = Duration::from_secs(60);
+use crate::support::LONG_TIMEOUT;
 
 /// Stores each value at its position, and returns the previous value.
 #[derive(Clone, Serialize, Deserialize)]
@@ -132,14 +131,14 @@ async fn repeated_response_equals_the_first() {
 }
 
 /// serde omits the value 0, and reads a missing value as 1.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 struct LossyDefault {
     #[serde(skip_serializing_if = "is_zero", default = "one")]
     value: u64,
 }
 
 /// serde omits the value 0, and fails if a value is missing.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 struct MissingField {
     #[serde(skip_serializing_if = "is_zero")]
     value: u64,
@@ -164,11 +163,6 @@ trait OfNumber: Clone + Default + Serialize + DeserializeOwned + Send + 'static 
 
 macro_rules! of_number {
     ($($name:ident)*) => {$(
-        impl Default for $name {
-            fn default() -> Self {
-                Self { value: 0 }
-            }
-        }
         impl OfNumber for $name {
             fn of(value: u64) -> Self {
                 Self { value }

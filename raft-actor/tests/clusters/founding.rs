@@ -4,9 +4,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{RaftHandle, RaftHost, Settings, StartError};
+use raft_actor::{RaftHandle, Settings, StartError};
 
 use crate::counter::Counter;
+use crate::support::{host_on_disk, local_peers};
 
 async fn start(
     network: &LocalNetwork,
@@ -14,15 +15,9 @@ async fn start(
     node: u64,
     peers: std::ops::RangeInclusive<u64>,
 ) -> Result<RaftHandle<Counter>, StartError> {
-    RaftHost::builder()
-        .node(node)
-        .data_dir(place.join(node.to_string()))
-        .log_segment_bytes(64 << 10)
-        .transport(network.transport(node))
-        .peers(peers.map(|peer| (peer, format!("local:{peer}"))))
-        .settings(Settings { election_timeout_ms_min: 100, heartbeat_ms: 20, ..Settings::default() })
-        .start(Counter::default())
-        .await
+    let settings = Settings { election_timeout_ms_min: 100, heartbeat_ms: 20, ..Settings::default() };
+    let builder = host_on_disk(network, place, node).log_segment_bytes(64 << 10).settings(settings);
+    builder.peers(local_peers(peers)).start(Counter::default()).await
 }
 
 /// A founder may vote once all others have confirmed that they know its data directory. The confirmations from before a

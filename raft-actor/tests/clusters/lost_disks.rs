@@ -1,22 +1,12 @@
 //! Hosts that come back with an empty directory, or with one of another founding.
 
-use std::path::Path;
 use std::time::Duration;
 
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupOptions, HostBuilder, Membership, RaftHandle, RaftHost, Role, StartError, StopReason};
 
 use crate::counter::Counter;
-
-const LONG_TIMEOUT: Duration = Duration::from_secs(60);
-
-fn at(ids: impl IntoIterator<Item = u64>) -> Vec<(u64, String)> {
-    ids.into_iter().map(|id| (id, format!("local:{id}"))).collect()
-}
-
-fn host(network: &LocalNetwork, place: &Path, id: u64) -> HostBuilder {
-    RaftHost::builder().node(id).data_dir(place.join(id.to_string())).transport(network.transport(id))
-}
+use crate::support::{LONG_TIMEOUT, host_on_disk, local_peers};
 
 async fn start(host: HostBuilder) -> RaftHandle<Counter> {
     host.start(Counter::default()).await.expect("starts").with_timeout(LONG_TIMEOUT)
@@ -29,9 +19,9 @@ async fn create(host: &RaftHost, group: u64, options: GroupOptions) -> RaftHandl
 #[tokio::test]
 async fn wiped_single_founder_stops_permanently() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
-    let founder = || host(&network, place.path(), 1).peers(at([1]));
+    let founder = || host_on_disk(&network, place.path(), 1).peers(local_peers([1]));
     let first = start(founder()).await;
-    let _second = start(host(&network, place.path(), 2).join()).await;
+    let _second = start(host_on_disk(&network, place.path(), 2).join()).await;
     first.change_membership(Membership::of_voters([1, 2]).address(2, "local:2")).await.expect("grows");
     first.shutdown().await;
     std::fs::remove_dir_all(place.path().join("1")).expect("removes");
@@ -49,7 +39,7 @@ async fn wiped_single_founder_stops_permanently() {
 #[tokio::test]
 async fn waiting_host_founds_once_and_keeps_data() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
-    let joining = || host(&network, place.path(), 1).join();
+    let joining = || host_on_disk(&network, place.path(), 1).join();
     start(joining()).await.shutdown().await;
     for (host, sum) in [(joining().found(), 1), (joining(), 2), (joining().found(), 3)] {
         let raft = start(host).await;
@@ -62,13 +52,13 @@ async fn waiting_host_founds_once_and_keeps_data() {
 #[tokio::test]
 async fn new_disk_votes_only_in_group_that_added_it() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
-    let builder = |id| host(&network, place.path(), id).peers(at(1..=5));
+    let builder = |id| host_on_disk(&network, place.path(), id).peers(local_peers(1..=5));
     let (mut hosts, mut one, mut two) = (Vec::new(), Vec::new(), Vec::new());
     for id in 1..=5 {
         let host = builder(id).start_host().await.expect("starts");
         one.push(create(&host, 1, GroupOptions::default()).await);
         if id >= 3 {
-            two.push(create(&host, 2, GroupOptions::default().members(at(3..=5))).await);
+            two.push(create(&host, 2, GroupOptions::default().members(local_peers(3..=5))).await);
         }
         hosts.push(host);
     }
@@ -100,8 +90,8 @@ async fn new_disk_votes_only_in_group_that_added_it() {
 #[tokio::test]
 async fn node_stops_when_its_directory_is_deleted() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
-    let busy = start(host(&network, place.path(), 1).found()).await;
-    let idle = start(host(&network, place.path(), 2).found()).await;
+    let busy = start(host_on_disk(&network, place.path(), 1).found()).await;
+    let idle = start(host_on_disk(&network, place.path(), 2).found()).await;
     assert_eq!((busy.write(1).await.expect("it leads"), idle.write(1).await.expect("it leads")), (1, 1));
     // Move the directories, because the logs may create files while they are being deleted.
     let aside = tempfile::tempdir().expect("a directory");
@@ -116,7 +106,7 @@ async fn node_stops_when_its_directory_is_deleted() {
 #[tokio::test]
 async fn copy_from_when_a_node_was_alone_stops_for_good() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
-    let joining = |id| host(&network, place.path(), id).join();
+    let joining = |id| host_on_disk(&network, place.path(), id).join();
     start(joining(1).found()).await.shutdown().await;
     let (directory, copy) = (place.path().join("1"), place.path().join("copy"));
     assert!(std::process::Command::new("cp").arg("-R").args([&directory, &copy]).status().expect("runs").success());
@@ -136,9 +126,9 @@ async fn copy_from_when_a_node_was_alone_stops_for_good() {
 async fn new_disk_that_founds_a_group_again_gets_no_entries() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let (mut hosts, mut one, mut two) = (Vec::new(), Vec::new(), Vec::new());
-    let start_host = async |builder: HostBuilder| builder.peers(at(1..=3)).start_host().await.expect("starts");
+    let start_host = async |builder: HostBuilder| builder.peers(local_peers(1..=3)).start_host().await.expect("starts");
     for id in 1..=3 {
-        let host = start_host(host(&network, place.path(), id)).await;
+        let host = start_host(host_on_disk(&network, place.path(), id)).await;
         one.push(create(&host, 1, GroupOptions::default()).await);
         two.push(create(&host, 2, GroupOptions::default()).await);
         hosts.push(host);
@@ -146,9 +136,9 @@ async fn new_disk_that_founds_a_group_again_gets_no_entries() {
     two[0].transfer_leadership(raft_actor::NodeId::new(1)).await.expect("all run");
     hosts[2].shutdown().await;
     std::fs::remove_dir_all(place.path().join("3")).expect("removes");
-    let new = start_host(host(&network, place.path(), 3).join()).await;
+    let new = start_host(host_on_disk(&network, place.path(), 3).join()).await;
     let joined = create(&new, 1, GroupOptions::default().join()).await;
-    let founded = create(&new, 2, GroupOptions::default().members(at(1..=3))).await;
+    let founded = create(&new, 2, GroupOptions::default().members(local_peers(1..=3))).await;
     one[0].change_membership(Membership::of_voters([1, 2])).await.expect("removes");
     one[0].change_membership(Membership::of_voters(1..=3).address(3, "local:3")).await.expect("adds");
     assert_eq!((two[0].write(1).await.expect("1 and 2 run"), joined.write(1).await.expect("all run")), (1, 1));

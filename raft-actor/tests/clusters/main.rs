@@ -18,6 +18,7 @@ mod restart;
 mod sessions;
 mod shutdown;
 mod snapshots;
+mod support;
 mod time;
 mod transfer;
 mod undecodable_command;

@@ -11,9 +11,7 @@ use raft_actor::{
 use tokio::sync::watch;
 
 use crate::counter::Counter;
-
-/// Long enough for the slowest machine. No test waits until this time has passed.
-const LONG_TIMEOUT: Duration = Duration::from_secs(60);
+use crate::support::LONG_TIMEOUT;
 
 async fn cluster(nodes: u64) -> LocalCluster<Counter> {
     let settings = Settings { election_timeout_ms_min: 500, heartbeat_ms: 50, ..Settings::default() };

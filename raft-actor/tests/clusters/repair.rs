@@ -2,15 +2,13 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use raft_actor::log_storage::LogError;
 use raft_actor::{LocalCluster, NodeId, StartError, StopReason};
 
 use crate::counter::Counter;
+use crate::support::LONG_TIMEOUT;
 
-/// A timeout that is longer than any step of these tests takes.
-const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of writes in each test. It is high enough that the log stores the term and the vote again after its first
 /// records.
 const WRITES: u64 = 4_000;

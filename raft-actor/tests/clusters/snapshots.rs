@@ -13,7 +13,7 @@ use raft_actor::{
 };
 use tokio::sync::Notify;
 
-const LONG_TIMEOUT: Duration = Duration::from_secs(60);
+use crate::support::LONG_TIMEOUT;
 
 /// Adds up the amounts that it receives. It also counts the commands that this process has applied; that count is not
 /// part of its state.

@@ -1,0 +1,20 @@
+//! Setup that several tests of clusters share.
+
+use std::path::Path;
+use std::time::Duration;
+
+use raft_actor::transport::LocalNetwork;
+use raft_actor::{HostBuilder, RaftHost};
+
+/// Long enough for the slowest machine. No test waits until this time has passed.
+pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns these nodes with their addresses on a local network.
+pub(crate) fn local_peers(ids: impl IntoIterator<Item = u64>) -> Vec<(u64, String)> {
+    ids.into_iter().map(|id| (id, format!("local:{id}"))).collect()
+}
+
+/// Builds host `id`, with its data directory in `place`.
+pub(crate) fn host_on_disk(network: &LocalNetwork, place: &Path, id: u64) -> HostBuilder {
+    RaftHost::builder().node(id).data_dir(place.join(id.to_string())).transport(network.transport(id))
+}
