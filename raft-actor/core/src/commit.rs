@@ -28,20 +28,11 @@ pub(crate) fn last_applicable(commit: LogIndex, durable: LogIndex) -> LogIndex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Configuration, Entry, LogPosition, Payload};
-
-    fn log(terms: &[u64]) -> Log {
-        let mut log = Log::new(LogPosition::ZERO, Configuration::default());
-        for term in terms {
-            let position = LogPosition::new(Term::new(*term), log.last().index.next());
-            log.push(&Entry { position, payload: Payload::Noop });
-        }
-        log
-    }
+    use crate::testing::log_of_terms;
 
     #[test]
     fn older_term_is_not_committed_by_counting() {
-        let log = log(&[1, 2, 2, 4]);
+        let log = log_of_terms(&[1, 2, 2, 4]);
         let commit =
             |replicated| leader_commit_index(&log, Term::new(4), LogIndex::new(replicated), LogIndex::new(1)).get();
         assert_eq!([commit(1), commit(2), commit(3), commit(4), commit(5)], [1, 1, 1, 4, 1]);
@@ -49,7 +40,7 @@ mod tests {
 
     #[test]
     fn commit_index_never_falls() {
-        let log = log(&[1, 1, 1]);
+        let log = log_of_terms(&[1, 1, 1]);
         assert_eq!(leader_commit_index(&log, Term::new(1), LogIndex::new(2), LogIndex::new(3)), LogIndex::new(3));
         assert_eq!(follower_commit_index(LogIndex::new(3), LogIndex::new(2), LogIndex::new(2)), LogIndex::new(3));
     }

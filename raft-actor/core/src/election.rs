@@ -135,11 +135,7 @@ impl ElectionTimer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::LogIndex;
-
-    fn at(term: u64, index: u64) -> LogPosition {
-        LogPosition::new(Term::new(term), LogIndex::new(index))
-    }
+    use crate::testing::at;
 
     fn voter() -> VoterState {
         VoterState { term: Term::new(3), vote: None, last: at(2, 5), may_vote: true, leader_alive: false }

@@ -19,6 +19,13 @@ pub(crate) fn entries(first: u64, terms: &[u64]) -> Entries {
     (first..).zip(terms).map(|(index, term)| noop(*term, index)).collect()
 }
 
+/// Returns a log whose entries have these terms, starting at index 1.
+pub(crate) fn log_of_terms(terms: &[u64]) -> Log {
+    let mut log = Log::new(LogPosition::ZERO, Configuration::default());
+    log.append(&entries(1, terms));
+    log
+}
+
 pub(crate) fn configuration(voters: impl IntoIterator<Item = u64>) -> Configuration {
     Configuration::of_voters(voters.into_iter().map(|n| (id(n), format!("n{n}"))))
 }

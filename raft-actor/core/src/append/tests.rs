@@ -1,13 +1,6 @@
 use super::*;
-use crate::testing::{append_entries, at, entries, noop};
+use crate::testing::{append_entries, at, entries, log_of_terms, noop};
 use crate::*;
-
-/// Returns a log whose entries have these terms, starting at index 1.
-fn log(terms: &[u64]) -> Log {
-    let mut log = Log::new(LogPosition::ZERO, Configuration::default());
-    log.append(&entries(1, terms));
-    log
-}
 
 fn accepted(change: LogChange, verified: u64) -> LogMatch {
     LogMatch::Accepted { change, verified: LogIndex::new(verified) }
@@ -37,23 +30,23 @@ fn entries_have_no_gaps_or_falling_terms() {
 #[test]
 fn entries_that_continue_the_log_are_appended() {
     let new = entries(4, &[2, 2]);
-    assert_eq!(match_log(&log(&[1, 1, 2]), NONE, at(2, 3), new.clone()), accepted(LogChange::Append(new), 5));
+    assert_eq!(match_log(&log_of_terms(&[1, 1, 2]), NONE, at(2, 3), new.clone()), accepted(LogChange::Append(new), 5));
 }
 
 #[test]
 fn missing_prev_entry_is_refused_with_hint() {
-    assert_eq!(match_log(&log(&[1, 1]), NONE, at(1, 9), Entries::new()), LogMatch::Refused { hint: at(1, 2) });
+    assert_eq!(match_log(&log_of_terms(&[1, 1]), NONE, at(1, 9), Entries::new()), LogMatch::Refused { hint: at(1, 2) });
 }
 
 #[test]
 fn conflict_hint_skips_terms_later_than_prev() {
-    let fits = match_log(&log(&[1, 1, 1, 2, 2, 2, 3, 3, 3]), NONE, at(1, 8), Entries::new());
+    let fits = match_log(&log_of_terms(&[1, 1, 1, 2, 2, 2, 3, 3, 3]), NONE, at(1, 8), Entries::new());
     assert_eq!(fits, LogMatch::Refused { hint: at(1, 3) });
 }
 
 #[test]
 fn entries_are_removed_only_on_a_real_conflict() {
-    let ours = log(&[1, 1, 2, 2]);
+    let ours = log_of_terms(&[1, 1, 2, 2]);
     let matched = match_log(&ours, NONE, at(1, 1), entries(2, &[1]));
     assert_eq!(matched, accepted(LogChange::Nothing, 2), "a late message that covers fewer entries");
     let matched = match_log(&ours, NONE, at(0, 0), entries(1, &[1, 1, 2, 2]));
@@ -63,19 +56,19 @@ fn entries_are_removed_only_on_a_real_conflict() {
 
 #[test]
 fn conflict_replaces_from_first_differing_entry() {
-    let fits = match_log(&log(&[1, 1, 2, 2]), LogIndex::new(2), at(1, 1), entries(2, &[1, 3, 3, 3]));
+    let fits = match_log(&log_of_terms(&[1, 1, 2, 2]), LogIndex::new(2), at(1, 1), entries(2, &[1, 3, 3, 3]));
     assert_eq!(fits, accepted(LogChange::Replace(entries(3, &[3, 3, 3])), 5));
 }
 
 #[test]
 fn overlapping_entries_append_only_new_suffix() {
-    let fits = match_log(&log(&[1, 1]), NONE, at(1, 1), entries(2, &[1, 1, 2]));
+    let fits = match_log(&log_of_terms(&[1, 1]), NONE, at(1, 1), entries(2, &[1, 1, 2]));
     assert_eq!(fits, accepted(LogChange::Append(entries(3, &[1, 2])), 4));
 }
 
 #[test]
 fn committed_entries_are_never_replaced() {
-    let ours = log(&[1, 1, 2, 2]);
+    let ours = log_of_terms(&[1, 1, 2, 2]);
     let commit = LogIndex::new(3);
     assert_eq!(match_log(&ours, commit, at(1, 2), entries(3, &[3])), LogMatch::ConflictsWithCommitted);
     assert_eq!(match_log(&ours, commit, at(3, 3), Entries::new()), LogMatch::ConflictsWithCommitted);

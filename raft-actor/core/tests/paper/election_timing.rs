@@ -15,10 +15,10 @@ fn setup(servers: u64, seed: u64) -> ClusterSetup {
     })
 }
 
-/// Asserts that the timeouts lie in `[t, 2t)` and are evenly distributed.
-fn assert_spread(timeouts: &[Duration]) {
+/// Asserts that the timeouts of 1000 seeds lie in `[t, 2t)` and are evenly distributed.
+fn assert_spread(timeout_of_seed: impl Fn(u64) -> Duration) {
     let mut tenths = [0_usize; 10];
-    for timeout in timeouts {
+    for timeout in (0..1000).map(timeout_of_seed) {
         let past_min =
             timeout.checked_sub(Duration::from_millis(TIMEOUT_MS)).expect("a timeout is at least the minimum");
         let tenth = past_min.as_millis() * 10 / u128::from(TIMEOUT_MS);
@@ -26,7 +26,7 @@ fn assert_spread(timeouts: &[Duration]) {
         assert!(tenth < 10, "{timeout:?} is not below twice the minimum");
         tenths[tenth] += 1;
     }
-    let fair = timeouts.len() / 10;
+    let fair = tenths.iter().sum::<usize>() / 10;
     for count in tenths {
         assert!(count > fair / 2 && count < fair * 2, "unevenly distributed over [t, 2t): {tenths:?}");
     }
@@ -35,27 +35,21 @@ fn assert_spread(timeouts: &[Duration]) {
 /// §5.2, 12: "Election timeouts are chosen randomly from a fixed interval", here for followers.
 #[test]
 fn follower_timeouts_are_randomized() {
-    let timeouts: Vec<Duration> = (0..1000)
-        .map(|seed| {
-            let lone = SingleNode::with(&setup(3, seed));
-            lone.member.next_deadline().since(lone.now)
-        })
-        .collect();
-    assert_spread(&timeouts);
+    assert_spread(|seed| {
+        let lone = SingleNode::with(&setup(3, seed));
+        lone.member.next_deadline().since(lone.now)
+    });
 }
 
 /// §5.2, 13: "Each candidate restarts its randomized election timeout at the start of an election."
 #[test]
 fn candidate_timeouts_are_randomized() {
-    let timeouts: Vec<Duration> = (0..1000)
-        .map(|seed| {
-            let mut lone = SingleNode::with(&setup(3, seed));
-            lone.become_candidate();
-            assert_eq!(lone.status().role, Role::Candidate);
-            lone.member.next_deadline().since(lone.now)
-        })
-        .collect();
-    assert_spread(&timeouts);
+    assert_spread(|seed| {
+        let mut lone = SingleNode::with(&setup(3, seed));
+        lone.become_candidate();
+        assert_eq!(lone.status().role, Role::Candidate);
+        lone.member.next_deadline().since(lone.now)
+    });
 }
 
 /// §5.2, 13: each election draws a new timeout. Otherwise two candidates that split a vote would do so again for ever.

@@ -4,6 +4,7 @@
 
 use raft_actor_core::{AppendEntriesReply, AppendOutcome, DamageId, LogIndex, Message, Round, Term};
 
+use crate::repair::with_repair_target;
 use crate::support::disk::{Disk, DiskImage};
 use crate::support::single_node::{append, matched, pre_vote, pre_vote_reply};
 use crate::support::{Cluster, ClusterSetup, SingleNode, at, entry, index, log_of_terms};
@@ -166,11 +167,7 @@ fn follower_that_lost_purged_entries_gets_a_snapshot() {
 /// messages that the follower sent.
 fn told(damage: u64) -> (SingleNode, Vec<(u64, Message)>) {
     let mut lone = SingleNode::with(&ClusterSetup::of(3).log(1, log_of_terms(&[1])));
-    let Message::AppendEntries(mut heartbeat) = append(1, at(1, 1), vec![], 0) else {
-        panic!("`append` returns an AppendEntries")
-    };
-    heartbeat.repair = Some(raft_actor_core::RepairTarget { damage: DamageId(damage), through: index(3) });
-    lone.receive(2, Message::AppendEntries(heartbeat));
+    lone.receive(2, with_repair_target(append(1, at(1, 1), vec![], 0), damage, 3));
     let sent = lone.sent();
     (lone, sent)
 }

@@ -189,9 +189,11 @@ fn damaged_node(terms: &[u64], through: u64) -> SingleNode {
 
 /// Returns a heartbeat that tells a damaged member through which index it must hold the leader's log to be repaired.
 fn target(of: u64, damage: u64, through: u64) -> Message {
-    let Message::AppendEntries(mut heartbeat) = append(of, at(0, 0), vec![], 0) else {
-        panic!("`append` returns an AppendEntries")
-    };
+    with_repair_target(append(of, at(0, 0), vec![], 0), damage, through)
+}
+
+pub(crate) fn with_repair_target(heartbeat: Message, damage: u64, through: u64) -> Message {
+    let Message::AppendEntries(mut heartbeat) = heartbeat else { panic!("only an AppendEntries has a target") };
     heartbeat.repair = Some(RepairTarget { damage: DamageId(damage), through: index(through) });
     Message::AppendEntries(heartbeat)
 }

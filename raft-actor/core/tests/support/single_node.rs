@@ -169,27 +169,14 @@ impl SingleNode {
     /// Plays follower `from`, which acknowledges all entries of an AppendEntries.
     pub fn acknowledge(&mut self, from: u64, append: &AppendEntries) {
         let durable = append.entries.last_position().unwrap_or(append.prev).index;
-        let reply = AppendEntriesReply {
-            term: append.term,
-            round: append.round,
-            outcome: AppendOutcome::Matched { durable },
-            damage: None,
-        };
-        self.receive(from, Message::AppendEntriesReply(reply));
+        self.receive(from, matched(append.term.get(), append.round.get(), durable.get()));
     }
 }
 
 /// Returns an AppendEntries whose round number is 1.
 pub fn append(in_term: u64, prev: LogPosition, entries: Vec<Entry>, commit: u64) -> Message {
-    Message::AppendEntries(AppendEntries {
-        term: term(in_term),
-        prev,
-        entries: entries.into(),
-        commit: LogIndex::new(commit),
-        round: Round::new(1),
-        rest: false,
-        repair: None,
-    })
+    let (term, entries, commit, round) = (term(in_term), entries.into(), LogIndex::new(commit), Round::new(1));
+    Message::AppendEntries(AppendEntries { term, prev, entries, commit, round, rest: false, repair: None })
 }
 
 /// Returns a heartbeat from a leader with an empty log.
@@ -219,13 +206,8 @@ pub fn pre_vote_reply(in_term: u64, granted: bool) -> Message {
 
 /// Returns a reply to AppendEntries that acknowledges the log through `durable`.
 pub fn matched(in_term: u64, round: u64, durable: u64) -> Message {
-    let outcome = AppendOutcome::Matched { durable: index(durable) };
-    Message::AppendEntriesReply(AppendEntriesReply {
-        term: term(in_term),
-        round: Round::new(round),
-        outcome,
-        damage: None,
-    })
+    let (term, round, outcome) = (term(in_term), Round::new(round), AppendOutcome::Matched { durable: index(durable) });
+    Message::AppendEntriesReply(AppendEntriesReply { term, round, outcome, damage: None })
 }
 
 /// Returns the terms of a log, for comparisons.
