@@ -145,21 +145,15 @@ async fn stream_drops_entries_overwritten_in_memory() {
     assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Unreachable));
 }
 
-/// The log is overwritten while the read from disk is in progress.
+/// The log is overwritten or truncated while the read from disk is in progress.
 #[actix_rt::test]
-async fn stream_drops_entries_overwritten_on_disk() {
-    let mut fixture = fixture();
-    fixture.stream.do_send(order(position(3, 3), position(3, 5), 1));
-    fixture.disk.send(Ok(entries(4, 4..=5))).expect("the disk is there");
-    assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Unreachable));
-}
-
-#[actix_rt::test]
-async fn stream_drops_request_beyond_log_on_disk() {
-    let mut fixture = fixture();
-    fixture.stream.do_send(order(position(3, 3), position(3, 5), 1));
-    fixture.disk.send(Ok(entries(3, 4..=4))).expect("the disk is there");
-    assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Unreachable));
+async fn stream_drops_entries_overwritten_or_missing_on_disk() {
+    for on_disk in [entries(4, 4..=5), entries(3, 4..=4)] {
+        let mut fixture = fixture();
+        fixture.stream.do_send(order(position(3, 3), position(3, 5), 1));
+        fixture.disk.send(Ok(on_disk)).expect("the disk is there");
+        assert_eq!(fixture.outcomes.recv().await, Some(StreamOutcome::Unreachable));
+    }
 }
 
 #[actix_rt::test]

@@ -185,10 +185,8 @@ fn leader_refuses_forwarded_non_commands() {
     let writes = batch.writes.expect("three of them");
     assert!(writes.commands.each().eq([plain(&"a"), plain(&"b"), plain(&"c")]));
     answer(writes.waiting, 1);
-    let mut firsts: Vec<_> = Vec::new();
-    for reply in replies.lock().expect("no panic").iter() {
-        firsts.push((reply.first, reply.outcomes.clone()));
-    }
+    let replies = replies.lock().expect("no panic");
+    let mut firsts: Vec<_> = replies.iter().map(|reply| (reply.first, reply.outcomes.clone())).collect();
     firsts.sort_by_key(|(first, _)| *first);
     assert_eq!(
         firsts,

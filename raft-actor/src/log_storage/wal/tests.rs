@@ -9,7 +9,6 @@ use tempfile::TempDir;
 use super::*;
 use crate::log_storage::contract::{self, Model, commands};
 
-mod contract_runs;
 mod corruption;
 mod directory;
 mod disk;
@@ -105,4 +104,18 @@ pub(super) fn last_index(wal: &mut Wal) -> u64 {
     let read = wal.reader().read(1.into(), LogIndex::new(1), last, u64::MAX).expect("the entries can be read");
     assert_eq!(read.last_position().map(|position| position.index).unwrap_or_default(), last);
     last.get()
+}
+
+#[test]
+fn wal_keeps_storage_contract() {
+    let directory = temporary();
+    contract::check(|place| {
+        Wal::open(directory.path().join(place.to_string()), WalOptions::default()).expect("the log opens")
+    });
+}
+
+#[test]
+fn wal_keeps_storage_contract_with_tiny_segments() {
+    let directory = temporary();
+    contract::check(|place| open(&directory.path().join(place.to_string())));
 }
