@@ -52,12 +52,12 @@ impl PollState {
     /// Returns whether the thread is busy-polling now. If so, nodes and tasks that have to be woken can be left for the
     /// busy-polling task.
     fn is_awake(&self) -> bool {
-        self.limit.is_some() && self.asleep.is_none() && self.has_turns()
+        self.limit.is_some() && self.asleep.is_none() && self.is_on_current_runtime()
     }
 
     /// Returns whether the busy-polling task belongs to the runtime that is running now, so that it gets turns between
     /// the other tasks.
-    fn has_turns(&self) -> bool {
+    fn is_on_current_runtime(&self) -> bool {
         self.runtime == current_runtime()
     }
 }
@@ -121,7 +121,7 @@ pub(crate) fn waker_inbox() -> Option<Arc<WakerInbox>> {
 pub(crate) fn accepts_waker(post: &Arc<WakerInbox>, waker: &Waker) -> bool {
     WATCH.with_borrow(|watch| {
         let is_task = watch.wakes_by.is_some_and(|vtable| std::ptr::eq(vtable, waker.vtable()));
-        is_task && Arc::ptr_eq(&watch.post, post) && watch.has_turns()
+        is_task && Arc::ptr_eq(&watch.post, post) && watch.is_on_current_runtime()
     })
 }
 
@@ -248,7 +248,7 @@ mod tests {
     }
 
     /// Polls the future once, and returns whether it wants another turn.
-    fn turn(turns: &Arc<WakeScheduler>, polling: Pin<&mut impl Future<Output = ()>>) -> bool {
+    fn poll_once(turns: &Arc<WakeScheduler>, polling: Pin<&mut impl Future<Output = ()>>) -> bool {
         let before = turns.0.load(Ordering::Relaxed);
         assert!(polling.poll(&mut Context::from_waker(&Waker::from(Arc::clone(turns)))).is_pending());
         turns.0.load(Ordering::Relaxed) > before
@@ -258,19 +258,19 @@ mod tests {
     fn request_keeps_polling_thread_awake() {
         let turns = Arc::<WakeScheduler>::default();
         let mut polling = pin!(busy_poll(Duration::from_secs(3600)));
-        assert!(!turn(&turns, polling.as_mut()), "nothing was requested yet");
+        assert!(!poll_once(&turns, polling.as_mut()), "nothing was requested yet");
         note_activity();
         assert_eq!(turns.0.load(Ordering::Relaxed), 1, "a request ends the sleep");
-        assert!((0..100).all(|_| turn(&turns, polling.as_mut())), "it looks again and again");
+        assert!((0..100).all(|_| poll_once(&turns, polling.as_mut())), "it looks again and again");
     }
 
     #[test]
     fn poller_sleeps_if_another_thread_needs_the_cpu() {
         let turns = Arc::<WakeScheduler>::default();
         let mut polling = pin!(poll_with(Duration::from_secs(3600), || false));
-        turn(&turns, polling.as_mut());
+        poll_once(&turns, polling.as_mut());
         note_activity();
-        assert!(!turn(&turns, polling.as_mut()));
+        assert!(!poll_once(&turns, polling.as_mut()));
     }
 
     #[test]
@@ -278,7 +278,7 @@ mod tests {
         let turns = Arc::<WakeScheduler>::default();
         let mut polling = pin!(busy_poll(Duration::ZERO));
         for _ in 0..3 {
-            assert!(!turn(&turns, polling.as_mut()));
+            assert!(!poll_once(&turns, polling.as_mut()));
             note_activity();
         }
         assert_eq!(turns.0.load(Ordering::Relaxed), 3);
@@ -290,9 +290,9 @@ mod tests {
         let turns = Arc::<WakeScheduler>::default();
         for _ in 0..2 {
             let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
-            assert!(!turn(&turns, polling.as_mut()));
+            assert!(!poll_once(&turns, polling.as_mut()));
             note_activity();
-            assert!(turn(&turns, polling.as_mut()));
+            assert!(poll_once(&turns, polling.as_mut()));
             drop(polling);
             note_activity();
         }
@@ -302,8 +302,8 @@ mod tests {
     fn second_poller_on_same_thread_is_idle() {
         let turns = Arc::<WakeScheduler>::default();
         let (mut first, mut second) = (pin!(busy_poll(Duration::ZERO)), pin!(busy_poll(Duration::ZERO)));
-        assert!(!turn(&turns, first.as_mut()));
-        assert!(!turn(&turns, second.as_mut()));
+        assert!(!poll_once(&turns, first.as_mut()));
+        assert!(!poll_once(&turns, second.as_mut()));
         note_activity();
         assert_eq!(turns.0.load(Ordering::Relaxed), 1);
     }
@@ -317,12 +317,12 @@ mod tests {
         wake_node(waker(), 3);
         assert_eq!(woken(), 1, "nobody would come back to it");
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
-        turn(&turns, polling.as_mut());
+        poll_once(&turns, polling.as_mut());
         note_activity();
-        turn(&turns, polling.as_mut());
+        poll_once(&turns, polling.as_mut());
         wake_node(waker(), 3);
         assert_eq!(woken(), 1, "others may ask as well");
-        turn(&turns, polling.as_mut());
+        poll_once(&turns, polling.as_mut());
         assert_eq!(woken(), 2, "they had their turns");
         wake_node(waker(), 3);
         (0..2).for_each(|_| note_activity());
@@ -337,7 +337,7 @@ mod tests {
     }
 
     /// Calls `wake_through_inbox` with this waker on another thread.
-    fn leave_elsewhere(post: &Arc<WakerInbox>, waker: Waker) {
+    fn queue_waker_from_other_thread(post: &Arc<WakerInbox>, waker: Waker) {
         std::thread::scope(|scope| {
             scope.spawn(|| wake_through_inbox(post, waker));
         });
@@ -348,23 +348,23 @@ mod tests {
         let (turns, task) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
         assert!(waker_inbox().is_none(), "nobody would fetch it");
-        turn(&turns, polling.as_mut());
+        poll_once(&turns, polling.as_mut());
         let post = waker_inbox().expect("it looks for work");
         let woken = || task.0.load(Ordering::Relaxed);
-        leave_elsewhere(&post, Waker::from(Arc::clone(&task)));
+        queue_waker_from_other_thread(&post, Waker::from(Arc::clone(&task)));
         assert_eq!(woken(), 1, "it sleeps yet");
         note_activity();
-        turn(&turns, polling.as_mut());
-        leave_elsewhere(&post, Waker::from(Arc::clone(&task)));
+        poll_once(&turns, polling.as_mut());
+        queue_waker_from_other_thread(&post, Waker::from(Arc::clone(&task)));
         assert_eq!(woken(), 1, "left for the thread");
-        turn(&turns, polling.as_mut());
+        poll_once(&turns, polling.as_mut());
         assert_eq!(woken(), 2, "and done by it");
         wake_through_inbox(&post, Waker::from(Arc::clone(&task)));
         assert_eq!(woken(), 3, "what this thread itself has to say is not left anywhere");
-        leave_elsewhere(&post, Waker::from(Arc::clone(&task)));
+        queue_waker_from_other_thread(&post, Waker::from(Arc::clone(&task)));
         drop(polling);
         assert_eq!(woken(), 4, "nobody is forgotten in the end");
-        leave_elsewhere(&post, Waker::from(Arc::clone(&task)));
+        queue_waker_from_other_thread(&post, Waker::from(Arc::clone(&task)));
         assert_eq!(woken(), 5);
     }
 
@@ -377,9 +377,9 @@ mod tests {
         let task = Waker::from(Arc::clone(&turns));
         let mut polling = Box::pin(busy_poll(Duration::from_secs(3600)));
         first.block_on(async {
-            turn(&turns, polling.as_mut());
+            poll_once(&turns, polling.as_mut());
             note_activity();
-            turn(&turns, polling.as_mut());
+            poll_once(&turns, polling.as_mut());
             assert!(polling_thread_id().is_some() && accepts_waker(&waker_inbox().expect("it looks for work"), &task));
         });
         second.block_on(async {

@@ -244,7 +244,7 @@ mod tests {
         (0..count).map(node).collect()
     }
 
-    fn woken(nodes: &[(Arc<Node>, Waker)]) -> usize {
+    fn wake_count(nodes: &[(Arc<Node>, Waker)]) -> usize {
         nodes.iter().map(|(node, _)| node.0.load(Ordering::Relaxed)).sum()
     }
 
@@ -258,13 +258,13 @@ mod tests {
         assert!(queue.as_mut().poll(&mut cx).is_pending());
         let nodes = nodes(&scheduler, 2 * WOKEN_PER_ROUND + 3);
         nodes.iter().for_each(|(_, handle)| handle.wake_by_ref());
-        assert_eq!(woken(&nodes), WOKEN_PER_ROUND);
+        assert_eq!(wake_count(&nodes), WOKEN_PER_ROUND);
         assert_eq!(host.0.load(Ordering::Relaxed), 1, "the first node that has to wait wakes the line");
         assert!(queue.as_mut().poll(&mut cx).is_pending());
-        assert_eq!(woken(&nodes), 2 * WOKEN_PER_ROUND);
+        assert_eq!(wake_count(&nodes), 2 * WOKEN_PER_ROUND);
         assert_eq!(host.0.load(Ordering::Relaxed), 2, "the line continues after all tasks on the thread had a turn");
         assert!(queue.as_mut().poll(&mut cx).is_pending());
-        assert_eq!(woken(&nodes), nodes.len());
+        assert_eq!(wake_count(&nodes), nodes.len());
         assert_eq!(host.0.load(Ordering::Relaxed), 2, "the line is empty");
     }
 
@@ -396,10 +396,10 @@ mod tests {
         let nodes = nodes(&scheduler, WOKEN_PER_ROUND + 2);
         nodes.iter().for_each(|(_, handle)| handle.wake_by_ref());
         drop(queue);
-        assert_eq!(woken(&nodes), nodes.len());
+        assert_eq!(wake_count(&nodes), nodes.len());
         nodes[0].1.wake_by_ref();
         drop(scheduler);
         nodes[1].1.wake_by_ref();
-        assert_eq!(woken(&nodes), nodes.len() + 2);
+        assert_eq!(wake_count(&nodes), nodes.len() + 2);
     }
 }

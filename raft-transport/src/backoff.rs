@@ -25,7 +25,7 @@ impl Backoff {
     }
 
     /// Sets the delay to its maximum, because the last attempt failed in a way that a quick retry would only repeat.
-    pub(crate) fn exhaust(&mut self) {
+    pub(crate) fn set_to_maximum(&mut self) {
         self.next = self.max;
     }
 
@@ -53,7 +53,7 @@ mod tests {
         }
         backoff.reset();
         assert!(backoff.next() <= min);
-        backoff.exhaust();
+        backoff.set_to_maximum();
         assert!(backoff.next() >= max / 2);
     }
 

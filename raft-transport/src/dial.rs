@@ -104,7 +104,7 @@ impl Candidate {
     }
 
     /// Returns whether `address` is the text that the caller wrote.
-    pub(crate) fn is(&self, address: &str) -> bool {
+    pub(crate) fn has_text(&self, address: &str) -> bool {
         self.given == address
     }
 }

@@ -46,7 +46,7 @@ impl Resolver {
     /// Returns the addresses of `HOST:PORT`. It waits as long as the look-up takes. Dropping the future ends the wait,
     /// but not the look-up.
     pub(crate) async fn resolve(&self, name: &str) -> io::Result<Vec<SocketAddr>> {
-        let mut lookup = self.join(name)?;
+        let mut lookup = self.join_or_start_lookup(name)?;
         let answer = lookup.wait_for(Option::is_some).await;
         match answer.as_deref() {
             Ok(Some((_, Ok(addresses)))) => Ok(addresses.clone()),
@@ -56,7 +56,7 @@ impl Resolver {
     }
 
     /// Returns the look-up of `name` that is in progress or has just ended, or starts a new one.
-    fn join(&self, name: &str) -> io::Result<watch::Receiver<Option<LookUpResult>>> {
+    fn join_or_start_lookup(&self, name: &str) -> io::Result<watch::Receiver<Option<LookUpResult>>> {
         let mut lookups = self.lookups.lock().unwrap_or_else(PoisonError::into_inner);
         lookups.retain(|_, lookup| is_usable(lookup));
         if let Some(lookup) = lookups.get(name) {
@@ -103,7 +103,7 @@ mod tests {
     const ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 7);
 
     /// Returns a look-up that answers each question only when the test says so, and a counter of the questions.
-    fn slow() -> (Resolver, mpsc::Sender<()>, Arc<AtomicUsize>) {
+    fn blocking_resolver() -> (Resolver, mpsc::Sender<()>, Arc<AtomicUsize>) {
         let (answer_now, wait) = mpsc::channel::<()>();
         let (wait, asked) = (Mutex::new(wait), Arc::new(AtomicUsize::new(0)));
         let count = Arc::clone(&asked);
@@ -119,7 +119,7 @@ mod tests {
     /// A late answer serves the next attempt.
     #[tokio::test]
     async fn lookups_of_one_name_are_shared() {
-        let (names, answer_now, asked) = slow();
+        let (names, answer_now, asked) = blocking_resolver();
         for _ in 0..100 {
             assert!(names.resolve("a:1").now_or_never().is_none(), "it waits, and gives up");
         }
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn hung_name_server_blocks_no_runtime_or_caller() {
-        let (names, answer_never, _) = slow();
+        let (names, answer_never, _) = blocking_resolver();
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async { assert!(names.resolve("a:1").now_or_never().is_none()) });
         // Dropping the runtime must not wait for the look-up, which still blocks its own thread.
@@ -145,7 +145,7 @@ mod tests {
         for name in 0..2 * LOOKUPS_MAX {
             quick.resolve(&format!("{name}:1")).await.unwrap();
         }
-        let (names, _answer_never, _) = slow();
+        let (names, _answer_never, _) = blocking_resolver();
         for name in 0..LOOKUPS_MAX {
             assert!(names.resolve(&format!("{name}:1")).now_or_never().is_none());
         }

@@ -69,7 +69,7 @@ impl SharedWriter {
 
     /// Like [`push`](Self::push), but leaves the writing to [`run`](Self::run), so that all messages until its next turn
     /// share a system call. Use this on the thread of `run`.
-    pub(crate) fn gather(&self, envelope: &Envelope) -> Result<(), PushError> {
+    pub(crate) fn push_deferred(&self, envelope: &Envelope) -> Result<(), PushError> {
         self.accept(envelope, false)
     }
 
@@ -224,7 +224,7 @@ mod tests {
     async fn gathered_messages_are_flushed_when_pipe_ends() {
         let ((pipe, mut there), mut sent, mut received) = (connected(500).await, Vec::new(), Vec::new());
         while sent.len() < 2_000 || pipe.bytes() == 0 {
-            pipe.gather(&answer(10, &mut sent)).unwrap();
+            pipe.push_deferred(&answer(10, &mut sent)).unwrap();
         }
         drop(pipe);
         there.read_to_end(&mut received).await.unwrap();
@@ -235,7 +235,7 @@ mod tests {
     async fn partial_writes_keep_message_order() {
         let ((pipe, mut there), mut sent) = (connected(usize::MAX).await, Vec::new());
         for bytes in [10, 16 << 20, 10] {
-            pipe.gather(&answer(bytes, &mut sent)).unwrap();
+            pipe.push_deferred(&answer(bytes, &mut sent)).unwrap();
             pipe.push(&answer(10, &mut sent)).unwrap();
         }
         let mut received = vec![0; sent.len()];

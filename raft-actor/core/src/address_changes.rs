@@ -64,7 +64,7 @@ mod tests {
     use super::*;
     use crate::testing::{configuration, id};
 
-    fn moved(n: u64, to: &str, left: &[&str]) -> MovedServer {
+    fn moved_server(n: u64, to: &str, left: &[&str]) -> MovedServer {
         MovedServer {
             id: id(n),
             address: to.to_owned(),
@@ -72,7 +72,11 @@ mod tests {
         }
     }
 
-    fn recorded(moves: &mut AddressChanges, configuration: &Configuration, seconds: u64) -> Vec<(u64, String)> {
+    fn recorded_addresses(
+        moves: &mut AddressChanges,
+        configuration: &Configuration,
+        seconds: u64,
+    ) -> Vec<(u64, String)> {
         let membership = moves.next_record(configuration, Time::from_millis(seconds * 1_000));
         assert!(
             membership
@@ -85,13 +89,17 @@ mod tests {
     #[test]
     fn new_address_is_recorded_only_if_old_one_fails() {
         let (mut moves, members) = (AddressChanges::default(), configuration(1..=3));
-        moves.insert(moved(2, "new", &["n2", "older"]));
-        moves.insert(moved(3, "proxy", &["another"]));
-        moves.insert(moved(4, "stranger", &["n4"]));
-        assert_eq!(recorded(&mut moves, &members, 1), [(2, "new".to_owned())], "n3 still works, and 4 is no member");
+        moves.insert(moved_server(2, "new", &["n2", "older"]));
+        moves.insert(moved_server(3, "proxy", &["another"]));
+        moves.insert(moved_server(4, "stranger", &["n4"]));
+        assert_eq!(
+            recorded_addresses(&mut moves, &members, 1),
+            [(2, "new".to_owned())],
+            "n3 still works, and 4 is no member"
+        );
         let mut changed = members;
         changed.addresses.insert(id(2), "new".to_owned());
-        assert_eq!(recorded(&mut moves, &changed, 100), []);
+        assert_eq!(recorded_addresses(&mut moves, &changed, 100), []);
         assert!(moves.is_empty(), "nothing is left to do");
     }
 
@@ -100,8 +108,8 @@ mod tests {
         let (mut moves, mut members, mut entries) = (AddressChanges::default(), configuration(1..=3), 0);
         for second in 0..600 {
             let (before, now) = (members.addresses[&id(2)].clone(), format!("place {second}"));
-            moves.insert(moved(2, &now, &[&before]));
-            if recorded(&mut moves, &members, second) == [(2, now.clone())] {
+            moves.insert(moved_server(2, &now, &[&before]));
+            if recorded_addresses(&mut moves, &members, second) == [(2, now.clone())] {
                 members.addresses.insert(id(2), now);
                 entries += 1;
             }
@@ -112,8 +120,8 @@ mod tests {
     #[test]
     fn member_gone_again_keeps_recorded_address() {
         let mut moves = AddressChanges::default();
-        moves.insert(moved(2, "new", &["n2"]));
+        moves.insert(moved_server(2, "new", &["n2"]));
         moves.remove(id(2));
-        assert_eq!(recorded(&mut moves, &configuration(1..=3), 1), []);
+        assert_eq!(recorded_addresses(&mut moves, &configuration(1..=3), 1), []);
     }
 }

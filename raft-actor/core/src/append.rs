@@ -71,10 +71,10 @@ pub(crate) fn match_log(log: &Log, commit: LogIndex, prev: LogPosition, entries:
     // Below the log's base (the last purged entry), `prev` cannot be compared. Entries there are committed, so every
     // correct leader has the same ones.
     if prev.index >= log.base().index && !log.contains(prev) {
-        return refuse(log, commit, prev);
+        return conflict_with_hint(log, commit, prev);
     }
     let verified = entries.last_position().map_or(prev.index, |last| last.index);
-    let Some(first_new) = first_not_in(log, &entries) else {
+    let Some(first_new) = first_missing_entry(log, &entries) else {
         return LogMatch::Accepted { change: LogChange::Nothing, verified };
     };
     if first_new.index <= commit {
@@ -88,7 +88,7 @@ pub(crate) fn match_log(log: &Log, commit: LogIndex, prev: LogPosition, entries:
     LogMatch::Accepted { change, verified }
 }
 
-fn refuse(log: &Log, commit: LogIndex, prev: LogPosition) -> LogMatch {
+fn conflict_with_hint(log: &Log, commit: LogIndex, prev: LogPosition) -> LogMatch {
     if prev.index <= commit {
         return LogMatch::ConflictsWithCommitted;
     }
@@ -99,7 +99,7 @@ fn refuse(log: &Log, commit: LogIndex, prev: LogPosition) -> LogMatch {
 }
 
 /// Returns the term and index of the first of `entries` that `log` does not hold.
-fn first_not_in(log: &Log, entries: &Entries) -> Option<LogPosition> {
+fn first_missing_entry(log: &Log, entries: &Entries) -> Option<LogPosition> {
     let last = log.last().index;
     if entries.first_index()? > last {
         return entries.first_position();

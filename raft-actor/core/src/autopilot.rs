@@ -150,7 +150,7 @@ impl Autopilot {
         } else if self.term != raft.term() {
             Time::ZERO
         } else {
-            self.looked_at.after(interval(raft.settings()))
+            self.looked_at.after(check_interval(raft.settings()))
         }
     }
 
@@ -174,7 +174,7 @@ impl Autopilot {
             return Some(with_addresses);
         }
         match &configuration.wish {
-            Some(wish) if self.is_active(configuration) => self.revise(configuration, wish, waiting),
+            Some(wish) if self.is_active(configuration) => self.revise_pending_change(configuration, wish, waiting),
             Some(_) => None,
             None => self.next_change(configuration, waiting),
         }
@@ -193,7 +193,7 @@ impl Autopilot {
         };
         // While the group is quiescent, the hosts of its members show that they are alive.
         self.presence = if raft.is_quiescent() { Presence::default() } else { presence };
-        let passed = now.since(since).min(interval(raft.settings()) * 2);
+        let passed = now.since(since).min(check_interval(raft.settings()) * 2);
         let before = std::mem::take(&mut self.absences);
         for (id, peer) in raft.peers() {
             let is_heard = raft.is_quiescent() || peer.last_contact.is_some_and(|at| at >= since);
@@ -202,8 +202,8 @@ impl Autopilot {
         }
         let (last, configuration) = (raft.log().last().index, raft.log().configuration());
         let future = raft.peers().filter(|(id, _)| configuration.future_voters().any(|future| future == *id));
-        self.attempts.measure(future.map(|(id, peer)| (id, last.since(peer.matched))), passed);
-        self.attempts.forget(&configuration.voters);
+        self.attempts.record_progress(future.map(|(id, peer)| (id, last.since(peer.matched))), passed);
+        self.attempts.forget_promoted(&configuration.voters);
         true
     }
 
@@ -217,16 +217,17 @@ impl Autopilot {
         let mut spares: Vec<&WaitingServer> =
             waiting.iter().filter(|server| !configuration.is_member(server.id)).collect();
         spares.retain(|server| self.attempts.is_due(server.id));
-        spares.sort_by_key(|server| self.attempts.failures(server.id));
+        spares.sort_by_key(|server| self.attempts.failure_count(server.id));
         let returning = spares.iter().find(|server| self.former_voters.contains(&server.id));
-        let returned = returning.and_then(|server| self.allowed(configuration, with_voter(configuration, server)));
+        let returned =
+            returning.and_then(|server| self.change_if_safe(configuration, with_voter(configuration, server)));
         returned
-            .or_else(|| self.repair(configuration, waiting, spares.first().copied()))
-            .or_else(|| self.addition(configuration, spares.first()?))
+            .or_else(|| self.change_for_failed_voter(configuration, waiting, spares.first().copied()))
+            .or_else(|| self.change_adding_server(configuration, spares.first()?))
     }
 
     /// Returns the change that removes a voter with a new disk, or else the one in which `spare` replaces a voter.
-    fn repair(
+    fn change_for_failed_voter(
         &self,
         configuration: &Configuration,
         waiting: &[WaitingServer],
@@ -239,10 +240,10 @@ impl Autopilot {
             None => (with_voter(configuration, spare?), self.voter_to_replace(configuration, waiting)?),
         };
         next.voters.remove(&leaving);
-        self.allowed(configuration, next)
+        self.change_if_safe(configuration, next)
     }
 
-    fn addition(&self, configuration: &Configuration, server: &WaitingServer) -> Option<Membership> {
+    fn change_adding_server(&self, configuration: &Configuration, server: &WaitingServer) -> Option<Membership> {
         let is_silent = |id: &NodeId| !self.silent_for(*id).is_zero();
         if !self.rules.adds_servers
             || (self.rules.replaces_after.is_some() && configuration.voters.iter().any(is_silent))
@@ -250,7 +251,7 @@ impl Autopilot {
             return None;
         }
         if configuration.voters.len() < VOTERS_MAX {
-            return self.allowed(configuration, with_voter(configuration, server));
+            return self.change_if_safe(configuration, with_voter(configuration, server));
         }
         let mut next = members_of(configuration).address(server.id, &server.address);
         next.learners.insert(server.id);
@@ -259,7 +260,7 @@ impl Autopilot {
         (answering > configuration.voters.len() / 2).then_some(next)
     }
 
-    fn allowed(&self, configuration: &Configuration, next: Membership) -> Option<Membership> {
+    fn change_if_safe(&self, configuration: &Configuration, next: Membership) -> Option<Membership> {
         let outcome = self.presence.allows_change(configuration, &next.voters, ChangeOrigin::Automatic);
         (outcome == Some(Ok(()))).then_some(next)
     }
@@ -278,7 +279,7 @@ impl Autopilot {
     }
 
     /// Returns the membership that should take the place of a change which waits for future voters, if any.
-    fn revise(
+    fn revise_pending_change(
         &mut self,
         configuration: &Configuration,
         wish: &TargetMembership,
@@ -290,9 +291,10 @@ impl Autopilot {
             return Some(without_future_voters(configuration, wish, &future));
         }
         // A server that has failed before is no reason to hurry, or two slow ones would displace each other for ever.
-        let is_untried = |id| !configuration.is_member(id) && self.attempts.failures(id) == 0;
-        let is_urgent =
-            self.repair(configuration, waiting, waiting.iter().find(|server| is_untried(server.id))).is_some();
+        let is_untried = |id| !configuration.is_member(id) && self.attempts.failure_count(id) == 0;
+        let is_urgent = self
+            .change_for_failed_voter(configuration, waiting, waiting.iter().find(|server| is_untried(server.id)))
+            .is_some();
         let patience = |id| match (is_urgent, is_automatic) {
             (true, _) => STALL_TIMEOUT_MIN,
             (false, true) => self.attempts.stall_timeout(id),
@@ -301,14 +303,14 @@ impl Autopilot {
         let stuck: Vec<NodeId> =
             future.iter().copied().filter(|id| self.attempts.stalled_for(*id) >= patience(*id)).collect();
         if !stuck.is_empty() {
-            stuck.iter().for_each(|id| self.attempts.failed(*id));
+            stuck.iter().for_each(|id| self.attempts.record_failure(*id));
             return Some(without_future_voters(configuration, wish, &stuck));
         }
         let is_addition =
             wish.voters.is_superset(&configuration.voters) && self.former_voters.is_disjoint(&wish.voters);
         let gone = self.voter_to_replace(configuration, waiting).filter(|_| is_automatic && is_addition)?;
         let voters = wish.voters.iter().copied().filter(|id| *id != gone);
-        self.allowed(configuration, Membership::of_voters(voters).learners(wish.learners.iter().copied()))
+        self.change_if_safe(configuration, Membership::of_voters(voters).learners(wish.learners.iter().copied()))
     }
 }
 
@@ -333,7 +335,7 @@ fn without_future_voters(configuration: &Configuration, wish: &TargetMembership,
 
 /// Returns the time between two checks of the membership. In that time, the leader hears from every member that
 /// answers.
-fn interval(settings: &Settings) -> Duration {
+fn check_interval(settings: &Settings) -> Duration {
     POLL_INTERVAL.max(settings.election_timeout_min())
 }
 

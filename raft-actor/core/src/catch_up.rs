@@ -28,7 +28,7 @@ impl CatchUp {
 
     /// Records that the peer holds the log through `matched`. If that ends the current catch-up round, the next one
     /// begins, with a log that now ends at `last`.
-    pub(crate) fn reached(&mut self, matched: LogIndex, last: LogIndex, now: Time, timeout: Duration) {
+    pub(crate) fn record_match_index(&mut self, matched: LogIndex, last: LogIndex, now: Time, timeout: Duration) {
         if matched >= self.end {
             *self = Self { end: last, began_at: now, is_quick: now.since(self.began_at) < timeout };
         }
@@ -58,11 +58,11 @@ mod tests {
     #[test]
     fn peer_slow_only_in_first_round_catches_up() {
         let mut rounds = CatchUp::begin(index(1_000), at_ms(0));
-        rounds.reached(index(999), index(1_400), at_ms(500), TIMEOUT);
+        rounds.record_match_index(index(999), index(1_400), at_ms(500), TIMEOUT);
         assert!(!rounds.keeps_up(at_ms(500), TIMEOUT), "the first round has not ended");
-        rounds.reached(index(1_000), index(1_500), at_ms(900), TIMEOUT);
+        rounds.record_match_index(index(1_000), index(1_500), at_ms(900), TIMEOUT);
         assert!(!rounds.keeps_up(at_ms(900), TIMEOUT), "the first round took too long");
-        rounds.reached(index(1_500), index(1_510), at_ms(950), TIMEOUT);
+        rounds.record_match_index(index(1_500), index(1_510), at_ms(950), TIMEOUT);
         assert!(rounds.keeps_up(at_ms(950), TIMEOUT));
         assert!(!rounds.keeps_up(at_ms(1_050), TIMEOUT), "the current round already takes too long");
     }
@@ -72,7 +72,7 @@ mod tests {
         let mut rounds = CatchUp::begin(index(10), at_ms(0));
         for round in 1..50 {
             let now = at_ms(round * 100);
-            rounds.reached(index(round * 10), index(round * 10 + 10), now, TIMEOUT);
+            rounds.record_match_index(index(round * 10), index(round * 10 + 10), now, TIMEOUT);
             assert!(!rounds.keeps_up(now, TIMEOUT));
         }
     }

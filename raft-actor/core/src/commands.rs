@@ -251,7 +251,7 @@ impl CommandPacker {
             return self.copy(&command);
         }
         self.close();
-        let end = place(command.len());
+        let end = offset_as_u32(command.len());
         self.done.runs.push(CommandRun::new(command, vec![end]));
     }
 
@@ -266,7 +266,7 @@ impl CommandPacker {
             self.ends.reserve(self.came_lately);
         }
         self.bytes.extend_from_slice(command);
-        self.ends.push(place(self.bytes.len()));
+        self.ends.push(offset_as_u32(self.bytes.len()));
     }
 
     /// Returns all commands that were added since the last call.
@@ -284,7 +284,7 @@ impl CommandPacker {
     }
 }
 
-fn place(bytes: usize) -> u32 {
+fn offset_as_u32(bytes: usize) -> u32 {
     u32::try_from(bytes).expect("commands and messages are limited to far less than 4 GiB")
 }
 

@@ -92,7 +92,7 @@ impl CommonState {
         let quorum = Quorum::of(start.log.configuration());
         let election_timer = ElectionTimer::new(start.seed, &start.settings, start.now);
         // Entries that a snapshot covers are committed.
-        let commit = start.applied.max(start.log.base().index).max(compaction.covered().index);
+        let commit = start.applied.max(start.log.base().index).max(compaction.snapshot_position().index);
         let mut common = Self {
             id: start.id,
             settings: start.settings,
@@ -132,7 +132,7 @@ impl CommonState {
 
     /// Makes the election timer expire at once if this member is the only voter.
     pub(crate) fn expire_timer_if_alone(&mut self) {
-        if self.has_suffrage() && self.quorum.is_only(self.id) {
+        if self.has_suffrage() && self.quorum.is_only_voter(self.id) {
             self.election_timer.expire(self.now);
         }
     }
@@ -223,7 +223,7 @@ impl CommonState {
         self.leader_of_term
     }
 
-    pub(crate) fn verified(&self) -> LogIndex {
+    pub(crate) fn verified_index(&self) -> LogIndex {
         self.verified
     }
 
@@ -251,7 +251,7 @@ impl CommonState {
         // The repair target referred to the previous leader's log. The next leader may still truncate those entries.
         self.repair_target = None;
         self.leader_heard = None;
-        self.wait_from(None);
+        self.restart_silence_timer(None);
         self.election_timer.randomize();
     }
 
@@ -270,13 +270,13 @@ impl CommonState {
         self.leader_of_term = Some(leader);
         self.leader_heard = Some(self.now);
         self.promised_at = self.now;
-        self.wait_from((leader != self.id).then_some(self.now));
+        self.restart_silence_timer((leader != self.id).then_some(self.now));
         self.election_timer.restart(self.now);
     }
 
     /// Ends the current wait for a message of the leader and records how long it was. The next wait begins at `time`,
     /// if given.
-    pub(crate) fn wait_from(&mut self, time: Option<Time>) {
+    pub(crate) fn restart_silence_timer(&mut self, time: Option<Time>) {
         if let Some(since) = std::mem::replace(&mut self.waits_since, time) {
             self.longest_silence = self.longest_silence.max(self.now.since(since));
         }
@@ -296,7 +296,7 @@ impl CommonState {
     /// Handles the end of the leader's process. The leader no longer counts as alive, and this member campaigns soon,
     /// unless another member is elected first. If leases are allowed, the member keeps its lease promise and waits as
     /// usual (dissertation 6.4.1).
-    pub(crate) fn miss_leader(&mut self) {
+    pub(crate) fn on_leader_exit(&mut self) {
         if self.log.configuration().lease_reads.is_some() {
             return self.forget_leader();
         }
@@ -418,7 +418,7 @@ impl CommonState {
 
     /// Purges the log up to and including `through`, if it is not purged that far yet.
     pub(crate) fn purge(&mut self, through: LogIndex, effects: &mut Effects) {
-        let covered = self.compaction.covered().index;
+        let covered = self.compaction.snapshot_position().index;
         assert!(through <= covered, "cannot purge {through}: the snapshot ends at {covered}");
         if through > self.log.base().index {
             self.log.purge(through);
@@ -466,7 +466,7 @@ impl CommonState {
     /// Updates the voters. A server always uses the latest configuration in its log, committed or not (§6).
     fn follow_configuration(&mut self) {
         let configuration = self.log.configuration();
-        if !self.quorum.is_of(configuration) {
+        if !self.quorum.matches_configuration(configuration) {
             self.quorum = Quorum::of(configuration);
         }
     }
@@ -514,7 +514,7 @@ impl CommonState {
         self.send(to, Message::AppendEntriesReply(reply), effects);
     }
 
-    pub(crate) fn ignore(&mut self, reason: Ignored) {
+    pub(crate) fn count_ignored(&mut self, reason: Ignored) {
         self.ignored.add(reason);
     }
 }

@@ -34,11 +34,11 @@ impl Compaction {
     }
 
     /// Returns the last entry that the newest snapshot covers.
-    pub(crate) fn covered(&self) -> LogPosition {
+    pub(crate) fn snapshot_position(&self) -> LogPosition {
         self.snapshot.as_ref().map_or(LogPosition::ZERO, |snapshot| snapshot.position)
     }
 
-    pub(crate) fn is_taking(&self) -> bool {
+    pub(crate) fn is_taking_snapshot(&self) -> bool {
         self.is_taking
     }
 
@@ -48,26 +48,26 @@ impl Compaction {
         let (entries, bytes) = (applied.since(self.counted_from), log.bytes_between(self.counted_from, applied));
         let has_enough = (reaches(entries, settings.snapshot_entries) && bytes >= self.counted_bytes_min)
             || reaches(bytes, settings.snapshot_bytes);
-        has_enough && self.may_take(applied)
+        has_enough && self.may_take_snapshot(applied)
     }
 
     /// Returns whether the entries applied since the newest snapshot have too few bytes to justify another one, however
     /// many they are. A failed snapshot does not restart this count.
     pub(crate) fn is_postponed(&self, settings: &Settings, log: &Log, applied: LogIndex) -> bool {
-        let bytes = log.bytes_between(self.covered().index, applied);
+        let bytes = log.bytes_between(self.snapshot_position().index, applied);
         bytes < self.counted_bytes_min && (settings.snapshot_bytes == 0 || bytes < settings.snapshot_bytes)
     }
 
     /// Returns whether a snapshot may be taken now: it would cover more than the newest one, and no other is in
     /// progress.
-    pub(crate) fn may_take(&self, applied: LogIndex) -> bool {
-        !self.is_taking && applied > self.covered().index
+    pub(crate) fn may_take_snapshot(&self, applied: LogIndex) -> bool {
+        !self.is_taking && applied > self.snapshot_position().index
     }
 
     /// Returns whether a snapshot taken now could replace the newest one, which can no longer be read: it would cover
     /// at least the same entries, and no other snapshot is in progress.
-    pub(crate) fn may_replace(&self, applied: LogIndex) -> bool {
-        !self.is_taking && self.snapshot.is_some() && applied >= self.covered().index
+    pub(crate) fn may_replace_snapshot(&self, applied: LogIndex) -> bool {
+        !self.is_taking && self.snapshot.is_some() && applied >= self.snapshot_position().index
     }
 
     /// Records that a snapshot was ordered.
@@ -89,7 +89,7 @@ impl Compaction {
     /// Records a durable snapshot. Returns whether it covers more than the one before; otherwise nothing changes.
     pub(crate) fn record_snapshot(&mut self, snapshot: SnapshotMeta) -> bool {
         let position = snapshot.position;
-        let is_newer = position.index > self.covered().index;
+        let is_newer = position.index > self.snapshot_position().index;
         if is_newer {
             self.counted_from = self.counted_from.max(position.index);
             self.snapshot = Some(snapshot);

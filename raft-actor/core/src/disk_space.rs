@@ -64,7 +64,7 @@ impl SpaceState {
     }
 
     /// Records that entries are stored.
-    pub(crate) fn store(&mut self, entries: &Entries) {
+    pub(crate) fn record_stored(&mut self, entries: &Entries) {
         if self.room == DiskSpace::Full {
             self.allowance_bytes = self.allowance_bytes.saturating_sub(entries.size_bytes());
         }

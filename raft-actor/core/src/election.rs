@@ -82,7 +82,7 @@ impl ElectionTimer {
     }
 
     /// Returns when the current timeout began.
-    pub(crate) fn started(&self) -> Time {
+    pub(crate) fn started_at(&self) -> Time {
         let timeout_us = u64::try_from(self.timeout.as_micros()).unwrap_or(u64::MAX);
         Time::from_micros(self.deadline.as_micros().saturating_sub(timeout_us))
     }

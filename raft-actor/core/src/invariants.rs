@@ -55,14 +55,14 @@ impl CheckedState {
     pub(crate) fn of(raft: &Raft) -> Self {
         let (common, log) = (&raft.common, raft.common.log());
         let commit_term = log.term_at(common.commit()).unwrap_or_default();
-        let snapshot = common.compaction.covered();
+        let snapshot = common.compaction.snapshot_position();
         Self {
             id: common.id,
             role: raft.role(),
             hard_state: common.outbox.hard_state(),
             hard_state_durable: common.outbox.hard_state_durable(),
             pledge: common.last_acked_upper_bound(),
-            ordered: common.outbox.ordered(),
+            ordered: common.outbox.last_write_seq(),
             persisted: common.outbox.persisted_through(),
             base: log.base(),
             snapshot,
@@ -100,7 +100,7 @@ pub(crate) fn check(before: &CheckedState, raft: &Raft, effects: &[Effect]) -> R
     check_effects(&after, effects)?;
     check_handover(&after, raft, effects)?;
     if cfg!(debug_assertions) {
-        check_again_from_scratch(before, &after, raft)?;
+        recheck_from_scratch(before, &after, raft)?;
     }
     Ok(after)
 }
@@ -306,7 +306,7 @@ fn check_handover(now: &CheckedState, raft: &Raft, effects: &[Effect]) -> Result
 }
 
 /// Checks that are too expensive to run after every step in production.
-fn check_again_from_scratch(before: &CheckedState, now: &CheckedState, raft: &Raft) -> Result<(), String> {
+fn recheck_from_scratch(before: &CheckedState, now: &CheckedState, raft: &Raft) -> Result<(), String> {
     let configuration = raft.log().configuration();
     // A server always uses the latest configuration in its log (§6).
     let Configuration { voters, voters_outgoing, learners, .. } = configuration;
@@ -324,7 +324,7 @@ fn check_again_from_scratch(before: &CheckedState, now: &CheckedState, raft: &Ra
         let serves_members_only = leader.peers().all(|(peer, _)| sets.iter().any(|set| set.contains(&peer)));
         ensure!(serves_all_others && serves_members_only, served(), now.id, configuration);
         for (peer, progress) in leader.peers() {
-            if let Some(violation) = progress.violation(now.last.index) {
+            if let Some(violation) = progress.broken_invariant(now.last.index) {
                 return Err(format!("peer {peer}: {violation}"));
             }
         }

@@ -121,7 +121,7 @@ impl LogClock {
             | Message::RequestVoteReply(_) => false,
         };
         let reading = ClockReading { time: self.at(now), valid_through: self.valid_through };
-        (is_due && self.unrecorded(now) >= SEND_READING_AFTER).then_some(reading)
+        (is_due && self.unrecorded_time(now) >= SEND_READING_AFTER).then_some(reading)
     }
 
     /// Adopts another member's reading, if it is valid here and this member has counted less.
@@ -148,7 +148,7 @@ impl LogClock {
     pub fn must_record(&self, shuts_down: bool, now: Time) -> bool {
         let idle = self.recorded.saturating_sub(self.idle_since);
         let interval = if shuts_down { RECORD_AT_SHUTDOWN_AFTER } else { RECORD_AFTER.max(idle) };
-        self.may_stamp() && self.unrecorded(now) >= interval
+        self.may_stamp() && self.unrecorded_time(now) >= interval
     }
 
     /// This leader has appended an entry that only holds this time.
@@ -164,7 +164,7 @@ impl LogClock {
         if self.noop.is_some() { self.count.saturating_add(now.since(self.counted_at)) } else { self.count }
     }
 
-    fn unrecorded(&self, now: Time) -> Duration {
+    fn unrecorded_time(&self, now: Time) -> Duration {
         self.at(now).saturating_sub(self.recorded)
     }
 }

@@ -48,12 +48,12 @@ pub fn role(role: Role) -> &'static str {
     }
 }
 
-fn leader(leader: Option<NodeId>) -> String {
+fn format_leader(leader: Option<NodeId>) -> String {
     leader.map_or_else(|| "leader unknown".to_owned(), |id| format!("leader n{id}"))
 }
 
 /// Formats entries as their positions: `[5@3 6@3]`, or `[5@3..9@3]` for more than three of one term.
-fn positions(entries: &Entries) -> String {
+fn format_positions(entries: &Entries) -> String {
     let all: Vec<_> = entries.positions().collect();
     match all.as_slice() {
         [first, .., last] if all.len() > 3 && first.term == last.term => format!("[{first}..{last}]"),
@@ -76,7 +76,7 @@ pub fn message(own: Term, message: &Message) -> String {
         Message::AppendEntries(m) => {
             let rest = if m.rest { " rest" } else { "" };
             let whole = m.repair.map(|target| format!(" whole at {}", target.through)).unwrap_or_default();
-            format!(" prev={} {} commit={} {}{rest}{whole}", m.prev, positions(&m.entries), m.commit, m.round)
+            format!(" prev={} {} commit={} {}{rest}{whole}", m.prev, format_positions(&m.entries), m.commit, m.round)
         }
         Message::AppendEntriesReply(m) => {
             let damaged = if m.damage.is_some() { " damaged" } else { "" };
@@ -88,7 +88,9 @@ pub fn message(own: Term, message: &Message) -> String {
                 AppendOutcome::Stale => format!(" stale {}{damaged}", m.round),
             }
         }
-        Message::InstallSnapshot(m) => format!(" through={} {} {}", m.snapshot.position, members(&m.snapshot), m.round),
+        Message::InstallSnapshot(m) => {
+            format!(" through={} {} {}", m.snapshot.position, format_members(&m.snapshot), m.round)
+        }
         Message::TimeoutNow(_) => String::new(),
     };
     format!("{}{other_term}{details}", message.name())
@@ -103,8 +105,8 @@ fn write(hard_state: Option<HardState>, log: Option<&LogWrite>) -> String {
     }
     match log {
         None => {}
-        Some(LogWrite::Append(entries)) => words.push(format!("append {}", positions(entries))),
-        Some(LogWrite::Replace(entries)) => words.push(format!("replace {}", positions(entries))),
+        Some(LogWrite::Append(entries)) => words.push(format!("append {}", format_positions(entries))),
+        Some(LogWrite::Replace(entries)) => words.push(format!("replace {}", format_positions(entries))),
         Some(LogWrite::Reset { to }) => words.push(format!("reset to {to}")),
         Some(LogWrite::Purge { through }) => words.push(format!("purge through {through}")),
     }
@@ -123,7 +125,7 @@ pub fn effect(before: &Moment, after: &Moment, effect: &Effect) -> Option<String
         Effect::Proposed { id, outcome } => Some(match outcome {
             ProposalOutcome::Appended { first } => format!("{who} proposal {} appended at {first}", id.0),
             ProposalOutcome::NotLeader { leader: known } => {
-                format!("{who} proposal {} refused, {}", id.0, leader(*known))
+                format!("{who} proposal {} refused, {}", id.0, format_leader(*known))
             }
             ProposalOutcome::Overloaded => format!("{who} proposal {} refused, overloaded", id.0),
             ProposalOutcome::HandingOver => format!("{who} proposal {} refused, handing over", id.0),
@@ -131,7 +133,7 @@ pub fn effect(before: &Moment, after: &Moment, effect: &Effect) -> Option<String
         Effect::MembershipChange { id, outcome } => Some(match outcome {
             Ok(at) => format!("{who} change {} appended at {at}", id.0),
             Err(MembershipRefusal::NotLeader { leader: known }) => {
-                format!("{who} change {} refused, {}", id.0, leader(*known))
+                format!("{who} change {} refused, {}", id.0, format_leader(*known))
             }
             Err(refusal) => format!("{who} change {} refused, {refusal}", id.0),
         }),
@@ -144,12 +146,14 @@ pub fn effect(before: &Moment, after: &Moment, effect: &Effect) -> Option<String
             }
             TransferOutcome::TimedOut => format!("{who} transfer {} timed out", id.0),
             TransferOutcome::Refused(TransferRefusal::NotLeader { leader: known }) => {
-                format!("{who} transfer {} refused, {}", id.0, leader(*known))
+                format!("{who} transfer {} refused, {}", id.0, format_leader(*known))
             }
             TransferOutcome::Refused(refusal) => format!("{who} transfer {} refused, {refusal}", id.0),
         }),
         Effect::ReadReady { id, index } => Some(format!("{who} read {} may be served at {index}", id.0)),
-        Effect::ReadRefused { id, leader: known } => Some(format!("{who} read {} refused, {}", id.0, leader(*known))),
+        Effect::ReadRefused { id, leader: known } => {
+            Some(format!("{who} read {} refused, {}", id.0, format_leader(*known)))
+        }
         Effect::RoleChanged { role: new, term, leader: known, noop } => {
             let known = match (new, known) {
                 (Role::Follower | Role::Learner, Some(id)) => format!(" of n{id}"),
@@ -164,7 +168,7 @@ pub fn effect(before: &Moment, after: &Moment, effect: &Effect) -> Option<String
             Some(format!("{who} orders its snapshot through {} for n{} {}", order.position, order.peer, order.round))
         }
         Effect::InstallSnapshot(snapshot) => {
-            Some(format!("{who} installs the snapshot through {} {}", snapshot.position, members(snapshot)))
+            Some(format!("{who} installs the snapshot through {} {}", snapshot.position, format_members(snapshot)))
         }
         Effect::DropSnapshot { position } => Some(format!("{who} drops the snapshot through {position}")),
         Effect::Halt { violation } => Some(format!("{who} halts: {violation}")),
@@ -175,7 +179,7 @@ pub fn effect(before: &Moment, after: &Moment, effect: &Effect) -> Option<String
 }
 
 /// Formats the members in a snapshot and the position of their configuration: `(n1,n2 of 4@2)`.
-fn members(snapshot: &SnapshotMeta) -> String {
+fn format_members(snapshot: &SnapshotMeta) -> String {
     format!("({} of {})", members_of(&snapshot.configuration, ","), snapshot.configured_at)
 }
 

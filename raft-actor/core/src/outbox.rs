@@ -103,7 +103,7 @@ impl Outbox {
         self.durable
     }
 
-    pub(crate) fn ordered(&self) -> WriteSeq {
+    pub(crate) fn last_write_seq(&self) -> WriteSeq {
         self.ordered
     }
 
@@ -189,7 +189,7 @@ impl Outbox {
             self.durable = self.durable.max(write.through);
             self.hard_state_durable = write.hard_state.unwrap_or(self.hard_state_durable);
         }
-        self.release(effects);
+        self.release_messages(effects);
         Ok(())
     }
 
@@ -213,13 +213,13 @@ impl Outbox {
         if after <= self.persisted {
             effects.push(Effect::Send { to, message });
         } else {
-            self.hold(HeldMessage { after, to, message });
+            self.hold_message(HeldMessage { after, to, message });
         }
     }
 
     /// Holds a message back. At most one message of each kind is kept per receiver and write, so that a peer that
     /// repeats its requests costs no memory.
-    fn hold(&mut self, new: HeldMessage) {
+    fn hold_message(&mut self, new: HeldMessage) {
         let replaces =
             |old: &HeldMessage| old.to == new.to && old.after == new.after && is_same_kind(&old.message, &new.message);
         if let Some(old) = self.held.iter_mut().rev().find(|old| replaces(old)) {
@@ -230,7 +230,7 @@ impl Outbox {
         // If there is no space left, the message is dropped, as if the network had lost it.
     }
 
-    fn release(&mut self, effects: &mut Effects) {
+    fn release_messages(&mut self, effects: &mut Effects) {
         if self.held.is_empty() {
             return;
         }

@@ -168,7 +168,7 @@ impl Presence {
             let cannot_vote = |id| absence(id).filter(|absence| absence.prevents_changes());
             return Some(has_majority(voters, cannot_vote).and(has_majority(&current.voters, cannot_vote)));
         }
-        self.decided(has_majority(voters, absence).and(before))
+        self.outcome_if_final(has_majority(voters, absence).and(before))
     }
 
     /// Returns whether the group keeps a majority while `stopped` does not run, or `None` while that depends on answers
@@ -183,7 +183,7 @@ impl Presence {
             // These voters do not need the member. Their answers show that this leader still knows the members.
             false => has_majority(voters, |id| self.absence(id).filter(|absence| *absence == Absence::Silent)),
         };
-        self.decided(in_force.into_iter().flat_map(Configuration::voter_sets).try_for_each(keeps_majority))
+        self.outcome_if_final(in_force.into_iter().flat_map(Configuration::voter_sets).try_for_each(keeps_majority))
     }
 
     /// Returns whether a member has had all the time to answer, and has not.
@@ -200,7 +200,7 @@ impl Presence {
         self.is_over || self.absent.values().all(|absence| *absence == Absence::Full)
     }
 
-    fn decided(&self, outcome: Result<(), Shortfall>) -> Option<Result<(), Shortfall>> {
+    fn outcome_if_final(&self, outcome: Result<(), Shortfall>) -> Option<Result<(), Shortfall>> {
         (outcome.is_ok() || self.is_complete()).then_some(outcome)
     }
 }

@@ -172,7 +172,7 @@ impl Progress {
         self.next = guess.next();
         // Ignore the replies to all messages sent so far, because the peer may have sent them before it lost entries.
         self.joined_after = last_round;
-        self.enter(PeerState::Probe, last_round);
+        self.enter_state(PeerState::Probe, last_round);
     }
 
     /// Records that the peer durably holds the log through `durable` and reports no damage. Returns whether this
@@ -210,7 +210,7 @@ impl Progress {
         let prev_index = self.next.prev();
         if prev_index < log.base().index && !self.unreachable && self.state != PeerState::Snapshot {
             // The entries that the peer needs are purged, so it needs a snapshot (§7).
-            self.enter(PeerState::Snapshot, self.state_since);
+            self.enter_state(PeerState::Snapshot, self.state_since);
         }
         if self.next > log.last().index || !self.has_capacity(settings, now) {
             return None;
@@ -264,7 +264,7 @@ impl Progress {
     }
 
     /// Records that `batch` was sent in message number `round`.
-    pub(crate) fn sent(&mut self, batch: &AppendBatch, round: Round, now: Time) {
+    pub(crate) fn record_sent(&mut self, batch: &AppendBatch, round: Round, now: Time) {
         let AppendBatch { prev, through, bytes } = *batch;
         self.inflight.push_back(InflightAppend {
             round,
@@ -289,7 +289,7 @@ impl Progress {
     /// Records the peer's reply to message number `round`: its log matches the leader's through `durable`, and is
     /// durable there. `last_round` is the number of the last message sent to any peer. Returns whether `matched`
     /// changed.
-    pub(crate) fn acknowledged(
+    pub(crate) fn record_ack(
         &mut self,
         durable: LogIndex,
         round: Round,
@@ -312,7 +312,7 @@ impl Progress {
         while self.inflight.front().is_some_and(|oldest| oldest.through <= self.matched) {
             let done = self.inflight.pop_front().expect("just seen");
             self.inflight_bytes -= done.bytes;
-            self.measure(now.since(done.sent_at));
+            self.record_round_trip(now.since(done.sent_at));
         }
         has_moved
     }
@@ -322,7 +322,7 @@ impl Progress {
         if self.matched >= log.base().index {
             // This leader's log still holds all entries that the peer lacks, so send entries again. The peer got this
             // far with the snapshot or, if this reply is late, with entries.
-            self.enter(PeerState::Replicate, last_round);
+            self.enter_state(PeerState::Replicate, last_round);
         } else if self.snapshot.is_some_and(|sent| round >= sent.round && (has_moved || self.matched >= sent.covered)) {
             // The peer still lacks purged entries, so it needs another snapshot. Either it has installed this one, and
             // the log was purged beyond it meanwhile. Or it has installed an older one, and may have dropped this one.
@@ -346,13 +346,13 @@ impl Progress {
         }
     }
 
-    fn measure(&mut self, sample: Duration) {
+    fn record_round_trip(&mut self, sample: Duration) {
         self.round_trip = if self.round_trip.is_zero() { sample } else { (self.round_trip * 7 + sample) / 8 };
     }
 
     /// Records the peer's reply to message number `round`: it has no entry at `refused` that matches the leader's.
     /// `last_round` is the number of the last message sent to any peer.
-    pub(crate) fn refused(
+    pub(crate) fn record_refusal(
         &mut self,
         refused: LogIndex,
         hint: LogPosition,
@@ -368,23 +368,23 @@ impl Progress {
         let candidate = log.last_index_at_most(hint.term, hint.index);
         self.next = candidate.index.max(self.matched).next();
         let is_compacted = hint.index < log.base().index && self.matched < log.base().index;
-        self.enter(if is_compacted { PeerState::Snapshot } else { PeerState::Probe }, last_round);
+        self.enter_state(if is_compacted { PeerState::Snapshot } else { PeerState::Probe }, last_round);
         OnReject::Used
     }
 
     /// Records that the messages in flight are lost.
-    pub(crate) fn unreachable(&mut self, last_round: Round) {
+    pub(crate) fn mark_unreachable(&mut self, last_round: Round) {
         self.next = match self.state {
             // The peer has neither confirmed nor refuted the guess where the logs agree, so keep it. `matched` may
             // still be zero, and starting there would send the whole log to a peer that may already have it.
             PeerState::Probe => self.inflight.front().map_or(self.next, |probe| probe.prev.next()),
             PeerState::Replicate | PeerState::Snapshot => self.matched.next(),
         };
-        self.enter(PeerState::Probe, last_round);
+        self.enter_state(PeerState::Probe, last_round);
         self.unreachable = true;
     }
 
-    fn enter(&mut self, state: PeerState, last_round: Round) {
+    fn enter_state(&mut self, state: PeerState, last_round: Round) {
         self.state = state;
         self.state_since = last_round;
         self.snapshot = None;
@@ -407,7 +407,7 @@ impl Progress {
     }
 
     /// Returns a description of this state if its values contradict each other. Only the invariants call this.
-    pub(crate) fn violation(&self, last: LogIndex) -> Option<String> {
+    pub(crate) fn broken_invariant(&self, last: LogIndex) -> Option<String> {
         let bytes: u64 = self.inflight.iter().map(|inflight| inflight.bytes).sum();
         let is_sound = self.matched < self.next
             && self.matched <= last

@@ -36,11 +36,11 @@ impl Quorum {
     }
 
     /// Returns whether these are the voters of `configuration`.
-    pub(crate) fn is_of(&self, configuration: &Configuration) -> bool {
+    pub(crate) fn matches_configuration(&self, configuration: &Configuration) -> bool {
         self.voters.iter().eq(&configuration.voters) && self.voters_outgoing.iter().eq(&configuration.voters_outgoing)
     }
 
-    fn sets(&self) -> impl Iterator<Item = &[NodeId]> {
+    fn voter_sets(&self) -> impl Iterator<Item = &[NodeId]> {
         [self.voters.as_slice(), self.voters_outgoing.as_slice()].into_iter().filter(|set| !set.is_empty())
     }
 
@@ -51,16 +51,16 @@ impl Quorum {
 
     /// Returns whether there are no voters, so that nothing can be decided.
     pub(crate) fn is_empty(&self) -> bool {
-        self.sets().next().is_none()
+        self.voter_sets().next().is_none()
     }
 
     pub(crate) fn contains(&self, id: NodeId) -> bool {
-        self.sets().any(|set| set.contains(&id))
+        self.voter_sets().any(|set| set.contains(&id))
     }
 
     /// Returns whether `id` is the only voter.
-    pub(crate) fn is_only(&self, id: NodeId) -> bool {
-        !self.is_empty() && self.sets().all(|set| set == [id])
+    pub(crate) fn is_only_voter(&self, id: NodeId) -> bool {
+        !self.is_empty() && self.voter_sets().all(|set| set == [id])
     }
 
     /// Returns every voter once, the voters of the newer set first.
@@ -71,14 +71,14 @@ impl Quorum {
 
     /// Returns the highest value that a majority of every set has reached, or `None` without voters.
     pub(crate) fn quorum_value<T: Copy + Ord>(&self, value_of: impl Fn(NodeId) -> T) -> Option<T> {
-        self.sets().map(|set| majority_reached(set, &value_of)).min()
+        self.voter_sets().map(|set| majority_reached(set, &value_of)).min()
     }
 
     /// Returns the state of a vote. `vote_of` returns whether a voter granted its vote, or `None` if it has not
     /// answered.
     pub(crate) fn vote_result(&self, vote_of: impl Fn(NodeId) -> Option<bool>) -> VoteResult {
         let mut result = if self.is_empty() { VoteResult::Lost } else { VoteResult::Won };
-        for set in self.sets() {
+        for set in self.voter_sets() {
             let majority = set.len() / 2 + 1;
             let granted = set.iter().filter(|id| vote_of(**id) == Some(true)).count();
             let denied = set.iter().filter(|id| vote_of(**id) == Some(false)).count();

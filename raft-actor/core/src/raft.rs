@@ -258,13 +258,13 @@ impl Raft {
             Input::SnapshotFailed => common.compaction.snapshot_failed(common.applied),
             Input::SnapshotInstalled(position) => self.snapshot_installed(position, effects)?,
             Input::Unreachable(peer) => match &mut self.role {
-                RoleState::Leader(leader) => leader.unreachable(peer),
+                RoleState::Leader(leader) => leader.on_peer_unreachable(peer),
                 // Only a leader sends entries, so this report is about an earlier leadership of this member.
                 RoleState::Follower(_) | RoleState::Candidate(_) => {}
             },
             Input::HungUp(host) => match &mut self.role {
                 RoleState::Follower(follower) => follower.on_peer_exit(host, common),
-                RoleState::Leader(leader) => leader.unreachable(host),
+                RoleState::Leader(leader) => leader.on_peer_unreachable(host),
                 // A candidate already asks for votes, so it does not matter that the process of a leader has ended.
                 RoleState::Candidate(_) => {}
             },
@@ -323,7 +323,7 @@ impl Raft {
     /// Applies the rules that are the same in all roles: which messages are dropped, and which terms count (§5.1).
     fn receive_message(&mut self, from: NodeId, message: Message, effects: &mut Effects) {
         if let Err(reason) = self.validate_message(from, &message) {
-            self.common.ignore(reason);
+            self.common.count_ignored(reason);
             return;
         }
         let (theirs, ours) = (message.term(), self.common.term());
@@ -359,10 +359,10 @@ impl Raft {
                     return self.common.reply_append(from, install.round, AppendOutcome::Stale, effects);
                 }
                 Message::RequestVoteReply(_) | Message::AppendEntriesReply(_) => {
-                    return self.common.ignore(Ignored::StaleReply);
+                    return self.common.count_ignored(Ignored::StaleReply);
                 }
                 // A later term has begun, perhaps because an earlier copy of this message made this member campaign.
-                Message::TimeoutNow(_) => return self.common.ignore(Ignored::UntimelyTimeoutNow),
+                Message::TimeoutNow(_) => return self.common.count_ignored(Ignored::UntimelyTimeoutNow),
             }
         }
         let transition = self.role.dispatch(&mut self.common, from, message, effects);
@@ -487,7 +487,7 @@ impl Raft {
 
     fn role_report(&self) -> RoleReport {
         let noop = match &self.role {
-            RoleState::Leader(leader) => Some(leader.noop()),
+            RoleState::Leader(leader) => Some(leader.noop_index()),
             RoleState::Follower(_) | RoleState::Candidate(_) => None,
         };
         RoleReport { role: self.role(), term: self.term(), leader: self.leader(), noop }

@@ -78,14 +78,14 @@ impl ReadIndex {
 mod tests {
     use super::*;
 
-    fn arrive(reads: &mut ReadIndex, id: u64, last_round: u64) {
+    fn add_read_after_round(reads: &mut ReadIndex, id: u64, last_round: u64) {
         reads.add_read(ReadId(id), LogIndex::new(7), Round::new(last_round));
     }
 
     #[test]
     fn only_a_later_round_confirms_a_read() {
         let mut reads = ReadIndex::default();
-        arrive(&mut reads, 1, 4);
+        add_read_after_round(&mut reads, 1, 4);
         assert_eq!(reads.take_confirmed(Round::new(4)), None, "round 4 was sent before the read arrived");
         assert_eq!(reads.take_confirmed(Round::new(5)), Some((ReadId(1), LogIndex::new(7))));
         assert_eq!(reads.take_confirmed(Round::new(5)), None, "a read is confirmed only once");
@@ -94,13 +94,13 @@ mod tests {
     #[test]
     fn reads_batch_while_a_round_is_in_flight() {
         let mut reads = ReadIndex::default();
-        arrive(&mut reads, 1, 4);
+        add_read_after_round(&mut reads, 1, 4);
         assert!(reads.wants_round(Round::new(4)), "no heartbeat is in flight");
         reads.round_started(Round::new(5));
         reads.mark_read_round();
         assert!(!reads.wants_round(Round::new(4)), "round 5 will confirm the read");
-        arrive(&mut reads, 2, 6);
-        arrive(&mut reads, 3, 6);
+        add_read_after_round(&mut reads, 2, 6);
+        add_read_after_round(&mut reads, 3, 6);
         assert!(!reads.wants_round(Round::new(4)), "further reads wait until round 5 is answered");
         assert!(reads.wants_round(Round::new(5)));
         reads.round_started(Round::new(7));
@@ -113,7 +113,7 @@ mod tests {
     fn read_does_not_wait_for_heartbeat_in_flight() {
         let mut reads = ReadIndex::default();
         reads.round_started(Round::new(5));
-        arrive(&mut reads, 1, 6);
+        add_read_after_round(&mut reads, 1, 6);
         assert!(reads.wants_round(Round::new(4)), "rounds 5 and 6 were sent before the read arrived");
         reads.round_started(Round::new(7));
         assert!(!reads.wants_round(Round::new(4)), "round 7 will confirm the read, whatever it was sent for");
@@ -122,8 +122,8 @@ mod tests {
     #[test]
     fn all_waiting_reads_are_refused_at_once() {
         let mut reads = ReadIndex::default();
-        arrive(&mut reads, 1, 4);
-        arrive(&mut reads, 2, 4);
+        add_read_after_round(&mut reads, 1, 4);
+        add_read_after_round(&mut reads, 2, 4);
         assert_eq!(reads.refuse_all().collect::<Vec<_>>(), [ReadId(1), ReadId(2)]);
         assert_eq!(reads.take_confirmed(Round::new(9)), None);
     }

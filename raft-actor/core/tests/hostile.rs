@@ -113,7 +113,7 @@ impl MessageForger {
     }
 
     /// Passes the server an ordinary local input that may come at any time, such as a request of a client.
-    fn ordinary(&mut self, lone: &mut SingleNode, number: u64) {
+    fn send_local_input(&mut self, lone: &mut SingleNode, number: u64) {
         match self.rng.random_range(0..7) {
             6 => lone.input(Input::Committed { term: self.term(lone), through: self.index(lone) }),
             5 => {
@@ -134,7 +134,7 @@ impl MessageForger {
     }
 }
 
-fn committed(lone: &SingleNode) -> Vec<LogPosition> {
+fn committed_positions(lone: &SingleNode) -> Vec<LogPosition> {
     let commit = usize::try_from(lone.status().commit.get()).expect("a short log");
     lone.log()[..commit].to_vec()
 }
@@ -147,15 +147,19 @@ fn no_message_can_halt_a_server() {
         let setup = ClusterSetup::of(3).seed(seed).log(1, log_of_terms(&[1, 1, 2]));
         let mut lone = SingleNode::with(&setup);
         for number in 0..300 {
-            let before = committed(&lone);
+            let before = committed_positions(&lone);
             lone.member.disk.held = liar.rng.random_bool(0.5);
             if liar.rng.random_bool(0.15) {
-                liar.ordinary(&mut lone, number);
+                liar.send_local_input(&mut lone, number);
             } else {
                 let message = liar.message(&lone);
                 lone.receive(liar.rng.random_range(0..5), message);
             }
-            assert_eq!(committed(&lone)[..before.len()], before, "seed {seed}: committed entries never change");
+            assert_eq!(
+                committed_positions(&lone)[..before.len()],
+                before,
+                "seed {seed}: committed entries never change"
+            );
             match lone.status().role {
                 Role::Follower | Role::Learner => roles[0] += 1,
                 Role::Candidate => roles[1] += 1,
@@ -203,7 +207,7 @@ fn odd_configuration_does_not_halt_leader() {
                 lone.receive(voter, matched(status.term.get(), number, status.last.index.get()));
             }
             leaders += u32::from(lone.status().role == Role::Leader);
-            liar.ordinary(&mut lone, number);
+            liar.send_local_input(&mut lone, number);
         }
     }
     assert!(leaders > 1000, "the server led only {leaders} times");

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-fn package() -> &'static Path {
+fn package_directory() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn document() -> String {
-    let path = package().join("../../docs/internals/PROTOCOL.md");
+fn protocol_page() -> String {
+    let path = package_directory().join("../../docs/internals/PROTOCOL.md");
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
@@ -18,7 +18,7 @@ const OUTSIDE: [&str; 3] = ["raft-actor/", "raft-transport/", "tests/tests/"];
 
 /// Returns the files named between backticks, with the function if there is one: `file.rs:function`, `file.rs`,
 /// `name.story`.
-fn places(document: &str) -> BTreeSet<(PathBuf, Option<String>)> {
+fn code_references(document: &str) -> BTreeSet<(PathBuf, Option<String>)> {
     let quoted = document.split('`').skip(1).step_by(2);
     let named = quoted.filter_map(|quoted| {
         let (file, item) = quoted.split_once(':').map_or((quoted, None), |(file, item)| (file, Some(item.to_owned())));
@@ -36,7 +36,7 @@ fn places(document: &str) -> BTreeSet<(PathBuf, Option<String>)> {
 }
 
 /// Returns whether a Rust file contains the function or, for `Handle<M>`, the handler.
-fn has(text: &str, item: &str) -> bool {
+fn defines_item(text: &str, item: &str) -> bool {
     if item.starts_with("Handle<") {
         return text.contains(&format!("impl {item} for "));
     }
@@ -46,13 +46,13 @@ fn has(text: &str, item: &str) -> bool {
 
 #[test]
 fn protocol_page_names_only_existing_code() {
-    let places = places(&document());
+    let places = code_references(&protocol_page());
     assert!(places.len() > 80, "the document names only {} places", places.len());
     for (file, item) in places {
-        let path = package().join(&file);
+        let path = package_directory().join(&file);
         let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
         if let Some(item) = item {
-            assert!(has(&text, &item), "{} has no `{item}`", file.display());
+            assert!(defines_item(&text, &item), "{} has no `{item}`", file.display());
         }
     }
 }
@@ -60,7 +60,7 @@ fn protocol_page_names_only_existing_code() {
 /// The doc comments of the tests number the sentences of the paper. No number is missing.
 #[test]
 fn every_sentence_of_the_paper_has_a_test() {
-    let folder = package().join("tests/paper");
+    let folder = package_directory().join("tests/paper");
     let files = std::fs::read_dir(&folder).expect("the tests of the paper are part of the package");
     let texts = files.map(|file| std::fs::read_to_string(file.expect("a readable folder").path()).expect("a text"));
     let text: String = texts.collect();
@@ -72,7 +72,8 @@ fn every_sentence_of_the_paper_has_a_test() {
 /// The document does not list the stories, so each of them has to say which rule it shows.
 #[test]
 fn every_story_begins_with_a_comment() {
-    let files = std::fs::read_dir(package().join("tests/stories")).expect("the stories are part of the package");
+    let files =
+        std::fs::read_dir(package_directory().join("tests/stories")).expect("the stories are part of the package");
     for path in files.map(|file| file.expect("a readable folder").path()) {
         let is_story = path.extension().is_some_and(|extension| extension == "story");
         let text = std::fs::read_to_string(&path).expect("a text");

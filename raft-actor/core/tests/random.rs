@@ -87,12 +87,12 @@ fn run_seed_to_idle(default: Range<u64>, faults: fn(&mut FaultyCluster), end: fn
 
 #[test]
 fn cluster_heals_after_faults_without_writes() {
-    run_seed_to_idle(0..40, FaultyCluster::run_faults, FaultyCluster::idle);
+    run_seed_to_idle(0..40, FaultyCluster::run_faults, FaultyCluster::run_without_requests);
 }
 
 #[test]
 fn damaged_member_is_repaired_without_writes() {
-    run_seed_to_idle(0..60, FaultyCluster::run_faults_with_damage, FaultyCluster::idle);
+    run_seed_to_idle(0..60, FaultyCluster::run_faults_with_damage, FaultyCluster::run_without_requests);
 }
 
 #[test]

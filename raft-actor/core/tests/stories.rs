@@ -12,12 +12,12 @@ mod script;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-fn folder() -> PathBuf {
+fn stories_directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stories")
 }
 
 fn run_story(name: &str) {
-    let path = folder().join(name).with_extension("story");
+    let path = stories_directory().join(name).with_extension("story");
     let written = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let told = script::run(name, &written);
     if std::env::var_os("UPDATE_STORIES").is_some() {
@@ -43,7 +43,7 @@ macro_rules! stories {
         #[test]
         fn every_story_file_has_a_test() {
             let told: BTreeSet<String> = [$(stringify!($name).to_owned()),*].into();
-            let files = std::fs::read_dir(folder()).expect("the stories are part of the package");
+            let files = std::fs::read_dir(stories_directory()).expect("the stories are part of the package");
             let names = files.filter_map(|file| {
                 let path = file.expect("a readable folder").path();
                 let is_story = path.extension().is_some_and(|extension| extension == "story");

@@ -118,7 +118,7 @@ const NO_SERVER: NodeId = NodeId::new(0);
 impl World {
     /// Applies an action of the user and handles its immediate consequences. Returns an error message for the user if
     /// the action is not possible now.
-    pub(crate) fn act(&mut self, action: &Action) -> Result<(), String> {
+    pub(crate) fn apply_action(&mut self, action: &Action) -> Result<(), String> {
         self.scene.iter_mut().for_each(|playback| playback.is_taken_over = true);
         let done = self.begin_action(action);
         self.run_due_events();
@@ -139,29 +139,29 @@ impl World {
     fn execute(&mut self, action: &Action) -> Result<(), String> {
         match action {
             Action::Stop { server } => {
-                let id = self.running(*server)?;
+                let id = self.running_server(*server)?;
                 self.stop(id);
             }
             Action::Resume { server } => {
-                let id = self.existing(*server)?;
+                let id = self.existing_server(*server)?;
                 if self.core(id).is_some() {
                     return Err(format!("S{id} runs already."));
                 }
                 self.start(id);
             }
             Action::Restart { server } => {
-                let id = self.running(*server)?;
+                let id = self.running_server(*server)?;
                 self.stop(id);
                 self.start(id);
             }
             Action::TimeOut { server } => {
-                let id = self.awake(*server)?;
+                let id = self.unpaused_server(*server)?;
                 let ends =
                     self.election_deadline(id).ok_or_else(|| format!("S{id} leads, so it has no election timer."))?;
                 self.set_forward(id, ends);
             }
             Action::LoseDisk { server } => {
-                let id = self.existing(*server)?;
+                let id = self.existing_server(*server)?;
                 if self.core(id).is_some() {
                     self.stop(id);
                 }
@@ -169,18 +169,20 @@ impl World {
                 self.start(id);
             }
             Action::Pause { server } => {
-                let id = self.awake(*server)?;
+                let id = self.unpaused_server(*server)?;
                 self.servers.get_mut(&id).into_iter().for_each(|server| server.paused_inputs = Some(Vec::new()));
             }
             Action::Unpause { server } => {
-                let id = self.existing(*server)?;
+                let id = self.existing_server(*server)?;
                 let paused_inputs = self.servers.get_mut(&id).and_then(|server| server.paused_inputs.take());
                 let missed = paused_inputs.ok_or_else(|| format!("S{id} does not hang."))?;
                 missed.into_iter().for_each(|input| drop(self.give_input(id, input)));
             }
-            Action::Request { command, client, server } => self.request(command.as_ref(), *client, *server)?,
+            Action::Request { command, client, server } => {
+                self.send_client_request(command.as_ref(), *client, *server)?
+            }
             Action::Drop { message } => {
-                if !self.network.lose(LossReason::Dropped, |packet| packet.id == *message) {
+                if !self.network.drop_packets(LossReason::Dropped, |packet| packet.id == *message) {
                     return Err("That message is not on its way.".to_owned());
                 }
             }
@@ -189,28 +191,28 @@ impl World {
                 self.network.loss_permille = *permille;
             }
             Action::Cut { from, to } => {
-                let link = self.link(*from, *to)?;
+                let link = self.link_ends(*from, *to)?;
                 self.network.cut(link);
             }
             Action::Heal { from, to } => {
-                let link = self.link(*from, *to)?;
+                let link = self.link_ends(*from, *to)?;
                 self.network.link(link).is_cut = false;
             }
             Action::Partition { groups } => self.partition(groups)?,
             Action::HealAll {} => self.network.heal(),
             Action::LinkDelay { from, to, us } => {
-                let link = self.link(*from, *to)?;
+                let link = self.link_ends(*from, *to)?;
                 check_delay(*us)?;
                 self.network.link(link).delay_us = Some(*us).filter(|us| *us != self.settings.one_way_us);
             }
             Action::DiskDelay { server, us } => {
-                let id = self.existing(*server)?;
+                let id = self.existing_server(*server)?;
                 check_disk_delay(*us)?;
                 let delay_us = Some(*us).filter(|us| *us != self.settings.disk_us);
                 self.servers.get_mut(&id).into_iter().for_each(|server| server.disk.delay_us = delay_us);
             }
             Action::ClockRate { server, permille } => {
-                let (id, now_us) = (self.existing(*server)?, self.now_us);
+                let (id, now_us) = (self.existing_server(*server)?, self.now_us);
                 if !(100..=10_000).contains(permille) {
                     return Err("A clock runs at a tenth to ten times of its rate: 100 to 10 000.".to_owned());
                 }
@@ -221,18 +223,18 @@ impl World {
                 let new = self.ids().last().map_or(0, |id| id.get()) + 1;
                 let leader = self.leader_or_error()?;
                 let members = self.core(leader).map(|core| core.log().configuration().clone()).unwrap_or_default();
-                let mut voters = numbers(&members.voters);
+                let mut voters = id_numbers(&members.voters);
                 voters.insert(new);
-                self.change_membership(&voters, &numbers(&members.learners))?;
+                self.change_membership(&voters, &id_numbers(&members.learners))?;
             }
             Action::Transfer { to } => {
                 let leader = self.leader_or_error()?;
-                let to = to.map(|to| self.existing(to)).transpose()?;
+                let to = to.map(|to| self.existing_server(to)).transpose()?;
                 let id = self.next_request_id();
                 self.give_input(leader, Input::TransferLeadership { id, to }).map_or(Ok(()), Err)?;
             }
             Action::Snapshot { server } => {
-                let id = self.awake(*server)?;
+                let id = self.unpaused_server(*server)?;
                 self.give_input(id, Input::TakeSnapshot);
                 if self.core(id).is_some_and(|core| !core.is_taking_snapshot()) {
                     return Err(format!("S{id} has applied nothing since its last snapshot."));
@@ -255,24 +257,24 @@ impl World {
 
     // ---- servers that an action names ----
 
-    fn existing(&self, server: u64) -> Result<NodeId, String> {
+    fn existing_server(&self, server: u64) -> Result<NodeId, String> {
         let id = NodeId::new(server);
         if self.servers.get(&id).is_some() { Ok(id) } else { Err(format!("There is no server {server}.")) }
     }
 
-    fn running(&self, server: u64) -> Result<NodeId, String> {
-        let id = self.existing(server)?;
+    fn running_server(&self, server: u64) -> Result<NodeId, String> {
+        let id = self.existing_server(server)?;
         if self.core(id).is_some() { Ok(id) } else { Err(format!("S{id} does not run.")) }
     }
 
-    fn awake(&self, server: u64) -> Result<NodeId, String> {
-        let id = self.running(server)?;
+    fn unpaused_server(&self, server: u64) -> Result<NodeId, String> {
+        let id = self.running_server(server)?;
         let hangs = self.servers.get(&id).is_some_and(|server| server.paused_inputs.is_some());
         if hangs { Err(format!("S{id} hangs.")) } else { Ok(id) }
     }
 
-    fn link(&self, from: u64, to: u64) -> Result<(NodeId, NodeId), String> {
-        let link = (self.existing(from)?, self.existing(to)?);
+    fn link_ends(&self, from: u64, to: u64) -> Result<(NodeId, NodeId), String> {
+        let link = (self.existing_server(from)?, self.existing_server(to)?);
         if from == to { Err("A link connects two servers.".to_owned()) } else { Ok(link) }
     }
 
@@ -282,14 +284,21 @@ impl World {
 
     // ---- larger actions ----
 
-    fn request(&mut self, command: Option<&Command>, client: Option<u64>, server: Option<u64>) -> Result<(), String> {
+    fn send_client_request(
+        &mut self,
+        command: Option<&Command>,
+        client: Option<u64>,
+        server: Option<u64>,
+    ) -> Result<(), String> {
         let client = match client {
             Some(client) if !(1..=CLIENTS_MAX).contains(&client) => {
                 return Err(format!("Clients have the numbers 1 to {CLIENTS_MAX}."));
             }
-            Some(client) if self.clients.waits(client) => return Err(format!("Client {client} waits for an answer.")),
+            Some(client) if self.clients.is_waiting(client) => {
+                return Err(format!("Client {client} waits for an answer."));
+            }
             Some(client) => client,
-            None => self.clients.idle()?,
+            None => self.clients.idle_client()?,
         };
         let command = match command {
             Some(command) => command.clone(),
@@ -297,10 +306,10 @@ impl World {
         };
         command.check()?;
         let (asked, is_bound) = match server {
-            Some(server) => (self.existing(server)?, true),
+            Some(server) => (self.existing_server(server)?, true),
             None => (self.leader_or_error()?, false),
         };
-        self.clients.begin(self.now_us, client, command, asked, is_bound);
+        self.clients.begin_command(self.now_us, client, command, asked, is_bound);
         Ok(())
     }
 
@@ -308,7 +317,7 @@ impl World {
         let mut group_of: SmallMap<NodeId, usize> = SmallMap::default();
         for (group, servers) in groups.iter().enumerate() {
             for server in servers {
-                if group_of.insert(self.existing(*server)?, group).is_some() {
+                if group_of.insert(self.existing_server(*server)?, group).is_some() {
                     return Err(format!("S{server} stands in two groups."));
                 }
             }
@@ -397,14 +406,14 @@ impl World {
         let now_us = self.now_us;
         let ends = self.election_deadline(id);
         if let (Some(server), Some(ends)) = (self.servers.get_mut(&id), ends) {
-            let by_us = by_us.saturating_mul(server.clock.permille()) / 1000;
+            let by_us = by_us.saturating_mul(server.clock.rate_permille()) / 1000;
             let shown_us = server.clock.read(now_us).as_micros().saturating_add(by_us);
             server.clock.set_forward(now_us, Time::from_micros(shown_us).min(ends));
         }
     }
 }
 
-fn numbers(ids: &BTreeSet<NodeId>) -> BTreeSet<u64> {
+fn id_numbers(ids: &BTreeSet<NodeId>) -> BTreeSet<u64> {
     let mut numbers = BTreeSet::new();
     for id in ids {
         numbers.insert(id.get());

@@ -85,13 +85,13 @@ pub(crate) struct Clients {
 
 impl Clients {
     /// Returns the first client that waits for no answer, or a new one.
-    pub(crate) fn idle(&self) -> Result<u64, String> {
+    pub(crate) fn idle_client(&self) -> Result<u64, String> {
         let new = (1..=CLIENTS_MAX).find(|id| self.all.get(id).is_none_or(|client| client.waiting.is_none()));
         new.ok_or_else(|| format!("All {CLIENTS_MAX} clients wait for an answer."))
     }
 
     /// Returns whether a client waits for an answer.
-    pub(crate) fn waits(&self, id: u64) -> bool {
+    pub(crate) fn is_waiting(&self, id: u64) -> bool {
         self.all.get(&id).is_some_and(|client| client.waiting.is_some())
     }
 
@@ -102,7 +102,7 @@ impl Clients {
     }
 
     /// Gives a client a command to send.
-    pub(crate) fn begin(&mut self, now_us: u64, id: u64, command: Command, server: NodeId, is_bound: bool) {
+    pub(crate) fn begin_command(&mut self, now_us: u64, id: u64, command: Command, server: NodeId, is_bound: bool) {
         let client = self.all.entry(id);
         client.sequence += 1;
         client.waiting = Some(PendingCommand::new(now_us, command, server, is_bound));
@@ -205,7 +205,7 @@ impl Client {
         let at = usize::try_from(random.below(3)).unwrap_or(0);
         let key = KEYS.get(at).copied().unwrap_or("x").to_owned();
         self.sequence += 1;
-        let is_read = random.happens(300);
+        let is_read = random.chance_permille(300);
         let command = if is_read { Command::Get(key) } else { Command::Set(key, self.sequence.to_string()) };
         self.waiting = Some(PendingCommand::new(now_us, command, server, false));
     }

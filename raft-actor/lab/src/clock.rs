@@ -20,7 +20,7 @@ impl Clock {
         Self { set_at_us: 0, shown_us: FIRST_READING_US, permille: 1000 }
     }
 
-    pub(crate) fn permille(&self) -> u64 {
+    pub(crate) fn rate_permille(&self) -> u64 {
         self.permille
     }
 

@@ -134,19 +134,19 @@ impl Disk {
     /// Opens the disk for a server that starts. `first` is the configuration before the first entry. If the server
     /// crashed between storing a snapshot and resetting its log, resets the log now.
     pub(crate) fn open(&mut self, first: &Configuration) -> Log {
-        let log = shape(&self.durable, first);
+        let log = log_metadata(&self.durable, first);
         match LogAtStart::of(&log, self.snapshot.as_ref().map(|snapshot| &snapshot.meta)) {
             LogAtStart::Continues | LogAtStart::BeginsAboveSnapshot => log,
             LogAtStart::LacksSnapshot { reset_to } => {
                 (self.durable.base, self.durable.entries) = (reset_to, Vec::new());
                 self.written = self.durable.clone();
-                shape(&self.durable, first)
+                log_metadata(&self.durable, first)
             }
         }
     }
 }
 
-fn shape(image: &DiskImage, first: &Configuration) -> Log {
+fn log_metadata(image: &DiskImage, first: &Configuration) -> Log {
     // After a purge, the log no longer holds the configuration. The snapshot does.
     let first = if image.base == LogPosition::ZERO { first.clone() } else { Configuration::default() };
     let mut log = Log::new(image.base, first);

@@ -216,12 +216,12 @@ impl Clone for EventLog {
 }
 
 impl EventLog {
-    pub(crate) fn is_on(&self) -> bool {
+    pub(crate) fn is_collecting(&self) -> bool {
         self.events.is_some()
     }
 
     /// Starts or stops collecting events.
-    pub(crate) fn collect(&mut self, is_on: bool) {
+    pub(crate) fn set_collecting(&mut self, is_on: bool) {
         self.events = is_on.then(Vec::new);
     }
 

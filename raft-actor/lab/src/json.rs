@@ -39,7 +39,7 @@ pub(crate) trait FromJson: Sized {
 }
 
 /// Returns the two elements of a JSON list, or `None` if the value is not a list of two.
-pub(crate) fn pair(value: Value) -> Option<[Value; 2]> {
+pub(crate) fn as_pair(value: Value) -> Option<[Value; 2]> {
     if let Value::List(all) = value { all.try_into().ok() } else { None }
 }
 
@@ -62,7 +62,7 @@ impl ObjectFields {
     /// Removes the field `name` from the JSON object and returns its value as a `T`.
     pub(crate) fn take<T: FromJson>(&mut self, name: &str) -> Result<T, String> {
         match self.find(name) {
-            Some(value) => T::from_json(value).map_err(|why| explain(name, T::WHAT, &why)),
+            Some(value) => T::from_json(value).map_err(|why| field_error(name, T::WHAT, &why)),
             None => T::left_out().ok_or_else(|| format!("\"{name}\" is missing.")),
         }
     }
@@ -81,7 +81,7 @@ impl ObjectFields {
     }
 }
 
-fn explain(name: &str, what: &str, why: &str) -> String {
+fn field_error(name: &str, what: &str, why: &str) -> String {
     if why.is_empty() { format!("\"{name}\" is {what}.") } else { why.to_owned() }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use raft_actor_core::{Configuration, Entry, LogIndex, LogPosition, Payload, SnapshotMeta};
 use serde::Serialize;
 
-use crate::json::{FromJson, ObjectFields, Value, pair};
+use crate::json::{FromJson, ObjectFields, Value, as_pair};
 use crate::random::{HASH_START, hash};
 use crate::small_map::SmallMap;
 
@@ -58,7 +58,7 @@ impl FromJson for Setting {
     const WHAT: &'static str = "a key and a value: two texts";
 
     fn from_json(value: Value) -> Result<Self, String> {
-        let [key, value] = pair(value).ok_or_else(String::new)?;
+        let [key, value] = as_pair(value).ok_or_else(String::new)?;
         Ok(Self(String::from_json(key)?, String::from_json(value)?))
     }
 }

@@ -81,7 +81,7 @@ pub(crate) struct Network {
 
 impl Network {
     /// Returns an empty network. The numbers of its messages continue those of this network.
-    pub(crate) fn emptied(&self) -> Self {
+    pub(crate) fn without_packets(&self) -> Self {
         Self { last_id: self.last_id, ..Self::default() }
     }
 
@@ -95,7 +95,7 @@ impl Network {
         (message, snapshot): (Message, Option<Arc<Snapshot>>),
     ) -> u64 {
         let (from, to) = link;
-        let is_lost = random.happens(self.loss_permille);
+        let is_lost = random.chance_permille(self.loss_permille);
         let way = self.link(link);
         let least_us = way.delay_us.unwrap_or(usual_us);
         // A snapshot is larger than a few entries, so it takes longer.
@@ -138,7 +138,7 @@ impl Network {
     /// Cuts one direction of a link. Messages on their way there are lost.
     pub(crate) fn cut(&mut self, link: Link) {
         self.link(link).is_cut = true;
-        self.lose(LossReason::Cut, |packet| (packet.from, packet.to) == link);
+        self.drop_packets(LossReason::Cut, |packet| (packet.from, packet.to) == link);
     }
 
     /// Repairs all links.
@@ -147,7 +147,7 @@ impl Network {
     }
 
     /// Loses the messages for which `is_meant` returns true. Returns whether there was such a message.
-    pub(crate) fn lose(&mut self, loss: LossReason, is_meant: impl Fn(&Packet) -> bool) -> bool {
+    pub(crate) fn drop_packets(&mut self, loss: LossReason, is_meant: impl Fn(&Packet) -> bool) -> bool {
         let meant = self.packets.iter().filter(|(_, packet)| packet.loss.is_none() && is_meant(packet));
         let places: Vec<(u64, u64)> = meant.map(|(place, _)| *place).collect();
         for place in &places {
@@ -190,8 +190,8 @@ mod tests {
     fn lost_message_vanishes_halfway() {
         let (mut network, mut random) = (Network::default(), Random::new(3));
         let (dropped, cut) = (send(&mut network, &mut random, 0), send(&mut network, &mut random, 0));
-        assert!(network.lose(LossReason::Dropped, |packet| packet.id == dropped));
-        assert!(!network.lose(LossReason::Dropped, |packet| packet.id == dropped), "it is lost already");
+        assert!(network.drop_packets(LossReason::Dropped, |packet| packet.id == dropped));
+        assert!(!network.drop_packets(LossReason::Dropped, |packet| packet.id == dropped), "it is lost already");
         network.cut((NodeId::new(1), NodeId::new(2)));
         let first = network.take_due(750).expect("half of 1 500 at most");
         let second = network.take_due(750).expect("half of 1 500 at most");

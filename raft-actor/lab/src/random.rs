@@ -22,7 +22,7 @@ impl Random {
     }
 
     /// Returns true with a probability of `permille` in 1000.
-    pub(crate) fn happens(&mut self, permille: u64) -> bool {
+    pub(crate) fn chance_permille(&mut self, permille: u64) -> bool {
         self.below(1000) < permille
     }
 }

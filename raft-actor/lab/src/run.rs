@@ -4,7 +4,7 @@ use raft_actor_core as raft;
 use serde::Serialize;
 
 use crate::Action;
-use crate::json::{FromJson, ObjectFields, Value, pair};
+use crate::json::{FromJson, ObjectFields, Value, as_pair};
 
 /// The version of the format in which a [`Run`] is saved.
 const VERSION: u64 = 1;
@@ -81,7 +81,7 @@ impl FromJson for (u64, Action) {
     const WHAT: &'static str = "a time and an action";
 
     fn from_json(value: Value) -> Result<Self, String> {
-        let [at_us, action] = pair(value).ok_or("An action of a run is [TIME, ACTION].")?;
+        let [at_us, action] = as_pair(value).ok_or("An action of a run is [TIME, ACTION].")?;
         Ok((u64::from_json(at_us).map_err(|_| "The time of an action is a whole number.")?, Action::from_json(action)?))
     }
 }
@@ -171,7 +171,7 @@ impl Settings {
     }
 
     /// Returns the settings for the Raft core of a server.
-    pub(crate) fn of_server(&self) -> raft::Settings {
+    pub(crate) fn core_settings(&self) -> raft::Settings {
         raft::Settings {
             election_timeout_ms_min: self.election_ms_min,
             election_timeout_ms_max: self.election_ms_max,

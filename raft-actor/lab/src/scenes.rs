@@ -81,7 +81,7 @@ const PLAIN: Scene = Scene {
 /// Lets S1 be elected, and waits until all servers have committed its first entry.
 const S1_IS_ELECTED: [Step; 2] = [
     Step { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
-    Step { when: |world| world.leads(1) && world.have_all_committed(1), act: |_| vec![] },
+    Step { when: |world| world.is_leader(1) && world.have_all_committed(1), act: |_| vec![] },
 ];
 
 impl World {
@@ -89,7 +89,7 @@ impl World {
     pub(crate) fn begin_scene(&mut self, name: &str) -> Result<(), String> {
         let scene = all().find(|scene| scene.name == name).ok_or_else(|| format!("There is no scene \"{name}\"."))?;
         self.settings = Settings::default().changed(&scene.settings)?;
-        self.begin(scene.servers, |id| stored(scene.logs, id));
+        self.reset_servers(scene.servers, |id| initial_disk(scene.logs, id));
         let (since_us, is_taken_over) = (self.now_us, false);
         self.scene = Some(Playback { scene, since_us, done: 0, begins_us: None, ends_us: None, is_taken_over });
         Ok(())
@@ -101,7 +101,7 @@ impl World {
     }
 
     /// Takes the next step of the scene if its condition holds. Returns whether it did.
-    pub(crate) fn play(&mut self) -> bool {
+    pub(crate) fn play_scene_step(&mut self) -> bool {
         let now_us = self.now_us;
         let Some(playback) = &mut self.scene else { return false };
         if playback.ends_us.is_some() || playback.is_taken_over {
@@ -132,18 +132,18 @@ impl World {
     // ---- conditions ----
 
     /// Returns the Raft core of a server, or `None` if the server is stopped.
-    fn up(&self, server: u64) -> Option<&Raft> {
+    fn running_core(&self, server: u64) -> Option<&Raft> {
         self.core(NodeId::new(server))
     }
 
-    fn leads(&self, server: u64) -> bool {
-        self.up(server).is_some_and(|core| core.role() == Role::Leader)
+    fn is_leader(&self, server: u64) -> bool {
+        self.running_core(server).is_some_and(|core| core.role() == Role::Leader)
     }
 
     /// Returns whether all running servers know the same leader.
     fn follow_one_leader(&self) -> bool {
         let leader = self.leader();
-        leader.is_some() && self.all_up().all(|core| core.leader() == leader)
+        leader.is_some() && self.running_cores().all(|core| core.leader() == leader)
     }
 
     /// Returns whether a server has heard from a leader within the minimum election timeout.
@@ -154,18 +154,18 @@ impl World {
         server.and_then(hears).unwrap_or(false)
     }
 
-    fn all_up(&self) -> impl Iterator<Item = &Raft> {
+    fn running_cores(&self) -> impl Iterator<Item = &Raft> {
         self.servers.iter().filter_map(|(_, server)| server.core.as_deref())
     }
 
     /// Returns whether all running servers have committed the entry at `index`.
     fn have_all_committed(&self, index: u64) -> bool {
-        self.all_up().all(|core| core.commit() >= LogIndex::new(index))
+        self.running_cores().all(|core| core.commit() >= LogIndex::new(index))
     }
 
     /// Returns the term of an entry in the log of a running server.
     fn term_in_log(&self, server: u64, index: u64) -> Option<u64> {
-        self.up(server)?.log().term_at(LogIndex::new(index)).map(Term::get)
+        self.running_core(server)?.log().term_at(LogIndex::new(index)).map(Term::get)
     }
 }
 
@@ -176,7 +176,7 @@ fn write(key: &str, value: &str, server: Option<u64>) -> Action {
 }
 
 /// Returns the content of the disk of a server at the beginning of a scene.
-fn stored(logs: &[&[u64]], id: NodeId) -> DiskImage {
+fn initial_disk(logs: &[&[u64]], id: NodeId) -> DiskImage {
     let place = usize::try_from(id.get().saturating_sub(1)).unwrap_or(usize::MAX);
     let terms = logs.get(place).copied().unwrap_or_default();
     let entry = |(index, term): (u64, &u64)| {

@@ -71,7 +71,7 @@ impl Server {
             id,
             core: None,
             clock: Clock::new(),
-            disk: Disk::with(directory(id, 0), image),
+            disk: Disk::with(disk_id(id, 0), image),
             machine: KvMachine::new(first.clone()),
             first,
             paused_inputs: None,
@@ -95,7 +95,7 @@ impl Server {
         };
         self.core = Some(Box::new(Raft::new(Start {
             id: self.id,
-            settings: settings.of_server(),
+            settings: settings.core_settings(),
             hard_state: self.disk.durable().hard_state,
             log,
             snapshot: snapshot.map(|snapshot| snapshot.meta.clone()),
@@ -123,7 +123,7 @@ impl Server {
     pub(crate) fn lose_disk(&mut self) {
         let (delay_us, losses) = (self.disk.delay_us, self.disk.directory.0 % DISKS_MAX + 1);
         self.first = Configuration::default();
-        self.disk = Disk::with(directory(self.id, losses), DiskImage::default());
+        self.disk = Disk::with(disk_id(self.id, losses), DiskImage::default());
         self.disk.delay_us = delay_us;
         self.machine = KvMachine::new(Configuration::default());
     }
@@ -140,7 +140,7 @@ impl Server {
     }
 
     /// Stores a snapshot, unless there is a newer one.
-    pub(crate) fn store(&mut self, snapshot: Arc<Snapshot>) {
+    pub(crate) fn store_snapshot(&mut self, snapshot: Arc<Snapshot>) {
         let newest = self.disk.snapshot.as_ref().map(|newest| newest.meta.position.index);
         if newest.is_none_or(|newest| snapshot.meta.position.index > newest) {
             self.disk.snapshot = Some(snapshot);
@@ -182,6 +182,6 @@ fn earlier_of(one_us: Option<u64>, other_us: Option<u64>) -> Option<u64> {
 const DISKS_MAX: u64 = 1 << 20;
 
 /// Returns the id of the disk that a server has after it lost `losses` disks.
-pub(crate) fn directory(id: NodeId, losses: u64) -> DirectoryId {
+pub(crate) fn disk_id(id: NodeId, losses: u64) -> DirectoryId {
     DirectoryId(id.get() * DISKS_MAX + losses % DISKS_MAX)
 }

@@ -13,7 +13,7 @@ use raft_actor_core::{
 
 use crate::checker::SafetyChecker;
 use crate::clients::{Reply, RequestId};
-use crate::events::step::{StateBeforeStep, of_input, of_role, of_write};
+use crate::events::step::{StateBeforeStep, input_event, role_event, write_events};
 use crate::events::{EventKind, EventLog};
 use crate::machine::{Answer, Snapshot};
 use crate::network::Network;
@@ -64,12 +64,12 @@ impl Server {
         {
             self.refusals.insert(*from, reason);
         }
-        let are_events_on = env.events.is_on();
-        let mut received = if are_events_on { of_input(self.id, &input, message_id) } else { None };
+        let are_events_on = env.events.is_collecting();
+        let mut received = if are_events_on { input_event(self.id, &input, message_id) } else { None };
         let mut effects = Effects::new();
         core.step(self.clock.read(env.now_us), input, &mut effects);
         if let Some(EventKind::MessageReceived { ignored, .. }) = &mut received {
-            *ignored = before.ignored(core);
+            *ignored = before.ignore_reason(core);
         }
         received.into_iter().for_each(|event| env.emit(core, event));
         for effect in effects.drain() {
@@ -79,7 +79,7 @@ impl Server {
             env.judge.check_commit(self.id, core.term(), core.log(), before.commit, core.commit());
         }
         if are_events_on {
-            before.changes(core).into_iter().for_each(|event| env.emit(core, event));
+            before.state_change_events(core).into_iter().for_each(|event| env.emit(core, event));
         }
     }
 
@@ -93,8 +93,8 @@ impl Server {
     ) {
         match effect {
             Effect::Persist { seq, hard_state, log } => {
-                if env.events.is_on() {
-                    of_write(hard_state, log.as_ref()).into_iter().for_each(|event| env.emit(core, event));
+                if env.events.is_collecting() {
+                    write_events(hard_state, log.as_ref()).into_iter().for_each(|event| env.emit(core, event));
                 }
                 self.forget_overwritten(log.as_ref(), env);
                 self.disk.write(seq, hard_state, log);
@@ -122,14 +122,16 @@ impl Server {
                 self.installing = received.map(|snapshot| (self.stored_us(env), snapshot));
             }
             Effect::DropSnapshot { position } => drop(self.received.remove(&position)),
-            Effect::Proposed { id, outcome } => self.proposed(id.0, outcome, env),
+            Effect::Proposed { id, outcome } => self.on_proposal_outcome(id.0, outcome, env),
             Effect::ReadReady { id, index } => {
                 if let Some((request, key)) = self.requests.at_core.remove(&id.0) {
                     self.requests.reads.push((index, request, key));
                     self.serve_reads(env);
                 }
             }
-            Effect::ReadRefused { id: ReadId(id), leader } => self.refuse(id, not_leader(self.id, leader), leader, env),
+            Effect::ReadRefused { id: ReadId(id), leader } => {
+                self.refuse_request(id, not_leader(self.id, leader), leader, env)
+            }
             Effect::MembershipChange { outcome, .. } => {
                 if let Err(refusal) = outcome {
                     env.refusal = Some(format!("S{}: {refusal}.", self.id));
@@ -150,7 +152,7 @@ impl Server {
                 if role == Role::Leader {
                     env.judge.check_leader(self.id, term, core.log());
                 }
-                env.emit(core, of_role(before.role, role, leader));
+                env.emit(core, role_event(before.role, role, leader));
             }
             Effect::Halt { violation } => {
                 env.judge.report(format!("S{} halts: {violation}", self.id));
@@ -177,7 +179,7 @@ impl Server {
             | Message::TimeoutNow(_) => false,
         };
         let reason = self.refusals.get(&to).filter(|_| is_refusal).map(|reason| reason.name());
-        let summary = env.events.is_on().then(|| (&message).into());
+        let summary = env.events.is_collecting().then(|| (&message).into());
         let message_id = env.send((self.id, to), message, None);
         if let Some(message) = summary {
             env.emit(core, EventKind::MessageSent { from: self.id, to, message, message_id, reason });
@@ -201,7 +203,7 @@ impl Server {
             if let Some((term, request)) = self.requests.entries.remove(&entry.position.index) {
                 let reply = match answer {
                     Some(answer) if term == entry.position.term => Reply::Answer(answer),
-                    Some(_) | None => overwritten(),
+                    Some(_) | None => overwritten_reply(),
                 };
                 env.replies.push((request, reply));
             }
@@ -218,24 +220,24 @@ impl Server {
         env.replies.extend(answers);
     }
 
-    fn proposed(&mut self, id: u64, outcome: ProposalOutcome, env: &mut StepContext<'_>) {
+    fn on_proposal_outcome(&mut self, id: u64, outcome: ProposalOutcome, env: &mut StepContext<'_>) {
         match outcome {
             ProposalOutcome::Appended { first } => {
                 if let Some((request, _)) = self.requests.at_core.remove(&id) {
                     self.requests.entries.insert(first.index, (first.term, request));
                 }
             }
-            ProposalOutcome::NotLeader { leader } => self.refuse(id, not_leader(self.id, leader), leader, env),
+            ProposalOutcome::NotLeader { leader } => self.refuse_request(id, not_leader(self.id, leader), leader, env),
             ProposalOutcome::Overloaded => {
-                self.refuse(id, format!("S{} has too much that is not committed.", self.id), None, env);
+                self.refuse_request(id, format!("S{} has too much that is not committed.", self.id), None, env);
             }
             ProposalOutcome::HandingOver => {
-                self.refuse(id, format!("S{} is handing over its leadership.", self.id), None, env);
+                self.refuse_request(id, format!("S{} is handing over its leadership.", self.id), None, env);
             }
         }
     }
 
-    fn refuse(&mut self, id: u64, error: String, leader: Option<NodeId>, env: &mut StepContext<'_>) {
+    fn refuse_request(&mut self, id: u64, error: String, leader: Option<NodeId>, env: &mut StepContext<'_>) {
         if let Some((request, _)) = self.requests.at_core.remove(&id) {
             let leader = leader.filter(|leader| *leader != self.id);
             env.replies.push((request, Reply::Refused { error, leader }));
@@ -251,7 +253,7 @@ impl Server {
         };
         if let Some(from) = from {
             let lost = self.requests.entries.split_off(&from);
-            env.replies.extend(lost.map(|(_, (_, request))| (request, overwritten())));
+            env.replies.extend(lost.map(|(_, (_, request))| (request, overwritten_reply())));
         }
     }
 }
@@ -263,7 +265,7 @@ fn not_leader(id: NodeId, leader: Option<NodeId>) -> String {
     }
 }
 
-fn overwritten() -> Reply {
+fn overwritten_reply() -> Reply {
     Reply::Refused { error: "Another leader has overwritten the entry.".to_owned(), leader: None }
 }
 

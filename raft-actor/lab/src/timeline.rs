@@ -51,8 +51,8 @@ impl Timeline {
     /// Applies an action now and removes all later actions from the run. If the action fails, nothing changes.
     pub(crate) fn act(&mut self, action: Action) -> Result<Vec<Event>, String> {
         let mut world = self.world.clone();
-        world.events.collect(true);
-        world.act(&action)?;
+        world.events.set_collecting(true);
+        world.apply_action(&action)?;
         self.world = world;
         self.run.actions.truncate(self.world.actions_done);
         self.run.actions.push((self.world.now_us, action));
@@ -75,7 +75,7 @@ impl Timeline {
 
     /// Advances to a later time. Returns the events on the way.
     pub(crate) fn advance(&mut self, to_us: u64) -> Vec<Event> {
-        self.world.events.collect(true);
+        self.world.events.set_collecting(true);
         self.run_to(to_us);
         self.world.events.take()
     }
@@ -96,9 +96,9 @@ impl Timeline {
         {
             self.world = copy.clone();
         }
-        self.world.events.collect(false);
+        self.world.events.set_collecting(false);
         self.run_to(from_us);
-        self.world.events.collect(events_from_us.is_some());
+        self.world.events.set_collecting(events_from_us.is_some());
         self.run_to(to_us);
         self.world.events.take()
     }
@@ -124,7 +124,7 @@ impl Timeline {
             if let Some((at_us, action)) = action {
                 self.world.advance(*at_us);
                 // Ignore the result, because a failed action is reported by an event.
-                let _ = self.world.act(action);
+                let _ = self.world.apply_action(action);
                 self.world.actions_done += 1;
             } else if copy_us <= to_us {
                 self.world.advance(copy_us);

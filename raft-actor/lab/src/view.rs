@@ -170,7 +170,7 @@ impl World {
     /// Returns a view of the simulation at this moment, with the last `entries` entries of each log.
     pub(crate) fn view(&self, entries: u64) -> View<'_> {
         let servers: Vec<ServerView<'_>> =
-            self.servers.iter().map(|(_, server)| self.of_server(server, entries)).collect();
+            self.servers.iter().map(|(_, server)| self.server_view(server, entries)).collect();
         let firsts = servers.iter().filter_map(|server| server.log.first()).map(|entry| entry.index);
         let first = firsts.min().unwrap_or(LogIndex::new(1));
         let through = self.judge.committed().index;
@@ -179,9 +179,9 @@ impl World {
             now_us: self.now_us,
             seed: self.seed,
             servers,
-            messages: self.network.packets().map(of_packet).collect(),
-            links: self.links(),
-            clients: self.clients.all.iter().map(|(id, client)| of_client(*id, client)).collect(),
+            messages: self.network.packets().map(message_view).collect(),
+            links: self.link_views(),
+            clients: self.clients.all.iter().map(|(id, client)| client_view(*id, client)).collect(),
             loss_permille: self.network.loss_permille,
             settings: self.settings,
             committed: committed.filter_map(|index| Some((index, self.judge.committed_term(index)?))).collect(),
@@ -199,7 +199,7 @@ impl World {
         })
     }
 
-    fn links(&self) -> Vec<LinkView> {
+    fn link_views(&self) -> Vec<LinkView> {
         let changed = self.network.changed_links();
         let link = |((from, to), way): &((NodeId, NodeId), LinkState)| LinkView {
             from: *from,
@@ -210,7 +210,7 @@ impl World {
         changed.map(link).collect()
     }
 
-    fn of_server<'a>(&self, server: &'a Server, entries: u64) -> ServerView<'a> {
+    fn server_view<'a>(&self, server: &'a Server, entries: u64) -> ServerView<'a> {
         let written = server.disk.written();
         let last = written.entries.last().map_or(written.base, |entry| entry.position).index;
         let shown = written.range(last.minus(entries), last);
@@ -237,7 +237,7 @@ impl World {
             first_log_index: written.base.index.next(),
             last_log_index: last,
             snapshot: server.disk.snapshot.as_ref().map(|snapshot| snapshot.meta.position),
-            log: shown.iter().map(of_entry).collect(),
+            log: shown.iter().map(entry_view).collect(),
             voters: members.iter().filter(|id| configuration.is_voter(**id)).copied().collect(),
             voters_outgoing: configuration.voters_outgoing.clone(),
             learners: configuration.learners.clone(),
@@ -245,15 +245,15 @@ impl World {
             votes: core
                 .filter(|core| core.role() == raft_actor_core::Role::Candidate)
                 .map(|core| core.votes_granted().collect()),
-            peers: core.map(of_peers).unwrap_or_default(),
+            peers: core.map(peer_views).unwrap_or_default(),
             data: &server.machine.data,
             disk_delay_us: server.disk.delay_us.unwrap_or(self.settings.disk_us),
-            clock_permille: server.clock.permille(),
+            clock_permille: server.clock.rate_permille(),
         }
     }
 }
 
-fn of_peers(core: &Raft) -> SmallMap<NodeId, PeerView> {
+fn peer_views(core: &Raft) -> SmallMap<NodeId, PeerView> {
     let mut peers = SmallMap::default();
     for (id, status) in core.peers() {
         let state = match status.state {
@@ -276,20 +276,20 @@ fn changing_to(configuration: &Configuration) -> Option<MembersView> {
     Some(MembersView { voters: voters.clone(), learners: learners.clone() })
 }
 
-fn of_entry(Entry { position, payload }: &Entry) -> EntryView {
+fn entry_view(Entry { position, payload }: &Entry) -> EntryView {
     let (kind, text) = match payload {
         Payload::Noop => ("empty", String::new()),
         Payload::Command(command) => match LoggedCommand::decode(command) {
             Some(LoggedCommand { key, value, .. }) => ("command", format!("{key}={value}")),
             None => ("command", String::new()),
         },
-        Payload::Configuration(configuration) => ("configuration", members(configuration)),
+        Payload::Configuration(configuration) => ("configuration", members_text(configuration)),
     };
     EntryView { index: position.index, term: position.term, kind, text }
 }
 
 /// Returns the members as text: `S1 S2 S3`, joint `S1 S4 and S1 S2 S3`, with a learner `S1 S2 S3 + S4`.
-fn members(configuration: &Configuration) -> String {
+fn members_text(configuration: &Configuration) -> String {
     let list = |ids: &BTreeSet<NodeId>| ids.iter().map(|id| format!("S{id}")).collect::<Vec<_>>().join(" ");
     let mut text = list(&configuration.voters);
     if configuration.is_joint() {
@@ -301,9 +301,9 @@ fn members(configuration: &Configuration) -> String {
     text
 }
 
-fn of_packet(packet: &Packet) -> MessageView {
+fn message_view(packet: &Packet) -> MessageView {
     let entries = match &packet.message {
-        Message::AppendEntries(append) => append.entries.iter().map(|entry| of_entry(&entry)).collect(),
+        Message::AppendEntries(append) => append.entries.iter().map(|entry| entry_view(&entry)).collect(),
         _ => Vec::new(),
     };
     MessageView {
@@ -318,7 +318,7 @@ fn of_packet(packet: &Packet) -> MessageView {
     }
 }
 
-fn of_client(id: u64, client: &Client) -> ClientView<'_> {
+fn client_view(id: u64, client: &Client) -> ClientView<'_> {
     let waiting = client.waiting.as_ref();
     let last = client.last.as_ref();
     ClientView {

@@ -14,7 +14,7 @@ use crate::network::{LossReason, Network, Packet};
 use crate::random::Random;
 use crate::run::{Run, Settings};
 use crate::scenes::Playback;
-use crate::server::{CoreInput, Server, directory};
+use crate::server::{CoreInput, Server, disk_id};
 use crate::small_map::SmallMap;
 use crate::steps::StepContext;
 
@@ -65,15 +65,15 @@ impl World {
             random: Random::new(run.seed),
             last_question: 0,
         };
-        world.begin(run.servers, |_| DiskImage::default());
+        world.reset_servers(run.servers, |_| DiskImage::default());
         Ok(world)
     }
 
     /// Replaces all servers by new ones with these disks.
-    pub(crate) fn begin(&mut self, servers: u64, image: impl Fn(NodeId) -> DiskImage) {
+    pub(crate) fn reset_servers(&mut self, servers: u64, image: impl Fn(NodeId) -> DiskImage) {
         let ids = || (1..=servers).map(NodeId::new);
         let first = Configuration {
-            directories: ids().map(|id| (id, directory(id, 0))).collect(),
+            directories: ids().map(|id| (id, disk_id(id, 0))).collect(),
             ..Configuration::of_voters(ids().map(|id| (id, address(id))))
         };
         self.servers = SmallMap::default();
@@ -81,7 +81,7 @@ impl World {
             self.servers.insert(id, Server::new(id, first.clone(), image(id)));
         }
         (self.network, self.clients, self.judge) =
-            (self.network.emptied(), Clients::default(), SafetyChecker::default());
+            (self.network.without_packets(), Clients::default(), SafetyChecker::default());
         ids().for_each(|id| self.start(id));
     }
 
@@ -139,11 +139,11 @@ impl World {
             let next = self.next_source();
             match next.filter(|(due_us, _)| *due_us <= self.now_us) {
                 Some((_, EventSource::Message)) => {
-                    self.network.take_due(self.now_us).into_iter().for_each(|packet| self.arrive(*packet));
+                    self.network.take_due(self.now_us).into_iter().for_each(|packet| self.deliver_packet(*packet));
                 }
-                Some((_, EventSource::Server(id))) => self.work(id),
+                Some((_, EventSource::Server(id))) => self.run_server_event(id),
                 Some((_, EventSource::Client)) => self.next_client(),
-                None if self.play() => {}
+                None if self.play_scene_step() => {}
                 None => return next.map(|(due_us, _)| due_us),
             }
         }
@@ -156,14 +156,14 @@ impl World {
             Some(ClientStep::Ask(request, server, command)) => self.send_command(request, server, &command),
             Some(ClientStep::GiveUp(request, server)) => {
                 let error = "There is no answer. The command may still be applied.".to_owned();
-                self.reply(request, server, Reply::Refused { error, leader: None });
+                self.reply_to_client(request, server, Reply::Refused { error, leader: None });
             }
             None => {}
         }
     }
 
     /// Handles the next event of a server: those of its disk first, its deadline last.
-    fn work(&mut self, id: NodeId) {
+    fn run_server_event(&mut self, id: NodeId) {
         let now_us = self.now_us;
         let Some(server) = self.servers.get_mut(&id) else { return };
         let is_due = |due_us: u64| due_us <= now_us;
@@ -174,12 +174,12 @@ impl World {
             }
         } else if let Some((_, snapshot)) = server.saving.take_if(|(ends_us, _)| is_running && is_due(*ends_us)) {
             let meta = snapshot.meta.clone();
-            server.store(snapshot);
+            server.store_snapshot(snapshot);
             self.give_input(id, Input::SnapshotTaken(meta));
         } else if let Some((_, snapshot)) = server.installing.take_if(|(ends_us, _)| is_running && is_due(*ends_us)) {
             let position = snapshot.meta.position;
             server.machine = snapshot.machine.clone();
-            server.store(snapshot);
+            server.store_snapshot(snapshot);
             self.give_input(id, Input::SnapshotInstalled(position));
         } else if server.deadline_us().is_some_and(is_due) {
             let deadline = server.deadline(now_us);
@@ -212,7 +212,7 @@ impl World {
         };
         server.handle_input(input.into(), &mut env);
         let StepContext { replies, refusal, .. } = env;
-        replies.into_iter().for_each(|(request, reply)| self.reply(request, id, reply));
+        replies.into_iter().for_each(|(request, reply)| self.reply_to_client(request, id, reply));
         refusal
     }
 
@@ -244,7 +244,7 @@ impl World {
 
     // ---- messages ----
 
-    fn arrive(&mut self, packet: Packet) {
+    fn deliver_packet(&mut self, packet: Packet) {
         let Packet { id: message_id, from, to, message, snapshot, loss, .. } = packet;
         let runs = self.core(to).is_some();
         if let Some(loss) = loss.or_else(|| (!runs).then_some(LossReason::Stopped)) {
@@ -254,7 +254,7 @@ impl World {
             }
             return;
         }
-        self.introduce(from, to);
+        self.announce_disk_id(from, to);
         if let (Some(server), Some(snapshot)) = (self.servers.get_mut(&to), snapshot) {
             server.received.insert(snapshot.meta.position, snapshot);
         }
@@ -262,7 +262,7 @@ impl World {
     }
 
     /// Tells a server the id of the sender's disk, before it handles the first message from that disk.
-    fn introduce(&mut self, from: NodeId, to: NodeId) {
+    fn announce_disk_id(&mut self, from: NodeId, to: NodeId) {
         let Some(directory) = self.servers.get(&from).map(|server| server.disk.directory) else { return };
         if let Some(server) = self.servers.get_mut(&to)
             && server.met.insert(from, directory) != Some(directory)
@@ -279,7 +279,11 @@ impl World {
         self.last_question += 1;
         let question = self.last_question;
         let Some(server) = self.servers.get_mut(&id).filter(|server| server.core.is_some()) else {
-            return self.reply(request, id, Reply::Refused { error: format!("S{id} does not run."), leader: None });
+            return self.reply_to_client(
+                request,
+                id,
+                Reply::Refused { error: format!("S{id} does not run."), leader: None },
+            );
         };
         let input = match command {
             Command::Set(key, value) => {
@@ -297,7 +301,7 @@ impl World {
     }
 
     /// Gives a client the reply of a server.
-    fn reply(&mut self, request: RequestId, from: NodeId, reply: Reply) {
+    fn reply_to_client(&mut self, request: RequestId, from: NodeId, reply: Reply) {
         let ids = self.ids();
         let done = self.clients.on_reply(self.now_us, &self.settings, &ids, (request, from), reply);
         if let Some(last) = done {

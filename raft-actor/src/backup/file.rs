@@ -5,7 +5,7 @@ use std::path::Path;
 use raft_actor_core::{Configuration, GroupId, LogPosition};
 
 use super::error::{BackupError, io_error};
-use super::file_slice::{FileSlice, of_snapshot};
+use super::file_slice::{FileSlice, from_snapshot_error};
 use super::format::{self, BackupHeader};
 use crate::log_storage::disk::{Disk, HostDisk};
 use crate::state_machine::snapshots::{IncrementalVerifier, SnapshotFile};
@@ -79,7 +79,7 @@ impl BackupFile {
         let (header, start) = format::read(file.as_ref(), path)?;
         let part = FileSlice { file, start, progress: Box::new(progress) };
         let (group, id) = (header.group, header.snapshot);
-        let meta = IncrementalVerifier::default().finish(&part, path, group, id).map_err(of_snapshot(start))?;
+        let meta = IncrementalVerifier::default().finish(&part, path, group, id).map_err(from_snapshot_error(start))?;
         let snapshot = SnapshotFile::new(id, meta, path.to_owned(), group, Box::new(part));
         Ok(Self { info: BackupInfo::of(header, start), snapshot })
     }

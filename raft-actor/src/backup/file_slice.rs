@@ -44,7 +44,7 @@ impl DiskFile for FileSlice {
 }
 
 /// Converts an error of the snapshot that begins at `start` in a backup.
-pub(super) fn of_snapshot(start: u64) -> impl Fn(SnapshotError) -> BackupError {
+pub(super) fn from_snapshot_error(start: u64) -> impl Fn(SnapshotError) -> BackupError {
     move |error| match error {
         SnapshotError::Io { action, path, source } => BackupError::Io { action, path, source },
         SnapshotError::Damaged { path, offset, what, advice: _ } => {

@@ -72,7 +72,7 @@ pub(super) fn read(file: &dyn DiskFile, path: &Path) -> Result<(BackupHeader, u6
     if preamble.len() < PREAMBLE_BYTES {
         return Err(damaged(preamble.len(), "the file is cut short"));
     }
-    let length = number_at(&preamble, 12) as usize;
+    let length = u32_at(&preamble, 12) as usize;
     if length > HEADER_BYTES_MAX {
         return Err(damaged(12, "the length of the header makes no sense"));
     }
@@ -81,10 +81,10 @@ pub(super) fn read(file: &dyn DiskFile, path: &Path) -> Result<(BackupHeader, u6
     if start.len() < end + 4 {
         return Err(damaged(start.len(), "the file is cut short"));
     }
-    if crc32fast::hash(&start[..end]) != number_at(&start, end) {
+    if crc32fast::hash(&start[..end]) != u32_at(&start, end) {
         return Err(damaged(end, "the checksum of the header does not match"));
     }
-    let (version, header) = (number_at(&start, 8), &start[PREAMBLE_BYTES..end]);
+    let (version, header) = (u32_at(&start, 8), &start[PREAMBLE_BYTES..end]);
     let newer =
         |found, supported, written_by| BackupError::Version { path: path.to_owned(), found, supported, written_by };
     if version != VERSION {
@@ -100,6 +100,6 @@ pub(super) fn read(file: &dyn DiskFile, path: &Path) -> Result<(BackupHeader, u6
     Ok((header, (end + 4) as u64))
 }
 
-fn number_at(bytes: &[u8], offset: usize) -> u32 {
+fn u32_at(bytes: &[u8], offset: usize) -> u32 {
     u32::from_le_bytes(bytes[offset..offset + 4].try_into().expect("the slice has four bytes"))
 }

@@ -127,9 +127,9 @@ pub fn restore_on(
     data_dir: &Path,
     cluster: &NewCluster,
 ) -> Result<Restored, BackupError> {
-    let plan = plan(backups, cluster)?;
+    let plan = plan_new_cluster(backups, cluster)?;
     let mut directory = DataDirectory::begin_restore(Arc::clone(disk), data_dir)?;
-    let filled = fill(disk, backups, &directory, &plan, cluster.now).and_then(|()| {
+    let filled = write_logs_and_snapshots(disk, backups, &directory, &plan, cluster.now).and_then(|()| {
         // Writing the node's identity makes the directory valid, in one step.
         Ok(directory.finish_restore(&cluster.identity(&plan.cluster))?)
     });
@@ -143,7 +143,7 @@ pub fn restore_on(
 }
 
 /// Determines the new cluster, before anything is written.
-fn plan(backups: &[BackupFile], cluster: &NewCluster) -> Result<Restored, BackupError> {
+fn plan_new_cluster(backups: &[BackupFile], cluster: &NewCluster) -> Result<Restored, BackupError> {
     let together = |what| BackupError::Together { what };
     let first = backups.first().ok_or_else(|| together("there is no backup to restore"))?.info();
     for (at, backup) in backups.iter().enumerate() {
@@ -175,19 +175,19 @@ fn plan(backups: &[BackupFile], cluster: &NewCluster) -> Result<Restored, Backup
 }
 
 /// Writes the logs and the snapshots.
-fn fill(
+fn write_logs_and_snapshots(
     disk: &Arc<dyn Disk>,
     backups: &[BackupFile],
     directory: &DataDirectory,
     plan: &Restored,
     now: Option<SystemTime>,
 ) -> Result<(), BackupError> {
-    let covered: Vec<SnapshotMeta> = backups.iter().map(|backup| covered(backup, plan, now)).collect();
+    let covered: Vec<SnapshotMeta> = backups.iter().map(|backup| restored_snapshot_meta(backup, plan, now)).collect();
     // Write the log first. An older build knows nothing of interrupted restores, but refuses a directory that has a log
     // and no identity.
     let mut log = Wal::open_on(Arc::clone(disk), directory.wal_path(), WalOptions::default())?;
     let writes: Vec<GroupWrite> =
-        backups.iter().zip(&covered).map(|(backup, covered)| begin(backup, covered)).collect();
+        backups.iter().zip(&covered).map(|(backup, covered)| first_log_write(backup, covered)).collect();
     log.write(&writes)?;
     log.sync()?;
     log.close()?;
@@ -214,7 +214,7 @@ fn fill(
 
 /// Returns what the restored snapshot covers: the last entry of the backup and the indexes that are left out after it,
 /// in a term of the new cluster and with the new node as the only member.
-fn covered(backup: &BackupFile, plan: &Restored, now: Option<SystemTime>) -> SnapshotMeta {
+fn restored_snapshot_meta(backup: &BackupFile, plan: &Restored, now: Option<SystemTime>) -> SnapshotMeta {
     let info = backup.info();
     let term = term_above(info.position.term, now);
     let position = LogPosition::new(term, info.position.index.max(plan.continues_above));
@@ -224,7 +224,7 @@ fn covered(backup: &BackupFile, plan: &Restored, now: Option<SystemTime>) -> Sna
 }
 
 /// Returns the first write to the log of a group: it begins after the snapshot.
-fn begin(backup: &BackupFile, covered: &SnapshotMeta) -> GroupWrite {
+fn first_log_write(backup: &BackupFile, covered: &SnapshotMeta) -> GroupWrite {
     GroupWrite {
         group: backup.info().group,
         hard_state: Some(HardState { term: covered.position.term, vote: None, damage: None }),

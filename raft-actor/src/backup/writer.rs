@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::error::{BackupError, io_error};
 use super::file::BackupInfo;
-use super::file_slice::{FileSlice, of_snapshot};
+use super::file_slice::{FileSlice, from_snapshot_error};
 use super::format::{self, BEGINNING_BYTES_MAX, BackupHeader};
 use crate::log_storage::disk::{Disk, GradualSync, HostDisk, Lock};
 use crate::state_machine::snapshots::IncrementalVerifier;
@@ -99,7 +99,7 @@ impl BackupWriter {
         }
         if self.header.is_some() {
             let length = self.length.saturating_sub(self.file.start);
-            self.checked.verify_up_to(&self.file, &self.path, length).map_err(of_snapshot(self.file.start))?;
+            self.checked.verify_up_to(&self.file, &self.path, length).map_err(from_snapshot_error(self.file.start))?;
         }
         Ok(())
     }
@@ -124,7 +124,7 @@ impl BackupWriter {
         let (header, start) = (self.header.take().expect("it was just read"), self.file.start);
         self.sync.end(self.file.file.as_ref()).map_err(io_error("sync", &self.path))?;
         let checked = std::mem::take(&mut self.checked);
-        checked.finish(&self.file, &self.path, header.group, header.snapshot).map_err(of_snapshot(start))?;
+        checked.finish(&self.file, &self.path, header.group, header.snapshot).map_err(from_snapshot_error(start))?;
         refuse_existing(self.disk.as_ref(), &self.path, self.replaces)?;
         self.disk.rename(&self.partial, &self.path).map_err(io_error("rename", &self.partial))?;
         self.is_complete = true;

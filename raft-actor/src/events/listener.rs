@@ -47,7 +47,7 @@ impl Events {
     pub async fn next(&mut self) -> Option<Arc<Event>> {
         let next = match self.receiver.as_mut()?.recv().await {
             Ok(event) => event,
-            Err(RecvError::Lagged(count)) => self.lost(count),
+            Err(RecvError::Lagged(count)) => self.lost_events_notice(count),
             Err(RecvError::Closed) => return self.end(),
         };
         Some(self.receive(next))
@@ -57,7 +57,7 @@ impl Events {
     pub fn try_next(&mut self) -> Option<Arc<Event>> {
         let next = match self.receiver.as_mut()?.try_recv() {
             Ok(event) => event,
-            Err(TryRecvError::Lagged(count)) => self.lost(count),
+            Err(TryRecvError::Lagged(count)) => self.lost_events_notice(count),
             Err(TryRecvError::Empty) => return None,
             Err(TryRecvError::Closed) => return self.end(),
         };
@@ -69,7 +69,7 @@ impl Events {
         event
     }
 
-    fn lost(&self, count: u64) -> Arc<Event> {
+    fn lost_events_notice(&self, count: u64) -> Arc<Event> {
         let (term, at) = self.heard_last;
         let FeedState { node, group, .. } = *self.feed;
         Arc::new(Event { node, group, term, at, kind: EventKind::Lost { count } })

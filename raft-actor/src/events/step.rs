@@ -26,18 +26,18 @@ impl EventFeed {
             durable: raft.durable(),
             commit: raft.commit(),
             applied: raft.applied(),
-            configured: configured(raft),
-            input: of_input(raft, input),
+            configured: configuration_mark(raft),
+            input: input_event(raft, input),
         })
     }
 
     /// Sends the events of a step. Must be called after the step, before its effects are executed.
     pub(crate) fn after(&self, before: StateBeforeStep, now: Time, raft: &Raft, effects: &[Effect]) {
         let mut kinds = Vec::new();
-        let configured_now = configured(raft);
+        let configured_now = configuration_mark(raft);
         let StateBeforeStep { role, durable, commit, applied, configured, input } = before;
         kinds.extend(input);
-        effects.iter().for_each(|effect| of_effect(role, raft, effect, &mut kinds));
+        effects.iter().for_each(|effect| push_effect_events(role, raft, effect, &mut kinds));
         if raft.durable() > durable {
             kinds.push(EventKind::Durable { index: raft.durable() });
         }
@@ -49,7 +49,11 @@ impl EventFeed {
         }
         if configured_now != configured {
             let (at, committed) = configured_now;
-            kinds.push(EventKind::ConfigurationChanged(summary(raft.log().configuration(), at.index, committed)));
+            kinds.push(EventKind::ConfigurationChanged(configuration_summary(
+                raft.log().configuration(),
+                at.index,
+                committed,
+            )));
         }
         if !kinds.is_empty() {
             self.publish(raft.term(), now, kinds);
@@ -57,12 +61,12 @@ impl EventFeed {
     }
 }
 
-fn configured(raft: &Raft) -> ConfigurationMark {
+fn configuration_mark(raft: &Raft) -> ConfigurationMark {
     let at = raft.log().configured_at();
     (at, raft.commit() >= at.index)
 }
 
-fn of_input(raft: &Raft, input: &Input) -> Option<EventKind> {
+fn input_event(raft: &Raft, input: &Input) -> Option<EventKind> {
     match input {
         Input::Received { from, message } => {
             Some(EventKind::MessageReceived { from: *from, to: raft.id(), message: message.into() })
@@ -90,7 +94,7 @@ fn of_input(raft: &Raft, input: &Input) -> Option<EventKind> {
     }
 }
 
-fn of_effect(role_before: Role, raft: &Raft, effect: &Effect, kinds: &mut Vec<EventKind>) {
+fn push_effect_events(role_before: Role, raft: &Raft, effect: &Effect, kinds: &mut Vec<EventKind>) {
     let from = raft.id();
     match effect {
         Effect::Persist { seq: _, hard_state, log } => {
@@ -98,7 +102,7 @@ fn of_effect(role_before: Role, raft: &Raft, effect: &Effect, kinds: &mut Vec<Ev
                 kinds.push(EventKind::Voted { candidate: *candidate });
             }
             if let Some(log) = log {
-                of_write(log, kinds);
+                push_write_events(log, kinds);
             }
         }
         Effect::Send { to, message } => {
@@ -128,7 +132,7 @@ fn of_effect(role_before: Role, raft: &Raft, effect: &Effect, kinds: &mut Vec<Ev
     }
 }
 
-fn of_write(write: &LogWrite, kinds: &mut Vec<EventKind>) {
+fn push_write_events(write: &LogWrite, kinds: &mut Vec<EventKind>) {
     let entries = match write {
         LogWrite::Append(entries) => entries,
         LogWrite::Replace(entries) => {
@@ -143,7 +147,7 @@ fn of_write(write: &LogWrite, kinds: &mut Vec<EventKind>) {
     }
 }
 
-fn summary(configuration: &Configuration, index: LogIndex, committed: bool) -> ConfigurationSummary {
+fn configuration_summary(configuration: &Configuration, index: LogIndex, committed: bool) -> ConfigurationSummary {
     let Configuration { voters, voters_outgoing, learners, addresses, directories: _, wish: _, lease_reads: _ } =
         configuration.clone();
     ConfigurationSummary { index, committed, voters, voters_outgoing, learners, addresses }

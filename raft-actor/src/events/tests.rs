@@ -9,7 +9,7 @@ fn feed() -> EventFeed {
     EventFeed::new(NodeId::from(1), GroupId::from(0))
 }
 
-fn tell(feed: &EventFeed, kinds: impl IntoIterator<Item = EventKind>) {
+fn publish_all(feed: &EventFeed, kinds: impl IntoIterator<Item = EventKind>) {
     feed.publish(Term::new(3), Time::from_micros(1_500), kinds.into_iter().collect());
 }
 
@@ -18,7 +18,7 @@ fn applied(index: u64) -> EventKind {
 }
 
 /// Returns all events that the listener has not received yet.
-fn heard(events: &mut Events) -> Vec<EventKind> {
+fn drain_events(events: &mut Events) -> Vec<EventKind> {
     std::iter::from_fn(|| events.try_next()).map(|event| event.kind.clone()).collect()
 }
 
@@ -26,16 +26,16 @@ fn heard(events: &mut Events) -> Vec<EventKind> {
 fn no_events_are_kept_without_listeners() {
     let feed = feed();
     assert!(!feed.has_listeners());
-    tell(&feed, [applied(1)]);
+    publish_all(&feed, [applied(1)]);
     let (mut first, second) = (feed.listen(), feed.listen());
     assert!(feed.has_listeners());
-    tell(&feed, [applied(2)]);
-    assert_eq!(heard(&mut first), [applied(2)], "from when it began to listen");
+    publish_all(&feed, [applied(2)]);
+    assert_eq!(drain_events(&mut first), [applied(2)], "from when it began to listen");
     drop(second);
     assert!(feed.has_listeners(), "one is left");
     drop(first);
     assert!(!feed.has_listeners());
-    assert_eq!(heard(&mut feed.listen()), []);
+    assert_eq!(drain_events(&mut feed.listen()), []);
 }
 
 /// A slow listener loses the oldest events and learns how many. A fast listener loses none.
@@ -45,11 +45,11 @@ fn slow_listener_loses_oldest_events_with_a_count() {
     let (mut slow, mut quick) = (feed.listen(), feed.listen());
     let mut all = Vec::new();
     for index in 1..=10_000 {
-        tell(&feed, [applied(index)]);
-        all.extend(heard(&mut quick));
+        publish_all(&feed, [applied(index)]);
+        all.extend(drain_events(&mut quick));
     }
     assert!(all.into_iter().eq((1..=10_000).map(applied)));
-    let heard = heard(&mut slow);
+    let heard = drain_events(&mut slow);
     let Some((EventKind::Lost { count }, rest)) = heard.split_first() else { panic!("nothing was lost: {heard:?}") };
     assert!(*count > 0 && rest.iter().cloned().eq((count + 1..=10_000).map(applied)), "{count} and {}", rest.len());
 }
@@ -58,9 +58,9 @@ fn slow_listener_loses_oldest_events_with_a_count() {
 fn closing_the_feed_ends_all_listeners() {
     let feed = feed();
     let mut early = feed.listen();
-    tell(&feed, [applied(1)]);
+    publish_all(&feed, [applied(1)]);
     feed.close(Term::new(3), Time::ZERO, "it was asked to".into());
-    assert_eq!(heard(&mut early), [applied(1), EventKind::Stopped { reason: "it was asked to".into() }]);
+    assert_eq!(drain_events(&mut early), [applied(1), EventKind::Stopped { reason: "it was asked to".into() }]);
     let mut late = feed.listen();
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     for events in [&mut early, &mut late] {

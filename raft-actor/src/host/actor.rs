@@ -212,7 +212,7 @@ impl HostActor {
     /// its state machine must no longer be in use.
     fn notify_group_stopped(&mut self, group: GroupId, reason: StopReason, ctx: &mut Context<Self>) {
         let Some(running) = self.groups.remove(&group) else { return };
-        self.resources.groups.has_stopped(group);
+        self.resources.groups.mark_stopped(group);
         let log_is_lost = matches!(reason, StopReason::Log(_) | StopReason::Lost { part: LOG });
         match running.stopped {
             Some(stopped) => {

@@ -179,11 +179,11 @@ fn start_log(
     let counters = share.counters();
     let (actor, orders) = match thread {
         Some(arbiter) => {
-            let actor = LogStorageActor::start_alone(&arbiter.handle(), storage, clock, share.clone());
+            let actor = LogStorageActor::start_on_own_thread(&arbiter.handle(), storage, clock, share.clone());
             let orders = share.writer_to(actor.clone().recipient());
             (actor, orders)
         }
-        None => LogStorageActor::new(storage, clock, share).start_here(),
+        None => LogStorageActor::new(storage, clock, share).start_on_node_thread(),
     };
     (actor, LogAccess { reader, orders, counters, is_inline: thread.is_none() })
 }

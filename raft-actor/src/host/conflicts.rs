@@ -53,13 +53,19 @@ struct ConflictRecord {
 }
 
 impl ConflictRecord {
-    fn counts(&self, now: Time) -> bool {
+    fn is_current(&self, now: Time) -> bool {
         now.since(self.last) < REFUSAL_LIFETIME
     }
 }
 
-fn note(list: &mut BTreeMap<NodeId, ConflictRecord>, node: NodeId, reason: ConflictReason, is_older: bool, now: Time) {
-    list.retain(|_, record| record.counts(now));
+fn record_conflict(
+    list: &mut BTreeMap<NodeId, ConflictRecord>,
+    node: NodeId,
+    reason: ConflictReason,
+    is_older: bool,
+    now: Time,
+) {
+    list.retain(|_, record| record.is_current(now));
     let first = list.remove(&node).filter(|before| before.reason == reason).map_or(now, |before| before.first);
     if list.len() < HOSTS_MAX {
         list.insert(node, ConflictRecord { reason, first, last: now, is_older });
@@ -126,7 +132,7 @@ impl Conflicts {
             Err(Some(reason)) => {
                 let (own, ours) = ours();
                 let is_older = is_from_before((hello, theirs), (own, &ours));
-                note(&mut self.state().refused, node, reason, is_older, self.clock.now());
+                record_conflict(&mut self.state().refused, node, reason, is_older, self.clock.now());
             }
         }
     }
@@ -134,7 +140,7 @@ impl Conflicts {
     /// Records that another host refuses this one.
     pub(super) fn refused_by(&self, node: NodeId, refusal: &Refusal) {
         if let Some(reason) = reason_of(refusal) {
-            note(&mut self.state().refusing, node, reason, false, self.clock.now());
+            record_conflict(&mut self.state().refusing, node, reason, false, self.clock.now());
         }
     }
 
@@ -160,13 +166,13 @@ impl Conflicts {
 }
 
 impl ConflictState {
-    fn refuses(&self, node: NodeId, now: Time) -> Option<&ConflictRecord> {
-        self.refusing.get(&node).filter(|record| record.counts(now))
+    fn refusal_of(&self, node: NodeId, now: Time) -> Option<&ConflictRecord> {
+        self.refusing.get(&node).filter(|record| record.is_current(now))
     }
 
     fn list(&self, now: Time) -> Vec<Conflict> {
         let is_listed =
-            |node, record: &ConflictRecord| self.refuses(node, now).is_some_and(|by| by.reason == record.reason);
+            |node, record: &ConflictRecord| self.refusal_of(node, now).is_some_and(|by| by.reason == record.reason);
         let refusing = self.refusing.iter().map(|(node, record)| (*node, record, true));
         let refused = self.refused.iter().map(|(node, record)| (*node, record, false));
         let all = refusing.chain(refused.filter(|(node, record, _)| !is_listed(*node, record)));
@@ -175,7 +181,7 @@ impl ConflictState {
             reason: record.reason,
             refuses_this_node,
         };
-        all.filter(|(_, record, _)| record.counts(now)).map(conflict).collect()
+        all.filter(|(_, record, _)| record.is_current(now)).map(conflict).collect()
     }
 }
 
@@ -186,16 +192,16 @@ impl ConflictState {
 /// name of the cluster, and is not known to be older. So of nodes that were each restored, or have each founded a cluster,
 /// at most one stays ready, and old members do not make a restored node unready.
 fn is_in_wrong_cluster(state: &ConflictState, members: &[NodeId], has_leader: bool, now: Time) -> bool {
-    let mut refusing = state.refusing.iter().filter(|(_, record)| record.counts(now));
+    let mut refusing = state.refusing.iter().filter(|(_, record)| record.is_current(now));
     if !has_leader {
         return refusing.next().is_some();
     }
     let is_rival = |(node, record): &(&NodeId, &ConflictRecord)| {
-        let met = state.refused.get(node).filter(|met| met.counts(now) && met.reason == record.reason);
+        let met = state.refused.get(node).filter(|met| met.is_current(now) && met.reason == record.reason);
         record.reason != ConflictReason::OtherName
             && met.map_or(now.since(record.first) >= INTRODUCES_WITHIN, |met| !met.is_older)
     };
-    let own_side = members.iter().filter(|member| state.refuses(**member, now).is_none()).count();
+    let own_side = members.iter().filter(|member| state.refusal_of(**member, now).is_none()).count();
     refusing.filter(is_rival).count() >= own_side.max(1)
 }
 
@@ -212,8 +218,8 @@ mod tests {
     fn apart_from(others: &[u64], are_older: bool) -> ConflictState {
         let mut state = ConflictState::default();
         for other in others {
-            note(&mut state.refusing, NodeId::new(*other), OtherHistory, false, at(0));
-            note(&mut state.refused, NodeId::new(*other), OtherHistory, are_older, at(0));
+            record_conflict(&mut state.refusing, NodeId::new(*other), OtherHistory, false, at(0));
+            record_conflict(&mut state.refused, NodeId::new(*other), OtherHistory, are_older, at(0));
         }
         state
     }
@@ -252,7 +258,7 @@ mod tests {
     fn unintroduced_host_of_same_cluster_name_is_rival() {
         for (reason, is_rival) in [(OtherHistory, true), (OtherName, false)] {
             let mut state = ConflictState::default();
-            (0..=3).for_each(|second| note(&mut state.refusing, NodeId::new(2), reason, false, at(second)));
+            (0..=3).for_each(|second| record_conflict(&mut state.refusing, NodeId::new(2), reason, false, at(second)));
             assert_eq!((is_wrong(&state, &[1], 2), is_wrong(&state, &[1], 3)), (false, is_rival));
         }
     }
@@ -261,7 +267,7 @@ mod tests {
     #[test]
     fn bare_connections_leave_node_ready() {
         let mut state = ConflictState::default();
-        (2..1_000).for_each(|node| note(&mut state.refused, NodeId::new(node), OtherHistory, false, at(0)));
+        (2..1_000).for_each(|node| record_conflict(&mut state.refused, NodeId::new(node), OtherHistory, false, at(0)));
         assert_eq!(state.list(at(5)).len(), HOSTS_MAX);
         assert!(!is_wrong(&state, &[1], 5) && !is_in_wrong_cluster(&state, &[], false, at(5)));
     }

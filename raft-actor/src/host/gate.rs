@@ -97,7 +97,7 @@ impl GateState {
 
     /// Returns the directories of all known hosts. If a host was admitted in this run, the directory that it had then
     /// takes precedence over the one in the identity file.
-    fn known(&self) -> BTreeMap<NodeId, DirectoryId> {
+    fn peer_directories(&self) -> BTreeMap<NodeId, DirectoryId> {
         let mut known = self.identity.peers.clone();
         known.extend(self.admitted.iter().map(|(peer, admitted)| (*peer, admitted.history.directory)));
         known
@@ -111,13 +111,13 @@ impl GateState {
         }
         let evidence = FoundingEvidence::Full(Ancestry { founding: self.origin.founding.clone(), peers });
         let ours = LogHistory { directory: self.identity.directory, incarnation: self.identity.incarnation, evidence };
-        founding::may_be_same(&self.identity.cluster, &ours, node, theirs)
+        founding::may_be_same_founding(&self.identity.cluster, &ours, node, theirs)
     }
 
     /// Sets the directory with which this host knows another one. The groups keep the one that they have bound.
     fn set_peer(&mut self, node: NodeId, directory: DirectoryId) {
         if let Some(before) = self.identity.peers.insert(node, directory).filter(|before| *before != directory) {
-            for group in self.bindings().to_keep(node) {
+            for group in self.bindings().bindings_to_keep(node) {
                 self.origin.bound.entry(group).or_default().entry(node).or_insert(before);
             }
         }
@@ -140,7 +140,8 @@ impl GateState {
     /// Stores the identity. If that fails, logs that this host `cannot` do something, and returns false.
     fn store_or_log(&mut self, cannot: &str) -> bool {
         let Self { identity, origin, directory, .. } = self;
-        let stored: Result<(), LogError> = directory.as_mut().map_or(Ok(()), |file| file.store_with(identity, origin));
+        let stored: Result<(), LogError> =
+            directory.as_mut().map_or(Ok(()), |file| file.store_with_origin(identity, origin));
         let node = identity.node;
         stored.inspect_err(|error| tracing::error!(%error, %node, "this node cannot {cannot}")).is_ok()
     }
@@ -190,7 +191,7 @@ impl AdmissionGate {
         let verdict = if other.cluster != self.hello.cluster {
             Err(Refusal::Cluster { ours: self.hello.cluster.clone() })
         } else if !state.may_share_founding(other.node, &history) {
-            orders = state.on_claim(other.node, founding::claim_on(self.hello.node, &history));
+            orders = state.on_claim(other.node, founding::size_of_claiming_cluster(self.hello.node, &history));
             Err(Refusal::Incarnation)
         } else if other.node == self.hello.node {
             Err(Refusal::Identity { node: other.node })
@@ -223,7 +224,7 @@ impl AdmissionGate {
             return Err(Refusal::Wiped { node, known });
         }
         let is_known = state.identity.peers.contains_key(&node);
-        if !is_known && (state.closed || state.known().len() >= PEERS_MAX) {
+        if !is_known && (state.closed || state.peer_directories().len() >= PEERS_MAX) {
             return Err(Refusal::Busy);
         }
         // Only the directories of members are remembered, because no other votes count. So a node with a wiped disk is
@@ -242,7 +243,7 @@ impl AdmissionGate {
             return Err(Refusal::Busy);
         }
         state.admitted.insert(node, admitted);
-        state.entry.introduced(node);
+        state.entry.record_admitted(node);
         state.departed.remove(&node);
         state.refused.retain(|peer, refused| (*peer, *refused) != (node, directory));
         Ok(())
@@ -310,7 +311,9 @@ impl AdmissionGate {
                 to_introduce.insert(member);
             }
         }
-        if let Some(directory) = state.bindings().of_voter(*group, own).filter(|disk| *disk != self.hello.directory) {
+        if let Some(directory) =
+            state.bindings().disk_of_voter(*group, own).filter(|disk| *disk != self.hello.directory)
+        {
             tracing::warn!(node = %own, %group, %directory, ours = %self.hello.directory,
                 "this node once got its vote with another directory, which was wiped or replaced. If it was removed \
                  from the cluster and added again since, it gets its vote back when it has caught up; if not, do so \
@@ -359,19 +362,19 @@ impl AdmissionGate {
 
     /// Returns what a group has to know of a host that has connected with this directory.
     pub(crate) fn peer_info(&self, group: GroupId, peer: NodeId, directory: DirectoryId) -> PeerMet {
-        PeerMet { peer, directory, bound: self.state().bindings().first(group, peer).unwrap_or(directory) }
+        PeerMet { peer, directory, bound: self.state().bindings().initial_disk(group, peer).unwrap_or(directory) }
     }
 
     /// Returns the directories of all hosts that this one has met.
     pub(crate) fn known_directories(&self) -> BTreeMap<NodeId, DirectoryId> {
-        self.state().known()
+        self.state().peer_directories()
     }
 
     /// Returns the hosts that were admitted for another group, and that wait for this one with a new disk.
-    pub(crate) fn replaced_in(&self, group: GroupId) -> Vec<JoiningNode> {
+    pub(crate) fn joiners_with_new_disk(&self, group: GroupId) -> Vec<JoiningNode> {
         let state = self.state();
         let is_replaced = |(node, peer): &(&NodeId, &AdmittedHost)| {
-            let bound = state.bindings().of_voter(group, **node);
+            let bound = state.bindings().disk_of_voter(group, **node);
             peer.joining.contains(&group) && bound.is_some_and(|bound| bound != peer.history.directory)
         };
         let replaced = state.admitted.iter().filter(is_replaced);
@@ -379,7 +382,7 @@ impl AdmissionGate {
     }
 
     /// Forgets a group that was destroyed on this host.
-    pub(crate) fn destroyed(&self, group: GroupId) {
+    pub(crate) fn forget_group(&self, group: GroupId) {
         let mut state = self.state();
         state.groups.remove(&group);
         // This change need not be written to the disk now. A destroyed group never returns, so an outdated record of it

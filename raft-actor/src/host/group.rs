@@ -86,7 +86,7 @@ impl HostActor {
         self.inbound.groups.insert(group, node.clone());
         // This host may have become allowed to vote while the node was being created, so tell it that as well.
         self.inbound.update_group(group, &node);
-        self.resources.groups.has_started(group);
+        self.resources.groups.mark_started(group);
         let (control, has_stopped, stopped): (Arc<dyn HostControl>, _, _) = match lifetime {
             GroupLifetime::WithHost => (Arc::clone(&hold) as _, hold.stopped.clone(), None),
             GroupLifetime::OfItsOwn => {
@@ -101,7 +101,7 @@ impl HostActor {
         let joining = move || of_joining.upgrade().map(|inbound| inbound.joining(group)).unwrap_or_default();
         let labels = move || of_labels.upgrade().map(|inbound| inbound.labels()).unwrap_or_default();
         let face = NodeChannels {
-            waiting_for: Box::new(move || inbound.upgrade()?.gate.waiting_for_now()),
+            waiting_for: Box::new(move || inbound.upgrade()?.gate.try_waiting_for()),
             joining: Box::new(joining),
             labels: Box::new(labels),
             conflicts: Arc::clone(&self.inbound.conflicts) as _,
@@ -135,7 +135,7 @@ impl HostActor {
         let (resources, gate) = (&self.resources, &self.inbound.gate);
         let clock = resources.clock.clone();
         if recovered.log.last() == LogPosition::ZERO && recovered.hard_state.damage.is_none() {
-            gate.joins(group);
+            gate.record_group_join(group);
         }
         let suffrage = gate.suffrage(group);
         let mut raft = Raft::new(Start {
@@ -261,7 +261,7 @@ impl HostActor {
         let may_block = !home.is_memory() && !self.resources.is_on_one_thread;
         let remove = move || home.remove_snapshots(group);
         let forget = move |host: &mut Self| {
-            host.inbound.gate.destroyed(group);
+            host.inbound.gate.forget_group(group);
             // Sending fails only if the caller no longer waits, so ignore the error.
             let _ = done.send(());
         };

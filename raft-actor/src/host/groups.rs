@@ -47,7 +47,7 @@ impl GroupTable {
     }
 
     /// Returns the groups that exist, and whether each of them runs.
-    pub(super) fn existing(&self) -> BTreeMap<GroupId, bool> {
+    pub(super) fn existing_groups(&self) -> BTreeMap<GroupId, bool> {
         let states = self.lock();
         let runs = |state: &GroupState| match state {
             GroupState::Closed => Some(false),
@@ -107,7 +107,7 @@ impl GroupTable {
 
     /// Returns a guard for a thread that prepares a group. A stopping host keeps its directory until the guard is
     /// dropped.
-    pub(super) fn prepare(&self) -> watch::Receiver<()> {
+    pub(super) fn preparation_guard(&self) -> watch::Receiver<()> {
         self.preparations.subscribe()
     }
 
@@ -117,12 +117,12 @@ impl GroupTable {
     }
 
     /// Records that a group runs.
-    pub(super) fn has_started(&self, group: GroupId) {
+    pub(super) fn mark_started(&self, group: GroupId) {
         self.lock().insert(group, GroupState::Running);
     }
 
     /// Records that a group no longer runs.
-    pub(super) fn has_stopped(&self, group: GroupId) {
+    pub(super) fn mark_stopped(&self, group: GroupId) {
         self.lock().entry(group).and_modify(|state| match state {
             GroupState::Running | GroupState::Stopping => *state = GroupState::Closed,
             GroupState::Busy { is_running } => *is_running = false,
@@ -143,12 +143,12 @@ pub(super) struct GroupClaim {
 
 impl GroupClaim {
     /// Records that the log contains the group now, even if starting it fails.
-    pub(super) fn is_created(&mut self) {
+    pub(super) fn mark_created(&mut self) {
         self.on_drop = Some(GroupState::Closed);
     }
 
     /// Records that the log says that the group was destroyed.
-    pub(super) fn is_destroyed(&mut self) {
+    pub(super) fn mark_destroyed(&mut self) {
         self.on_drop = Some(GroupState::Destroyed);
     }
 }
@@ -174,15 +174,15 @@ mod tests {
     fn cancelled_destroy_keeps_group_busy_until_stopped() {
         let group = GroupId::new(7);
         let groups = Arc::new(GroupTable::new(LiteMap::from_iter([(group, GroupState::Closed)])));
-        groups.has_started(group);
+        groups.mark_started(group);
         drop(groups.claim_to_destroy(group).expect("it runs"));
         assert!(matches!(groups.claim_closed(group), Err(GroupError::Busy { .. })) && groups.is_stopping(group));
-        groups.has_stopped(group);
+        groups.mark_stopped(group);
         drop(groups.claim_closed(group).expect("it has stopped"));
         // The group's node stops after the caller has claimed the group, and before the caller gives up.
-        groups.has_started(group);
+        groups.mark_started(group);
         let claimed = groups.claim_to_destroy(group).expect("it runs");
-        groups.has_stopped(group);
+        groups.mark_stopped(group);
         drop(claimed);
         drop(groups.claim_closed(group).expect("it has stopped"));
     }

@@ -119,7 +119,7 @@ enum WhenToReport {
 
 impl LossThrottle {
     /// Records that messages to `peer` were lost.
-    fn lost(&mut self, peer: NodeId, now: Time) -> WhenToReport {
+    fn record_loss(&mut self, peer: NodeId, now: Time) -> WhenToReport {
         match self.told.get_mut(&peer) {
             Some((at, is_owed)) if now.since(*at) < REPORT_INTERVAL => {
                 if std::mem::replace(is_owed, true) {
@@ -195,7 +195,7 @@ impl HostInbound {
     /// Returns the hosts that wait to be added to this group.
     pub(super) fn joining(&self, group: GroupId) -> Vec<JoiningNode> {
         let mut joining = self.pending_joins.of(group, self.clock.now());
-        joining.extend(self.gate.replaced_in(group));
+        joining.extend(self.gate.joiners_with_new_disk(group));
         joining
     }
 
@@ -281,7 +281,7 @@ impl Inbound for HostInbound {
     }
 
     fn confirmed(&self, by: &Hello) {
-        self.pending_joins.reached(by);
+        self.pending_joins.record_connected(by);
         self.conflicts.admitted_by(by.node);
         self.execute(self.gate.confirmed(by));
     }
@@ -313,11 +313,11 @@ impl Inbound for HostInbound {
     }
 
     fn unreachable(&self, peer: NodeId) {
-        self.pending_joins.lost(peer);
+        self.pending_joins.record_disconnected(peer);
         if self.groups.len() <= 1 {
             return self.report_loss(peer);
         }
-        let tell = self.losses.lock().unwrap_or_else(PoisonError::into_inner).lost(peer, self.clock.now());
+        let tell = self.losses.lock().unwrap_or_else(PoisonError::into_inner).record_loss(peer, self.clock.now());
         match tell {
             WhenToReport::Now => self.report_loss(peer),
             WhenToReport::At(at) => self.send_to_host(ReportLossAt { peer, at }),
@@ -363,13 +363,13 @@ mod tests {
     #[test]
     fn second_message_loss_is_reported_after_a_delay() {
         let (mut losses, peer, at) = (LossThrottle::default(), NodeId::new(2), Time::from_millis);
-        assert_eq!(losses.lost(peer, at(1000)), WhenToReport::Now);
-        assert_eq!(losses.lost(peer, at(1030)), WhenToReport::At(at(1050)));
-        assert_eq!(losses.lost(peer, at(1040)), WhenToReport::WithEarlier);
-        assert_eq!(losses.lost(NodeId::new(3), at(1040)), WhenToReport::Now, "another peer");
+        assert_eq!(losses.record_loss(peer, at(1000)), WhenToReport::Now);
+        assert_eq!(losses.record_loss(peer, at(1030)), WhenToReport::At(at(1050)));
+        assert_eq!(losses.record_loss(peer, at(1040)), WhenToReport::WithEarlier);
+        assert_eq!(losses.record_loss(NodeId::new(3), at(1040)), WhenToReport::Now, "another peer");
         assert!(losses.is_report_due(peer, at(1050)) && !losses.is_report_due(peer, at(1050)), "once");
-        assert_eq!(losses.lost(peer, at(1060)), WhenToReport::At(at(1100)));
-        assert_eq!(losses.lost(peer, at(1101)), WhenToReport::Now);
+        assert_eq!(losses.record_loss(peer, at(1060)), WhenToReport::At(at(1100)));
+        assert_eq!(losses.record_loss(peer, at(1101)), WhenToReport::Now);
         assert!(!losses.is_report_due(peer, at(1102)), "the groups learned that together with the last loss");
     }
 }

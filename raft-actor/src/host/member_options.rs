@@ -63,7 +63,7 @@ impl MemberOptions {
     pub(super) fn for_only_group(&self) -> MemberConfig {
         let settings = self.settings_or(Settings::default);
         let quiesce_after = Duration::from_millis(settings.rest_after_ms);
-        self.complete(settings, quiesce_after, ONLY_GROUP_CACHE_BYTES)
+        self.with_defaults(settings, quiesce_after, ONLY_GROUP_CACHE_BYTES)
     }
 
     /// Returns how one of several groups runs. `host` are the options that the host's builder was given. Queue limits
@@ -80,7 +80,7 @@ impl MemberOptions {
             replaces_after: self.replaces_after.or(host.replaces_after),
             ..self.clone()
         };
-        options.complete(settings, quiesce_after, GROUP_CACHE_BYTES)
+        options.with_defaults(settings, quiesce_after, GROUP_CACHE_BYTES)
     }
 
     /// Returns the settings, with the options applied that take precedence over them.
@@ -94,7 +94,7 @@ impl MemberOptions {
     }
 
     /// Adds the defaults that depend on whether the host has one group or several.
-    fn complete(&self, mut settings: Settings, quiesce_after: Duration, log_cache_bytes: u64) -> MemberConfig {
+    fn with_defaults(&self, mut settings: Settings, quiesce_after: Duration, log_cache_bytes: u64) -> MemberConfig {
         let quiesce_after = self.quiesce_after.unwrap_or(quiesce_after);
         settings.rest_after_ms = u64::try_from(quiesce_after.as_millis()).unwrap_or(u64::MAX);
         let election_timeout_ms_min = settings.election_timeout_ms_min;

@@ -85,7 +85,7 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
     }
     identity.has_log = true;
     if let Some(directory) = directory.as_mut().filter(|_| (&identity, &origin) != (&stored.0, &stored.1)) {
-        directory.store_with(&identity, &origin)?;
+        directory.store_with_origin(&identity, &origin)?;
     }
     if let Some(group) = founded
         && is_lost(&storage.recover(group)?)
@@ -189,7 +189,7 @@ fn open_directory(
         }
         None => {
             let (identity, origin) = new_identity(builder, node, founders);
-            directory.store_with(&identity, &origin)?;
+            directory.store_with_origin(&identity, &origin)?;
             identity
         }
     };

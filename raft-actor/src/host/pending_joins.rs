@@ -44,7 +44,7 @@ struct JoinState {
 
 impl JoinState {
     /// Returns whether a host has got its place in a group, or `None` if it is no member.
-    fn is_placed(&self, group: GroupId, node: NodeId) -> Option<bool> {
+    fn has_joined(&self, group: GroupId, node: NodeId) -> Option<bool> {
         self.members.get(&group)?.get(&node).copied()
     }
 }
@@ -70,19 +70,19 @@ impl PendingJoins {
     /// the message that makes this host connect to it.
     pub(super) fn admitted(&self, hello: &Hello, mut joining: BTreeSet<GroupId>) -> Option<ConnectToJoiner> {
         let state = self.state();
-        joining.retain(|group| state.is_placed(*group, hello.node) != Some(true));
-        let is_outside = joining.iter().any(|group| state.is_placed(*group, hello.node).is_none());
+        joining.retain(|group| state.has_joined(*group, hello.node) != Some(true));
+        let is_outside = joining.iter().any(|group| state.has_joined(*group, hello.node).is_none());
         drop(state);
-        let is_known = self.introduced(hello, joining, None) && is_outside;
+        let is_known = self.record_introduction(hello, joining, None) && is_outside;
         is_known.then(|| ConnectToJoiner { peer: hello.node, address: hello.address.clone() })
     }
 
     /// Handles the introduction of a host that was refused at `now`, because it has the id of a member and another disk.
     pub(super) fn refused(&self, hello: &Hello, joining: BTreeSet<GroupId>, now: Time) {
-        self.introduced(hello, joining, Some(now));
+        self.record_introduction(hello, joining, Some(now));
     }
 
-    fn introduced(&self, hello: &Hello, groups: BTreeSet<GroupId>, refused_at: Option<Time>) -> bool {
+    fn record_introduction(&self, hello: &Hello, groups: BTreeSet<GroupId>, refused_at: Option<Time>) -> bool {
         let mut state = self.state();
         state.waiting.remove(&hello.node);
         let is_waiting = !groups.is_empty() && state.waiting.len() < JOINS_MAX;
@@ -94,7 +94,7 @@ impl PendingJoins {
     }
 
     /// Records that this host has connected to another one.
-    pub(super) fn reached(&self, by: &Hello) {
+    pub(super) fn record_connected(&self, by: &Hello) {
         self.state().reached.insert(by.node, by.directory);
     }
 
@@ -104,7 +104,7 @@ impl PendingJoins {
     }
 
     /// Records that the connection of this host to another one has ended.
-    pub(super) fn lost(&self, peer: NodeId) {
+    pub(super) fn record_disconnected(&self, peer: NodeId) {
         self.state().reached.remove(&peer);
     }
 
@@ -137,7 +137,7 @@ impl PendingJoins {
             let reached = state.reached.get(node);
             let is_reached = reached == Some(&newcomer.directory);
             let counts = match newcomer.refused_at {
-                None => state.is_placed(group, *node).is_none(),
+                None => state.has_joined(group, *node).is_none(),
                 Some(at) => now.since(at) < REFUSED_FOR_MAX && (is_reached || reached.is_none()),
             };
             let has_other_disk = newcomer.refused_at.is_some();
@@ -212,8 +212,8 @@ mod tests {
             pending_joins.admitted(&hello(node, node), [GROUP].into()).expect("it is to be met");
         }
         assert_eq!(waiting(&pending_joins), [(4, false), (5, false)]);
-        pending_joins.reached(&hello(4, 4));
-        pending_joins.reached(&hello(5, 55));
+        pending_joins.record_connected(&hello(4, 4));
+        pending_joins.record_connected(&hello(5, 55));
         assert_eq!(waiting(&pending_joins), [(4, true), (5, false)], "another process answers as node 5");
         let (without, with) = ([1.into()].into(), [1.into(), 4.into()].into());
         pending_joins.on_members_changed(GROUP, &with, &without);
@@ -231,12 +231,12 @@ mod tests {
     fn pending_join_shows_lost_connection() {
         let pending_joins = PendingJoins::default();
         pending_joins.admitted(&hello(4, 4), [GROUP].into());
-        pending_joins.reached(&hello(4, 4));
+        pending_joins.record_connected(&hello(4, 4));
         pending_joins.admitted(&hello(4, 4), [GROUP].into());
         assert_eq!(waiting(&pending_joins), [(4, true)], "it has connected again, and our connection is still there");
-        pending_joins.lost(4.into());
+        pending_joins.record_disconnected(4.into());
         assert_eq!(waiting(&pending_joins), [(4, false)]);
-        pending_joins.reached(&hello(4, 4));
+        pending_joins.record_connected(&hello(4, 4));
         pending_joins.admitted(&hello(4, 44), [GROUP].into());
         assert_eq!(waiting(&pending_joins), [(4, false)], "it has another disk");
     }
@@ -248,16 +248,16 @@ mod tests {
             let nodes = pending_joins.of(GROUP, Time::from_millis(seconds * 1_000));
             nodes.first().map(|node| node.has_other_disk)
         };
-        pending_joins.reached(&hello(3, 33));
+        pending_joins.record_connected(&hello(3, 33));
         pending_joins.refused(&hello(3, 34), [GROUP].into(), Time::ZERO);
         assert_eq!(waits_at(1), None, "the old disk answers");
         let members = [1.into(), 3.into()].into();
         pending_joins.on_members_changed(GROUP, &members, &members);
-        pending_joins.lost(3.into());
+        pending_joins.record_disconnected(3.into());
         assert_eq!(waits_at(1), Some(true));
         assert_eq!(waits_at(11), None, "its process has probably ended");
         pending_joins.refused(&hello(3, 34), [GROUP].into(), Time::from_millis(11_000));
-        pending_joins.reached(&hello(3, 34));
+        pending_joins.record_connected(&hello(3, 34));
         assert_eq!(waits_at(11), Some(true), "it answers at the member's address");
         pending_joins.admitted(&hello(3, 33), BTreeSet::new());
         assert_eq!(waits_at(11), None, "the old disk is back");

@@ -119,7 +119,7 @@ impl RaftHost {
     /// Returns the groups of this host, and whether each of them runs. None runs after a restart of the host, so
     /// [open](Self::open_group) those that you need.
     pub fn groups(&self) -> BTreeMap<GroupId, bool> {
-        self.shared.groups.existing()
+        self.shared.groups.existing_groups()
     }
 
     /// Creates a group that this host does not have, and starts it with this state machine. Returns when the group
@@ -150,7 +150,7 @@ impl RaftHost {
                 Some(founders) => found_group(log, group, &founders, lease_reads),
                 None => join_group(log, group),
             }?;
-            claim.is_created();
+            claim.mark_created();
             Ok(())
         };
         let claim = self.write_to_log(claim, create).await?;
@@ -211,7 +211,7 @@ impl RaftHost {
         let (done, is_forgotten) = oneshot::channel();
         let destroy = move |log: &mut dyn LogStorage, claim: &mut GroupClaim| {
             destroy_group(log, group)?;
-            claim.is_destroyed();
+            claim.mark_destroyed();
             // The snapshots must now be deleted as well, even if the caller does not wait for that.
             host.do_send(WithHost(Box::new(move |host, ctx| host.forget_group(group, home, done, ctx))));
             Ok(())

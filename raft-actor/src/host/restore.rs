@@ -152,16 +152,16 @@ impl<S: StateMachine> OpenedGroup<S> {
             return Ok(loaded);
         }
         let covered = match held {
-            Some(held) => check_held(held, recovered)?,
+            Some(held) => check_log_holds_applied(held, recovered)?,
             // This state machine has only stored the index of its last entry, not the term. So nothing shows whether
             // the damaged log holds the same entry at that index, or an outdated one whose replacement is lost.
             None if recovered.hard_state.damage.is_some_and(DamageId::is_found_by_storage)
                 && !has_given_up
                 && snapshot_index < applied =>
             {
-                return Err(mismatch(&recovered.log, applied));
+                return Err(machine_mismatch_error(&recovered.log, applied));
             }
-            None => covered_by(&recovered.log, snapshot, applied)?,
+            None => meta_at_applied_index(&recovered.log, snapshot, applied)?,
         };
         Ok(LoadedMachine { covered, sessions, stored })
     }
@@ -197,12 +197,12 @@ pub(super) fn stored_state<S: StateMachine>(
 
 /// Fails unless the log contains the last entry that the state machine has applied, because the state machine continues
 /// after that entry.
-fn check_held(held: SnapshotMeta, recovered: &RecoveredGroup) -> Result<SnapshotMeta, StartError> {
+fn check_log_holds_applied(held: SnapshotMeta, recovered: &RecoveredGroup) -> Result<SnapshotMeta, StartError> {
     let (log, applied) = (&recovered.log, held.position);
     match log.term_at(applied.index) {
         Some(term) if term == applied.term => Ok(held),
         Some(term) => Err(StartError::MachineDiverges { applied, in_log: LogPosition::new(term, applied.index) }),
-        None => Err(mismatch(log, applied.index)),
+        None => Err(machine_mismatch_error(log, applied.index)),
     }
 }
 
@@ -226,24 +226,28 @@ fn check_not_from_before_restore(
             let in_log = LogPosition::new(position.term, applied);
             Err(StartError::MachineDiverges { applied: held.position, in_log })
         }
-        None if is_restored && applied > configured_at.index => Err(mismatch(log, applied)),
+        None if is_restored && applied > configured_at.index => Err(machine_mismatch_error(log, applied)),
         Some(_) | None => Ok(()),
     }
 }
 
-fn mismatch(log: &Log, applied: LogIndex) -> StartError {
+fn machine_mismatch_error(log: &Log, applied: LogIndex) -> StartError {
     StartError::MachineMismatch { applied, log_base: log.base().index, log_last: log.last().index }
 }
 
 /// Returns the position and the configuration of a state machine that has applied all entries through `applied`. Finds
 /// them in the log and the newest snapshot. Fails if that index is after the end of the log, or before its beginning,
 /// because the state machine would miss entries.
-fn covered_by(log: &Log, snapshot: Option<&SnapshotMeta>, applied: LogIndex) -> Result<SnapshotMeta, StartError> {
+fn meta_at_applied_index(
+    log: &Log,
+    snapshot: Option<&SnapshotMeta>,
+    applied: LogIndex,
+) -> Result<SnapshotMeta, StartError> {
     if let Some(snapshot) = snapshot.filter(|snapshot| snapshot.position.index == applied) {
         return Ok(snapshot.clone());
     }
     let log_base = log.base().index;
-    let term = log.term_at(applied).ok_or_else(|| mismatch(log, applied))?;
+    let term = log.term_at(applied).ok_or_else(|| machine_mismatch_error(log, applied))?;
     let position = LogPosition::new(term, applied);
     // If the log contains no configuration up to this index, the one from before the beginning of the log still
     // applies. The snapshot contains it, if there is a snapshot.

@@ -95,7 +95,7 @@ impl RaftHost {
         }
         // The work may use the host's data directory. So `preparing` makes a shutdown of the host wait until the work
         // has ended. If the caller gives up, `hold` keeps the host running until the result is dropped as well.
-        let (preparing, hold) = (self.shared.groups.prepare(), Arc::clone(&self.shared.hold));
+        let (preparing, hold) = (self.shared.groups.preparation_guard(), Arc::clone(&self.shared.hold));
         let work = move || {
             let result = work();
             drop(preparing);

@@ -238,7 +238,7 @@ impl LogStorageActor {
     }
 
     /// Starts the log on a thread of its own.
-    pub(crate) fn start_alone(
+    pub(crate) fn start_on_own_thread(
         arbiter: &ArbiterHandle,
         storage: Box<dyn LogStorage>,
         clock: Clock,
@@ -252,7 +252,7 @@ impl LogStorageActor {
     }
 
     /// Starts the log on the nodes' thread. If the log needs no disk, nodes write to it with a function call.
-    pub(crate) fn start_here(self) -> (Addr<Self>, LogWriter) {
+    pub(crate) fn start_on_node_thread(self) -> (Addr<Self>, LogWriter) {
         let is_immediate = self.storage.borrow().is_volatile() && self.clock.takes_no_time();
         // Only the actor watches the free space, so it has to see the writes to a log whose space is limited.
         let here =
@@ -337,7 +337,7 @@ impl LogStorageActor {
     fn sync(&mut self) -> Result<(), LogError> {
         let Some(UnsyncedWrites { began, newest, counts }) = self.syncing.take() else { return Ok(()) };
         self.storage.borrow_mut().sync()?;
-        self.share.counters.synced(counts, self.clock.now().since(began));
+        self.share.counters.record_sync(counts, self.clock.now().since(began));
         let answers = newest.into_iter().filter_map(|(group, seq)| {
             let client = self.clients.get(&group)?;
             Some((Arc::clone(&client.persisted), Persisted { seq }))

@@ -44,7 +44,7 @@ impl LogCache {
     /// Returns the entries `from ..= through`, up to about `bytes_max` bytes but at least one entry. Returns `None` if
     /// the cache does not hold the first of them.
     pub(crate) fn read(&self, from: LogIndex, through: LogIndex, bytes_max: u64) -> Option<Entries> {
-        let start = self.piece_of(from);
+        let start = self.find_chunk(from);
         let first = self.pieces.get(start)?;
         if first.first_index()? > from || from > through {
             return None;
@@ -64,7 +64,7 @@ impl LogCache {
     /// Returns the position in `pieces` of the first piece that ends at `from` or later. It is nearly always one of the
     /// last few, so search from the end in steps that double. A binary search over all pieces would touch memory that
     /// is not in the processor's caches.
-    fn piece_of(&self, from: LogIndex) -> usize {
+    fn find_chunk(&self, from: LogIndex) -> usize {
         let ends_before = |at: usize| last_index(&self.pieces[at]) < from;
         let (mut end, mut step) = (self.pieces.len(), 1);
         let mut start = loop {

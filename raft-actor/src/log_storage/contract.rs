@@ -117,7 +117,7 @@ impl<'a, L: LogStorage> LogUnderTest<'a, L> {
     }
 
     /// Compares the whole content of the log with the model. Opens a durable log again and compares once more.
-    fn compare(&mut self) {
+    fn assert_matches_model(&mut self) {
         let model = self.model.clone();
         model.assert_same(self.log());
         if !self.log().is_volatile() {
@@ -137,7 +137,7 @@ impl<'a, L: LogStorage> LogUnderTest<'a, L> {
 fn unwritten_group_is_empty<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     assert_eq!(subject.log().groups(), []);
     assert_eq!(subject.read(1, 10, u64::MAX), [0; 0]);
-    subject.compare();
+    subject.assert_matches_model();
 }
 
 fn writes_are_readable_at_once<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
@@ -146,9 +146,9 @@ fn writes_are_readable_at_once<L: LogStorage>(subject: &mut LogUnderTest<'_, L>)
     let mut pieces = commands(2, 5..=9);
     pieces.append(commands(4, 10..=12));
     subject.change(LogWrite::Append(pieces));
-    subject.compare();
+    subject.assert_matches_model();
     subject.change(LogWrite::Append(commands(4, 13..=400)));
-    subject.compare();
+    subject.assert_matches_model();
 }
 
 fn read_respects_limits<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
@@ -177,19 +177,19 @@ fn payloads_round_trip<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
         configuration(1, 6, 1..=5),
     ];
     subject.change(LogWrite::Append(entries.into_iter().collect()));
-    subject.compare();
+    subject.assert_matches_model();
 }
 
 fn overwrite_truncates_suffix<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.change(LogWrite::Append(commands(1, 1..=5)));
     subject.change(LogWrite::Append(commands(1, 6..=10)));
     subject.change(LogWrite::Replace(commands(2, 4..=5)));
-    subject.compare();
+    subject.assert_matches_model();
     subject.change(LogWrite::Append(commands(2, 6..=8)));
     subject.change(LogWrite::Replace(commands(3, 9..=9)));
-    subject.compare();
+    subject.assert_matches_model();
     subject.change(LogWrite::Replace(commands(4, 1..=1)));
-    subject.compare();
+    subject.assert_matches_model();
 }
 
 fn a_truncated_configuration_is_rolled_back<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
@@ -197,7 +197,7 @@ fn a_truncated_configuration_is_rolled_back<L: LogStorage>(subject: &mut LogUnde
     subject.change(LogWrite::Append([configuration(1, 2, 1..=4)].into_iter().collect()));
     subject.change(LogWrite::Append(commands(1, 3..=5)));
     subject.change(LogWrite::Replace(commands(2, 2..=2)));
-    subject.compare();
+    subject.assert_matches_model();
     let recovered = subject.log().recover(GROUP.into()).expect("a log that was just written can be recovered");
     assert_eq!(recovered.log.configuration_entry().0, LogIndex::new(1));
 }
@@ -206,14 +206,14 @@ fn reset_continues_after_snapshot<L: LogStorage>(subject: &mut LogUnderTest<'_, 
     let at = |term, index| LogWrite::Reset { to: LogPosition::new(Term::new(term), LogIndex::new(index)) };
     subject.change(LogWrite::Append(commands(1, 1..=5)));
     subject.change(at(3, 100));
-    subject.compare();
+    subject.assert_matches_model();
     subject.change(LogWrite::Append(commands(3, 101..=105)));
-    subject.compare();
+    subject.assert_matches_model();
     subject.change(at(3, 103));
     subject.change(LogWrite::Append(commands(4, 104..=104)));
-    subject.compare();
+    subject.assert_matches_model();
     subject.change(at(5, 2));
-    subject.compare();
+    subject.assert_matches_model();
 }
 
 fn purge_drops_only_prefix<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
@@ -222,13 +222,13 @@ fn purge_drops_only_prefix<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.change(LogWrite::Append(commands(2, 11..=20)));
     for through in [1, 4, 10, 15, 3, 20] {
         subject.change(LogWrite::Purge { through: LogIndex::new(through) });
-        subject.compare();
+        subject.assert_matches_model();
     }
     let recovered = subject.log().recover(GROUP.into()).expect("a log that was just written can be recovered");
     assert_eq!(recovered.log.base(), LogPosition::new(Term::new(2), LogIndex::new(20)));
     assert_eq!(recovered.log.configuration().voters.len(), 3, "the configuration outlives its entry");
     subject.change(LogWrite::Append(commands(2, 21..=22)));
-    subject.compare();
+    subject.assert_matches_model();
 }
 
 fn last_hard_state_wins<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
@@ -239,10 +239,10 @@ fn last_hard_state_wins<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.vote(GROUP, HardState { damage: None, ..damaged });
     subject.vote(GROUP, HardState { damage: Some(DamageId(0)), vote: None, ..hard_state(4, None) });
     subject.change(LogWrite::Reset { to: LogPosition::new(Term::new(4), LogIndex::new(40)) });
-    subject.compare();
+    subject.assert_matches_model();
     subject.vote(GROUP, hard_state(9, Some(u64::MAX)));
     subject.vote(1, hard_state(u64::MAX, None));
-    subject.compare();
+    subject.assert_matches_model();
 }
 
 fn a_batch_takes_effect_in_order<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
@@ -255,12 +255,12 @@ fn a_batch_takes_effect_in_order<L: LogStorage>(subject: &mut LogUnderTest<'_, L
         write(None, LogWrite::Purge { through: LogIndex::new(3) }),
         write(Some(hard_state(3, Some(3))), LogWrite::Replace(commands(3, 8..=8))),
     ]);
-    subject.compare();
+    subject.assert_matches_model();
     subject.write(&[
         write(None, LogWrite::Reset { to: LogPosition::new(Term::new(3), LogIndex::new(50)) }),
         write(None, LogWrite::Append(commands(4, 51..=52))),
     ]);
-    subject.compare();
+    subject.assert_matches_model();
 }
 
 fn groups_do_not_see_each_other<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
@@ -274,7 +274,7 @@ fn groups_do_not_see_each_other<L: LogStorage>(subject: &mut LogUnderTest<'_, L>
     subject.write(&[append(u64::MAX, 4, 1..=5), append(0, 4, 6..=9)]);
     let replace = LogWrite::Replace(commands(50, 2..=2));
     subject.write(&[GroupWrite { group: 3.into(), hard_state: None, log: Some(replace) }]);
-    subject.compare();
+    subject.assert_matches_model();
     let reader = subject.log().reader();
     let none = reader.read(1.into(), LogIndex::new(1), LogIndex::new(9), u64::MAX).expect("a read succeeds");
     assert!(none.is_empty(), "a group without a log has no entries");
@@ -284,7 +284,7 @@ fn destroyed_group_is_remembered<L: LogStorage>(subject: &mut LogUnderTest<'_, L
     subject.change(LogWrite::Append(commands(1, 1..=5)));
     let other = GroupWrite { group: 8.into(), hard_state: None, log: Some(LogWrite::Append(commands(1, 1..=2))) };
     subject.write(&[GroupWrite::tombstone(GROUP.into()), other]);
-    subject.compare();
+    subject.assert_matches_model();
     let mut is_destroyed = |group: u64| subject.log().recover(group.into()).expect("it can be read").is_destroyed();
     assert!(is_destroyed(GROUP) && !is_destroyed(8) && !is_destroyed(9));
 }
@@ -306,16 +306,16 @@ fn a_reader_works_while_the_owner_writes<L: LogStorage>(subject: &mut LogUnderTe
     }
     done.store(true, Ordering::Release);
     thread.join().expect("the reading thread saw what was written");
-    subject.compare();
+    subject.assert_matches_model();
 }
 
 fn idle_work_ends_without_changes<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.change(LogWrite::Append(commands(1, 1..=3)));
     let calls = (0..1_000_000).take_while(|_| subject.log().idle().expect("idle work succeeds")).count();
     assert!(calls < 1_000_000, "idle work never ends");
-    subject.compare();
+    subject.assert_matches_model();
     subject.change(LogWrite::Append(commands(1, 4..=4)));
-    subject.compare();
+    subject.assert_matches_model();
 }
 
 fn random_writes_agree_with_the_model<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
@@ -333,7 +333,7 @@ fn random_writes_agree_with_the_model<L: LogStorage>(subject: &mut LogUnderTest<
                 .collect();
             subject.write(&writes);
         }
-        subject.compare();
+        subject.assert_matches_model();
     }
 }
 

@@ -55,7 +55,7 @@ impl Default for LogCounters {
 
 impl LogCounters {
     /// Adds the counts of one sync to the totals. `took` is the duration of the sync together with its write.
-    pub(super) fn synced(&self, done: LogCounts, took: Duration) {
+    pub(super) fn record_sync(&self, done: LogCounts, took: Duration) {
         self.sync_times.record(took, 1);
         self.syncs.fetch_add(done.syncs, Ordering::Relaxed);
         self.writes.fetch_add(done.writes, Ordering::Relaxed);
@@ -63,7 +63,7 @@ impl LogCounters {
     }
 
     /// Records the free space of the disk in bytes, if it is known.
-    pub(super) fn measured(&self, free_bytes: Option<u64>) {
+    pub(super) fn record_free_bytes(&self, free_bytes: Option<u64>) {
         self.disk_free_bytes.store(free_bytes.unwrap_or(UNKNOWN), Ordering::Relaxed);
     }
 

@@ -105,11 +105,11 @@ impl DataDirectory {
         // A directory that gets another id begins a new cluster, so its origin no longer applies.
         let is_same = self.identity.as_ref().is_some_and(|owner| owner.directory == identity.directory);
         let origin = if is_same { self.origin.clone() } else { DiskOrigin::default() };
-        self.store_with(identity, &origin)
+        self.store_with_origin(identity, &origin)
     }
 
     /// Like [`store`](Self::store), together with a new origin.
-    pub(crate) fn store_with(&mut self, identity: &Identity, origin: &DiskOrigin) -> Result<(), LogError> {
+    pub(crate) fn store_with_origin(&mut self, identity: &Identity, origin: &DiskOrigin) -> Result<(), LogError> {
         let mut identity = identity.clone();
         if let Some(owner) = &self.identity {
             owner.check_owner(&self.path, identity.node, &identity.cluster)?;

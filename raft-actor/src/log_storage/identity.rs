@@ -130,11 +130,11 @@ pub(super) fn decode(path: &Path, file: &[u8]) -> Result<(Identity, DiskOrigin),
     if file.get(..MAGIC.len()) != Some(MAGIC.as_slice()) {
         return Err(damaged(0, "this is no identity file"));
     }
-    let (Some(version), Some(length)) = (number_at(file, 8), number_at(file, 12)) else {
+    let (Some(version), Some(length)) = (u32_at(file, 8), u32_at(file, 12)) else {
         return Err(damaged(file.len(), "the identity file is cut short"));
     };
     let end = HEADER_BYTES.saturating_add(length as usize);
-    let (Some(body), Some(crc)) = (file.get(HEADER_BYTES..end), number_at(file, end)) else {
+    let (Some(body), Some(crc)) = (file.get(HEADER_BYTES..end), u32_at(file, end)) else {
         return Err(damaged(file.len(), "the identity file is cut short"));
     };
     if crc32fast::hash(&file[..end]) != crc {
@@ -147,7 +147,7 @@ pub(super) fn decode(path: &Path, file: &[u8]) -> Result<(Identity, DiskOrigin),
     content.ok_or_else(|| damaged(HEADER_BYTES, "the identity cannot be decoded"))
 }
 
-fn number_at(file: &[u8], offset: usize) -> Option<u32> {
+fn u32_at(file: &[u8], offset: usize) -> Option<u32> {
     let bytes = file.get(offset..offset.checked_add(4)?)?;
     Some(u32::from_le_bytes(bytes.try_into().expect("the slice has four bytes")))
 }

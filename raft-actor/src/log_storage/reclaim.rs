@@ -126,7 +126,7 @@ impl MeasuredSpace {
 
 impl FailedAttempt {
     /// Returns whether it is time for another attempt (rule 4).
-    fn is_over(&self, now: Time, disk: &MeasuredSpace, group: &GroupSpace) -> bool {
+    fn is_retry_due(&self, now: Time, disk: &MeasuredSpace, group: &GroupSpace) -> bool {
         let has_changed = disk.refuses_commands() && group.log_bytes != self.log_bytes;
         let first = if has_changed { RETRY_AFTER_CHANGE } else { RETRY_AFTER };
         let wait = first.saturating_mul(2_u32.saturating_pow(self.earlier)).min(RETRY_AFTER_MAX);
@@ -145,7 +145,7 @@ impl SpaceReclaimer {
     /// Returns what to do now. `groups` are all groups that run on the host, by ascending id.
     pub(super) fn plan(&mut self, now: Time, disk: &MeasuredSpace, groups: &[GroupSpace]) -> ReclaimPlan {
         self.record_outcomes(now, disk, groups);
-        let chosen = if disk.is_short(groups) { self.choose(now, disk, groups) } else { Vec::new() };
+        let chosen = if disk.is_short(groups) { self.choose_groups(now, disk, groups) } else { Vec::new() };
         for group in &chosen {
             self.under_way.insert(*group, disk.refuses_commands() && self.failures.contains_key(group));
         }
@@ -175,12 +175,12 @@ impl SpaceReclaimer {
         });
     }
 
-    fn choose(&self, now: Time, disk: &MeasuredSpace, groups: &[GroupSpace]) -> Vec<GroupId> {
+    fn choose_groups(&self, now: Time, disk: &MeasuredSpace, groups: &[GroupSpace]) -> Vec<GroupId> {
         let (busy, mut idle): (Vec<&GroupSpace>, _) =
             groups.iter().partition(|group| self.under_way.contains_key(&group.group));
         idle.retain(|group| {
             let failure = self.failures.get(&group.group);
-            disk.is_worthwhile(group) && failure.is_none_or(|failure| failure.is_over(now, disk, group))
+            disk.is_worthwhile(group) && failure.is_none_or(|failure| failure.is_retry_due(now, disk, group))
         });
         idle.sort_by_key(|group| Reverse(group.log_bytes));
         let mut gain_bytes: u64 = idle.iter().map(|group| group.log_bytes).sum();

@@ -29,7 +29,7 @@ use crate::state_machine::snapshots::{FoundSnapshot, list_snapshots};
 /// the operating system.
 pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoveryError> {
     let (path, disk) = (path.as_ref(), ReadOnlyDisk);
-    if !DirectoryContents::is_there(&disk, path)? {
+    if !DirectoryContents::has_node_data(&disk, path)? {
         return Err(RecoveryError::NoData { path: path.to_owned() });
     }
     match lock(&disk, path)? {
@@ -48,7 +48,7 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoveryError> {
 /// As for [`inspect`].
 pub fn inspect_on(disk: &Arc<dyn Disk>, path: impl AsRef<Path>) -> Result<Inspection, RecoveryError> {
     let path = path.as_ref();
-    if !DirectoryContents::is_there(disk.as_ref(), path)? {
+    if !DirectoryContents::has_node_data(disk.as_ref(), path)? {
         return Err(RecoveryError::NoData { path: path.to_owned() });
     }
     Ok(DirectoryContents::read(disk.as_ref(), path)?.inspection())
@@ -72,7 +72,7 @@ pub(super) struct DirectoryContents {
 
 impl DirectoryContents {
     /// Returns whether `path` contains the data of a node.
-    pub(super) fn is_there(disk: &dyn Disk, path: &Path) -> Result<bool, LogError> {
+    pub(super) fn has_node_data(disk: &dyn Disk, path: &Path) -> Result<bool, LogError> {
         let names = match disk.list(path) {
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => return Ok(false),
             Err(source) => return Err(LogError::Io { action: "list", path: path.to_owned(), source }),
@@ -89,7 +89,7 @@ impl DirectoryContents {
         let wal = path.join(WAL_DIRECTORY);
         let mut log = SalvagedLog::read(disk, &wal)?;
         let is_marked = log.groups.values().any(|remains| awaits_repair(remains.hard_state));
-        let before_repair = if is_marked { SalvagedLog::read_aside(disk, &wal)? } else { SalvagedLog::default() };
+        let before_repair = if is_marked { SalvagedLog::read_set_aside(disk, &wal)? } else { SalvagedLog::default() };
         let mut snapshots = LiteMap::new_vec();
         for group in groups_with_snapshots(disk, path)?.into_iter().chain(log.groups.keys().copied()) {
             if let Entry::Vacant(place) = snapshots.entry(group) {
@@ -135,7 +135,7 @@ impl DirectoryContents {
         });
         let in_snapshots = self.snapshots.values().flatten().filter_map(|snapshot| match &snapshot.meta {
             Ok(_) => None,
-            Err(error) => Some(damage_in(&snapshot.path, error)),
+            Err(error) => Some(snapshot_damage(&snapshot.path, error)),
         });
         let in_identity = self.identity.as_ref().err().and_then(|error| match error {
             LogError::Damaged { path, offset, what, .. } => {
@@ -202,7 +202,7 @@ impl Inspection {
     }
 }
 
-fn damage_in(path: &Path, error: &SnapshotError) -> DamageFound {
+fn snapshot_damage(path: &Path, error: &SnapshotError) -> DamageFound {
     let (byte, what) = match error {
         SnapshotError::Damaged { offset, what, .. } => (*offset, (*what).to_owned()),
         error => (0, error.to_string()),

@@ -26,7 +26,7 @@ fn find(disk: &dyn Disk, path: &Path) -> Result<(Option<PathBuf>, PathBuf), LogE
         // The identity file is copied last, so a copy without one is not complete.
         let is_complete = match disk.list(&copy) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => false,
-            Err(source) => return Err(failed("list", &copy)(source)),
+            Err(source) => return Err(io_error("list", &copy)(source)),
             Ok(names) => names.iter().any(|name| name == IDENTITY_FILE),
         };
         if !is_complete {
@@ -47,29 +47,29 @@ pub(super) fn copy_directory<'a>(
 ) -> Result<PathBuf, LogError> {
     let (_, target) = find(disk, path)?;
     let (wal, wal_copy) = (path.join(WAL_DIRECTORY), target.join(WAL_DIRECTORY));
-    disk.create_directory(&wal_copy).map_err(failed("create the directory", &wal_copy))?;
-    for name in disk.list(&wal).map_err(failed("list", &wal))? {
+    disk.create_directory(&wal_copy).map_err(io_error("create the directory", &wal_copy))?;
+    for name in disk.list(&wal).map_err(io_error("list", &wal))? {
         // Skip the lock file and the spare segments that are prepared for later use, because they hold no data.
         if Path::new(&name).extension().is_some_and(|extension| extension == "wal") && !name.starts_with("spare-") {
-            copy(disk, &wal.join(&name), &wal_copy.join(&name)).map_err(failed("copy", &wal.join(&name)))?;
+            copy(disk, &wal.join(&name), &wal_copy.join(&name)).map_err(io_error("copy", &wal.join(&name)))?;
         }
     }
-    disk.sync_directory(&wal_copy).map_err(failed("sync", &wal_copy))?;
+    disk.sync_directory(&wal_copy).map_err(io_error("sync", &wal_copy))?;
     for (group, snapshot) in snapshots {
         let directory = DataDirectory::snapshots_of(&target, group);
-        disk.create_directory(&directory).map_err(failed("create the directory", &directory))?;
+        disk.create_directory(&directory).map_err(io_error("create the directory", &directory))?;
         let name = snapshot.path.file_name().unwrap_or_default();
-        disk.link(&snapshot.path, &directory.join(name)).map_err(failed("copy", &snapshot.path))?;
-        disk.sync_directory(&directory).map_err(failed("sync", &directory))?;
+        disk.link(&snapshot.path, &directory.join(name)).map_err(io_error("copy", &snapshot.path))?;
+        disk.sync_directory(&directory).map_err(io_error("sync", &directory))?;
     }
     debug_assert!(target.join(SNAPSHOTS_DIRECTORY).starts_with(path), "the copy is inside of the data directory");
     let identity = path.join(IDENTITY_FILE);
-    copy(disk, &identity, &target.join(IDENTITY_FILE)).map_err(failed("copy", &identity))?;
-    disk.sync_directory(&target).map_err(failed("sync", &target))?;
+    copy(disk, &identity, &target.join(IDENTITY_FILE)).map_err(io_error("copy", &identity))?;
+    disk.sync_directory(&target).map_err(io_error("sync", &target))?;
     Ok(target)
 }
 
-fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> LogError {
+fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> LogError {
     let path = path.to_owned();
     move |source| LogError::Io { action, path, source }
 }

@@ -34,7 +34,7 @@ impl<'a> KeptRange<'a> {
         let next = covered.index.next();
         let has_covered = remains.position_at(covered.index) == Some(covered);
         let is_of_same_leader = remains.position_at(next).is_some_and(|next| next.term == covered.term);
-        let is_continued = is_of_same_leader || (has_covered && remains.follows(next));
+        let is_continued = is_of_same_leader || (has_covered && remains.follows_previous(next));
         if !is_continued && (!has_covered || remains.last_index() >= next) {
             // The log ends before the snapshot, or is not known to continue it. The snapshot replaces it.
             return Some(only_snapshot);

@@ -26,19 +26,19 @@ const MS_PER_TERM: u64 = 4;
 /// Maximum time that counts, so that a clock that is far ahead gives no term that a joining node would refuse.
 const MS_MAX: u64 = TERM_JUMP_MAX / 2 * MS_PER_TERM;
 
-fn milliseconds(now: SystemTime) -> u64 {
+fn unix_millis(now: SystemTime) -> u64 {
     let since = now.duration_since(SystemTime::UNIX_EPOCH + EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX).min(MS_MAX)
 }
 
 /// Returns the index after which a cluster continues that is restored at this time.
 pub(crate) fn index_at(now: SystemTime) -> LogIndex {
-    LogIndex::new(milliseconds(now) * INDEXES_PER_MS)
+    LogIndex::new(unix_millis(now) * INDEXES_PER_MS)
 }
 
 /// Returns the first term of a cluster that begins anew with data of the term `old`. Without a clock, or with one that
 /// is behind, it is only known to be above the terms of the cluster that the data comes from.
 pub(crate) fn term_above(old: Term, now: Option<SystemTime>) -> Term {
-    let by_clock = now.map(|now| Term::new(milliseconds(now) / MS_PER_TERM)).filter(|term| *term > old);
+    let by_clock = now.map(|now| Term::new(unix_millis(now) / MS_PER_TERM)).filter(|term| *term > old);
     by_clock.unwrap_or(Term::new(old.get().saturating_add(TERMS_APART)))
 }

@@ -135,7 +135,7 @@ impl<'a> RecoveryPlan<'a> {
 
     /// Returns the groups that need another configuration, before this node can serve them alone with the given
     /// directory id.
-    pub(super) fn unfinished(&self, directory: DirectoryId) -> impl Iterator<Item = (GroupId, &GroupPlan<'a>)> {
+    pub(super) fn unfinished_groups(&self, directory: DirectoryId) -> impl Iterator<Item = (GroupId, &GroupPlan<'a>)> {
         let is_finished = move |group: &GroupPlan<'_>| {
             let recorded = group.before.directories.get(&self.identity.node);
             group.is_alone && recorded.is_none_or(|recorded| *recorded == directory)

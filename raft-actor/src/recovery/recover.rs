@@ -35,7 +35,7 @@ use crate::transport::DirectoryId;
 /// As for [`recover`].
 pub fn plan(path: impl AsRef<Path>) -> Result<Recovery, RecoveryError> {
     let (path, disk) = (path.as_ref(), ReadOnlyDisk);
-    if !DirectoryContents::is_there(&disk, path)? {
+    if !DirectoryContents::has_node_data(&disk, path)? {
         return Err(RecoveryError::NoData { path: path.to_owned() });
     }
     let _lock = super::contents::lock(&disk, path)?.ok_or_else(|| LogError::Locked { path: path.to_owned() })?;
@@ -83,7 +83,7 @@ fn recover_at(
     now: Option<SystemTime>,
 ) -> Result<Recovery, RecoveryError> {
     let no_data = || RecoveryError::NoData { path: path.to_owned() };
-    if !DirectoryContents::is_there(disk.as_ref(), path)? {
+    if !DirectoryContents::has_node_data(disk.as_ref(), path)? {
         return Err(no_data());
     }
     let mut directory = DataDirectory::open_on(Arc::clone(disk), path)?;
@@ -127,7 +127,7 @@ fn append(
     let options = WalOptions { create: false, repair: false, ..WalOptions::default() };
     let mut wal = Wal::open_on(Arc::clone(disk), directory.wal_path(), options)?;
     let mut writes = Vec::new();
-    for (group, next) in plan.unfinished(id) {
+    for (group, next) in plan.unfinished_groups(id) {
         let last = next.choice.last();
         if wal.recover(group)?.log.last() != last {
             // The last run ended after it stored a snapshot of the leader, and before it reset the log.

@@ -29,7 +29,7 @@ fn index(index: u64) -> LogIndex {
     LogIndex::new(index)
 }
 
-fn of(members: impl IntoIterator<Item = u64>) -> Configuration {
+fn voters_of(members: impl IntoIterator<Item = u64>) -> Configuration {
     Configuration::of_voters(members.into_iter().map(|id| (id.into(), format!("host{id}:7101"))))
 }
 
@@ -38,7 +38,7 @@ fn options() -> WalOptions {
 }
 
 /// The data of node 1, in groups with these configurations. Each has 300 commands in term 3, after its configuration.
-fn written(groups: &[(u64, Configuration)]) -> SimDisk {
+fn disk_with_groups(groups: &[(u64, Configuration)]) -> SimDisk {
     let disk = SimDisk::new(5);
     let process = disk.process();
     let mut directory = DataDirectory::open_on(Arc::clone(&process), DATA).expect("a new directory");
@@ -70,7 +70,7 @@ fn snapshot(disk: &SimDisk, through: u64) {
     let store = SnapshotStore::open(disk.process(), &DataDirectory::snapshots_of(Path::new(DATA), group), group);
     let position = LogPosition::new(Term::new(3), index(through));
     let configured_at = LogPosition::new(Term::new(3), index(1));
-    let meta = SnapshotMeta { position, configuration: of(1..=3), configured_at };
+    let meta = SnapshotMeta { position, configuration: voters_of(1..=3), configured_at };
     store.expect("a store").write(&meta, |out| out.write_all(b"the state")).expect("a snapshot");
 }
 
@@ -79,7 +79,7 @@ fn recover_now(disk: &SimDisk) -> Result<Recovery, RecoveryError> {
 }
 
 /// The identity of a data directory and its groups, as a node finds them.
-fn opened(disk: &SimDisk, path: impl Into<PathBuf>) -> (Identity, Vec<(GroupId, RecoveredGroup)>) {
+fn open_directory(disk: &SimDisk, path: impl Into<PathBuf>) -> (Identity, Vec<(GroupId, RecoveredGroup)>) {
     let process = disk.process();
     let directory = DataDirectory::open_on(Arc::clone(&process), path).expect("the directory opens");
     let options = WalOptions { create: false, repair: false, ..options() };
@@ -91,7 +91,7 @@ fn opened(disk: &SimDisk, path: impl Into<PathBuf>) -> (Identity, Vec<(GroupId, 
 /// Checks that node 1 can serve all groups alone, each with everything through the given entry, and that it belongs to
 /// another cluster than before.
 fn assert_serves(disk: &SimDisk, last: &[(u64, u64)]) {
-    let (identity, groups) = opened(disk, DATA);
+    let (identity, groups) = open_directory(disk, DATA);
     assert_eq!((identity.node, identity.cluster.as_str()), (NODE, CLUSTER));
     assert!(identity.confirmed && identity.has_log && identity.peers.is_empty());
     assert!(identity.incarnation != Incarnation(7) && identity.directory != DirectoryId(11));
@@ -109,14 +109,14 @@ fn assert_serves(disk: &SimDisk, last: &[(u64, u64)]) {
     }
 }
 
-fn joint() -> Configuration {
-    let mut joint = of([1, 4, 5]);
-    joint.voters_outgoing = of(1..=3).voters;
+fn joint_configuration() -> Configuration {
+    let mut joint = voters_of([1, 4, 5]);
+    joint.voters_outgoing = voters_of(1..=3).voters;
     joint
 }
 
-fn learner() -> Configuration {
-    let mut configuration = of(2..=4);
+fn learner_configuration() -> Configuration {
+    let mut configuration = voters_of(2..=4);
     configuration.learners.insert(NODE);
     configuration.addresses.insert(NODE, "host1:7101".to_owned());
     configuration
@@ -125,8 +125,10 @@ fn learner() -> Configuration {
 /// The survivor becomes the only member, whatever the membership was.
 #[test]
 fn survivor_becomes_only_member() {
-    for (configuration, voters) in [(of(1..=3), 3), (of(1..=5), 5), (joint(), 5), (learner(), 3)] {
-        let disk = written(&[(1, configuration.clone())]);
+    for (configuration, voters) in
+        [(voters_of(1..=3), 3), (voters_of(1..=5), 5), (joint_configuration(), 5), (learner_configuration(), 3)]
+    {
+        let disk = disk_with_groups(&[(1, configuration.clone())]);
         let recovery = recover_now(&disk).expect("it can be recovered");
         assert!(recovery.is_needed);
         let [group] = recovery.groups.as_slice() else { panic!("one group: {recovery:?}") };
@@ -138,11 +140,11 @@ fn survivor_becomes_only_member() {
 
 #[test]
 fn recovery_copies_original_data_directory() {
-    let disk = written(&[(1, of(1..=3)), (2, of(1..=3))]);
+    let disk = disk_with_groups(&[(1, voters_of(1..=3)), (2, voters_of(1..=3))]);
     snapshot(&disk, 200);
-    let before = opened(&disk, DATA);
+    let before = open_directory(&disk, DATA);
     let copy = recover_now(&disk).expect("it can be recovered").copy.expect("a copy");
-    assert_eq!(opened(&disk, &copy), before);
+    assert_eq!(open_directory(&disk, &copy), before);
     let names = disk.process().list(&DataDirectory::snapshots_of(&copy, 1.into())).expect("its snapshots");
     assert_eq!(names.len(), 1);
     assert_serves(&disk, &[(1, 301), (2, 301)]);
@@ -150,12 +152,12 @@ fn recovery_copies_original_data_directory() {
 
 #[test]
 fn recovery_is_idempotent() {
-    let disk = written(&[(1, of(1..=3))]);
+    let disk = disk_with_groups(&[(1, voters_of(1..=3))]);
     recover_now(&disk).expect("it can be recovered");
-    let before = opened(&disk, DATA);
+    let before = open_directory(&disk, DATA);
     let again = recover_on(&disk.process(), DATA, 77).expect("it does no harm");
     assert!(!again.is_needed && again.copy.is_none());
-    assert_eq!(opened(&disk, DATA), before);
+    assert_eq!(open_directory(&disk, DATA), before);
 }
 
 /// Kills the process in each change that it makes to the disk, and then lets it run again. In between, the node must
@@ -163,7 +165,7 @@ fn recovery_is_idempotent() {
 #[test]
 fn interrupted_recovery_blocks_start_until_rerun() {
     for is_damaged in [false, true] {
-        let whole = written(&[(1, of(1..=3)), (2, of(1..=3))]);
+        let whole = disk_with_groups(&[(1, voters_of(1..=3)), (2, voters_of(1..=3))]);
         snapshot(&whole, 200);
         if is_damaged {
             damage(&whole, 150);
@@ -196,7 +198,7 @@ fn assert_does_not_serve(disk: &SimDisk) {
     let identity = found.identity.expect("the identity is never lost");
     let is_alone = found.groups.iter().any(|group| group.voters.len() == 1);
     if is_alone && identity.incarnation == Incarnation(7) {
-        let (identity, groups) = opened(&disk.fork(), DATA);
+        let (identity, groups) = open_directory(&disk.fork(), DATA);
         let alone = groups.iter().filter(|(_, group)| group.log.configuration().voters.len() == 1);
         for (_, group) in alone {
             assert_ne!(group.log.configuration().directories.get(&NODE), Some(&identity.directory));
@@ -222,7 +224,7 @@ fn damage(disk: &SimDisk, at: u64) -> PathBuf {
 /// A damaged log is kept up to the damage, and other groups lose nothing.
 #[test]
 fn recovery_keeps_log_before_damage() {
-    let disk = written(&[(1, of(1..=3)), (2, of(1..=3))]);
+    let disk = disk_with_groups(&[(1, voters_of(1..=3)), (2, voters_of(1..=3))]);
     let file = damage(&disk, 150);
     let found = inspect_on(&disk.fork().process(), DATA).expect("it can be read");
     assert_eq!(found.groups[1].lost, [(index(150), index(150))]);
@@ -238,24 +240,24 @@ fn recovery_keeps_log_before_damage() {
 
 #[test]
 fn nothing_is_lost_if_a_snapshot_covers_the_damage() {
-    let disk = written(&[(2, of(1..=3))]);
+    let disk = disk_with_groups(&[(2, voters_of(1..=3))]);
     let group = GroupId::new(2);
     let store = SnapshotStore::open(disk.process(), &DataDirectory::snapshots_of(Path::new(DATA), group), group);
     let position = LogPosition::new(Term::new(3), index(180));
     let configured_at = LogPosition::new(Term::new(3), index(1));
-    let meta = SnapshotMeta { position, configuration: of(1..=3), configured_at };
+    let meta = SnapshotMeta { position, configuration: voters_of(1..=3), configured_at };
     store.expect("a store").write(&meta, |out| out.write_all(b"the state")).expect("a snapshot");
     damage(&disk, 150);
     assert_eq!(recover_now(&disk).expect("it can be recovered").groups[0].lost, None);
     assert_serves(&disk, &[(2, 301)]);
-    let (_, groups) = opened(&disk, DATA);
+    let (_, groups) = open_directory(&disk, DATA);
     assert_eq!(groups[0].1.log.base(), position);
 }
 
 /// A node that was started on its damaged log has kept only what is in front of the damage, and has set the rest aside.
 #[test]
 fn recovery_uses_data_set_aside_by_repair() {
-    let disk = written(&[(1, of(1..=3)), (2, of(1..=3))]);
+    let disk = disk_with_groups(&[(1, voters_of(1..=3)), (2, voters_of(1..=3))]);
     damage(&disk, 150);
     drop(Wal::open_on(disk.process(), Path::new(DATA).join("wal"), options()).expect("the log is repaired"));
     let found = inspect_on(&disk.fork().process(), DATA).expect("it can be read");
@@ -267,7 +269,7 @@ fn recovery_uses_data_set_aside_by_repair() {
 
 #[test]
 fn damaged_snapshot_is_skipped_if_log_covers_it() {
-    let disk = written(&[(1, of(1..=3))]);
+    let disk = disk_with_groups(&[(1, voters_of(1..=3))]);
     snapshot(&disk, 200);
     let found = inspect_on(&disk.fork().process(), DATA).expect("it can be read");
     let file = &found.groups[0].snapshots[0].file;
@@ -283,7 +285,7 @@ fn damaged_snapshot_is_skipped_if_log_covers_it() {
 
 #[test]
 fn node_without_data_is_refused_with_advice() {
-    let disk = written(&[]);
+    let disk = disk_with_groups(&[]);
     let refused =
         |disk: &SimDisk, path: &str| recover_on(&disk.process(), path, 1).expect_err("there is nothing").to_string();
     assert!(refused(&disk, DATA).contains("recover another node"));

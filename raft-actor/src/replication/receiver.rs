@@ -109,7 +109,7 @@ enum LocalCopy {
     Partial(PartialSnapshot),
 }
 
-fn find(store: &SnapshotStore, id: SnapshotId) -> Result<LocalCopy, SnapshotError> {
+fn find_local_copy(store: &SnapshotStore, id: SnapshotId) -> Result<LocalCopy, SnapshotError> {
     // This snapshot or a newer one is installed, or is about to be. Once the state machine has loaded it, the node
     // tells the sender that the snapshot is not needed any more.
     if store.newest().is_some_and(|newest| newest.id().position.index >= id.position.index) {
@@ -130,7 +130,7 @@ impl SnapshotReceiver {
     }
 
     /// Tells the sender how much of the current snapshot has arrived.
-    fn report(&self, outcome: SnapshotOutcome) {
+    fn report_progress(&self, outcome: SnapshotOutcome) {
         let Some(current) = &self.current else { return };
         let received = match outcome {
             SnapshotOutcome::Gap => current.accepted,
@@ -162,7 +162,7 @@ impl SnapshotReceiver {
         let Some(current) = &mut self.current else { return };
         current.stage = ReceiveStage::Opening;
         let (store, id) = (self.context.snapshots.clone(), current.id);
-        self.run_blocking(ctx, move || find(&store, id), Self::opened);
+        self.run_blocking(ctx, move || find_local_copy(&store, id), Self::on_file_opened);
     }
 
     /// Runs the disk operation `work`, and passes its result to `then`, unless another snapshot has replaced the
@@ -184,18 +184,18 @@ impl SnapshotReceiver {
         }));
     }
 
-    fn opened(&mut self, found: Result<LocalCopy, SnapshotError>, ctx: &mut Context<Self>) {
+    fn on_file_opened(&mut self, found: Result<LocalCopy, SnapshotError>, ctx: &mut Context<Self>) {
         let Some(current) = &mut self.current else { return };
         match found {
             Ok(LocalCopy::Partial(partial)) => {
                 (current.written, current.accepted) = (partial.received(), partial.received());
                 current.stage = ReceiveStage::Ready(partial);
-                self.report(SnapshotOutcome::Continue);
+                self.report_progress(SnapshotOutcome::Continue);
                 self.write_or_verify(ctx);
             }
             Ok(LocalCopy::Complete) => {
                 current.stage = ReceiveStage::Delivered;
-                self.report(SnapshotOutcome::Whole);
+                self.report_progress(SnapshotOutcome::Whole);
             }
             Err(error) => self.fail(&error),
         }
@@ -209,7 +209,7 @@ impl SnapshotReceiver {
         };
         if current.written == current.id.size_bytes {
             current.stage = ReceiveStage::Checking;
-            self.run_blocking(ctx, move || partial.finish(), Self::checked);
+            self.run_blocking(ctx, move || partial.finish(), Self::on_file_verified);
         } else if current.waiting.is_empty() {
             current.stage = ReceiveStage::Ready(partial);
         } else {
@@ -219,24 +219,24 @@ impl SnapshotReceiver {
                 // Dropping the chunks also returns their flow-control credit to the transport.
                 written.map(|()| partial)
             };
-            self.run_blocking(ctx, write, Self::written);
+            self.run_blocking(ctx, write, Self::on_chunks_written);
         }
     }
 
-    fn written(&mut self, partial: Result<PartialSnapshot, SnapshotError>, ctx: &mut Context<Self>) {
+    fn on_chunks_written(&mut self, partial: Result<PartialSnapshot, SnapshotError>, ctx: &mut Context<Self>) {
         let Some(current) = &mut self.current else { return };
         match partial {
             Ok(partial) => {
                 current.written = partial.received();
                 current.stage = ReceiveStage::Ready(partial);
-                self.report(SnapshotOutcome::Continue);
+                self.report_progress(SnapshotOutcome::Continue);
                 self.write_or_verify(ctx);
             }
             Err(error) => self.fail(&error),
         }
     }
 
-    fn checked(&mut self, checked: Result<ReceivedSnapshot, SnapshotError>, _: &mut Context<Self>) {
+    fn on_file_verified(&mut self, checked: Result<ReceivedSnapshot, SnapshotError>, _: &mut Context<Self>) {
         let Some(current) = &mut self.current else { return };
         match checked {
             Ok(snapshot) => {
@@ -245,14 +245,14 @@ impl SnapshotReceiver {
                     bytes = current.id.size_bytes, "received a snapshot");
                 let (from, term, round) = (current.from, current.term, current.round);
                 self.node.do_send(SnapshotReceived { from, term, round, snapshot });
-                self.report(SnapshotOutcome::Whole);
+                self.report_progress(SnapshotOutcome::Whole);
             }
             Err(error) => self.fail(&error),
         }
     }
 
     fn fail(&mut self, error: &SnapshotError) {
-        self.report(SnapshotOutcome::Failed);
+        self.report_progress(SnapshotOutcome::Failed);
         let Some(failed) = self.current.take() else { return };
         if self.last_failed.replace(failed.id) != Some(failed.id) {
             tracing::warn!(node = %self.context.node, from = %failed.from, %error, "cannot receive a snapshot");
@@ -287,12 +287,12 @@ impl Handler<ChunkArrived> for SnapshotReceiver {
             ReceiveStage::Opening => {}
             // The core may have dropped the snapshot after it was complete, so check again how much of the file exists.
             ReceiveStage::Delivered if chunk.is_question() => self.open(ctx),
-            ReceiveStage::Checking | ReceiveStage::Delivered => self.report(SnapshotOutcome::Whole),
+            ReceiveStage::Checking | ReceiveStage::Delivered => self.report_progress(SnapshotOutcome::Whole),
             ReceiveStage::Ready(_) | ReceiveStage::Writing if chunk.offset > current.accepted => {
-                self.report(SnapshotOutcome::Gap)
+                self.report_progress(SnapshotOutcome::Gap)
             }
             ReceiveStage::Ready(_) | ReceiveStage::Writing if end <= current.accepted => {
-                self.report(SnapshotOutcome::Continue)
+                self.report_progress(SnapshotOutcome::Continue)
             }
             ReceiveStage::Ready(_) => {
                 current.accepted = end;

@@ -91,7 +91,7 @@ impl SnapshotSender {
     /// Asks how much of the file the peer has. The question carries the offset after the last byte sent, so that the
     /// reply reveals whether chunks were lost.
     fn probe(&mut self) {
-        self.window.probed();
+        self.window.record_probe();
         self.send(self.window.next(), Bytes::new());
     }
 
@@ -123,7 +123,7 @@ impl SnapshotSender {
 
     /// Reads and sends as many bytes as the window allows, once the file is verified.
     fn send_window(&mut self, ctx: &mut Context<Self>) {
-        let sendable = self.window.sendable();
+        let sendable = self.window.sendable_range();
         if self.is_reading || self.is_complete || self.has_failed || sendable.is_empty() {
             return;
         }
@@ -162,7 +162,7 @@ impl SnapshotSender {
                 return false;
             }
             offset = end;
-            self.window.sent(end);
+            self.window.record_sent(end);
         }
         true
     }
@@ -219,7 +219,7 @@ impl Handler<ReplyArrived> for SnapshotSender {
         self.is_complete = outcome == SnapshotOutcome::Whole;
         match outcome {
             SnapshotOutcome::Continue => self.window.acknowledge(received),
-            SnapshotOutcome::Gap => self.window.gap_at(received),
+            SnapshotOutcome::Gap => self.window.record_gap(received),
             SnapshotOutcome::Whole => {}
             SnapshotOutcome::Covered => return ctx.stop(),
             // Do not report the failed transfer at once, because the peer's problem will probably persist for a while.

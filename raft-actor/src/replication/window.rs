@@ -71,7 +71,7 @@ impl Window {
     }
 
     /// Records a gap: the peer has all bytes before `received`, and then got a chunk that begins later.
-    pub(super) fn gap_at(&mut self, received: u64) {
+    pub(super) fn record_gap(&mut self, received: u64) {
         // The peer reports the same gap for every chunk that arrives after it. Fill it only once.
         if self.gap == Some(received) || received >= self.next {
             return;
@@ -84,12 +84,12 @@ impl Window {
 
     /// Lets the sender fill the last gap again when the peer next reports it, because the chunks that filled it may be
     /// lost as well.
-    pub(super) fn probed(&mut self) {
+    pub(super) fn record_probe(&mut self) {
         self.gap = None;
     }
 
     /// Returns the range of bytes to send now. It is empty if the window is full.
-    pub(super) fn sendable(&self) -> Range<u64> {
+    pub(super) fn sendable_range(&self) -> Range<u64> {
         let Some(acknowledged) = self.acknowledged else { return self.next..self.next };
         let end = acknowledged.saturating_add(self.limits.window_bytes).min(self.size_bytes).max(self.next);
         // Send only complete chunks, except for the last one of the file.
@@ -98,7 +98,7 @@ impl Window {
     }
 
     /// Records that everything before `end` was sent.
-    pub(super) fn sent(&mut self, end: u64) {
+    pub(super) fn record_sent(&mut self, end: u64) {
         self.next = end;
     }
 }
@@ -116,51 +116,51 @@ mod tests {
     #[test]
     fn nothing_is_sent_before_peer_reports_offset() {
         let mut window = window(100);
-        assert!(window.sendable().is_empty());
+        assert!(window.sendable_range().is_empty());
         window.acknowledge(30);
-        assert_eq!(window.sendable(), 30..70);
+        assert_eq!(window.sendable_range(), 30..70);
     }
 
     #[test]
     fn bytes_in_flight_stay_within_window() {
         let mut window = window(100);
         window.acknowledge(0);
-        assert_eq!(window.sendable(), 0..40);
-        window.sent(40);
-        assert!(window.sendable().is_empty());
+        assert_eq!(window.sendable_range(), 0..40);
+        window.record_sent(40);
+        assert!(window.sendable_range().is_empty());
         window.acknowledge(15);
-        assert_eq!(window.sendable(), 40..50, "whole chunks");
-        window.sent(50);
+        assert_eq!(window.sendable_range(), 40..50, "whole chunks");
+        window.record_sent(50);
         window.acknowledge(50);
-        window.sent(90);
+        window.record_sent(90);
         window.acknowledge(70);
-        assert_eq!(window.sendable(), 90..100, "but for the last");
+        assert_eq!(window.sendable_range(), 90..100, "but for the last");
         window.acknowledge(60);
-        assert_eq!(window.sendable(), 90..100, "a late answer takes nothing back");
+        assert_eq!(window.sendable_range(), 90..100, "a late answer takes nothing back");
     }
 
     #[test]
     fn gap_is_resent_once_despite_repeated_reports() {
         let mut window = window(100);
         window.acknowledge(0);
-        window.sent(40);
-        window.gap_at(10);
-        assert_eq!(window.sendable(), 10..40);
-        window.sent(40);
-        window.gap_at(10);
-        assert!(window.sendable().is_empty());
-        window.probed();
-        window.gap_at(10);
-        assert_eq!(window.sendable(), 10..40, "what filled it was lost too");
+        window.record_sent(40);
+        window.record_gap(10);
+        assert_eq!(window.sendable_range(), 10..40);
+        window.record_sent(40);
+        window.record_gap(10);
+        assert!(window.sendable_range().is_empty());
+        window.record_probe();
+        window.record_gap(10);
+        assert_eq!(window.sendable_range(), 10..40, "what filled it was lost too");
     }
 
     #[test]
     fn chunks_lost_by_peer_are_resent() {
         let mut window = window(100);
         window.acknowledge(80);
-        window.sent(100);
-        window.gap_at(0);
-        assert_eq!(window.sendable(), 0..40);
+        window.record_sent(100);
+        window.record_gap(0);
+        assert_eq!(window.sendable_range(), 0..40);
     }
 
     #[test]

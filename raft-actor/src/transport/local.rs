@@ -69,7 +69,7 @@ impl LocalNetwork {
     pub fn cut(&self, from: impl Into<NodeId>, to: impl Into<NodeId>) {
         let link = (from.into(), to.into());
         self.links().cut.insert(link);
-        self.changed();
+        self.mark_links_changed();
         if let Some(sender) = self.shared.stations.get(&link.0) {
             sender.inbound.unreachable(link.1);
         }
@@ -80,14 +80,14 @@ impl LocalNetwork {
         let (from, to) = (from.into(), to.into());
         self.links().cut.remove(&(from, to));
         if let (Some(sender), Some(receiver)) = (self.shared.stations.get(&from), self.shared.stations.get(&to)) {
-            self.introduce(&sender, &receiver);
+            self.handshake(&sender, &receiver);
         }
     }
 
     /// Cuts every link of `node`, in both directions.
     pub fn isolate(&self, node: impl Into<NodeId>) {
         let node = node.into();
-        for other in self.others(node) {
+        for other in self.other_nodes(node) {
             self.cut(node, other);
             self.cut(other, node);
         }
@@ -96,17 +96,17 @@ impl LocalNetwork {
     /// Heals every link of `node`, in both directions.
     pub fn rejoin(&self, node: impl Into<NodeId>) {
         let node = node.into();
-        for other in self.others(node) {
+        for other in self.other_nodes(node) {
             self.heal(node, other);
             self.heal(other, node);
         }
     }
 
-    fn others(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+    fn other_nodes(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         self.shared.stations.values().into_iter().map(|station| station.hello.node).filter(move |other| *other != node)
     }
 
-    fn changed(&self) {
+    fn mark_links_changed(&self) {
         self.shared.changes.fetch_add(1, Ordering::AcqRel);
     }
 
@@ -122,7 +122,7 @@ impl LocalNetwork {
         let is_of = |(a, b): &(NodeWithDisk, NodeWithDisk)| a.0 == node || b.0 == node;
         links.admitted.retain(|seats| !is_of(seats));
         links.refused.retain(|seats, _| !is_of(seats));
-        self.changed();
+        self.mark_links_changed();
     }
 
     /// Forgets whether `node` and `peer` have admitted each other. They introduce themselves again with the next
@@ -133,11 +133,11 @@ impl LocalNetwork {
             |(a, b): &(NodeWithDisk, NodeWithDisk)| (a.0, b.0) == (node, peer) || (a.0, b.0) == (peer, node);
         links.admitted.retain(|seats| !is_between(seats));
         links.refused.retain(|seats, _| !is_between(seats));
-        self.changed();
+        self.mark_links_changed();
     }
 
     /// Introduces `sender` to `receiver`, unless that has happened already. Returns whether messages may pass.
-    fn introduce(&self, sender: &LocalHost, receiver: &LocalHost) -> bool {
+    fn handshake(&self, sender: &LocalHost, receiver: &LocalHost) -> bool {
         let link = (sender.hello.node, receiver.hello.node);
         let seats = ((link.0, sender.hello.directory), (link.1, receiver.hello.directory));
         {
@@ -166,7 +166,7 @@ impl LocalNetwork {
                 drop(links);
                 sender.inbound.confirmed(&receiver.hello);
                 if !is_mutual {
-                    self.introduce(receiver, sender);
+                    self.handshake(receiver, sender);
                 }
                 true
             }
@@ -207,11 +207,11 @@ impl Transport for LocalTransport {
         }
         network.forget(self.node);
         network.shared.stations.insert(self.node, Arc::clone(&station));
-        network.changed();
+        network.mark_links_changed();
         for other in network.shared.stations.values() {
             if other.hello.node != self.node {
-                network.introduce(&station, &other);
-                network.introduce(&other, &station);
+                network.handshake(&station, &other);
+                network.handshake(&other, &station);
             }
         }
         Ok(Rc::new(LocalOutbound { network, station, reached: RefCell::default(), reached_at: Cell::new(0) }))
@@ -232,7 +232,7 @@ struct LocalOutbound {
 
 impl LocalOutbound {
     /// Returns the host `to` if an earlier message reached it and no link has changed since.
-    fn reached(&self, to: NodeId) -> Option<Arc<LocalHost>> {
+    fn cached_host(&self, to: NodeId) -> Option<Arc<LocalHost>> {
         let changes = self.network.shared.changes.load(Ordering::Acquire);
         if self.reached_at.replace(changes) != changes {
             self.reached.borrow_mut().clear();
@@ -244,12 +244,12 @@ impl LocalOutbound {
 impl Outbound for LocalOutbound {
     fn send(&self, envelope: Envelope) -> bool {
         let to = envelope.to;
-        if let Some(receiver) = self.reached(to) {
+        if let Some(receiver) = self.cached_host(to) {
             receiver.inbound.deliver(envelope, Credit::none());
             return true;
         }
         match self.network.shared.stations.get(&to) {
-            Some(receiver) if self.network.introduce(&self.station, &receiver) => {
+            Some(receiver) if self.network.handshake(&self.station, &receiver) => {
                 self.reached.borrow_mut().insert(to, Arc::downgrade(&receiver));
                 receiver.inbound.deliver(envelope, Credit::none());
                 true
@@ -264,7 +264,7 @@ impl Outbound for LocalOutbound {
     /// Introduces the two hosts at once instead of with the first message, as a real network would.
     fn set_address(&self, peer: NodeId, _: &str) {
         if let Some(receiver) = self.network.shared.stations.get(&peer) {
-            self.network.introduce(&self.station, &receiver);
+            self.network.handshake(&self.station, &receiver);
         }
     }
 
@@ -277,7 +277,7 @@ impl Drop for LocalOutbound {
     fn drop(&mut self) {
         let node = self.station.hello.node;
         self.network.shared.stations.remove_if(&node, |station| Arc::ptr_eq(station, &self.station));
-        self.network.changed();
+        self.network.mark_links_changed();
         for other in self.network.shared.stations.values() {
             other.inbound.hung_up(node);
         }

@@ -36,7 +36,7 @@ pub(super) async fn backup(http: HttpRequest, TargetNode(node): TargetNode) -> a
     let size_bytes = backup.info().size_bytes;
     let mut response = HttpResponse::Ok();
     response.insert_header(ContentType::octet_stream());
-    Ok(response.body(SizedStream::new(size_bytes, chunks(backup, PIECE_TIMEOUT))))
+    Ok(response.body(SizedStream::new(size_bytes, backup_chunks(backup, PIECE_TIMEOUT))))
 }
 
 /// `HEAD /raft/backup`: only the headers. They do not say the size, because that would take a snapshot.
@@ -46,7 +46,7 @@ pub(super) async fn head() -> HttpResponse {
 
 /// Returns the bytes of a backup. Ends early if the client takes longer than `patience` for a piece. The client notices,
 /// because the response is shorter than its header says.
-fn chunks(backup: Backup, patience: Duration) -> impl Stream<Item = io::Result<Bytes>> {
+fn backup_chunks(backup: Backup, patience: Duration) -> impl Stream<Item = io::Result<Bytes>> {
     let (sender, receiver) = mpsc::channel(1);
     actix_rt::spawn(async move {
         let mut rest = Some(backup);
@@ -135,7 +135,7 @@ mod tests {
         for bytes in [10, PIECE_BYTES * 5] {
             let (backup, _) = backup(bytes);
             let size_bytes = backup.info().size_bytes;
-            assert_eq!(length(chunks(backup, PIECE_TIMEOUT)).await, size_bytes);
+            assert_eq!(length(backup_chunks(backup, PIECE_TIMEOUT)).await, size_bytes);
         }
     }
 
@@ -143,7 +143,7 @@ mod tests {
     async fn stalled_client_blocks_no_other_backup() {
         let (backup, turns) = backup(PIECE_BYTES * 5);
         let size_bytes = backup.info().size_bytes;
-        let pieces = chunks(backup, Duration::from_millis(1));
+        let pieces = backup_chunks(backup, Duration::from_millis(1));
         let _next = turns.acquire().await.expect("it is never closed");
         assert!(length(pieces).await < size_bytes, "the client notices that the rest is missing");
     }

@@ -44,7 +44,7 @@ pub(super) async fn events(http: HttpRequest, TargetNode(node): TargetNode) -> a
     let http = http.app_data::<PageOptions>().map(|options| options.nodes().clone());
     // An open connection must not keep the node running. So the stream gets a listener, and no handle.
     let source = EventStream { listener: node.listener(), http, events: None, limit };
-    Ok(headers().streaming(lines(source)))
+    Ok(headers().streaming(json_lines(source)))
 }
 
 /// `HEAD /raft/events`: only the headers.
@@ -108,10 +108,10 @@ impl EventStream {
             }
             let (status, events) = self.listener.listen().await;
             self.events = Some(events);
-            return Some(line(&InitialStatus { event: "status", status: &status, http: self.http.as_ref() }));
+            return Some(json_line(&InitialStatus { event: "status", status: &status, http: self.http.as_ref() }));
         };
         let mut lines = match tokio::time::timeout(SILENCE_MAX, events.next()).await {
-            Ok(Some(event)) => line(&*event),
+            Ok(Some(event)) => json_line(&*event),
             Ok(None) => return None,
             Err(_silence) => return Some(b":\n\n".to_vec()),
         };
@@ -125,7 +125,7 @@ impl EventStream {
         };
         let mut count = 1;
         for event in std::iter::from_fn(|| events.try_next()).take(more_max as usize) {
-            lines.extend(line(&*event));
+            lines.extend(json_line(&*event));
             count += 1;
         }
         if let Some(limit) = &mut self.limit {
@@ -138,14 +138,14 @@ impl EventStream {
     }
 }
 
-fn lines(source: EventStream) -> impl Stream<Item = actix_web::Result<Bytes>> {
+fn json_lines(source: EventStream) -> impl Stream<Item = actix_web::Result<Bytes>> {
     stream::unfold(source, |mut source| async move {
         let lines = source.next().await?;
         Some((Ok(lines.into()), source))
     })
 }
 
-fn line(event: &impl Serialize) -> Vec<u8> {
+fn json_line(event: &impl Serialize) -> Vec<u8> {
     let mut line = b"data: ".to_vec();
     serde_json::to_writer(&mut line, event).expect("a list in memory takes JSON, and all keys are text");
     line.extend(b"\n\n");

@@ -96,7 +96,7 @@ impl Metrics {
 
     /// Adds a histogram of durations.
     fn histogram(&mut self, name: &str, help: &str, latency: &Latency) {
-        self.head(name, help, "histogram");
+        self.write_help_and_type(name, help, "histogram");
         for (limit, count) in &latency.up_to {
             self.sample(&format!("{name}_bucket"), &format!(",le=\"{}\"", limit.as_secs_f64()), count);
         }
@@ -111,13 +111,13 @@ impl Metrics {
 
     /// Adds a metric. Each sample consists of additional labels, which begin with a comma, and a value.
     fn samples(&mut self, name: &str, help: &str, kind: &str, samples: impl IntoIterator<Item = (String, String)>) {
-        self.head(name, help, kind);
+        self.write_help_and_type(name, help, kind);
         for (more, value) in samples {
             self.sample(name, &more, value);
         }
     }
 
-    fn head(&mut self, name: &str, help: &str, kind: &str) {
+    fn write_help_and_type(&mut self, name: &str, help: &str, kind: &str) {
         writeln!(self.out, "# HELP {name} {help}\n# TYPE {name} {kind}").expect("a string takes everything");
     }
 

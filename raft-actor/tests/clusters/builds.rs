@@ -94,11 +94,11 @@ impl Servers {
 }
 
 /// Waits until this node has found a command that its build cannot decode.
-async fn cannot_apply<C: Command>(raft: &RaftHandle<Sum<C>>) {
+async fn wait_until_unable_to_apply<C: Command>(raft: &RaftHandle<Sum<C>>) {
     raft.watch().wait_for(|status| status.cannot_apply.is_some()).await.expect("it runs");
 }
 
-async fn lead<C: Command>(raft: &RaftHandle<Sum<C>>, id: u64) {
+async fn transfer_leadership_to<C: Command>(raft: &RaftHandle<Sum<C>>, id: u64) {
     while raft.transfer_leadership(NodeId::from(id)).await.is_err() {}
 }
 
@@ -110,10 +110,10 @@ async fn node_that_decodes_all_commands_leads() {
     let second = servers.start::<OldCommand>(2).await;
     let third = servers.start::<NewCommand>(3).await;
     first.write(OldCommand::Add(3)).await.expect("a majority runs");
-    lead(&third, 3).await;
+    transfer_leadership_to(&third, 3).await;
     assert_eq!(third.write(NewCommand::Double).await.expect("its build knows it"), 6);
-    cannot_apply(&first).await;
-    cannot_apply(&second).await;
+    wait_until_unable_to_apply(&first).await;
+    wait_until_unable_to_apply(&second).await;
     assert!(matches!(first.read(()).await, Err(ReadError::CannotApply { .. })));
     third.shutdown().await;
     let before = first.status().term;
@@ -137,16 +137,16 @@ async fn node_unable_to_read_log_is_no_transfer_target() {
     let mut second = servers.start::<OldCommand>(2).await;
     let third = servers.start::<CarelessCommand>(3).await;
     // Node 3 may have been elected first. It would refuse these commands, because its build cannot decode them.
-    lead(&first, 1).await;
+    transfer_leadership_to(&first, 1).await;
     first.write(OldCommand::Add(1)).await.expect("a majority runs");
-    cannot_apply(&third).await;
+    wait_until_unable_to_apply(&third).await;
     for _ in 0..2 {
-        lead(&first, 1).await;
+        transfer_leadership_to(&first, 1).await;
         first.shutdown().await;
         assert!(second.write(OldCommand::Add(1)).await.is_ok(), "n2 leads");
         assert_eq!(second.status().leader_id, Some(NodeId::from(2)));
         first = servers.start::<OldCommand>(1).await;
-        lead(&second, 2).await;
+        transfer_leadership_to(&second, 2).await;
         second.shutdown().await;
         assert!(first.write(OldCommand::Add(1)).await.is_ok(), "n1 leads");
         assert_eq!(first.status().leader_id, Some(NodeId::from(1)));
@@ -164,7 +164,7 @@ async fn command_unknown_to_leaders_build_is_refused() {
     let first = servers.start::<OldCommand>(1).await;
     let second = servers.start::<OldCommand>(2).await;
     let third = servers.start::<NewCommand>(3).await;
-    lead(&first, 1).await;
+    transfer_leadership_to(&first, 1).await;
     let error = third.write(NewCommand::Double).await.expect_err("the leader does not know it");
     assert!(matches!(error, WriteError::UnknownToLeader { .. }), "{error}");
     assert!(!error.maybe_applied());

@@ -6,7 +6,7 @@ use raft_actor::{LocalCluster, Membership, Role};
 use crate::counter::Counter;
 
 /// Waits for a certain event, and returns the events before it.
-async fn until(events: &mut Events, mut is_it: impl FnMut(&Event) -> bool) -> Vec<EventKind> {
+async fn events_until(events: &mut Events, mut is_it: impl FnMut(&Event) -> bool) -> Vec<EventKind> {
     let mut before = Vec::new();
     loop {
         let event = events.next().await.expect("it runs on until it was heard");
@@ -31,7 +31,7 @@ async fn write_emits_events_on_leader_and_follower() {
     leader.write(1).await.expect("a majority runs");
 
     let mut written = None;
-    until(at_leader, |event| {
+    events_until(at_leader, |event| {
         if let EventKind::Appended { first, last, .. } = event.kind {
             written = (first == last).then_some(last);
         }
@@ -40,25 +40,29 @@ async fn write_emits_events_on_leader_and_follower() {
     .await;
     let written = written.expect("just heard");
     let carries_it = |message: &MessageSummary| matches!(message, MessageSummary::AppendEntries { last, entries: 1, .. } if *last == written);
-    until(at_leader, |event| match &event.kind {
+    events_until(at_leader, |event| match &event.kind {
         EventKind::MessageSent { from, to, message, .. } => {
             *from == leader_id && *to == follower_id && carries_it(message)
         }
         _ => false,
     })
     .await;
-    until(at_follower, |event| match &event.kind {
+    events_until(at_follower, |event| match &event.kind {
         EventKind::MessageReceived { from, to, message, .. } => {
             *from == leader_id && *to == follower_id && carries_it(message)
         }
         _ => false,
     })
     .await;
-    until(at_follower, |event| matches!(event.kind, EventKind::Appended { last, .. } if last == written)).await;
-    until(at_follower, |event| matches!(event.kind, EventKind::Durable { index, .. } if index == written.index)).await;
-    until(at_leader, |event| matches!(event.kind, EventKind::Committed { index, .. } if index >= written.index)).await;
-    until(at_leader, |event| matches!(event.kind, EventKind::Applied { index, .. } if index >= written.index)).await;
-    until(at_follower, |event| matches!(event.kind, EventKind::Applied { index, .. } if index >= written.index)).await;
+    events_until(at_follower, |event| matches!(event.kind, EventKind::Appended { last, .. } if last == written)).await;
+    events_until(at_follower, |event| matches!(event.kind, EventKind::Durable { index, .. } if index == written.index))
+        .await;
+    events_until(at_leader, |event| matches!(event.kind, EventKind::Committed { index, .. } if index >= written.index))
+        .await;
+    events_until(at_leader, |event| matches!(event.kind, EventKind::Applied { index, .. } if index >= written.index))
+        .await;
+    events_until(at_follower, |event| matches!(event.kind, EventKind::Applied { index, .. } if index >= written.index))
+        .await;
     cluster.shutdown().await;
 }
 
@@ -79,7 +83,7 @@ async fn no_event_is_lost_between_status_and_stream() {
     for _ in 0..50 {
         let (status, mut events) = node.admin().status_and_events().await;
         let mut first = None;
-        until(&mut events, |event| {
+        events_until(&mut events, |event| {
             if let EventKind::Appended { first: position, .. } = event.kind {
                 first = Some(position.index);
             }
@@ -106,20 +110,20 @@ async fn election_membership_and_stop_emit_events() {
         EventKind::RoleChanged { leader_id: Some(leader), .. } => leader != old,
         _ => false,
     };
-    until(events, leads).await;
+    events_until(events, leads).await;
 
     let rest: Vec<_> = cluster.ids().into_iter().filter(|id| *id != old).collect();
     cluster.node(other).change_membership(Membership::of_voters(rest.clone())).await.expect("both run");
-    until(events, |event| match &event.kind {
+    events_until(events, |event| match &event.kind {
         EventKind::ConfigurationChanged(now) => now.committed && now.voters.iter().eq(&rest),
         _ => false,
     })
     .await;
 
     let snapshot = cluster.node(other).snapshot();
-    until(events, |event| matches!(event.kind, EventKind::SnapshotStarted {})).await;
+    events_until(events, |event| matches!(event.kind, EventKind::SnapshotStarted {})).await;
     let mut taken = None;
-    until(events, |event| {
+    events_until(events, |event| {
         if let EventKind::SnapshotTaken { through, .. } = event.kind {
             taken = Some(through.index);
         }
@@ -129,7 +133,7 @@ async fn election_membership_and_stop_emit_events() {
     assert_eq!(snapshot.await.ok(), taken);
 
     let shutdown = cluster.node(other).shutdown();
-    until(events, |event| matches!(event.kind, EventKind::Stopped { .. })).await;
+    events_until(events, |event| matches!(event.kind, EventKind::Stopped { .. })).await;
     assert!(events.next().await.is_none(), "and that was all");
     shutdown.await;
 }
@@ -143,12 +147,12 @@ async fn status_and_events_show_every_leader_change() {
     assert_eq!(leader.status().role, Role::Leader);
     let to = cluster.ids().into_iter().find(|id| *id != leader.status().node_id).expect("there are three");
     leader.transfer_leadership(to).await.expect("it runs");
-    until(events, |event| match &event.kind {
+    events_until(events, |event| match &event.kind {
         EventKind::MessageSent { to: told, message: MessageSummary::TimeoutNow { .. }, .. } => *told == to,
         _ => false,
     })
     .await;
-    until(events, |event| match event.kind {
+    events_until(events, |event| match event.kind {
         EventKind::RoleChanged { from: Role::Leader, role, .. } => role == Role::Follower,
         _ => false,
     })

@@ -363,7 +363,7 @@ async fn slow_machine_costs_no_group_its_leader() {
 }
 
 /// Runs an operation until it has sent its request to the log, and then drops it, as a caller does that gives up.
-fn give_up(begun: impl Future) {
+fn poll_once_and_drop(begun: impl Future) {
     let mut cx = Context::from_waker(Waker::noop());
     assert!(pin!(begun).poll(&mut cx).is_pending());
 }
@@ -376,7 +376,7 @@ async fn cancelled_create_or_destroy_stays_consistent() {
     let host = hosts.host(1);
     let alone = || GroupOptions::default().members([(1, "local:1")]);
     for group in 10..30_u64 {
-        give_up(host.create_group(group, Counter::default(), alone()));
+        poll_once_and_drop(host.create_group(group, Counter::default(), alone()));
         let counter = match host.open_group(group, Counter::default(), alone()).await {
             Ok(counter) => counter,
             Err(GroupError::Unknown { .. }) => {
@@ -386,7 +386,7 @@ async fn cancelled_create_or_destroy_stays_consistent() {
         };
         assert_eq!(counter.write(5).await.expect("it decides alone"), 5);
         counter.shutdown().await;
-        give_up(host.destroy_group(group));
+        poll_once_and_drop(host.destroy_group(group));
         match host.open_group(group, Counter::default(), alone()).await {
             Ok(counter) => {
                 assert_eq!(counter.read(()).await.expect("it decides alone"), 5, "it is as it was");

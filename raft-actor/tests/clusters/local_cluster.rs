@@ -19,7 +19,7 @@ async fn add_through_every_node(cluster: LocalCluster<Counter>) {
 
 #[test]
 fn any_node_takes_writes_and_reads_in_a_plain_test() {
-    futures_util_block_on(async {
+    block_on(async {
         add_through_every_node(LocalCluster::start(3).await.expect("starts")).await;
     });
 }
@@ -35,7 +35,7 @@ async fn any_node_takes_writes_and_reads_in_a_tokio_test() {
 }
 
 /// A minimal executor. The handle needs no runtime.
-fn futures_util_block_on<T>(future: impl Future<Output = T>) -> T {
+fn block_on<T>(future: impl Future<Output = T>) -> T {
     struct ThreadWaker(std::thread::Thread);
     impl std::task::Wake for ThreadWaker {
         fn wake(self: std::sync::Arc<Self>) {

@@ -29,12 +29,12 @@ fn ids(ids: &[u64]) -> Vec<NodeId> {
     ids.iter().map(|id| NodeId::from(*id)).collect()
 }
 
-fn patient(raft: &RaftHandle<Counter>) -> RaftAdmin {
+fn admin_with_long_timeout(raft: &RaftHandle<Counter>) -> RaftAdmin {
     raft.admin().with_timeout(LONG_TIMEOUT)
 }
 
 /// Waits until a node's own log contains this membership, committed.
-async fn sees(raft: &RaftHandle<Counter>, voters: &[u64], learners: &[u64]) -> Arc<Status> {
+async fn wait_for_membership(raft: &RaftHandle<Counter>, voters: &[u64], learners: &[u64]) -> Arc<Status> {
     let (voters, learners) = (ids(voters), ids(learners));
     let is_so = |status: &Status| status.voters == voters && status.learners == learners;
     raft.watch().wait_for(is_so).await.expect("it runs")
@@ -48,7 +48,7 @@ async fn joiner_catches_up_as_learner_then_votes() {
     cluster.join(4).await.expect("starts");
     assert_eq!(cluster.node(4).status().role, Role::Learner, "it belongs to nothing yet");
 
-    let leader = patient(cluster.leader().await);
+    let leader = admin_with_long_timeout(cluster.leader().await);
     leader.change_membership(membership(&[1, 2, 3], &[4])).await.expect("a learner needs nobody's consent");
     let learner = cluster.node(4);
     let all_applied = |status: &Status| status.last_applied.get() > 200;
@@ -60,7 +60,7 @@ async fn joiner_catches_up_as_learner_then_votes() {
 
     let at = leader.change_membership(membership(&[1, 2, 3, 4], &[])).await.expect("it has caught up");
     leader.watch().wait_for(|status| status.commit_index >= at.index).await.expect("it runs");
-    sees(cluster.node(4), &[1, 2, 3, 4], &[]).await;
+    wait_for_membership(cluster.node(4), &[1, 2, 3, 4], &[]).await;
     // A majority of four is three. So with one founder stopped, the cluster needs the vote of the new node, and its
     // copy of the log.
     let leader = cluster.leader().await.status().node_id;
@@ -77,13 +77,14 @@ async fn membership_change_is_idempotent_at_any_node() {
     let leader = cluster.leader().await.status().node_id;
     let follower = cluster.ids().into_iter().find(|id| *id != leader && id.get() < 4).expect("there are three");
     let wanted = membership(&[1, 2, 3, 4], &[]);
-    let (follower, leader) = (patient(cluster.node(follower)), patient(cluster.node(leader)));
+    let (follower, leader) =
+        (admin_with_long_timeout(cluster.node(follower)), admin_with_long_timeout(cluster.node(leader)));
     let at_once = [&follower, &leader, &follower].map(|node| node.change_membership(wanted.clone()));
     let [first, second, third] = at_once;
     let first = first.await.expect("the follower passes it on");
     assert_eq!(second.await.expect("it is the same one"), first);
     assert_eq!(third.await.expect("it is the same one"), first);
-    let joined = patient(cluster.node(4));
+    let joined = admin_with_long_timeout(cluster.node(4));
     assert_eq!(joined.change_membership(wanted).await.expect("it is so already"), first);
     cluster.shutdown().await;
 }
@@ -96,11 +97,11 @@ async fn change_based_on_stale_membership_is_refused() {
         cluster.join(id).await.expect("starts");
     }
     let seen = Membership::of_voters([1, 2, 3]);
-    let node = patient(cluster.node(1));
+    let node = admin_with_long_timeout(cluster.node(1));
     let first = membership(&[1, 2, 3], &[4]);
     let at = node.replace_membership(seen.clone(), first.clone()).await.expect("it is as it was seen");
     for id in 1..=3 {
-        let node = patient(cluster.node(id));
+        let node = admin_with_long_timeout(cluster.node(id));
         let late = node.replace_membership(seen.clone(), membership(&[1, 2, 3], &[5])).await;
         assert!(matches!(late, Err(MembershipError::Outdated { .. })), "{late:?}");
         let again = node.replace_membership(seen.clone(), first.clone()).await;
@@ -108,7 +109,7 @@ async fn change_based_on_stale_membership_is_refused() {
     }
     let both = node.replace_membership(first, membership(&[1, 2, 3], &[4, 5])).await;
     both.expect("whoever has looked again is heard");
-    sees(cluster.node(1), &[1, 2, 3], &[4, 5]).await;
+    wait_for_membership(cluster.node(1), &[1, 2, 3], &[4, 5]).await;
     cluster.shutdown().await;
 }
 
@@ -119,7 +120,11 @@ struct WriteCounts {
 }
 
 /// Writes one command after another, at each of the nodes in turn, until `stop` is set.
-async fn write_on(nodes: Vec<RaftHandle<Counter>>, stop: Arc<AtomicBool>, written: watch::Sender<u64>) -> WriteCounts {
+async fn write_continuously(
+    nodes: Vec<RaftHandle<Counter>>,
+    stop: Arc<AtomicBool>,
+    written: watch::Sender<u64>,
+) -> WriteCounts {
     let mut client = WriteCounts { acknowledged: 0, unknown: 0 };
     let mut nodes = nodes.into_iter().cycle();
     while !stop.load(Ordering::SeqCst) {
@@ -137,7 +142,7 @@ async fn write_on(nodes: Vec<RaftHandle<Counter>>, stop: Arc<AtomicBool>, writte
 }
 
 /// Waits until this number of further writes has been acknowledged.
-async fn progress(written: &watch::Sender<u64>, more: u64) {
+async fn wait_for_writes(written: &watch::Sender<u64>, more: u64) {
     let goal = *written.borrow() + more;
     written.subscribe().wait_for(|written| *written >= goal).await.expect("the sender is here");
 }
@@ -154,18 +159,21 @@ async fn replacing_all_members_under_load_loses_nothing() {
         .map(|client| {
             let mut nodes = nodes.clone();
             nodes.rotate_left(client);
-            tokio::spawn(write_on(nodes, Arc::clone(&stop), written.clone()))
+            tokio::spawn(write_continuously(nodes, Arc::clone(&stop), written.clone()))
         })
         .collect();
-    progress(&written, 20).await;
-    patient(cluster.node(1)).change_membership(membership(&[4, 5, 6], &[])).await.expect("they are there");
+    wait_for_writes(&written, 20).await;
+    admin_with_long_timeout(cluster.node(1))
+        .change_membership(membership(&[4, 5, 6], &[]))
+        .await
+        .expect("they are there");
     for id in 4..=6 {
-        sees(cluster.node(id), &[4, 5, 6], &[]).await;
+        wait_for_membership(cluster.node(id), &[4, 5, 6], &[]).await;
     }
     for id in 1..=3 {
         cluster.stop(id).await;
     }
-    progress(&written, 20).await;
+    wait_for_writes(&written, 20).await;
     stop.store(true, Ordering::SeqCst);
     let (mut acknowledged, mut unknown) = (0, 0);
     for client in clients {
@@ -184,7 +192,7 @@ async fn leader_removes_itself_and_another_one_leads() {
     let old = cluster.leader().await.status().node_id;
     cluster.node(old).write(1).await.expect("a majority runs");
     let others: Vec<u64> = (1..=3).filter(|id| *id != old.get()).collect();
-    patient(cluster.node(old))
+    admin_with_long_timeout(cluster.node(old))
         .change_membership(membership(&others, &[]))
         .await
         .expect("it finishes it before it goes");
@@ -206,8 +214,11 @@ async fn removed_node_keeps_running_and_reports_removal() {
     let removed = cluster.ids().into_iter().find(|id| *id != leader).expect("there are three");
     let others: Vec<u64> = (1..=3).filter(|id| *id != removed.get()).collect();
     // A node can also be asked to remove itself.
-    patient(cluster.node(removed)).change_membership(membership(&others, &[])).await.expect("a majority runs");
-    let status = sees(cluster.node(removed), &others, &[]).await;
+    admin_with_long_timeout(cluster.node(removed))
+        .change_membership(membership(&others, &[]))
+        .await
+        .expect("a majority runs");
+    let status = wait_for_membership(cluster.node(removed), &others, &[]).await;
     assert_eq!(status.role, Role::Learner);
     assert_eq!(cluster.node(removed).read_local(()).await.expect("needs nobody"), 0);
     let written = cluster.node(removed).with_timeout(LONG_TIMEOUT).write(1).await;
@@ -223,11 +234,11 @@ async fn wiped_node_rejoins_after_remove_and_add() {
     let mut cluster = cluster.await.expect("starts");
     cluster.join(4).await.expect("starts");
     let all = membership(&[1, 2, 3, 4], &[]);
-    patient(cluster.node(1)).change_membership(all.clone()).await.expect("it is there");
+    admin_with_long_timeout(cluster.node(1)).change_membership(all.clone()).await.expect("it is there");
     cluster.stop(4).await;
     std::fs::remove_dir_all(place.path().join("4")).expect("it was there");
     cluster.join(4).await.expect("starts with nothing");
-    let admin = patient(cluster.node(1));
+    let admin = admin_with_long_timeout(cluster.node(1));
     let hasty = admin.with_timeout(Duration::from_millis(200)).change_membership(all.clone()).await;
     hasty.expect("nothing changes by that");
     assert_eq!(cluster.node(4).status().last_log_index.get(), 0, "nobody talks to it");
@@ -254,18 +265,27 @@ async fn successive_disk_replacements_both_catch_up() {
     let mut cluster = cluster.start(Counter::default).await.expect("starts");
     cluster.join(4).await.expect("starts");
     let all = membership(&[1, 2, 3, 4], &[]);
-    patient(cluster.node(1)).change_membership(all.clone()).await.expect("from here on all disks are recorded");
+    admin_with_long_timeout(cluster.node(1))
+        .change_membership(all.clone())
+        .await
+        .expect("from here on all disks are recorded");
     let written = cluster.node(1).with_timeout(LONG_TIMEOUT).write_many((0..200).map(|_| 1)).await;
     assert!(written.iter().all(Result::is_ok), "a majority runs");
     for wiped in [2, 3] {
         cluster.stop(wiped).await;
         std::fs::remove_dir_all(place.path().join(wiped.to_string())).expect("it was there");
         let others: Vec<u64> = (1..=4).filter(|id| *id != wiped).collect();
-        patient(cluster.node(1)).change_membership(membership(&others, &[])).await.expect("three of four run");
+        admin_with_long_timeout(cluster.node(1))
+            .change_membership(membership(&others, &[]))
+            .await
+            .expect("three of four run");
         cluster.join(wiped).await.expect("starts with nothing");
-        patient(cluster.node(1)).change_membership(all.clone()).await.expect("it catches up with its new disk");
+        admin_with_long_timeout(cluster.node(1))
+            .change_membership(all.clone())
+            .await
+            .expect("it catches up with its new disk");
         // On a busy machine, the transfer may need more than one attempt.
-        let node = patient(cluster.node(1));
+        let node = admin_with_long_timeout(cluster.node(1));
         let leads = async { while node.transfer_leadership(NodeId::from(wiped)).await.is_err() {} };
         #[expect(clippy::disallowed_methods, reason = "this test runs in real time")]
         let led = tokio::time::timeout(LONG_TIMEOUT, leads);
@@ -279,7 +299,7 @@ async fn invalid_change_is_refused_at_any_node() {
     let cluster = cluster(3).await;
     cluster.node(1).write(1).await.expect("a majority runs");
     for id in 1..=3 {
-        let refused = |wanted| patient(cluster.node(id)).change_membership(wanted);
+        let refused = |wanted| admin_with_long_timeout(cluster.node(id)).change_membership(wanted);
         let nobody = refused(Membership::default()).await;
         assert!(matches!(nobody, Err(MembershipError::Invalid(InvalidMembership::NoVoters))), "{nobody:?}");
         let nowhere = refused(Membership::of_voters([1, 2, 9])).await;
@@ -305,12 +325,12 @@ async fn stalled_promotion_keeps_voters_and_can_cancel() {
         );
         assert_eq!(cluster.node(id).status().voters, ids(&[1, 2, 3]));
     }
-    let node = patient(cluster.node(1));
+    let node = admin_with_long_timeout(cluster.node(1));
     let waiting = node.change_membership(wanted);
     node.change_membership(membership(&[1, 2, 3], &[])).await.expect("it can be withdrawn");
     let told = waiting.await;
     assert!(matches!(told, Err(MembershipError::Superseded { .. })), "{told:?}");
-    assert_eq!(sees(cluster.node(3), &[1, 2, 3], &[]).await.learners, []);
+    assert_eq!(wait_for_membership(cluster.node(3), &[1, 2, 3], &[]).await.learners, []);
     cluster.shutdown().await;
 }
 
@@ -322,13 +342,13 @@ async fn uncommitted_change_of_deposed_leader_fails() {
     cluster.node(old).write(1).await.expect("a majority runs");
     cluster.network().isolate(old);
     let others: Vec<u64> = (1..=3).filter(|id| *id != old.get()).collect();
-    let asked = patient(cluster.node(old)).change_membership(membership(&[old.get()], &others));
+    let asked = admin_with_long_timeout(cluster.node(old)).change_membership(membership(&[old.get()], &others));
     let written = cluster.node(others[0]).with_timeout(LONG_TIMEOUT).write(1).await;
     assert!(written.is_ok(), "two of three elect a leader: {written:?}");
     cluster.network().rejoin(old);
     let told = asked.await.expect_err("another entry stands in its place");
     assert!(!told.maybe_applied(), "{told}");
-    sees(cluster.node(old), &[1, 2, 3], &[]).await;
+    wait_for_membership(cluster.node(old), &[1, 2, 3], &[]).await;
     cluster.shutdown().await;
 }
 
@@ -342,7 +362,7 @@ async fn change_waits_for_leader_or_reports_none() {
     let hasty = cluster.node(1).with_timeout(Duration::from_millis(100));
     let told = hasty.change_membership(membership(&[1, 2], &[])).await;
     assert!(matches!(told, Err(MembershipError::NoLeader { .. })), "{told:?}");
-    let patient = patient(cluster.node(1)).change_membership(membership(&[1, 2], &[]));
+    let patient = admin_with_long_timeout(cluster.node(1)).change_membership(membership(&[1, 2], &[]));
     cluster.restart(2).await.expect("its directory is free and whole");
     patient.await.expect("as soon as somebody leads");
     cluster.shutdown().await;
@@ -354,10 +374,13 @@ async fn restart_takes_members_from_log() {
     for id in [4, 5] {
         cluster.join(id).await.expect("starts");
     }
-    patient(cluster.node(1)).change_membership(membership(&[3, 4, 5], &[1])).await.expect("they are there");
+    admin_with_long_timeout(cluster.node(1))
+        .change_membership(membership(&[3, 4, 5], &[1]))
+        .await
+        .expect("they are there");
     let expected = cluster.node(3).with_timeout(LONG_TIMEOUT).write(7).await.expect("a majority runs");
     for id in [3, 4, 5, 1] {
-        sees(cluster.node(id), &[3, 4, 5], &[1]).await;
+        wait_for_membership(cluster.node(id), &[3, 4, 5], &[1]).await;
     }
     for id in cluster.ids() {
         cluster.stop(id).await;
@@ -379,7 +402,8 @@ async fn restart_takes_members_from_log() {
 async fn pending_change_fails_when_node_stops() {
     let cluster = cluster(3).await;
     cluster.node(1).write(1).await.expect("a majority runs");
-    let asked = cluster.running().map(|node| patient(node).change_membership(membership(&[1, 2, 3, 4], &[])));
+    let asked =
+        cluster.running().map(|node| admin_with_long_timeout(node).change_membership(membership(&[1, 2, 3, 4], &[])));
     let asked: Vec<_> = asked.collect();
     for id in 1..=3 {
         cluster.node(id).shutdown().await;
@@ -397,7 +421,7 @@ async fn removed_node_refuses_every_request_at_once() {
     let cluster = cluster(3).await;
     cluster.node(1).change_membership(membership(&[1, 2], &[])).await.expect("changed");
     let removed = cluster.node(3).with_timeout(Duration::from_secs(3_600));
-    sees(&removed, &[1, 2], &[]).await;
+    wait_for_membership(&removed, &[1, 2], &[]).await;
     // Write something else, which the removed node does not receive. A linearizable read has to see it.
     cluster.node(1).write(1).await.expect("a majority runs");
     for outcome in [removed.read(()).await, removed.read_lease(()).await] {
@@ -427,7 +451,7 @@ async fn removed_leaderless_node_fails_waiting_callers() {
     let cluster = cluster(3).await;
     cluster.node(1).change_membership(membership(&[1, 2], &[])).await.expect("changed");
     let removed = cluster.node(3).with_timeout(Duration::from_secs(3_600));
-    sees(&removed, &[1, 2], &[]).await;
+    wait_for_membership(&removed, &[1, 2], &[]).await;
     removed.write(1).await.expect("it knows who leads, and passes on what it is asked");
     for node in [1, 2] {
         cluster.node(node).shutdown().await;

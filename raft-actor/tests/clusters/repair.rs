@@ -22,20 +22,20 @@ fn segments(data: &Path, node: u64) -> Vec<PathBuf> {
 }
 
 /// Flips a bit in the byte at `at` of a server's first segment.
-fn flip(data: &Path, node: u64, at: usize) {
+fn flip_bit(data: &Path, node: u64, at: usize) {
     let path = &segments(data, node)[0];
     let mut bytes = fs::read(path).expect("it can be read");
     bytes[at] ^= 4;
     fs::write(path, bytes).expect("it can be written");
 }
 
-async fn filled(data: &Path, nodes: u64) -> LocalCluster<Counter> {
+async fn cluster_with_entries(data: &Path, nodes: u64) -> LocalCluster<Counter> {
     let cluster = LocalCluster::<Counter>::builder(nodes).data_dir(data).start(Counter::default).await.expect("starts");
-    fill(&cluster).await;
+    write_entries(&cluster).await;
     cluster
 }
 
-async fn fill(cluster: &LocalCluster<Counter>) {
+async fn write_entries(cluster: &LocalCluster<Counter>) {
     let leader = cluster.leader().await;
     // Write in batches of 100, so that the log has as many batches.
     for _ in 0..WRITES / 100 {
@@ -45,7 +45,7 @@ async fn fill(cluster: &LocalCluster<Counter>) {
 }
 
 /// Waits until a server is repaired and has applied everything that was written.
-async fn is_repaired(cluster: &LocalCluster<Counter>, node: u64) {
+async fn wait_until_repaired(cluster: &LocalCluster<Counter>, node: u64) {
     let mut watch = cluster.node(node).watch();
     let is_back = watch.wait_for(|status| !status.damaged && status.last_applied.get() > WRITES).await;
     is_back.expect("it runs");
@@ -55,12 +55,12 @@ async fn is_repaired(cluster: &LocalCluster<Counter>, node: u64) {
 #[tokio::test]
 async fn bit_flip_in_log_is_repaired_automatically() {
     let place = tempfile::tempdir().expect("a directory");
-    let mut cluster = filled(place.path(), 3).await;
+    let mut cluster = cluster_with_entries(place.path(), 3).await;
     for node in 1..=3 {
         cluster.stop(node).await;
-        flip(place.path(), node, 9_000);
+        flip_bit(place.path(), node, 9_000);
         cluster.restart(node).await.expect("it is repaired by the others");
-        is_repaired(&cluster, node).await;
+        wait_until_repaired(&cluster, node).await;
         let state = cluster.node(node).with_timeout(LONG_TIMEOUT).read(()).await.expect("it is served");
         assert_eq!(state, WRITES + node - 1);
         // The repaired server's copy of the log counts again, so one of the other servers can be stopped.
@@ -75,15 +75,15 @@ async fn bit_flip_in_log_is_repaired_automatically() {
 #[tokio::test]
 async fn single_server_refuses_to_start_on_damaged_log() {
     let place = tempfile::tempdir().expect("a directory");
-    let mut cluster = filled(place.path(), 1).await;
+    let mut cluster = cluster_with_entries(place.path(), 1).await;
     cluster.stop(1).await;
-    flip(place.path(), 1, 9_000);
+    flip_bit(place.path(), 1, 9_000);
     let Err(StartError::Log(LogError::Damaged { path, advice, .. })) = cluster.restart(1).await else {
         panic!("nobody can repair it")
     };
     assert_eq!(path, segments(place.path(), 1)[0]);
     assert!(advice.contains("no other voter"), "{advice}");
-    flip(place.path(), 1, 9_000);
+    flip_bit(place.path(), 1, 9_000);
     cluster.restart(1).await.expect("nothing was changed");
     assert_eq!(cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("it decides alone"), WRITES);
     cluster.shutdown().await;
@@ -98,16 +98,16 @@ async fn leader_finding_damage_stops_and_is_repaired() {
     let mut cluster = builder.start(Counter::default).await.expect("starts");
     cluster.leader().await;
     cluster.stop(3).await;
-    fill(&cluster).await;
+    write_entries(&cluster).await;
     // After the restart, the leader has no entries in memory and must read them from the disk.
     cluster.stop(1).await;
     cluster.restart(1).await.expect("it starts");
-    is_repaired(&cluster, 1).await;
+    wait_until_repaired(&cluster, 1).await;
     while cluster.leader().await.status().node_id != 1.into() {
         // Server 1 may have to catch up before it can lead.
         drop(cluster.leader().await.with_timeout(LONG_TIMEOUT).transfer_leadership(NodeId::from(1)).await);
     }
-    flip(place.path(), 1, 9_000);
+    flip_bit(place.path(), 1, 9_000);
     let written = cluster.node(1).with_timeout(LONG_TIMEOUT).write(1).await.expect("two run");
     assert_eq!(written, WRITES + 1, "nobody noticed");
     cluster.restart(3).await.expect("it starts");
@@ -117,11 +117,11 @@ async fn leader_finding_damage_stops_and_is_repaired() {
     let segment = segments(place.path(), 1)[0].display().to_string();
     assert!(words.contains(&format!("{segment} is damaged at byte ")), "{words}");
     assert!(words.contains("Start the node again"), "{words}");
-    is_repaired(&cluster, 3).await;
+    wait_until_repaired(&cluster, 3).await;
     let state = cluster.node(3).with_timeout(LONG_TIMEOUT).read(()).await.expect("two are a majority");
     assert_eq!(state, WRITES + 1);
     cluster.restart(1).await.expect("it is repaired by the others");
-    is_repaired(&cluster, 1).await;
+    wait_until_repaired(&cluster, 1).await;
     let state = cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("it is served");
     assert_eq!(state, WRITES + 1);
     cluster.shutdown().await;

@@ -35,7 +35,7 @@ struct GateState {
 }
 
 impl Gate {
-    fn pass(&self) {
+    fn wait_while_shut(&self) {
         let mut state = self.state.lock().expect("nothing panics with it");
         while state.is_shut {
             state.has_visitor = true;
@@ -72,14 +72,14 @@ impl LogStorage for BlockableLog {
         self.wal.write(writes)
     }
     fn sync(&mut self) -> Result<(), LogError> {
-        self.gate.pass();
+        self.gate.wait_while_shut();
         self.wal.sync()
     }
     fn reader(&self) -> Arc<dyn LogReader> {
         self.wal.reader()
     }
     fn idle(&mut self) -> Result<bool, LogError> {
-        self.gate.pass();
+        self.gate.wait_while_shut();
         self.wal.idle()
     }
     fn close(&mut self) -> Result<(), LogError> {
@@ -89,7 +89,7 @@ impl LogStorage for BlockableLog {
 }
 
 /// Starts a host on `thread`. Its log has a thread of its own, and a gate.
-async fn host(thread: &NodeThread, place: &tempfile::TempDir) -> (RaftHost, Arc<Gate>) {
+async fn start_gated_host(thread: &NodeThread, place: &tempfile::TempDir) -> (RaftHost, Arc<Gate>) {
     let gate = Arc::<Gate>::default();
     let options = WalOptions { segment_bytes: 64 << 10, ..WalOptions::default() };
     let wal = Wal::open(place.path(), options).expect("an empty directory");
@@ -121,7 +121,7 @@ async fn let_others_run(thread: &NodeThread) {
 #[actix_rt::test]
 async fn busy_log_is_closed_at_shutdown() {
     let (thread, place) = (NodeThread::spawn("shared").expect("a thread"), tempfile::tempdir().expect("a directory"));
-    let (host, gate) = host(&thread, &place).await;
+    let (host, gate) = start_gated_host(&thread, &place).await;
     let counter = host.create_group(7, Counter::default(), GroupOptions::default()).await.expect("a new group");
     assert_eq!(counter.write(5).await.expect("it decides alone"), 5);
     gate.shut();
@@ -139,7 +139,7 @@ async fn busy_log_is_closed_at_shutdown() {
 async fn old_writes_do_not_affect_reopened_group() {
     const WRITES: u64 = 40;
     let (thread, place) = (NodeThread::spawn("shared").expect("a thread"), tempfile::tempdir().expect("a directory"));
-    let (host, gate) = host(&thread, &place).await;
+    let (host, gate) = start_gated_host(&thread, &place).await;
     let mut counter = host.create_group(7, Counter::default(), GroupOptions::default()).await.expect("a new group");
     let mut acknowledged = 0;
     for _ in 0..20 {

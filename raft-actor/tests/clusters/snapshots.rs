@@ -73,7 +73,7 @@ async fn write(raft: &RaftHandle<Ledger>, lines: std::ops::Range<u64>, bytes: us
 }
 
 /// Waits until this node has applied all entries through an index.
-async fn catches_up(raft: &RaftHandle<Ledger>, through: LogIndex) {
+async fn wait_until_applied(raft: &RaftHandle<Ledger>, through: LogIndex) {
     raft.watch().wait_for(|status| status.last_applied >= through).await.expect("it runs");
 }
 
@@ -93,7 +93,7 @@ async fn restart_from_snapshot_skips_applied_entries() {
     let mut last = LogIndex::ZERO;
     for id in cluster.ids() {
         let node = cluster.node(id);
-        catches_up(node, LogIndex::new(WRITES)).await;
+        wait_until_applied(node, LogIndex::new(WRITES)).await;
         // Snapshots have a low priority. If they have fallen behind, the next one would wait for another entry.
         node.watch().wait_for(|status| status.snapshot_index > LogIndex::ZERO).await.expect("it runs");
         if node.status().snapshot_index.get() <= WRITES - 500 {
@@ -112,7 +112,7 @@ async fn restart_from_snapshot_skips_applied_entries() {
         cluster.restart(id).await.expect("its directory is free and whole");
     }
     for id in cluster.ids() {
-        catches_up(cluster.node(id), last).await;
+        wait_until_applied(cluster.node(id), last).await;
         assert_eq!(cluster.node(id).read_local(()).await.expect("it runs"), state, "on node {id}");
     }
     let again = AtomicU64::load(&applied, Ordering::Relaxed);
@@ -162,16 +162,16 @@ async fn snapshots_keep_disk_usage_bounded() {
             }
         };
         tokio::time::timeout(LONG_TIMEOUT, catch_up).await.expect("the snapshots catch up");
-        let (bytes, files) = size(&place.path().join("1/wal"));
+        let (bytes, files) = directory_size(&place.path().join("1/wal"));
         assert!(bytes <= 24 << 20, "{bytes} bytes in {files} files after {part} parts");
-        let (bytes, files) = size(&place.path().join("1/snapshots/1"));
+        let (bytes, files) = directory_size(&place.path().join("1/snapshots/1"));
         assert!(bytes < 4096 && files <= 2, "{bytes} bytes in {files} snapshots");
     }
     assert!(node.status().snapshot_index > LogIndex::new(5_000));
     cluster.shutdown().await;
 }
 
-fn size(directory: &Path) -> (u64, usize) {
+fn directory_size(directory: &Path) -> (u64, usize) {
     let files = directory.read_dir().expect("it is there");
     // Ignore files that are renamed or removed meanwhile.
     let sizes: Vec<u64> = files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).collect();
@@ -284,7 +284,7 @@ async fn catches_up_by_snapshot(durable: bool) {
     // Each of the 2 000 lines has an entry of its own, and the log also contains an entry of the leader.
     let mut leader = cluster.leader().await.watch();
     let through = leader.wait_for(|status| status.commit_index.get() > 2_000).await.expect("it runs").commit_index;
-    catches_up(cluster.node(late), through).await;
+    wait_until_applied(cluster.node(late), through).await;
     let state = cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("a majority runs");
     assert_eq!(cluster.node(late).read_local(()).await.expect("it runs"), state);
     let status = cluster.node(late).status();
@@ -404,7 +404,7 @@ impl Snapshot for SlowLoader {
 
 /// Returns a cluster whose second node is about to load a snapshot from the leader, and the last index that the
 /// snapshot covers.
-async fn one_loads(loads: &Arc<LoadControl>, exists: &Arc<()>) -> (LocalCluster<SlowLoader>, LogIndex) {
+async fn cluster_with_loading_node(loads: &Arc<LoadControl>, exists: &Arc<()>) -> (LocalCluster<SlowLoader>, LogIndex) {
     let (loads_too, exists) = (Arc::clone(loads), Arc::clone(exists));
     let machine = move || SlowLoader { lines: 0, _exists: Arc::clone(&exists), loads: Arc::clone(&loads_too) };
     let builder = LocalCluster::<SlowLoader>::builder(1).apply_inline().log_tail(0);
@@ -418,7 +418,7 @@ async fn one_loads(loads: &Arc<LoadControl>, exists: &Arc<()>) -> (LocalCluster<
     (cluster, covered)
 }
 
-fn end_after(time: Duration, loads: Arc<LoadControl>) {
+fn finish_load_after(time: Duration, loads: Arc<LoadControl>) {
     std::thread::spawn(move || {
         std::thread::sleep(time);
         loads.may_end.store(true, Ordering::Relaxed);
@@ -429,10 +429,10 @@ fn end_after(time: Duration, loads: Arc<LoadControl>) {
 #[tokio::test]
 async fn shutdown_waits_for_snapshot_load() {
     let (loads, exists) = <(Arc<LoadControl>, Arc<()>)>::default();
-    let (mut cluster, _) = one_loads(&loads, &exists).await;
+    let (mut cluster, _) = cluster_with_loading_node(&loads, &exists).await;
     let before = Arc::strong_count(&exists);
     // The state machine ends its loading long after the rest of the node has ended.
-    end_after(Duration::from_millis(500), loads);
+    finish_load_after(Duration::from_millis(500), loads);
     cluster.stop(2).await;
     assert_eq!(Arc::strong_count(&exists), before - 1, "it is gone");
     cluster.shutdown().await;
@@ -441,8 +441,8 @@ async fn shutdown_waits_for_snapshot_load() {
 #[tokio::test]
 async fn snapshot_requested_during_load_is_not_older() {
     let (loads, exists) = <(Arc<LoadControl>, Arc<()>)>::default();
-    let (cluster, covered) = one_loads(&loads, &exists).await;
-    end_after(Duration::from_millis(100), loads);
+    let (cluster, covered) = cluster_with_loading_node(&loads, &exists).await;
+    finish_load_after(Duration::from_millis(100), loads);
     assert!(cluster.node(2).snapshot().await.expect("it is in memory") >= covered);
     cluster.shutdown().await;
 }

@@ -47,7 +47,7 @@ impl AddressBook {
     }
 
     /// Records the addresses that the node at `address` has sent when it accepted the client.
-    pub(super) fn learn(&mut self, address: &str, welcome: &ClientWelcome) {
+    pub(super) fn record_members(&mut self, address: &str, welcome: &ClientWelcome) {
         self.failures.remove(address);
         self.addresses.truncate(self.given);
         self.nodes.clone_from(&welcome.members);
@@ -62,7 +62,7 @@ impl AddressBook {
         self.failures.retain(|failed, _| self.addresses.contains(failed));
     }
 
-    pub(super) fn failed(&mut self, address: &str, at: Instant, error: AttemptError) {
+    pub(super) fn record_failure(&mut self, address: &str, at: Instant, error: AttemptError) {
         self.failures.insert(address.to_owned(), (at, error));
     }
 
@@ -98,11 +98,11 @@ mod tests {
     fn client_gives_up_only_when_all_addresses_refuse() {
         let mut book = AddressBook::new(vec!["a".to_owned(), "b".to_owned()]);
         let refused = || AttemptError::Refused(Refusal::Cluster { ours: "other".to_owned() });
-        book.failed("a", Instant::now(), refused());
+        book.record_failure("a", Instant::now(), refused());
         assert!(!book.all_failed_for_good());
-        book.failed("b", Instant::now(), AttemptError::Unanswered(Duration::ZERO));
+        book.record_failure("b", Instant::now(), AttemptError::Unanswered(Duration::ZERO));
         assert!(!book.all_failed_for_good());
-        book.failed("b", Instant::now(), refused());
+        book.record_failure("b", Instant::now(), refused());
         assert!(book.all_failed_for_good());
     }
 }

@@ -156,7 +156,7 @@ async fn connect_loop(shared: &ClientState) {
         match open(shared, &address).await {
             Ok((stream, welcome)) => {
                 let node = welcome.hello.node;
-                shared.with(|requests| requests.book.learn(&address, &welcome));
+                shared.with(|requests| requests.book.record_members(&address, &welcome));
                 tracing::debug!(%node, address, "connected");
                 let since = Instant::now();
                 let why = serve(shared, stream, node).await;
@@ -172,7 +172,7 @@ async fn connect_loop(shared: &ClientState) {
             }
             Err(error) => {
                 tracing::debug!(address, %error, "cannot connect");
-                shared.with(|requests| requests.book.failed(&address, Instant::now(), error));
+                shared.with(|requests| requests.book.record_failure(&address, Instant::now(), error));
                 shared.attempts.send_replace(false);
             }
         }
@@ -205,7 +205,7 @@ async fn open(shared: &ClientState, address: &str) -> Result<(Stream, ClientWelc
 /// Establishes TLS if this client uses it, and introduces the client.
 async fn handshake(shared: &ClientState, stream: TcpStream) -> Result<(Stream, ClientWelcome), AttemptError> {
     let ClientOptions { connect_timeout, handshake_timeout: limit, stall_timeout, .. } = *shared.options;
-    let prepare = |stream: &TcpStream| socket::prepare(stream, stall_timeout).map_err(DialError::Io);
+    let prepare = |stream: &TcpStream| socket::configure_stream(stream, stall_timeout).map_err(DialError::Io);
     prepare(&stream)?;
     let Some(tls) = &shared.tls else { return greet(shared, Stream::Plain(stream)).await };
     let address = stream.peer_addr().map_err(DialError::Io)?;
@@ -215,7 +215,7 @@ async fn handshake(shared: &ClientState, stream: TcpStream) -> Result<(Stream, C
         Err(_) => Err(AttemptError::Unanswered(limit)),
     };
     match introduced {
-        Err(error) if error.is_of_tls() && !tls.is_required() => {
+        Err(error) if error.is_tls_failure() && !tls.is_required() => {
             tracing::info!(%address, "connects without TLS: {error}");
             let stream = shared.dialer.open(address, connect_timeout).await?;
             prepare(&stream)?;
@@ -268,7 +268,7 @@ async fn read(shared: &ClientState, reader: ReadHalf) -> io::Result<Infallible> 
         match codec::decode(&frame) {
             Ok(Envelope { body: Body::ForwardReply(reply), .. }) => shared.with(|requests| {
                 let now = Instant::now();
-                requests.answered(reply, now);
+                requests.on_reply(reply, now);
                 requests.flush(now);
             }),
             Ok(_) => tracing::debug!("ignored a message that only hosts should get"),

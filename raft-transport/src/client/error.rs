@@ -16,7 +16,7 @@ use crate::tls::TlsProblem;
 #[non_exhaustive]
 pub enum RemoteError {
     /// The deadline has passed.
-    #[error("no answer before the deadline: {trouble}; {}", advice(*maybe_applied))]
+    #[error("no answer before the deadline: {trouble}; {}", retry_advice(*maybe_applied))]
     #[non_exhaustive]
     TimedOut {
         /// What the request was waiting for when the deadline passed.
@@ -43,7 +43,7 @@ pub enum RemoteError {
     },
     /// The session was forgotten, because it was not used for longer than its lifetime or the cluster has too many
     /// sessions. Later commands use a new session.
-    #[error("the session is forgotten; {}", advice(*maybe_applied))]
+    #[error("the session is forgotten; {}", retry_advice(*maybe_applied))]
     #[non_exhaustive]
     SessionExpired {
         /// Whether the command may have been applied before. That is possible if it was sent more than once.
@@ -65,7 +65,7 @@ pub enum RemoteError {
         maybe_applied: bool,
     },
     /// The runtime of this client has ended.
-    #[error("the runtime of this client has ended; connect again; {}", advice(*maybe_applied))]
+    #[error("the runtime of this client has ended; connect again; {}", retry_advice(*maybe_applied))]
     #[non_exhaustive]
     Closed {
         /// Whether the request may have been applied, or may still be applied.
@@ -88,7 +88,7 @@ impl RemoteError {
     }
 }
 
-fn advice(maybe_applied: bool) -> &'static str {
+fn retry_advice(maybe_applied: bool) -> &'static str {
     if maybe_applied {
         "it may have been or may yet be applied: read before you try again"
     } else {
@@ -181,7 +181,7 @@ impl AttemptError {
     }
 
     /// Returns whether the attempt could succeed without TLS.
-    pub(super) fn is_of_tls(&self) -> bool {
+    pub(super) fn is_tls_failure(&self) -> bool {
         #[cfg(feature = "tls")]
         return matches!(self, Self::Tls(_));
         #[cfg(not(feature = "tls"))]

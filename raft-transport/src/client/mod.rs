@@ -52,7 +52,7 @@ use requests::{Outcome, PendingRequest, PendingRequests, Waiter};
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);
 
 /// Returns the time after this duration. `Duration::MAX` from the user means that there is no deadline.
-fn after(duration: Duration, since: Instant) -> Instant {
+fn deadline_after(duration: Duration, since: Instant) -> Instant {
     since + duration.min(LONGEST)
 }
 
@@ -171,7 +171,7 @@ impl<S: StateMachine> RemoteClient<S> {
 
     async fn connect_as_built(builder: ClientBuilder<S>) -> Result<Self, ConnectError> {
         let ClientBuilder { cluster, addresses, options, tls, .. } = builder;
-        let deadline = after(options.timeout, Instant::now());
+        let deadline = deadline_after(options.timeout, Instant::now());
         let options = Arc::new(options);
         let requests = PendingRequests::new(Arc::clone(&options), AddressBook::new(addresses));
         let shared = Arc::new(ClientState::new(cluster, options, requests, tls));
@@ -197,7 +197,7 @@ impl<S: StateMachine> RemoteClient<S> {
     /// # Errors
     /// See [`RemoteError`]. Check its [`maybe_applied`](RemoteError::maybe_applied) before you retry.
     pub fn write(&self, command: S::Command) -> RemoteAnswer<S::Response> {
-        self.ask(ForwardKind::Write, command)
+        self.send_request(ForwardKind::Write, command)
     }
 
     /// Sends many commands like [`write`](RemoteClient::write), several of them in each message. Returns the outcomes
@@ -213,7 +213,7 @@ impl<S: StateMachine> RemoteClient<S> {
     /// # Errors
     /// See [`RemoteError`].
     pub fn read(&self, query: S::Query) -> RemoteAnswer<S::Answer> {
-        self.ask(ForwardKind::Read, query)
+        self.send_request(ForwardKind::Read, query)
     }
 
     /// Answers a query as linearizably as [`read`](RemoteClient::read). If the leader has a lease, it uses the lease,
@@ -222,7 +222,7 @@ impl<S: StateMachine> RemoteClient<S> {
     /// # Errors
     /// See [`RemoteError`].
     pub fn read_lease(&self, query: S::Query) -> RemoteAnswer<S::Answer> {
-        self.ask(ForwardKind::LeaseRead, query)
+        self.send_request(ForwardKind::LeaseRead, query)
     }
 
     /// Answers a query from the current state of the node that this client is connected to. It works without a
@@ -231,7 +231,7 @@ impl<S: StateMachine> RemoteClient<S> {
     /// # Errors
     /// See [`RemoteError`].
     pub fn read_local(&self, query: S::Query) -> RemoteAnswer<S::Answer> {
-        self.ask(ForwardKind::ReadLocal, query)
+        self.send_request(ForwardKind::ReadLocal, query)
     }
 
     /// Returns a client with the same connection and another session. A session has up to 1 024 commands in progress at
@@ -260,7 +260,7 @@ impl<S: StateMachine> RemoteClient<S> {
         self.core.shared.lock().node()
     }
 
-    fn ask<Q, A>(&self, kind: ForwardKind, request: Q) -> RemoteAnswer<A>
+    fn send_request<Q, A>(&self, kind: ForwardKind, request: Q) -> RemoteAnswer<A>
     where
         Q: Serialize + DeserializeOwned + Send,
         A: DeserializeOwned + Send,
@@ -292,7 +292,8 @@ impl<S: StateMachine> RemoteClient<S> {
             let is_idle = requests.is_idle();
             let mut push = |bytes| {
                 let (sender, receiver): (oneshot::Sender<Outcome>, _) = oneshot::channel();
-                let request = PendingRequest::new(kind, bytes, after(self.timeout, now), Waiter::Caller(sender));
+                let request =
+                    PendingRequest::new(kind, bytes, deadline_after(self.timeout, now), Waiter::Caller(sender));
                 requests.push(request, session).map(|()| receiver)
             };
             let pushed: Vec<_> = encoded.into_iter().map(|bytes| bytes.and_then(&mut push)).collect();

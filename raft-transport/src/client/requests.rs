@@ -1,7 +1,7 @@
 //! All unanswered requests of a client.
 //!
 //! A request is in exactly one place. It waits for a sequence number in its session, waits to be sent, is in progress,
-//! or was sent back and waits for its next attempt. It leaves through [`PendingRequests::settle`], once.
+//! or was sent back and waits for its next attempt. It leaves through [`PendingRequests::complete_request`], once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::address_book::AddressBook;
-use super::after;
+use super::deadline_after;
 use super::error::{RemoteError, WaitingFor};
 use super::options::ClientOptions;
 use super::session::{SequenceNumber, Session};
@@ -192,7 +192,7 @@ impl PendingRequests {
         if let Some(id) = session
             && let Some(session) = self.sessions.get_mut(&id)
         {
-            request.number = session.number(id);
+            request.number = session.next_sequence_number(id);
             if request.number.is_none() {
                 session.hold(request);
                 return Ok(());
@@ -232,7 +232,7 @@ impl PendingRequests {
         {
             let Some(frame) = self.frame(&request, now) else {
                 let error = RemoteError::SessionExpired { maybe_applied: request.maybe_applied() };
-                self.settle(request, Err(error), now);
+                self.complete_request(request, Err(error), now);
                 continue;
             };
             bytes += frame.len();
@@ -254,7 +254,7 @@ impl PendingRequests {
         match sent {
             Ok(()) => {
                 self.flights.insert(id, flight);
-                self.wake_at(after(self.patience, now));
+                self.wake_at(deadline_after(self.patience, now));
             }
             // The connection is closed or its buffer is full. The background task notices that too, and connects again.
             Err(PushError::Closed | PushError::Full) => {
@@ -268,7 +268,7 @@ impl PendingRequests {
                 let (bytes, bytes_max) = (bytes as u64, self.options.frame_bytes_max.into());
                 for mut request in flight.requests.into_iter().flatten() {
                     request.doubts -= 1;
-                    self.settle(request, Err(RemoteError::TooLarge { bytes, bytes_max }), now);
+                    self.complete_request(request, Err(RemoteError::TooLarge { bytes, bytes_max }), now);
                 }
             }
         }
@@ -288,7 +288,7 @@ impl PendingRequests {
     }
 
     /// Processes an answer from the node that the client is connected to.
-    pub(super) fn answered(&mut self, reply: ForwardReply, now: Instant) {
+    pub(super) fn on_reply(&mut self, reply: ForwardReply, now: Instant) {
         if let Some(line) = &mut self.line {
             line.heard_at = now;
         }
@@ -314,7 +314,7 @@ impl PendingRequests {
                 self.leaderless = false;
                 self.redirects = 0;
                 self.patience = self.options.patience;
-                self.settle(request, Ok(answer), now);
+                self.complete_request(request, Ok(answer), now);
             }
             Err(ForwardError::NotLeader { leader }) => {
                 request.doubts -= 1;
@@ -329,14 +329,14 @@ impl PendingRequests {
                 request.doubts -= 1;
                 self.retry_later(request, WaitingFor::Overloaded, now);
             }
-            Err(ForwardError::BadRequest) => self.settle(request, Err(RemoteError::BadRequest {}), now),
+            Err(ForwardError::BadRequest) => self.complete_request(request, Err(RemoteError::BadRequest {}), now),
             Err(ForwardError::SessionExpired) => {
                 // The leader refused this attempt, so this attempt did not apply the command. An earlier one may have.
                 request.doubts -= 1;
                 let error = RemoteError::SessionExpired { maybe_applied: request.maybe_applied() };
-                self.settle(request, Err(error), now);
+                self.complete_request(request, Err(error), now);
             }
-            Err(ForwardError::Unknown | ForwardError::Forgotten) => self.repeat(request, now),
+            Err(ForwardError::Unknown | ForwardError::Forgotten) => self.retry_if_safe(request, now),
         }
     }
 
@@ -350,7 +350,7 @@ impl PendingRequests {
                 if self.destination.replace(Destination::Address(address)).is_none() {
                     self.redirects += 1;
                 }
-                self.leave();
+                self.leave_node();
                 self.queue(request);
             }
             None => {
@@ -361,12 +361,12 @@ impl PendingRequests {
     }
 
     /// Handles an unknown outcome: repeats the request if that is safe.
-    fn repeat(&mut self, request: PendingRequest, now: Instant) {
+    fn retry_if_safe(&mut self, request: PendingRequest, now: Instant) {
         if request.may_be_repeated() {
             self.retry_later(request, WaitingFor::Unanswered, now);
         } else {
             let maybe_applied = request.maybe_applied();
-            self.settle(request, Err(RemoteError::Unknown { maybe_applied }), now);
+            self.complete_request(request, Err(RemoteError::Unknown { maybe_applied }), now);
         }
     }
 
@@ -382,7 +382,7 @@ impl PendingRequests {
     }
 
     /// Removes a request, and keeps its outcome for the caller.
-    fn settle(&mut self, request: PendingRequest, outcome: Outcome, now: Instant) {
+    fn complete_request(&mut self, request: PendingRequest, outcome: Outcome, now: Instant) {
         self.count -= 1;
         self.bytes -= request.bytes.len();
         if let Some(number) = &request.number {
@@ -399,7 +399,7 @@ impl PendingRequests {
         let answered_at = outcome.is_ok().then_some(now);
         session.done(number, answered_at);
         if matches!(outcome, Err(RemoteError::SessionExpired { .. })) {
-            session.expired(number.client());
+            session.replace_expired(number.client());
         }
         let due = session.keep_alive_due();
         let released = session.release(number.session);
@@ -414,7 +414,7 @@ impl PendingRequests {
         let lifetime_ms = outcome.as_ref().ok().and_then(|answer| remote::decode::<u32>(answer).ok());
         session.keep_alive_answered(client, now, lifetime_ms.map(|ms| Duration::from_millis(ms.into())));
         if matches!(outcome, Err(RemoteError::SessionExpired { .. })) {
-            session.expired(client);
+            session.replace_expired(client);
         }
         if let Some(due) = session.keep_alive_due() {
             self.wake_at(due);
@@ -437,7 +437,7 @@ impl PendingRequests {
                     self.queue(request);
                 } else {
                     let maybe_applied = request.maybe_applied();
-                    self.settle(request, Err(RemoteError::Unknown { maybe_applied }), now);
+                    self.complete_request(request, Err(RemoteError::Unknown { maybe_applied }), now);
                 }
             }
         }
@@ -465,7 +465,7 @@ impl PendingRequests {
     pub(super) fn close_session(&mut self, id: u64, now: Instant) {
         let Some(mut session) = self.sessions.remove(&id) else { return };
         for request in std::mem::take(session.held_mut()) {
-            self.settle(request, Err(RemoteError::Closed { maybe_applied: false }), now);
+            self.complete_request(request, Err(RemoteError::Closed { maybe_applied: false }), now);
         }
     }
 
@@ -481,7 +481,7 @@ impl PendingRequests {
         all.extend(flights.flat_map(|flight| flight.requests.into_iter().flatten()));
         for request in all {
             let maybe_applied = request.maybe_applied();
-            self.settle(request, Err(RemoteError::Closed { maybe_applied }), now);
+            self.complete_request(request, Err(RemoteError::Closed { maybe_applied }), now);
         }
     }
 

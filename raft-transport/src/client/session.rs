@@ -73,7 +73,7 @@ impl Session {
 
     /// Returns the next sequence number. Returns `None` while too many commands are in progress, because the cluster
     /// remembers only a limited number of answers for each session.
-    pub(super) fn number(&mut self, session: u64) -> Option<SequenceNumber> {
+    pub(super) fn next_sequence_number(&mut self, session: u64) -> Option<SequenceNumber> {
         if self.next - self.first_outstanding() >= SESSION_WINDOW {
             return None;
         }
@@ -92,7 +92,7 @@ impl Session {
     pub(super) fn release(&mut self, session: u64) -> Vec<PendingRequest> {
         let mut released = Vec::new();
         while !self.held.is_empty()
-            && let Some(number) = self.number(session)
+            && let Some(number) = self.next_sequence_number(session)
             && let Some(mut request) = self.held.pop_front()
         {
             request.number = Some(number);
@@ -126,7 +126,7 @@ impl Session {
     }
 
     /// Replaces an expired session with a new one for later commands. The commands in progress belong to the old one.
-    pub(super) fn expired(&mut self, client: &str) {
+    pub(super) fn replace_expired(&mut self, client: &str) {
         if *client == *self.name {
             let held = std::mem::take(&mut self.held);
             *self = Self { held, ..Self::new() };
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn command_acks_received_responses() {
         let mut session = Session::new();
-        let numbers: Vec<SequenceNumber> = (0..3).map(|_| session.number(0).unwrap()).collect();
+        let numbers: Vec<SequenceNumber> = (0..3).map(|_| session.next_sequence_number(0).unwrap()).collect();
         assert_eq!(acknowledged(&session, &numbers[2]), (3, 0, true));
         session.done(&numbers[1], Some(Instant::now()));
         assert_eq!(acknowledged(&session, &numbers[2]), (3, 0, false), "the first is still in progress");
@@ -201,32 +201,32 @@ mod tests {
     #[test]
     fn later_command_opens_session_after_failures() {
         let mut session = Session::new();
-        let first = session.number(0).unwrap();
+        let first = session.next_sequence_number(0).unwrap();
         session.done(&first, None);
-        let second = session.number(0).unwrap();
+        let second = session.next_sequence_number(0).unwrap();
         assert_eq!(acknowledged(&session, &second), (2, 1, true));
     }
 
     #[test]
     fn numbered_commands_fit_remembered_responses() {
         let mut session = Session::new();
-        let numbers: Vec<SequenceNumber> = std::iter::from_fn(|| session.number(0)).take(5_000).collect();
+        let numbers: Vec<SequenceNumber> = std::iter::from_fn(|| session.next_sequence_number(0)).take(5_000).collect();
         assert_eq!(numbers.len() as u64, SESSION_WINDOW);
         session.done(&numbers[1], None);
-        assert!(session.number(0).is_none(), "the first is still to be remembered");
+        assert!(session.next_sequence_number(0).is_none(), "the first is still to be remembered");
         session.done(&numbers[0], None);
-        assert_eq!(session.number(0).unwrap().sequence, SESSION_WINDOW + 1);
+        assert_eq!(session.next_sequence_number(0).unwrap().sequence, SESSION_WINDOW + 1);
     }
 
     #[test]
     fn expired_sessions_commands_are_not_sent_in_next() {
         let mut session = Session::new();
-        let old = session.number(0).unwrap();
+        let old = session.next_sequence_number(0).unwrap();
         let name = Arc::clone(&session.name);
-        session.expired(&name);
+        session.replace_expired(&name);
         assert!(session.sequence(&old).is_none());
-        let new = session.number(0).unwrap();
-        session.expired(&name);
+        let new = session.next_sequence_number(0).unwrap();
+        session.replace_expired(&name);
         let header = acknowledged(&session, &new);
         assert_eq!(header, (1, 0, true), "the expiry is reported for each command of the old one");
     }
@@ -236,7 +236,7 @@ mod tests {
         let mut session = Session::new();
         let start = Instant::now();
         assert_eq!(session.keep_alive_due(), None, "the cluster does not know it");
-        let first = session.number(0).unwrap();
+        let first = session.next_sequence_number(0).unwrap();
         session.done(&first, Some(start));
         let due = session.keep_alive_due().unwrap();
         assert_eq!(session.begin_keep_alive(start), None, "not yet");

@@ -21,17 +21,17 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
         Ok((stream, hello, place)) => match serve(&link, &shared, stream, &hello).await {
             Ok(()) => {
                 tracing::debug!(peer = %link.peer, "closed the connection for snapshots, which was idle");
-                shared.counters.one(Count::BulkClosedIdle);
+                shared.counters.increment(Count::BulkClosedIdle);
                 return shared.remove_bulk_link(&link);
             }
             Err(error) => {
                 tracing::info!(peer = %link.peer, address = %place, %error, "connection for snapshots lost");
-                shared.counters.one(Count::BulkDisconnected);
+                shared.counters.increment(Count::BulkDisconnected);
                 shared.options.reconnect_delay_min
             }
         },
         Err(failures) => {
-            shared.counters.one(Count::ConnectFailed);
+            shared.counters.increment(Count::ConnectFailed);
             tracing::debug!(peer = %link.peer, %failures, "cannot connect for snapshots");
             shared.options.reconnect_delay_max
         }
@@ -44,7 +44,7 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
 
 /// Writes the messages in the queue until it has been empty for a while.
 async fn serve(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello) -> io::Result<()> {
-    shared.counters.one(Count::BulkConnected);
+    shared.counters.increment(Count::BulkConnected);
     tracing::debug!(peer = %link.peer, "connected for snapshots");
     shared.inbound.confirmed(hello);
     let stream = RefCell::new(stream);

@@ -153,7 +153,7 @@ impl<R: AsyncRead + Unpin> ClientFrameReader<R> {
     /// Returns the next frame and its memory. The caller keeps the memory until the host has accepted the frame.
     pub(super) async fn next(&mut self) -> Result<(BytesMut, Option<MemoryClaim>), CloseReason> {
         loop {
-            let room = match self.frames.cut(&mut self.buffer).map_err(|_| CloseReason::FrameTooLarge)? {
+            let room = match self.frames.split_frame(&mut self.buffer).map_err(|_| CloseReason::FrameTooLarge)? {
                 FrameSplit::Whole(frame) => {
                     let claim = self.claim.take();
                     if claim.is_some() {

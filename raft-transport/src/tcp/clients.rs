@@ -28,12 +28,12 @@ pub(crate) const CLIENT_NODE_ID: NodeId = NodeId::new(0);
 
 /// Runs the connection of a client after it was accepted.
 pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, address: SocketAddr) {
-    let members = shared.outgoing.borrow().known().into_iter();
+    let members = shared.outgoing.borrow().known_addresses().into_iter();
     let welcome = handshake::welcome_client(&mut stream, &shared.hello, members);
     if !matches!(timeout(shared.options.handshake_timeout, welcome).await, Ok(Ok(()))) {
-        return shared.counters.one(Count::HandshakeCutOff);
+        return shared.counters.increment(Count::HandshakeCutOff);
     }
-    shared.counters.one(Count::ClientsAdmitted);
+    shared.counters.increment(Count::ClientsAdmitted);
     tracing::debug!(%address, "accepted a client");
     let (reader, writer) = match stream.into_split() {
         Ok(halves) => halves,
@@ -51,7 +51,7 @@ pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, addre
     };
     // No client is left to receive the remaining answers.
     pipe.close();
-    shared.counters.one(reason.count());
+    shared.counters.increment(reason.count());
     tracing::debug!(%address, %reason, "closed the connection of a client");
 }
 
@@ -74,13 +74,13 @@ async fn read(shared: &TransportState, reader: ReadHalf, pipe: &Arc<SharedWriter
         drop(frame);
         match decoded {
             Ok(envelope) => {
-                let cost = receive::cost(shared, bytes, &envelope);
+                let cost = receive::credit_cost(shared, bytes, &envelope);
                 let Envelope { group, body: Body::Forward(forward), .. } = envelope else {
                     return CloseReason::Presumptuous;
                 };
                 let credit = Arc::clone(&shared.clients_credit).acquire_many_owned(cost).await;
-                shared.counters.one(Count::MessagesIn);
-                let request = ask(shared, group, forward, pipe);
+                shared.counters.increment(Count::MessagesIn);
+                let request = pass_request_to_host(shared, group, forward, pipe);
                 shared.inbound.asked(request, Credit::new(credit.expect("a credit is never closed")));
             }
             Err(error) => {
@@ -93,15 +93,20 @@ async fn read(shared: &TransportState, reader: ReadHalf, pipe: &Arc<SharedWriter
     }
 }
 
-fn ask(shared: &TransportState, group: GroupId, forward: Forward, pipe: &Arc<SharedWriter>) -> ClientRequest {
+fn pass_request_to_host(
+    shared: &TransportState,
+    group: GroupId,
+    forward: Forward,
+    pipe: &Arc<SharedWriter>,
+) -> ClientRequest {
     let (node, pipe, counters) = (shared.hello.node, Arc::clone(pipe), Arc::clone(&shared.counters));
     let home = thread::current().id();
-    let replies = move |reply| answer((&pipe, home), &counters, (node, group), reply);
+    let replies = move |reply| write_reply((&pipe, home), &counters, (node, group), reply);
     ClientRequest { group, forward, replies: Arc::new(replies) }
 }
 
 /// Writes an answer to the client. Called on the thread that has the answer. `home` is the thread of the connection.
-fn answer(
+fn write_reply(
     (pipe, home): (&SharedWriter, ThreadId),
     counters: &TcpCounters,
     (from, group): (NodeId, GroupId),
@@ -111,12 +116,12 @@ fn answer(
     let (id, first, count) = (reply.id, reply.first, reply.outcomes.len());
     // One batch of entries often answers many messages of a client. Collect the answers for one write to the socket,
     // unless that would wake another thread.
-    let write = if thread::current().id() == home { SharedWriter::gather } else { SharedWriter::push };
+    let write = if thread::current().id() == home { SharedWriter::push_deferred } else { SharedWriter::push };
     match write(pipe, &envelope(reply)) {
-        Ok(()) => counters.one(Count::MessagesOut),
+        Ok(()) => counters.increment(Count::MessagesOut),
         Err(PushError::Unsendable(error)) => {
             tracing::warn!(%error, "an answer to a client cannot be sent");
-            counters.one(Count::DroppedUnsendable);
+            counters.increment(Count::DroppedUnsendable);
             let outcomes = vec![Err(ForwardError::Unknown); count];
             // If the connection does not accept this short answer either, it is closed, and the client notices that.
             let _ = pipe.push(&envelope(ForwardReply { id, first, outcomes }));

@@ -273,7 +273,7 @@ impl TcpCounters {
         self.values[count as usize].fetch_add(amount as u64, Ordering::Relaxed);
     }
 
-    pub(super) fn one(&self, count: Count) {
+    pub(super) fn increment(&self, count: Count) {
         self.add(count, 1);
     }
 }

@@ -47,12 +47,12 @@ impl TransportState {
         match tls.accept(stream).await {
             Ok(stream) => Some(Stream::Tls(stream)),
             Err(problem) if problem.is_silence() => {
-                self.counters.one(Count::HandshakeCutOff);
+                self.counters.increment(Count::HandshakeCutOff);
                 tracing::debug!(%address, "closed before TLS was established");
                 None
             }
             Err(problem) => {
-                self.counters.one(problem.count());
+                self.counters.increment(problem.count());
                 self.warn_of_tls(problem.count(), format_args!("closed a connection from {address}: {problem}"));
                 None
             }
@@ -68,7 +68,7 @@ impl TransportState {
         greet: impl AsyncFn(Stream) -> Result<T, ConnectError>,
     ) -> Result<T, ConnectError> {
         let TcpOptions { connect_timeout, handshake_timeout: limit, stall_timeout, .. } = self.options;
-        socket::prepare(&stream, stall_timeout).map_err(DialError::Io)?;
+        socket::configure_stream(&stream, stall_timeout).map_err(DialError::Io)?;
         let Some(tls) = &self.tls else { return greet(Stream::Plain(stream)).await };
         let address = stream.peer_addr().map_err(DialError::Io)?;
         let introduced = match timeout(limit, tls.connect(stream)).await {
@@ -81,7 +81,7 @@ impl TransportState {
             introduced => return introduced,
         };
         if tls.is_required() || !problem.is_silence() {
-            self.counters.one(problem.count());
+            self.counters.increment(problem.count());
             self.warn_of_tls(problem.count(), format_args!("no TLS with {whom} at {address}: {problem}"));
         }
         if tls.is_required() {
@@ -89,7 +89,7 @@ impl TransportState {
         }
         tracing::info!(%address, "connects to {whom} without TLS, because the other side does not use it");
         let stream = self.dialer.open(address, connect_timeout).await?;
-        socket::prepare(&stream, stall_timeout).map_err(DialError::Io)?;
+        socket::configure_stream(&stream, stall_timeout).map_err(DialError::Io)?;
         greet(Stream::Plain(stream)).await
     }
 

@@ -37,7 +37,7 @@ impl FrameDecoder {
         Self { bytes_max: usize::try_from(frame_bytes_max).unwrap_or(usize::MAX) }
     }
 
-    pub(super) fn cut(self, buffer: &mut BytesMut) -> Result<FrameSplit, FrameTooLarge> {
+    pub(super) fn split_frame(self, buffer: &mut BytesMut) -> Result<FrameSplit, FrameTooLarge> {
         let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(FrameSplit::Part(READ_BUFFER_BYTES)) };
         let bytes = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
         if bytes > self.bytes_max {
@@ -57,7 +57,7 @@ impl Decoder for FrameDecoder {
     type Error = io::Error;
 
     fn decode(&mut self, buffer: &mut BytesMut) -> io::Result<Option<BytesMut>> {
-        match self.cut(buffer).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))? {
+        match self.split_frame(buffer).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))? {
             FrameSplit::Whole(frame) => Ok(Some(frame)),
             FrameSplit::Part(room) => {
                 buffer.reserve(room);

@@ -260,7 +260,7 @@ fn common_version(min: u8, max: u8) -> Option<u8> {
 }
 
 /// Returns whether `hello` fits into a frame of the handshake.
-pub(super) fn fits(hello: &Hello) -> bool {
+pub(super) fn hello_fits_frame(hello: &Hello) -> bool {
     let greeting = Greeting::new(hello.clone(), hello.node, ConnectionKind::Raft);
     FrameWriter::begin(&mut Vec::new(), HANDSHAKE_VERSION, GREETING, &greeting, HANDSHAKE_BYTES_MAX).finish().is_ok()
 }

@@ -96,7 +96,7 @@ impl IncomingConnections {
     }
 
     /// Records that a handshake is complete. Returns the task of the connection, unless it was closed meanwhile.
-    fn introduced(&mut self, connection: u64) -> Option<TaskGuard> {
+    fn finish_handshake(&mut self, connection: u64) -> Option<TaskGuard> {
         self.strangers.remove(&connection)
     }
 
@@ -122,13 +122,13 @@ impl IncomingConnections {
         let place = self.admitted.entry(key).or_insert_with(new);
         if let Some(_older) = place.connection.replace(connection) {
             // The peer opens a second connection only if the first one no longer works for it.
-            shared.counters.one(Count::ClosedReplaced);
+            shared.counters.increment(Count::ClosedReplaced);
         }
         Some(Arc::clone(&place.credit))
     }
 
     /// Records that `connection` has ended by itself.
-    fn ended(&mut self, key: (NodeId, ConnectionKind), connection: u64) {
+    fn remove_connection(&mut self, key: (NodeId, ConnectionKind), connection: u64) {
         if let Some(place) = self.admitted.get_mut(&key)
             && place.connection.as_ref().is_some_and(|(current, _)| *current == connection)
             && let Some((_, task)) = place.connection.take()
@@ -143,11 +143,11 @@ pub(super) async fn accept(shared: Rc<TransportState>) {
     loop {
         match poll_fn(|cx| shared.incoming.borrow().poll_accept(cx)).await {
             Some(Ok((stream, address))) => {
-                shared.counters.one(Count::Accepted);
+                shared.counters.increment(Count::Accepted);
                 accept_connection(&shared, stream, address);
             }
             Some(Err(error)) => {
-                shared.counters.one(Count::AcceptFailed);
+                shared.counters.increment(Count::AcceptFailed);
                 complain!(shared, %error, "cannot accept a connection");
                 tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
@@ -165,7 +165,7 @@ fn accept_connection(shared: &Rc<TransportState>, stream: TcpStream, address: So
     while incoming.strangers.len() >= handshakes_max.max(1) {
         let oldest = incoming.strangers.first().map(|(id, _)| *id);
         incoming.strangers.retain(|id, _| Some(*id) != oldest);
-        shared.counters.one(Count::HandshakeCrowdedOut);
+        shared.counters.increment(Count::HandshakeCrowdedOut);
     }
     let connection = incoming.next_connection;
     incoming.next_connection += 1;
@@ -177,12 +177,12 @@ fn accept_connection(shared: &Rc<TransportState>, stream: TcpStream, address: So
 async fn serve(shared: Rc<TransportState>, stream: TcpStream, address: SocketAddr, connection: u64) {
     let introduced = handshake(&shared, stream, address);
     let newcomer = timeout(shared.options.handshake_timeout, introduced).await.unwrap_or_else(|_| {
-        shared.counters.one(Count::HandshakeTimedOut);
+        shared.counters.increment(Count::HandshakeTimedOut);
         complain!(shared, %address, "closed a connection to the port for nodes: the other side has not introduced \
                                      itself in time");
         None
     });
-    let Some(task) = shared.incoming.borrow_mut().introduced(connection) else { return };
+    let Some(task) = shared.incoming.borrow_mut().finish_handshake(connection) else { return };
     let (greeting, mut stream) = match newcomer {
         Some((AnyGreeting::Peer(greeting), stream)) => (greeting, stream),
         Some((AnyGreeting::Client(_), stream)) => {
@@ -196,23 +196,23 @@ async fn serve(shared: Rc<TransportState>, stream: TcpStream, address: SocketAdd
     let key = (greeting.hello.node, greeting.lane);
     let credit = shared.incoming.borrow_mut().admit(key, (connection, task), &shared);
     let Some(credit) = credit else {
-        shared.counters.one(Count::ClosedTooMany);
+        shared.counters.increment(Count::ClosedTooMany);
         complain!(shared, peer = %greeting.hello.node, %address, "closed the connection of a node: there are too many");
         return;
     };
     let welcomed = timeout(shared.options.handshake_timeout, handshake::welcome(&mut stream, &shared.hello)).await;
     if let Ok(Ok(())) = welcomed {
-        shared.counters.one(Count::Admitted);
+        shared.counters.increment(Count::Admitted);
         let _counted = count_unencrypted(&shared, &stream);
         let listens_at = peer_addresses::announced(&greeting.hello.address, greeting.port, address.ip());
         shared.on_peer_connected(greeting.hello.node, listens_at);
         let reason = receive::run(&shared, &mut stream, key, credit).await;
-        shared.counters.one(reason.count());
+        shared.counters.increment(reason.count());
         tracing::debug!(peer = %greeting.hello.node, %address, %reason, "closed");
     } else {
-        shared.counters.one(Count::HandshakeCutOff);
+        shared.counters.increment(Count::HandshakeCutOff);
     }
-    shared.incoming.borrow_mut().ended(key, connection);
+    shared.incoming.borrow_mut().remove_connection(key, connection);
 }
 
 fn count_unencrypted(shared: &TransportState, stream: &Stream) -> Option<UnencryptedGuard> {
@@ -224,7 +224,7 @@ fn count_unencrypted(shared: &TransportState, stream: &Stream) -> Option<Unencry
 
 /// Performs the handshake. Returns `None` if the connection is refused.
 async fn handshake(shared: &TransportState, stream: TcpStream, address: SocketAddr) -> Option<(AnyGreeting, Stream)> {
-    if let Err(error) = socket::prepare(&stream, shared.options.stall_timeout) {
+    if let Err(error) = socket::configure_stream(&stream, shared.options.stall_timeout) {
         tracing::debug!(%error, "cannot set the options of a connection");
     }
     let supply = descriptors::supply(&stream);
@@ -247,26 +247,26 @@ async fn handshake(shared: &TransportState, stream: TcpStream, address: SocketAd
         },
         Err(HandshakeError::Version) => Refusal::Version { ours: VERSION },
         Err(HandshakeError::Io(error)) => {
-            shared.counters.one(Count::HandshakeCutOff);
+            shared.counters.increment(Count::HandshakeCutOff);
             tracing::debug!(%address, %error, "closed before the handshake was complete");
             return None;
         }
         Err(HandshakeError::Tls) => {
-            shared.counters.one(Count::NotAHandshake);
-            shared.counters.one(Count::TlsUnexpected);
+            shared.counters.increment(Count::NotAHandshake);
+            shared.counters.increment(Count::TlsUnexpected);
             let advice = "it uses TLS, and this node does not. Start this node with a certificate (--tls-ca, --tls-cert, \
                           --tls-key), or the other side without one";
             shared.warn_of_tls(Count::TlsUnexpected, format_args!("closed a connection from {address}: {advice}"));
             return None;
         }
         Err(error) => {
-            shared.counters.one(Count::NotAHandshake);
+            shared.counters.increment(Count::NotAHandshake);
             complain!(shared, %address, %error, "closed a connection to the port for nodes: the other side is not a \
                                                  node");
             return None;
         }
     };
-    shared.counters.one(Count::of_refusal(&refusal));
+    shared.counters.increment(Count::of_refusal(&refusal));
     if let Err(error) = handshake::refuse(&mut stream, &refusal).await {
         tracing::debug!(%error, "could not send a refusal");
     }

@@ -160,18 +160,18 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
                     shared.inbound.unreachable(link.peer);
                 }
                 if link.peer_addresses.borrow_mut().is_unreachable(Instant::now()) {
-                    peer_addresses::warn(link.peer, &failures);
+                    peer_addresses::warn_unreachable(link.peer, &failures);
                 }
                 if failures.show_peer_has_moved() {
                     shared.search.notify_one();
                 }
                 match failures.refusal() {
                     Some(refusal) => {
-                        wait.exhaust();
-                        shared.counters.one(Count::ConnectRefused);
+                        wait.set_to_maximum();
+                        shared.counters.increment(Count::ConnectRefused);
                         report_refusal(&link, &shared, refusal, &mut last_refusal);
                     }
-                    None => shared.counters.one(Count::ConnectFailed),
+                    None => shared.counters.increment(Count::ConnectFailed),
                 }
             }
         }
@@ -207,17 +207,17 @@ pub(super) async fn connect(
 ) -> Result<Connection, ConnectFailures> {
     let mut failures = ConnectFailures::default();
     let promising = link.peer_addresses.borrow().preferred();
-    if let Some(connection) = try_all(link, shared, promising, was_there, &mut failures).await {
+    if let Some(connection) = try_all_addresses(link, shared, promising, was_there, &mut failures).await {
         return Ok(connection);
     }
     let elsewhere = if failures.show_peer_has_moved() { link.peer_addresses.borrow().fallbacks() } else { Vec::new() };
-    try_all(link, shared, elsewhere, was_there, &mut failures).await.ok_or(failures)
+    try_all_addresses(link, shared, elsewhere, was_there, &mut failures).await.ok_or(failures)
 }
 
 /// A connection that is ready for messages, the peer, and its address.
 pub(super) type Connection = (Stream, Hello, Candidate);
 
-async fn try_all(
+async fn try_all_addresses(
     link: &PeerLink,
     shared: &TransportState,
     addresses: impl IntoIterator<Item = String, IntoIter: Clone>,
@@ -247,7 +247,7 @@ async fn try_all(
         };
         match introduced {
             Ok((stream, hello)) => {
-                link.peer_addresses.borrow_mut().reached(&place);
+                link.peer_addresses.borrow_mut().record_reached(&place);
                 return Some((stream, hello, place));
             }
             Err(error) => {
@@ -277,7 +277,7 @@ async fn greet(link: &PeerLink, shared: &TransportState, mut stream: Stream) -> 
 
 /// Writes the queue until the connection breaks.
 async fn serve(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello, place: &Candidate) {
-    shared.counters.one(Count::Connected);
+    shared.counters.increment(Count::Connected);
     tracing::info!(peer = %link.peer, address = %place, "connected");
     link.is_connected.set(true);
     link.queue.borrow_mut().set_open(true);
@@ -287,11 +287,11 @@ async fn serve(link: &PeerLink, shared: &TransportState, stream: Stream, hello: 
         biased;
         Err(error) = wait_for_close(StreamHalf(&stream)) => error,
         Err(error) = write(link, shared, StreamHalf(&stream)) => error,
-        never = moved_peers::report(link.peer, &link.peer_addresses, shared) => match never {},
+        never = moved_peers::report_move(link.peer, &link.peer_addresses, shared) => match never {},
     };
     link.is_connected.set(false);
     link.queue.borrow_mut().set_open(false);
-    shared.counters.one(Count::Disconnected);
+    shared.counters.increment(Count::Disconnected);
     tracing::info!(peer = %link.peer, address = %place, %error, "disconnected");
     shared.inbound.unreachable(link.peer);
 }

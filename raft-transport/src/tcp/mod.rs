@@ -216,7 +216,7 @@ impl Transport for Tcp {
         if let Some(Err(problem)) = self.tls.as_ref().map(|tls| tls.is_for_node(hello.node, &hello.cluster)) {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, problem));
         }
-        if !handshake::fits(&hello) {
+        if !handshake::hello_fits_frame(&hello) {
             let limit = "the cluster's name and the address must be shorter: they do not fit into a handshake";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, limit));
         }

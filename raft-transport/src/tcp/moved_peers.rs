@@ -19,7 +19,7 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_secs(600);
 
 /// Tells the host where a connected peer is now, as soon as older addresses no longer lead to the peer. Runs as long as the
 /// connection.
-pub(super) async fn report(
+pub(super) async fn report_move(
     peer: NodeId,
     peer_addresses: &RefCell<PeerAddresses>,
     shared: &TransportState,
@@ -27,7 +27,7 @@ pub(super) async fn report(
     let mut wait = Backoff::new(shared.options.reconnect_delay_max * SETTLED_AFTER, POLL_INTERVAL_MAX);
     loop {
         tokio::time::sleep(wait.next()).await;
-        let moved = peer_addresses.borrow().moved();
+        let moved = peer_addresses.borrow().detected_move();
         let Some((address, others)) = moved else { continue };
         let mut left = Vec::new();
         for other in others {
@@ -44,7 +44,7 @@ pub(super) async fn report(
 /// Returns whether an address certainly does not lead to the peer any more. A silent name server or proxy is no proof,
 /// because the address may work again later.
 async fn has_left(peer: NodeId, address: &str, shared: &TransportState) -> bool {
-    match seeds::ask(shared, &[address.to_owned()]).await {
+    match seeds::query_seeds(shared, &[address.to_owned()]).await {
         Ok((_, welcome)) => welcome.hello.node != peer,
         Err(failures) => failures.are_all_resolved() && failures.show_peer_has_moved(),
     }

@@ -44,8 +44,11 @@ impl OutgoingConnections {
     }
 
     /// Returns the best address of each peer for which the `RaftHost` has given this transport an address.
-    pub(super) fn known(&self) -> Vec<(NodeId, String)> {
-        self.peers.iter().filter_map(|(node, peer)| Some((*node, peer.peer_addresses.borrow().best()?))).collect()
+    pub(super) fn known_addresses(&self) -> Vec<(NodeId, String)> {
+        self.peers
+            .iter()
+            .filter_map(|(node, peer)| Some((*node, peer.peer_addresses.borrow().best_address()?)))
+            .collect()
     }
 
     pub(super) fn is_connected(&self, peer: NodeId) -> bool {
@@ -53,7 +56,7 @@ impl OutgoingConnections {
     }
 
     /// Returns the addresses of the connected peers, to ask them for the others. Empty if no peer is missing.
-    pub(super) fn sources(&self) -> Vec<String> {
+    pub(super) fn connected_addresses(&self) -> Vec<String> {
         if self.peers.values().all(|peer| peer.is_connected() != Some(false)) {
             return Vec::new();
         }
@@ -97,13 +100,13 @@ impl TransportState {
         };
         match pushed {
             Ok(()) => {
-                self.counters.one(Count::MessagesOut);
+                self.counters.increment(Count::MessagesOut);
                 true
             }
             Err(dropped) => {
-                self.counters.one(dropped.count());
+                self.counters.increment(dropped.count());
                 if lane == ConnectionKind::Bulk {
-                    self.counters.one(Count::BulkDropped);
+                    self.counters.increment(Count::BulkDropped);
                 }
                 if let DropReason::Unsendable(error) = dropped {
                     complain!(self, %peer, group = %envelope.group, %error, "a message cannot be sent");
@@ -130,7 +133,7 @@ impl TransportState {
         // The peer has moved or will move, so the messages for the old address are dropped.
         let closed = if is_new { std::mem::take(&mut known.links) } else { LiteMap::new() };
         drop(outgoing);
-        self.replaced(peer, &closed);
+        self.report_lost_queue(peer, &closed);
         self.link(peer, ConnectionKind::Raft, false);
     }
 
@@ -162,17 +165,17 @@ impl TransportState {
         }
         let closed = std::mem::take(&mut known.links);
         drop(outgoing);
-        self.replaced(peer, &closed);
+        self.report_lost_queue(peer, &closed);
         if is_told {
             self.link(peer, ConnectionKind::Raft, false);
         }
     }
 
     /// Reports the loss of messages that waited for the old address.
-    fn replaced(&self, peer: NodeId, closed: &LiteMap<ConnectionKind, OpenLink>) {
+    fn report_lost_queue(&self, peer: NodeId, closed: &LiteMap<ConnectionKind, OpenLink>) {
         let Some(OpenLink { link, .. }) = closed.get(&ConnectionKind::Raft) else { return };
         if link.is_connected() {
-            self.counters.one(Count::Disconnected);
+            self.counters.increment(Count::Disconnected);
         }
         if link.queue.borrow_mut().set_open(false) {
             self.inbound.unreachable(peer);

@@ -99,13 +99,13 @@ impl PeerAddresses {
     }
 
     /// Records that the connection to this address works.
-    pub(super) fn reached(&mut self, place: &Candidate) {
+    pub(super) fn record_reached(&mut self, place: &Candidate) {
         // If a name led to this IP address before, keep the name, because it stays valid when the IP address changes.
         let is_known = place.is_resolved() && self.was_at(place);
         let reached = if is_known { self.reached.take() } else { None }.unwrap_or_else(|| place.clone());
         (self.unreachable_since, self.warn_interval) = (None, Duration::ZERO);
         if let Some((address, worth)) = &mut self.announced
-            && !reached.is(address)
+            && !reached.has_text(address)
         {
             *worth = AddressPolicy::Nothing;
         }
@@ -155,20 +155,21 @@ impl PeerAddresses {
 
     /// Returns whether the peer last answered at this address.
     fn is_reached(&self, address: &str) -> bool {
-        let is_same = |place: &Candidate| place.is(address) || address.parse().ok().is_some_and(|at| place.is_at(at));
+        let is_same =
+            |place: &Candidate| place.has_text(address) || address.parse().ok().is_some_and(|at| place.is_at(at));
         self.reached.as_ref().is_some_and(is_same)
     }
 
     /// If the peer was reached at the address that it has sent itself, returns that address and the other ones that the
     /// `RaftHost` has given. Returns `None` if it was not, or if there are no other addresses.
-    pub(super) fn moved(&self) -> Option<(String, Vec<String>)> {
+    pub(super) fn detected_move(&self) -> Option<(String, Vec<String>)> {
         let (address, _) = self.announced.as_ref().filter(|(address, _)| self.is_reached(address))?;
         let others = self.told.iter().filter(|told| !self.is_reached(told)).cloned().collect::<Vec<_>>();
         (!others.is_empty()).then(|| (address.clone(), others))
     }
 
     /// Returns the peer's address to pass on to clients, or `None` if the `RaftHost` has given no address for the peer.
-    pub(super) fn best(&self) -> Option<String> {
+    pub(super) fn best_address(&self) -> Option<String> {
         let latest = self.told.first()?;
         let is_reached = |address: &&String| self.is_reached(address);
         let announced = self.announced.as_ref().map(|(address, _)| address).filter(is_reached).cloned();
@@ -232,7 +233,7 @@ impl fmt::Display for ConnectFailures {
 }
 
 /// Warns that a peer is unreachable.
-pub(super) fn warn(peer: NodeId, failures: &ConnectFailures) {
+pub(super) fn warn_unreachable(peer: NodeId, failures: &ConnectFailures) {
     tracing::warn!(
         "node {peer} cannot be reached: {failures}. Check that it runs and that one of these addresses is right. If it \
          has moved, change its address in the membership; if it was removed, take it off this node's list of peers"
@@ -262,7 +263,7 @@ mod tests {
         peer.add_configured(proxy);
         assert_eq!(peer.announce("itself:1".to_owned(), true), AddressChange::First);
         assert_eq!((peer.preferred(), peer.last_resort()), (vec![proxy.to_owned()], Some("itself:1".to_owned())));
-        peer.reached(&Candidate::new(proxy.to_owned()));
+        peer.record_reached(&Candidate::new(proxy.to_owned()));
         assert_eq!(peer.announce("itself:1".to_owned(), true), AddressChange::Same);
         assert_eq!(peer.last_resort(), None, "the proxy leads to it");
         assert_eq!(peer.announce("elsewhere:1".to_owned(), true), AddressChange::Moved);
@@ -304,16 +305,16 @@ mod tests {
             place.address = Some(SocketAddr::from(([10, 0, 0, 9], 1)));
             place
         };
-        peer.reached(&at("new:1"));
-        assert_eq!(peer.moved(), Some(("new:1".to_owned(), vec!["old:1".to_owned()])));
+        peer.record_reached(&at("new:1"));
+        assert_eq!(peer.detected_move(), Some(("new:1".to_owned(), vec!["old:1".to_owned()])));
         // The next connection uses the IP address that has worked.
-        peer.reached(&at("10.0.0.9:1"));
+        peer.record_reached(&at("10.0.0.9:1"));
         assert_eq!(peer.last_resort().as_deref(), Some("new:1"));
-        assert_eq!(peer.best().as_deref(), Some("new:1"), "clients find it, too");
-        peer.reached(&at("old:1"));
+        assert_eq!(peer.best_address().as_deref(), Some("new:1"), "clients find it, too");
+        peer.record_reached(&at("old:1"));
         assert_eq!(peer.last_resort(), None);
-        assert_eq!(peer.best().as_deref(), Some("old:1"));
-        assert_eq!(peer.moved(), None, "it was there all the time");
+        assert_eq!(peer.best_address().as_deref(), Some("old:1"));
+        assert_eq!(peer.detected_move(), None, "it was there all the time");
     }
 
     #[test]
@@ -321,7 +322,7 @@ mod tests {
         let mut peer = PeerAddresses::default();
         peer.add_configured("10.0.0.7:1");
         peer.announce("10.0.0.8:1".to_owned(), true);
-        peer.reached(&Candidate::new("10.0.0.8:1".to_owned()));
+        peer.record_reached(&Candidate::new("10.0.0.8:1".to_owned()));
         assert!(!peer.add_configured("10.0.0.8:1"), "it was found there");
         assert_eq!(peer.preferred(), ["10.0.0.8:1", "10.0.0.8:1", "10.0.0.7:1"]);
         assert!(peer.add_configured("10.0.0.9:1"));

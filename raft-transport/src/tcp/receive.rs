@@ -47,7 +47,7 @@ impl CloseReason {
         }
     }
 
-    pub(super) fn of_read(error: io::Error) -> Self {
+    pub(super) fn from_read_error(error: io::Error) -> Self {
         match error.get_ref() {
             Some(inner) if inner.is::<FrameTooLarge>() => Self::FrameTooLarge,
             Some(_) | None => Self::ByPeer(Some(error)),
@@ -82,7 +82,7 @@ pub(super) async fn run(
     while let Some(frame) = reader.next().await {
         let frame = match frame {
             Ok(frame) => frame,
-            Err(error) => return CloseReason::of_read(error),
+            Err(error) => return CloseReason::from_read_error(error),
         };
         shared.counters.add(Count::BytesIn, codec::frame::LENGTH_BYTES + frame.len());
         if lane == ConnectionKind::Bulk {
@@ -95,9 +95,9 @@ pub(super) async fn run(
             Ok(envelope) => {
                 // This waits while the host has too many unprocessed messages of this peer. Meanwhile the socket is not
                 // read, so TCP slows the sender down.
-                let cost = cost(shared, frame.len(), &envelope);
+                let cost = credit_cost(shared, frame.len(), &envelope);
                 let permit = Arc::clone(&credit).acquire_many_owned(cost).await.expect("a credit is never closed");
-                shared.counters.one(Count::MessagesIn);
+                shared.counters.increment(Count::MessagesIn);
                 shared.inbound.deliver(envelope, Credit::new(permit));
             }
             Err(error) => {
@@ -117,7 +117,7 @@ pub(super) async fn run(
 }
 
 /// Returns how many bytes a message counts towards the limit for unprocessed bytes from its sender.
-pub(super) fn cost(shared: &TransportState, frame_bytes: usize, envelope: &Envelope) -> u32 {
+pub(super) fn credit_cost(shared: &TransportState, frame_bytes: usize, envelope: &Envelope) -> u32 {
     let cost = frame_bytes.saturating_add(MESSAGE_OVERHEAD_BYTES).saturating_add(envelope.items_bytes());
     u32::try_from(cost).unwrap_or(u32::MAX).min(shared.options.credit_bytes)
 }
@@ -134,9 +134,9 @@ pub(crate) fn shrink_buffer(buffer: &mut BytesMut, frame_bytes: usize) {
 pub(super) fn check_frame(shared: &TransportState, error: DecodeError) -> Option<CloseReason> {
     match error {
         DecodeError::Frame(_) => return Some(CloseReason::FrameBroken(error)),
-        DecodeError::UnknownKind { .. } => shared.counters.one(Count::IgnoredUnknownKind),
+        DecodeError::UnknownKind { .. } => shared.counters.increment(Count::IgnoredUnknownKind),
         // The header or payload is malformed, or a later version of the codec reports a new error.
-        _ => shared.counters.one(Count::IgnoredMalformed),
+        _ => shared.counters.increment(Count::IgnoredMalformed),
     }
     tracing::debug!(%error, "ignored a message");
     None

@@ -33,10 +33,10 @@ pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>)
     let (mut warned_at, mut has_found) = (None::<Instant>, false);
     loop {
         let is_waiting = !shared.inbound.credentials().joining.is_empty();
-        let mut places = shared.outgoing.borrow().sources();
+        let mut places = shared.outgoing.borrow().connected_addresses();
         places.extend(seeds.iter().cloned());
         // Ask all of them, because the first one to answer may know nothing, or belong to another cluster.
-        let asked = places.iter().map(|place| ask(&shared, std::slice::from_ref(place)));
+        let asked = places.iter().map(|place| query_seeds(&shared, std::slice::from_ref(place)));
         let mut asked: FuturesUnordered<_> = asked.collect();
         let (mut failures, takes_all) = (ConnectFailures::default(), is_waiting || !has_found);
         while let Some(answer) = asked.next().await {
@@ -44,7 +44,7 @@ pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>)
                 Ok((address, welcome)) => {
                     let is_seed = seeds.iter().any(|seed| seed == address);
                     has_found |= is_seed;
-                    learn(&shared, is_seed.then_some(address), &welcome, is_seed && takes_all);
+                    record_member_addresses(&shared, is_seed.then_some(address), &welcome, is_seed && takes_all);
                 }
                 Err(ConnectFailures(more)) => failures.0.extend(more),
             }
@@ -70,7 +70,7 @@ pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>)
 
 /// Takes the addresses from a member's answer. `seed` is the member's address, if the operator has given it. With
 /// `takes_all`, this host also connects to members that it did not know.
-fn learn(shared: &Rc<TransportState>, seed: Option<&str>, welcome: &ClientWelcome, takes_all: bool) {
+fn record_member_addresses(shared: &Rc<TransportState>, seed: Option<&str>, welcome: &ClientWelcome, takes_all: bool) {
     if let Some(seed) = seed.filter(|_| !shared.outgoing.borrow().is_connected(welcome.hello.node)) {
         shared.set_address(welcome.hello.node, seed);
     }
@@ -83,7 +83,7 @@ fn learn(shared: &Rc<TransportState>, seed: Option<&str>, welcome: &ClientWelcom
 }
 
 /// Asks the members at these addresses. Returns the address and the reply of the first one that answers.
-pub(super) async fn ask<'a>(
+pub(super) async fn query_seeds<'a>(
     shared: &TransportState,
     seeds: &'a [String],
 ) -> Result<(&'a str, ClientWelcome), ConnectFailures> {
@@ -103,7 +103,7 @@ pub(super) async fn ask<'a>(
                 failures.0.push((place, HandshakeError::WrongNode { found: hello.node }.into()));
             }
             Ok(welcome) => {
-                let seed = seeds.iter().find(|seed| place.is(seed)).expect("only these are tried");
+                let seed = seeds.iter().find(|seed| place.has_text(seed)).expect("only these are tried");
                 return Ok((seed, welcome));
             }
             Err(error) => failures.0.push((place, error)),

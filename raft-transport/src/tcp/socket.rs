@@ -46,7 +46,7 @@ impl Drop for BoundListener {
 }
 
 /// Makes `stream` send without delay, and detect within about `stall_timeout` that the other end is gone.
-pub(crate) fn prepare(stream: &TcpStream, stall_timeout: Duration) -> io::Result<()> {
+pub(crate) fn configure_stream(stream: &TcpStream, stall_timeout: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
     // A peer that has lost power sends nothing more. On an idle connection, only a probe detects that. The kernel

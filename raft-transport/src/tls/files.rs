@@ -127,29 +127,29 @@ impl TlsFiles {
 
     fn prepare(&self, contents: [Vec<u8>; 3]) -> Result<LoadedTls, TlsError> {
         let [ca, certificate, key] = &contents;
-        let provider = Arc::new(provider());
+        let provider = Arc::new(crypto_provider());
         let mut roots = RootCertStore::empty();
-        for trusted in certificates(ca).ok_or_else(|| malformed(&self.ca, "certificate"))? {
-            roots.add(trusted).map_err(|_| malformed(&self.ca, "certificate"))?;
+        for trusted in certificates(ca).ok_or_else(|| malformed_file_error(&self.ca, "certificate"))? {
+            roots.add(trusted).map_err(|_| malformed_file_error(&self.ca, "certificate"))?;
         }
-        let chain = certificates(certificate).ok_or_else(|| malformed(&self.certificate, "certificate"))?;
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| malformed(&self.key, "private key"))?;
-        let names = names_in(&chain[0]).map_err(|error| self.unusable(&error))?;
+        let chain = certificates(certificate).ok_or_else(|| malformed_file_error(&self.certificate, "certificate"))?;
+        let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| malformed_file_error(&self.key, "private key"))?;
+        let names = names_in(&chain[0]).map_err(|error| self.unusable_files_error(&error))?;
 
         let roots = Arc::new(roots);
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider)).build();
-        let clients = clients.map_err(|error| self.unusable(&Error::General(error.to_string())))?;
+        let clients = clients.map_err(|error| self.unusable_files_error(&Error::General(error.to_string())))?;
         self.check(&*clients, &chain)?;
         let expires_at = SystemTime::UNIX_EPOCH + expiry(&*clients, &chain);
         let certified = CertifiedKey::from_der(chain, key, &provider).map_err(|error| match error {
             Error::InconsistentKeys(_) => {
                 TlsError::OtherKey { key: self.key.clone(), certificate: self.certificate.clone() }
             }
-            error => self.unusable(&error),
+            error => self.unusable_files_error(&error),
         })?;
         let certified = Arc::new(certified);
-        let configs = configs(&provider, roots, Arc::clone(&clients), Arc::clone(&certified));
-        let (server, client) = configs.map_err(|error| self.unusable(&error))?;
+        let configs = server_and_client_configs(&provider, roots, Arc::clone(&clients), Arc::clone(&certified));
+        let (server, client) = configs.map_err(|error| self.unusable_files_error(&error))?;
         let (server, client) = (Arc::new(server), Arc::new(client));
         Ok(LoadedTls { contents, server, client, certified, clients, names, expires_at })
     }
@@ -159,28 +159,28 @@ impl TlsFiles {
     fn check(&self, clients: &dyn ClientCertVerifier, chain: &[CertificateDer<'_>]) -> Result<(), TlsError> {
         match clients.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()) {
             Ok(_) => Ok(()),
-            Err(error) => match TlsProblem::of_library(&error) {
+            Err(error) => match TlsProblem::from_rustls(&error) {
                 TlsProblem::Expired => Ok(()),
                 TlsProblem::ForeignCa => {
                     Err(TlsError::OtherCa { certificate: self.certificate.clone(), ca: self.ca.clone() })
                 }
-                _ => Err(self.unusable(&error)),
+                _ => Err(self.unusable_files_error(&error)),
             },
         }
     }
 
-    fn unusable(&self, error: &Error) -> TlsError {
+    fn unusable_files_error(&self, error: &Error) -> TlsError {
         TlsError::Unusable { certificate: self.certificate.clone(), reason: error.to_string() }
     }
 }
 
 /// Returns the algorithms to use.
 #[allow(deprecated, reason = "only for its lack of post-quantum algorithms; the alternative takes minutes to build")]
-pub(super) fn provider() -> CryptoProvider {
+pub(super) fn crypto_provider() -> CryptoProvider {
     ring::default_provider()
 }
 
-fn malformed(path: &Path, wanted: &'static str) -> TlsError {
+fn malformed_file_error(path: &Path, wanted: &'static str) -> TlsError {
     TlsError::Malformed { path: path.to_owned(), wanted }
 }
 
@@ -213,7 +213,7 @@ fn expiry(clients: &dyn ClientCertVerifier, chain: &[CertificateDer<'_>]) -> Dur
 
 /// Returns the settings for accepting connections and for opening them. Both use TLS 1.3 only, and a certificate on each
 /// side. Without tickets, no session is resumed, so every connection checks the certificates; connections last long.
-fn configs(
+fn server_and_client_configs(
     provider: &Arc<CryptoProvider>,
     roots: Arc<RootCertStore>,
     clients: Arc<dyn ClientCertVerifier>,

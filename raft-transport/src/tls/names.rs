@@ -57,15 +57,15 @@ impl CertificateName {
 
     /// Returns whether the holder is this node.
     pub fn is_node(&self, cluster: &str, node: NodeId) -> bool {
-        self.is_in(cluster) && self.holder == Holder::Node(node)
+        self.is_in_cluster(cluster) && self.holder == Holder::Node(node)
     }
 
     /// Returns whether the holder may use the cluster as a client. Its nodes may do so, too.
     pub fn is_client(&self, cluster: &str) -> bool {
-        self.is_in(cluster)
+        self.is_in_cluster(cluster)
     }
 
-    fn is_in(&self, cluster: &str) -> bool {
+    fn is_in_cluster(&self, cluster: &str) -> bool {
         self.cluster.as_ref().is_none_or(|own| own == cluster)
     }
 }
@@ -74,11 +74,11 @@ impl fmt::Display for CertificateName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(SCHEME)?;
         if let Some(cluster) = &self.cluster {
-            write!(f, "{}/", encoded(cluster))?;
+            write!(f, "{}/", percent_encode(cluster))?;
         }
         match &self.holder {
             Holder::Node(node) => write!(f, "node/{node}"),
-            Holder::Client(client) => write!(f, "client/{}", encoded(client)),
+            Holder::Client(client) => write!(f, "client/{}", percent_encode(client)),
         }
     }
 }
@@ -94,14 +94,14 @@ impl FromStr for CertificateName {
         };
         let holder = match kind {
             "node" => Holder::Node(id.parse::<u64>().map_err(|_| NameError)?.into()),
-            "client" => Holder::Client(decoded(id)?),
+            "client" => Holder::Client(percent_decode(id)?),
             _ => return Err(NameError),
         };
-        Ok(Self { cluster: cluster.map(decoded).transpose()?, holder })
+        Ok(Self { cluster: cluster.map(percent_decode).transpose()?, holder })
     }
 }
 
-fn encoded(text: &str) -> String {
+fn percent_encode(text: &str) -> String {
     let mut out = String::new();
     for byte in text.bytes() {
         match byte {
@@ -112,7 +112,7 @@ fn encoded(text: &str) -> String {
     out
 }
 
-fn decoded(text: &str) -> Result<String, NameError> {
+fn percent_decode(text: &str) -> Result<String, NameError> {
     let (mut decoded, mut bytes) = (Vec::new(), text.bytes());
     while let Some(byte) = bytes.next() {
         let mut digit = || bytes.next().and_then(|digit| char::from(digit).to_digit(16)).ok_or(NameError);

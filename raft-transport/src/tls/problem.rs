@@ -93,11 +93,11 @@ impl TlsProblem {
 
     /// Returns the problem in an error, if it comes from the TLS library.
     pub(crate) fn in_error(error: &io::Error) -> Option<Self> {
-        error.get_ref()?.downcast_ref::<Error>().map(Self::of_library)
+        error.get_ref()?.downcast_ref::<Error>().map(Self::from_rustls)
     }
 
     /// The errors of the library are more detailed, and later versions add some.
-    pub(super) fn of_library(error: &Error) -> Self {
+    pub(super) fn from_rustls(error: &Error) -> Self {
         match error {
             Error::InvalidCertificate(error) => match error {
                 CertificateError::Expired
@@ -152,7 +152,7 @@ mod tests {
     fn both_sides_report_same_tls_failure() {
         let told = |error: CertificateError| {
             let here = TlsProblem::of(&io::Error::new(io::ErrorKind::InvalidData, Error::from(error.clone())));
-            (here, TlsProblem::of_library(&Error::AlertReceived(AlertDescription::from(error))))
+            (here, TlsProblem::from_rustls(&Error::AlertReceived(AlertDescription::from(error))))
         };
         assert_eq!(told(CertificateError::Expired), (TlsProblem::Expired, TlsProblem::OwnExpired));
         assert_eq!(told(CertificateError::UnknownIssuer), (TlsProblem::ForeignCa, TlsProblem::OwnForeignCa));

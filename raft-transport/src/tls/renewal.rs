@@ -27,7 +27,7 @@ struct RenewalWarnings {
 impl RenewalWarnings {
     /// Returns whether to warn that the new files cannot be used. Only the second failed check warns, because the first
     /// one may have run while the files were being replaced.
-    fn is_troubled(&mut self, checked: &Result<bool, TlsError>) -> bool {
+    fn should_warn_of_unusable_files(&mut self, checked: &Result<bool, TlsError>) -> bool {
         let Err(error) = checked else {
             self.trouble = None;
             return false;
@@ -64,7 +64,7 @@ impl Tls {
             let of_files = self.clone();
             // Reading a file can take long, for example from a network drive.
             let Ok(checked) = spawn_blocking(move || of_files.reload()).await else { continue };
-            if watch.is_troubled(&checked)
+            if watch.should_warn_of_unusable_files(&checked)
                 && let Err(error) = &checked
             {
                 tracing::warn!("the new certificate is not used, and the old one stays in use: {error}");
@@ -112,7 +112,9 @@ mod tests {
     fn persistently_unusable_files_cause_warning() {
         let mut watch = RenewalWarnings::default();
         let mut warns = |error: Option<&'static str>| {
-            watch.is_troubled(&error.map_or(Ok(false), |wanted| Err(TlsError::Malformed { path: "f".into(), wanted })))
+            watch.should_warn_of_unusable_files(
+                &error.map_or(Ok(false), |wanted| Err(TlsError::Malformed { path: "f".into(), wanted })),
+            )
         };
         assert!(!warns(Some("key")), "perhaps the key is just being written");
         assert!(!warns(None));

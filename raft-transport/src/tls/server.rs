@@ -10,7 +10,7 @@ use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme, version};
 
 use super::Tls;
-use super::files::{names_in, provider};
+use super::files::{crypto_provider, names_in};
 use super::names::CertificateName;
 
 impl Tls {
@@ -23,7 +23,7 @@ impl Tls {
     /// Never in practice: this would panic only if the TLS library lacked TLS 1.3.
     pub fn server_config(&self) -> ServerConfig {
         let current = Arc::new(CurrentCertificate(self.clone()));
-        let mut config = ServerConfig::builder_with_provider(Arc::new(provider()))
+        let mut config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
             .with_protocol_versions(&[&version::TLS13])
             .expect("the library has TLS 1.3")
             .with_client_cert_verifier(Arc::clone(&current) as _)
@@ -44,7 +44,7 @@ pub fn names_of(certificate: &CertificateDer<'_>) -> Vec<CertificateName> {
 struct CurrentCertificate(Tls);
 
 impl CurrentCertificate {
-    fn clients(&self) -> Arc<dyn ClientCertVerifier> {
+    fn client_verifier(&self) -> Arc<dyn ClientCertVerifier> {
         Arc::clone(&self.0.loaded().clients)
     }
 }
@@ -72,7 +72,7 @@ impl ClientCertVerifier for CurrentCertificate {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.clients().verify_client_cert(certificate, intermediates, now)
+        self.client_verifier().verify_client_cert(certificate, intermediates, now)
     }
 
     fn verify_tls12_signature(
@@ -81,7 +81,7 @@ impl ClientCertVerifier for CurrentCertificate {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.clients().verify_tls12_signature(message, certificate, signature)
+        self.client_verifier().verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -90,10 +90,10 @@ impl ClientCertVerifier for CurrentCertificate {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.clients().verify_tls13_signature(message, certificate, signature)
+        self.client_verifier().verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.clients().supported_verify_schemes()
+        self.client_verifier().supported_verify_schemes()
     }
 }

@@ -41,7 +41,7 @@ impl TlsStream {
     pub(super) fn new(stream: tokio_rustls::TlsStream<BufReader<TcpStream>>) -> Result<Self, TlsProblem> {
         let (_, session) = stream.get_ref();
         let certificate = session.peer_certificates().and_then(<[_]>::first).ok_or(TlsProblem::NoCertificate)?;
-        let names = names_in(certificate).map_err(|error| TlsProblem::of_library(&error))?;
+        let names = names_in(certificate).map_err(|error| TlsProblem::from_rustls(&error))?;
         Ok(Self { stream: Box::new(stream), names })
     }
 
@@ -55,7 +55,7 @@ impl TlsStream {
         if self.names.iter().any(|name| name.is_client(cluster)) {
             return Ok(());
         }
-        Err(IdentityMismatch { names: list(&self.names), claimed: format!("a client of cluster {cluster:?}") })
+        Err(IdentityMismatch { names: format_names(&self.names), claimed: format!("a client of cluster {cluster:?}") })
     }
 
     /// Splits the connection into a half for the task that reads it, and one that any thread can write to after it has
@@ -88,10 +88,10 @@ pub(super) fn is_node(names: &[CertificateName], node: NodeId, cluster: &str) ->
     if names.iter().any(|name| name.is_node(cluster, node)) {
         return Ok(());
     }
-    Err(IdentityMismatch { names: list(names), claimed: CertificateName::node(cluster, node).to_string() })
+    Err(IdentityMismatch { names: format_names(names), claimed: CertificateName::node(cluster, node).to_string() })
 }
 
-fn list(names: &[CertificateName]) -> String {
+fn format_names(names: &[CertificateName]) -> String {
     let told: Vec<String> = names.iter().take(NAMES_SHOWN_MAX).map(ToString::to_string).collect();
     match (told.is_empty(), names.len() > NAMES_SHOWN_MAX) {
         (true, _) => "no node or client".to_owned(),

@@ -51,11 +51,11 @@ impl FakeNode {
 
     /// Waits for a client, and accepts it.
     pub(crate) fn admit(&self) -> ClientConnection {
-        self.admit_telling(&[])
+        self.admit_with_members(&[])
     }
 
     /// Accepts a client, and sends it the addresses of these nodes.
-    pub(crate) fn admit_telling(&self, others: &[&Self]) -> ClientConnection {
+    pub(crate) fn admit_with_members(&self, others: &[&Self]) -> ClientConnection {
         let (stream, _) = self.listener.accept().unwrap();
         stream.set_read_timeout(Some(WAIT_MAX)).unwrap();
         let mut line = ClientConnection { node: self.id, stream };
@@ -98,7 +98,7 @@ impl ClientConnection {
     }
 
     /// Reads the next request of the client.
-    pub(crate) fn asked(&mut self) -> Forward {
+    pub(crate) fn next_request(&mut self) -> Forward {
         let bytes = self.frame().expect("the client sends a request");
         match codec::decode(&bytes).unwrap().body {
             Body::Forward(forward) => forward,
@@ -114,7 +114,7 @@ impl ClientConnection {
 
     /// Reads the next request of the client, gives it this answer, and returns it.
     pub(crate) fn answer_next(&mut self, outcome: Result<u64, ForwardError>) -> Forward {
-        let forward = self.asked();
+        let forward = self.next_request();
         self.answer(&forward, outcome);
         forward
     }
@@ -128,14 +128,14 @@ impl ClientConnection {
     }
 
     /// Waits until the client closes the connection.
-    pub(crate) fn left(mut self) {
+    pub(crate) fn wait_closed(mut self) {
         assert!(self.frame().is_none(), "the client stays");
     }
 }
 
 /// Returns the header of a command in a session according to docs/internals/DISK_FORMAT.md: flags, sequence number, acknowledged
 /// number, client.
-pub(crate) fn session_of(command: &[u8]) -> (u8, u64, u64, String) {
+pub(crate) fn session_header(command: &[u8]) -> (u8, u64, u64, String) {
     assert_eq!(command[0], 1, "a command of a session");
     let number = |at: usize| u64::from_le_bytes(command[at..at + 8].try_into().unwrap());
     let length = usize::from(command[30]);

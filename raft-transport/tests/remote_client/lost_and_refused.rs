@@ -9,7 +9,7 @@ use raft_actor::envelope::{ForwardError, ForwardKind};
 use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, ClientOptions, RemoteError, WaitingFor};
 
-use super::fake_node::{ClientConnection, FakeNode, session_of};
+use super::fake_node::{ClientConnection, FakeNode, session_header};
 use super::machine::Sum;
 
 fn options() -> ClientOptions {
@@ -21,15 +21,15 @@ async fn connect(addresses: impl IntoIterator<Item = String>, options: ClientOpt
 }
 
 /// Starts a node that runs its script when it has admitted a client. Returns its address.
-fn play_alone<T: Send + 'static>(script: fn(&FakeNode, ClientConnection) -> T) -> (String, JoinHandle<T>) {
+fn spawn_scripted_node<T: Send + 'static>(script: fn(&FakeNode, ClientConnection) -> T) -> (String, JoinHandle<T>) {
     let node = FakeNode::new(1);
     (node.address(), thread::spawn(move || script(&node, node.admit())))
 }
 
 #[tokio::test]
 async fn lost_response_is_retried_with_same_sequence() {
-    let (address, node) = play_alone(|node, mut line| {
-        let first = line.asked();
+    let (address, node) = spawn_scripted_node(|node, mut line| {
+        let first = line.next_request();
         drop(line);
         let mut line = node.admit();
         let again = line.answer_next(Ok(7));
@@ -39,19 +39,19 @@ async fn lost_response_is_retried_with_same_sequence() {
     assert_eq!(client.write(7).await.unwrap(), 7);
     let (first, again, _line) = node.join().unwrap();
     assert_eq!(first, again);
-    let (flags, sequence, acknowledged, name) = session_of(&first[0]);
+    let (flags, sequence, acknowledged, name) = session_header(&first[0]);
     assert_eq!((flags, sequence, acknowledged, name.len()), (1, 1, 0, 32));
 }
 
 /// Without a session, a lost response is an unknown outcome, and the command is not sent again.
 #[tokio::test]
 async fn lost_response_without_session_is_not_retried() {
-    let (address, node) = play_alone(|node, mut line| {
-        let lost = line.asked();
+    let (address, node) = spawn_scripted_node(|node, mut line| {
+        let lost = line.next_request();
         assert_eq!(lost.requests[0][0], 0, "a plain command");
         drop(line);
         let mut line = node.admit();
-        let read = line.asked();
+        let read = line.next_request();
         assert_eq!(read.kind, ForwardKind::Read);
         line.answer(&read, Ok(3));
         line
@@ -68,9 +68,9 @@ async fn client_follows_leader_hint() {
     let (follower, leader) = (FakeNode::new(1), FakeNode::new(2));
     let address = follower.address();
     let nodes = thread::spawn(move || {
-        let mut line = follower.admit_telling(&[&leader]);
+        let mut line = follower.admit_with_members(&[&leader]);
         let asked = line.answer_next(Err(ForwardError::NotLeader { leader: Some(NodeId::from(2)) }));
-        line.left();
+        line.wait_closed();
         let mut line = leader.admit();
         let again = line.answer_next(Ok(5));
         (asked.requests, again.requests, line)
@@ -88,7 +88,7 @@ async fn client_leaves_hung_leader_for_another_node() {
     let addresses = [hanging.address(), other.address()];
     let nodes = thread::spawn(move || {
         let mut line = hanging.admit();
-        let first = line.asked();
+        let first = line.next_request();
         let mut line_to_other = other.admit();
         let again = line_to_other.answer_next(Ok(5));
         assert_eq!(first.requests, again.requests);
@@ -107,11 +107,11 @@ async fn redirect_loop_backs_off() {
         let nodes = [(&a, &b, 2), (&b, &a, 1)];
         // After a few redirects, the client waits before it sends the request to the same node again.
         for (node, other, leader) in nodes.into_iter().cycle().take(3) {
-            let mut line = node.admit_telling(&[other]);
+            let mut line = node.admit_with_members(&[other]);
             line.answer_next(Err(ForwardError::NotLeader { leader: Some(NodeId::from(leader)) }));
-            line.left();
+            line.wait_closed();
         }
-        let mut line = b.admit_telling(&[&a]);
+        let mut line = b.admit_with_members(&[&a]);
         line.answer_next(Err(ForwardError::NotLeader { leader: Some(NodeId::from(1)) }));
         line
     });
@@ -126,11 +126,11 @@ async fn redirect_loop_backs_off() {
 
 #[tokio::test]
 async fn expired_session_fails_once_then_reopens() {
-    let (address, node) = play_alone(|_, mut line| {
+    let (address, node) = spawn_scripted_node(|_, mut line| {
         let known = line.answer_next(Ok(1));
         let forgotten = line.answer_next(Err(ForwardError::SessionExpired));
         let new = line.answer_next(Ok(3));
-        [known, forgotten, new].map(|forward| session_of(&forward.requests[0]))
+        [known, forgotten, new].map(|forward| session_header(&forward.requests[0]))
     });
     let client = connect([address], options()).await;
     assert_eq!(client.write(1).await.unwrap(), 1);
@@ -146,13 +146,13 @@ async fn expired_session_fails_once_then_reopens() {
 
 #[tokio::test]
 async fn idle_session_sends_keep_alive() {
-    let (address, node) = play_alone(|_, mut line| {
+    let (address, node) = spawn_scripted_node(|_, mut line| {
         let write = line.answer_next(Ok(1));
-        let sign = line.asked();
+        let sign = line.next_request();
         let mut lifetime_ms: u32 = 300;
         line.answer_with(&sign, vec![Ok(raft_actor::remote::encode_answer(&mut lifetime_ms).unwrap())]);
-        let next = line.asked();
-        [write, sign, next].map(|forward| session_of(&forward.requests[0]))
+        let next = line.next_request();
+        [write, sign, next].map(|forward| session_header(&forward.requests[0]))
     });
     let client = connect([address], options()).await;
     assert_eq!(client.write(1).await.unwrap(), 1);
@@ -163,9 +163,9 @@ async fn idle_session_sends_keep_alive() {
 
 #[tokio::test]
 async fn timeout_reports_maybe_applied() {
-    let (address, node) = play_alone(|_, mut line| {
-        line.asked();
-        line.left();
+    let (address, node) = spawn_scripted_node(|_, mut line| {
+        line.next_request();
+        line.wait_closed();
     });
     let client = connect([address], options()).await;
     let error = client.with_timeout(Duration::from_millis(50)).write(1).await.unwrap_err();
@@ -195,9 +195,9 @@ async fn hung_handshake_does_not_block_other_nodes() {
 
 #[tokio::test]
 async fn client_refuses_requests_over_capacity() {
-    let (address, node) = play_alone(|_, mut line| {
-        let first = line.asked();
-        let second = line.asked();
+    let (address, node) = spawn_scripted_node(|_, mut line| {
+        let first = line.next_request();
+        let second = line.next_request();
         line.answer(&first, Ok(1));
         line.answer(&second, Ok(2));
         line
@@ -212,9 +212,9 @@ async fn client_refuses_requests_over_capacity() {
 
 #[test]
 fn client_without_runtime_fails_all_callers() {
-    let (address, node) = play_alone(|_, mut line| {
-        line.asked();
-        line.left();
+    let (address, node) = spawn_scripted_node(|_, mut line| {
+        line.next_request();
+        line.wait_closed();
     });
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let first = runtime();
@@ -232,7 +232,7 @@ fn client_without_runtime_fails_all_callers() {
 /// Users set `Duration::MAX` for "no deadline". Adding that to the current time would panic.
 #[tokio::test]
 async fn client_without_any_deadline_is_served() {
-    let (address, node) = play_alone(|_, mut line| {
+    let (address, node) = spawn_scripted_node(|_, mut line| {
         for answer in [7, 8] {
             line.answer_next(Ok(answer));
         }

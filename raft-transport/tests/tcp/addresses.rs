@@ -22,7 +22,7 @@ fn peer_is_found_if_any_of_its_addresses_is_right() {
         for place in 0..addresses.len() {
             a.set_address(b.id, &addresses[(first + place) % addresses.len()]);
         }
-        a.confirmed_by(b.id);
+        a.wait_confirmed_by(b.id);
         a.forget(b.id);
     }
     assert_eq!(stranger.count(Count::Admitted), 0, "another node that answers is not taken for the peer");
@@ -33,12 +33,12 @@ fn moved_member_is_followed_despite_old_address() {
     let (a, b) = connected_pair();
     b.connect(&a);
     drop(b);
-    a.lost(node(2));
+    a.wait_for_loss(node(2));
     let moved = Node::start(2);
     moved.connect(&a);
-    a.confirmed_by(moved.id);
+    a.wait_confirmed_by(moved.id);
     a.send(message(a.id, moved.id, 9));
-    assert_eq!(mark(&moved.delivered()), 9);
+    assert_eq!(message_id(&moved.next_delivered()), 9);
 }
 
 /// A member counts as moved only if it has left its old address. Otherwise a false claim could replace an address that
@@ -50,7 +50,7 @@ fn member_has_moved_only_if_old_address_fails() {
     a.connect(&b);
     let second = unused_address();
     a.set_address(b.id, &second);
-    a.confirmed_by(b.id);
+    a.wait_confirmed_by(b.id);
     b.connect(&a);
     drop(b);
     let moved = Node::start(2);
@@ -93,12 +93,12 @@ fn dial_to_old_address_does_not_delay_new_one() {
     let _first = says_it_is_at(&old_address);
     a.set_address(node(7), &old_address);
     let (mut gone, _) = RawSocket::accept_as_seven(&old);
-    a.confirmed_by(node(7));
+    a.wait_confirmed_by(node(7));
 
     drop(old);
     let moved = Node::start(7);
     let _second = says_it_is_at(&moved.address);
-    a.confirmed_by(moved.id);
+    a.wait_confirmed_by(moved.id);
     gone.wait_closed();
 }
 
@@ -122,7 +122,7 @@ fn wildcard_listener_is_found_by_source_address() {
     let a = Node::start(1);
     b.connect(&a);
     a.send(message(a.id, b.id, 1));
-    a.confirmed_by(b.id);
+    a.wait_confirmed_by(b.id);
 }
 
 #[test]

@@ -24,12 +24,12 @@ fn chunk(from: &Node, to: raft_actor::NodeId, offset: u64) -> Envelope {
 }
 
 /// Starts node 1 with a connection to node 7, which the test plays.
-fn with_seven(options: TcpOptions) -> (Node, TcpListener, RawSocket) {
+fn node_with_fake_peer(options: TcpOptions) -> (Node, TcpListener, RawSocket) {
     let a = Node::start_with(hello(1), options);
     let listener = listen_as_seven(&a);
     let (raft, lane) = RawSocket::accept_as_seven(&listener);
     assert_eq!(lane, "Raft");
-    a.confirmed_by(node(7));
+    a.wait_confirmed_by(node(7));
     (a, listener, raft)
 }
 
@@ -41,7 +41,7 @@ fn snapshot_chunks_use_separate_connection() {
         a.send(chunk(&a, b.id, at));
     }
     for at in 0..20 {
-        assert_eq!(b.delivered(), chunk(&a, b.id, at), "none is lost while it opens");
+        assert_eq!(b.next_delivered(), chunk(&a, b.id, at), "none is lost while it opens");
     }
     assert_eq!((a.count(Count::BulkConnected), a.count(Count::Connected)), (1, 1));
     assert!(b.count(Count::BulkBytesIn) > 20 * CHUNK_BYTES as u64);
@@ -54,7 +54,7 @@ fn snapshot_replies_use_heartbeat_connection() {
     let reply = SnapshotReply { id: id(), round: Round::new(1), received: 5, outcome: SnapshotOutcome::Continue };
     let sent = Envelope { from: a.id, to: b.id, group: GroupId::from(1), body: Body::SnapshotReply(reply) };
     a.send(sent.clone());
-    assert_eq!(b.delivered(), sent);
+    assert_eq!(b.next_delivered(), sent);
     assert_eq!(a.count(Count::BulkConnected), 0);
 }
 
@@ -67,7 +67,7 @@ fn stalled_snapshot_blocks_no_heartbeat() {
         bulk_idle_timeout: 100 * WAIT_MAX,
         ..options()
     };
-    let (a, listener, mut raft) = with_seven(options);
+    let (a, listener, mut raft) = node_with_fake_peer(options);
     a.send(chunk(&a, node(7), 0));
     let (_never_read, lane) = RawSocket::accept_as_seven(&listener);
     assert_eq!(lane, "Bulk");
@@ -103,9 +103,9 @@ fn slow_snapshot_receiver_delays_only_snapshots() {
             Event::Delivered(envelope) if matches!(envelope.body, Body::Raft(_)) => Some(envelope),
             _ => None,
         });
-        assert_eq!(mark(&arrived), 1000 + at);
+        assert_eq!(message_id(&arrived), 1000 + at);
     }
-    assert!(slow.held() <= 4, "{} pieces at once", slow.held());
+    assert!(slow.held_credits() <= 4, "{} pieces at once", slow.held_credits());
 }
 
 /// Scenario: the receiver of a snapshot no longer reads its connection. The connection is closed, and the next part of
@@ -113,7 +113,7 @@ fn slow_snapshot_receiver_delays_only_snapshots() {
 #[test]
 fn stalled_bulk_connection_is_replaced() {
     let options = TcpOptions { bulk_queue_bytes_max: 16 << 20, stall_timeout: Duration::from_millis(300), ..options() };
-    let (a, listener, mut raft) = with_seven(options);
+    let (a, listener, mut raft) = node_with_fake_peer(options);
     a.send(chunk(&a, node(7), 0));
     let (_never_read, _) = RawSocket::accept_as_seven(&listener);
     (1..150).for_each(|at| a.send(chunk(&a, node(7), at)));
@@ -137,7 +137,7 @@ fn idle_bulk_connection_closes_and_reopens() {
     let (a, b) = connected_pair_with(options);
     for round in 1..=3 {
         a.send(chunk(&a, b.id, round));
-        assert_eq!(mark(&b.delivered()), round);
+        assert_eq!(message_id(&b.next_delivered()), round);
         a.eventually("it is closed", |a| a.count(Count::BulkClosedIdle) == round);
     }
     assert_eq!(a.count(Count::BulkConnected), 3);
@@ -148,7 +148,7 @@ fn idle_bulk_connection_closes_and_reopens() {
 #[test]
 fn snapshot_for_silent_peer_is_dropped_in_time() {
     let options = TcpOptions { handshake_timeout: Duration::from_millis(200), ..options() };
-    let (a, _listener, mut raft) = with_seven(options);
+    let (a, _listener, mut raft) = node_with_fake_peer(options);
     // The kernel accepts the connection, but no answer ever comes.
     a.send(chunk(&a, node(7), 0));
     a.eventually("the attempt ends", |a| a.count(Count::ConnectFailed) == 1);

@@ -35,7 +35,7 @@ fn greeting() -> ClientGreeting {
     ClientGreeting { magic: "raft-actor".to_owned(), version_min: 1, version_max: 1, cluster: "test".to_owned() }
 }
 
-fn admitted(to: &Node) -> (RawSocket, ClientWelcome) {
+fn connect_client(to: &Node) -> (RawSocket, ClientWelcome) {
     let mut raw = RawSocket::connect(to);
     raw.write(&handshake_frame(CLIENT_GREETING, &greeting()));
     let (kind, welcome) = raw.read_header();
@@ -43,18 +43,18 @@ fn admitted(to: &Node) -> (RawSocket, ClientWelcome) {
     (raw, welcome)
 }
 
-fn refused(greeting: &ClientGreeting, to: &Node) -> Refusal {
-    RawSocket::refused_saying(CLIENT_GREETING, greeting, to)
+fn expect_refusal(greeting: &ClientGreeting, to: &Node) -> Refusal {
+    RawSocket::refused_with_kind(CLIENT_GREETING, greeting, to)
 }
 
 /// Returns a request for an answer of this size; see `RecordingHost::asked`.
-fn ask(id: u64, bytes: usize) -> Vec<u8> {
+fn request_frame(id: u64, bytes: usize) -> Vec<u8> {
     let requests = vec![Bytes::from(bytes.to_string())];
     let forward = Forward { id, timeout_ms: 1_000, kind: ForwardKind::Read, term: None, requests };
     frame(&Envelope { from: CLIENT_NODE_ID, to: node(1), group: GroupId::from(1), body: Body::Forward(forward) })
 }
 
-fn answered(raw: &mut RawSocket) -> (u64, usize) {
+fn read_reply(raw: &mut RawSocket) -> (u64, usize) {
     match codec::decode(&raw.read_frame()).unwrap().body {
         Body::ForwardReply(reply) => (reply.id, reply.outcomes[0].as_ref().unwrap().len()),
         other => panic!("no answer: {other:?}"),
@@ -65,12 +65,12 @@ fn answered(raw: &mut RawSocket) -> (u64, usize) {
 fn client_gets_member_addresses_and_replies() {
     let (host, peer) = (Node::start(1), Node::start(2));
     host.connect(&peer);
-    let (mut client, welcome) = admitted(&host);
+    let (mut client, welcome) = connect_client(&host);
     assert_eq!((welcome.version, welcome.hello.node), (1, host.id));
     assert_eq!(welcome.members, [(peer.id, peer.address.clone())].into());
-    client.write(&[ask(1, 10), ask(2, 100_000)].concat());
-    assert_eq!(answered(&mut client), (1, 10));
-    assert_eq!(answered(&mut client), (2, 100_000));
+    client.write(&[request_frame(1, 10), request_frame(2, 100_000)].concat());
+    assert_eq!(read_reply(&mut client), (1, 10));
+    assert_eq!(read_reply(&mut client), (2, 100_000));
     assert_eq!(host.count(Count::ClientsAdmitted), 1);
     client.finish();
     host.eventually("the client is gone", |host| host.count(Count::ClosedByPeer) == 1);
@@ -80,28 +80,28 @@ fn client_gets_member_addresses_and_replies() {
 fn foreign_client_is_refused_with_cluster_name() {
     let host = Node::start(1);
     let other = ClientGreeting { cluster: "other".to_owned(), ..greeting() };
-    assert_eq!(refused(&other, &host), Refusal::Cluster { ours: "test".to_owned() });
+    assert_eq!(expect_refusal(&other, &host), Refusal::Cluster { ours: "test".to_owned() });
     let newer = ClientGreeting { version_min: 9, version_max: 9, ..greeting() };
-    assert!(matches!(refused(&newer, &host), Refusal::Version { .. }));
+    assert!(matches!(expect_refusal(&newer, &host), Refusal::Version { .. }));
 }
 
 #[test]
 fn client_limit_holds_and_slots_are_reused() {
     let host = Node::start_with(hello(1), TcpOptions { client_connections_max: 2, ..options() });
-    let (first, _) = admitted(&host);
-    let (_second, _) = admitted(&host);
-    assert_eq!(refused(&greeting(), &host), Refusal::Crowded);
+    let (first, _) = connect_client(&host);
+    let (_second, _) = connect_client(&host);
+    assert_eq!(expect_refusal(&greeting(), &host), Refusal::Crowded);
     assert_eq!(host.count(Count::RefusedCrowded), 1);
     first.finish();
     host.eventually("the first is gone", |host| host.count(Count::ClosedByPeer) == 1);
-    admitted(&host);
+    connect_client(&host);
 }
 
 #[test]
 fn client_cannot_send_host_messages() {
     let pair = HostAndPeer::start(options());
     for from in [CLIENT_NODE_ID, pair.friend.id] {
-        let (mut client, _) = admitted(&pair.target);
+        let (mut client, _) = connect_client(&pair.target);
         client.write(&frame(&message(from, pair.target.id, 5)));
         client.wait_closed();
     }
@@ -115,13 +115,13 @@ fn client_cannot_send_host_messages() {
 fn client_that_never_reads_is_disconnected() {
     let slow = TcpOptions { client_queue_bytes_max: 1 << 20, stall_timeout: Duration::from_millis(500), ..options() };
     let pair = HostAndPeer::start(slow);
-    let (mut client, _) = admitted(&pair.target);
+    let (mut client, _) = connect_client(&pair.target);
     for id in 0..1_000 {
-        client.try_write(&ask(id, 100_000));
+        client.try_write(&request_frame(id, 100_000));
     }
-    let (mut other, _) = admitted(&pair.target);
-    other.write(&ask(1, 10));
-    assert_eq!(answered(&mut other), (1, 10));
+    let (mut other, _) = connect_client(&pair.target);
+    other.write(&request_frame(1, 10));
+    assert_eq!(read_reply(&mut other), (1, 10));
     pair.assert_serves_only_peer();
     pair.target.eventually("its connection is closed", |host| host.count(Count::ClosedSlowClient) == 1);
     let asked = pair.target.count(Count::MessagesIn);

@@ -16,8 +16,8 @@ fn two_hosts_exchange_messages_in_order() {
         b.send(large_message(b.id, a.id, mark, 10_000));
     }
     for mark in 0..100 {
-        assert_eq!(b.delivered(), message(a.id, b.id, mark));
-        assert_eq!(a.delivered(), large_message(b.id, a.id, mark, 10_000));
+        assert_eq!(b.next_delivered(), message(a.id, b.id, mark));
+        assert_eq!(a.next_delivered(), large_message(b.id, a.id, mark, 10_000));
     }
     assert_eq!(a.count(Count::MessagesOut), 100);
     assert_eq!(a.count(Count::MessagesIn), 100);
@@ -29,11 +29,11 @@ fn host_replies_to_unconfigured_peer() {
     let (leader, joining) = (Node::start(1), Node::start(2));
     leader.connect(&joining);
     leader.send(message(leader.id, joining.id, 1));
-    joining.delivered();
+    joining.next_delivered();
     // The joining host knows the leader's address only from the leader's own connection. Its first answer opens a
     // connection to the leader, and is queued until then.
     joining.send(message(joining.id, leader.id, 2));
-    assert_eq!(mark(&leader.delivered()), 2);
+    assert_eq!(message_id(&leader.next_delivered()), 2);
 }
 
 #[test]
@@ -42,15 +42,15 @@ fn forgotten_peer_is_answered_after_reconnect() {
     leader.connect(&removed);
     removed.connect(&leader);
     leader.forget(removed.id);
-    removed.lost(leader.id);
-    removed.confirmed_by(leader.id);
+    removed.wait_for_loss(leader.id);
+    removed.wait_confirmed_by(leader.id);
     removed.send(message(removed.id, leader.id, 1));
-    assert_eq!(mark(&leader.delivered()), 1);
+    assert_eq!(message_id(&leader.next_delivered()), 1);
     for answer in 2..5 {
         leader.send(message(leader.id, removed.id, answer));
     }
     for answer in 2..5 {
-        assert_eq!(mark(&removed.delivered()), answer);
+        assert_eq!(message_id(&removed.next_delivered()), answer);
     }
 }
 
@@ -60,11 +60,11 @@ fn undeliverable_queued_message_is_reported_once() {
     // Nobody listens at the address that node 7 sends.
     let _raw = RawSocket::admitted(7, &a);
     a.send(message(a.id, node(7), 1));
-    a.lost(node(7));
+    a.wait_for_loss(node(7));
     assert_eq!(a.count(Count::DroppedUnconnected), 0, "it was dropped later");
     // From now on, messages are dropped at once while there is no connection.
     a.send(message(a.id, node(7), 2));
-    a.lost(node(7));
+    a.wait_for_loss(node(7));
     assert_eq!(a.count(Count::DroppedUnconnected), 1);
 }
 
@@ -72,7 +72,7 @@ fn undeliverable_queued_message_is_reported_once() {
 fn message_without_route_is_dropped_and_reported() {
     let a = Node::start(1);
     a.send(message(a.id, node(2), 1));
-    a.lost(node(2));
+    a.wait_for_loss(node(2));
     assert_eq!(a.count(Count::DroppedUnconnected), 1);
 }
 
@@ -80,7 +80,7 @@ fn message_without_route_is_dropped_and_reported() {
 fn broken_idle_connection_is_reported() {
     let (a, b) = connected_pair();
     drop(b);
-    a.lost(node(2));
+    a.wait_for_loss(node(2));
     assert_eq!(a.count(Count::Disconnected), 1);
 }
 
@@ -89,11 +89,11 @@ fn peer_that_restarts_on_its_port_is_found_again() {
     let (a, b) = connected_pair();
     let address = b.address.clone();
     drop(b);
-    a.lost(node(2));
+    a.wait_for_loss(node(2));
     let b = Node::start_on(Tcp::bind(&address).unwrap().options(options()), hello(2));
-    a.confirmed_by(b.id);
+    a.wait_confirmed_by(b.id);
     a.send(message(a.id, b.id, 5));
-    assert_eq!(mark(&b.delivered()), 5);
+    assert_eq!(message_id(&b.next_delivered()), 5);
     assert_eq!(a.count(Count::Connected), 2);
 }
 
@@ -106,7 +106,7 @@ fn incoming_connection_skips_reconnect_backoff() {
     let refusal = Refusal::Incarnation;
     first.write(&handshake_frame(REFUSED, &Refused { text: refusal.to_string(), refusal: refusal.clone() }));
     // After a refusal, the reconnect delay is at its maximum. Only a connection from the peer ends it earlier.
-    assert_eq!(a.refused_by(node(7)), refusal);
+    assert_eq!(a.wait_refused_by(node(7)), refusal);
     RawSocket::admitted(7, &a);
     let mut second = RawSocket::accept(&listener);
     let (kind, _): (u8, Greeting) = second.read_header();
@@ -136,7 +136,7 @@ fn peer_that_moves_is_followed() {
     let moved = Node::start(2);
     a.connect(&moved);
     a.send(message(a.id, moved.id, 9));
-    assert_eq!(mark(&moved.delivered()), 9);
+    assert_eq!(message_id(&moved.next_delivered()), 9);
     assert!(b.delivered_so_far().is_empty());
 }
 
@@ -145,9 +145,9 @@ fn forgotten_peer_is_disconnected_both_ways() {
     let (a, b) = connected_pair();
     b.connect(&a);
     a.forget(b.id);
-    b.lost(a.id);
+    b.wait_for_loss(a.id);
     a.send(message(a.id, b.id, 1));
-    a.lost(b.id);
+    a.wait_for_loss(b.id);
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn newer_connection_of_a_peer_replaces_the_older() {
     let mut second = RawSocket::admitted(9, &a);
     first.wait_closed();
     second.write(&frame(&message(node(9), a.id, 1)));
-    assert_eq!(mark(&a.delivered()), 1);
+    assert_eq!(message_id(&a.next_delivered()), 1);
     assert_eq!(a.count(Count::ClosedReplaced), 1);
 }
 
@@ -170,7 +170,7 @@ fn lanes_of_a_peer_coexist() {
     bulk.read_frame();
     for (mark_sent, lane) in [(1, &mut raft), (2, &mut bulk)] {
         lane.write(&frame(&message(node(9), a.id, mark_sent)));
-        assert_eq!(mark(&a.delivered()), mark_sent);
+        assert_eq!(message_id(&a.next_delivered()), mark_sent);
     }
 }
 

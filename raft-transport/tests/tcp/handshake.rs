@@ -16,15 +16,15 @@ fn other_cluster_or_old_incarnation_is_refused() {
     other.cluster = "other".to_owned();
     let other = Node::start_with(other, options());
     other.set_address(a.id, &a.address);
-    assert_eq!(other.refused_by(a.id), Refusal::Cluster { ours: "test".to_owned() });
+    assert_eq!(other.wait_refused_by(a.id), Refusal::Cluster { ours: "test".to_owned() });
     other.send(message(other.id, a.id, 1));
-    other.lost(a.id);
+    other.wait_for_loss(a.id);
 
     let mut old = hello(3);
     old.incarnation = Incarnation(6);
     let old = Node::start_with(old, options());
     old.set_address(a.id, &a.address);
-    assert_eq!(old.refused_by(a.id), Refusal::Incarnation);
+    assert_eq!(old.wait_refused_by(a.id), Refusal::Incarnation);
 
     assert!(a.delivered_so_far().is_empty());
     assert!(a.count(Count::RefusedCluster) >= 1);
@@ -36,10 +36,10 @@ fn other_cluster_or_old_incarnation_is_refused() {
 fn dialing_wrong_node_reports_its_node_id() {
     let (a, b) = (Node::start(1), Node::start(2));
     a.set_address(node(3), &b.address);
-    assert_eq!(a.refused_by(node(3)), Refusal::Target { ours: b.id });
+    assert_eq!(a.wait_refused_by(node(3)), Refusal::Target { ours: b.id });
     // Now the host looks for node 4 at its own address.
     a.set_address(node(4), &a.address);
-    assert_eq!(a.refused_by(node(4)), Refusal::Target { ours: a.id });
+    assert_eq!(a.wait_refused_by(node(4)), Refusal::Target { ours: a.id });
     assert!(a.count(Count::ConnectRefused) >= 2);
 }
 
@@ -112,12 +112,12 @@ fn invalid_handshake_reply_is_retried() {
     raw.read_frame();
     assert_eq!(a.count(Count::ConnectFailed), 10);
     raw.write(&welcome(7, 1));
-    a.confirmed_by(node(7));
+    a.wait_confirmed_by(node(7));
     // The side that accepts a connection must not send anything after the handshake, so this byte ends the connection.
     raw.write(b"x");
-    a.lost(node(7));
+    a.wait_for_loss(node(7));
     a.send(message(a.id, friend.id, 1));
-    assert_eq!(mark(&friend.delivered()), 1);
+    assert_eq!(message_id(&friend.next_delivered()), 1);
 }
 
 #[test]

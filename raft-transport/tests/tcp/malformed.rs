@@ -32,7 +32,7 @@ fn append(to: &Node, term: u64, index: u64) -> Envelope {
 }
 
 /// Returns a complete and undamaged frame with unexpected content.
-fn forged<H: Serialize>(version: u8, kind: u8, header: &H, payload: &[u8]) -> Vec<u8> {
+fn forged_frame<H: Serialize>(version: u8, kind: u8, header: &H, payload: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut frame = FrameWriter::begin(&mut out, version, kind, header, u32::MAX);
     frame.payload().extend_from_slice(payload);
@@ -69,7 +69,7 @@ fn frame_limit_is_exact() {
     let largest = large_message(node(9), target.id, 2, most);
     assert_eq!(frame(&largest).len(), FRAME_BYTES_MAX as usize + 4);
     raw.write(&frame(&largest));
-    assert_eq!(target.delivered(), largest);
+    assert_eq!(target.next_delivered(), largest);
     raw.try_write(&frame(&large_message(node(9), target.id, 3, most + 1)));
     raw.wait_closed();
     assert_eq!(target.count(Count::ClosedFrameTooLarge), 1);
@@ -108,7 +108,7 @@ fn frame_with_any_byte_changed_closes_the_connection() {
 fn frame_of_a_future_version_closes_the_connection() {
     let pair = HostAndPeer::start(options());
     let mut raw = RawSocket::admitted(9, &pair.target);
-    raw.write(&forged(2, 16, &(), &[]));
+    raw.write(&forged_frame(2, 16, &(), &[]));
     raw.wait_closed();
     assert_eq!(pair.target.count(Count::ClosedFrameBroken), 1);
     pair.assert_serves_only_peer();
@@ -140,27 +140,27 @@ fn invalid_message_is_skipped_and_next_delivered() {
         body: Append { term: 1, prev: LogPosition::ZERO, commit: 0, round: 0, count },
     };
     let malformed = [
-        ("a count of 2^32 - 1 in an empty body", forged(1, 20, &append(u32::MAX), &[])),
-        ("a count of 2^20 in a short body", forged(1, 20, &append(1 << 20), &[0, 1, 1])),
-        ("a run beyond the count", forged(1, 20, &append(1), &[0, 2, 1, 1])),
+        ("a count of 2^32 - 1 in an empty body", forged_frame(1, 20, &append(u32::MAX), &[])),
+        ("a count of 2^20 in a short body", forged_frame(1, 20, &append(1 << 20), &[0, 1, 1])),
+        ("a run beyond the count", forged_frame(1, 20, &append(1), &[0, 2, 1, 1])),
         (
             "a length of 2^62",
-            forged(1, 20, &append(1), &[0, 1, 0xfc, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1]),
+            forged_frame(1, 20, &append(1), &[0, 1, 0xfc, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1]),
         ),
-        ("requests out of thin air", forged(1, 32, &append(u32::MAX), &[])),
-        ("a header that is none", forged(1, 16, &(1, 2), &[])),
-        ("a body that is none", forged(1, 16, &Header { from: 9, to, group: 1, body: "x" }, &[])),
+        ("requests out of thin air", forged_frame(1, 32, &append(u32::MAX), &[])),
+        ("a header that is none", forged_frame(1, 16, &(1, 2), &[])),
+        ("a body that is none", forged_frame(1, 16, &Header { from: 9, to, group: 1, body: "x" }, &[])),
     ];
     let mut raw = RawSocket::admitted(9, &pair.target);
     for (ignored, (what, bytes)) in (1..).zip(malformed) {
         raw.write(&bytes);
         raw.write(&frame(&message(node(9), pair.target.id, ignored)));
-        assert_eq!(mark(&pair.target.delivered()), ignored, "{what}");
+        assert_eq!(message_id(&pair.target.next_delivered()), ignored, "{what}");
         assert_eq!(pair.target.count(Count::IgnoredMalformed), ignored, "{what}");
     }
-    raw.write(&forged(1, 99, &append(0), b"from a later build"));
+    raw.write(&forged_frame(1, 99, &append(0), b"from a later build"));
     raw.write(&frame(&message(node(9), pair.target.id, 77)));
-    assert_eq!(mark(&pair.target.delivered()), 77);
+    assert_eq!(message_id(&pair.target.next_delivered()), 77);
     assert_eq!(pair.target.count(Count::IgnoredUnknownKind), 1);
     pair.assert_serves_only_peer();
 }
@@ -171,7 +171,7 @@ fn extreme_numbers_are_passed_to_the_core() {
     let mut raw = RawSocket::admitted(9, &target);
     for (term, index) in [(u64::MAX, 0), (0, u64::MAX - 1), (u64::MAX, u64::MAX)] {
         raw.write(&frame(&append(&target, term, index)));
-        assert_eq!(target.delivered(), append(&target, term, index));
+        assert_eq!(target.next_delivered(), append(&target, term, index));
     }
 }
 

@@ -14,21 +14,21 @@ fn peer_that_never_reads_is_disconnected() {
     let (a, friend) = connected_pair_with(options);
     let listener = listen_as_seven(&a);
     let _never_read = RawSocket::accept_as_seven(&listener);
-    a.confirmed_by(node(7));
+    a.wait_confirmed_by(node(7));
     // Send much more than fits into the kernel's buffers and the queue.
     for mark in 0..1000 {
         a.send(large_message(a.id, node(7), mark, 100_000));
     }
-    a.lost(node(7));
+    a.wait_for_loss(node(7));
     assert!(a.count(Count::DroppedQueueFull) > 0);
     assert_eq!(a.count(Count::Disconnected), 0, "first the queue is full");
     assert!(a.counters.queue_bytes_peak() > (1 << 20) - 200_000 && a.counters.queue_bytes_peak() <= 1 << 20);
     a.send(message(a.id, friend.id, 1));
-    assert_eq!(mark(&friend.delivered()), 1, "others do not wait for it");
+    assert_eq!(message_id(&friend.next_delivered()), 1, "others do not wait for it");
     // After the timeout, the connection is closed and another one is opened.
     let _second = RawSocket::accept(&listener);
     assert_eq!(a.count(Count::Disconnected), 1);
-    assert_eq!(a.hung_up_so_far(), [], "silence is for election timeouts");
+    assert_eq!(a.disconnected_so_far(), [], "silence is for election timeouts");
 }
 
 /// Scenario: a peer to which all packets are lost must not delay the heartbeats of other peers.
@@ -43,8 +43,8 @@ fn black_holed_peer_does_not_delay_others() {
         a.send(message(a.id, friend.id, mark));
     }
     for expected in 0..100 {
-        assert_eq!(mark(&friend.delivered()), expected);
-        a.lost(node(7));
+        assert_eq!(message_id(&friend.next_delivered()), expected);
+        a.wait_for_loss(node(7));
     }
     a.barrier();
     assert_eq!(a.count(Count::DroppedUnconnected), 100);
@@ -56,9 +56,9 @@ fn oversized_message_is_dropped_and_next_is_sent() {
     let options = TcpOptions { frame_bytes_max: 1000, ..options() };
     let (a, b) = connected_pair_with(options);
     a.send(large_message(a.id, b.id, 1, 1000));
-    a.lost(b.id);
+    a.wait_for_loss(b.id);
     a.send(large_message(a.id, b.id, 2, 100));
-    assert_eq!(mark(&b.delivered()), 2);
+    assert_eq!(message_id(&b.next_delivered()), 2);
     assert_eq!(a.count(Count::DroppedUnsendable), 1);
 }
 
@@ -75,14 +75,14 @@ fn slow_host_applies_backpressure() {
     }
     // First the host reaches its limit for unprocessed messages. Then the kernel's buffers are full, and finally the
     // sender's queue. Only then does the sender report the loss.
-    sender.lost(slow.id);
-    assert!(slow.held() <= CREDIT_BYTES as usize / 10_000, "{} messages at once", slow.held());
+    sender.wait_for_loss(slow.id);
+    assert!(slow.held_credits() <= CREDIT_BYTES as usize / 10_000, "{} messages at once", slow.held_credits());
     assert_eq!(sender.count(Count::Disconnected), 0);
     sender.barrier();
     slow.release_credit();
     let delivered = sender.count(Count::MessagesOut);
     for _ in 0..delivered {
-        slow.delivered();
+        slow.next_delivered();
     }
     assert_eq!(slow.count(Count::MessagesIn), delivered);
 }
@@ -98,11 +98,11 @@ fn reconnecting_grants_no_extra_credit() {
     }
     let mut last = RawSocket::admitted(9, &pair.target);
     pair.assert_serves_peer(9);
-    assert!(pair.target.held() <= 3 + 1, "three of node 9, one of the friend");
+    assert!(pair.target.held_credits() <= 3 + 1, "three of node 9, one of the friend");
     last.write(&frame(&message(node(9), pair.target.id, 2)));
     pair.target.release_credit();
     pair.target.wait("the last message", |event| {
-        matches!(&event, Event::Delivered(envelope) if mark(envelope) == 2).then_some(())
+        matches!(&event, Event::Delivered(envelope) if message_id(envelope) == 2).then_some(())
     });
 }
 
@@ -112,7 +112,7 @@ fn frame_larger_than_whole_credit_still_gets_through() {
     let mut raw = RawSocket::admitted(9, &target);
     for mark_sent in 0..3 {
         raw.write(&frame(&large_message(node(9), target.id, mark_sent, 50_000)));
-        assert_eq!(mark(&target.delivered()), mark_sent);
+        assert_eq!(message_id(&target.next_delivered()), mark_sent);
     }
 }
 
@@ -137,5 +137,5 @@ fn tiny_entries_cost_their_memory_in_credit() {
     raw.write(&frame(&envelope).repeat(20));
     let turns = 50;
     (0..turns).for_each(|_| pair.assert_serves_peer(9));
-    assert!(pair.target.held() <= 2 + turns, "{} at once", pair.target.held() - turns);
+    assert!(pair.target.held_credits() <= 2 + turns, "{} at once", pair.target.held_credits() - turns);
 }

@@ -214,7 +214,7 @@ impl Node {
     /// Connects to `other`, and waits until it has accepted the connection.
     pub(crate) fn connect(&self, other: &Self) {
         self.set_address(other.id, &other.address);
-        self.confirmed_by(other.id);
+        self.wait_confirmed_by(other.id);
     }
 
     pub(crate) fn count(&self, count: Count) -> u64 {
@@ -227,18 +227,18 @@ impl Node {
         events.find_map(is_it).unwrap_or_else(|| panic!("node {} has not got {what}; {:?}", self.id, self.counters))
     }
 
-    pub(crate) fn confirmed_by(&self, peer: NodeId) {
+    pub(crate) fn wait_confirmed_by(&self, peer: NodeId) {
         self.wait("a confirmation", |event| matches!(event, Event::Confirmed(by) if by.node == peer).then_some(()));
     }
 
-    pub(crate) fn refused_by(&self, peer: NodeId) -> Refusal {
+    pub(crate) fn wait_refused_by(&self, peer: NodeId) -> Refusal {
         self.wait("a refusal", |event| match event {
             Event::Refused(by, refusal) if by == peer => Some(refusal),
             _ => None,
         })
     }
 
-    pub(crate) fn lost(&self, peer: NodeId) {
+    pub(crate) fn wait_for_loss(&self, peer: NodeId) {
         let is_lost = |event| event == Event::Unreachable(peer) || event == Event::HungUp(peer);
         self.wait("the loss of a peer", |event| is_lost(event).then_some(()));
     }
@@ -248,7 +248,7 @@ impl Node {
         self.wait("a peer that ends its connection", |event| (event == Event::HungUp(peer)).then_some(()));
     }
 
-    pub(crate) fn delivered(&self) -> Envelope {
+    pub(crate) fn next_delivered(&self) -> Envelope {
         self.wait("a message", |event| match event {
             Event::Delivered(envelope) => Some(envelope),
             _ => None,
@@ -268,7 +268,7 @@ impl Node {
     }
 
     /// Returns the peers that were reported to have ended their connection so far.
-    pub(crate) fn hung_up_so_far(&self) -> Vec<NodeId> {
+    pub(crate) fn disconnected_so_far(&self) -> Vec<NodeId> {
         let peer = |event| if let Event::HungUp(peer) = event { Some(peer) } else { None };
         self.events.try_iter().filter_map(peer).collect()
     }
@@ -297,7 +297,7 @@ impl Node {
     }
 
     /// Returns how many received messages the transport still treats as unprocessed.
-    pub(crate) fn held(&self) -> usize {
+    pub(crate) fn held_credits(&self) -> usize {
         self.held.lock().unwrap().as_ref().map_or(0, |held| held.credits.len())
     }
 
@@ -350,7 +350,7 @@ pub(crate) fn large_message(from: NodeId, to: NodeId, mark: u64, bytes: usize) -
 }
 
 /// Returns the number by which a test recognizes a message of any kind.
-pub(crate) fn mark(envelope: &Envelope) -> u64 {
+pub(crate) fn message_id(envelope: &Envelope) -> u64 {
     match &envelope.body {
         Body::Raft(message) => message.term().get(),
         Body::Forward(forward) => forward.id,
@@ -452,11 +452,11 @@ impl RawSocket {
 
     /// Sends `greeting`, and returns the reason of the refusal.
     pub(crate) fn refused<H: Serialize>(greeting: &H, to: &Node) -> Refusal {
-        Self::refused_saying(GREETING, greeting, to)
+        Self::refused_with_kind(GREETING, greeting, to)
     }
 
     /// Sends a first message of another kind, and returns the reason of the refusal.
-    pub(crate) fn refused_saying<H: Serialize>(kind: u8, greeting: &H, to: &Node) -> Refusal {
+    pub(crate) fn refused_with_kind<H: Serialize>(kind: u8, greeting: &H, to: &Node) -> Refusal {
         let mut raw = Self::connect(to);
         raw.write(&handshake_frame(kind, greeting));
         let (kind, refused): (u8, Refused) = raw.read_header();
@@ -535,7 +535,7 @@ impl HostAndPeer {
         self.next_mark.set(mark + 1);
         let sent = message(self.friend.id, self.target.id, mark);
         self.friend.send(sent.clone());
-        assert_eq!(self.target.delivered(), sent);
+        assert_eq!(self.target.next_delivered(), sent);
     }
 
     /// Checks that the host still receives the messages of the correct peer. Messages of node `other` are ignored.

@@ -49,7 +49,7 @@ impl PromotionAttempts {
     }
 
     /// Records that some time has passed, and how many entries each future voter lacks now.
-    pub(super) fn measure(&mut self, future_voters: impl Iterator<Item = (NodeId, u64)>, passed: Duration) {
+    pub(super) fn record_progress(&mut self, future_voters: impl Iterator<Item = (NodeId, u64)>, passed: Duration) {
         let before = std::mem::take(&mut self.running);
         for (id, missing) in future_voters {
             let attempt = match before.get(&id) {
@@ -78,22 +78,22 @@ impl PromotionAttempts {
 
     /// Returns how long a future voter may make no progress.
     pub(super) fn stall_timeout(&self, id: NodeId) -> Duration {
-        STALL_TIMEOUT_MIN.saturating_mul(2_u32.saturating_pow(self.failures(id))).min(STALL_TIMEOUT_MAX)
+        STALL_TIMEOUT_MIN.saturating_mul(2_u32.saturating_pow(self.failure_count(id))).min(STALL_TIMEOUT_MAX)
     }
 
     /// Records that the addition of a server is called off. It pauses for as long as it had time.
-    pub(super) fn failed(&mut self, id: NodeId) {
+    pub(super) fn record_failure(&mut self, id: NodeId) {
         if self.failed.len() >= FAILED_MAX {
             self.failed.pop_first();
         }
         self.failed.insert(
             id,
-            PromotionFailures { count: self.failures(id).saturating_add(1), pause: self.stall_timeout(id) },
+            PromotionFailures { count: self.failure_count(id).saturating_add(1), pause: self.stall_timeout(id) },
         );
     }
 
     /// Returns how often the addition of a server was called off.
-    pub(super) fn failures(&self, id: NodeId) -> u32 {
+    pub(super) fn failure_count(&self, id: NodeId) -> u32 {
         self.failed.get(&id).map_or(0, |failures| failures.count)
     }
 
@@ -103,7 +103,7 @@ impl PromotionAttempts {
     }
 
     /// Forgets the failures of servers that have got their votes.
-    pub(super) fn forget(&mut self, voters: &BTreeSet<NodeId>) {
+    pub(super) fn forget_promoted(&mut self, voters: &BTreeSet<NodeId>) {
         self.failed.retain(|id, _| !voters.contains(id));
     }
 }

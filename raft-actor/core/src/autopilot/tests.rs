@@ -12,7 +12,7 @@ fn ids(ids: &[u64]) -> BTreeSet<NodeId> {
     ids.iter().map(|n| id(*n)).collect()
 }
 
-fn waiting(ids: impl IntoIterator<Item = u64>) -> Vec<WaitingServer> {
+fn waiting_servers(ids: impl IntoIterator<Item = u64>) -> Vec<WaitingServer> {
     ids.into_iter().map(|n| WaitingServer { id: id(n), address: format!("n{n}") }).collect()
 }
 
@@ -33,7 +33,8 @@ const REPLACES: AutopilotRules = AutopilotRules { adds_servers: false, replaces_
 const BOTH: AutopilotRules = AutopilotRules { adds_servers: true, ..REPLACES };
 
 fn voters_after(autopilot: &Autopilot, voters: &[u64], newcomers: &[u64]) -> Option<BTreeSet<NodeId>> {
-    let change = autopilot.next_change(&configuration(voters.iter().copied()), &waiting(newcomers.iter().copied()));
+    let change =
+        autopilot.next_change(&configuration(voters.iter().copied()), &waiting_servers(newcomers.iter().copied()));
     change.map(|membership| membership.voters)
 }
 
@@ -48,7 +49,7 @@ fn pending_server_is_added_only_when_safe() {
     let one_gone = autopilot(ADDS, &[(3, MINUTE)]);
     assert_eq!(voters_after(&one_gone, &[1, 2, 3], &[4]), None, "if server 4 failed, two of four would be no majority");
     assert_eq!(voters_after(&one_gone, &[1, 2, 3, 4, 5], &[6]), Some(ids(&[1, 2, 3, 4, 5, 6])));
-    let many = autopilot(ADDS, &[]).next_change(&configuration(1..=7), &waiting([8])).expect("a change");
+    let many = autopilot(ADDS, &[]).next_change(&configuration(1..=7), &waiting_servers([8])).expect("a change");
     assert_eq!((many.voters.len(), many.learners), (VOTERS_MAX, ids(&[8])));
 }
 
@@ -83,7 +84,7 @@ fn full_or_damaged_disk_makes_voter_count_as_absent() {
 #[test]
 fn replaced_disk_gets_its_old_role_back() {
     let with_learner = Configuration { learners: ids(&[4]), ..configuration([1, 2, 3]) };
-    let change = autopilot(ADDS, &[(4, MINUTE)]).next_change(&with_learner, &waiting([4]));
+    let change = autopilot(ADDS, &[(4, MINUTE)]).next_change(&with_learner, &waiting_servers([4]));
     assert_eq!(change, None, "a learner keeps its place");
     let after_removal = Autopilot { former_voters: ids(&[9]), ..autopilot(ADDS, &[]) };
     assert_eq!(voters_after(&after_removal, &[1, 2, 3, 4, 5, 6], &[8, 9]), Some(ids(&[1, 2, 3, 4, 5, 6, 9])));
@@ -96,55 +97,59 @@ fn replaced_disk_gets_its_old_role_back() {
 fn dead_voter_is_replaced_before_a_server_is_added() {
     assert_eq!(voters_after(&autopilot(BOTH, &[(5, MINUTE / 2)]), &[1, 2, 3, 4, 5], &[6]), None, "it may be needed");
     let mut gone = autopilot(BOTH, &[(3, MINUTE)]);
-    assert_eq!(revised(&mut gone, &chosen(&[1, 2, 3, 4]), &[]), Some((ids(&[1, 2, 4]), ids(&[]))));
+    assert_eq!(revised_change(&mut gone, &automatic_change(&[1, 2, 3, 4]), &[]), Some((ids(&[1, 2, 4]), ids(&[]))));
 }
 
 /// Returns a configuration of the voters 1, 2 and 3 that waits for an operator's change to these voters.
-fn requested(voters: &[u64]) -> Configuration {
+fn operator_change(voters: &[u64]) -> Configuration {
     let (wish, first) = (TargetMembership { voters: ids(voters), learners: ids(&[]) }, configuration([1, 2, 3]));
     Configuration { learners: &wish.voters - &first.voters, wish: Some(wish), ..first }
 }
 
 /// Like `requested`, for a change that a leader has chosen.
-fn chosen(voters: &[u64]) -> Configuration {
-    let waiting = requested(voters);
+fn automatic_change(voters: &[u64]) -> Configuration {
+    let waiting = operator_change(voters);
     Configuration { directories: waiting.learners.iter().map(|id| (*id, DirectoryId(7))).collect(), ..waiting }
 }
 
-fn revised(
+fn revised_change(
     autopilot: &mut Autopilot,
     now: &Configuration,
     spares: &[u64],
 ) -> Option<(BTreeSet<NodeId>, BTreeSet<NodeId>)> {
-    let membership = autopilot.revise(now, now.wish.as_ref().expect("a wish"), &waiting(spares.iter().copied()))?;
+    let membership = autopilot.revise_pending_change(
+        now,
+        now.wish.as_ref().expect("a wish"),
+        &waiting_servers(spares.iter().copied()),
+    )?;
     Some((membership.voters, membership.learners))
 }
 
 /// Lets server 4 lack the same entries for this time.
-fn stall(autopilot: &mut Autopilot, time: Duration) {
+fn stall_joiner(autopilot: &mut Autopilot, time: Duration) {
     autopilot.attempts.leadership_begins();
-    (0..2).for_each(|_| autopilot.attempts.measure([(id(4), 100)].into_iter(), time));
+    (0..2).for_each(|_| autopilot.attempts.record_progress([(id(4), 100)].into_iter(), time));
 }
 
 #[test]
 fn stalled_joiner_is_dropped_and_retried_last() {
-    let (mut autopilot, addition) = (autopilot(ADDS, &[]), chosen(&[1, 2, 3, 4]));
-    stall(&mut autopilot, STALL_TIMEOUT_MIN / 2);
-    assert_eq!(revised(&mut autopilot, &addition, &[]), None);
-    stall(&mut autopilot, STALL_TIMEOUT_MIN);
-    assert_eq!(revised(&mut autopilot, &addition, &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
+    let (mut autopilot, addition) = (autopilot(ADDS, &[]), automatic_change(&[1, 2, 3, 4]));
+    stall_joiner(&mut autopilot, STALL_TIMEOUT_MIN / 2);
+    assert_eq!(revised_change(&mut autopilot, &addition, &[]), None);
+    stall_joiner(&mut autopilot, STALL_TIMEOUT_MIN);
+    assert_eq!(revised_change(&mut autopilot, &addition, &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
     assert_eq!(voters_after(&autopilot, &[1, 2, 3], &[4]), None, "not at once");
-    stall(&mut autopilot, STALL_TIMEOUT_MIN);
+    stall_joiner(&mut autopilot, STALL_TIMEOUT_MIN);
     assert_eq!(voters_after(&autopilot, &[1, 2, 3], &[4, 5]), Some(ids(&[1, 2, 3, 5])));
     assert_eq!(voters_after(&autopilot, &[1, 2, 3], &[4]), Some(ids(&[1, 2, 3, 4])));
-    assert_eq!(revised(&mut autopilot, &addition, &[]), None, "the second attempt gets twice the time");
+    assert_eq!(revised_change(&mut autopilot, &addition, &[]), None, "the second attempt gets twice the time");
 }
 
 #[test]
 fn only_a_new_high_mark_counts_as_progress() {
     let mut attempts = PromotionAttempts::default();
     let mut stalled_after = |missing, snapshot_bytes| {
-        attempts.measure([(id(4), missing)].into_iter(), POLL_INTERVAL);
+        attempts.record_progress([(id(4), missing)].into_iter(), POLL_INTERVAL);
         attempts.snapshot_received(id(4), snapshot_bytes);
         attempts.stalled_for(id(4)).as_secs()
     };
@@ -155,20 +160,23 @@ fn only_a_new_high_mark_counts_as_progress() {
 /// An operator's change may stall for five minutes, unless a voter has to be replaced.
 #[test]
 fn operator_change_gets_five_minutes() {
-    let (mut autopilot, addition) = (autopilot(REPLACES, &[(3, MINUTE)]), requested(&[1, 2, 3, 4, 5]));
-    stall(&mut autopilot, MINUTE);
-    assert_eq!(revised(&mut autopilot, &addition, &[]), None);
-    assert_eq!(revised(&mut autopilot, &addition, &[6]), Some((ids(&[1, 2, 3, 5]), ids(&[]))));
-    stall(&mut autopilot, STALL_TIMEOUT_MAX);
-    assert_eq!(revised(&mut autopilot, &requested(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
+    let (mut autopilot, addition) = (autopilot(REPLACES, &[(3, MINUTE)]), operator_change(&[1, 2, 3, 4, 5]));
+    stall_joiner(&mut autopilot, MINUTE);
+    assert_eq!(revised_change(&mut autopilot, &addition, &[]), None);
+    assert_eq!(revised_change(&mut autopilot, &addition, &[6]), Some((ids(&[1, 2, 3, 5]), ids(&[]))));
+    stall_joiner(&mut autopilot, STALL_TIMEOUT_MAX);
+    assert_eq!(revised_change(&mut autopilot, &operator_change(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
 }
 
 /// An automatic replacement ends when the voter returns, but an operator's replacement continues.
 #[test]
 fn returning_voter_cancels_automatic_replacement() {
-    assert_eq!(revised(&mut autopilot(REPLACES, &[(3, MINUTE)]), &chosen(&[1, 2, 4]), &[]), None);
-    assert_eq!(revised(&mut autopilot(REPLACES, &[]), &chosen(&[1, 2, 4]), &[]), Some((ids(&[1, 2, 3]), ids(&[]))));
-    assert_eq!(revised(&mut autopilot(REPLACES, &[]), &requested(&[1, 2, 4]), &[]), None);
+    assert_eq!(revised_change(&mut autopilot(REPLACES, &[(3, MINUTE)]), &automatic_change(&[1, 2, 4]), &[]), None);
+    assert_eq!(
+        revised_change(&mut autopilot(REPLACES, &[]), &automatic_change(&[1, 2, 4]), &[]),
+        Some((ids(&[1, 2, 3]), ids(&[])))
+    );
+    assert_eq!(revised_change(&mut autopilot(REPLACES, &[]), &operator_change(&[1, 2, 4]), &[]), None);
 }
 
 proptest! {
@@ -186,7 +194,7 @@ proptest! {
         let absences: Vec<_> = absent.iter().map(|(n, seconds)| (*n, Duration::from_secs(*seconds))).collect();
         let autopilot = autopilot(rules, &absences);
         let before = configuration(1..=voters);
-        let Some(after) = autopilot.next_change(&before, &waiting(newcomers)) else { return Ok(()) };
+        let Some(after) = autopilot.next_change(&before, &waiting_servers(newcomers)) else { return Ok(()) };
         let answers = |id: &&NodeId| autopilot.silent_for(**id).is_zero();
         let present: BTreeSet<NodeId> = before.voters.iter().filter(answers).copied().collect();
         prop_assert!(present.len() * 2 > before.voters.len());

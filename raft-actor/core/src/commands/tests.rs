@@ -2,16 +2,16 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn plain(commands: &Commands) -> Vec<Vec<u8>> {
+fn as_byte_vectors(commands: &Commands) -> Vec<Vec<u8>> {
     commands.iter().map(<[u8]>::to_vec).collect()
 }
 
-fn first_of(run: &CommandRun) -> &[u8] {
+fn first_command(run: &CommandRun) -> &[u8] {
     run.iter().next().expect("no run is empty")
 }
 
 /// Generates lists of small, large and empty commands.
-fn lists() -> impl Strategy<Value = Vec<Vec<u8>>> {
+fn any_command_lists() -> impl Strategy<Value = Vec<Vec<u8>>> {
     let length = prop_oneof![8 => 0..40_usize, 1 => 4_090..4_100_usize, 1 => 9_000..9_001_usize];
     let command = (any::<u8>(), length).prop_map(|(byte, length)| vec![byte; length]);
     proptest::collection::vec(command, 0..30)
@@ -19,28 +19,28 @@ fn lists() -> impl Strategy<Value = Vec<Vec<u8>>> {
 
 proptest! {
     #[test]
-    fn commands_split_and_join_like_a_vec(list in lists(), cut in 0..31_usize) {
+    fn commands_split_and_join_like_a_vec(list in any_command_lists(), cut in 0..31_usize) {
         let commands: Commands = list.iter().cloned().map(Bytes::from).collect();
-        prop_assert_eq!(plain(&commands), list.clone());
+        prop_assert_eq!(as_byte_vectors(&commands), list.clone());
         prop_assert_eq!((commands.len(), commands.is_empty()), (list.len(), list.is_empty()));
         prop_assert_eq!(commands.each().map(Vec::from).collect::<Vec<_>>(), list.clone());
 
         let cut = cut.min(list.len());
         let mut first = commands.clone();
         let later = first.split_off(cut);
-        prop_assert_eq!((plain(&first), plain(&later)), (list[..cut].to_vec(), list[cut..].to_vec()));
+        prop_assert_eq!((as_byte_vectors(&first), as_byte_vectors(&later)), (list[..cut].to_vec(), list[cut..].to_vec()));
         prop_assert!(first.runs.iter().chain(&later.runs).all(|run| !run.is_empty()));
         first.append(later);
         prop_assert_eq!(first, commands);
     }
 
     #[test]
-    fn command_sizes_equal_entry_sizes(list in lists(), cut in 0..31_usize) {
+    fn command_sizes_equal_entry_sizes(list in any_command_lists(), cut in 0..31_usize) {
         let commands: Commands = list.iter().cloned().map(Bytes::from).collect();
         let later = commands.clone().split_off(cut.min(list.len()));
         for run in &later.runs {
             let mut sum = 0;
-            let sizes = run.iter().map(|command| u64::from(Entry::size_bytes_of(place(command.len()))));
+            let sizes = run.iter().map(|command| u64::from(Entry::size_bytes_of(offset_as_u32(command.len()))));
             let sums: Vec<u64> = sizes.map(|size| { sum += size; sum }).collect();
             prop_assert_eq!(run.sums_bytes().collect::<Vec<_>>(), sums);
             prop_assert_eq!(run.size_bytes(), sum);
@@ -54,7 +54,7 @@ fn only_small_commands_share_a_buffer() {
     let small = || Bytes::from_static(b"small");
     let commands: Commands = [small(), small(), large.clone(), small()].into_iter().collect();
     assert_eq!(commands.runs.iter().map(CommandRun::len).collect::<Vec<_>>(), [2, 1, 1]);
-    assert_eq!(first_of(&commands.runs[1]).as_ptr(), large.as_ptr());
+    assert_eq!(first_command(&commands.runs[1]).as_ptr(), large.as_ptr());
 }
 
 #[test]
@@ -63,12 +63,12 @@ fn packer_appends_without_moving_commands() {
     assert!(packer.is_empty());
     packer.copy(b"one");
     let first = packer.take();
-    let place = first_of(&first.runs[0]).as_ptr();
+    let place = first_command(&first.runs[0]).as_ptr();
     assert!(packer.is_empty());
     (0..10_000_u32).for_each(|n| packer.copy(&n.to_le_bytes()));
     let more = packer.take();
     assert!(more.iter().eq((0..10_000_u32).map(u32::to_le_bytes)));
-    let first = first_of(&first.runs[0]);
+    let first = first_command(&first.runs[0]);
     assert_eq!((first, first.as_ptr()), (&b"one"[..], place));
     assert!(packer.take().is_empty());
 }
@@ -79,6 +79,6 @@ fn changing_commands_leaves_clones_untouched() {
     let kept = commands.clone();
     let mut part = commands.split_off(1);
     part.change(|command| command[0] == b'a', |command| command[1] = b'!');
-    assert_eq!(plain(&part), [b"b1", b"a!", b"c1"]);
-    assert_eq!(plain(&kept), [b"a1", b"b1", b"a2", b"c1"]);
+    assert_eq!(as_byte_vectors(&part), [b"b1", b"a!", b"c1"]);
+    assert_eq!(as_byte_vectors(&kept), [b"a1", b"b1", b"a2", b"c1"]);
 }

@@ -13,7 +13,7 @@ fn command(entry: &Entry) -> &[u8] {
 }
 
 /// Returns entries with the indexes 10, 11, .. in pieces of these lengths.
-fn in_pieces(lengths: &[usize]) -> Entries {
+fn entries_in_chunks(lengths: &[usize]) -> Entries {
     let mut all = Entries::new();
     let mut next = 10;
     for length in lengths {
@@ -30,7 +30,7 @@ proptest! {
     fn entries_slice_and_split_like_a_vec(
         lengths in proptest::collection::vec(0..5_usize, 0..6), from in 5..40_u64, through in 5..40_u64
     ) {
-        let mut all = in_pieces(&lengths);
+        let mut all = entries_in_chunks(&lengths);
         let plain = indexes(&all);
         let wanted: Vec<u64> = plain.iter().copied().filter(|index| (from..=through).contains(index)).collect();
         let range = all.range(LogIndex::new(from), LogIndex::new(through));
@@ -48,7 +48,7 @@ proptest! {
 
 #[test]
 fn slice_of_entries_shares_its_buffer() {
-    let all = in_pieces(&[4]);
+    let all = entries_in_chunks(&[4]);
     let part = all.range(LogIndex::new(11), LogIndex::new(12));
     let places = |entries: &Entries| entries.iter().map(|entry| command(&entry).as_ptr()).collect::<Vec<_>>();
     assert_eq!(places(&all)[1..3], places(&part));
@@ -67,6 +67,6 @@ fn run_holds_consecutive_commands_of_one_term() {
 
 #[test]
 fn equality_of_entries_ignores_run_boundaries() {
-    assert_eq!(in_pieces(&[1, 2, 3]), in_pieces(&[6]));
-    assert_ne!(in_pieces(&[1, 2]), in_pieces(&[6]));
+    assert_eq!(entries_in_chunks(&[1, 2, 3]), entries_in_chunks(&[6]));
+    assert_ne!(entries_in_chunks(&[1, 2]), entries_in_chunks(&[6]));
 }

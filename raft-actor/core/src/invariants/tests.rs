@@ -2,7 +2,7 @@ use super::*;
 use crate::testing::*;
 use crate::*;
 
-fn facts() -> CheckedState {
+fn valid_leader_state() -> CheckedState {
     let hard_state = HardState { term: Term::new(2), vote: Some(id(1)), damage: None };
     CheckedState {
         id: id(1),
@@ -30,7 +30,7 @@ fn facts() -> CheckedState {
 
 #[test]
 fn each_broken_invariant_is_named() {
-    assert_eq!(check_state(&facts()), Ok(()));
+    assert_eq!(check_state(&valid_leader_state()), Ok(()));
     type Corruption = fn(&mut CheckedState);
     let breaks: [(Corruption, &str); 11] = [
         (|f| f.base = at(1, 3), "now.base.index <= now.snapshot.index"),
@@ -46,7 +46,7 @@ fn each_broken_invariant_is_named() {
         (|f| f.hard_state_durable.vote = None, "now.hard_state_durable == now.hard_state"),
     ];
     for (break_it, named) in breaks {
-        let mut broken = facts();
+        let mut broken = valid_leader_state();
         break_it(&mut broken);
         let violation = check_state(&broken).expect_err(named);
         assert!(violation.contains(named), "{violation}");
@@ -63,7 +63,7 @@ fn reply_ahead_of_durable_state_is_a_violation() {
         round: Round::new(1),
         outcome: AppendOutcome::Matched { durable: LogIndex::new(durable) },
     };
-    let check = |effects: &[Effect]| check_effects(&facts(), effects).is_ok();
+    let check = |effects: &[Effect]| check_effects(&valid_leader_state(), effects).is_ok();
     assert!(check(&send(Message::AppendEntriesReply(reply(4)))));
     assert!(!check(&send(Message::AppendEntriesReply(reply(5)))));
     let vote = |term| Message::RequestVoteReply(RequestVoteReply { term: Term::new(term), granted: true });
@@ -71,7 +71,7 @@ fn reply_ahead_of_durable_state_is_a_violation() {
     assert!(!check(&send(vote(3))), "term 3 is not durable");
     let timeout_now = send(Message::TimeoutNow(TimeoutNow { term: Term::new(2) }));
     assert!(!check(&timeout_now), "this leader is not handing over");
-    assert!(check_effects(&CheckedState { hands_over_to: Some(id(2)), ..facts() }, &timeout_now).is_ok());
+    assert!(check_effects(&CheckedState { hands_over_to: Some(id(2)), ..valid_leader_state() }, &timeout_now).is_ok());
     assert!(!check(&[Effect::Apply { through: LogIndex::new(5) }]), "the entry is neither committed nor durable");
 }
 

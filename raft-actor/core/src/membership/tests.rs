@@ -8,13 +8,14 @@ fn membership(voters: &[u64], learners: &[u64]) -> Membership {
     Membership { voters, learners, addresses, ..Membership::default() }
 }
 
-fn enter(current: &Configuration, wanted: Membership) -> Result<Configuration, MembershipRefusal> {
+fn begin_change_without_disks(current: &Configuration, wanted: Membership) -> Result<Configuration, MembershipRefusal> {
     super::begin_change(current, wanted, &DiskBindings::default(), |_| true)
 }
 
 #[test]
 fn voter_change_goes_through_joint_configuration() {
-    let joint = enter(&configuration([1, 2, 3]), membership(&[3, 4], &[5])).expect("a valid change");
+    let joint =
+        begin_change_without_disks(&configuration([1, 2, 3]), membership(&[3, 4], &[5])).expect("a valid change");
     assert!(joint.is_joint());
     assert_eq!(joint.voters, [id(3), id(4)].into());
     assert_eq!(joint.voters_outgoing, [id(1), id(2), id(3)].into());
@@ -30,19 +31,20 @@ fn voter_change_goes_through_joint_configuration() {
 #[test]
 fn learner_and_address_changes_need_one_entry() {
     let current = configuration([1, 2, 3]);
-    let with_learner = enter(&current, membership(&[1, 2, 3], &[4])).expect("a valid change");
+    let with_learner = begin_change_without_disks(&current, membership(&[1, 2, 3], &[4])).expect("a valid change");
     assert!(!with_learner.is_joint());
     assert_eq!(with_learner.learners, [id(4)].into());
     let mut moved = membership(&[1, 2, 3], &[]);
     moved.addresses = [(id(2), "elsewhere".to_owned())].into();
-    let moved = enter(&current, moved).expect("a valid change");
+    let moved = begin_change_without_disks(&current, moved).expect("a valid change");
     assert!(!moved.is_joint());
     assert_eq!((&*moved.addresses[&id(1)], &*moved.addresses[&id(2)]), ("n1", "elsewhere"));
 }
 
 #[test]
 fn demoted_voter_counts_in_old_set_while_joint() {
-    let joint = enter(&configuration([1, 2, 3]), membership(&[1, 2], &[3])).expect("a valid change");
+    let joint =
+        begin_change_without_disks(&configuration([1, 2, 3]), membership(&[1, 2], &[3])).expect("a valid change");
     assert!(joint.is_voter(id(3)) && joint.learners.contains(&id(3)));
     let last = leave_joint(&joint).expect("a sound configuration");
     assert!(!last.is_voter(id(3)) && last.is_member(id(3)));
@@ -51,7 +53,7 @@ fn demoted_voter_counts_in_old_set_while_joint() {
 #[test]
 fn invalid_membership_is_refused_with_its_reason() {
     let current = configuration([1, 2, 3]);
-    let refused = |wanted| enter(&current, wanted).expect_err("refused");
+    let refused = |wanted| begin_change_without_disks(&current, wanted).expect_err("refused");
     let invalid = MembershipRefusal::Invalid;
     assert_eq!(refused(membership(&[], &[4])), invalid(InvalidMembership::NoVoters));
     assert_eq!(refused(membership(&[1, 4], &[4])), invalid(InvalidMembership::VoterAndLearner { id: id(4) }));
@@ -67,7 +69,7 @@ fn invalid_membership_is_refused_with_its_reason() {
 fn addresses_of_non_members_are_ignored() {
     let mut wanted = membership(&[1, 2, 3], &[]);
     wanted.addresses.insert(id(9), "n9".to_owned());
-    assert_eq!(enter(&configuration([1, 2, 3]), wanted), Err(MembershipRefusal::Unchanged));
+    assert_eq!(begin_change_without_disks(&configuration([1, 2, 3]), wanted), Err(MembershipRefusal::Unchanged));
 }
 
 #[test]
@@ -135,7 +137,7 @@ mod change_state {
     }
 
     /// Returns the configurations of a change from n1, n2, n3 to n1, n4.
-    fn way() -> [Configuration; 3] {
+    fn configurations_of_change() -> [Configuration; 3] {
         let waiting = super::super::begin_change(
             &configuration([1, 2, 3]),
             membership(&[1, 4], &[]),
@@ -154,7 +156,7 @@ mod change_state {
 
     #[test]
     fn change_is_done_when_final_configuration_commits() {
-        let [waiting, joint, last] = way();
+        let [waiting, joint, last] = configurations_of_change();
         let log = log(&[(1, Some(&waiting)), (1, None), (2, Some(&joint)), (3, Some(&last)), (3, None)]);
         let states: Vec<_> = (1..=6).map(|commit| state(&log, commit, at(2, 1))).collect();
         assert_eq!(
@@ -169,7 +171,7 @@ mod change_state {
 
     #[test]
     fn change_whose_position_was_overwritten_is_lost() {
-        let [waiting, ..] = way();
+        let [waiting, ..] = configurations_of_change();
         let overwritten = log(&[(3, None), (3, None)]);
         assert_eq!(state(&overwritten, 1, at(2, 2)), ChangeState::UnderWay, "the configuration may still be committed");
         assert_eq!(state(&overwritten, 2, at(2, 2)), ChangeState::Lost);
@@ -180,7 +182,7 @@ mod change_state {
 
     #[test]
     fn superseded_change_does_not_revive() {
-        let [waiting, ..] = way();
+        let [waiting, ..] = configurations_of_change();
         let withdrawn =
             super::super::begin_change(&waiting, membership(&[1, 2, 3], &[]), &DiskBindings::default(), |_| false)
                 .expect("a valid change");

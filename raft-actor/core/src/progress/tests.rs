@@ -44,7 +44,7 @@ impl Peer {
     fn send(&mut self) -> Option<(u64, u64)> {
         let batch = self.progress.next_batch(&self.log, &self.settings, self.now)?;
         self.last_round = self.last_round.next();
-        self.progress.sent(&batch, self.last_round, self.now);
+        self.progress.record_sent(&batch, self.last_round, self.now);
         self.check();
         Some((batch.prev.index.get(), batch.through.index.get()))
     }
@@ -52,7 +52,7 @@ impl Peer {
     fn acknowledge(&mut self, durable: u64, round: u64) -> bool {
         self.progress.record_reply(Round::new(round), self.now, self.now);
         let (durable, round) = (LogIndex::new(durable), Round::new(round));
-        let has_moved = self.progress.acknowledged(durable, round, self.last_round, &self.log, self.now);
+        let has_moved = self.progress.record_ack(durable, round, self.last_round, &self.log, self.now);
         self.check();
         has_moved
     }
@@ -60,13 +60,13 @@ impl Peer {
     fn refuse(&mut self, refused: u64, hint: LogPosition, round: u64) -> OnReject {
         self.progress.record_reply(Round::new(round), self.now, self.now);
         let (refused, round) = (LogIndex::new(refused), Round::new(round));
-        let refusal = self.progress.refused(refused, hint, round, self.last_round, &self.log);
+        let refusal = self.progress.record_refusal(refused, hint, round, self.last_round, &self.log);
         self.check();
         refusal
     }
 
     fn check(&self) {
-        assert_eq!(self.progress.violation(self.log.last().index), None);
+        assert_eq!(self.progress.broken_invariant(self.log.last().index), None);
     }
 }
 
@@ -188,7 +188,7 @@ fn unreachable_peer_is_paused_until_it_replies() {
     let mut peer = Peer::streaming(&[1]);
     peer.append(2);
     peer.send();
-    peer.progress.unreachable(peer.last_round);
+    peer.progress.mark_unreachable(peer.last_round);
     assert_eq!(peer.send(), None);
     peer.acknowledge(2, 3);
     assert_eq!(peer.send(), Some((2, 4)), "the leader continues after the match");
@@ -206,7 +206,7 @@ fn peer_behind_purge_waits_for_snapshot() {
 }
 
 /// Returns a peer that lags behind: it holds the first three of six entries, and the leader has purged the first five.
-fn left_behind() -> Peer {
+fn peer_behind_purge() -> Peer {
     let mut peer = Peer::streaming(&[1, 1]);
     peer.append(3);
     assert_eq!(peer.send(), Some((3, 6)));
@@ -231,7 +231,7 @@ fn send_snapshot(peer: &mut Peer, covered: u64) -> u64 {
 
 #[test]
 fn purging_in_flight_entries_does_not_lose_them() {
-    let mut peer = left_behind();
+    let mut peer = peer_behind_purge();
     assert!(!wants_snapshot(&mut peer), "the purged entries are already in flight");
     assert!(peer.acknowledge(6, peer.last_round.get()));
     assert_eq!(peer.progress.state, PeerState::Replicate);
@@ -239,8 +239,8 @@ fn purging_in_flight_entries_does_not_lose_them() {
 
 #[test]
 fn peer_behind_purge_is_sent_one_snapshot() {
-    let mut peer = left_behind();
-    peer.progress.unreachable(peer.last_round);
+    let mut peer = peer_behind_purge();
+    peer.progress.mark_unreachable(peer.last_round);
     assert!(!wants_snapshot(&mut peer), "the peer is unreachable");
     assert!(!peer.acknowledge(3, 1), "the peer replies again");
     let round = send_snapshot(&mut peer, 5);
@@ -255,11 +255,11 @@ fn peer_behind_purge_is_sent_one_snapshot() {
 
 #[test]
 fn snapshot_that_does_not_arrive_is_sent_again() {
-    let mut peer = left_behind();
-    peer.progress.unreachable(peer.last_round);
+    let mut peer = peer_behind_purge();
+    peer.progress.mark_unreachable(peer.last_round);
     peer.acknowledge(3, 1);
     send_snapshot(&mut peer, 5);
-    peer.progress.unreachable(peer.last_round);
+    peer.progress.mark_unreachable(peer.last_round);
     assert!(!wants_snapshot(&mut peer), "the snapshot is sent again only after the peer replies");
     peer.acknowledge(3, 1);
     send_snapshot(&mut peer, 5);
@@ -267,8 +267,8 @@ fn snapshot_that_does_not_arrive_is_sent_again() {
 
 #[test]
 fn peer_with_older_snapshot_gets_the_newest() {
-    let mut peer = left_behind();
-    peer.progress.unreachable(peer.last_round);
+    let mut peer = peer_behind_purge();
+    peer.progress.mark_unreachable(peer.last_round);
     peer.acknowledge(3, 1);
     let round = send_snapshot(&mut peer, 5);
     assert!(peer.acknowledge(4, round - 1), "this reply answers an earlier message");
@@ -280,8 +280,8 @@ fn peer_with_older_snapshot_gets_the_newest() {
 
 #[test]
 fn peer_overtaken_by_purge_gets_next_snapshot() {
-    let mut peer = left_behind();
-    peer.progress.unreachable(peer.last_round);
+    let mut peer = peer_behind_purge();
+    peer.progress.mark_unreachable(peer.last_round);
     peer.acknowledge(3, 1);
     let round = send_snapshot(&mut peer, 5);
     peer.append(2);

@@ -75,7 +75,7 @@ fn empty_voter_set_has_no_quorum() {
     let nobody = quorum(&[], &[]);
     assert_eq!(nobody.quorum_value(NodeId::get), None);
     assert_eq!(nobody.vote_result(|_| Some(true)), VoteResult::Lost);
-    assert!(!nobody.is_only(NodeId::from(1)));
+    assert!(!nobody.is_only_voter(NodeId::from(1)));
 }
 
 #[test]

@@ -30,7 +30,7 @@ impl Raft {
     pub fn election_timer(&self) -> Option<(Time, Time)> {
         let timer = &self.common.election_timer;
         match &self.role {
-            RoleState::Follower(_) | RoleState::Candidate(_) => Some((timer.started(), timer.deadline())),
+            RoleState::Follower(_) | RoleState::Candidate(_) => Some((timer.started_at(), timer.deadline())),
             RoleState::Leader(_) => None,
         }
     }
@@ -56,7 +56,7 @@ impl Raft {
             RoleState::Candidate(candidate) => Some(candidate),
             RoleState::Follower(_) | RoleState::Leader(_) => None,
         };
-        candidate.into_iter().flat_map(|candidate| candidate.granted())
+        candidate.into_iter().flat_map(|candidate| candidate.granted_voters())
     }
 
     /// Returns why this member would refuse a request for a vote if it arrived now. `None` if it would grant the vote,

@@ -35,7 +35,7 @@ impl Raft {
         }
         let common = &mut self.common;
         // A snapshot that is being installed is newer than any that this member could take now.
-        if common.installation.is_none() && common.compaction.may_take(common.applied) {
+        if common.installation.is_none() && common.compaction.may_take_snapshot(common.applied) {
             common.compaction.snapshot_started();
             effects.push(Effect::TakeSnapshot);
         }
@@ -45,7 +45,7 @@ impl Raft {
     /// covered, but the state machine has applied them.
     pub(super) fn replace_snapshot(&mut self, effects: &mut Effects) {
         let common = &mut self.common;
-        if common.installation.is_none() && common.compaction.may_replace(common.applied) {
+        if common.installation.is_none() && common.compaction.may_replace_snapshot(common.applied) {
             common.compaction.snapshot_started();
             effects.push(Effect::TakeSnapshot);
         }
@@ -56,7 +56,7 @@ impl Raft {
     pub(super) fn snapshot_taken(&mut self, snapshot: SnapshotMeta, effects: &mut Effects) -> Result<(), String> {
         let common = &mut self.common;
         common.compaction.snapshot_ended();
-        if snapshot.position.index <= common.compaction.covered().index {
+        if snapshot.position.index <= common.compaction.snapshot_position().index {
             // This snapshot is not needed. Either a newer one was installed meanwhile, and the log may no longer hold
             // the last entry of this one. Or it replaces a snapshot of the same position that could not be read.
             return Ok(());
@@ -120,7 +120,7 @@ impl Raft {
             RoleState::Leader(leader) => leader.needed_after(common),
             RoleState::Follower(_) | RoleState::Candidate(_) => None,
         };
-        let covered = common.compaction.covered().index;
+        let covered = common.compaction.snapshot_position().index;
         let through = compaction::purge_through(common.log(), &common.settings, covered, needed_after);
         let for_space = common.compaction.tail_bytes_max.map(|bytes| common.log().start_of_last(bytes, covered));
         common.purge(through.max(for_space.unwrap_or(through)), effects);
@@ -134,7 +134,7 @@ impl Raft {
     /// Returns whether a snapshot was ordered ([`Effect::TakeSnapshot`]) and neither its completion nor its failure was
     /// reported yet.
     pub fn is_taking_snapshot(&self) -> bool {
-        self.common.compaction.is_taking()
+        self.common.compaction.is_taking_snapshot()
     }
 
     /// Returns the last entry covered by the leader's snapshot that is being installed, if there is one.

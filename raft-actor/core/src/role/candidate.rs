@@ -70,7 +70,7 @@ impl Candidate {
         request_votes(common, &Message::PreVote(request), effects);
         let mut candidate = Self { phase: ElectionPhase::PreVote, votes: BTreeMap::new() };
         candidate.votes.insert(common.id, true);
-        if candidate.result(common) == VoteResult::Won {
+        if candidate.vote_result(common) == VoteResult::Won {
             candidate.begin_election(CampaignCause::Timeout, common, effects);
         }
         candidate
@@ -90,7 +90,7 @@ impl Candidate {
     }
 
     /// Returns the voters that have granted this candidate a vote in the current phase.
-    pub(crate) fn granted(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn granted_voters(&self) -> impl Iterator<Item = NodeId> {
         self.votes.iter().filter(|(_, granted)| **granted).map(|(voter, _)| *voter)
     }
 
@@ -131,12 +131,12 @@ impl Candidate {
         }
     }
 
-    fn result(&self, common: &CommonState) -> VoteResult {
+    fn vote_result(&self, common: &CommonState) -> VoteResult {
         common.quorum.vote_result(|voter| self.votes.get(&voter).copied())
     }
 
     fn after_election_vote(&self, common: &CommonState) -> NextRole {
-        match self.result(common) {
+        match self.vote_result(common) {
             // Other voters can form a quorum without this member, but its own term and vote must be durable before it
             // leads.
             VoteResult::Won if common.outbox.is_hard_state_durable() => NextRole::BecomeLeader,
@@ -181,12 +181,12 @@ impl Handle<PreVoteReply> for Candidate {
     ) -> NextRole {
         let is_answer = !message.granted || message.term == common.term().next();
         if self.phase != ElectionPhase::PreVote || !is_answer {
-            common.ignore(Ignored::UnexpectedReply);
+            common.count_ignored(Ignored::UnexpectedReply);
             return NextRole::Stay;
         }
         // Only a voter's first answer counts.
         self.votes.entry(from).or_insert(message.granted);
-        match self.result(common) {
+        match self.vote_result(common) {
             VoteResult::Won if common.may_campaign_now() => {
                 self.begin_election(CampaignCause::Timeout, common, effects)
             }
@@ -225,7 +225,7 @@ impl Handle<RequestVoteReply> for Candidate {
         _: &mut Effects,
     ) -> NextRole {
         if self.phase != ElectionPhase::Election {
-            common.ignore(Ignored::UnexpectedReply);
+            common.count_ignored(Ignored::UnexpectedReply);
             return NextRole::Stay;
         }
         // Only a voter's first answer counts.
@@ -239,7 +239,7 @@ impl Handle<AppendEntries> for Candidate {
 
     fn handle(&mut self, common: &mut CommonState, from: NodeId, message: AppendEntries, _: &mut Effects) -> NextRole {
         if common.leader_of_term().is_some_and(|leader| leader != from) {
-            common.ignore(Ignored::SecondLeader);
+            common.count_ignored(Ignored::SecondLeader);
             return NextRole::Stay;
         }
         // Another server has become the leader of this term (§5.2).
@@ -258,7 +258,7 @@ impl Handle<InstallSnapshot> for Candidate {
         _: &mut Effects,
     ) -> NextRole {
         if common.leader_of_term().is_some_and(|leader| leader != from) {
-            common.ignore(Ignored::SecondLeader);
+            common.count_ignored(Ignored::SecondLeader);
             return NextRole::Stay;
         }
         // Only the leader of this term sends an InstallSnapshot, as with AppendEntries (§5.2).
@@ -272,7 +272,7 @@ impl Handle<AppendEntriesReply> for Candidate {
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: AppendEntriesReply, _: &mut Effects) -> NextRole {
         // This member may have led the current term before it asked for pre-votes. So this can be a late reply to its
         // messages.
-        common.ignore(Ignored::UnexpectedReply);
+        common.count_ignored(Ignored::UnexpectedReply);
         NextRole::Stay
     }
 }
@@ -282,7 +282,7 @@ impl Handle<TimeoutNow> for Candidate {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: TimeoutNow, _: &mut Effects) -> NextRole {
         // The message is outdated: this candidate no longer follows the leader that sent it.
-        common.ignore(Ignored::UntimelyTimeoutNow);
+        common.count_ignored(Ignored::UntimelyTimeoutNow);
         NextRole::Stay
     }
 }

@@ -77,7 +77,7 @@ impl Follower {
     pub(crate) fn on_peer_exit(&mut self, host: NodeId, common: &mut CommonState) {
         if self.leader == Some(host) {
             self.is_quiescent = false;
-            common.miss_leader();
+            common.on_leader_exit();
         }
     }
 
@@ -136,7 +136,7 @@ impl Handle<AppendEntries> for Follower {
     ) -> NextRole {
         let AppendEntries { term: _, prev, entries, commit: leader_commit, round, rest, repair } = message;
         if common.leader_of_term().is_some_and(|leader| leader != from) {
-            common.ignore(Ignored::SecondLeader);
+            common.count_ignored(Ignored::SecondLeader);
             return NextRole::Stay;
         }
         common.report_if_full(from, effects);
@@ -149,14 +149,14 @@ impl Handle<AppendEntries> for Follower {
             common.on_probe(prev.index, leader_commit);
         }
         let fit = append::match_log(common.log(), common.commit(), prev, entries);
-        if fit.first_replaced().is_some_and(|first| first <= common.verified()) {
+        if fit.first_replaced().is_some_and(|first| first <= common.verified_index()) {
             // The message would replace an entry that this leader's log is known to hold, but a leader only appends
             // (Figure 3). This member may have acknowledged that entry already, so it must not remove it.
-            common.ignore(Ignored::RewritesOwnTerm);
+            common.count_ignored(Ignored::RewritesOwnTerm);
             return NextRole::Stay;
         }
         match fit {
-            LogMatch::ConflictsWithCommitted => common.ignore(Ignored::ConflictsWithCommitted),
+            LogMatch::ConflictsWithCommitted => common.count_ignored(Ignored::ConflictsWithCommitted),
             LogMatch::Refused { .. } if common.lacks_space_for_more(prev.index) => self.accept_leader(from, common),
             LogMatch::Refused { hint } => {
                 self.accept_leader(from, common);
@@ -167,7 +167,7 @@ impl Handle<AppendEntries> for Follower {
                 self.accept_leader(from, common);
                 repair.into_iter().for_each(|target| common.set_repair_target(target));
                 if let LogChange::Append(entries) | LogChange::Replace(entries) = &change {
-                    common.space.store(entries);
+                    common.space.record_stored(entries);
                 }
                 match change {
                     LogChange::Nothing => {}
@@ -190,13 +190,13 @@ impl Handle<AppendEntries> for Follower {
                     // Answer a heartbeat without waiting for the disk, and acknowledge only what is already durable.
                     // Committed entries are in this leader's log (Leader Completeness, §5.4), even if they came with
                     // another leader's snapshot.
-                    let durable = common.verified().max(common.commit()).min(common.outbox.durable());
+                    let durable = common.verified_index().max(common.commit()).min(common.outbox.durable());
                     // The acknowledged index tells the leader that this follower is now quiescent. If this member's
                     // settings switch quiescence off, keep expecting heartbeats: hosts may not monitor each other, so a
                     // crash of the leader could go unnoticed.
                     if rest && durable >= prev.index && common.settings.quiesce_after().is_some() {
                         self.is_quiescent = true;
-                        common.wait_from(None);
+                        common.restart_silence_timer(None);
                         common.election_timer.postpone(common.now, 2 * common.settings.quiescence_max());
                     }
                     common.reply_append(from, round, AppendOutcome::Matched { durable }, effects);
@@ -221,15 +221,17 @@ impl Handle<InstallSnapshot> for Follower {
     ) -> NextRole {
         let InstallSnapshot { term: _, round, snapshot } = message;
         if common.leader_of_term().is_some_and(|leader| leader != from) {
-            common.ignore(Ignored::SecondLeader);
+            common.count_ignored(Ignored::SecondLeader);
             return NextRole::Stay;
         }
         let covered = snapshot.position.index;
         match installation::compare_snapshot(common.log(), common.commit(), snapshot.position) {
-            SnapshotNeed::ConflictsWithCommitted => common.ignore(Ignored::ConflictsWithCommitted),
+            SnapshotNeed::ConflictsWithCommitted => common.count_ignored(Ignored::ConflictsWithCommitted),
             // The log is known to match this leader's beyond the snapshot, but lacks the snapshot's last entry. So this
             // leader has replaced entries, but a correct leader only appends.
-            SnapshotNeed::Needed if covered <= common.verified() => common.ignore(Ignored::RewritesOwnTerm),
+            SnapshotNeed::Needed if covered <= common.verified_index() => {
+                common.count_ignored(Ignored::RewritesOwnTerm)
+            }
             SnapshotNeed::Needed => {
                 self.accept_leader(from, common);
                 common.request_install(snapshot, from, round);
@@ -250,7 +252,7 @@ impl Handle<PreVoteReply> for Follower {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: PreVoteReply, _: &mut Effects) -> NextRole {
         // This reply to a PreVote came too late: the member has given up its candidacy or found a leader.
-        common.ignore(Ignored::UnexpectedReply);
+        common.count_ignored(Ignored::UnexpectedReply);
         NextRole::Stay
     }
 }
@@ -261,7 +263,7 @@ impl Handle<RequestVoteReply> for Follower {
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: RequestVoteReply, _: &mut Effects) -> NextRole {
         // This reply to a RequestVote came too late: another candidate has won the term. Or its later term has just
         // turned this member into a follower.
-        common.ignore(Ignored::UnexpectedReply);
+        common.count_ignored(Ignored::UnexpectedReply);
         NextRole::Stay
     }
 }
@@ -272,7 +274,7 @@ impl Handle<AppendEntriesReply> for Follower {
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: AppendEntriesReply, _: &mut Effects) -> NextRole {
         // This reply to an AppendEntries came after this member had stepped down as the leader, or its later term made
         // it do so.
-        common.ignore(Ignored::UnexpectedReply);
+        common.count_ignored(Ignored::UnexpectedReply);
         NextRole::Stay
     }
 }
@@ -293,7 +295,7 @@ impl Handle<TimeoutNow> for Follower {
         if self.leader == Some(from) && common.may_campaign() && common.quorum.contains(common.id) {
             return NextRole::TakeOver;
         }
-        common.ignore(Ignored::UntimelyTimeoutNow);
+        common.count_ignored(Ignored::UntimelyTimeoutNow);
         NextRole::Stay
     }
 }

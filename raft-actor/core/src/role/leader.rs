@@ -118,7 +118,7 @@ impl Leader {
         }
     }
 
-    pub(crate) fn noop(&self) -> LogIndex {
+    pub(crate) fn noop_index(&self) -> LogIndex {
         self.noop
     }
 
@@ -132,7 +132,7 @@ impl Leader {
     }
 
     /// Returns the replication state of any server that this leader sends to: a peer or a removed member.
-    fn addressee_mut(&mut self, id: NodeId) -> Option<&mut Progress> {
+    fn peer_progress_mut(&mut self, id: NodeId) -> Option<&mut Progress> {
         match self.peers.binary_search_by_key(&id, |peer| peer.id) {
             Ok(at) => Some(&mut self.peers[at].progress),
             Err(_) => self.removed_progress_mut(id),
@@ -234,13 +234,13 @@ impl Leader {
         self.reads.add_read(id, index, self.rounds.last());
     }
 
-    pub(crate) fn unreachable(&mut self, peer: NodeId) {
+    pub(crate) fn on_peer_unreachable(&mut self, peer: NodeId) {
         let last_round = self.rounds.last();
         // The peer may have refused to lead because it cannot apply the log. It may come back with a build that can, so
         // allow it as a target again.
         self.unwilling.remove(&peer);
-        if let Some(progress) = self.addressee_mut(peer) {
-            progress.unreachable(last_round);
+        if let Some(progress) = self.peer_progress_mut(peer) {
+            progress.mark_unreachable(last_round);
         }
     }
 
@@ -317,7 +317,7 @@ impl Leader {
             }
             while let Some(batch) = progress.next_batch(common.log(), &common.settings, common.now) {
                 let order = self.order_replication(common, *id, &batch);
-                progress.sent(&batch, order.round, common.now);
+                progress.record_sent(&batch, order.round, common.now);
                 effects.push(Effect::Replicate(order));
             }
             self.send_snapshot_if_wanted(common, *id, progress, effects);
@@ -348,7 +348,7 @@ impl Leader {
             let matched = progress.acked_index();
             let prev = common.log().term_at(matched).map_or(LogPosition::ZERO, |term| LogPosition::new(term, matched));
             let about = HeartbeatFields { rest, repair: progress.repair_target() };
-            send_empty(&mut self.rounds, common, *id, (prev, matched), about, effects);
+            send_empty_append(&mut self.rounds, common, *id, (prev, matched), about, effects);
         }
         self.send_removal_notices(common, effects);
     }
@@ -365,7 +365,14 @@ impl Leader {
         {
             let prev = LogPosition::new(term, sent_through);
             progress.record_probe(self.rounds.last().next(), now);
-            send_empty(&mut self.rounds, common, peer, (prev, sent_through), HeartbeatFields::default(), effects);
+            send_empty_append(
+                &mut self.rounds,
+                common,
+                peer,
+                (prev, sent_through),
+                HeartbeatFields::default(),
+                effects,
+            );
         }
     }
 }
@@ -378,7 +385,7 @@ struct HeartbeatFields {
 }
 
 /// Sends an AppendEntries without entries. Its commit index is at most `commit_max`.
-fn send_empty(
+fn send_empty_append(
     rounds: &mut RoundTracker,
     common: &mut CommonState,
     to: NodeId,
@@ -411,8 +418,8 @@ impl Handle<AppendEntriesReply> for Leader {
         let AppendEntriesReply { term: _, round, outcome, damage: _ } = message;
         let (now, last_round, last) = (common.now, self.rounds.last(), common.log().last().index);
         let sent_at = self.rounds.sent_at(round);
-        let Some(progress) = self.addressee_mut(from) else {
-            common.ignore(Ignored::UnknownSender);
+        let Some(progress) = self.peer_progress_mut(from) else {
+            common.count_ignored(Ignored::UnknownSender);
             return NextRole::Stay;
         };
         let is_beyond = match outcome {
@@ -421,31 +428,31 @@ impl Handle<AppendEntriesReply> for Leader {
             AppendOutcome::Stale => false,
         };
         if is_beyond || round > last_round || round == Round::ZERO {
-            common.ignore(Ignored::BeyondSent);
+            common.count_ignored(Ignored::BeyondSent);
             return NextRole::Stay;
         }
         if !progress.is_current_round(round) {
             // The reply is from before this member was removed and added again, perhaps with another disk.
-            common.ignore(Ignored::UnexpectedReply);
+            common.count_ignored(Ignored::UnexpectedReply);
             return NextRole::Stay;
         }
         if matches!(outcome, AppendOutcome::Stale) {
             // The reply says that the request had an outdated term. So it answers a request from an earlier leadership
             // of this server, and tells nothing about the sender's log.
-            common.ignore(Ignored::Malformed);
+            common.count_ignored(Ignored::Malformed);
             return NextRole::Stay;
         }
         if matches!(outcome, AppendOutcome::Conflict { refused, hint } if hint.index >= refused) {
-            common.ignore(Ignored::Malformed);
+            common.count_ignored(Ignored::Malformed);
             return NextRole::Stay;
         }
         self.detect_loss(from, &message, common);
-        let Some(progress) = self.addressee_mut(from) else { return NextRole::Stay };
+        let Some(progress) = self.peer_progress_mut(from) else { return NextRole::Stay };
         match outcome {
             AppendOutcome::Matched { durable } => {
                 progress.record_reply(round, sent_at, now);
                 let was_sent_snapshot = progress.is_sent_snapshot();
-                let has_moved = progress.acknowledged(durable, round, last_round, common.log(), now);
+                let has_moved = progress.record_ack(durable, round, last_round, common.log(), now);
                 if was_sent_snapshot && !progress.is_sent_snapshot() {
                     // The peer's state machine continues from the snapshot, even if it could not apply an earlier
                     // entry.
@@ -456,8 +463,8 @@ impl Handle<AppendEntriesReply> for Leader {
             }
             AppendOutcome::Conflict { refused, hint } => {
                 progress.record_reply(round, sent_at, now);
-                if progress.refused(refused, hint, round, last_round, common.log()) == OnReject::Late {
-                    common.ignore(Ignored::UnexpectedReply);
+                if progress.record_refusal(refused, hint, round, last_round, common.log()) == OnReject::Late {
+                    common.count_ignored(Ignored::UnexpectedReply);
                 }
             }
             AppendOutcome::Stale => {}
@@ -498,7 +505,7 @@ impl Handle<AppendEntries> for Leader {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: AppendEntries, _: &mut Effects) -> NextRole {
         // A term has only one leader (Election Safety, §5.2), and that is this member.
-        common.ignore(Ignored::SecondLeader);
+        common.count_ignored(Ignored::SecondLeader);
         NextRole::Stay
     }
 }
@@ -508,7 +515,7 @@ impl Handle<InstallSnapshot> for Leader {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: InstallSnapshot, _: &mut Effects) -> NextRole {
         // A term has only one leader (Election Safety, §5.2), and that is this member.
-        common.ignore(Ignored::SecondLeader);
+        common.count_ignored(Ignored::SecondLeader);
         NextRole::Stay
     }
 }
@@ -525,7 +532,7 @@ impl Handle<PreVoteReply> for Leader {
     ) -> NextRole {
         if message.granted || message.term != common.term() {
             // This leader is already elected, so another pre-vote does not matter.
-            common.ignore(Ignored::UnexpectedReply);
+            common.count_ignored(Ignored::UnexpectedReply);
         } else if !self.is_refused_by(common, from, effects) {
             self.mark_follower_full(common, from);
         }
@@ -538,7 +545,7 @@ impl Handle<RequestVoteReply> for Leader {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: RequestVoteReply, _: &mut Effects) -> NextRole {
         // This leader is already elected with a majority of the votes, so another one does not matter.
-        common.ignore(Ignored::UnexpectedReply);
+        common.count_ignored(Ignored::UnexpectedReply);
         NextRole::Stay
     }
 }
@@ -548,7 +555,7 @@ impl Handle<TimeoutNow> for Leader {
 
     fn handle(&mut self, common: &mut CommonState, _: NodeId, _: TimeoutNow, _: &mut Effects) -> NextRole {
         // Only the leader of this term may send a TimeoutNow, and that is this member.
-        common.ignore(Ignored::UntimelyTimeoutNow);
+        common.count_ignored(Ignored::UntimelyTimeoutNow);
         NextRole::Stay
     }
 }

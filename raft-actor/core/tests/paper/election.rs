@@ -27,7 +27,7 @@ fn idle_leader_sends_heartbeats_to_all_followers() {
     for (to, append) in leader.sent_appends() {
         leader.acknowledge(to, &append);
     }
-    leader.forget();
+    leader.clear_output();
     for _ in 0..2 {
         let before = leader.now;
         leader.deadline();
@@ -44,7 +44,7 @@ fn idle_leader_sends_heartbeats_to_all_followers() {
             assert_eq!((heartbeat.term, heartbeat.prev), (term(1), at(1, 1)));
             leader.acknowledge(*to, heartbeat);
         }
-        leader.forget();
+        leader.clear_output();
     }
 }
 
@@ -164,7 +164,7 @@ fn vote_is_remembered_across_a_restart() {
     lone.receive(2, request_vote(1, at(0, 0)));
     lone.member.crash();
     lone.member.start(lone.now);
-    lone.forget();
+    lone.clear_output();
     lone.receive(3, request_vote(1, at(0, 0)));
     assert_eq!(lone.sent(), [(3, vote(1, false))]);
 }

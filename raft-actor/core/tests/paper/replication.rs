@@ -26,7 +26,7 @@ fn settled_leader(setup: &ClusterSetup, count: u64) -> SingleNode {
         }
     }
     assert_eq!(leader.status().commit, leader.status().last.index, "the no-op is committed");
-    leader.forget();
+    leader.clear_output();
     leader
 }
 
@@ -124,7 +124,7 @@ fn committing_an_entry_commits_all_before_it_in_order() {
         leader.receive(2, crate::support::single_node::vote(own, true));
         propose(&mut leader, &["x"]);
         assert_eq!(leader.status().commit, index(0), "no follower has acknowledged anything");
-        follow(&mut leader, 2);
+        acknowledge_all(&mut leader, 2);
         let mut expected: Vec<u64> = terms.to_vec();
         expected.extend([own, own]);
         assert_eq!(leader.status().commit, leader.status().last.index, "the no-op and the command are committed");
@@ -133,7 +133,7 @@ fn committing_an_entry_commits_all_before_it_in_order() {
 }
 
 /// Plays server `from`, which acknowledges every message until no more are sent.
-fn follow(leader: &mut SingleNode, from: u64) {
+fn acknowledge_all(leader: &mut SingleNode, from: u64) {
     for _ in 0..10 {
         for (to, append) in leader.sent_appends() {
             if to == from {
@@ -157,10 +157,10 @@ fn former_leaders_entries_are_applied_in_order() {
         let applied: Vec<u64> = cluster.applied(n).iter().map(|entry| entry.position.term.get()).collect();
         assert_eq!(applied, [1, 2, 3, 3], "n{n}");
     }
-    assert_in_step(&cluster);
+    assert_logs_match(&cluster);
 }
 
-fn assert_in_step(cluster: &Cluster) {
+fn assert_logs_match(cluster: &Cluster) {
     for n in 2..=3 {
         assert_eq!(cluster.applied(n), cluster.applied(1), "n{n}");
     }

@@ -31,7 +31,7 @@ fn follower_commits_only_verified_entries() {
 }
 
 fn answer_to(lone: &mut SingleNode, message: Message) -> AppendEntriesReply {
-    lone.forget();
+    lone.clear_output();
     lone.receive(2, message);
     let answers = lone.sent();
     let [(2, Message::AppendEntriesReply(reply))] = answers.as_slice() else { panic!("{answers:?}") };

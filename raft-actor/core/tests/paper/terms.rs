@@ -86,7 +86,7 @@ fn stale_term_request_is_refused_with_newer_term() {
     let requests = [append(5, at(1, 1), vec![entry(2, 5)], 2), heartbeat(3), request_vote(5, at(9, 4))];
     for message in requests {
         for mut lone in [follower(), candidate(), leader()] {
-            lone.forget();
+            lone.clear_output();
             let before = lone.status();
             lone.receive(2, message.clone());
             let after = lone.status();

@@ -103,7 +103,7 @@ fn configuration(count: u64, rng: &mut ChaCha8Rng) -> Configuration {
 }
 
 /// Returns the first log entry of all founders. New members learn the configuration from the log or from a snapshot.
-fn founding(configuration: Configuration) -> Entry {
+fn first_entry(configuration: Configuration) -> Entry {
     Entry { position: at(1, 1), payload: Payload::Configuration(Box::new(configuration)) }
 }
 
@@ -132,7 +132,7 @@ impl FaultyCluster {
         let mix = FaultMix::draw(&mut rng);
         let spares = rng.random_range(0..=2);
         let mut leases = LeaseSetup::draw(seed);
-        let founding = founding(configuration(count, &mut rng).with_lease_reads(leases.founding()));
+        let founding = first_entry(configuration(count, &mut rng).with_lease_reads(leases.founding()));
         let setup = (1..=count).fold(ClusterSetup::of(count), |setup, n| setup.log(n, vec![founding.clone()]));
         let setup = setup.seed(seed).configuration(Configuration::default()).settings(|settings| {
             settings.election_timeout_ms_min = 100;
@@ -159,7 +159,7 @@ impl FaultyCluster {
         Self { cluster, rng, mix, count, tally, proposed, asked, handing_over, paused, commands: 0, leases }
     }
 
-    fn happens(&mut self, per_mille: u32) -> bool {
+    fn random_chance(&mut self, per_mille: u32) -> bool {
         self.rng.random_range(0..1000) < per_mille
     }
 
@@ -188,12 +188,12 @@ impl FaultyCluster {
             let pause = self.rng.random_range(0..=self.mix.pause_us);
             self.cluster.now = self.cluster.now.after(Duration::from_micros(pause));
             self.wake();
-            self.deadlines();
+            self.handle_deadlines();
             for n in 1..=self.count {
                 self.run_pending_work(n);
             }
-            self.messages();
-            self.clients();
+            self.deliver_messages();
+            self.send_client_requests();
             self.inject_faults();
         }
         self.cluster.trace.push("-- the faults end --".to_owned());
@@ -213,7 +213,7 @@ impl FaultyCluster {
     }
 
     /// Handles the deadlines that have passed. Some are handled late.
-    fn deadlines(&mut self) {
+    fn handle_deadlines(&mut self) {
         for n in 1..=self.count {
             if self.is_awake(n) && self.cluster.member(n).next_deadline() <= self.cluster.now {
                 if self.rng.random_range(0..100) < 80 {
@@ -249,26 +249,26 @@ impl FaultyCluster {
     }
 
     /// Delivers, duplicates, reorders or drops a few messages.
-    fn messages(&mut self) {
+    fn deliver_messages(&mut self) {
         let backlog = self.cluster.network.in_flight.len();
         for _ in 0..1 + backlog / 8 {
             let waiting = self.cluster.network.in_flight.len();
             if waiting == 0 {
                 return;
             }
-            let reorder = self.happens(self.mix.reorder);
+            let reorder = self.random_chance(self.mix.reorder);
             let place = if reorder { self.rng.random_range(0..waiting) } else { 0 };
             self.tally.count("reordered", usize::from(place > 0));
             let Packet { from, to, message } = self.cluster.network.in_flight[place].clone();
             if self.is_up(to.get()) && !self.is_awake(to.get()) {
                 continue;
             }
-            if self.happens(self.mix.duplicate) {
+            if self.random_chance(self.mix.duplicate) {
                 self.tally.count("duplicated", 1);
             } else {
                 self.cluster.network.in_flight.remove(place);
             }
-            if self.happens(self.mix.drop) || !self.is_up(to.get()) {
+            if self.random_chance(self.mix.drop) || !self.is_up(to.get()) {
                 // A lost snapshot message stands for a lost chunk of the snapshot. Its sender notices the loss later.
                 self.tally.count("dropped", 1);
             } else {
@@ -277,24 +277,24 @@ impl FaultyCluster {
         }
     }
 
-    fn clients(&mut self) {
-        if self.happens(self.mix.propose) {
+    fn send_client_requests(&mut self) {
+        if self.random_chance(self.mix.propose) {
             let n = self.leader_or_any();
             self.propose(n);
         }
-        if self.happens(self.mix.read) {
+        if self.random_chance(self.mix.read) {
             let n = self.leader_or_any();
             if self.is_awake(n) {
                 self.read(n);
             }
         }
-        if self.happens(self.mix.transfer) {
+        if self.random_chance(self.mix.transfer) {
             let n = self.leader_or_any();
             if self.is_awake(n) {
                 self.transfer(n);
             }
         }
-        if self.happens(self.mix.change) {
+        if self.random_chance(self.mix.change) {
             let n = self.leader_or_any();
             if self.is_awake(n) {
                 self.change_membership(n);
@@ -352,7 +352,7 @@ impl FaultyCluster {
     }
 
     fn inject_faults(&mut self) {
-        if self.happens(self.mix.partition) {
+        if self.random_chance(self.mix.partition) {
             self.tally.count("partitions", 1);
             let n = self.leader_or_any();
             match self.rng.random_range(0..3) {
@@ -367,35 +367,35 @@ impl FaultyCluster {
                 }
             }
         }
-        if self.happens(self.mix.heal) {
+        if self.random_chance(self.mix.heal) {
             self.cluster.heal();
         }
         let (n, peer) = (self.leader_or_any(), self.any_member());
-        if self.happens(self.mix.unreachable) && self.is_up(n) && n != peer {
-            let is_closed = self.happens(500);
+        if self.random_chance(self.mix.unreachable) && self.is_up(n) && n != peer {
+            let is_closed = self.random_chance(500);
             self.cluster
                 .step(node(n), if is_closed { Input::HungUp(node(peer)) } else { Input::Unreachable(node(peer)) });
         }
-        if self.happens(self.mix.unreachable) && n != peer && self.is_up(n) && self.is_up(peer) {
+        if self.random_chance(self.mix.unreachable) && n != peer && self.is_up(n) && self.is_up(peer) {
             let leader = self.cluster.status(n);
             if leader.role == Role::Leader {
                 let told = Input::Committed { term: leader.term, through: leader.commit };
                 self.cluster.step(node(peer), told);
             }
         }
-        if self.happens(self.mix.pause) && self.is_awake(n) {
+        if self.random_chance(self.mix.pause) && self.is_awake(n) {
             self.tally.count("pauses", 1);
             let pause = Duration::from_millis(self.rng.random_range(20..800));
             self.paused.insert(n, self.cluster.now.after(pause));
         }
-        if self.happens(self.mix.crash) && self.is_up(n) {
+        if self.random_chance(self.mix.crash) && self.is_up(n) {
             self.crash(n);
         }
-        if self.happens(self.mix.crash_in_change) && self.leads_a_change(n) {
+        if self.random_chance(self.mix.crash_in_change) && self.leads_a_change(n) {
             self.tally.count("crashes_in_a_change", 1);
             self.crash(n);
         }
-        if self.happens(self.mix.restart) && !self.is_up(peer) {
+        if self.random_chance(self.mix.restart) && !self.is_up(peer) {
             self.cluster.restart(peer);
         }
     }
@@ -414,7 +414,7 @@ impl FaultyCluster {
         if pending > 0 && self.rng.random_bool(0.5) {
             self.tally.count("torn_writes", 1);
             let (writes, entries) = (self.rng.random_range(0..=pending), self.rng.random_range(0..4));
-            self.cluster.disk(node(n)).tear(writes, entries);
+            self.cluster.disk(node(n)).tear_write(writes, entries);
         }
         self.cluster.crash(n);
         self.asked.retain(|_, member| *member != node(n));

@@ -40,7 +40,7 @@ impl FaultyCluster {
     }
 
     /// Ends the faults and lets the cluster run without requests.
-    pub(crate) fn idle(&mut self) {
+    pub(crate) fn run_without_requests(&mut self) {
         self.end_faults();
         self.cluster.run(TIMEOUT_MS);
         self.check_healthy();

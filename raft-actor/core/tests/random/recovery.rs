@@ -41,7 +41,7 @@ impl FaultyCluster {
             }
         }
         // Snapshots that were being sent during the faults are now treated as lost.
-        (1..=self.count).for_each(|n| self.streams_give_up(n));
+        (1..=self.count).for_each(|n| self.abort_snapshot_sends(n));
     }
 
     /// Makes all servers voters, whatever the membership is now.

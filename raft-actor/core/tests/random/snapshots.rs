@@ -50,7 +50,7 @@ impl FaultyCluster {
                 self.cluster.store_snapshot(id);
             }
         }
-        if self.is_in_between(n) && self.happens(self.mix.crash_in_change) {
+        if self.is_installing_snapshot(n) && self.happens(self.mix.crash_in_change) {
             self.crash(n);
             return;
         }
@@ -59,20 +59,20 @@ impl FaultyCluster {
             self.cluster.step(id, input);
         }
         if self.happens(self.mix.snapshots.give_up) {
-            self.streams_give_up(n);
+            self.abort_snapshot_sends(n);
         }
         self.cluster.report_failure(id);
     }
 
     /// Returns whether a leader's snapshot is stored, but the log is not durably reset to it yet.
-    fn is_in_between(&self, n: u64) -> bool {
+    fn is_installing_snapshot(&self, n: u64) -> bool {
         let member = self.cluster.member(n);
         let covered = member.snapshots.covered();
         covered.index > member.machine.applied() || !member.disk.durable().contains(covered)
     }
 
     /// Makes a member treat all snapshots that it is sending as lost.
-    pub(super) fn streams_give_up(&mut self, n: u64) {
+    pub(super) fn abort_snapshot_sends(&mut self, n: u64) {
         let sending = self.cluster.member(n).sending.clone();
         sending.into_iter().for_each(|peer| self.cluster.snapshot_lost(node(n), peer));
     }

@@ -13,7 +13,7 @@ fn cluster(count: u64) -> Cluster {
     cluster
 }
 
-fn disks(cluster: &Cluster, n: u64) -> Vec<(u64, u64)> {
+fn recorded_disks(cluster: &Cluster, n: u64) -> Vec<(u64, u64)> {
     cluster.status(n).configuration.directories.iter().map(|(id, directory)| (id.get(), directory.0)).collect()
 }
 
@@ -24,19 +24,19 @@ fn voters(cluster: &Cluster, n: u64) -> Vec<NodeId> {
 #[test]
 fn promotion_records_disks_of_all_voters() {
     let mut cluster = cluster(4);
-    assert_eq!(disks(&cluster, 1), [], "the disks of the founders are not recorded");
+    assert_eq!(recorded_disks(&cluster, 1), [], "the disks of the founders are not recorded");
     cluster.change_membership(1, &[1, 2, 3], &[4]);
     cluster.run(300);
     for n in 1..=4 {
-        assert_eq!(disks(&cluster, n), [(1, 10), (2, 20), (3, 30)], "n{n}");
+        assert_eq!(recorded_disks(&cluster, n), [(1, 10), (2, 20), (3, 30)], "n{n}");
     }
     cluster.change_membership(1, &[1, 3, 4], &[2]);
     cluster.run(300);
-    let recorded = disks(&cluster, 4);
+    let recorded = recorded_disks(&cluster, 4);
     assert_eq!(recorded, [(1, 10), (2, 20), (3, 30), (4, 40)], "a voter that becomes a learner keeps its record");
     cluster.change_membership(1, &[1, 3], &[]);
     cluster.run(300);
-    assert_eq!(disks(&cluster, 1), [(1, 10), (3, 30)], "a removed member has no record");
+    assert_eq!(recorded_disks(&cluster, 1), [(1, 10), (3, 30)], "a removed member has no record");
 }
 
 /// n3 voted in a later term and then lost its disk. The old leader n2 knows nothing of that term, and had never heard
@@ -122,13 +122,17 @@ fn readded_server_votes_with_its_new_disk() {
     cluster.wipe(4);
     cluster.restart(4);
     cluster.run(300);
-    assert_eq!(disks(&cluster, 4).last(), Some(&(4, 40)), "the configuration tells n4 that it has another disk");
+    assert_eq!(
+        recorded_disks(&cluster, 4).last(),
+        Some(&(4, 40)),
+        "the configuration tells n4 that it has another disk"
+    );
     assert_eq!(cluster.status(1).peers[&node(4)].matched, LogIndex::ZERO, "the leader ignores its replies");
     cluster.change_membership(1, &[1, 2, 3], &[]);
     cluster.run(2000);
     cluster.change_membership(1, &[1, 2, 3, 4], &[]);
     cluster.run(1000);
-    assert_eq!(disks(&cluster, 4), [(1, 10), (2, 20), (3, 30), (4, 41)]);
+    assert_eq!(recorded_disks(&cluster, 4), [(1, 10), (2, 20), (3, 30), (4, 41)]);
     cluster.crash(3);
     cluster.crash(2);
     cluster.wipe(2);
@@ -169,7 +173,7 @@ fn wiped_joiner_restarts_its_catch_up() {
     cluster.work(node(3));
     cluster.run(500);
     assert_eq!(voters(&cluster, 3), [node(1), node(2), node(3)]);
-    assert_eq!(disks(&cluster, 3), [(1, 10), (2, 20), (3, 31)]);
+    assert_eq!(recorded_disks(&cluster, 3), [(1, 10), (2, 20), (3, 31)]);
     assert_eq!(cluster.log(3).len(), cluster.log(1).len());
 }
 
@@ -190,7 +194,7 @@ fn recorded_disk_rolls_back_with_configuration() {
     cluster.partition(&[1, 4]);
     cluster.settle();
     assert!(cluster.status(4).configuration.is_joint());
-    assert_eq!(disks(&cluster, 4).last(), Some(&(4, 40)));
+    assert_eq!(recorded_disks(&cluster, 4).last(), Some(&(4, 40)));
     let mut oldest_term = cluster.term(1);
     cluster.run(2000);
     cluster.crash(1);
@@ -203,10 +207,10 @@ fn recorded_disk_rolls_back_with_configuration() {
     oldest_term = oldest_term.next();
     assert!(cluster.term(4) >= oldest_term && oldest_term > term(1));
     assert_eq!(voters(&cluster, 4), [1, 2, 3, 4].map(node));
-    assert_eq!(disks(&cluster, 4), [(1, 10), (2, 20), (3, 30), (4, 41)]);
+    assert_eq!(recorded_disks(&cluster, 4), [(1, 10), (2, 20), (3, 30), (4, 41)]);
     cluster.restart(1);
     cluster.run(1000);
-    assert_eq!(disks(&cluster, 1), disks(&cluster, 4));
+    assert_eq!(recorded_disks(&cluster, 1), recorded_disks(&cluster, 4));
 }
 
 /// The configuration that gives n4 a vote must record the disks of all voters. So the leader must have been in contact
@@ -223,7 +227,7 @@ fn promotion_waits_until_all_voter_disks_are_known() {
     assert_eq!(cluster.log(4).len(), cluster.log(1).len());
     cluster.restart(3);
     cluster.run(1000);
-    assert_eq!(disks(&cluster, 4), [(1, 10), (2, 20), (3, 30), (4, 40)]);
+    assert_eq!(recorded_disks(&cluster, 4), [(1, 10), (2, 20), (3, 30), (4, 40)]);
     // Removing a member does not require contact with all voters.
     cluster.change_membership(1, &[1, 2, 4], &[]);
     cluster.run(500);
@@ -251,12 +255,12 @@ fn snapshot_carries_recorded_disks() {
     cluster.heal();
     cluster.run(1000);
     assert!(cluster.status(3).base.index > LogIndex::ZERO);
-    assert_eq!(disks(&cluster, 3), [(1, 10), (2, 20), (3, 30), (4, 40)]);
+    assert_eq!(recorded_disks(&cluster, 3), [(1, 10), (2, 20), (3, 30), (4, 40)]);
     // n3 finds the recorded disks again after a restart, when only the snapshot contains the configuration.
     cluster.crash(3);
     cluster.member_mut(3).directory = Some(DirectoryId(31));
     cluster.restart(3);
-    assert_eq!(disks(&cluster, 3), [(1, 10), (2, 20), (3, 30), (4, 40)]);
+    assert_eq!(recorded_disks(&cluster, 3), [(1, 10), (2, 20), (3, 30), (4, 40)]);
     cluster.crash(1);
     cluster.crash(2);
     cluster.run(5000);

@@ -5,7 +5,7 @@ use raft_actor_core::{AppendOutcome, HardState, Input, Message, ProposalId, Role
 use crate::support::single_node::{append, heartbeat, pre_vote, request_vote, vote};
 use crate::support::{Cluster, ClusterSetup, Packet, SingleNode, at, entry, index, log_of_terms, node, term};
 
-fn matches(lone: &mut SingleNode) -> Vec<u64> {
+fn acked_indexes(lone: &mut SingleNode) -> Vec<u64> {
     let matched = |(_, message): (u64, Message)| {
         let Message::AppendEntriesReply(reply) = message else { return None };
         let AppendOutcome::Matched { durable } = reply.outcome else { return None };
@@ -45,17 +45,17 @@ fn single_server_leads_only_after_durable_vote() {
 fn follower_acks_only_durable_entries() {
     let mut follower = SingleNode::of(3);
     follower.receive(2, heartbeat(1));
-    follower.forget();
+    follower.clear_output();
     follower.member.disk.held = true;
     follower.receive(2, append(1, at(0, 0), vec![entry(1, 1)], 0));
     assert_eq!(follower.status().last, at(1, 1));
-    assert_eq!(matches(&mut follower), [0; 0]);
+    assert_eq!(acked_indexes(&mut follower), [0; 0]);
     // A heartbeat is answered at once, so that a slow disk does not depose the leader. But the reply acknowledges only
     // durable entries.
     follower.receive(2, append(1, at(1, 1), vec![], 0));
-    assert_eq!(matches(&mut follower), [0]);
+    assert_eq!(acked_indexes(&mut follower), [0]);
     follower.persist();
-    assert_eq!(matches(&mut follower), [1]);
+    assert_eq!(acked_indexes(&mut follower), [1]);
 }
 
 /// §5.2, Figure 2: a vote is durable before it is sent to the candidate.
@@ -90,7 +90,7 @@ fn pre_vote_does_not_clear_the_vote() {
     let mut voter = SingleNode::of(3);
     voter.receive(2, request_vote(1, at(0, 0)));
     voter.receive(3, pre_vote(2, at(0, 0)));
-    voter.forget();
+    voter.clear_output();
     voter.receive(3, request_vote(1, at(0, 0)));
     assert_eq!(voter.sent(), [(3, vote(1, false))]);
     voter.member.crash();
@@ -104,7 +104,7 @@ fn pre_vote_does_not_clear_the_vote() {
 fn stale_persisted_skips_overwritten_entries() {
     let mut follower = SingleNode::of(3);
     follower.receive(2, heartbeat(1));
-    follower.forget();
+    follower.clear_output();
     follower.member.disk.held = true;
     follower.receive(2, append(1, at(0, 0), vec![entry(1, 1), entry(2, 1), entry(3, 1)], 0));
     follower.receive(3, append(2, at(1, 1), vec![entry(2, 2), entry(3, 2)], 0));
@@ -112,10 +112,10 @@ fn stale_persisted_skips_overwritten_entries() {
     let first = follower.member.disk.sync(1).expect("the first append");
     follower.input(Input::Persisted(first));
     assert_eq!(follower.status().durable, index(1), "entries 2 and 3 were replaced by those of another term");
-    assert_eq!(matches(&mut follower), [0; 0]);
+    assert_eq!(acked_indexes(&mut follower), [0; 0]);
     follower.persist();
     assert_eq!(follower.status().durable, index(3));
-    assert_eq!(matches(&mut follower), [3]);
+    assert_eq!(acked_indexes(&mut follower), [3]);
 }
 
 /// Entries are replaced and then written again, while all these writes wait for the disk. They are durable only when

@@ -65,7 +65,7 @@ fn follower_remembers_how_long_its_leader_was_silent() {
 fn request_vote_is_ignored_while_leader_is_live() {
     let mut follower = SingleNode::of(3);
     follower.receive(2, append(1, at(0, 0), vec![], 0));
-    follower.forget();
+    follower.clear_output();
     follower.receive(3, request_vote(9, at(9, 8)));
     assert_eq!(follower.sent(), []);
     assert_eq!(follower.status().term, term(1));

@@ -15,17 +15,17 @@ fn led_by_1(lease_reads: Option<LeaseReads>) -> Cluster {
 }
 
 /// Ends the process of `n`. The other members notice the broken connections.
-fn end(cluster: &mut Cluster, n: u64) {
+fn end_process(cluster: &mut Cluster, n: u64) {
     cluster.crash(n);
-    (1..=3).filter(|other| *other != n).for_each(|other| hang_up(cluster, other, n));
+    (1..=3).filter(|other| *other != n).for_each(|other| close_connection(cluster, other, n));
 }
 
-fn hang_up(cluster: &mut Cluster, n: u64, by: u64) {
+fn close_connection(cluster: &mut Cluster, n: u64, by: u64) {
     cluster.input(node(n), Input::HungUp(node(by)));
     cluster.settle();
 }
 
-fn leads(cluster: &Cluster, n: u64) -> bool {
+fn is_leader(cluster: &Cluster, n: u64) -> bool {
     cluster.leaders().contains(&n)
 }
 
@@ -33,9 +33,9 @@ fn leads(cluster: &Cluster, n: u64) -> bool {
 #[test]
 fn closed_connection_speeds_up_leader_failover() {
     let mut cluster = led_by_1(None);
-    end(&mut cluster, 1);
+    end_process(&mut cluster, 1);
     cluster.run(10);
-    assert!(leads(&cluster, 2) || leads(&cluster, 3), "{:?}", cluster.leaders());
+    assert!(is_leader(&cluster, 2) || is_leader(&cluster, 3), "{:?}", cluster.leaders());
 }
 
 /// The first candidate wins before the next one would begin, so votes are not split although all followers notice the
@@ -51,13 +51,13 @@ fn followers_that_lose_their_leader_campaign_in_turns() {
         }
         cluster.run(30);
         cluster.delivered.clear();
-        end(&mut cluster, dead);
+        end_process(&mut cluster, dead);
         cluster.run(20);
         let asked =
             cluster.delivered.iter().filter(|Packet { message, .. }| matches!(message, Message::RequestVote(_)));
         let candidates: std::collections::BTreeSet<_> = asked.map(|packet| packet.from).collect();
         assert_eq!(candidates.len(), 1, "after {dead}: {candidates:?}");
-        assert!(leads(&cluster, candidates.first().expect("one").get()));
+        assert!(is_leader(&cluster, candidates.first().expect("one").get()));
     }
 }
 
@@ -67,7 +67,7 @@ fn one_disconnected_follower_does_not_disrupt() {
     let mut cluster = led_by_1(None);
     let term = cluster.raft(1).term();
     for _ in 0..20 {
-        hang_up(&mut cluster, 2, 1);
+        close_connection(&mut cluster, 2, 1);
         cluster.run(40);
     }
     assert_eq!((cluster.leaders(), cluster.raft(1).term()), (vec![1], term));
@@ -78,8 +78,8 @@ fn one_disconnected_follower_does_not_disrupt() {
 fn follower_exit_starts_no_election() {
     let mut cluster = led_by_1(None);
     cluster.delivered.clear();
-    hang_up(&mut cluster, 2, 3);
-    hang_up(&mut cluster, 3, 2);
+    close_connection(&mut cluster, 2, 3);
+    close_connection(&mut cluster, 3, 2);
     cluster.run(90);
     assert!(!cluster.delivered.iter().any(|Packet { message, .. }| matches!(message, Message::PreVote(_))));
 }
@@ -91,13 +91,13 @@ fn lease_promise_outlives_the_connection() {
     let lease_reads = LeaseReads { election_timeout_ms_min: 100, drift_percent_max: 10 };
     let mut cluster = led_by_1(Some(lease_reads));
     let heard = cluster.now;
-    end(&mut cluster, 1);
+    end_process(&mut cluster, 1);
     while cluster.now < heard.after(lease_reads.promise() - Duration::from_millis(15)) {
-        assert!(!leads(&cluster, 2) && !leads(&cluster, 3), "elected after {:?}", cluster.now.since(heard));
+        assert!(!is_leader(&cluster, 2) && !is_leader(&cluster, 3), "elected after {:?}", cluster.now.since(heard));
         cluster.run(1);
     }
     cluster.run(1000);
-    assert!(leads(&cluster, 2) || leads(&cluster, 3), "{:?}", cluster.leaders());
+    assert!(is_leader(&cluster, 2) || is_leader(&cluster, 3), "{:?}", cluster.leaders());
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn member_with_a_lower_priority_still_waits_longer() {
     cluster.member_mut(3).settings.election_priority = 1;
     cluster.restart(3);
     cluster.run(30);
-    end(&mut cluster, 1);
+    end_process(&mut cluster, 1);
     cluster.run(10);
-    assert!(leads(&cluster, 2), "{:?}", cluster.leaders());
+    assert!(is_leader(&cluster, 2), "{:?}", cluster.leaders());
 }

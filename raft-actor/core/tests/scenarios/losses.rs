@@ -10,7 +10,7 @@ use crate::support::single_node::{append, matched, pre_vote, pre_vote_reply};
 use crate::support::{Cluster, ClusterSetup, SingleNode, at, entry, index, log_of_terms};
 
 /// Returns three servers with some entries under leader n1, and a copy of n3's disk from before the last entries.
-fn with_copy() -> (Cluster, DiskImage) {
+fn cluster_and_old_disk() -> (Cluster, DiskImage) {
     let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, "a");
     cluster.run(300);
@@ -31,7 +31,7 @@ fn restore_old_disk(cluster: &mut Cluster, copy: &DiskImage) {
 
 #[test]
 fn follower_with_stale_disk_copy_regains_entries() {
-    let (mut cluster, copy) = with_copy();
+    let (mut cluster, copy) = cluster_and_old_disk();
     restore_old_disk(&mut cluster, &copy);
     cluster.run(1_000);
     assert_eq!(cluster.log(3), cluster.log(1));
@@ -46,7 +46,7 @@ fn follower_with_stale_disk_copy_regains_entries() {
 #[test]
 fn truncated_follower_regains_all_entries() {
     for left in 0..5 {
-        let (mut cluster, _) = with_copy();
+        let (mut cluster, _) = cluster_and_old_disk();
         let mut cut = cluster.member(3).disk.durable().clone();
         cut.entries.truncate(left);
         restore_old_disk(&mut cluster, &cut);
@@ -60,7 +60,7 @@ fn truncated_follower_regains_all_entries() {
 /// towards no majority.
 #[test]
 fn follower_aware_of_loss_is_marked_and_abstains() {
-    let (mut cluster, copy) = with_copy();
+    let (mut cluster, copy) = cluster_and_old_disk();
     cluster.crash(2);
     cluster.propose(1, "e");
     cluster.run(300);
@@ -84,7 +84,7 @@ fn follower_aware_of_loss_is_marked_and_abstains() {
 #[test]
 fn follower_in_repair_votes_only_for_complete_logs() {
     for (old_leader_is_back, successor) in [(true, 1), (false, 2)] {
-        let (mut cluster, copy) = with_copy();
+        let (mut cluster, copy) = cluster_and_old_disk();
         restore_old_disk(&mut cluster, &copy);
         cluster.member_mut(1).streams_held = true;
         cluster.run(500);
@@ -103,7 +103,7 @@ fn follower_in_repair_votes_only_for_complete_logs() {
 
 #[test]
 fn repeated_losses_under_one_leader_are_repaired() {
-    let (mut cluster, copy) = with_copy();
+    let (mut cluster, copy) = cluster_and_old_disk();
     for command in ["e", "f", "g"] {
         restore_old_disk(&mut cluster, &copy);
         cluster.run(1_000);
@@ -117,7 +117,7 @@ fn repeated_losses_under_one_leader_are_repaired() {
 
 #[test]
 fn leader_reports_lost_entries_per_follower() {
-    let (mut cluster, copy) = with_copy();
+    let (mut cluster, copy) = cluster_and_old_disk();
     let acknowledged = cluster.status(3).last.index;
     restore_old_disk(&mut cluster, &copy);
     cluster.run(1_000);
@@ -128,7 +128,7 @@ fn leader_reports_lost_entries_per_follower() {
 /// The copy of the disk was made during an earlier repair, so it already marks the log as damaged.
 #[test]
 fn loss_beyond_leaders_knowledge_is_repaired() {
-    let (mut cluster, _) = with_copy();
+    let (mut cluster, _) = cluster_and_old_disk();
     cluster.crash(3);
     cluster.damage(3, 1);
     let marked = cluster.member(3).disk.durable().clone();
@@ -165,7 +165,7 @@ fn follower_that_lost_purged_entries_gets_a_snapshot() {
 
 /// Returns a follower with one entry, after the leader told it that it had acknowledged three. Also returns the
 /// messages that the follower sent.
-fn told(damage: u64) -> (SingleNode, Vec<(u64, Message)>) {
+fn follower_told_of_loss(damage: u64) -> (SingleNode, Vec<(u64, Message)>) {
     let mut lone = SingleNode::with(&ClusterSetup::of(3).log(1, log_of_terms(&[1])));
     lone.receive(2, with_repair_target(append(1, at(1, 1), vec![], 0), damage, 3));
     let sent = lone.sent();
@@ -174,11 +174,11 @@ fn told(damage: u64) -> (SingleNode, Vec<(u64, Message)>) {
 
 #[test]
 fn damage_mark_is_durable_before_reply() {
-    let (mut lone, sent) = told(7);
+    let (mut lone, sent) = follower_told_of_loss(7);
     assert!(matches!(sent.as_slice(), [(2, Message::AppendEntriesReply(reply))] if reply.damage == Some(DamageId(7))));
     assert_eq!(lone.member.disk.durable().hard_state.damage, Some(DamageId(7)));
     lone.deadline();
-    lone.forget();
+    lone.clear_output();
     lone.receive(3, pre_vote(9, at(2, 1)));
     assert_eq!(lone.sent(), [(3, pre_vote_reply(1, false))], "the follower may have acknowledged entry 3");
     lone.receive(3, pre_vote(9, at(3, 1)));
@@ -225,7 +225,7 @@ fn late_refusal_is_not_taken_for_lost_entries() {
 #[test]
 fn older_build_follower_regains_its_entries() {
     let (mut lone, term, _) = leader_with_caught_up_follower();
-    lone.forget();
+    lone.clear_output();
     lone.deadline();
     let mut holds = 1;
     for _ in 0..10 {

@@ -22,7 +22,7 @@ fn cluster(count: u64) -> Cluster {
 }
 
 /// Returns the voters that a server counts, and the old voters while the configuration is joint.
-fn counted(cluster: &Cluster, n: u64) -> (Vec<NodeId>, Vec<NodeId>) {
+fn voter_sets(cluster: &Cluster, n: u64) -> (Vec<NodeId>, Vec<NodeId>) {
     let configuration = cluster.status(n).configuration;
     (configuration.voters.into_iter().collect(), configuration.voters_outgoing.into_iter().collect())
 }
@@ -30,7 +30,7 @@ fn counted(cluster: &Cluster, n: u64) -> (Vec<NodeId>, Vec<NodeId>) {
 fn assert_settled(cluster: &Cluster, on: &[u64], voters: &[u64]) {
     for n in on {
         assert!(cluster.status(*n).configuration.is_settled(), "n{n}");
-        assert_eq!(counted(cluster, *n).0, ids(voters), "n{n}");
+        assert_eq!(voter_sets(cluster, *n).0, ids(voters), "n{n}");
         assert!(cluster.configured_at(*n) <= cluster.status(*n).commit, "n{n}");
     }
 }
@@ -67,7 +67,7 @@ fn cluster_grows_and_shrinks_while_it_serves() {
 fn membership_change_waits_for_current_term_entry() {
     let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
     let change = |leader: &mut SingleNode| {
-        leader.forget();
+        leader.clear_output();
         let id = raft_actor_core::ProposalId(7);
         let membership = crate::support::membership(&[1, 2], &[]);
         leader.input(raft_actor_core::Input::ChangeMembership { id, membership });
@@ -114,7 +114,7 @@ fn configuration_takes_effect_when_appended() {
     cluster.crash(5);
     cluster.change_membership(1, &[1, 4, 5], &[]);
     cluster.settle();
-    assert_eq!(counted(&cluster, 1), (ids(&[1, 4, 5]), ids(&[1, 2, 3])));
+    assert_eq!(voter_sets(&cluster, 1), (ids(&[1, 4, 5]), ids(&[1, 2, 3])));
     let before = cluster.status(1).commit;
     cluster.propose(1, "x");
     let read = cluster.read(1);
@@ -141,7 +141,7 @@ fn new_majority_alone_decides_nothing_while_joint() {
     cluster.change_membership(1, &[1, 4, 5], &[]);
     cluster.propose(1, "lost");
     cluster.run(5000);
-    assert_eq!(counted(&cluster, 4), (ids(&[1, 4, 5]), ids(&[1, 2, 3])));
+    assert_eq!(voter_sets(&cluster, 4), (ids(&[1, 4, 5]), ids(&[1, 2, 3])));
     for n in [1, 4, 5] {
         assert_ne!(cluster.role(n), Role::Leader);
         assert_eq!(cluster.status(n).commit, before);
@@ -168,7 +168,7 @@ fn truncated_configuration_rolls_back_across_restart() {
     cluster.run(2000);
     for round in 0..2 {
         for n in 1..=4 {
-            assert_eq!(counted(&cluster, n), (ids(&[1, 2, 3]), vec![]), "n{n}, round {round}");
+            assert_eq!(voter_sets(&cluster, n), (ids(&[1, 2, 3]), vec![]), "n{n}, round {round}");
         }
         assert_eq!(cluster.role(4), Role::Learner);
         cluster.crash(4);
@@ -188,7 +188,11 @@ fn removed_server_does_not_disrupt_cluster() {
     assert_settled(&cluster, &[1, 2], &[1, 2]);
     cluster.heal();
     cluster.run(30_000);
-    assert_eq!(counted(&cluster, 3).0, ids(&[1, 2, 3]), "n3 does not know of its removal, and is no longer notified");
+    assert_eq!(
+        voter_sets(&cluster, 3).0,
+        ids(&[1, 2, 3]),
+        "n3 does not know of its removal, and is no longer notified"
+    );
     assert!(cluster.trace.iter().any(|line| line.contains("n3@1 follower => candidate")), "n3 campaigned");
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, term(1)));
     assert_eq!((cluster.role(2), cluster.term(2)), (Role::Follower, term(1)));
@@ -229,10 +233,10 @@ fn removal_notice_is_repeated_until_acked() {
     cluster.change_membership(1, &[1, 2], &[]);
     cluster.deliver_round();
     cluster.deliver_round();
-    assert_eq!(counted(&cluster, 1), (ids(&[1, 2]), vec![]));
+    assert_eq!(voter_sets(&cluster, 1), (ids(&[1, 2]), vec![]));
     cluster.network.cut(node(1), node(3));
     cluster.run(500);
-    assert_eq!(counted(&cluster, 3), (ids(&[1, 2]), ids(&[1, 2, 3])), "all notices were lost");
+    assert_eq!(voter_sets(&cluster, 3), (ids(&[1, 2]), ids(&[1, 2, 3])), "all notices were lost");
     cluster.heal();
     for _ in 0..20 {
         cluster.read(1);
@@ -258,7 +262,7 @@ fn removed_member_being_notified_does_not_count() {
     cluster.partition(&[2]);
     let read = cluster.read(1);
     cluster.run(500);
-    assert_eq!((counted(&cluster, 1), counted(&cluster, 3).0), ((ids(&[1, 2]), vec![]), ids(&[1, 2])));
+    assert_eq!((voter_sets(&cluster, 1), voter_sets(&cluster, 3).0), ((ids(&[1, 2]), vec![]), ids(&[1, 2])));
     assert_eq!(cluster.role(1), Role::Leader);
     assert!(cluster.status(1).commit < cluster.configured_at(1), "n3 holds the configuration, but does not count");
     assert_eq!(cluster.reads.get(&read), None);
@@ -279,7 +283,7 @@ fn next_leader_notifies_removed_members() {
     cluster.deliver(1, 2);
     cluster.network.take_all(|_| true);
     cluster.crash(1);
-    assert_eq!(counted(&cluster, 2), (ids(&[1, 2, 3]), vec![]));
+    assert_eq!(voter_sets(&cluster, 2), (ids(&[1, 2, 3]), vec![]));
     cluster.elect(2);
     cluster.run(500);
     assert_settled(&cluster, &[2, 3, 4, 5], &[1, 2, 3]);
@@ -313,8 +317,8 @@ fn server_campaigns_until_its_removal_commits() {
     cluster.network.take_all(|_| true);
     cluster.crash(1);
     cluster.restart(1);
-    assert_eq!(counted(&cluster, 1), (ids(&[2, 3]), vec![]), "only n1 has the last configuration");
-    assert_eq!(counted(&cluster, 3), (ids(&[2, 3]), ids(&[1, 2, 3])));
+    assert_eq!(voter_sets(&cluster, 1), (ids(&[2, 3]), vec![]), "only n1 has the last configuration");
+    assert_eq!(voter_sets(&cluster, 3), (ids(&[2, 3]), ids(&[1, 2, 3])));
     cluster.network.cut(node(3), node(1));
     cluster.deadline(1);
     cluster.settle();
@@ -339,7 +343,7 @@ fn removed_leader_leads_until_removal_commits() {
     cluster.change_membership(1, &[2, 3], &[]);
     cluster.deliver_round();
     cluster.deliver_round();
-    assert_eq!(counted(&cluster, 1), (ids(&[2, 3]), vec![]));
+    assert_eq!(voter_sets(&cluster, 1), (ids(&[2, 3]), vec![]));
     cluster.network.cut(node(1), node(3));
     cluster.propose(1, "x");
     cluster.run(500);
@@ -389,7 +393,7 @@ fn unaware_promoted_learner_votes() {
     cluster.change_membership(1, &[1, 2, 4], &[]);
     cluster.network.take_all(|packet| packet.to == node(4));
     cluster.deliver_round();
-    assert_eq!((cluster.role(4), counted(&cluster, 2).0), (Role::Learner, ids(&[1, 2, 4])));
+    assert_eq!((cluster.role(4), voter_sets(&cluster, 2).0), (Role::Learner, ids(&[1, 2, 4])));
     cluster.network.take_all(|_| true);
     cluster.crash(1);
     cluster.elect(2);
@@ -434,7 +438,7 @@ fn silent_server_blocks_only_its_own_promotion() {
     cluster.crash(5);
     cluster.change_membership(1, &[1, 4, 5], &[]);
     cluster.run(10_000);
-    assert_eq!(counted(&cluster, 1), (ids(&[1, 2, 3]), vec![]), "servers without entries get no vote");
+    assert_eq!(voter_sets(&cluster, 1), (ids(&[1, 2, 3]), vec![]), "servers without entries get no vote");
     cluster.propose(1, "x");
     cluster.run(100);
     assert_eq!(cluster.status(1).commit, cluster.status(1).last.index, "the cluster still commits commands");

@@ -42,7 +42,7 @@ fn is_answered(cluster: &Cluster, read: ReadId) -> bool {
     matches!(cluster.reads.get(&read), Some(ReadOutcome::Ready(_)))
 }
 
-fn silent(cluster: &mut Cluster, n: u64, host: u64) {
+fn report_host_silent(cluster: &mut Cluster, n: u64, host: u64) {
     cluster.input(node(n), Input::HostSilent(node(host)));
     cluster.settle();
 }
@@ -116,8 +116,8 @@ fn quiescent_follower_campaigns_on_silent_host() {
     let mut cluster = quiescent_cluster();
     cluster.run(3000);
     cluster.partition(&[1]);
-    silent(&mut cluster, 2, 1);
-    silent(&mut cluster, 3, 1);
+    report_host_silent(&mut cluster, 2, 1);
+    report_host_silent(&mut cluster, 3, 1);
     cluster.run(300);
     assert!(cluster.leaders().iter().any(|leader| *leader != 1), "{:?}", cluster.leaders());
 }
@@ -128,7 +128,7 @@ fn isolated_quiescent_leader_steps_down() {
     cluster.partition(&[1]);
     cluster.run(3000);
     assert_eq!(cluster.leaders(), [1], "the leader has not noticed yet");
-    silent(&mut cluster, 1, 2);
+    report_host_silent(&mut cluster, 1, 2);
     cluster.run(250);
     assert_eq!(cluster.leader(), None, "check-quorum (dissertation 6.2)");
 }
@@ -195,8 +195,8 @@ fn leaderless_follower_does_not_stay_quiescent() {
 #[test]
 fn false_host_alarm_costs_at_most_an_election() {
     let mut cluster = quiescent_cluster();
-    silent(&mut cluster, 2, 1);
-    silent(&mut cluster, 3, 1);
+    report_host_silent(&mut cluster, 2, 1);
+    report_host_silent(&mut cluster, 3, 1);
     cluster.run(1000);
     assert_eq!(cluster.leaders().len(), 1);
     assert!(all_are_quiescent(&cluster));
@@ -234,7 +234,7 @@ fn host_silence_does_not_reset_leader_contact() {
     cluster.run(90);
     assert!(cluster.raft(2).is_quiescent());
     let heard = cluster.now;
-    silent(&mut cluster, 2, 1);
+    report_host_silent(&mut cluster, 2, 1);
     cluster.receive(2, 3, pre_vote(9, at(8, 8)));
     let is_refusal = |message: &Message| matches!(message, Message::PreVoteReply(reply) if !reply.granted);
     let refused = cluster.network.in_flight.iter().any(|packet| packet.from == node(2) && is_refusal(&packet.message));
@@ -282,8 +282,8 @@ fn no_election_during_quiescent_leaders_lease() {
         cluster.partition(&[1]);
         let mut has_answered = false;
         for _ in 0..500 {
-            silent(&mut cluster, 2, 1);
-            silent(&mut cluster, 3, 1);
+            report_host_silent(&mut cluster, 2, 1);
+            report_host_silent(&mut cluster, 3, 1);
             let is_replaced = cluster.leaders().iter().any(|leader| *leader != 1);
             let is_answered = cluster.leaders().contains(&1) && reads_by_lease(&mut cluster);
             assert!(!(is_replaced && is_answered), "{seed}");
@@ -310,7 +310,7 @@ fn follower_waits_full_timeout_after_leader_contact() {
             cluster.run(1);
         }
         let heard = cluster.now;
-        silent(&mut cluster, 2, 1);
+        report_host_silent(&mut cluster, 2, 1);
         assert!(cluster.raft(2).next_deadline() >= heard.after(Duration::from_millis(99)), "{seed}");
     }
 }

@@ -73,10 +73,10 @@ fn damaged_member_does_not_campaign_with_longest_log() {
 fn damaged_member_grants_neither_vote_nor_pre_vote() {
     let mut lone = damaged_node(&[1, 1], 1);
     lone.deadline();
-    lone.forget();
+    lone.clear_output();
     lone.receive(2, pre_vote(9, at(50, 8)));
     assert_eq!(lone.sent(), [(2, pre_vote_reply(1, false))]);
-    lone.forget();
+    lone.clear_output();
     lone.receive(2, request_vote(9, at(50, 8)));
     assert!(matches!(lone.sent().as_slice(), [(2, Message::RequestVoteReply(reply))] if !reply.granted));
 }
@@ -188,7 +188,7 @@ fn damaged_node(terms: &[u64], through: u64) -> SingleNode {
 }
 
 /// Returns a heartbeat that tells a damaged member through which index it must hold the leader's log to be repaired.
-fn target(of: u64, damage: u64, through: u64) -> Message {
+fn repair_heartbeat(of: u64, damage: u64, through: u64) -> Message {
     with_repair_target(append(of, at(0, 0), vec![], 0), damage, through)
 }
 
@@ -205,7 +205,7 @@ fn is_repaired(lone: &SingleNode) -> bool {
 #[test]
 fn repair_target_needs_log_equal_to_leaders() {
     let mut lone = damaged_node(&[1, 1], 1);
-    lone.receive(2, target(1, 1, 2));
+    lone.receive(2, repair_heartbeat(1, 1, 2));
     assert!(!is_repaired(&lone), "one entry is missing");
     lone.receive(2, append(1, at(1, 1), vec![entry(2, 1)], 0));
     assert!(is_repaired(&lone));
@@ -215,19 +215,19 @@ fn repair_target_needs_log_equal_to_leaders() {
 fn repair_target_of_earlier_damage_is_ignored() {
     let mut lone = damaged_node(&[1, 1], 1);
     lone.receive(2, append(1, at(0, 0), vec![entry(1, 1)], 0));
-    lone.receive(2, target(1, 7, 1));
+    lone.receive(2, repair_heartbeat(1, 7, 1));
     assert!(!is_repaired(&lone), "the target is for another damage");
-    lone.receive(2, target(1, 1, 1));
+    lone.receive(2, repair_heartbeat(1, 1, 1));
     assert!(is_repaired(&lone));
 }
 
 #[test]
 fn repair_target_ignores_other_leaders_entries() {
     let mut lone = damaged_node(&[1, 1], 1);
-    lone.receive(2, target(1, 1, 2));
+    lone.receive(2, repair_heartbeat(1, 1, 2));
     lone.receive(3, append(2, at(1, 1), vec![entry(2, 2)], 0));
     assert!(!is_repaired(&lone), "n3 has not named a target of its own");
-    lone.receive(3, target(2, 1, 2));
+    lone.receive(3, repair_heartbeat(2, 1, 2));
     assert!(is_repaired(&lone));
 }
 
@@ -236,7 +236,7 @@ fn repair_target_ignores_other_leaders_entries() {
 #[test]
 fn repair_target_ignores_unverified_entries() {
     let mut lone = damaged_node(&[1, 1, 1], 2);
-    lone.receive(2, target(2, 1, 2));
+    lone.receive(2, repair_heartbeat(2, 1, 2));
     assert!(!is_repaired(&lone), "the member holds two entries, but the second differs from the leader's");
     lone.receive(2, append(2, at(1, 1), vec![entry(2, 2)], 0));
     assert!(is_repaired(&lone));
@@ -247,8 +247,8 @@ fn repair_target_ignores_unverified_entries() {
 #[test]
 fn damage_mark_outlasts_write_of_last_entries() {
     let mut lone = damaged_node(&[1, 1], 1);
-    lone.receive(2, target(1, 1, 2));
-    lone.forget();
+    lone.receive(2, repair_heartbeat(1, 1, 2));
+    lone.clear_output();
     lone.member.disk.held = true;
     lone.receive(2, append(1, at(1, 1), vec![entry(2, 1)], 0));
     let unmarks =
@@ -269,14 +269,14 @@ impl LeaderOfThree {
 
     /// Sends a heartbeat and returns its number.
     fn heartbeat(&mut self) -> Round {
-        self.0.forget();
+        self.0.clear_output();
         self.0.deadline();
         let to_n2 = self.0.sent_appends().into_iter().rfind(|(to, _)| *to == 2);
         to_n2.expect("a heartbeat is due").1.round
     }
 
     /// Delivers n2's reply to the heartbeat with this number.
-    fn hears(&mut self, round: Round, durable: u64, damage: Option<u64>) {
+    fn receive_ack(&mut self, round: Round, durable: u64, damage: Option<u64>) {
         let (term, outcome) = (self.0.status().term, AppendOutcome::Matched { durable: index(durable) });
         let reply = AppendEntriesReply { term, round, outcome, damage: damage.map(DamageId) };
         self.0.receive(2, Message::AppendEntriesReply(reply));
@@ -291,12 +291,12 @@ impl LeaderOfThree {
 fn damaged_members_entries_count_only_after_repair() {
     let mut leader = LeaderOfThree::new();
     let round = leader.heartbeat();
-    leader.hears(round, 0, Some(1));
+    leader.receive_ack(round, 0, Some(1));
     let round = leader.heartbeat();
-    leader.hears(round, 1, Some(1));
+    leader.receive_ack(round, 1, Some(1));
     assert_eq!(leader.commit(), LogIndex::ZERO, "the entry is on two of three servers, but one of them is damaged");
     let round = leader.heartbeat();
-    leader.hears(round, 1, None);
+    leader.receive_ack(round, 1, None);
     assert_eq!(leader.commit(), index(1));
 }
 
@@ -306,13 +306,13 @@ fn damaged_members_entries_count_only_after_repair() {
 fn late_reply_starts_no_second_repair() {
     let mut leader = LeaderOfThree::new();
     let round = leader.heartbeat();
-    leader.hears(round, 0, Some(1));
+    leader.receive_ack(round, 0, Some(1));
     let (during, end) = (leader.heartbeat(), leader.heartbeat());
-    leader.hears(end, 1, None);
-    leader.hears(during, 0, Some(1));
+    leader.receive_ack(end, 1, None);
+    leader.receive_ack(during, 0, Some(1));
     assert_eq!(leader.0.status().peers[&2.into()].matched, index(1));
     let later = leader.heartbeat();
-    leader.hears(later, 0, Some(1));
+    leader.receive_ack(later, 0, Some(1));
     assert_eq!(leader.0.status().peers[&2.into()].matched, LogIndex::ZERO, "the later reply reports a new damage");
 }
 
@@ -321,7 +321,7 @@ fn reply_from_before_damage_completes_no_repair() {
     let mut leader = LeaderOfThree::new();
     let before = leader.heartbeat();
     let after = leader.heartbeat();
-    leader.hears(after, 0, Some(1));
-    leader.hears(before, 1, None);
+    leader.receive_ack(after, 0, Some(1));
+    leader.receive_ack(before, 1, None);
     assert_eq!(leader.commit(), LogIndex::ZERO, "the acknowledged entries were lost after that reply");
 }

@@ -12,7 +12,7 @@ use crate::support::{Cluster, ClusterSetup, Packet, SingleNode, at, entry, index
 fn late_duplicate_does_not_truncate_committed_entries() {
     let mut follower = SingleNode::of(3);
     follower.receive(2, append(1, at(0, 0), log_of_terms(&[1, 1, 1]), 3));
-    follower.forget();
+    follower.clear_output();
     for late in
         [append(1, at(0, 0), log_of_terms(&[1]), 0), append(1, at(1, 1), vec![], 0), append(1, at(0, 0), vec![], 0)]
     {
@@ -28,7 +28,7 @@ fn late_duplicate_does_not_truncate_committed_entries() {
 fn contradicting_committed_entries_changes_nothing() {
     let mut follower = SingleNode::of(3);
     follower.receive(2, append(1, at(0, 0), log_of_terms(&[1, 1, 1]), 3));
-    follower.forget();
+    follower.clear_output();
     follower.receive(3, append(2, at(1, 1), vec![entry(2, 2)], 3));
     assert_eq!(follower.log(), [at(1, 1), at(2, 1), at(3, 1)]);
     assert_eq!(follower.log_writes(), []);

@@ -64,13 +64,13 @@ pub(crate) fn run(name: &str, story: &str) -> String {
         if words.is_empty() || line.starts_with('#') {
             continue;
         }
-        if stage.prepare(&words) {
+        if stage.run_setup_command(&words) {
             continue;
         }
         let (is_quiet, words) = words.strip_prefix(&["quietly"]).map_or((false, &words[..]), |words| (true, words));
         stage.cluster().label = format!("story {name}, command `{line}`");
         let begin = stage.cluster().trace.len();
-        stage.act(words);
+        stage.run_command(words);
         if is_quiet {
             continue;
         }
@@ -114,7 +114,7 @@ fn log_entry(index: u64, word: &str) -> Entry {
     Entry { position: at(index, term), payload: Payload::Configuration(Box::new(configuration)) }
 }
 
-fn change(settings: &mut Settings, word: &str) {
+fn change_setting(settings: &mut Settings, word: &str) {
     let (name, value) = word.split_once('=').unwrap_or_else(|| panic!("`{word}` is not a setting"));
     let value: u64 = value.parse().unwrap_or_else(|_| panic!("`{word}`: not a number"));
     match name {
@@ -133,7 +133,7 @@ fn change(settings: &mut Settings, word: &str) {
 }
 
 /// Returns a filter for the messages on a link such as `n1 -> *`.
-fn link(words: &[&str]) -> impl Fn(&Packet) -> bool {
+fn link_filter(words: &[&str]) -> impl Fn(&Packet) -> bool {
     let side = |word: &str| if word == "*" { None } else { Some(node(id(word))) };
     let (from, to) = match words {
         [] => (None, None),
@@ -150,13 +150,13 @@ impl StoryRunner {
     }
 
     /// Runs a command that describes the cluster before it starts. Returns `false` for any other command.
-    fn prepare(&mut self, words: &[&str]) -> bool {
+    fn run_setup_command(&mut self, words: &[&str]) -> bool {
         let setup = self.setup.clone();
         let setup = || setup.expect("a story begins with `cluster`");
         let setup = match words {
             ["cluster", count] => ClusterSetup::of(count.parse().expect("a number of servers")),
             ["settings", changes @ ..] => {
-                setup().settings(|settings| changes.iter().for_each(|word| change(settings, word)))
+                setup().settings(|settings| changes.iter().for_each(|word| change_setting(settings, word)))
             }
             ["log", n, entries @ ..] => {
                 let entries = (1..).zip(entries).map(|(index, word)| log_entry(index, word)).collect();
@@ -174,7 +174,7 @@ impl StoryRunner {
         true
     }
 
-    fn act(&mut self, words: &[&str]) {
+    fn run_command(&mut self, words: &[&str]) {
         match words {
             ["deadline", n] => self.cluster().deadline(id(n)),
             ["tick", time] => self.cluster().advance_time(millis(time), false),
@@ -184,7 +184,7 @@ impl StoryRunner {
             ["deliver", link @ ..] => self.deliver(link),
             ["drop", link @ ..] => self.drop(link),
             ["delay", link @ ..] => self.delay(link),
-            ["copy", link @ ..] => self.copy(link),
+            ["copy", link @ ..] => self.duplicate_messages(link),
             ["release"] => {
                 let packets = std::mem::take(&mut self.kept_back);
                 self.cluster().network.in_flight.extend(packets);
@@ -227,8 +227,8 @@ impl StoryRunner {
                 self.cluster().input(node(id(n)), Input::SuffrageGranted);
             }
             ["show"] => self.show(),
-            ["configurations"] => self.configurations(),
-            _ => self.surroundings(words),
+            ["configurations"] => self.show_configurations(),
+            _ => self.run_environment_command(words),
         }
     }
 
@@ -246,7 +246,7 @@ impl StoryRunner {
         self.cluster().input(node(n), Input::ChangeMembership { id: proposal, membership });
     }
 
-    fn surroundings(&mut self, words: &[&str]) {
+    fn run_environment_command(&mut self, words: &[&str]) {
         match words {
             ["hold-disk", n] => self.cluster().member_mut(id(n)).disk.held = true,
             ["free-disk", n] => {
@@ -295,7 +295,7 @@ impl StoryRunner {
     }
 
     fn deliver(&mut self, words: &[&str]) {
-        let packets = self.cluster().network.take_all(link(words));
+        let packets = self.cluster().network.take_all(link_filter(words));
         assert!(!packets.is_empty(), "there is nothing to deliver");
         for packet in packets {
             self.cluster().deliver_packet(packet);
@@ -303,7 +303,7 @@ impl StoryRunner {
     }
 
     fn drop(&mut self, words: &[&str]) {
-        let packets = self.cluster().network.take_all(link(words));
+        let packets = self.cluster().network.take_all(link_filter(words));
         assert!(!packets.is_empty(), "there is nothing to drop");
         for Packet { from, to, message } in packets {
             if let Message::InstallSnapshot(_) = message {
@@ -315,13 +315,13 @@ impl StoryRunner {
     }
 
     fn delay(&mut self, words: &[&str]) {
-        let packets = self.cluster().network.take_all(link(words));
+        let packets = self.cluster().network.take_all(link_filter(words));
         assert!(!packets.is_empty(), "there is nothing to delay");
         self.kept_back.extend(packets);
     }
 
-    fn copy(&mut self, words: &[&str]) {
-        let wanted = link(words);
+    fn duplicate_messages(&mut self, words: &[&str]) {
+        let wanted = link_filter(words);
         let copies: Vec<Packet> =
             self.cluster().network.in_flight.iter().filter(|packet| wanted(packet)).cloned().collect();
         assert!(!copies.is_empty(), "there is nothing to copy");
@@ -333,7 +333,7 @@ impl StoryRunner {
         self.cluster().partition(&group);
     }
 
-    fn configurations(&mut self) {
+    fn show_configurations(&mut self) {
         let cluster = self.cluster();
         let up = cluster.ids_up();
         let lines: Vec<String> = up.iter().map(|id| configuration_line(&cluster.status(id.get()))).collect();

@@ -82,7 +82,7 @@ impl Checker {
     }
 
     /// Checks a member that starts from its disk.
-    pub fn started(&mut self, member: &Member) -> Verdict {
+    pub fn check_start(&mut self, member: &Member) -> Verdict {
         let status = member.status();
         let durable = member.durable();
         ensure!(status.role != Role::Leader, "n{} starts as a leader (§5.2)", status.id);
@@ -97,7 +97,7 @@ impl Checker {
     }
 
     /// Records that a member crashed.
-    pub fn crashed(&mut self, id: NodeId) {
+    pub fn record_crash(&mut self, id: NodeId) {
         self.running.remove(&id);
         self.forget_transfers(id);
     }
@@ -108,12 +108,12 @@ impl Checker {
     }
 
     /// Returns the state of a running member after its last step.
-    pub fn before(&self, id: NodeId) -> Moment {
+    pub fn last_state(&self, id: NodeId) -> Moment {
         Moment::from(&self.running[&id])
     }
 
     /// Checks one step of a member.
-    pub fn stepped(&mut self, members: &Members, after: &Status, effects: &[Effect]) -> Verdict {
+    pub fn check_step(&mut self, members: &Members, after: &Status, effects: &[Effect]) -> Verdict {
         let before = self.running.insert(after.id, after.clone()).ok_or("a crashed member took a step")?;
         let by_lease = self.leases.take();
         self.check_progress(&members[&after.id], &before, after)?;
@@ -340,7 +340,7 @@ impl Checker {
         let (id, term) = (after.id, after.term);
         let first = *self.leaders.entry(term).or_insert(id);
         ensure!(first == id, "n{first} and n{id} both lead term {term}");
-        self.check_leads_on(members, after)?;
+        self.check_leader_configuration(members, after)?;
         if before.role == Role::Leader && before.term == term {
             return Ok(());
         }
@@ -383,7 +383,8 @@ impl Checker {
         for set in configuration.voter_sets() {
             // A copy on a damaged disk does not count, even if the entry was recovered.
             let is_whole = |m: &Member| m.disk.durable().hard_state.damage.is_none();
-            let counts = |m: &Member| (is_whole(m) && m.durable().contains(newest)) || m.disk.counts(newest);
+            let counts =
+                |m: &Member| (is_whole(m) && m.durable().contains(newest)) || m.disk.counts_for_majority(newest);
             let holders: BTreeSet<_> = set.iter().filter(|id| members.get(id).is_some_and(counts)).collect();
             let majority = holders.len() * 2 > set.len();
             ensure!(majority, "n{} commits {newest}, durable only on {holders:?} of {set:?}", after.id);

@@ -170,8 +170,8 @@ impl Cluster {
         }) {
             member.snapshots.adopting = Some(self.checker.snapshot(snapshot));
         }
-        let before = self.checker.before(id);
-        let verdict = self.checker.stepped(&self.members, &after, &effects);
+        let before = self.checker.last_state(id);
+        let verdict = self.checker.check_step(&self.members, &after, &effects);
         self.record(&before, &Moment::from(&after), &effects);
         self.assert_ok(verdict);
         for effect in effects {
@@ -411,7 +411,7 @@ impl Cluster {
     /// Crashes a member. It loses all state that is not durable, and the messages that it was about to send.
     pub fn crash(&mut self, n: u64) {
         self.member_mut(n).crash();
-        self.checker.crashed(node(n));
+        self.checker.record_crash(node(n));
         // The crashed member's connections break, so snapshots that are being sent to it are lost.
         for id in self.ids() {
             self.snapshot_lost(id, node(n));
@@ -454,7 +454,7 @@ impl Cluster {
         let now = self.now;
         let reset = self.members.get_mut(&id).expect("a member of this cluster").start(now);
         self.trace.extend(reset.map(|to| format!("n{id} resets its log to {to} before it starts")));
-        let verdict = self.checker.started(&self.members[&id]);
+        let verdict = self.checker.check_start(&self.members[&id]);
         self.assert_ok(verdict);
     }
 

@@ -138,7 +138,7 @@ impl Disk {
     /// Returns whether an entry on this disk counts towards a majority. It does if it is durable. On a damaged disk it
     /// does only if it was durable before the damage, of which the leader may not have heard yet. Entries that a
     /// damaged log has recovered do not count.
-    pub fn counts(&self, position: LogPosition) -> bool {
+    pub fn counts_for_majority(&self, position: LogPosition) -> bool {
         match (&self.before_damage, self.durable.hard_state.damage) {
             (Some(before), Some(_)) => before.contains(position),
             (None, Some(_)) => false,
@@ -184,7 +184,7 @@ impl Disk {
     /// Leaves the disk as after a crash during a write: `count` complete writes are durable but unconfirmed. The next
     /// write is durable only in part: its term and vote, and at most `entries` of its entries. The caller must then
     /// crash the member.
-    pub fn tear(&mut self, count: usize, entries: usize) {
+    pub fn tear_write(&mut self, count: usize, entries: usize) {
         self.sync(count);
         let Some(PendingWrite { seq, hard_state, log }) = self.pending.pop_front() else { return };
         let cut = |all: Entries| all.iter().take(entries).collect::<Entries>();

@@ -84,7 +84,7 @@ impl Machine {
             MachineTask::Apply(through) => TaskResult::Applied(self.apply(through, disk)),
             MachineTask::Freeze => TaskResult::Frozen(Snapshot::of(&self.applied, first)),
             MachineTask::Load(snapshot) => {
-                self.become_of(&snapshot);
+                self.restore_from(&snapshot);
                 TaskResult::Loaded(*snapshot)
             }
         })
@@ -103,7 +103,7 @@ impl Machine {
         entries
     }
 
-    fn become_of(&mut self, snapshot: &Snapshot) {
+    fn restore_from(&mut self, snapshot: &Snapshot) {
         let position = snapshot.meta.position;
         assert!(position.index > self.applied(), "a machine at {} must not go back to {position}", self.applied());
         self.applied = snapshot.entries.to_vec();
@@ -112,7 +112,7 @@ impl Machine {
     /// Loads the newest snapshot when the member starts, unless the state machine's own state is as new.
     pub fn start(&mut self, newest: Option<&Snapshot>) {
         if let Some(snapshot) = newest.filter(|snapshot| snapshot.meta.position.index > self.applied()) {
-            self.become_of(snapshot);
+            self.restore_from(snapshot);
         }
     }
 

@@ -47,7 +47,7 @@ impl SingleNode {
             lone.receive(voter, vote(own.get(), true));
         }
         assert_eq!(lone.status().role, Role::Leader);
-        lone.forget();
+        lone.clear_output();
         lone
     }
 
@@ -151,7 +151,7 @@ impl SingleNode {
     }
 
     /// Drops the collected messages and effects.
-    pub fn forget(&mut self) {
+    pub fn clear_output(&mut self) {
         self.sent.clear();
         self.effects.clear();
     }

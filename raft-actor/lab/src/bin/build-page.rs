@@ -20,8 +20,8 @@ use sha2::{Digest, Sha256};
 const RESULT: &str = "raft.html";
 
 fn main() -> ExitCode {
-    let written = compressed_lab(&folder()).and_then(|lab| build(&folder(), &lab)).and_then(|page| {
-        fs::write(folder().join(RESULT), &page)?;
+    let written = compressed_lab(&page_directory()).and_then(|lab| build(&page_directory(), &lab)).and_then(|page| {
+        fs::write(page_directory().join(RESULT), &page)?;
         Ok(page.len())
     });
     match written {
@@ -37,7 +37,7 @@ fn main() -> ExitCode {
 }
 
 /// Returns the directory with the sources of the page.
-fn folder() -> PathBuf {
+fn page_directory() -> PathBuf {
     let package =
         env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")), PathBuf::from);
     package.join("../page")
@@ -46,7 +46,7 @@ fn folder() -> PathBuf {
 /// Returns the WebAssembly simulation `lab.wasm`, compressed with `gzip` and encoded in base64.
 fn compressed_lab(folder: &Path) -> io::Result<String> {
     let output = Command::new("gzip").args(["-9nc", "lab.wasm"]).current_dir(folder).stderr(Stdio::inherit()).output();
-    let output = output.map_err(|error| named(&error, "gzip"))?;
+    let output = output.map_err(|error| error_with_file_name(&error, "gzip"))?;
     if output.status.success() { Ok(base64(&output.stdout)) } else { Err(io::Error::other("gzip has failed")) }
 }
 
@@ -56,12 +56,12 @@ fn build(folder: &Path, lab: &str) -> io::Result<String> {
     let (index, style) = take_styles(folder)?;
     let mut script = String::new();
     add_module(folder, "app.js", &mut BTreeSet::new(), &mut script)?;
-    let lab_bytes = fs::read(folder.join("lab.wasm")).map_err(|error| named(&error, "lab.wasm"))?;
-    let lab_hash = hash(&lab_bytes);
+    let lab_bytes = fs::read(folder.join("lab.wasm")).map_err(|error| error_with_file_name(&error, "lab.wasm"))?;
+    let lab_hash = csp_hash(&lab_bytes);
     let policy = format!(
         "default-src 'none'; script-src 'sha256-{}' 'wasm-unsafe-eval'; style-src 'sha256-{}'; img-src data:; connect-src http: https:; base-uri 'none'",
-        hash(&script),
-        hash(&style),
+        csp_hash(&script),
+        csp_hash(&style),
     );
     let mut page = index;
     for (from, to) in [
@@ -115,7 +115,7 @@ fn add_module(folder: &Path, name: &str, done: &mut BTreeSet<String>, script: &m
                     io::Error::other(format!("{name}: write imports as `import {{ a }} from \"./b.js\";`"))
                 })?;
             add_module(folder, from, done, script)?;
-            body.push_str(&format!("const {} = {};\n", names.replace(" as ", ": "), variable(from)));
+            body.push_str(&format!("const {} = {};\n", names.replace(" as ", ": "), module_variable(from)));
         } else if let Some(declaration) = line.strip_prefix("export ") {
             let words = declaration.split([' ', '(', '=']).filter(|word| !word.is_empty());
             exports.extend(
@@ -136,7 +136,7 @@ fn add_module(folder: &Path, name: &str, done: &mut BTreeSet<String>, script: &m
     } else {
         script.push_str(&format!(
             "const {} = (() => {{\n{body}return {{ {} }};\n}})();\n",
-            variable(name),
+            module_variable(name),
             exports.join(", ")
         ));
     }
@@ -144,12 +144,12 @@ fn add_module(folder: &Path, name: &str, done: &mut BTreeSet<String>, script: &m
 }
 
 /// Returns the name of a module in the combined script: `ring_js` for `ring.js`.
-fn variable(module: &str) -> String {
+fn module_variable(module: &str) -> String {
     module.replace(['.', '-', '/'], "_")
 }
 
 fn read(folder: &Path, name: &str) -> io::Result<String> {
-    let text = fs::read_to_string(folder.join(name)).map_err(|error| named(&error, name))?;
+    let text = fs::read_to_string(folder.join(name)).map_err(|error| error_with_file_name(&error, name))?;
     // These strings would make the browser end an inline script or style sheet in the wrong place.
     if name != "index.html" && (text.contains("</script") || text.contains("</style") || text.contains("<!--")) {
         return Err(io::Error::other(format!("{name} contains the end of a script, or a comment of HTML")));
@@ -157,7 +157,7 @@ fn read(folder: &Path, name: &str) -> io::Result<String> {
     Ok(text.replace("\r\n", "\n"))
 }
 
-fn named(error: &io::Error, name: &str) -> io::Error {
+fn error_with_file_name(error: &io::Error, name: &str) -> io::Error {
     io::Error::new(error.kind(), format!("{name}: {error}"))
 }
 
@@ -166,7 +166,7 @@ fn base64(bytes: &[u8]) -> String {
 }
 
 /// Returns the hash that stands for `content` in a content security policy.
-fn hash(content: impl AsRef<[u8]>) -> String {
+fn csp_hash(content: impl AsRef<[u8]>) -> String {
     base64(&Sha256::digest(content))
 }
 
@@ -176,10 +176,10 @@ mod tests {
 
     #[test]
     fn committed_page_matches_its_sources() {
-        let committed = fs::read_to_string(folder().join(RESULT)).expect("it is committed");
+        let committed = fs::read_to_string(page_directory().join(RESULT)).expect("it is committed");
         let (_, lab) = committed.rsplit_once("\">").expect("the lab is the last thing that stands in it");
         let (lab, _) = lab.split_once("</script>").expect("and ends");
-        let page = build(&folder(), lab).expect("it can be built");
+        let page = build(&page_directory(), lab).expect("it can be built");
         assert!(committed == page, "raft.html is stale: run `cargo run -p raft-lab --bin build-page`");
         assert!(page.len() <= 600_000, "the page has {} bytes; 600 000 are the most", page.len());
     }

@@ -28,21 +28,21 @@ impl StateBeforeStep {
             commit: raft.commit(),
             durable: raft.durable(),
             applied: raft.applied(),
-            configured: configured(raft),
-            losses: losses(raft),
+            configured: configuration_position(raft),
+            losses: loss_count(raft),
             ignored: *raft.ignored(),
         }
     }
 
     /// Returns why the core ignored the message of this step, if it did.
-    pub(crate) fn ignored(&self, raft: &Raft) -> Option<&'static str> {
+    pub(crate) fn ignore_reason(&self, raft: &Raft) -> Option<&'static str> {
         let mut counts = raft.ignored().iter().zip(self.ignored.iter());
         counts.find(|((_, now), (_, before))| now > before).map(|((reason, _), _)| reason.name())
     }
 
     /// Returns events for the changes of the core's state that none of its effects reports, such as a higher durable
     /// index.
-    pub(crate) fn changes(&self, raft: &Raft) -> Vec<EventKind> {
+    pub(crate) fn state_change_events(&self, raft: &Raft) -> Vec<EventKind> {
         let mut changes = Vec::new();
         if raft.durable() > self.durable {
             changes.push(EventKind::Durable { index: raft.durable() });
@@ -53,7 +53,7 @@ impl StateBeforeStep {
         if raft.applied() != self.applied {
             changes.push(EventKind::Applied { index: raft.applied() });
         }
-        let (at, committed) = configured(raft);
+        let (at, committed) = configuration_position(raft);
         if (at, committed) != self.configured {
             changes.push(configuration(raft.log().configuration(), at.index, committed));
         }
@@ -65,12 +65,12 @@ impl StateBeforeStep {
     }
 }
 
-fn configured(raft: &Raft) -> (LogPosition, bool) {
+fn configuration_position(raft: &Raft) -> (LogPosition, bool) {
     let at = raft.log().configured_at();
     (at, raft.commit() >= at.index)
 }
 
-fn losses(raft: &Raft) -> u64 {
+fn loss_count(raft: &Raft) -> u64 {
     raft.latest_loss().map_or(0, |loss| loss.number)
 }
 
@@ -80,7 +80,7 @@ fn configuration(configuration: &Configuration, index: LogIndex, committed: bool
 }
 
 /// Returns the event for an input. Whether a message was ignored is known only after the step.
-pub(crate) fn of_input(to: NodeId, input: &Input, message_id: u64) -> Option<EventKind> {
+pub(crate) fn input_event(to: NodeId, input: &Input, message_id: u64) -> Option<EventKind> {
     match input {
         Input::Received { from, message } => {
             Some(EventKind::MessageReceived { from: *from, to, message: message.into(), message_id, ignored: None })
@@ -108,7 +108,7 @@ pub(crate) fn of_input(to: NodeId, input: &Input, message_id: u64) -> Option<Eve
 }
 
 /// Returns the events that describe a write of the vote or the log to disk.
-pub(crate) fn of_write(hard_state: Option<HardState>, log: Option<&LogWrite>) -> Vec<EventKind> {
+pub(crate) fn write_events(hard_state: Option<HardState>, log: Option<&LogWrite>) -> Vec<EventKind> {
     let vote = hard_state.and_then(|hard_state| hard_state.vote);
     let mut events: Vec<EventKind> = vote.into_iter().map(|candidate| EventKind::Voted { candidate }).collect();
     let entries = match log {
@@ -134,6 +134,6 @@ pub(crate) fn of_write(hard_state: Option<HardState>, log: Option<&LogWrite>) ->
 }
 
 /// Returns the event for a change of the role.
-pub(crate) fn of_role(before: Role, role: Role, leader_id: Option<NodeId>) -> EventKind {
+pub(crate) fn role_event(before: Role, role: Role, leader_id: Option<NodeId>) -> EventKind {
     EventKind::RoleChanged { from: notation::role(before), role: notation::role(role), leader_id }
 }

@@ -18,7 +18,7 @@ pub(super) const SCENES: &[Scene] = &[
                 let (index, configuration) = core.log().configuration_entry();
                 core.commit() >= index && configuration.is_settled() && configuration.voters.len() == 5
             };
-            world.all_up().all(is_settled)
+            world.running_cores().all(is_settled)
         },
         ..PLAIN
     },
@@ -30,18 +30,18 @@ pub(super) const SCENES: &[Scene] = &[
         before: &[
             Step { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
             Step {
-                when: |world| world.leads(1) && world.have_all_committed(1),
+                when: |world| world.is_leader(1) && world.have_all_committed(1),
                 act: |_| vec![Action::Stop { server: 3 }, Action::Clients { count: 2, every_us: 50_000 }],
             },
             Step {
-                when: |world| world.up(1).is_some_and(|core| core.log().base().index.get() > 4),
+                when: |world| world.running_core(1).is_some_and(|core| core.log().base().index.get() > 4),
                 act: |_| vec![Action::Clients { count: 0, every_us: 50_000 }],
             },
         ],
         then: &[Step { when: |_| true, act: |_| vec![Action::Resume { server: 3 }] }],
         promise: |world| {
-            let last = world.up(1).map(|core| core.log().last());
-            let installed = world.up(3).filter(|core| core.snapshot().is_some());
+            let last = world.running_core(1).map(|core| core.log().last());
+            let installed = world.running_core(3).filter(|core| core.snapshot().is_some());
             installed.is_some_and(|core| Some(core.log().last()) == last && core.commit() == core.log().last().index)
         },
         ..PLAIN

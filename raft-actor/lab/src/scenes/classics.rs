@@ -10,7 +10,7 @@ pub(super) const SCENES: &[Scene] = &[
         before: &[
             Step { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
             Step {
-                when: |world| world.leads(1) && world.have_all_committed(1),
+                when: |world| world.is_leader(1) && world.have_all_committed(1),
                 act: |_| {
                     let stops = (3..=5).map(|server| Action::Stop { server });
                     stops.chain(["1", "2", "3"].map(|value| write("x", value, Some(1)))).collect()
@@ -41,7 +41,7 @@ pub(super) const SCENES: &[Scene] = &[
                 act: |_| vec![Action::TimeOut { server: 3 }],
             },
             Step {
-                when: |world| world.leads(1) && (3..=5).any(|server| world.leads(server)),
+                when: |world| world.is_leader(1) && (3..=5).any(|server| world.is_leader(server)),
                 act: |world| {
                     let successor = world.leader().map(|leader| leader.get());
                     vec![write("colour", "red", Some(1)), write("colour", "green", successor)]
@@ -49,7 +49,7 @@ pub(super) const SCENES: &[Scene] = &[
             },
         ],
         promise: |world| {
-            let committed = |server| world.up(server).map_or(0, |core| core.commit().get());
+            let committed = |server| world.running_core(server).map_or(0, |core| core.commit().get());
             (3..=5).all(|server| committed(server) >= 3) && committed(1) == 1
         },
         ..PLAIN
@@ -62,7 +62,7 @@ pub(super) const SCENES: &[Scene] = &[
             Step { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
             Step { when: |world| world.follow_one_leader(), act: |_| vec![] },
         ],
-        promise: |world| !world.leads(1) && !world.leads(5) && world.have_all_committed(4),
+        promise: |world| !world.is_leader(1) && !world.is_leader(5) && world.have_all_committed(4),
         ..PLAIN
     },
 ];

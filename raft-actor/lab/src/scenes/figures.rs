@@ -20,9 +20,9 @@ pub(super) const SCENES: &[Scene] = &[
         ],
         before: &[
             Step { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
-            Step { when: |world| world.leads(1), act: |_| vec![] },
+            Step { when: |world| world.is_leader(1), act: |_| vec![] },
         ],
-        promise: |world| world.leads(1) && world.have_all_committed(11),
+        promise: |world| world.is_leader(1) && world.have_all_committed(11),
         ..PLAIN
     },
     // Parts (c) and (d) of Figure 8. In addition, S1 has appended an empty entry of its own term, as leaders do (§8).
@@ -37,10 +37,10 @@ pub(super) const SCENES: &[Scene] = &[
                 when: |world| {
                     // S1 leads term 4 and knows that entry 2, which is of term 2, is on three of five servers.
                     let matched = |server| {
-                        let mut peers = world.up(1).into_iter().flat_map(|core| core.peers());
+                        let mut peers = world.running_core(1).into_iter().flat_map(|core| core.peers());
                         peers.find(|(id, _)| id.get() == server).map_or(0, |(_, peer)| peer.matched.get())
                     };
-                    world.leads(1) && matched(2) >= 2 && matched(3) == 2
+                    world.is_leader(1) && matched(2) >= 2 && matched(3) == 2
                 },
                 act: |_| vec![],
             },
@@ -61,11 +61,11 @@ pub(super) const SCENES: &[Scene] = &[
             },
             // S5 has learned of term 4 from the others, and can now campaign in term 5.
             Step {
-                when: |world| world.up(5).is_some_and(|core| core.term().get() == 4),
+                when: |world| world.running_core(5).is_some_and(|core| core.term().get() == 4),
                 act: |_| vec![Action::TimeOut { server: 5 }],
             },
         ],
-        promise: |world| world.leads(5) && world.term_in_log(3, 2) == Some(3) && world.have_all_committed(3),
+        promise: |world| world.is_leader(5) && world.term_in_log(3, 2) == Some(3) && world.have_all_committed(3),
         ..PLAIN
     },
 ];

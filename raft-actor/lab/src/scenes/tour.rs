@@ -55,7 +55,7 @@ pub(super) const SCENES: &[Scene] = &[
             },
             Step {
                 when: |world| {
-                    let votes = |server| world.up(server).filter(|core| !core.is_asking_for_pre_votes());
+                    let votes = |server| world.running_core(server).filter(|core| !core.is_asking_for_pre_votes());
                     [1, 5].into_iter().all(|server| votes(server).is_some_and(|core| core.votes_granted().count() == 2))
                 },
                 act: |_| {
@@ -64,7 +64,7 @@ pub(super) const SCENES: &[Scene] = &[
                 },
             },
         ],
-        promise: |world| world.follow_one_leader() && world.all_up().all(|core| core.term().get() >= 2),
+        promise: |world| world.follow_one_leader() && world.running_cores().all(|core| core.term().get() >= 2),
         ..PLAIN
     },
     Scene {
@@ -79,12 +79,12 @@ pub(super) const SCENES: &[Scene] = &[
                 },
             },
             Step {
-                when: |world| (3..=5).any(|server| world.leads(server)),
+                when: |world| (3..=5).any(|server| world.is_leader(server)),
                 act: |world| vec![write("colour", "green", world.leader().map(|leader| leader.get()))],
             },
         ],
         promise: |world| {
-            let committed = |server| world.up(server).map_or(0, |core| core.commit().get());
+            let committed = |server| world.running_core(server).map_or(0, |core| core.commit().get());
             (3..=5).all(|server| committed(server) >= 3) && committed(1) == 1 && committed(2) == 1
         },
         ..PLAIN

@@ -13,19 +13,19 @@ fn read(path: &str) -> String {
 }
 
 /// Returns the names between backticks.
-fn quoted(text: &str) -> BTreeSet<String> {
+fn backticked_names(text: &str) -> BTreeSet<String> {
     text.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
 /// Returns the names in the first column of all tables, each with the names between backticks in the rest of its row.
-fn tables(text: &str) -> BTreeMap<String, BTreeSet<String>> {
+fn table_row_names(text: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut rows: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for line in text.lines() {
         let Some((_, row)) = line.split_once("| `") else { continue };
         let row = format!("`{row}");
         let (names, rest) = row.split_once(" | ").unwrap_or((&row, ""));
-        for name in quoted(names) {
-            rows.entry(name).or_default().extend(quoted(rest));
+        for name in backticked_names(names) {
+            rows.entry(name).or_default().extend(backticked_names(rest));
         }
     }
     rows
@@ -33,8 +33,8 @@ fn tables(text: &str) -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn lab_events_match_production_names_and_fields() {
-    let mut known = tables(&read("../../docs/reference/EVENTS.md"));
-    for (name, fields) in tables(&read("src/events.rs")) {
+    let mut known = table_row_names(&read("../../docs/reference/EVENTS.md"));
+    for (name, fields) in table_row_names(&read("src/events.rs")) {
         known.entry(name).or_default().extend(fields);
     }
     let always = ["event", "node", "group", "term", "at_us"];
@@ -65,7 +65,7 @@ fn lab_events_match_production_names_and_fields() {
 #[test]
 fn lab_page_lists_requests_actions_and_settings() {
     let page = read("../../docs/internals/LAB.md");
-    let actions = quoted(&page);
+    let actions = backticked_names(&page);
     for line in read("src/actions.rs").lines().filter(|line| line.contains(" = \"") && line.contains("\" {")) {
         let name = line.split('"').nth(1).expect("a name");
         assert!(actions.contains(name), "docs/internals/LAB.md does not name the action {name}");

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::support::JsonLab;
 
-fn names() -> Vec<String> {
+fn scene_names() -> Vec<String> {
     let mut scenes = JsonLab::with(1, 1).ask(&json!({"do": "scenes"}));
     let Value::Array(scenes) = scenes["scenes"].take() else { panic!("no scenes") };
     scenes.iter().map(|scene| scene["name"].as_str().expect("a name").to_owned()).collect()
@@ -13,7 +13,7 @@ fn names() -> Vec<String> {
 #[test]
 fn every_scene_reaches_its_outcome() {
     let mut broken = Vec::new();
-    for name in names() {
+    for name in scene_names() {
         for seed in 0..25 {
             let mut lab = JsonLab::with(seed, 5);
             let answer = lab.ask(&json!({"do": "act", "action": {"act": "scene", "name": name}}));
@@ -41,7 +41,7 @@ fn scenes_match_their_titles() {
     let terms = |lab: &mut JsonLab| -> Vec<Vec<u64>> {
         let terms =
             |log: &Value| log.as_array().expect("a log").iter().filter_map(|entry| entry["term"].as_u64()).collect();
-        lab.each("log").iter().map(terms).collect()
+        lab.field_of_servers("log").iter().map(terms).collect()
     };
     let mut figure_7 = at("figure_7", "begins_us");
     assert_eq!(terms(&mut figure_7)[5], [1, 1, 1, 4, 4, 4, 4], "follower (e)");
@@ -51,7 +51,11 @@ fn scenes_match_their_titles() {
 
     let mut figure_8 = at("figure_8", "begins_us");
     assert_eq!(terms(&mut figure_8)[..3], [vec![1, 2, 4], vec![1, 2, 4], vec![1, 2]]);
-    assert_eq!(figure_8.each("commit_index")[..3], [0, 0, 0], "entry 2 is on a majority, and not committed");
+    assert_eq!(
+        figure_8.field_of_servers("commit_index")[..3],
+        [0, 0, 0],
+        "entry 2 is on a majority, and not committed"
+    );
     let mut figure_8 = at("figure_8", "ends_us");
     assert_eq!(terms(&mut figure_8)[2][1], 3, "it was overwritten");
 
@@ -67,5 +71,5 @@ fn user_action_cancels_scene_script() {
     lab.act(json!({"act": "request"}));
     lab.pass_ms(2_000);
     assert_eq!(lab.leaders(), [1], "nobody stops the leader");
-    assert_eq!(lab.refuse(json!({"act": "scene", "name": "opera"})), "There is no scene \"opera\".");
+    assert_eq!(lab.act_expecting_error(json!({"act": "scene", "name": "opera"})), "There is no scene \"opera\".");
 }

@@ -10,7 +10,7 @@ const STARTED_US: u64 = 500_000;
 
 /// Opens a page with these servers. Its script can use `view()`, `leader()`, `server(id)` and `follower`, which is the
 /// id of a follower.
-fn started() -> Option<Tab> {
+fn open_page() -> Option<Tab> {
     let mut tab = Tab::open("")?;
     let _: bool = tab.get(&format!(
         "raft.player.load({STARTED}, {STARTED_US}); window.view = () => raft.player.view; \
@@ -34,7 +34,7 @@ fn assert_soon(tab: &mut Tab, expression: &str) {
 
 #[test]
 fn server_buttons_match_their_labels() {
-    let Some(mut tab) = started() else { return };
+    let Some(mut tab) = open_page() else { return };
     tab.click("[data-node='1'] .disc");
     let steps = [
         // S1 is not the leader, so the client gets an error.
@@ -63,7 +63,7 @@ fn server_buttons_match_their_labels() {
 
 #[test]
 fn toolbar_panels_match_their_labels() {
-    let Some(mut tab) = started() else { return };
+    let Some(mut tab) = open_page() else { return };
     // The panel of the clients: write a value.
     tab.click("[popovertarget=clients]");
     let _: bool = tab.get("document.querySelector('#clients input').value = 'colour', document.querySelectorAll('#clients input')[1].value = 'red', true");
@@ -105,7 +105,7 @@ fn toolbar_panels_match_their_labels() {
 
 #[test]
 fn mouse_drawn_partition_stops_minority_commits() {
-    let Some(mut tab) = started() else { return };
+    let Some(mut tab) = open_page() else { return };
     // Draw a line that separates the leader and one of its neighbours from the other three servers.
     let (from, to): ((f64, f64), (f64, f64)) = tab.get(
         "(() => { const ids = [leader().node_id, leader().node_id % 5 + 1]; window.few = ids; \
@@ -144,7 +144,7 @@ fn mouse_drawn_partition_stops_minority_commits() {
 
 #[test]
 fn keyboard_shortcuts_match_raftscope() {
-    let Some(mut tab) = started() else { return };
+    let Some(mut tab) = open_page() else { return };
     let steps = [
         ("c", "view().clients.some((client) => client.waiting)"),
         ("l", "view().scene.name === 'log_replication'"),
@@ -166,7 +166,7 @@ fn keyboard_shortcuts_match_raftscope() {
 
 #[test]
 fn shared_link_opens_same_run() {
-    let Some(mut tab) = started() else { return };
+    let Some(mut tab) = open_page() else { return };
     let _: bool = tab.get("Boolean(raft.player.act({act: 'stop', server: leader().node_id}))");
     tab.seek(900_000);
     tab.click("[popovertarget=share]");

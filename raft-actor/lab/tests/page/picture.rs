@@ -14,7 +14,7 @@ const READ_PICTURE_JS: &str = r#"[...document.querySelectorAll("[data-node]")].m
 }))"#;
 
 /// Returns the id, role, term and log of each server from the simulation's state, in the form that `READ_PICTURE_JS` returns.
-fn reported(view: &Value) -> Value {
+fn server_statuses(view: &Value) -> Value {
     let server = |server: &Value| {
         let commit = server["commit_index"].as_u64();
         let entry = |entry: &Value| json!([entry["index"], entry["term"], entry["index"].as_u64() <= commit]);
@@ -47,7 +47,7 @@ fn picture_matches_server_status() {
         // Compare the picture with the native simulation after each of the next events.
         for _ in 0..5 {
             let view = call(&mut native, &json!({ "do": "view" }));
-            assert_eq!(tab.get::<Value>(READ_PICTURE_JS), reported(&view), "at {} us", view["now_us"]);
+            assert_eq!(tab.get::<Value>(READ_PICTURE_JS), server_statuses(&view), "at {} us", view["now_us"]);
             let messages = "[...document.querySelectorAll('[data-message]')].map((message) => Number(message.dataset.message)).sort((a, b) => a - b)";
             let mut flying: Vec<u64> = view["messages"]
                 .as_array()

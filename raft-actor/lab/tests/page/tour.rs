@@ -127,7 +127,7 @@ const WORDS: &str = "const { servers, messages, links, clients, now_us } = raft.
 const TEXT_FITS_JS: &str =
     "(({ scrollHeight, clientHeight }) => scrollHeight <= clientHeight + 1)(document.querySelector('#tour .told'))";
 
-fn holds(tab: &mut Tab, claim: &str) -> bool {
+fn claim_holds(tab: &mut Tab, claim: &str) -> bool {
     tab.get(&format!("(() => {{ {WORDS} return Boolean({claim}); }})()"))
 }
 
@@ -152,7 +152,7 @@ fn each_tour_step_matches_its_text() {
             let place = format!("step {} of {chapter}: {text}", step + 1);
             let hash: String = tab.get("location.hash");
             assert!(hash.starts_with(&format!("#tour={chapter}")), "{hash} is not {place}");
-            assert!(holds(&mut tab, claim), "{place}\n{claim}\n{}", tab.call(&json!({ "do": "view" })));
+            assert!(claim_holds(&mut tab, claim), "{place}\n{claim}\n{}", tab.call(&json!({ "do": "view" })));
             let unseen: Vec<String> = tab.get(
                 "[...document.querySelectorAll('#tour mark')].filter((mark) => !document.querySelector(`:is(${mark.dataset.means})[data-marked]`)) \
                  .map((mark) => mark.textContent)",
@@ -313,10 +313,10 @@ fn tour_can_be_interrupted_and_resumed() {
     assert_eq!(tab.call(&json!({ "do": "view" })), before);
     tab.forbid_motion();
     tab.click("#tour-next");
-    assert!(holds(&mut tab, "servers.every((one) => one.data.x === '1')"));
+    assert!(claim_holds(&mut tab, "servers.every((one) => one.data.x === '1')"));
     // The button still has the focus, so the Enter key presses it again.
     tab.press("Enter");
-    assert!(holds(&mut tab, "servers.every((one) => one.data.y === '6')"));
+    assert!(claim_holds(&mut tab, "servers.every((one) => one.data.y === '6')"));
     // If the address names no chapter, the page shows a notice.
     let _: bool = tab.get("location.hash = '#tour=nothing', true");
     tab.wait_for("!document.querySelector('#notice').hidden");

@@ -37,19 +37,19 @@ pub(super) fn write(prev: LogPosition, entries: &Entries, frame: &mut FrameWrite
         write_varint(out, delta);
         write_varint(out, run.count() as u64);
         match run {
-            Run::Commands(_, commands) => commands.iter().for_each(|command| put(COMMAND, command, out)),
-            Run::Noop(_) => put(NOOP, &[], out),
+            Run::Commands(_, commands) => commands.iter().for_each(|command| write_entry(COMMAND, command, out)),
+            Run::Noop(_) => write_entry(NOOP, &[], out),
             Run::Configuration(_, configuration) => {
                 let bytes =
                     rmp_serde::to_vec_named(configuration).expect("sets and maps of numbers and text can be encoded");
-                put(CONFIGURATION, &bytes, out);
+                write_entry(CONFIGURATION, &bytes, out);
             }
         }
     }
     Ok(())
 }
 
-fn put(kind: u64, bytes: &[u8], out: &mut Vec<u8>) {
+fn write_entry(kind: u64, bytes: &[u8], out: &mut Vec<u8>) {
     write_varint(out, (bytes.len() as u64) << KIND_BITS | kind);
     out.extend_from_slice(bytes);
 }

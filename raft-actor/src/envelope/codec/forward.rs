@@ -22,7 +22,7 @@ pub(super) fn write_requests(requests: &[Bytes], frame: &mut FrameWriter<'_>) ->
 }
 
 pub(super) fn read_requests(count: u32, payload: &[u8]) -> Result<Vec<Bytes>, DecodeError> {
-    let copy = copy_of(payload, count)?;
+    let copy = copy_payload(payload, count)?;
     let mut region = PayloadReader::new(&copy, count)?;
     let mut requests = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
     for _ in 0..count {
@@ -35,7 +35,7 @@ pub(super) fn read_requests(count: u32, payload: &[u8]) -> Result<Vec<Bytes>, De
 
 /// Copies the payload once, so that all items read from it share one allocation. Fails, before it copies, if the
 /// payload is too short for `count` items.
-fn copy_of(payload: &[u8], count: u32) -> Result<Bytes, DecodeError> {
+fn copy_payload(payload: &[u8], count: u32) -> Result<Bytes, DecodeError> {
     PayloadReader::new(payload, count).map(|_| Bytes::copy_from_slice(payload))
 }
 
@@ -61,7 +61,7 @@ pub(super) fn write_outcomes(
 }
 
 pub(super) fn read_outcomes(count: u32, payload: &[u8]) -> Result<Vec<Result<Bytes, ForwardError>>, DecodeError> {
-    let copy = copy_of(payload, count)?;
+    let copy = copy_payload(payload, count)?;
     let mut region = PayloadReader::new(&copy, count)?;
     let mut outcomes = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
     for _ in 0..count {

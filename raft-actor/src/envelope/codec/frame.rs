@@ -132,7 +132,7 @@ impl<'a> FrameWriter<'a> {
     /// # Errors
     /// If the payload does not fit into the frame.
     pub fn reserve(&mut self, payload_bytes: usize) -> Result<(), TooLarge> {
-        self.check(payload_bytes)?;
+        self.checked_length(payload_bytes)?;
         self.out.reserve(payload_bytes);
         Ok(())
     }
@@ -147,7 +147,7 @@ impl<'a> FrameWriter<'a> {
     /// # Errors
     /// If the frame exceeds its maximum size.
     pub fn finish(mut self) -> Result<(), TooLarge> {
-        let bytes = self.check(0)?;
+        let bytes = self.checked_length(0)?;
         let covered = self.start + LENGTH_BYTES;
         let crc = crc32fast::hash(&self.out[covered..]);
         self.out.extend_from_slice(&crc.to_be_bytes());
@@ -157,7 +157,7 @@ impl<'a> FrameWriter<'a> {
     }
 
     /// Returns the length of the frame with `more` bytes and its checksum, if that is within the limit.
-    fn check(&self, more: usize) -> Result<u32, TooLarge> {
+    fn checked_length(&self, more: usize) -> Result<u32, TooLarge> {
         let bytes = (self.out.len() - self.start - LENGTH_BYTES).saturating_add(more).saturating_add(CRC_BYTES);
         let too_large = TooLarge { bytes, bytes_max: self.bytes_max };
         u32::try_from(bytes).ok().filter(|bytes| *bytes <= self.bytes_max).ok_or(too_large)

@@ -194,7 +194,7 @@ pub fn encode(envelope: &Envelope, frame_bytes_max: u32, out: &mut Vec<u8>) -> R
         Body::Forward(message) => writer.write_forward(message),
         Body::ForwardReply(message) => writer.write_forward_reply(message),
         Body::SnapshotChunk(message) => {
-            let (header, bytes) = snapshot::split(message);
+            let (header, bytes) = snapshot::split_chunk(message);
             let mut frame = writer.begin(MessageKind::SnapshotChunk, header);
             frame.reserve(bytes.len())?;
             frame.payload().extend_from_slice(bytes);
@@ -224,7 +224,7 @@ impl<'a> MessageWriter<'a> {
 
     fn write_append_entries(self, message: &AppendEntries) -> Result<(), EncodeError> {
         let AppendEntries { term, prev, ref entries, commit, round, rest, repair } = *message;
-        let count = items(entries.len())?;
+        let count = checked_item_count(entries.len())?;
         let header = AppendEntriesHeader { term, prev, commit, round, count, rest, repair };
         let mut frame = self.begin(MessageKind::AppendEntries, header);
         entries::write(prev, entries, &mut frame)?;
@@ -233,7 +233,7 @@ impl<'a> MessageWriter<'a> {
 
     fn write_forward(self, message: &Forward) -> Result<(), EncodeError> {
         let Forward { id, timeout_ms, kind, term, ref requests } = *message;
-        let count = items(requests.len())?;
+        let count = checked_item_count(requests.len())?;
         let mut frame = self.begin(MessageKind::Forward, ForwardHeader { id, timeout_ms, kind, term, count });
         forward::write_requests(requests, &mut frame)?;
         Ok(frame.finish()?)
@@ -241,14 +241,14 @@ impl<'a> MessageWriter<'a> {
 
     fn write_forward_reply(self, message: &ForwardReply) -> Result<(), EncodeError> {
         let ForwardReply { id, first, ref outcomes } = *message;
-        let count = items(outcomes.len())?;
+        let count = checked_item_count(outcomes.len())?;
         let mut frame = self.begin(MessageKind::ForwardReply, ForwardReplyHeader { id, first, count });
         forward::write_outcomes(outcomes, &mut frame)?;
         Ok(frame.finish()?)
     }
 }
 
-fn items(count: usize) -> Result<u32, EncodeError> {
+fn checked_item_count(count: usize) -> Result<u32, EncodeError> {
     u32::try_from(count).ok().filter(|count| *count <= ITEMS_MAX).ok_or(EncodeError::TooMany { count })
 }
 
@@ -274,8 +274,12 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope, DecodeError> {
         MessageKind::TimeoutNow => read(&frame, |m: TimeoutNow| Ok(Body::Raft(Message::TimeoutNow(m)))),
         MessageKind::Forward => read(&frame, |m| read_forward(m, frame.payload)),
         MessageKind::ForwardReply => read(&frame, |m| read_forward_reply(m, frame.payload)),
-        MessageKind::SnapshotChunk => read(&frame, |m| Ok(Body::SnapshotChunk(snapshot::join(m, frame.payload)?))),
-        MessageKind::SnapshotReply => read(&frame, |m: SnapshotReply| Ok(Body::SnapshotReply(snapshot::sound(m)?))),
+        MessageKind::SnapshotChunk => {
+            read(&frame, |m| Ok(Body::SnapshotChunk(snapshot::assemble_chunk(m, frame.payload)?)))
+        }
+        MessageKind::SnapshotReply => {
+            read(&frame, |m: SnapshotReply| Ok(Body::SnapshotReply(snapshot::validate_reply(m)?)))
+        }
         MessageKind::Pulse => read(&frame, |m: Pulse| Ok(Body::Pulse(m))),
     }
 }

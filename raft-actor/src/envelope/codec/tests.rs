@@ -51,7 +51,7 @@ fn command(bytes: &'static [u8]) -> Payload {
 }
 
 /// An AppendEntries with every kind of entry, small enough to try every byte of it.
-fn sample() -> Envelope {
+fn sample_append() -> Envelope {
     let mut configuration = Configuration::of_voters([(NodeId::from(1), "a:1"), (NodeId::from(2), "b:2")]);
     configuration.directories.insert(NodeId::from(1), DirectoryId(u64::MAX));
     append_entries(
@@ -66,7 +66,7 @@ fn sample() -> Envelope {
 }
 
 /// A frame with a correct checksum around arbitrary content, as a hostile peer might send it.
-fn forged<H: Serialize>(kind: u8, header: &H, payload: &[u8]) -> Vec<u8> {
+fn forged_frame<H: Serialize>(kind: u8, header: &H, payload: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut frame = FrameWriter::begin(&mut out, VERSION, kind, header, u32::MAX);
     frame.payload().extend_from_slice(payload);
@@ -85,12 +85,12 @@ fn forged_append(prev: LogPosition, count: u32, payload: &[u8]) -> Result<Envelo
         repair: None,
     };
     let header = MessageHeader { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(3), body };
-    decode(super::tests::body(&forged(MessageKind::AppendEntries.byte(), &header, payload)))
+    decode(super::tests::body(&forged_frame(MessageKind::AppendEntries.byte(), &header, payload)))
 }
 
 #[test]
 fn frame_cut_at_any_byte_is_an_error() {
-    let frame = encoded(&sample());
+    let frame = encoded(&sample_append());
     for end in 0..frame.len() - LENGTH_BYTES {
         assert!(decode(&body(&frame)[..end]).is_err(), "cut at {end}");
     }
@@ -98,20 +98,20 @@ fn frame_cut_at_any_byte_is_an_error() {
 
 #[test]
 fn frame_with_any_bit_flipped_is_an_error() {
-    let frame = encoded(&sample());
+    let frame = encoded(&sample_append());
     let mut bytes = body(&frame).to_vec();
     for bit in 0..bytes.len() * 8 {
         bytes[bit / 8] ^= 1 << (bit % 8);
         assert!(decode(&bytes).is_err(), "bit {bit}");
         bytes[bit / 8] ^= 1 << (bit % 8);
     }
-    assert_eq!(decode(&bytes).unwrap(), sample());
+    assert_eq!(decode(&bytes).unwrap(), sample_append());
 }
 
 /// A changed byte under a correct checksum causes neither a panic nor a gap between entries.
 #[test]
 fn changed_byte_with_valid_checksum_is_harmless() {
-    let frame = encoded(&sample());
+    let frame = encoded(&sample_append());
     let original = body(&frame)[..frame.len() - LENGTH_BYTES - 4].to_vec();
     for at in 0..original.len() {
         for value in 0..=u8::MAX {
@@ -189,9 +189,9 @@ fn meaningless_payloads_are_refused() {
 
 #[test]
 fn unknown_kind_and_version_differ_from_damage() {
-    let unknown = forged(99, &(), &[]);
+    let unknown = forged_frame(99, &(), &[]);
     assert!(matches!(decode(body(&unknown)), Err(DecodeError::UnknownKind { kind: 99 })));
-    let mut future = body(&encoded(&sample())).to_vec();
+    let mut future = body(&encoded(&sample_append())).to_vec();
     future[0] = VERSION + 1;
     assert!(matches!(decode(&future), Err(DecodeError::Frame(FrameError::Version { .. }))));
 }
@@ -210,9 +210,9 @@ fn header_fields_of_a_later_build_are_skipped() {
     let mut later = NewerHeader { body, added: vec![vec![1, 2]], from: 1, group: 3, to: 2 };
     let kind = MessageKind::PreVoteReply.byte();
     // A missing field that this build needs is an error. An additional field is not.
-    decode(super::tests::body(&forged(kind, &later, &[]))).unwrap_err();
+    decode(super::tests::body(&forged_frame(kind, &later, &[]))).unwrap_err();
     later.body = BTreeMap::from([("id", 1), ("first", 0), ("count", 0), ("more", 2)]);
-    let reply = decode(super::tests::body(&forged(MessageKind::ForwardReply.byte(), &later, &[]))).unwrap();
+    let reply = decode(super::tests::body(&forged_frame(MessageKind::ForwardReply.byte(), &later, &[]))).unwrap();
     assert_eq!(reply, envelope(Body::ForwardReply(ForwardReply { id: 1, first: 0, outcomes: vec![] })));
 }
 
@@ -250,20 +250,20 @@ fn reason_of_a_later_build_counts_as_unknown() {
     let header = MessageHeader { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(3), body };
     let mut payload = rmp_serde::to_vec_named("QuotaExceeded").unwrap();
     payload.insert(0, u8::try_from(payload.len() << 1 | 1).unwrap());
-    let reply = decode(super::tests::body(&forged(MessageKind::ForwardReply.byte(), &header, &payload))).unwrap();
+    let reply = decode(super::tests::body(&forged_frame(MessageKind::ForwardReply.byte(), &header, &payload))).unwrap();
     let outcomes = vec![Err(ForwardError::Unknown)];
     assert_eq!(reply, envelope(Body::ForwardReply(ForwardReply { id: 1, first: 0, outcomes })));
 }
 
 #[test]
 fn oversized_frame_leaves_buffer_unchanged() {
-    let frame = encoded(&sample());
+    let frame = encoded(&sample_append());
     let exactly = u32::try_from(body(&frame).len()).unwrap();
     let mut out = b"before".to_vec();
-    let error = encode(&sample(), exactly - 1, &mut out).unwrap_err();
+    let error = encode(&sample_append(), exactly - 1, &mut out).unwrap_err();
     assert!(matches!(error, EncodeError::TooLarge(TooLarge { bytes_max, .. }) if bytes_max == exactly - 1));
     assert_eq!(out, b"before");
-    encode(&sample(), exactly, &mut out).unwrap();
+    encode(&sample_append(), exactly, &mut out).unwrap();
     assert_eq!(out[6..], frame);
 }
 

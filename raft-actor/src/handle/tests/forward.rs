@@ -32,7 +32,7 @@ fn origin_decodes_each_response_for_its_caller() {
     waiting.answer_encoded(0, (0..60_u64).map(|n| Ok(encoded(n))).collect());
     assert!(waiting.is_empty(), "all are answered");
     for (n, caller) in (0..).zip(callers) {
-        assert_eq!(now(caller).expect("answered"), n);
+        assert_eq!(expect_ready(caller).expect("answered"), n);
     }
 }
 
@@ -56,21 +56,21 @@ fn unappended_command_is_returned_for_retry() {
     for (first, waiting) in forwarded.retry {
         answer(waiting, first as u64);
     }
-    assert!(matches!(error(callers.remove(5)), WriteError::Overloaded {}));
-    let unknown = error(callers.remove(4));
+    assert!(matches!(expect_write_error(callers.remove(5)), WriteError::Overloaded {}));
+    let unknown = expect_write_error(callers.remove(4));
     assert!(unknown.maybe_applied(), "{unknown}");
     let outcomes: Vec<_> =
         callers.iter_mut().map(|caller| poll_once(caller).map(|outcome| outcome.expect("answered"))).collect();
     assert_eq!(outcomes, [None, Some(1), Some(2), Some(2), Some(6)]);
     assert_eq!(waiting.len(), 7, "the others keep their numbers");
     waiting.answer_encoded(0, vec![Ok(encoded(0_u64))]);
-    assert_eq!(now(callers.remove(0)).expect("answered"), 0);
+    assert_eq!(expect_ready(callers.remove(0)).expect("answered"), 0);
 }
 
 #[test]
 fn repeated_and_impossible_replies_do_nothing() {
     let (queue, node) = words();
-    let caller = queue.word("a");
+    let caller = queue.write_word("a");
     let mut waiting = node.writes().waiting;
     waiting.answer_encoded(1, vec![Ok(encoded(5_u64))]);
     waiting.answer_encoded(usize::MAX, vec![Ok(encoded(5_u64)); 3]);
@@ -79,27 +79,27 @@ fn repeated_and_impossible_replies_do_nothing() {
     assert!(forwarded.retry.is_empty());
     let again = waiting.answer_encoded(0, vec![Err(NOT_LEADER)]);
     assert!(again.retry.is_empty(), "nobody is left to retry for");
-    assert_eq!(now(caller).expect("answered"), 1);
+    assert_eq!(expect_ready(caller).expect("answered"), 1);
 }
 
 #[test]
 fn undecodable_response_is_an_unknown_outcome() {
     let (queue, node) = words();
-    let caller = queue.word("a");
+    let caller = queue.write_word("a");
     node.writes().waiting.answer_encoded(0, vec![Ok(Bytes::from_static(b"\xc1nonsense"))]);
-    assert!(error(caller).maybe_applied());
+    assert!(expect_write_error(caller).maybe_applied());
 }
 
 #[test]
 fn forwarded_responses_free_queue_capacity() {
-    let (queue, node) = limited(2, 1 << 20);
+    let (queue, node) = limited_queue(2, 1 << 20);
     let _callers = queue.words(2);
     let mut waiting = node.writes().waiting;
     let forwarded = waiting.answer_encoded(0, vec![Ok(encoded(1_u64)), Err(NOT_LEADER)]);
-    let _third = queue.word("one place is free");
-    assert!(matches!(error(queue.word("only one")), WriteError::Overloaded {}));
+    let _third = queue.write_word("one place is free");
+    assert!(matches!(expect_write_error(queue.write_word("only one")), WriteError::Overloaded {}));
     drop(forwarded);
-    let _fourth = poll_once(&mut queue.word("two places were free")).is_none();
+    let _fourth = poll_once(&mut queue.write_word("two places were free")).is_none();
     assert!(waiting.is_empty());
 }
 
@@ -223,16 +223,16 @@ fn client_acking_unsent_command_is_refused() {
 
 #[test]
 fn forwarded_requests_use_queue_capacity() {
-    let (queue, node) = limited(2, 1 << 20);
+    let (queue, node) = limited_queue(2, 1 << 20);
     let (outlet, replies) = reply_sink();
     let too_many = forward(ForwardKind::Write, vec![plain(&"a"); 3]);
     assert!(node.accept_forward(too_many, Time::ZERO, outlet.clone()).is_empty());
     assert_eq!(replies.lock().expect("no panic")[0].outcomes, vec![Err(ForwardError::Overloaded); 3]);
     let fits = forward(ForwardKind::Write, vec![plain(&"a"); 2]);
     let batch = node.accept_forward(fits, Time::ZERO, outlet);
-    assert!(matches!(error(queue.word("full")), WriteError::Overloaded {}));
+    assert!(matches!(expect_write_error(queue.write_word("full")), WriteError::Overloaded {}));
     drop(batch);
-    assert!(poll_once(&mut queue.word("room again")).is_none());
+    assert!(poll_once(&mut queue.write_word("room again")).is_none());
 }
 
 #[test]
@@ -250,5 +250,5 @@ fn read_lost_by_leader_times_out() {
     let (queue, node) = words();
     let reader = queue.read(7, Consistency::Linearizable, SECOND);
     node.reads().answer_encoded(0, vec![Err(ForwardError::Unknown)]);
-    assert!(matches!(now(reader), Err(ReadError::TimedOut {})));
+    assert!(matches!(expect_ready(reader), Err(ReadError::TimedOut {})));
 }

@@ -21,7 +21,7 @@ use crate::{ApplyContext, StateMachine};
 #[test]
 fn write_is_in_the_queue_before_its_future_is_polled() {
     let (queue, node) = words();
-    drop(queue.word("never polled"));
+    drop(queue.write_word("never polled"));
     let batch = node.writes();
     assert_eq!(decode::<String>(&batch.commands.iter().next().expect("it")[1..]).expect("a word"), "never polled");
     assert_eq!(batch.waiting.len(), 1);
@@ -33,7 +33,7 @@ fn every_caller_gets_its_own_answer() {
     let callers = queue.words(1000);
     answer(node.writes().waiting, 0);
     for (n, caller) in (0..).zip(callers) {
-        assert_eq!(now(caller).expect("answered"), n);
+        assert_eq!(expect_ready(caller).expect("answered"), n);
     }
 }
 
@@ -61,23 +61,26 @@ fn commands_of_any_size_keep_bytes_and_order() {
 
 #[test]
 fn batch_enqueue_equals_single_enqueues() {
-    let (queue, node) = limited(1000, 1 << 20);
+    let (queue, node) = limited_queue(1000, 1 << 20);
     let mut sizes = [5; 200];
     (sizes[3], sizes[70], sizes[100]) = (5_000, 100_000, 2 << 20);
     let texts = sizes.map(|size| "x".repeat(size));
     // The iterator that makes the commands may itself write to the queue.
     let mut inner = None;
-    let mut write_meanwhile = || _ = inner.get_or_insert_with(|| queue.word("inner"));
+    let mut write_meanwhile = || _ = inner.get_or_insert_with(|| queue.write_word("inner"));
     let commands = texts.iter().inspect(|_| write_meanwhile()).cloned();
     let mut callers = queue.write_many(commands, SECOND);
     assert_eq!(callers.len(), texts.len());
-    assert!(matches!(error(callers.remove(100)), WriteError::TooLarge { .. }), "the others are none the worse for it");
+    assert!(
+        matches!(expect_write_error(callers.remove(100)), WriteError::TooLarge { .. }),
+        "the others are none the worse for it"
+    );
     let batch = node.writes();
     let decoded = batch.commands.iter().map(|bytes| decode::<String>(&bytes[1..]).expect("a word"));
     let accepted = texts.iter().enumerate().filter(|(at, _)| *at != 100).map(|(_, text)| text.as_str());
     assert!(decoded.eq(std::iter::once("inner").chain(accepted)));
     answer(batch.waiting, 0);
-    assert!((1..).zip(callers).all(|(n, caller)| now(caller).expect("answered") == n));
+    assert!((1..).zip(callers).all(|(n, caller)| expect_ready(caller).expect("answered") == n));
 }
 
 #[test]
@@ -95,14 +98,14 @@ fn only_push_into_empty_queue_wakes_node() {
     let waker = Waker::from(Arc::clone(&wakes));
     let mut cx = Context::from_waker(&waker);
     assert!(node.poll_batch(&mut cx).is_pending());
-    let _callers = (queue.word("a"), queue.word("b"), queue.read(0, Consistency::Local, SECOND));
+    let _callers = (queue.write_word("a"), queue.write_word("b"), queue.read(0, Consistency::Local, SECOND));
     assert_eq!(wakes.count(), 1);
     assert!(node.poll_batch(&mut cx).is_ready());
-    let _more = queue.word("c");
+    let _more = queue.write_word("c");
     assert_eq!(wakes.count(), 1, "the node did not find it empty since");
     assert!(node.poll_batch(&mut cx).is_ready());
     assert!(node.poll_batch(&mut cx).is_pending());
-    let _more = queue.word("d");
+    let _more = queue.write_word("d");
     assert_eq!(wakes.count(), 2);
 }
 
@@ -113,14 +116,14 @@ fn node_sees_more_requests_or_is_woken() {
     let wakes = Arc::new(CountingWaker::default());
     let waker = Waker::from(Arc::clone(&wakes));
     let mut cx = Context::from_waker(&waker);
-    let _caller = queue.word("a");
+    let _caller = queue.write_word("a");
     assert!(!node.is_watched());
     assert!(node.poll_batch(&mut cx).is_ready());
-    let _caller = queue.word("b");
+    let _caller = queue.write_word("b");
     assert!(node.has_more(&mut cx) && !node.is_watched());
     assert!(node.poll_batch(&mut cx).is_ready());
     assert!(!node.has_more(&mut cx) && node.is_watched());
-    let _caller = queue.word("c");
+    let _caller = queue.write_word("c");
     assert!(!node.is_watched());
     assert_eq!(wakes.count(), 1);
     assert!(node.poll_batch(&mut cx).is_ready(), "what was looked at is not lost");
@@ -129,7 +132,7 @@ fn node_sees_more_requests_or_is_woken() {
 #[test]
 fn writes_reads_and_local_reads_queue_separately() {
     let (queue, node) = words();
-    let (_a, _b) = (queue.word("a"), queue.read(1, Consistency::Linearizable, SECOND));
+    let (_a, _b) = (queue.write_word("a"), queue.read(1, Consistency::Linearizable, SECOND));
     let (_c, _d) = (queue.read(2, Consistency::Local, SECOND), queue.read(3, Consistency::Local, SECOND));
     let batch = node.batch().expect("a batch");
     assert_eq!(batch.writes.expect("writes").waiting.len(), 1);
@@ -140,39 +143,42 @@ fn writes_reads_and_local_reads_queue_separately() {
 
 #[test]
 fn full_queue_refuses_until_requests_complete() {
-    let (queue, node) = limited(3, 1 << 20);
+    let (queue, node) = limited_queue(3, 1 << 20);
     let callers = queue.words(3);
-    assert!(matches!(error(queue.word("too many")), WriteError::Overloaded {}));
-    assert!(matches!(now(queue.read(0, Consistency::Local, SECOND)), Err(ReadError::Overloaded {})));
+    assert!(matches!(expect_write_error(queue.write_word("too many")), WriteError::Overloaded {}));
+    assert!(matches!(expect_ready(queue.read(0, Consistency::Local, SECOND)), Err(ReadError::Overloaded {})));
     drop(callers);
-    assert!(matches!(error(queue.word("callers gave up, the node did not")), WriteError::Overloaded {}));
+    assert!(matches!(
+        expect_write_error(queue.write_word("callers gave up, the node did not")),
+        WriteError::Overloaded {}
+    ));
     let batch = node.writes();
-    assert!(matches!(error(queue.word("the node has them")), WriteError::Overloaded {}));
+    assert!(matches!(expect_write_error(queue.write_word("the node has them")), WriteError::Overloaded {}));
     let mut waiting = batch.waiting;
     waiting.split_to(1).complete();
-    let mut kept = queue.word("room for one");
+    let mut kept = queue.write_word("room for one");
     assert!(poll_once(&mut kept).is_none());
-    assert!(matches!(error(queue.word("and no more")), WriteError::Overloaded {}));
+    assert!(matches!(expect_write_error(queue.write_word("and no more")), WriteError::Overloaded {}));
 }
 
 #[test]
 fn queue_capacity_is_also_counted_in_bytes() {
     let word = "x".repeat(97); // 100 bytes when encoded
-    let (queue, node) = limited(1000, 1000);
-    let _callers: Vec<_> = (0..10).map(|_| queue.word(&word)).collect();
-    assert!(matches!(error(queue.word("")), WriteError::Overloaded {}));
+    let (queue, node) = limited_queue(1000, 1000);
+    let _callers: Vec<_> = (0..10).map(|_| queue.write_word(&word)).collect();
+    assert!(matches!(expect_write_error(queue.write_word("")), WriteError::Overloaded {}));
     let mut waiting = node.writes().waiting;
     let first = waiting.split_to(3);
     first.complete();
-    let more: Vec<_> = (0..4).map(|_| queue.word(&word)).collect();
+    let more: Vec<_> = (0..4).map(|_| queue.write_word(&word)).collect();
     let refused = more.into_iter().map(|mut caller| poll_once(&mut caller).is_some()).collect::<Vec<_>>();
     assert_eq!(refused, [false, false, false, true]);
 }
 
 #[test]
 fn command_larger_than_queue_reports_its_size() {
-    let (queue, _node) = limited(10, 1000);
-    let error = error(queue.word(&"x".repeat(2000)));
+    let (queue, _node) = limited_queue(10, 1000);
+    let error = expect_write_error(queue.write_word(&"x".repeat(2000)));
     assert!(matches!(error, WriteError::TooLarge { bytes: 2004, bytes_max: 1000 }), "{error}");
     assert!(!error.maybe_applied());
 }
@@ -182,7 +188,7 @@ fn command_larger_than_queue_reports_its_size() {
 fn oversized_command_is_refused_even_if_forwarded() {
     let (queue, node) = words();
     let word = "x".repeat(8 << 20);
-    let refused = error(queue.word(&word));
+    let refused = expect_write_error(queue.write_word(&word));
     assert!(matches!(refused, WriteError::TooLarge { bytes_max, .. } if bytes_max == 8 << 20), "{refused}");
     let (outlet, replies) = reply_sink();
     let requests = vec![plain(&word)];
@@ -194,11 +200,11 @@ fn oversized_command_is_refused_even_if_forwarded() {
 #[test]
 fn closing_fails_queued_and_later_requests() {
     let (queue, node) = words();
-    let (caller, reader) = (queue.word("in line"), queue.read(0, Consistency::Linearizable, SECOND));
+    let (caller, reader) = (queue.write_word("in line"), queue.read(0, Consistency::Linearizable, SECOND));
     node.close(Failure::ShuttingDown);
-    assert!(matches!(error(caller), WriteError::ShuttingDown {}));
-    assert!(matches!(now(reader), Err(ReadError::ShuttingDown {})));
-    assert!(matches!(error(queue.word("late")), WriteError::ShuttingDown {}));
+    assert!(matches!(expect_write_error(caller), WriteError::ShuttingDown {}));
+    assert!(matches!(expect_ready(reader), Err(ReadError::ShuttingDown {})));
+    assert!(matches!(expect_write_error(queue.write_word("late")), WriteError::ShuttingDown {}));
     assert!(matches!(node.poll_batch(&mut Context::from_waker(Waker::noop())), Poll::Ready(None)));
 }
 
@@ -215,33 +221,33 @@ fn closing_wakes_the_node_so_that_its_stream_ends() {
 #[test]
 fn requests_already_taken_survive_closing() {
     let (queue, node) = words();
-    let caller = queue.word("taken");
+    let caller = queue.write_word("taken");
     let batch = node.writes();
     node.close(Failure::ShuttingDown);
     answer(batch.waiting, 7);
-    assert_eq!(now(caller).expect("answered"), 7);
+    assert_eq!(expect_ready(caller).expect("answered"), 7);
 }
 
 #[test]
 fn stopped_node_fails_all_queued_requests() {
     let (queue, node) = words();
-    let caller = queue.word("in line");
+    let caller = queue.write_word("in line");
     drop(node);
-    for error in [error(caller), error(queue.word("late"))] {
+    for error in [expect_write_error(caller), expect_write_error(queue.write_word("late"))] {
         assert!(matches!(error, WriteError::NodeStopped { maybe_applied: false, .. }), "{error}");
     }
 }
 
 #[test]
 fn expired_command_leaves_queue_order_intact() {
-    let (queue, node) = limited(5, 1 << 20);
+    let (queue, node) = limited_queue(5, 1 << 20);
     let timeouts = [0, 7200, 0, 0, 7200].map(Duration::from_secs);
     let words = ["a", "b", "c", "d", "e"];
     let callers = std::array::from_fn::<_, 5, _>(|n| queue.write(words[n].to_owned(), timeouts[n]));
     assert!(node.earliest_deadline() < far_deadline());
     node.expire(far_deadline());
     assert!(node.earliest_deadline() > far_deadline());
-    let last = [queue.word("f"), queue.word("g"), queue.word("h")];
+    let last = [queue.write_word("f"), queue.write_word("g"), queue.write_word("h")];
 
     let (first, second) = (node.writes(), node.writes());
     let commands = first.commands.iter().chain(second.commands.iter());
@@ -249,9 +255,9 @@ fn expired_command_leaves_queue_order_intact() {
     assert_eq!(commands, ["b", "e", "f", "g", "h"], "who was told `not applied` must not be applied");
     answer(first.waiting, 0);
     answer(second.waiting, 2);
-    let outcomes = callers.map(|caller| now(caller).map_err(|error| error.maybe_applied()));
+    let outcomes = callers.map(|caller| expect_ready(caller).map_err(|error| error.maybe_applied()));
     assert!(matches!(outcomes, [Err(false), Ok(0), Err(false), Err(false), Ok(1)]), "{outcomes:?}");
-    assert_eq!(last.map(|caller| now(caller).expect("answered")), [2, 3, 4]);
+    assert_eq!(last.map(|caller| expect_ready(caller).expect("answered")), [2, 3, 4]);
 }
 
 #[test]
@@ -260,8 +266,8 @@ fn expired_reads_leave_the_queue() {
     let expired = queue.read(0, Consistency::Linearizable, Duration::ZERO);
     let local = queue.read(1, Consistency::Local, Duration::ZERO);
     node.expire(far_deadline());
-    assert!(matches!(now(expired), Err(ReadError::TimedOut {})));
-    assert!(matches!(now(local), Err(ReadError::TimedOut {})));
+    assert!(matches!(expect_ready(expired), Err(ReadError::TimedOut {})));
+    assert!(matches!(expect_ready(local), Err(ReadError::TimedOut {})));
     assert!(node.batch().is_none());
 }
 
@@ -276,7 +282,7 @@ fn each_poll_returns_a_limited_batch() {
     answer(first.waiting, 0);
     answer(second.waiting, 16_384);
     for (n, caller) in (0..).zip(callers) {
-        assert_eq!(now(caller).expect("answered"), n);
+        assert_eq!(expect_ready(caller).expect("answered"), n);
     }
 }
 
@@ -286,7 +292,7 @@ fn batch_is_limited_in_bytes_but_never_empty() {
     let (queue, node) = RequestQueue::<WordList>::new(limits, Clock::start());
     let large = "x".repeat(5 << 20);
     let larger = "x".repeat(9 << 20);
-    let _callers: Vec<_> = [&large, &large, &larger].map(|word| queue.word(word)).into();
+    let _callers: Vec<_> = [&large, &large, &larger].map(|word| queue.write_word(word)).into();
     for _ in 0..3 {
         assert_eq!(node.writes().commands.len(), 1);
     }
@@ -317,7 +323,7 @@ impl StateMachine for UndecodableCommand {
 #[test]
 fn undecodable_command_never_reaches_log() {
     let (queue, node) = RequestQueue::<UndecodableCommand>::new(QueueLimits::default(), Clock::start());
-    let refused = now(queue.write(UndecodableCommand { value: 0 }, SECOND));
+    let refused = expect_ready(queue.write(UndecodableCommand { value: 0 }, SECOND));
     assert!(matches!(refused, Err(WriteError::BadRequest { reason: Some(_) })));
     let _fine = queue.write(UndecodableCommand { value: 1 }, SECOND);
     assert!(node.writes().commands.iter().eq([b"\0\x81\xa5value\x01"]));
@@ -328,7 +334,7 @@ struct ReentrantCommand(Arc<RequestQueue<WordList>>);
 
 impl Serialize for ReentrantCommand {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        drop(self.0.word("inner"));
+        drop(self.0.write_word("inner"));
         serializer.serialize_unit()
     }
 }

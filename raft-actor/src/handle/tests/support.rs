@@ -48,17 +48,17 @@ pub(super) fn words() -> (Arc<RequestQueue<WordList>>, ClientQueue) {
     RequestQueue::new(QueueLimits::default(), Clock::start())
 }
 
-pub(super) fn limited(requests_max: u64, bytes_max: u64) -> (Arc<RequestQueue<WordList>>, ClientQueue) {
+pub(super) fn limited_queue(requests_max: u64, bytes_max: u64) -> (Arc<RequestQueue<WordList>>, ClientQueue) {
     RequestQueue::new(QueueLimits { requests_max, bytes_max, ..QueueLimits::default() }, Clock::start())
 }
 
 impl RequestQueue<WordList> {
-    pub(super) fn word(&self, word: &str) -> CallerFuture<WordWrites> {
+    pub(super) fn write_word(&self, word: &str) -> CallerFuture<WordWrites> {
         self.write(word.to_owned(), SECOND)
     }
 
     pub(super) fn words(&self, n: usize) -> Vec<CallerFuture<WordWrites>> {
-        (0..n).map(|n| self.word(&n.to_string())).collect()
+        (0..n).map(|n| self.write_word(&n.to_string())).collect()
     }
 }
 
@@ -98,11 +98,11 @@ pub(super) fn poll_once<F: Future + Unpin>(future: &mut F) -> Option<F::Output> 
 }
 
 /// Returns the output of a future that must be ready.
-pub(super) fn now<F: Future + Unpin>(mut future: F) -> F::Output {
+pub(super) fn expect_ready<F: Future + Unpin>(mut future: F) -> F::Output {
     poll_once(&mut future).expect("it is ready")
 }
 
-pub(super) fn error(mut pending: CallerFuture<WordWrites>) -> WriteError {
+pub(super) fn expect_write_error(mut pending: CallerFuture<WordWrites>) -> WriteError {
     poll_once(&mut pending).expect("it is ready").expect_err("it failed")
 }
 

@@ -23,7 +23,7 @@ fn dropped_batch_reports_maybe_applied() {
     let callers = queue.words(200);
     drop(node.writes());
     for caller in callers {
-        let error = error(caller);
+        let error = expect_write_error(caller);
         assert!(matches!(error, WriteError::NodeStopped { maybe_applied: true, .. }), "{error}");
     }
 }
@@ -34,7 +34,7 @@ fn failed_batch_gives_every_caller_the_reason() {
     let callers = queue.words(3);
     node.writes().waiting.fail(Failure::NoLeader { leader: Some(2.into()) });
     for caller in callers {
-        let error = error(caller);
+        let error = expect_write_error(caller);
         assert_eq!(error.leader(), Some(2.into()));
         assert!(!error.maybe_applied());
     }
@@ -51,7 +51,7 @@ fn first_outcome_wins() {
     answers.answer::<WordWrites>(1);
     answers.answer::<WordWrites>(2);
     waiting.fail(Failure::Unknown);
-    let outcomes: Vec<_> = callers.into_iter().map(|caller| now(caller).ok()).collect();
+    let outcomes: Vec<_> = callers.into_iter().map(|caller| expect_ready(caller).ok()).collect();
     assert_eq!(outcomes, [Some(0), None, None]);
 }
 
@@ -72,7 +72,7 @@ fn split_of_waiting_callers_keeps_their_order() {
     }
     assert!(waiting.is_empty());
     for (n, caller) in (0..).zip(callers) {
-        assert_eq!(now(caller).expect("answered"), n);
+        assert_eq!(expect_ready(caller).expect("answered"), n);
     }
 }
 
@@ -88,7 +88,7 @@ fn expiry_fails_only_due_callers_and_keeps_slots() {
     assert_eq!(waiting.len(), 4);
     assert!(waiting.earliest_deadline() > far_deadline());
     answer(waiting, 10);
-    let outcomes = callers.map(|caller| now(caller).map_err(|error| error.maybe_applied()));
+    let outcomes = callers.map(|caller| expect_ready(caller).map_err(|error| error.maybe_applied()));
     assert!(matches!(outcomes, [Err(true), Ok(11), Err(true), Ok(13)]), "{outcomes:?}");
 }
 
@@ -108,31 +108,31 @@ fn earliest_deadline_is_never_late() {
 
 #[test]
 fn capacity_returns_once_when_all_are_answered() {
-    let (queue, node) = limited(2, 1 << 20);
+    let (queue, node) = limited_queue(2, 1 << 20);
     let _callers = queue.words(2);
     let mut waiting = node.writes().waiting;
     let mut answers = waiting.answers();
     answers.answer::<WordWrites>(0);
     assert!(!waiting.is_answered());
-    assert!(matches!(error(queue.word("still full")), WriteError::Overloaded {}));
+    assert!(matches!(expect_write_error(queue.write_word("still full")), WriteError::Overloaded {}));
     answers.answer::<WordWrites>(1);
     assert!(waiting.is_answered());
     let _more = queue.words(2);
     waiting.complete();
     drop(answers);
-    assert!(matches!(error(queue.word("full again")), WriteError::Overloaded {}));
+    assert!(matches!(expect_write_error(queue.write_word("full again")), WriteError::Overloaded {}));
 }
 
 #[test]
 fn capacity_returns_when_node_drops_batch_first() {
-    let (queue, node) = limited(2, 1 << 20);
+    let (queue, node) = limited_queue(2, 1 << 20);
     let _callers = queue.words(2);
     let mut waiting = node.writes().waiting;
     let answers = waiting.answers();
     drop(waiting);
     let _more = queue.words(2);
     drop(answers);
-    assert!(matches!(error(queue.word("full again")), WriteError::Overloaded {}));
+    assert!(matches!(expect_write_error(queue.write_word("full again")), WriteError::Overloaded {}));
 }
 
 #[test]
@@ -144,14 +144,14 @@ fn dropped_answers_fail_their_callers() {
     answers.answer::<WordWrites>(0);
     drop(answers);
     assert!(waiting.is_answered());
-    let outcomes: Vec<_> = callers.into_iter().map(|caller| now(caller).ok()).collect();
+    let outcomes: Vec<_> = callers.into_iter().map(|caller| expect_ready(caller).ok()).collect();
     assert_eq!(outcomes, [Some(0), None, None]);
 }
 
 #[test]
 fn caller_is_woken_through_its_latest_waker() {
     let (queue, node) = words();
-    let mut caller = queue.word("a");
+    let mut caller = queue.write_word("a");
     let (old, new) = (Arc::new(CountingWaker::default()), Arc::new(CountingWaker::default()));
     for wakes in [&old, &new] {
         let waker = Waker::from(Arc::clone(wakes));
@@ -159,7 +159,7 @@ fn caller_is_woken_through_its_latest_waker() {
     }
     answer(node.writes().waiting, 0);
     assert_eq!((old.count(), new.count()), (0, 1));
-    assert_eq!(now(caller).expect("answered"), 0);
+    assert_eq!(expect_ready(caller).expect("answered"), 0);
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn query_is_answered_from_the_slot_it_waits_in() {
     let mut answers = waiting.answers();
     assert_eq!(answers.input::<WordReads>(), Some(42));
     answers.answer::<WordReads>(Some("answer".to_owned()));
-    assert_eq!(now(reader).expect("answered").as_deref(), Some("answer"));
+    assert_eq!(expect_ready(reader).expect("answered").as_deref(), Some("answer"));
 }
 
 #[test]
@@ -193,8 +193,8 @@ fn abandoned_query_is_not_run() {
         }
     }
     assert_eq!(inputs, [3]);
-    assert!(matches!(now(expired), Err(ReadError::TimedOut {})));
-    assert_eq!(now(asked).expect("answered"), None);
+    assert!(matches!(expect_ready(expired), Err(ReadError::TimedOut {})));
+    assert_eq!(expect_ready(asked).expect("answered"), None);
 }
 
 /// A state machine whose queries and answers are counted while they are alive.

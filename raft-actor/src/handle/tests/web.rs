@@ -11,7 +11,7 @@ use super::support::*;
 use crate::callers::Failure;
 use crate::handle::{RaftHandle, ReadError, StopReason, WriteError};
 
-fn answer_of(error: &impl ResponseError) -> (StatusCode, Value) {
+fn status_and_body(error: &impl ResponseError) -> (StatusCode, Value) {
     let response = error.error_response();
     let status = response.status();
     assert_eq!(status, error.status_code());
@@ -38,10 +38,10 @@ fn unavailable_is_503_with_maybe_applied() {
         (stopped(false), "node_stopped", false, None),
     ];
     for (failure, error, maybe_applied, leader_id) in cases {
-        let (status, body) = answer_of(&WriteError::from(failure.clone()));
+        let (status, body) = status_and_body(&WriteError::from(failure.clone()));
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(body, json!({"error": error, "maybe_applied": maybe_applied, "leader_id": leader_id}));
-        let (status, body) = answer_of(&ReadError::from(failure));
+        let (status, body) = status_and_body(&ReadError::from(failure));
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(
             body,
@@ -54,7 +54,7 @@ fn unavailable_is_503_with_maybe_applied() {
 #[test]
 fn full_disk_is_503_with_free_space() {
     let error = WriteError::from(Failure::DiskFull { free_bytes: Some(17 << 20) });
-    let (status, body) = answer_of(&error);
+    let (status, body) = status_and_body(&error);
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(body, json!({"error": "disk_full", "maybe_applied": false, "leader_id": null}));
     assert!(error.to_string().contains("17 MiB are free"), "{error}");
@@ -62,10 +62,10 @@ fn full_disk_is_503_with_free_space() {
 
 #[test]
 fn caller_errors_are_not_503() {
-    assert_eq!(answer_of(&WriteError::from(Failure::BadRequest)).0, StatusCode::BAD_REQUEST);
+    assert_eq!(status_and_body(&WriteError::from(Failure::BadRequest)).0, StatusCode::BAD_REQUEST);
     let large = Failure::TooLarge { bytes: 2, bytes_max: 1 };
-    assert_eq!(answer_of(&WriteError::from(large)).0, StatusCode::PAYLOAD_TOO_LARGE);
-    assert_eq!(answer_of(&ReadError::from(Failure::QueryPanicked)).0, StatusCode::INTERNAL_SERVER_ERROR);
+    assert_eq!(status_and_body(&WriteError::from(large)).0, StatusCode::PAYLOAD_TOO_LARGE);
+    assert_eq!(status_and_body(&ReadError::from(Failure::QueryPanicked)).0, StatusCode::INTERNAL_SERVER_ERROR);
 }
 
 #[actix_rt::test]

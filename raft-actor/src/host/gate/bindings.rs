@@ -9,7 +9,7 @@
 //! 3. the one with which this host has met the node ([`Identity::peers`]).
 //!
 //! The third is shared by all groups, so that a thousand groups cost no more writes than one. Before it is replaced,
-//! [`DiskBindings::to_keep`] names the groups that store it as their second. So the disk to which a group has bound a voter
+//! [`DiskBindings::bindings_to_keep`] names the groups that store it as their second. So the disk to which a group has bound a voter
 //! changes only with that group's own log.
 //!
 //! Each group's core ignores the replies of other disks by itself. To refuse their connections as well tells the
@@ -46,15 +46,15 @@ pub(super) struct DiskBindings<'a> {
 
 impl DiskBindings<'_> {
     /// Returns the disk with which `node` counts in `group` as long as no configuration records one.
-    pub(super) fn first(&self, group: GroupId, node: NodeId) -> Option<DirectoryId> {
+    pub(super) fn initial_disk(&self, group: GroupId, node: NodeId) -> Option<DirectoryId> {
         let kept = self.origin.bound.get(&group).and_then(|bound| bound.get(&node));
         kept.or_else(|| self.identity.peers.get(&node)).copied()
     }
 
     /// Returns the disk to which `group` has bound `node`. `None` if the node is no voter, or was never met.
-    pub(super) fn of_voter(&self, group: GroupId, node: NodeId) -> Option<DirectoryId> {
+    pub(super) fn disk_of_voter(&self, group: GroupId, node: NodeId) -> Option<DirectoryId> {
         let members = self.groups.get(&group).filter(|members| members.voters.contains(&node))?;
-        members.directories.get(&node).copied().or_else(|| self.first(group, node))
+        members.directories.get(&node).copied().or_else(|| self.initial_disk(group, node))
     }
 
     /// Returns the disk because of which `node` may not connect with `directory`. `None` if it may.
@@ -78,7 +78,7 @@ impl DiskBindings<'_> {
             // A learner may have any disk, but it does not take the place of one that still answers. A member that is
             // being removed keeps its disk until the removal is committed.
             let is_learner = members.learners.contains(&node);
-            let wanted = if is_learner { answers } else { self.of_voter(*group, node).or(known) };
+            let wanted = if is_learner { answers } else { self.disk_of_voter(*group, node).or(known) };
             objection = Some(wanted.filter(|wanted| *wanted != directory)?);
         }
         objection.or(known.filter(|known| *known != directory))
@@ -86,7 +86,7 @@ impl DiskBindings<'_> {
 
     /// Returns the groups that have to keep the disk with which this host knows `node`, before that is replaced. These
     /// are the groups in which the node is a voter without a record, or may be one again if entries are overwritten.
-    pub(super) fn to_keep(&self, node: NodeId) -> Vec<GroupId> {
+    pub(super) fn bindings_to_keep(&self, node: NodeId) -> Vec<GroupId> {
         let is_recorded = |members: &GroupMembers| members.is_committed && members.directories.contains_key(&node);
         let unrecorded = self.groups.iter().filter(|(_, members)| members.all.contains(&node) && !is_recorded(members));
         unrecorded.map(|(group, _)| *group).collect()

@@ -32,7 +32,7 @@ pub(super) struct FoundingProgress {
 
 impl FoundingProgress {
     /// Records that a host was admitted.
-    pub(super) fn introduced(&mut self, node: NodeId) {
+    pub(super) fn record_admitted(&mut self, node: NodeId) {
         self.strangers.remove(&node);
         // Old volumes that return one after another are no majority.
         self.claims.remove(&node);
@@ -86,7 +86,7 @@ impl GateState {
     }
 
     /// Returns the orders after this host has entered a founding: it parts from the hosts of all others.
-    fn entered(&mut self) -> GateActions {
+    fn actions_after_founding(&mut self) -> GateActions {
         let strangers = self.admitted.iter().filter(|(node, peer)| !self.may_share_founding(**node, &peer.history));
         let strangers: BTreeSet<NodeId> = strangers.map(|(node, _)| *node).collect();
         self.admitted.retain(|node, _| !strangers.contains(node));
@@ -198,7 +198,7 @@ impl AdmissionGate {
             return GateActions::default();
         }
         tracing::info!(node = %self.hello.node, "all first members have met");
-        state.entered()
+        state.actions_after_founding()
     }
 
     /// Returns the founders that have not met this host in both directions.
@@ -217,7 +217,7 @@ impl AdmissionGate {
     }
 
     /// Like [`waiting_for`](Self::waiting_for), but never blocks. Returns `None` while the disk is being written.
-    pub(crate) fn waiting_for_now(&self) -> Option<Vec<u64>> {
+    pub(crate) fn try_waiting_for(&self) -> Option<Vec<u64>> {
         self.state.try_lock().ok().map(|state| self.missing_founders(&state))
     }
 
@@ -233,7 +233,7 @@ impl AdmissionGate {
     }
 
     /// Records that a group starts with an empty log, so that this directory is not among its founders.
-    pub(crate) fn joins(&self, group: GroupId) {
+    pub(crate) fn record_group_join(&self, group: GroupId) {
         let mut state = self.state();
         let has_joined = !state.is_first_directory() && state.origin.joined.insert(group);
         if state.origin.waiting.insert(group) || has_joined {
@@ -261,7 +261,7 @@ impl AdmissionGate {
         let mut state = self.state();
         let verdict = match state.admitted.get(&peer) {
             Some(_) if state.is_pending() || state.identity.incarnation == UNKNOWN => {
-                Self::learn(&mut state, peer, sender)
+                Self::adopt_senders_founding(&mut state, peer, sender)
             }
             // The sender was admitted in an earlier run, if at all, so nothing is known about its founding.
             None if state.is_pending() => (false, GateActions::default()),
@@ -272,7 +272,7 @@ impl AdmissionGate {
     }
 
     /// Takes over the founding of a message's sender, if the message would make this host a part of it.
-    fn learn(state: &mut GateState, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
+    fn adopt_senders_founding(state: &mut GateState, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
         let (address, theirs) = (state.admitted[&peer].address.clone(), state.admitted[&peer].history.clone());
         // A host that has joined the cluster may found groups, and then votes in them before it has heard any leader.
         let may_vote = state.identity.confirmed && state.groups.values().any(|members| members.latest > LogIndex::ZERO);
@@ -302,6 +302,6 @@ impl AdmissionGate {
         if !state.store_change("record on its disk to which cluster it belongs, so it takes no entries", enter) {
             return (false, nothing);
         }
-        (true, state.entered())
+        (true, state.actions_after_founding())
     }
 }

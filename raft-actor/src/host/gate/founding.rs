@@ -123,7 +123,7 @@ impl LogHistory {
 }
 
 /// Returns whether host `node` may belong to the same founding as this host.
-pub(super) fn may_be_same(cluster: &str, ours: &LogHistory, node: NodeId, theirs: &LogHistory) -> bool {
+pub(super) fn may_be_same_founding(cluster: &str, ours: &LogHistory, node: NodeId, theirs: &LogHistory) -> bool {
     let are_both_known = ours.incarnation != UNKNOWN && theirs.incarnation != UNKNOWN;
     if are_both_known && ours.incarnation != theirs.incarnation {
         return false;
@@ -161,7 +161,7 @@ pub(super) fn begun_among(own: DirectoryId, founders: &[LogHistory]) -> Option<&
 
 /// Returns the number of members in the cluster of a host of another founding, if `own` is one of them. Returns
 /// [`usize::MAX`] if the host does not say how many there are.
-pub(super) fn claim_on(own: NodeId, theirs: &LogHistory) -> Option<usize> {
+pub(super) fn size_of_claiming_cluster(own: NodeId, theirs: &LogHistory) -> Option<usize> {
     match &theirs.evidence {
         FoundingEvidence::Full(Ancestry { founding, peers }) => {
             (*founding != Founding::Pending && peers.contains_key(&own)).then_some(peers.len() + 1)
@@ -173,7 +173,7 @@ pub(super) fn claim_on(own: NodeId, theirs: &LogHistory) -> Option<usize> {
 }
 
 /// Returns whether a founder has to stop, because an existing cluster has it as a member.
-/// `claims` has the result of [`claim_on`] for each host of another founding that has connected.
+/// `claims` has the result of [`size_of_claiming_cluster`] for each host of another founding that has connected.
 ///
 /// While the node is alone, a single claim is enough. Once it has other members, a single old volume that returns must
 /// not stop it. It then stops only for a majority, which can serve its own clients.

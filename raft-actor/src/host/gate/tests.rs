@@ -17,7 +17,7 @@ const NOTHING: Credentials = Credentials {
 };
 
 impl AdmissionGate {
-    fn judge(&self, other: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
+    fn admission_verdict(&self, other: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
         self.admit(other, Some(credentials), None).0
     }
 
@@ -31,18 +31,18 @@ impl AdmissionGate {
         self.suffrage(GROUP).is_granted
     }
 
-    fn takes(&self, peer: NodeId, sender: SenderRole) -> (bool, BTreeSet<NodeId>) {
+    fn accepts_message(&self, peer: NodeId, sender: SenderRole) -> (bool, BTreeSet<NodeId>) {
         let (takes, orders) = self.accepts_from(peer, sender);
         (takes, orders.disconnect.into_keys().collect())
     }
 
     /// Returns what the credentials say about the groups.
-    fn presents(&self) -> Credentials {
+    fn group_credentials(&self) -> Credentials {
         Credentials { ancestry: None, ..self.credentials() }
     }
 }
 
-fn pending() -> DiskOrigin {
+fn pending_origin() -> DiskOrigin {
     DiskOrigin { founding: Founding::Pending, ..DiskOrigin::default() }
 }
 
@@ -99,9 +99,9 @@ fn founder_votes_after_all_others_confirm_it() {
 #[test]
 fn wiped_disk_is_refused_and_confirms_nothing() {
     let gate = gate();
-    gate.judge(&hello(2, 22), &NOTHING).expect("the first time");
-    gate.judge(&hello(2, 22), &NOTHING).expect("again");
-    let refusal = gate.judge(&hello(2, 23), &NOTHING).expect_err("another directory");
+    gate.admission_verdict(&hello(2, 22), &NOTHING).expect("the first time");
+    gate.admission_verdict(&hello(2, 22), &NOTHING).expect("again");
+    let refusal = gate.admission_verdict(&hello(2, 23), &NOTHING).expect_err("another directory");
     assert_eq!(refusal, Refusal::Wiped { node: NodeId::from(2), known: DirectoryId(22) });
     assert!(!gate.is_confirmed_by(&hello(3, 33)));
     assert!(!gate.is_confirmed_by(&hello(2, 23)));
@@ -115,7 +115,7 @@ fn foreign_hosts_are_refused_with_reason() {
     let other = |change: fn(&mut Hello)| {
         let mut hello = hello(2, 22);
         change(&mut hello);
-        gate.judge(&hello, &NOTHING)
+        gate.admission_verdict(&hello, &NOTHING)
     };
     assert!(matches!(other(|hello| hello.cluster = "d".to_owned()), Err(Refusal::Cluster { ours }) if ours == CLUSTER));
     assert_eq!(other(|hello| hello.incarnation = Incarnation(7)), Err(Refusal::Incarnation));
@@ -126,16 +126,16 @@ fn foreign_hosts_are_refused_with_reason() {
 #[test]
 fn joiner_without_founding_is_admitted() {
     let joining = Hello { incarnation: Incarnation::default(), ..hello(4, 44) };
-    assert_eq!(gate().judge(&joining, &NOTHING), Ok(()));
+    assert_eq!(gate().admission_verdict(&joining, &NOTHING), Ok(()));
 }
 
 #[test]
 fn host_without_log_reports_its_wait_reason() {
     let gate = gate();
-    gate.on_members_changed(&recorded(0, &[], &[]));
-    assert_eq!(gate.presents(), Credentials { joining: [GROUP].into(), ..NOTHING });
-    gate.on_members_changed(&recorded(5, &[2, 3], &[]));
-    assert_eq!(gate.presents(), NOTHING, "it may have been removed again, which must last");
+    gate.on_members_changed(&members_with_disks(0, &[], &[]));
+    assert_eq!(gate.group_credentials(), Credentials { joining: [GROUP].into(), ..NOTHING });
+    gate.on_members_changed(&members_with_disks(5, &[2, 3], &[]));
+    assert_eq!(gate.group_credentials(), NOTHING, "it may have been removed again, which must last");
 }
 
 #[test]
@@ -152,21 +152,21 @@ fn different_initial_members_give_other_founding() {
 fn peer_table_is_bounded_and_admits_known_peers() {
     let gate = gate();
     for node in 2..2 + PEERS_MAX as u64 {
-        gate.judge(&hello(node, node), &NOTHING).expect("there is room");
+        gate.admission_verdict(&hello(node, node), &NOTHING).expect("there is room");
     }
-    assert_eq!(gate.judge(&hello(9999, 1), &NOTHING), Err(Refusal::Busy));
-    assert_eq!(gate.judge(&hello(2, 2), &NOTHING), Ok(()));
+    assert_eq!(gate.admission_verdict(&hello(9999, 1), &NOTHING), Err(Refusal::Busy));
+    assert_eq!(gate.admission_verdict(&hello(2, 2), &NOTHING), Ok(()));
 }
 
 #[test]
 fn admissions_and_confirmations_survive_restart() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
-    gate.judge(&hello(2, 22), &NOTHING).expect("the first time");
+    gate.admission_verdict(&hello(2, 22), &NOTHING).expect("the first time");
     gate.is_confirmed_by(&hello(2, 22));
     drop(gate);
     let gate = gate_in(place.path());
-    assert!(matches!(gate.judge(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
+    assert!(matches!(gate.admission_verdict(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
     assert_eq!(gate.waiting_for(), [2, 3], "earlier confirmations must be repeated until all have confirmed");
     gate.is_confirmed_by(&hello(3, 33));
     assert!(gate.is_confirmed_by(&hello(2, 22)));
@@ -184,7 +184,7 @@ fn unrecorded_confirmation_is_retried() {
     std::fs::rename(&path, &away).expect("moves");
     assert!(!gate.is_confirmed_by(&hello(3, 33)), "nothing can be recorded");
     assert!(!gate.has_suffrage());
-    assert_eq!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Busy));
+    assert_eq!(gate.admission_verdict(&hello(3, 33), &NOTHING), Err(Refusal::Busy));
     assert!(!gate.known_directories().contains_key(&3.into()), "what could not be recorded was not recorded");
     std::fs::rename(&away, &path).expect("moves back");
     assert!(gate.is_confirmed_by(&hello(3, 33)));
@@ -197,7 +197,11 @@ fn closed_gate_releases_its_directory() {
     assert!(matches!(DataDirectory::open(place.path()), Err(LogError::Locked { .. })));
     gate.close();
     DataDirectory::open(place.path()).expect("it is free");
-    assert_eq!(gate.judge(&hello(2, 22), &NOTHING), Err(Refusal::Busy), "it could not be remembered any more");
+    assert_eq!(
+        gate.admission_verdict(&hello(2, 22), &NOTHING),
+        Err(Refusal::Busy),
+        "it could not be remembered any more"
+    );
 }
 
 fn members(committed: u64, left: &[u64], members: &[u64]) -> MembersChanged {
@@ -222,20 +226,20 @@ fn readded_wiped_node_is_bound_to_new_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
-    gate.judge(&hello(3, 33), &NOTHING).expect("a member");
-    assert!(matches!(gate.judge(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })));
+    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
+    assert!(matches!(gate.admission_verdict(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })));
     gate.on_members_changed(&members(5, &[3], &[1, 2]));
-    gate.judge(&hello(3, 33), &NOTHING).expect("the old one may still run");
-    gate.judge(&hello(3, 34), &NOTHING).expect("its votes do not count as long as it is no member");
+    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("the old one may still run");
+    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("its votes do not count as long as it is no member");
     gate.on_members_changed(&members(7, &[], &[1, 2, 3]));
-    gate.judge(&hello(3, 34), &NOTHING).expect("the disk that it had when it was added");
-    assert!(matches!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
+    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("the disk that it had when it was added");
+    assert!(matches!(gate.admission_verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
     drop(gate);
     let gate = gate_in(place.path());
     assert_eq!(gate.configuration_index(GROUP), LogIndex::new(7));
     gate.on_members_changed(&members(7, &[], &[1, 2, 3]));
     assert!(
-        matches!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })),
+        matches!(gate.admission_verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })),
         "it is remembered over a restart"
     );
 }
@@ -244,10 +248,10 @@ fn readded_wiped_node_is_bound_to_new_disk() {
 fn quickly_readded_member_is_recorded_again() {
     let gate = gate();
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
-    gate.judge(&hello(3, 33), &NOTHING).expect("a member");
+    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
     gate.on_members_changed(&members(7, &[3], &[1, 2, 3]));
-    gate.judge(&hello(3, 34), &NOTHING).expect("with the disk that it was added with");
-    assert!(matches!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
+    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("with the disk that it was added with");
+    assert!(matches!(gate.admission_verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
 }
 
 /// This host forgets the directory of a host that leaves its group. If that host is then added to another group, it has
@@ -258,12 +262,12 @@ fn host_changing_groups_introduces_itself_again() {
     let gate = gate();
     let other = MembersChanged { group: GroupId::new(2), ..members(3, &[], &[1, 2, 3]) };
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
-    gate.judge(&hello(3, 33), &NOTHING).expect("a member");
+    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
     assert_eq!(gate.on_members_changed(&members(5, &[3], &[1, 2])), [].into());
     assert!(!gate.known_directories().contains_key(&3.into()));
     assert_eq!(gate.on_members_changed(&other), [3.into()].into(), "its connection is that of before");
     assert_eq!(gate.on_members_changed(&other), [].into(), "once");
-    gate.judge(&hello(3, 33), &NOTHING).expect("a member");
+    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
     assert!(gate.known_directories().contains_key(&3.into()));
 }
 
@@ -273,18 +277,18 @@ fn host_remaining_in_one_group_stays_known() {
     let other = |left: &[u64], of: &[u64]| MembersChanged { group: GroupId::new(2), ..members(3, left, of) };
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.on_members_changed(&other(&[], &[1, 2, 3]));
-    gate.judge(&hello(3, 33), &NOTHING).expect("a member");
+    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
     gate.on_members_changed(&members(5, &[3], &[1, 2]));
     assert!(
-        matches!(gate.judge(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })),
+        matches!(gate.admission_verdict(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })),
         "its votes count in the other group"
     );
     gate.on_members_changed(&other(&[3], &[1, 2]));
-    gate.judge(&hello(3, 34), &NOTHING).expect("its votes do not count any more");
+    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("its votes do not count any more");
 }
 
 /// Like [`members`], with the directories that the latest configuration records.
-fn recorded(committed: u64, of: &[u64], directories: &[(u64, u64)]) -> MembersChanged {
+fn members_with_disks(committed: u64, of: &[u64], directories: &[(u64, u64)]) -> MembersChanged {
     let directories = directories.iter().map(|(id, directory)| (NodeId::from(*id), DirectoryId(*directory)));
     MembersChanged { directories: directories.collect(), ..members(committed, &[], of) }
 }
@@ -296,16 +300,16 @@ fn recorded_disk_wins_over_observed_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     gate.on_members_changed(&members(1, &[], &[1, 2, 3, 4]));
-    gate.judge(&hello(2, 22), &NOTHING).expect("a member");
-    gate.judge(&hello(3, 34), &NOTHING).expect("whichever comes first");
-    let recorded = recorded(5, &[1, 2, 3, 4], &[(1, 11), (2, 22), (3, 33), (4, 44)]);
+    gate.admission_verdict(&hello(2, 22), &NOTHING).expect("a member");
+    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("whichever comes first");
+    let recorded = members_with_disks(5, &[1, 2, 3, 4], &[(1, 11), (2, 22), (3, 33), (4, 44)]);
     assert_eq!(gate.on_members_changed(&recorded), [3.into()].into(), "the one that is connected is another one");
     let lets_in_those_only = |gate: AdmissionGate| {
         let wiped = |node: u64, known| Err(Refusal::Wiped { node: NodeId::from(node), known: DirectoryId(known) });
-        assert_eq!(gate.judge(&hello(3, 34), &NOTHING), wiped(3, 33));
-        assert_eq!(gate.judge(&hello(4, 45), &NOTHING), wiped(4, 44), "this host has not met it");
-        gate.judge(&hello(3, 33), &NOTHING).expect("the one that counts");
-        gate.judge(&hello(4, 44), &NOTHING).expect("the one that counts");
+        assert_eq!(gate.admission_verdict(&hello(3, 34), &NOTHING), wiped(3, 33));
+        assert_eq!(gate.admission_verdict(&hello(4, 45), &NOTHING), wiped(4, 44), "this host has not met it");
+        gate.admission_verdict(&hello(3, 33), &NOTHING).expect("the one that counts");
+        gate.admission_verdict(&hello(4, 44), &NOTHING).expect("the one that counts");
     };
     lets_in_those_only(gate);
     let restarted = gate_in(place.path());
@@ -317,14 +321,14 @@ fn recorded_disk_wins_over_observed_disk() {
 fn group_gets_observed_disks_not_recorded_ones() {
     let gate = gate();
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
-    gate.judge(&hello(3, 34), &NOTHING).expect("whichever comes first");
-    gate.judge(&hello(9, 99), &NOTHING).expect("a stranger");
-    gate.on_members_changed(&recorded(5, &[1, 2, 3], &[(2, 22), (3, 33)]));
+    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("whichever comes first");
+    gate.admission_verdict(&hello(9, 99), &NOTHING).expect("a stranger");
+    gate.on_members_changed(&members_with_disks(5, &[1, 2, 3], &[(2, 22), (3, 33)]));
     let met = |gate: &AdmissionGate| {
         gate.known_directories().into_iter().map(|(id, met)| (id.get(), met.0)).collect::<Vec<_>>()
     };
     assert_eq!(met(&gate), [(2, 22), (3, 34), (9, 99)]);
-    gate.judge(&hello(3, 33), &NOTHING).expect("the one that counts");
+    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("the one that counts");
     assert_eq!(met(&gate), [(2, 22), (3, 33), (9, 99)]);
 }
 
@@ -335,11 +339,11 @@ fn confirming_founder_counts_as_met() {
     gate.is_confirmed_by(&hello(2, 22));
     assert!(gate.is_confirmed_by(&hello(3, 33)));
     assert_eq!(gate.known_directories().len(), 2);
-    assert!(matches!(gate.judge(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
+    assert!(matches!(gate.admission_verdict(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
 }
 
 /// Returns the credentials of a host whose log names its directory in the configuration at `index`.
-fn shows(index: u64) -> Credentials {
+fn credentials_with_disk(index: u64) -> Credentials {
     Credentials { configured: [(GROUP, LogIndex::new(index))].into(), ..NOTHING }
 }
 
@@ -349,47 +353,54 @@ fn shows(index: u64) -> Credentials {
 fn stale_log_does_not_block_member_with_new_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
-    let old = |index| recorded(index, &[1, 2, 3], &[(2, 22), (3, 33)]);
+    let old = |index| members_with_disks(index, &[1, 2, 3], &[(2, 22), (3, 33)]);
     gate.on_members_changed(&old(5));
     let wiped = Err(Refusal::Wiped { node: NodeId::from(2), known: DirectoryId(22) });
-    assert_eq!(gate.judge(&hello(2, 23), &NOTHING), wiped, "it may just be wiped");
-    assert_eq!(gate.judge(&hello(2, 23), &shows(5)), wiped, "no later than what we know");
-    assert_eq!(gate.judge(&hello(2, 23), &shows(9)), Ok(()));
+    assert_eq!(gate.admission_verdict(&hello(2, 23), &NOTHING), wiped, "it may just be wiped");
+    assert_eq!(gate.admission_verdict(&hello(2, 23), &credentials_with_disk(5)), wiped, "no later than what we know");
+    assert_eq!(gate.admission_verdict(&hello(2, 23), &credentials_with_disk(9)), Ok(()));
     assert_eq!(gate.on_members_changed(&old(7)), [].into(), "history closes no connection");
-    assert_eq!(gate.judge(&hello(2, 23), &shows(9)), Ok(()), "nor does it keep anybody out");
-    gate.on_members_changed(&recorded(9, &[1, 2, 3], &[(2, 23), (3, 33)]));
-    assert!(matches!(gate.judge(&hello(2, 22), &shows(7)), Err(Refusal::Wiped { .. })), "the old disk comes back");
-    gate.judge(&hello(2, 23), &NOTHING).expect("the one that counts");
+    assert_eq!(
+        gate.admission_verdict(&hello(2, 23), &credentials_with_disk(9)),
+        Ok(()),
+        "nor does it keep anybody out"
+    );
+    gate.on_members_changed(&members_with_disks(9, &[1, 2, 3], &[(2, 23), (3, 33)]));
+    assert!(
+        matches!(gate.admission_verdict(&hello(2, 22), &credentials_with_disk(7)), Err(Refusal::Wiped { .. })),
+        "the old disk comes back"
+    );
+    gate.admission_verdict(&hello(2, 23), &NOTHING).expect("the one that counts");
 }
 
 #[test]
 fn joiner_keeps_leader_while_replaying_old_members() {
     let gate = gate();
-    gate.judge(&hello(2, 23), &shows(9)).expect("nothing is known yet");
+    gate.admission_verdict(&hello(2, 23), &credentials_with_disk(9)).expect("nothing is known yet");
     for index in 1..9 {
-        let history = recorded(index, &[1, 2, 3], &[(1, 10), (2, 22)]);
+        let history = members_with_disks(index, &[1, 2, 3], &[(1, 10), (2, 22)]);
         assert_eq!(gate.on_members_changed(&history), [].into(), "at {index}");
     }
     assert_eq!(
-        gate.presents(),
+        gate.group_credentials(),
         Credentials { joining: [GROUP].into(), ..NOTHING },
         "it has another directory than the last one names"
     );
-    gate.on_members_changed(&recorded(10, &[1, 2, 3], &[(1, 11), (2, 23)]));
-    assert_eq!(gate.presents(), shows(10));
+    gate.on_members_changed(&members_with_disks(10, &[1, 2, 3], &[(1, 11), (2, 23)]));
+    assert_eq!(gate.group_credentials(), credentials_with_disk(10));
 }
 
 /// Identifies a cluster that was recovered from the original cluster, which the hosts of [`hello`] belong to.
 const RECOVERED: Incarnation = Incarnation(5);
 
 /// Returns the `AdmissionGate`, which admits other hosts, of a host that has joined. Its identity is in this directory.
-fn joined(path: &std::path::Path) -> AdmissionGate {
+fn joined_gate(path: &std::path::Path) -> AdmissionGate {
     let mut directory = DataDirectory::open(path).expect("opens");
     let hello = Hello { incarnation: Incarnation::default(), ..hello(4, 44) };
     let new = Identity { confirmed: true, ..Identity::new(hello.node, CLUSTER, hello.incarnation, hello.directory) };
     let identity = directory.identity().cloned().unwrap_or(new);
-    let origin = if directory.identity().is_some() { directory.origin().clone() } else { pending() };
-    directory.store_with(&identity, &origin).expect("stores");
+    let origin = if directory.identity().is_some() { directory.origin().clone() } else { pending_origin() };
+    directory.store_with_origin(&identity, &origin).expect("stores");
     AdmissionGate::new(
         Hello { incarnation: identity.incarnation, ..hello },
         BTreeSet::new(),
@@ -402,20 +413,32 @@ fn joined(path: &std::path::Path) -> AdmissionGate {
 #[test]
 fn joiner_accepts_entries_of_one_history_only() {
     let directory = tempfile::tempdir().expect("a directory");
-    let gate = joined(directory.path());
+    let gate = joined_gate(directory.path());
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
-    gate.judge(&recovered, &NOTHING).expect("it knows no history yet");
-    gate.judge(&hello(3, 33), &NOTHING).expect("it knows no history yet");
-    assert_eq!(gate.takes(3.into(), SenderRole::Candidate), (false, BTreeSet::new()), "its vote would not count");
-    assert_eq!(gate.takes(1.into(), SenderRole::Leader), (true, [3.into()].into()), "it follows the first leader");
-    assert!(!gate.takes(3.into(), SenderRole::Leader).0, "messages of others may still be on their way");
-    assert_eq!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation));
-    gate.judge(&recovered, &NOTHING).expect("a member");
-    assert_eq!(gate.presents().incarnation, RECOVERED, "its hello does not say so before the next start");
+    gate.admission_verdict(&recovered, &NOTHING).expect("it knows no history yet");
+    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("it knows no history yet");
+    assert_eq!(
+        gate.accepts_message(3.into(), SenderRole::Candidate),
+        (false, BTreeSet::new()),
+        "its vote would not count"
+    );
+    assert_eq!(
+        gate.accepts_message(1.into(), SenderRole::Leader),
+        (true, [3.into()].into()),
+        "it follows the first leader"
+    );
+    assert!(!gate.accepts_message(3.into(), SenderRole::Leader).0, "messages of others may still be on their way");
+    assert_eq!(gate.admission_verdict(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation));
+    gate.admission_verdict(&recovered, &NOTHING).expect("a member");
+    assert_eq!(gate.group_credentials().incarnation, RECOVERED, "its hello does not say so before the next start");
     gate.close();
-    let gate = joined(directory.path());
+    let gate = joined_gate(directory.path());
     assert_eq!((gate.hello().incarnation, gate.is_undecided()), (RECOVERED, false));
-    assert_eq!(gate.judge(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation), "a restart does not forget it");
+    assert_eq!(
+        gate.admission_verdict(&hello(3, 33), &NOTHING),
+        Err(Refusal::Incarnation),
+        "a restart does not forget it"
+    );
 }
 
 /// Builds of version 0.1.1 and earlier never tell a host that joins to which incarnation it belongs.
@@ -424,14 +447,14 @@ fn recovered_cluster_refuses_unknown_history() {
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
     let identity = Identity::new(recovered.node, CLUSTER, RECOVERED, recovered.directory);
     let gate = AdmissionGate::new(recovered, BTreeSet::new(), (identity, DiskOrigin::default()), None);
-    gate.on_members_changed(&recorded(5, &[1, 5], &[(5, 55)]));
+    gate.on_members_changed(&members_with_disks(5, &[1, 5], &[(5, 55)]));
     let joined = |node, directory| Hello { incarnation: Incarnation::default(), ..hello(node, directory) };
-    gate.judge(&joined(4, 44), &NOTHING).expect("it has no entries, so it may join");
-    assert_eq!(gate.judge(&joined(4, 44), &shows(9)), Err(Refusal::Incarnation));
-    gate.judge(&joined(5, 55), &shows(9)).expect("the log of this cluster names its disk");
-    let learned = Credentials { incarnation: RECOVERED, ..shows(9) };
-    gate.judge(&joined(4, 44), &learned).expect("it belongs to this cluster");
+    gate.admission_verdict(&joined(4, 44), &NOTHING).expect("it has no entries, so it may join");
+    assert_eq!(gate.admission_verdict(&joined(4, 44), &credentials_with_disk(9)), Err(Refusal::Incarnation));
+    gate.admission_verdict(&joined(5, 55), &credentials_with_disk(9)).expect("the log of this cluster names its disk");
+    let learned = Credentials { incarnation: RECOVERED, ..credentials_with_disk(9) };
+    gate.admission_verdict(&joined(4, 44), &learned).expect("it belongs to this cluster");
     // In a cluster that was never recovered, there is no other history.
     let founded = AdmissionGate::new(hello(1, 11), founders(3), (self::identity(), DiskOrigin::default()), None);
-    founded.judge(&joined(4, 44), &shows(9)).expect("a member that joined");
+    founded.admission_verdict(&joined(4, 44), &credentials_with_disk(9)).expect("a member that joined");
 }

@@ -22,7 +22,7 @@ fn meta(position: LogPosition) -> SnapshotMeta {
 }
 
 /// Stores a snapshot that covers the log up to this position.
-fn keep(path: &Path, position: LogPosition) {
+fn store_snapshot(path: &Path, position: LogPosition) {
     let directory = path.join("snapshots/1");
     let store = SnapshotStore::open(Arc::new(crate::log_storage::disk::RealDisk), &directory, GROUP).expect("opens");
     let fill = |out: &mut dyn std::io::Write| Sessions::default().save(out).and_then(|()| out.write_all(b"\xa1x"));
@@ -30,7 +30,7 @@ fn keep(path: &Path, position: LogPosition) {
 }
 
 /// Appends entries 2 to 6 of term 2 to the founding entry.
-fn with_entries(path: &Path) {
+fn append_entries(path: &Path) {
     let mut opened = open_in(path).expect("opens");
     let entries = (2..=6).map(|index| Entry { position: at(2, index), payload: Payload::Noop });
     let log = Some(LogWrite::Append(entries.collect()));
@@ -43,8 +43,8 @@ fn with_entries(path: &Path) {
 fn interrupted_log_reset_completes_at_start() {
     for lacking in [at(2, 9), at(3, 5)] {
         let place = tempfile::tempdir().expect("a directory");
-        with_entries(place.path());
-        keep(place.path(), lacking);
+        append_entries(place.path());
+        store_snapshot(place.path(), lacking);
         for _ in 0..2 {
             let opened = open_in(place.path()).expect("opens");
             assert_eq!((opened.recovered.log.base(), opened.recovered.log.last()), (lacking, lacking));
@@ -55,8 +55,8 @@ fn interrupted_log_reset_completes_at_start() {
 #[test]
 fn log_containing_snapshots_last_entry_is_kept() {
     let place = tempfile::tempdir().expect("a directory");
-    with_entries(place.path());
-    keep(place.path(), at(2, 4));
+    append_entries(place.path());
+    store_snapshot(place.path(), at(2, 4));
     let opened = open_in(place.path()).expect("opens");
     assert_eq!((opened.recovered.log.base(), opened.recovered.log.last()), (LogPosition::ZERO, at(2, 6)));
     let mut machine = String::new();
@@ -68,15 +68,15 @@ fn log_containing_snapshots_last_entry_is_kept() {
 #[test]
 fn log_that_begins_above_the_snapshot_is_refused() {
     let place = tempfile::tempdir().expect("a directory");
-    with_entries(place.path());
-    keep(place.path(), at(2, 9));
+    append_entries(place.path());
+    store_snapshot(place.path(), at(2, 9));
     drop(open_in(place.path()).expect("opens"));
     for file in place.path().join("snapshots/1").read_dir().expect("it is there") {
         std::fs::remove_file(file.expect("readable").path()).expect("removes");
     }
     let error = open_in(place.path()).err();
     assert!(matches!(error, Some(StartError::SnapshotMissing { .. })), "{error:?}");
-    keep(place.path(), at(2, 8));
+    store_snapshot(place.path(), at(2, 8));
     let error = open_in(place.path()).err();
     assert!(matches!(error, Some(StartError::SnapshotMissing { .. })), "{error:?}");
 }
@@ -93,7 +93,7 @@ fn applied_state_metadata_comes_from_snapshot_and_log() {
     push(at(2, 6), None);
     push(at(3, 7), Some(&[1]));
     let snapshot = meta(at(2, 4));
-    let covered = |applied| covered_by(&log, Some(&snapshot), LogIndex::new(applied));
+    let covered = |applied| meta_at_applied_index(&log, Some(&snapshot), LogIndex::new(applied));
     assert_eq!(covered(4).expect("the snapshot's own"), snapshot);
     // A state machine on disk may have applied more entries than the snapshot covers.
     for (applied, position, ids, configured_at) in
@@ -103,10 +103,10 @@ fn applied_state_metadata_comes_from_snapshot_and_log() {
         assert_eq!(covered(applied).expect("the log holds it"), expected);
     }
     let earlier = meta(at(1, 3));
-    let between = covered_by(&log, Some(&earlier), LogIndex::new(4)).expect("the log holds it");
+    let between = meta_at_applied_index(&log, Some(&earlier), LogIndex::new(4)).expect("the log holds it");
     assert_eq!(between, SnapshotMeta { position: at(2, 4), ..earlier }, "the configuration is the snapshot's still");
     assert!(matches!(covered(8), Err(StartError::MachineMismatch { .. })), "it is ahead of the log");
     assert!(matches!(covered(2), Err(StartError::MachineMismatch { .. })), "the log does not reach back to it");
-    let nothing = covered_by(&Log::default(), None, LogIndex::ZERO);
+    let nothing = meta_at_applied_index(&Log::default(), None, LogIndex::ZERO);
     assert!(nothing.is_ok_and(|meta| meta.position == LogPosition::ZERO));
 }

@@ -66,13 +66,13 @@ impl Snapshot for Machine {
     }
 }
 
-fn working() -> Machine {
+fn working_machine() -> Machine {
     Machine(Arc::new(|| Ok(())))
 }
 
 /// Returns a state machine that reports when the host reads what it has stored, and then blocks until the test lets it
 /// continue.
-fn slow() -> (Machine, UnboundedReceiver<()>, mpsc::Sender<()>) {
+fn blocking_machine() -> (Machine, UnboundedReceiver<()>, mpsc::Sender<()>) {
     let (reads, is_reading) = unbounded_channel();
     let (go_on, may_go_on) = mpsc::channel();
     let may_go_on = Mutex::new(may_go_on);
@@ -104,7 +104,7 @@ async fn failed_start_frees_directory_and_address() {
             let error = builder(&network, place.path(), &placement).start(refusing).await.err();
             assert!(matches!(error, Some(StartError::Machine(_))), "{error:?}");
         }
-        let raft = builder(&network, place.path(), &placement).start(working()).await.expect("all is free");
+        let raft = builder(&network, place.path(), &placement).start(working_machine()).await.expect("all is free");
         assert_eq!(raft.write(5).await.expect("it decides alone"), 5);
         raft.shutdown().await;
     }
@@ -116,15 +116,15 @@ async fn failed_start_frees_directory_and_address() {
 async fn cancelled_start_holds_lock_until_machine_ends() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let start = |machine| builder(&network, place.path(), &Placement::own_threads()).start(machine);
-    let (slow, mut is_reading, go_on) = slow();
+    let (slow, mut is_reading, go_on) = blocking_machine();
     let Either::Right(_) = select(pin!(start(slow)), pin!(is_reading.recv())).await else {
         panic!("it starts although its state machine is not loaded");
     };
-    let error = start(working()).await.err();
+    let error = start(working_machine()).await.err();
     assert!(matches!(error, Some(StartError::Log(LogError::Locked { .. }))), "{error:?}");
     go_on.send(()).expect("the state machine waits");
     loop {
-        match start(working()).await {
+        match start(working_machine()).await {
             Ok(raft) => return raft.shutdown().await,
             Err(StartError::Log(LogError::Locked { .. })) => yield_now().await,
             Err(error) => panic!("{error}"),
@@ -137,7 +137,7 @@ async fn shutdown_during_group_open_waits_for_machine() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let thread = NodeThread::spawn("shared").expect("a thread");
     let host = builder(&network, place.path(), &Placement::on_thread(&thread)).start_host().await.expect("starts");
-    let (slow, mut is_reading, go_on) = slow();
+    let (slow, mut is_reading, go_on) = blocking_machine();
     let create = host.create_group(7, slow, GroupOptions::default());
     let mut create = pin!(create);
     let Either::Right(_) = select(create.as_mut(), pin!(is_reading.recv())).await else {

@@ -110,7 +110,7 @@ impl LogStorageActor {
         if let Some(timer) = self.watch.timer.take() {
             ctx.cancel_future(timer);
         }
-        let Some(disk) = self.measure() else { return self.report_space() };
+        let Some(disk) = self.measure_space() else { return self.report_space() };
         let is_busy = match self.reclaim_space(disk) {
             Ok(is_busy) => is_busy,
             Err(error) => return self.fail(error, ctx),
@@ -129,10 +129,10 @@ impl LogStorageActor {
     }
 
     /// Returns `None` if the log knows of no limit to its space.
-    fn measure(&mut self) -> Option<MeasuredSpace> {
+    fn measure_space(&mut self) -> Option<MeasuredSpace> {
         let mut storage = self.storage.borrow_mut();
         let (free_bytes, room) = (storage.measure_room(), storage.room());
-        self.share.counters.measured(free_bytes);
+        self.share.counters.record_free_bytes(free_bytes);
         self.watch.unmeasured_bytes = 0;
         let free_bytes = free_bytes.or((room != DiskSpace::Enough).then_some(0))?;
         Some(MeasuredSpace { room, free_bytes, unit_bytes: storage.reserve_bytes() })
@@ -145,7 +145,7 @@ impl LogStorageActor {
         let groups: Vec<GroupSpace> = self.watch.usages.iter().map(|(group, usage)| usage.read(*group)).collect();
         let mut steps = 0;
         while steps < SHRINK_STEPS_MAX && disk.is_short(&groups) && self.storage.borrow_mut().shrink()? {
-            disk = self.measure().unwrap_or(disk);
+            disk = self.measure_space().unwrap_or(disk);
             steps += 1;
         }
         let was_under_way = self.watch.relief.is_in_progress();

@@ -72,7 +72,8 @@ fn persist_term(term: u64) -> Persist {
 #[actix_rt::test]
 async fn failed_log_confirms_no_further_writes() {
     let storage = RecordingLog { is_volatile: true, refuses_next_write: true, ..RecordingLog::default() };
-    let (_, orders) = LogStorageActor::new(Box::new(storage), Clock::start(), SharedLogState::default()).start_here();
+    let (_, orders) =
+        LogStorageActor::new(Box::new(storage), Clock::start(), SharedLogState::default()).start_on_node_thread();
     assert!(orders.submit(persist_term(1)).is_none());
     assert!(orders.submit(persist_term(2)).is_none(), "it would confirm the one before");
 }
@@ -82,13 +83,14 @@ async fn only_diskless_log_is_written_synchronously() {
     let seq = WriteSeq::new(1);
     let hard_state = HardState { term: Term::new(4), vote: None, damage: None };
     let write = || Persist { group: 1.into(), seq, hard_state: Some(hard_state), log: None };
-    let (_, orders) =
-        LogStorageActor::new(Box::new(MemoryLog::new()), Clock::start(), SharedLogState::default()).start_here();
+    let (_, orders) = LogStorageActor::new(Box::new(MemoryLog::new()), Clock::start(), SharedLogState::default())
+        .start_on_node_thread();
     assert!(orders.submit(write()).is_some_and(|persisted| persisted.seq == seq));
     let LogWriter::Here { storage, .. } = &orders else { panic!("it is volatile") };
     assert_eq!(storage.borrow_mut().recover(1.into()).unwrap().hard_state, hard_state);
     let durable = RecordingLog::default();
-    let (_, orders) = LogStorageActor::new(Box::new(durable), Clock::start(), SharedLogState::default()).start_here();
+    let (_, orders) =
+        LogStorageActor::new(Box::new(durable), Clock::start(), SharedLogState::default()).start_on_node_thread();
     assert!(orders.submit(write()).is_none());
 }
 
@@ -152,7 +154,7 @@ impl TimeSource for HookedClock {
 async fn log_thread_waits_briefly_to_batch_writes() {
     let (watched, share, arbiter) = (Arc::<HookedClock>::default(), SharedLogState::default(), Arbiter::new());
     let clock = Clock::of(watched.clone());
-    let log = LogStorageActor::start_alone(&arbiter.handle(), Box::new(MemoryLog::new()), clock, share.clone());
+    let log = LogStorageActor::start_on_own_thread(&arbiter.handle(), Box::new(MemoryLog::new()), clock, share.clone());
     let client = FakeNode.start();
     log.send(client_of(&client)).await.expect("it runs");
     let orders = share.writer_to(log.clone().recipient());

@@ -19,7 +19,7 @@ fn file_name(identity: &Identity) -> String {
     format!("{PREFIX}{}-{:016x}", identity.node, identity.directory.0)
 }
 
-fn node_in(file_name: &str) -> Option<NodeId> {
+fn node_in_file_name(file_name: &str) -> Option<NodeId> {
     let (node, _) = file_name.strip_prefix(PREFIX)?.split_once('-')?;
     node.parse().ok().map(NodeId::new)
 }
@@ -55,6 +55,6 @@ impl DataDirectory {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             names => names?,
         };
-        Ok(names.into_iter().filter_map(|name| node_in(&name).map(|node| (name, node))).collect())
+        Ok(names.into_iter().filter_map(|name| node_in_file_name(&name).map(|node| (name, node))).collect())
     }
 }

@@ -10,7 +10,7 @@ fn identity(node: u64) -> Identity {
     Identity::new(node.into(), "chat", Incarnation(7), DirectoryId(0x1234_5678_9abc_def0))
 }
 
-fn temporary() -> tempfile::TempDir {
+fn temp_dir() -> tempfile::TempDir {
     tempfile::tempdir().expect("the machine has room for a temporary directory")
 }
 
@@ -27,7 +27,7 @@ fn origin() -> DiskOrigin {
 
 #[test]
 fn identity_survives_reopen() {
-    let directory = temporary();
+    let directory = temp_dir();
     let path = directory.path().join("a/b/data");
     let mut data = DataDirectory::open(&path).unwrap();
     assert_eq!(data.identity(), None);
@@ -43,7 +43,7 @@ fn identity_survives_reopen() {
 
 #[test]
 fn directory_lock_excludes_second_owner() {
-    let directory = temporary();
+    let directory = temp_dir();
     let first = DataDirectory::open(directory.path()).unwrap();
     let error = DataDirectory::open(directory.path()).unwrap_err();
     assert!(matches!(error, LogError::Locked { .. }), "{error}");
@@ -53,7 +53,7 @@ fn directory_lock_excludes_second_owner() {
 
 #[test]
 fn directory_of_another_node_or_cluster_is_refused() {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut data = DataDirectory::open(directory.path()).unwrap();
     data.store(&identity(1)).unwrap();
     let owner = data.identity().unwrap();
@@ -86,7 +86,7 @@ fn flipped_or_truncated_identity_is_refused() {
 
 #[test]
 fn identity_of_a_newer_build_is_refused() {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut data = DataDirectory::open(directory.path()).unwrap();
     data.store(&identity(1)).unwrap();
     drop(data);
@@ -102,7 +102,7 @@ fn identity_of_a_newer_build_is_refused() {
 
 #[test]
 fn unfinished_identity_is_ignored_and_removed() {
-    let directory = temporary();
+    let directory = temp_dir();
     let leftover = directory.path().join(disk::temporary_name(IDENTITY_FILE));
     fs::write(&leftover, b"half of an ident").unwrap();
     let data = DataDirectory::open(directory.path()).unwrap();
@@ -112,7 +112,7 @@ fn unfinished_identity_is_ignored_and_removed() {
 
 #[test]
 fn log_without_an_identity_is_not_a_first_start() {
-    let directory = temporary();
+    let directory = temp_dir();
     let wal = directory.path().join(WAL_DIRECTORY);
     fs::create_dir(&wal).unwrap();
     drop(DataDirectory::open(directory.path()).unwrap());
@@ -123,7 +123,7 @@ fn log_without_an_identity_is_not_a_first_start() {
 
 #[test]
 fn file_instead_of_a_directory_is_refused() {
-    let directory = temporary();
+    let directory = temp_dir();
     let file = directory.path().join("file");
     fs::write(&file, b"x").unwrap();
     for path in [file.clone(), file.join("below")] {
@@ -135,7 +135,7 @@ fn file_instead_of_a_directory_is_refused() {
 
 #[test]
 fn directory_never_forgets_that_it_has_a_log() {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut data = DataDirectory::open(directory.path()).unwrap();
     data.store(&Identity { has_log: true, ..identity(1) }).unwrap();
     data.store(&identity(1)).unwrap();

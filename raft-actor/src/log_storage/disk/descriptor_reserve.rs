@@ -44,14 +44,14 @@ pub(in crate::log_storage) fn lacks_descriptors(error: &io::Error) -> bool {
 }
 
 impl DescriptorReserve {
-    fn kept(&self) -> MutexGuard<'_, Vec<PipeReader>> {
+    fn descriptors(&self) -> MutexGuard<'_, Vec<PipeReader>> {
         // No panic can leave the list half changed, so continue with a poisoned mutex.
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Refills the reserve of file descriptors, as far as the limit of open files allows.
     fn refill(&self) {
-        let mut kept = self.kept();
+        let mut kept = self.descriptors();
         while kept.len() < RESERVED {
             let another = match kept.last() {
                 Some(one) => one.try_clone(),
@@ -65,8 +65,8 @@ impl DescriptorReserve {
 
     /// Closes a file, and keeps its descriptor if the reserve is not full. No other part of the process can take the
     /// descriptor in between, because `dup2` closes the file and reuses its number in one step.
-    fn take_back(&self, file: File) {
-        let mut kept = self.kept();
+    fn close_and_keep(&self, file: File) {
+        let mut kept = self.descriptors();
         let mut descriptor = OwnedFd::from(file);
         if kept.len() < RESERVED
             && let Some(one) = kept.last()
@@ -80,14 +80,18 @@ impl DescriptorReserve {
 
     /// Takes a descriptor from the reserve, so that the caller can close it.
     fn take_one(&self) -> Option<PipeReader> {
-        let mut kept = self.kept();
+        let mut kept = self.descriptors();
         if kept.len() > 1 { kept.pop() } else { None }
     }
 
     /// Runs `open`, which needs a descriptor. If there is none, closes one of the reserve and tries again. If the
     /// reserve is empty, `pause` waits for other parts of the process to close a file, and returns whether to try
     /// again.
-    fn spend<T>(&self, mut open: impl FnMut() -> io::Result<T>, mut pause: impl FnMut() -> bool) -> io::Result<T> {
+    fn open_with_reserve<T>(
+        &self,
+        mut open: impl FnMut() -> io::Result<T>,
+        mut pause: impl FnMut() -> bool,
+    ) -> io::Result<T> {
         let mut has_warned = false;
         loop {
             match open() {
@@ -111,9 +115,9 @@ impl DescriptorReserve {
 }
 
 impl HostDisk {
-    fn spend<T>(&self, open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    fn open_with_reserve<T>(&self, open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let mut pauses_left = PAUSES;
-        self.reserve.spend(open, || {
+        self.reserve.open_with_reserve(open, || {
             std::thread::sleep(PAUSE);
             pauses_left -= 1;
             pauses_left > 0
@@ -127,15 +131,15 @@ impl HostDisk {
 
 impl Disk for HostDisk {
     fn create_directory(&self, path: &Path) -> io::Result<()> {
-        self.spend(|| RealDisk.create_directory(path))
+        self.open_with_reserve(|| RealDisk.create_directory(path))
     }
 
     fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
-        self.spend(|| RealDisk.list(directory))
+        self.open_with_reserve(|| RealDisk.list(directory))
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        self.spend(|| RealFile::create(path)).map(|file| self.file(file))
+        self.open_with_reserve(|| RealFile::create(path)).map(|file| self.file(file))
     }
 
     fn create_ahead(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
@@ -143,11 +147,11 @@ impl Disk for HostDisk {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        self.spend(|| RealFile::open(path)).map(|file| self.file(file))
+        self.open_with_reserve(|| RealFile::open(path)).map(|file| self.file(file))
     }
 
     fn open_to_read(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        self.spend(|| RealFile::open_to_read(path)).map(|file| self.file(file))
+        self.open_with_reserve(|| RealFile::open_to_read(path)).map(|file| self.file(file))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -159,9 +163,9 @@ impl Disk for HostDisk {
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
-        let directory = self.spend(|| File::open(directory))?;
+        let directory = self.open_with_reserve(|| File::open(directory))?;
         let synced = directory.sync_all();
-        self.reserve.take_back(directory);
+        self.reserve.close_and_keep(directory);
         synced
     }
 
@@ -174,11 +178,11 @@ impl Disk for HostDisk {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
-        self.spend(|| RealDisk.lock(path))
+        self.open_with_reserve(|| RealDisk.lock(path))
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.spend(|| RealDisk.link(from, to))
+        self.open_with_reserve(|| RealDisk.link(from, to))
     }
 }
 
@@ -199,7 +203,7 @@ impl HostFile {
 impl Drop for HostFile {
     fn drop(&mut self) {
         if let Some(RealFile(file)) = self.file.take() {
-            self.reserve.take_back(file);
+            self.reserve.close_and_keep(file);
         }
     }
 }
@@ -244,10 +248,11 @@ mod tests {
     fn descriptor_reserve_is_used_and_refilled() {
         let reserve = DescriptorReserve::default();
         reserve.refill();
-        let open = || if reserve.kept().len() == RESERVED { Err(none_left()) } else { Ok(reserve.kept().len()) };
-        let left = reserve.spend(open, || unreachable!("nobody need wait")).expect("there is a reserve");
+        let open =
+            || if reserve.descriptors().len() == RESERVED { Err(none_left()) } else { Ok(reserve.descriptors().len()) };
+        let left = reserve.open_with_reserve(open, || unreachable!("nobody need wait")).expect("there is a reserve");
         assert_eq!(left, RESERVED - 1);
-        assert_eq!(reserve.kept().len(), RESERVED);
+        assert_eq!(reserve.descriptors().len(), RESERVED);
     }
 
     #[test]
@@ -257,8 +262,8 @@ mod tests {
         drop(reserve.take_one());
         let file = tempfile::tempfile().expect("a file");
         let number = file.as_raw_fd();
-        reserve.take_back(file);
-        let kept = reserve.kept();
+        reserve.close_and_keep(file);
+        let kept = reserve.descriptors();
         assert_eq!((kept.len(), kept.last().map(AsRawFd::as_raw_fd)), (RESERVED, Some(number)));
     }
 
@@ -270,9 +275,9 @@ mod tests {
             attempts += 1;
             if attempts < 3 { Err(none_left()) } else { Ok(()) }
         };
-        reserve.spend(open, || true).expect("the third attempt succeeds");
-        reserve.kept().clear();
-        let error = reserve.spend(
+        reserve.open_with_reserve(open, || true).expect("the third attempt succeeds");
+        reserve.descriptors().clear();
+        let error = reserve.open_with_reserve(
             || Err::<(), _>(none_left()),
             || {
                 pauses += 1;
@@ -290,7 +295,9 @@ mod tests {
             attempts += 1;
             Err::<(), _>(io::ErrorKind::PermissionDenied.into())
         };
-        DescriptorReserve::default().spend(open, || unreachable!("nobody need wait")).expect_err("it stays forbidden");
+        DescriptorReserve::default()
+            .open_with_reserve(open, || unreachable!("nobody need wait"))
+            .expect_err("it stays forbidden");
         assert_eq!(attempts, 1);
     }
 }

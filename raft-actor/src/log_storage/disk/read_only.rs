@@ -11,13 +11,13 @@ use super::{Disk, DiskFile, Lock};
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct ReadOnlyDisk;
 
-fn refused<T>() -> io::Result<T> {
+fn read_only_error<T>() -> io::Result<T> {
     Err(ErrorKind::ReadOnlyFilesystem.into())
 }
 
 impl Disk for ReadOnlyDisk {
     fn create_directory(&self, _: &Path) -> io::Result<()> {
-        refused()
+        read_only_error()
     }
 
     fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
@@ -25,7 +25,7 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn create(&self, _: &Path) -> io::Result<Box<dyn DiskFile>> {
-        refused()
+        read_only_error()
     }
 
     /// Opens an existing file for reading only.
@@ -34,15 +34,15 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn rename(&self, _: &Path, _: &Path) -> io::Result<()> {
-        refused()
+        read_only_error()
     }
 
     fn remove(&self, _: &Path) -> io::Result<()> {
-        refused()
+        read_only_error()
     }
 
     fn sync_directory(&self, _: &Path) -> io::Result<()> {
-        refused()
+        read_only_error()
     }
 
     /// Takes a shared lock, which needs no permission to write. No process holds the lock of a file that does not

@@ -15,7 +15,7 @@ pub(in crate::log_storage) fn lacks_descriptors(_: &io::Error) -> bool {
     false
 }
 
-fn refused<T>() -> io::Result<T> {
+fn unsupported_error<T>() -> io::Result<T> {
     let advice = "nodes keep data directories on Unix systems only; run them there and use them from here with a \
                   RemoteClient, or keep the log in memory";
     Err(io::Error::new(ErrorKind::Unsupported, advice))
@@ -23,34 +23,34 @@ fn refused<T>() -> io::Result<T> {
 
 impl Disk for HostDisk {
     fn create_directory(&self, _: &Path) -> io::Result<()> {
-        refused()
+        unsupported_error()
     }
 
     fn list(&self, _: &Path) -> io::Result<Vec<String>> {
-        refused()
+        unsupported_error()
     }
 
     fn create(&self, _: &Path) -> io::Result<Box<dyn DiskFile>> {
-        refused()
+        unsupported_error()
     }
 
     fn open(&self, _: &Path) -> io::Result<Box<dyn DiskFile>> {
-        refused()
+        unsupported_error()
     }
 
     fn rename(&self, _: &Path, _: &Path) -> io::Result<()> {
-        refused()
+        unsupported_error()
     }
 
     fn remove(&self, _: &Path) -> io::Result<()> {
-        refused()
+        unsupported_error()
     }
 
     fn sync_directory(&self, _: &Path) -> io::Result<()> {
-        refused()
+        unsupported_error()
     }
 
     fn lock(&self, _: &Path) -> io::Result<Option<Box<dyn Lock>>> {
-        refused()
+        unsupported_error()
     }
 }

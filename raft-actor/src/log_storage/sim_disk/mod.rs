@@ -241,7 +241,7 @@ impl SimDisk {
     /// Crashes the machine. Any part of the unsynced data is lost, sometimes all or nothing of it.
     pub fn crash_machine(&self) -> Loss {
         let mut state = self.state();
-        let names_kept = state.names.unsynced();
+        let names_kept = state.names.unsynced_count();
         let names_kept = state.rng.random_range(0..=names_kept);
         let chance = match state.rng.random_range(0..4_u8) {
             0 => 0.0,
@@ -258,7 +258,7 @@ impl SimDisk {
     /// Like [`crash_machine`](Self::crash_machine), but keeps exactly the data that `keep` describes.
     pub fn crash_machine_keeping(&self, keep: Keep) -> Loss {
         let mut state = self.state();
-        let names = state.names.unsynced();
+        let names = state.names.unsynced_count();
         let names_kept = match keep {
             Keep::Nothing => 0,
             Keep::Everything => names,
@@ -279,7 +279,7 @@ impl SimDisk {
     pub fn wipe(&self) {
         let mut state = self.state();
         state.kill_process();
-        state.happened.wipes += u64::from(!state.names.cached().is_empty());
+        state.happened.wipes += u64::from(!state.names.visible_files().is_empty());
         state.names = Namespace::default();
         state.files.clear();
         state.names_changed();
@@ -347,7 +347,7 @@ impl SimDisk {
     /// Returns the used space in bytes: the total size of all files that have a name.
     pub fn bytes(&self) -> u64 {
         let state = self.state();
-        state.names.cached().values().map(|id| state.files[id].pages.length() as u64).sum()
+        state.names.visible_files().values().map(|id| state.files[id].pages.length() as u64).sum()
     }
 
     /// Returns the version, which increases whenever durable data changes. Flipped bits do not count.
@@ -392,7 +392,7 @@ impl DiskState {
         let mut fitting = self.room.unwrap_or(u64::MAX);
         if let Some(quota) = self.quota {
             let length = self.files[&id].pages.length() as u64;
-            let largest = length + quota.saturating_sub(self.used());
+            let largest = length + quota.saturating_sub(self.used_bytes());
             fitting = fitting.min(largest.saturating_sub(offset));
         }
         usize::try_from(fitting).unwrap_or(usize::MAX).min(count)
@@ -400,8 +400,8 @@ impl DiskState {
 
     /// Returns the space that all files take up, in bytes. A removed file takes none once it is closed, even if a crash
     /// could still bring it back: a file system that needs the space makes the removal durable.
-    fn used(&self) -> u64 {
-        let is_named = |id: &FileId| self.names.cached().values().any(|named| named == id);
+    fn used_bytes(&self) -> u64 {
+        let is_named = |id: &FileId| self.names.visible_files().values().any(|named| named == id);
         let files = self.files.iter().filter(|(id, file)| file.opened > 0 || is_named(id));
         files.map(|(_, file)| file.pages.length() as u64).sum()
     }
@@ -447,7 +447,7 @@ impl DiskState {
     }
 
     fn crash(&mut self, names_kept: usize, mut keeps: impl FnMut() -> bool) -> Loss {
-        let names_lost = (self.names.unsynced() - names_kept) as u64;
+        let names_lost = (self.names.unsynced_count() - names_kept) as u64;
         let mut loss = Loss { names_lost, names_kept: names_kept as u64, ..Loss::default() };
         self.version += 1;
         for file in self.files.values_mut() {

@@ -95,7 +95,7 @@ impl Namespace {
     }
 
     /// Returns the files with the names that programs see.
-    pub(super) fn cached(&self) -> &BTreeMap<PathBuf, FileId> {
+    pub(super) fn visible_files(&self) -> &BTreeMap<PathBuf, FileId> {
         &self.cached
     }
 
@@ -119,7 +119,7 @@ impl Namespace {
     }
 
     /// Returns the number of changes that a crash may lose.
-    pub(super) fn unsynced(&self) -> usize {
+    pub(super) fn unsynced_count(&self) -> usize {
         self.changes.len()
     }
 

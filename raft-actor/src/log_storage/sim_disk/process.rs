@@ -26,7 +26,7 @@ impl ProcessDisk {
     /// Returns the state of the disk. Fails if the process is dead.
     fn state(&self) -> io::Result<MutexGuard<'_, DiskState>> {
         let state = self.disk.state();
-        if state.process == self.number { Ok(state) } else { Err(dead()) }
+        if state.process == self.number { Ok(state) } else { Err(dead_process_error()) }
     }
 
     /// Returns the state of the disk for a change, and whether the process dies during this change because a test has
@@ -51,7 +51,7 @@ impl ProcessDisk {
     fn change_name(&self, change: impl FnOnce(&mut DiskState) -> io::Result<NameChange>) -> io::Result<()> {
         let (mut state, dies) = self.change()?;
         if dies {
-            return Err(dead());
+            return Err(dead_process_error());
         }
         let change = change(&mut state)?;
         state.names.change(change);
@@ -64,7 +64,7 @@ impl ProcessDisk {
     }
 }
 
-fn dead() -> io::Error {
+fn dead_process_error() -> io::Error {
     io::Error::other("the process is dead")
 }
 
@@ -75,7 +75,7 @@ impl Disk for ProcessDisk {
 
     fn free_bytes(&self, _: &Path) -> io::Result<Option<u64>> {
         let state = self.state()?;
-        Ok(state.quota.map(|quota| quota.saturating_sub(state.used())))
+        Ok(state.quota.map(|quota| quota.saturating_sub(state.used_bytes())))
     }
 
     fn create_directory(&self, path: &Path) -> io::Result<()> {
@@ -120,7 +120,7 @@ impl Disk for ProcessDisk {
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
         let (mut state, dies) = self.change()?;
         if dies {
-            return Err(dead());
+            return Err(dead_process_error());
         }
         state.names.check_directory(directory)?;
         state.sync_names(directory);
@@ -190,7 +190,7 @@ impl DiskFile for SimFile {
         state.room = state.room.map(|room| room - count as u64);
         state.file_mut(self.id).pages.write(&bytes[..count], offset);
         if dies {
-            return Err(dead());
+            return Err(dead_process_error());
         }
         if count < bytes.len() {
             state.happened.full_writes += 1;
@@ -208,7 +208,7 @@ impl DiskFile for SimFile {
     fn truncate(&self, length: u64) -> io::Result<()> {
         let (mut state, dies) = self.process.change()?;
         if dies {
-            return Err(dead());
+            return Err(dead_process_error());
         }
         state.truncate_file(self.id, length);
         Ok(())
@@ -217,7 +217,7 @@ impl DiskFile for SimFile {
     fn sync_data(&self) -> io::Result<()> {
         let (mut state, dies) = self.process.change()?;
         if dies {
-            return Err(dead());
+            return Err(dead_process_error());
         }
         match &mut state.orders.syncs_before_failure {
             None => {}

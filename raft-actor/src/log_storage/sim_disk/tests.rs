@@ -33,7 +33,7 @@ fn content(disk: &SimDisk) -> Vec<u8> {
 }
 
 /// Returns the content of a file as one letter per sector.
-fn letters(content: &[u8]) -> String {
+fn sector_letters(content: &[u8]) -> String {
     content.chunks(SECTOR).map(|sector| char::from(sector[0])).collect()
 }
 
@@ -45,7 +45,7 @@ fn power_loss_keeps_any_subset_of_unsynced_sectors() {
             let file = durable_file(&*process(&disk));
             file.write_at(&[b'b'; 4 * SECTOR], 0).unwrap();
             let loss = disk.crash_machine();
-            let left = letters(&content(&disk)).replace('\0', "-");
+            let left = sector_letters(&content(&disk)).replace('\0', "-");
             assert_eq!(loss.sectors_kept, left.matches('b').count() as u64);
             assert_eq!(loss.sectors_lost, 4 - loss.sectors_kept);
             assert_eq!(disk.happened().lost_sectors, loss.sectors_lost);
@@ -63,7 +63,7 @@ fn lost_sector_before_kept_one_reads_as_zeros() {
     file.write_at(&[b'b'; 2 * SECTOR], 3 * SECTOR as u64).unwrap();
     // Keeps only the second of the two sectors that were written.
     disk.crash_machine_keeping(Keep::Bits(0b100));
-    assert_eq!(letters(&content(&disk)), "aaa\0b");
+    assert_eq!(sector_letters(&content(&disk)), "aaa\0b");
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn process_exit_loses_no_data() {
     let disk = SimDisk::new(0);
     durable_file(&*process(&disk)).write_at(b"b", 0).unwrap();
     disk.kill_process();
-    assert_eq!(letters(&content(&disk)), "baa");
+    assert_eq!(sector_letters(&content(&disk)), "baa");
     assert_eq!(disk.with_durable(&path("file"), letters).unwrap(), "aaa");
 }
 
@@ -116,7 +116,7 @@ fn dead_process_cannot_write_or_free_others_locks() {
     assert!(new.lock(&path("lock")).unwrap().is_none(), "it is held by the new process");
     drop(held);
     assert!(new.lock(&path("lock")).unwrap().is_some());
-    assert_eq!(letters(&content(&disk)), "aaa");
+    assert_eq!(sector_letters(&content(&disk)), "aaa");
 }
 
 #[test]
@@ -139,12 +139,12 @@ fn failed_sync_drops_dirty_pages_until_rewritten() {
     file.sync_data().unwrap_err();
     file.sync_data().unwrap();
     assert_eq!(disk.happened().failed_syncs, 1);
-    assert_eq!(letters(&content(&disk)), "bba", "the page cache looks as if all were well");
+    assert_eq!(sector_letters(&content(&disk)), "bba", "the page cache looks as if all were well");
     assert_eq!(disk.with_durable(&path("file"), letters).unwrap(), "aaa");
     file.write_at(b"c", 0).unwrap();
     file.sync_data().unwrap();
     disk.crash_machine_keeping(Keep::Everything);
-    assert_eq!(letters(&content(&disk)), "caa");
+    assert_eq!(sector_letters(&content(&disk)), "caa");
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn flipped_bit_is_seen_on_disk_and_in_page_cache() {
     assert!(disk.flip_bit(&path("file"), SECTOR as u64, 1));
     assert!(!disk.flip_bit(&path("file"), 3 * SECTOR as u64, 1), "there is no such byte");
     assert!(!disk.flip_bit(&path("none"), 0, 1));
-    assert_eq!(letters(&content(&disk)), "cba", "newer bytes stand in the page cache");
+    assert_eq!(sector_letters(&content(&disk)), "cba", "newer bytes stand in the page cache");
     assert_eq!(disk.with_durable(&path("file"), letters).unwrap(), "cca");
     assert_eq!(disk.happened().flipped_bits, 2);
 }

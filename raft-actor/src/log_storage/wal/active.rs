@@ -141,7 +141,7 @@ impl ActiveSegment {
     }
 
     /// Writes an encoded batch. If the file has to grow, also writes zeros ahead of it, up to `limit_bytes`. Returns
-    /// `Some` if there is no space for the batch, which is then not part of the log; see [`undo`](Self::undo).
+    /// `Some` if there is no space for the batch, which is then not part of the log; see [`undo_partial_write`](Self::undo_partial_write).
     pub(super) fn write(&mut self, batch: &[u8], limit_bytes: u64) -> Result<Option<LogError>, LogError> {
         match self.segment.file.write_at(batch, self.end).map_err(io_error("write to", &self.segment.path)) {
             Err(error) if error.is_out_of_space() => return Ok(Some(error)),
@@ -180,7 +180,7 @@ impl ActiveSegment {
 
     /// Removes what was written of a batch of `batch_bytes` bytes that did not fit. The next batch gets the same
     /// number, so the remains of this one could otherwise be mistaken for a part of it.
-    pub(super) fn undo(&mut self, batch_bytes: usize, error: &LogError) -> Result<(), LogError> {
+    pub(super) fn undo_partial_write(&mut self, batch_bytes: usize, error: &LogError) -> Result<(), LogError> {
         let Segment { path, file, .. } = self.segment.as_ref();
         // If the file has reached its maximum size, recording that makes the log continue in the next segment.
         self.shortage = MissingResource::of(error, self.end);

@@ -57,11 +57,11 @@ impl<'a> RecordBatch<'a> {
             Some(LogWrite::Append(entries)) => self.entries(group, entries),
             Some(LogWrite::Replace(entries)) => {
                 let first = entries.first_index().expect("a replacement is never empty");
-                self.mark(group, RecordKind::Truncate, 0, first.prev());
+                self.add_marker_record(group, RecordKind::Truncate, 0, first.prev());
                 self.entries(group, entries);
             }
-            Some(LogWrite::Reset { to }) => self.mark(group, RecordKind::Reset, to.term.get(), to.index),
-            Some(LogWrite::Purge { through }) => self.mark(group, RecordKind::Purge, 0, *through),
+            Some(LogWrite::Reset { to }) => self.add_marker_record(group, RecordKind::Reset, to.term.get(), to.index),
+            Some(LogWrite::Purge { through }) => self.add_marker_record(group, RecordKind::Purge, 0, *through),
         }
     }
 
@@ -81,7 +81,7 @@ impl<'a> RecordBatch<'a> {
         self.record(label, damage.as_ref().map_or(&[], |number| number.as_slice()));
     }
 
-    fn mark(&mut self, group: GroupId, kind: RecordKind, term: u64, index: LogIndex) {
+    fn add_marker_record(&mut self, group: GroupId, kind: RecordKind, term: u64, index: LogIndex) {
         self.record(Label { kind, flags: 0, group: group.get(), term, index: index.get() }, &[]);
     }
 

@@ -48,7 +48,7 @@ impl WalDirectory {
     }
 
     /// Returns whether a sync takes no time.
-    pub(super) fn take_no_time(&self) -> bool {
+    pub(super) fn syncs_instantly(&self) -> bool {
         self.disk.takes_no_time()
     }
 
@@ -182,7 +182,7 @@ impl WalDirectory {
     }
 
     /// Removes a segment that was set aside.
-    pub(super) fn remove_aside(&self, number: u32) -> Result<(), LogError> {
+    pub(super) fn remove_set_aside_segment(&self, number: u32) -> Result<(), LogError> {
         self.remove(&aside_name(number))
     }
 

@@ -45,7 +45,7 @@ pub(super) struct EntryRun {
 }
 
 impl EntryRun {
-    fn of_one(segment: Arc<Segment>, first: LogIndex, location: RecordLocation) -> Self {
+    fn single_entry(segment: Arc<Segment>, first: LogIndex, location: RecordLocation) -> Self {
         Self { segment: Some(segment), first, locations: VecDeque::from([location]), bytes: location.record_bytes() }
     }
 
@@ -59,7 +59,7 @@ impl EntryRun {
         self.first.plus(self.locations.len() as u64)
     }
 
-    fn is_in(&self, segment: &Segment) -> bool {
+    fn is_in_segment(&self, segment: &Segment) -> bool {
         self.segment.as_ref().is_some_and(|own| own.number == segment.number)
     }
 
@@ -127,8 +127,8 @@ impl GroupIndex {
 
     fn append(&mut self, position: LogPosition, segment: &Arc<Segment>, location: RecordLocation) {
         match self.runs.back_mut() {
-            Some(run) if run.is_in(segment) => run.push(location),
-            _ => self.runs.push_back(EntryRun::of_one(Arc::clone(segment), position.index, location)),
+            Some(run) if run.is_in_segment(segment) => run.push(location),
+            _ => self.runs.push_back(EntryRun::single_entry(Arc::clone(segment), position.index, location)),
         }
     }
 
@@ -172,7 +172,7 @@ impl GroupIndex {
     fn relocate(&mut self, index: LogIndex, segment: &Arc<Segment>, location: RecordLocation) {
         let mut at = self.runs.partition_point(|run| run.end() <= index);
         let run = &mut self.runs[at];
-        if run.is_in(segment) {
+        if run.is_in_segment(segment) {
             let place = usize::try_from(index.since(run.first)).expect("the run holds the index");
             run.bytes = run.bytes + location.record_bytes() - run.locations[place].record_bytes();
             run.locations[place] = location;
@@ -188,8 +188,8 @@ impl GroupIndex {
             self.runs.remove(at);
         }
         match at.checked_sub(1).map(|before| &mut self.runs[before]) {
-            Some(before) if before.is_in(segment) => before.push(location),
-            _ => self.runs.insert(at, EntryRun::of_one(Arc::clone(segment), index, location)),
+            Some(before) if before.is_in_segment(segment) => before.push(location),
+            _ => self.runs.insert(at, EntryRun::single_entry(Arc::clone(segment), index, location)),
         }
     }
 }
@@ -314,7 +314,7 @@ impl WalIndex {
         let mut found = Vec::new();
         let mut bytes = 0;
         let runs = self.groups.values().flat_map(|group| &group.runs);
-        for location in runs.filter(|run| run.is_in(segment)).flat_map(|run| &run.locations) {
+        for location in runs.filter(|run| run.is_in_segment(segment)).flat_map(|run| &run.locations) {
             bytes += location.record_bytes();
             if bytes > bytes_max && !found.is_empty() {
                 break;

@@ -196,7 +196,7 @@ impl Wal {
     }
 
     /// Runs an operation. If it fails or panics, the log stops for good.
-    fn step<T>(&mut self, step: impl FnOnce(&mut Self) -> Result<T, LogError>) -> Result<T, LogError> {
+    fn run_or_stop<T>(&mut self, step: impl FnOnce(&mut Self) -> Result<T, LogError>) -> Result<T, LogError> {
         self.shared.check_running()?;
         let mut sentinel = FailureGuard { shared: Arc::clone(&self.shared), is_armed: true };
         let result = step(self);
@@ -242,7 +242,7 @@ impl Wal {
     fn append_if_it_fits(&mut self, fill: &dyn Fn(&mut RecordBatch<'_>)) -> Result<bool, LogError> {
         let Some(no_room) = self.append(fill)? else { return Ok(true) };
         self.remove_spare_files()?;
-        self.active.undo(self.buffer.len(), &no_room)?;
+        self.active.undo_partial_write(self.buffer.len(), &no_room)?;
         Ok(false)
     }
 
@@ -351,7 +351,7 @@ impl LogStorage for Wal {
 
     /// Writes everything as one batch. Syncs the previous batch first, if that has not happened.
     fn write(&mut self, writes: &[GroupWrite]) -> Result<(), LogError> {
-        self.step(|wal| {
+        self.run_or_stop(|wal| {
             wal.sync_batch()?;
             check(&wal.shared.index(), writes);
             let moves = wal.next_moves(writes)?;
@@ -381,7 +381,7 @@ impl LogStorage for Wal {
     }
 
     fn sync(&mut self) -> Result<(), LogError> {
-        self.step(Self::sync_batch)
+        self.run_or_stop(Self::sync_batch)
     }
 
     fn reader(&self) -> Arc<dyn LogReader> {
@@ -389,13 +389,13 @@ impl LogStorage for Wal {
     }
 
     fn is_volatile(&self) -> bool {
-        self.files.take_no_time()
+        self.files.syncs_instantly()
     }
 
     /// Does one piece of work that can wait: copies entries out of an old segment, writes all hard states again, writes
     /// a barrier after the last batch, or prepares zeros.
     fn idle(&mut self) -> Result<bool, LogError> {
-        self.step(Self::idle_step)
+        self.run_or_stop(Self::idle_step)
     }
 
     fn room(&self) -> DiskSpace {
@@ -404,11 +404,11 @@ impl LogStorage for Wal {
 
     fn measure_room(&mut self) -> Option<u64> {
         self.shared.check_running().ok()?;
-        self.measure()
+        self.measure_free_space()
     }
 
     fn make_room(&mut self) -> Result<(), LogError> {
-        self.step(|wal| {
+        self.run_or_stop(|wal| {
             if wal.active.shortage == MissingResource::None {
                 wal.active.shortage = MissingResource::Disk;
             }
@@ -430,15 +430,15 @@ impl LogStorage for Wal {
 
     fn lend_reserve(&mut self, is_lent: bool) -> Result<(), LogError> {
         let was_lent = std::mem::replace(&mut self.is_lending, is_lent);
-        if is_lent && !was_lent { self.step(Self::lend) } else { Ok(()) }
+        if is_lent && !was_lent { self.run_or_stop(Self::release_most_of_reserve) } else { Ok(()) }
     }
 
     fn shrink(&mut self) -> Result<bool, LogError> {
-        self.step(Self::give_space_back)
+        self.run_or_stop(Self::give_space_back)
     }
 
     fn close(&mut self) -> Result<(), LogError> {
-        self.step(|wal| {
+        self.run_or_stop(|wal| {
             wal.sync_batch()?;
             // Write the hard states again, unless nothing but a barrier record, which has no data, was written since
             // the last time.
@@ -505,6 +505,6 @@ const MANUAL: &str = "Remove this node from the cluster, let it join with an emp
      remove single files: what was acknowledged would be lost";
 
 /// Creates the error for durable data that cannot be read.
-fn damaged(path: &Path, offset: u64, what: &'static str) -> LogError {
+fn damage_error(path: &Path, offset: u64, what: &'static str) -> LogError {
     LogError::Damaged { path: path.to_owned(), offset, what, advice: MANUAL }
 }

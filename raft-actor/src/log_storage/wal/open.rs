@@ -24,7 +24,7 @@ use super::record::{HEADER_BYTES, LAST, RecordHeader, RecordKind};
 use super::scan::{SegmentScanner, SegmentTail};
 use super::segment::{FORMAT_VERSION, Segment, SegmentHeader};
 use super::shape::LogShape;
-use super::{damaged, repair};
+use super::{damage_error, repair};
 use crate::encoding::decode_record;
 use crate::log_storage::LogError;
 use crate::log_storage::error::io_error;
@@ -62,10 +62,10 @@ pub(super) fn open(files: &WalDirectory, options: &WalOptions) -> Result<OpenedW
 /// Opens a log. Fails if it is damaged, without repairing it.
 fn open_intact(files: &WalDirectory, options: &WalOptions) -> Result<OpenedWal, LogError> {
     let mut survey = files.list_files()?;
-    repair::set_rest_aside(files, &mut survey)?;
+    repair::finish_interrupted_repair(files, &mut survey)?;
     let spare = take_spare(files, &survey)?;
     if survey.segments.is_empty() {
-        return begin(files, options, &survey, spare);
+        return create_log(files, options, &survey, spare);
     }
     let mut found = find_segments(files, &survey.segments)?;
     let mut last = found.pop().expect("there is at least one segment");
@@ -78,7 +78,7 @@ fn open_intact(files: &WalDirectory, options: &WalOptions) -> Result<OpenedWal, 
     }
     let tail = find_tail(files, &mut last)?;
     let is_oldest = older.is_empty();
-    if let Some(active) = continue_in(&mut last, &tail)? {
+    if let Some(active) = reuse_last_segment(&mut last, &tail)? {
         read(&mut index, &mut last, is_oldest, tail.end)?;
         check_complete(files, &index)?;
         return Ok(OpenedWal { index, older, active, spare, is_settled: true });
@@ -86,21 +86,21 @@ fn open_intact(files: &WalDirectory, options: &WalOptions) -> Result<OpenedWal, 
     let is_settled = tail.batch == 0;
     let start = if is_settled { tail.end } else { tail.batch_start };
     read(&mut index, &mut last, is_oldest, start)?;
-    let active = carry_over(files, spare, &mut index, &mut last, start, &tail)?;
+    let active = continue_in_new_segment(files, spare, &mut index, &mut last, start, &tail)?;
     check_complete(files, &index)?;
     older.push_back((last.segment, start));
     Ok(OpenedWal { index, older, active, spare: None, is_settled })
 }
 
 /// Creates a new log.
-fn begin(
+fn create_log(
     files: &WalDirectory,
     options: &WalOptions,
     survey: &FileListing,
     spare: Option<SpareFile>,
 ) -> Result<OpenedWal, LogError> {
     if !options.create {
-        return Err(damaged(files.directory(), 0, "the log that was here is gone"));
+        return Err(damage_error(files.directory(), 0, "the log that was here is gone"));
     }
     let number = survey.spares.last().map_or(1, |spare| spare.saturating_add(1));
     let index = WalIndex::default();
@@ -119,7 +119,7 @@ fn take_spare(files: &WalDirectory, survey: &FileListing) -> Result<Option<Spare
 fn find_segments(files: &WalDirectory, numbers: &[u32]) -> Result<Vec<FoundSegment>, LogError> {
     for pair in numbers.windows(2) {
         if pair[0] + 1 != pair[1] {
-            return Err(damaged(&files.path_of(pair[0] + 1), 0, "the segment is missing"));
+            return Err(damage_error(&files.path_of(pair[0] + 1), 0, "the segment is missing"));
         }
     }
     numbers
@@ -144,11 +144,11 @@ pub(super) fn read_beginning(segment: &Segment, scanner: &mut SegmentScanner) ->
             Some(other) if other != segment.number => "the segment carries another number: it was renamed or copied",
             Some(_) | None => "the segment does not begin as one",
         };
-        return Err(damaged(&segment.path, 0, what));
+        return Err(damage_error(&segment.path, 0, what));
     };
-    let undecodable = |_| damaged(&segment.path, 0, "the beginning of the segment cannot be decoded");
+    let undecodable = |_| damage_error(&segment.path, 0, "the beginning of the segment cannot be decoded");
     if header.kind != RecordKind::Segment {
-        return Err(damaged(&segment.path, 0, "the segment does not begin as one"));
+        return Err(damage_error(&segment.path, 0, "the segment does not begin as one"));
     }
     let version = decode_record::<VersionField>(payload).map_err(undecodable)?.version;
     if version != FORMAT_VERSION {
@@ -167,13 +167,14 @@ fn read_older(
     next: &SegmentHeader,
 ) -> Result<u64, LogError> {
     let path = found.segment.path.clone();
-    let end = next.previous_end.ok_or_else(|| damaged(&path, 0, "the segment after it begins a log of its own"))?;
+    let end =
+        next.previous_end.ok_or_else(|| damage_error(&path, 0, "the segment after it begins a log of its own"))?;
     let tail = read(index, found, is_oldest, u64::from(end))?;
     if tail.end != u64::from(end) || !tail.is_complete {
-        return Err(damaged(&path, tail.end, "a record of an earlier batch cannot be read"));
+        return Err(damage_error(&path, tail.end, "a record of an earlier batch cannot be read"));
     }
     if found.beginning.first_batch + u64::from(tail.next_batch()) != next.first_batch {
-        return Err(damaged(&path, tail.end, "batches are missing behind its end"));
+        return Err(damage_error(&path, tail.end, "batches are missing behind its end"));
     }
     // Write the seal, the record that ends a segment, if it is missing. This happens if a crash came after the next
     // segment was created, and before this one was sealed.
@@ -192,24 +193,29 @@ pub(super) fn read(
 ) -> Result<SegmentTail, LogError> {
     let segment = Arc::clone(&found.segment);
     let mut groups = 0;
-    let tail = found.scanner.walk(limit, |offset, header, payload| {
+    let tail = found.scanner.for_each_record(limit, |offset, header, payload| {
         let taken = if header.kind == RecordKind::GroupState {
             groups += 1;
-            restate(index, header.group.into(), payload, is_oldest)
+            apply_group_checkpoint(index, header.group.into(), payload, is_oldest)
         } else {
             index.apply(&segment, offset, header, payload)
         };
-        taken.map_err(|what| damaged(&segment.path, u64::from(offset), what))
+        taken.map_err(|what| damage_error(&segment.path, u64::from(offset), what))
     })?;
     // The whole first batch was durable before the segment got its name, so a missing part of it is damage.
-    let tail = tail.ok_or_else(|| damaged(&segment.path, 0, "the segment does not begin as one"))?;
+    let tail = tail.ok_or_else(|| damage_error(&segment.path, 0, "the segment does not begin as one"))?;
     if groups != found.beginning.groups || (tail.batch == 0 && !tail.is_complete) {
-        return Err(damaged(&segment.path, tail.end, "the beginning of the segment cannot be read"));
+        return Err(damage_error(&segment.path, tail.end, "the beginning of the segment cannot be read"));
     }
     Ok(tail)
 }
 
-fn restate(index: &mut WalIndex, group: GroupId, payload: &[u8], is_oldest: bool) -> Result<(), &'static str> {
+fn apply_group_checkpoint(
+    index: &mut WalIndex,
+    group: GroupId,
+    payload: &[u8],
+    is_oldest: bool,
+) -> Result<(), &'static str> {
     let shape: LogShape = decode_record(payload).map_err(|_| "the state of a group cannot be decoded")?;
     if is_oldest { index.restore(group, shape) } else { index.confirm(group, &shape) }
 }
@@ -218,16 +224,16 @@ fn restate(index: &mut WalIndex, group: GroupId, payload: &[u8], is_oldest: bool
 /// write.
 fn find_tail(files: &WalDirectory, last: &mut FoundSegment) -> Result<SegmentTail, LogError> {
     let path = &last.segment.path;
-    let tail = last.scanner.walk(u64::MAX, |_, _, _| Ok(()))?;
-    let tail = tail.ok_or_else(|| damaged(path, 0, "the segment does not begin as one"))?;
+    let tail = last.scanner.for_each_record(u64::MAX, |_, _, _| Ok(()))?;
+    let tail = tail.ok_or_else(|| damage_error(path, 0, "the segment does not begin as one"))?;
     if tail.batch == 0 && !tail.is_complete {
-        return Err(damaged(path, tail.end, "the beginning of the segment cannot be read"));
+        return Err(damage_error(path, tail.end, "the beginning of the segment cannot be read"));
     }
     if tail.last.kind == RecordKind::Seal {
-        return Err(damaged(&files.path_of(last.segment.number.saturating_add(1)), 0, "the segment is missing"));
+        return Err(damage_error(&files.path_of(last.segment.number.saturating_add(1)), 0, "the segment is missing"));
     }
     if last.scanner.find_batch(tail.end, tail.next_batch() + 1)?.is_some() {
-        return Err(damaged(path, tail.end, "a record of an earlier batch cannot be read"));
+        return Err(damage_error(path, tail.end, "a record of an earlier batch cannot be read"));
     }
     Ok(tail)
 }
@@ -241,7 +247,7 @@ fn find_tail(files: &WalDirectory, last: &mut FoundSegment) -> Result<SegmentTai
 /// The barrier is written again, because it may not be durable. The space for the next record's header is overwritten
 /// with zeros, because an interrupted write may have left the beginning of a header there, and zeros that are written
 /// later could complete it.
-fn continue_in(last: &mut FoundSegment, tail: &SegmentTail) -> Result<Option<ActiveSegment>, LogError> {
+fn reuse_last_segment(last: &mut FoundSegment, tail: &SegmentTail) -> Result<Option<ActiveSegment>, LogError> {
     let is_barrier = tail.last.kind == RecordKind::Barrier && tail.batch_start + HEADER_BYTES as u64 == tail.end;
     let is_clean = tail.is_complete && (is_barrier || tail.batch == 0);
     if !is_clean || last.scanner.find_batch(tail.end, 0)?.is_some() {
@@ -270,7 +276,7 @@ fn continue_in(last: &mut FoundSegment, tail: &SegmentTail) -> Result<Option<Act
 
 /// Continues the log in a new segment, which replaces everything after offset `start` of the last one. Copies the valid
 /// records after that offset into the new segment.
-fn carry_over(
+fn continue_in_new_segment(
     files: &WalDirectory,
     spare: Option<SpareFile>,
     index: &mut WalIndex,
@@ -284,7 +290,7 @@ fn carry_over(
         let place = u32::try_from(offset).expect("the walk came by here");
         let record = last.scanner.record(place)?;
         let (header, payload) =
-            record.ok_or_else(|| damaged(&last.segment.path, offset, "a record changed while it was read"))?;
+            record.ok_or_else(|| damage_error(&last.segment.path, offset, "a record changed while it was read"))?;
         let RecordHeader { kind, flags, group, term, index, .. } = header;
         carried.push((Label { kind, flags: flags & !LAST, group, term, index }, payload.to_vec()));
         offset += header.record_bytes();
@@ -299,7 +305,7 @@ fn carry_over(
     let (active, buffer) = ActiveSegment::begin(files, spare, link, &encode_beginning(link, index), &carried)?;
     let first = active.end - buffer.len() as u64;
     super::index_batch(index, &active.segment, first, &buffer)
-        .map_err(|what| damaged(&active.segment.path, first, what))?;
+        .map_err(|what| damage_error(&active.segment.path, first, what))?;
     // The seal, which ends the old segment, overwrites the first of the copied records. They are not needed there any
     // more.
     seal(&last.segment, previous_end, batches)?;
@@ -310,6 +316,6 @@ fn carry_over(
 fn check_complete(files: &WalDirectory, index: &WalIndex) -> Result<(), LogError> {
     match index.first_missing() {
         None => Ok(()),
-        Some(_) => Err(damaged(files.directory(), 0, "entries are missing: the oldest segment was removed")),
+        Some(_) => Err(damage_error(files.directory(), 0, "entries are missing: the oldest segment was removed")),
     }
 }

@@ -52,7 +52,7 @@ impl ReaderState {
     }
 
     /// Creates the error for an entry whose durable record has changed.
-    fn unreadable(&self, segment: &Segment, location: RecordLocation) -> LogError {
+    fn unreadable_entry_error(&self, segment: &Segment, location: RecordLocation) -> LogError {
         let advice = repair::advice_while_running(&self.index(), self.repair);
         let (path, offset) = (segment.path.clone(), u64::from(location.offset));
         LogError::Damaged { path, offset, what: "an entry is not what was written", advice }
@@ -69,12 +69,13 @@ impl ReaderState {
         let read = read.map_err(io_error("read", &segment.path))?;
         buffer.truncate(read);
         let buffer = Bytes::from(buffer);
-        let record = checked(segment, location, &buffer).ok_or_else(|| self.unreadable(segment, location));
+        let record =
+            verify_record(segment, location, &buffer).ok_or_else(|| self.unreadable_entry_error(segment, location));
         record.map(|(header, payload)| (header, buffer.slice_ref(payload)))
     }
 
     /// Returns the locations of the entries from `from` to `through`, as far as they exist and fit into `bytes_max`.
-    fn plan(&self, group: GroupId, from: LogIndex, through: LogIndex, bytes_max: u64) -> Vec<ReadSpan> {
+    fn plan_reads(&self, group: GroupId, from: LogIndex, through: LogIndex, bytes_max: u64) -> Vec<ReadSpan> {
         let index = self.index();
         let mut spans: Vec<ReadSpan> = Vec::new();
         let Some(group) = index.groups.get(&group) else { return spans };
@@ -93,7 +94,7 @@ impl ReaderState {
                     return spans;
                 }
                 match spans.last_mut() {
-                    Some(span) if span.takes(segment, *location) => span.locations.push(*location),
+                    Some(span) if span.can_extend_to(segment, *location) => span.locations.push(*location),
                     _ => spans.push(ReadSpan::new(Arc::clone(segment), next, *location)),
                 }
                 next = next.next();
@@ -107,7 +108,7 @@ impl LogReader for ReaderState {
     fn read(&self, group: GroupId, from: LogIndex, through: LogIndex, bytes_max: u64) -> Result<Entries, LogError> {
         self.check_running()?;
         let mut found = Entries::new();
-        for span in self.plan(group, from, through, bytes_max) {
+        for span in self.plan_reads(group, from, through, bytes_max) {
             found.append(span.read(group, self)?);
         }
         Ok(found)
@@ -136,7 +137,7 @@ impl ReadSpan {
         u64::from(last.offset) + last.record_bytes()
     }
 
-    fn takes(&self, segment: &Arc<Segment>, location: RecordLocation) -> bool {
+    fn can_extend_to(&self, segment: &Arc<Segment>, location: RecordLocation) -> bool {
         let end = u64::from(location.offset) + location.record_bytes();
         Arc::ptr_eq(segment, &self.segment)
             && u64::from(location.offset) >= self.end()
@@ -155,7 +156,7 @@ impl ReadSpan {
         for location in &self.locations {
             let record = &buffer[buffer.len().min(to_usize(u64::from(location.offset) - self.start()))..];
             let read = read_entry(&self.segment, *location, group, index, record, &mut packer);
-            read.ok_or_else(|| log.unreadable(&self.segment, *location))?;
+            read.ok_or_else(|| log.unreadable_entry_error(&self.segment, *location))?;
             index = index.next();
         }
         Ok(packer.finish())
@@ -172,7 +173,7 @@ fn read_entry(
     record: &[u8],
     packer: &mut EntryPacker,
 ) -> Option<()> {
-    let (header, payload) = checked(segment, location, record)?;
+    let (header, payload) = verify_record(segment, location, record)?;
     if header.group != group.get() || header.index != index.get() {
         return None;
     }
@@ -193,14 +194,18 @@ fn read_entry(
     Some(())
 }
 
-fn checked<'a>(segment: &Segment, location: RecordLocation, record: &'a [u8]) -> Option<(RecordHeader, &'a [u8])> {
+fn verify_record<'a>(
+    segment: &Segment,
+    location: RecordLocation,
+    record: &'a [u8],
+) -> Option<(RecordHeader, &'a [u8])> {
     let header = RecordHeader::decode(record, location.offset)?;
     let end = HEADER_BYTES + to_usize(u64::from(header.length));
     if header.epoch != segment.number || header.length != location.length || record.len() < end {
         return None;
     }
     let payload = &record[HEADER_BYTES..end];
-    header.fits(payload).then_some((header, payload))
+    header.matches_payload(payload).then_some((header, payload))
 }
 
 fn to_usize(bytes: u64) -> usize {

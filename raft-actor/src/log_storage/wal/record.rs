@@ -143,7 +143,7 @@ impl RecordHeader {
     }
 
     /// Returns whether `payload` is the one that this header was written with.
-    pub(super) fn fits(&self, payload: &[u8]) -> bool {
+    pub(super) fn matches_payload(&self, payload: &[u8]) -> bool {
         payload.len() == self.length as usize && crc32fast::hash(payload) == self.payload_crc
     }
 

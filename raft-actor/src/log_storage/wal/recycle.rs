@@ -167,7 +167,7 @@ impl Wal {
         self.spare = None;
         let survey = self.files.list_files()?;
         survey.spares.iter().try_for_each(|number| self.files.remove_spare(*number))?;
-        survey.aside.iter().try_for_each(|number| self.files.remove_aside(*number))
+        survey.aside.iter().try_for_each(|number| self.files.remove_set_aside_segment(*number))
     }
 
     /// Prepares the file of the next segment by writing zeros into it, one piece at a time. Returns whether there is

@@ -29,7 +29,7 @@ use super::repairers::{self, RepairSources};
 use super::scan::SegmentScanner;
 use super::segment::{Segment, SegmentHeader};
 use super::shape::LogShape;
-use super::{MANUAL, WalOptions, damaged};
+use super::{MANUAL, WalOptions, damage_error};
 use crate::encoding::decode_record;
 use crate::log_storage::{LogError, TOMBSTONE};
 
@@ -68,7 +68,7 @@ pub(super) fn advice_while_running(index: &WalIndex, repair: bool) -> &'static s
 
 /// If a crash has interrupted a repair, sets aside the segments of the damaged log. They come before the segment with
 /// which the repaired log begins.
-pub(super) fn set_rest_aside(files: &WalDirectory, survey: &mut FileListing) -> Result<(), LogError> {
+pub(super) fn finish_interrupted_repair(files: &WalDirectory, survey: &mut FileListing) -> Result<(), LogError> {
     for at in (1..survey.segments.len()).rev() {
         let beginning = beginning_of(files, survey.segments[at])?;
         if beginning.is_some_and(|(_, beginning)| beginning.previous_end.is_none()) {
@@ -88,7 +88,7 @@ pub(super) fn repair(files: &WalDirectory, options: &WalOptions, damage: LogErro
     let Some(last) = survey.segments.last() else { return Err(damage) };
     let words = LatestHardStates::read(files, *last)?;
     let mut index = intact_prefix(files, &survey.segments)?;
-    let repairers = repairers::of_groups(files)?;
+    let repairers = repairers::sources_of_groups(files)?;
     if repairers.values().any(|repairers| *repairers == RepairSources::None) {
         return Err(with_advice(damage, NO_PEER_ADVICE));
     }
@@ -97,12 +97,12 @@ pub(super) fn repair(files: &WalDirectory, options: &WalOptions, damage: LogErro
     let number = numbers.max().copied().unwrap_or_default();
     let number = number.checked_add(1).expect("four thousand million segments outlast any disk");
     // Use a new segment number as the id of this damage, so that it differs from the ids of all earlier damage.
-    mark(&mut index, hard_states, |group| repairers::damage_id(number, repairers.get(&group).copied()));
+    mark_groups_damaged(&mut index, hard_states, |group| repairers::damage_id(number, repairers.get(&group).copied()));
     let carried = read_kept_entries(&mut index, options.segment_limit_bytes())?;
     let damage = with_advice(damage, "The log is cut in front of that, and the peers repair it by themselves");
     tracing::warn!(segments = ?survey.segments, "{damage}");
     // Segments that were set aside for an earlier damage are no longer needed. Remove them to limit the disk usage.
-    survey.aside.iter().try_for_each(|number| files.remove_aside(*number))?;
+    survey.aside.iter().try_for_each(|number| files.remove_set_aside_segment(*number))?;
     let link = SegmentLink { number, previous_end: None, first_batch: 1 };
     ActiveSegment::begin(files, None, link, &encode_beginning(link, &index), &carried)?;
     files.set_aside(&survey.segments)
@@ -140,7 +140,7 @@ impl LatestHardStates {
             let record = scanner.record(place)?;
             if let Some((header, payload)) = record.filter(|(header, _)| expected.is_none_or(|own| own == header.batch))
             {
-                words.take(&header, payload);
+                words.apply_record(&header, payload);
                 offset += header.record_bytes();
                 let next = if header.is_last() { header.batch + 1 } else { header.batch };
                 (expected, later) = (Some(next), next + 1);
@@ -160,7 +160,7 @@ impl LatestHardStates {
         (self.hard_states, self.restated) = (None, None);
     }
 
-    fn take(&mut self, header: &RecordHeader, payload: &[u8]) {
+    fn apply_record(&mut self, header: &RecordHeader, payload: &[u8]) {
         let group = header.group.into();
         match header.kind {
             RecordKind::Segment => {
@@ -246,7 +246,11 @@ fn beginning_of(files: &WalDirectory, number: u32) -> Result<Option<(Arc<Segment
 }
 
 /// Sets the latest hard state of each group, and records in it that the group's log has this damage.
-fn mark(index: &mut WalIndex, hard_states: LiteMap<GroupId, HardState>, damage_of: impl Fn(GroupId) -> DamageId) {
+fn mark_groups_damaged(
+    index: &mut WalIndex,
+    hard_states: LiteMap<GroupId, HardState>,
+    damage_of: impl Fn(GroupId) -> DamageId,
+) {
     index.groups.retain(|group, _| hard_states.contains_key(group));
     for (id, hard_state) in hard_states {
         let (group, damage) = (index.groups.entry(id).or_default(), damage_of(id));
@@ -276,7 +280,7 @@ fn read_kept_entries(index: &mut WalIndex, bytes_max: u64) -> Result<Vec<CopiedR
                 }
                 let Some((header, payload)) = scanner.record(location.offset)? else {
                     let place = u64::from(location.offset);
-                    return Err(damaged(&segment.path, place, "a record changed while it was read"));
+                    return Err(damage_error(&segment.path, place, "a record changed while it was read"));
                 };
                 let RecordHeader { kind, flags, group, term, index, .. } = header;
                 carried.push((Label { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()));

@@ -30,18 +30,18 @@ pub(super) enum RepairSources {
 }
 
 /// Reads a damaged log, and returns who could repair each of its groups.
-pub(super) fn of_groups(files: &WalDirectory) -> Result<LiteMap<GroupId, RepairSources>, LogError> {
+pub(super) fn sources_of_groups(files: &WalDirectory) -> Result<LiteMap<GroupId, RepairSources>, LogError> {
     let log = SalvagedLog::read(files.disk(), files.directory())?;
     // A log that is opened outside of a data directory has no owner.
     let owner = files.directory().parent().and_then(|path| read_identity(files.disk(), path).ok().flatten());
     let mut all = LiteMap::new();
     for (id, remains) in &log.groups {
-        all.insert(*id, of_group(remains, owner.as_ref()));
+        all.insert(*id, sources_of_group(remains, owner.as_ref()));
     }
     Ok(all)
 }
 
-fn of_group(remains: &SalvagedGroup, owner: Option<&Identity>) -> RepairSources {
+fn sources_of_group(remains: &SalvagedGroup, owner: Option<&Identity>) -> RepairSources {
     let (configuration, is_last) = remains.last_configuration();
     let knows_others = configuration.members().len() > 1 || owner.is_some_and(|owner| !owner.peers.is_empty());
     let was_cut =

@@ -56,15 +56,15 @@ impl Wal {
 
     /// Measures the free space, and creates the reserve if it is missing. Returns the free space of the disk in bytes, if
     /// that is known.
-    pub(super) fn measure(&mut self) -> Option<u64> {
+    pub(super) fn measure_free_space(&mut self) -> Option<u64> {
         let reserve_bytes = self.full_reserve_bytes();
-        let mut free = self.ask_free_bytes()?;
+        let mut free = self.query_free_bytes()?;
         // An attempt that fails takes all free space for a moment, so make it only if it can succeed. A log that was
         // just opened does not know yet whether the file exists.
         let may_fit = free + self.reserve.bytes() >= reserve_bytes || self.room == DiskSpace::Enough;
         if matches!(self.reserve, SpaceReserve::Missing | SpaceReserve::Lent(_)) && may_fit && !self.is_lending {
             self.reserve = self.open_reserve(reserve_bytes);
-            free = self.ask_free_bytes()?;
+            free = self.query_free_bytes()?;
         }
         let usable = match &self.reserve {
             SpaceReserve::Missing | SpaceReserve::Lent(_) => 0,
@@ -89,7 +89,7 @@ impl Wal {
     }
 
     /// Frees all but a quarter of the reserve, wherever it is: in its own file, or in the active segment.
-    pub(super) fn lend(&mut self) -> Result<(), LogError> {
+    pub(super) fn release_most_of_reserve(&mut self) -> Result<(), LogError> {
         let kept_bytes = self.full_reserve_bytes() / 4;
         self.reserve = match std::mem::replace(&mut self.reserve, SpaceReserve::Missing) {
             SpaceReserve::Ready(reserve) => {
@@ -105,7 +105,7 @@ impl Wal {
         self.active.shorten(kept_bytes)
     }
 
-    fn ask_free_bytes(&self) -> Option<u64> {
+    fn query_free_bytes(&self) -> Option<u64> {
         self.files.free_bytes().unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot find out how much space the disk has; the log goes on until it is full");
             None
@@ -135,7 +135,7 @@ impl Wal {
         else {
             return Err(no_room);
         };
-        self.active.undo(self.buffer.len(), &no_room)?;
+        self.active.undo_partial_write(self.buffer.len(), &no_room)?;
         self.room = DiskSpace::Full;
         self.spare = Some(reserve);
         if let Some(no_room) = self.roll_segment()? {

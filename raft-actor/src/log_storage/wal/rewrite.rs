@@ -11,7 +11,7 @@ use raft_actor_core::{Configuration, GroupId, HardState, LogIndex, LogPosition};
 
 use super::active::{ActiveSegment, SegmentLink, encode_beginning, too_large};
 use super::batch::Label;
-use super::damaged;
+use super::damage_error;
 use super::files::WalDirectory;
 use super::index::WalIndex;
 use super::record::{HEADER_BYTES, LAST, MOVED, RecordHeader, RecordKind};
@@ -73,7 +73,7 @@ pub(crate) fn rewrite(
     next.write()?;
     files.publish_next(number)?;
     files.set_aside(&survey.segments)?;
-    survey.segments.iter().chain(&survey.aside).try_for_each(|old| files.remove_aside(*old))
+    survey.segments.iter().chain(&survey.aside).try_for_each(|old| files.remove_set_aside_segment(*old))
 }
 
 /// The segment that is being written, and the records of its next batch.
@@ -151,7 +151,7 @@ impl KeptGroup<'_> {
                 None => SegmentScanner::new(segment)?,
             };
             let offset = place.location.offset;
-            let changed = || damaged(&segment.path, u64::from(offset), "a record changed while it was read");
+            let changed = || damage_error(&segment.path, u64::from(offset), "a record changed while it was read");
             let (header, payload) = scanner.record(offset)?.ok_or_else(changed)?;
             let RecordHeader { kind, flags, group, term, index, .. } = header;
             next.add((Label { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()))?;

@@ -81,7 +81,7 @@ impl SalvagedLog {
     /// # Errors
     /// [`LogError::Version`] if a newer build wrote the log. [`LogError::Io`].
     pub(crate) fn read(disk: &dyn Disk, directory: &Path) -> Result<Self, LogError> {
-        Self::read_those(disk, directory, |name| match WalFileName::parse(name) {
+        Self::read_segments(disk, directory, |name| match WalFileName::parse(name) {
             WalFileName::Segment(number) => Some((number, segment_name(number))),
             _ => None,
         })
@@ -91,14 +91,14 @@ impl SalvagedLog {
     ///
     /// # Errors
     /// Fails for the same reasons as [`read`](Self::read).
-    pub(crate) fn read_aside(disk: &dyn Disk, directory: &Path) -> Result<Self, LogError> {
-        Self::read_those(disk, directory, |name| match WalFileName::parse(name) {
+    pub(crate) fn read_set_aside(disk: &dyn Disk, directory: &Path) -> Result<Self, LogError> {
+        Self::read_segments(disk, directory, |name| match WalFileName::parse(name) {
             WalFileName::Aside(number) => Some((number, aside_name(number))),
             _ => None,
         })
     }
 
-    fn read_those(
+    fn read_segments(
         disk: &dyn Disk,
         directory: &Path,
         choose: impl Fn(&str) -> Option<(u32, String)>,
@@ -116,12 +116,12 @@ impl SalvagedLog {
         // If the log was repaired, it begins with the last segment that has no predecessor.
         let begins_at = found.iter().rposition(|found| found.continues_nothing()).unwrap_or(0);
         let mut salvage = Self::default();
-        salvage.follow(&found[begins_at..], directory)?;
+        salvage.scan_segments(&found[begins_at..], directory)?;
         Ok(salvage)
     }
 
     /// Reads the segments of a log in order.
-    fn follow(&mut self, found: &[FoundSegment], directory: &Path) -> Result<(), LogError> {
+    fn scan_segments(&mut self, found: &[FoundSegment], directory: &Path) -> Result<(), LogError> {
         // Whether to adopt the state of the groups from the beginning of the next segment. That is needed after damage,
         // and for the first segment, which has no records before it.
         let mut is_doubtful = true;
@@ -190,7 +190,7 @@ impl SalvagedLog {
                 self.is_unsettled = !header.is_last() || (header.batch > 0 && header.kind != RecordKind::Barrier);
                 offset += header.record_bytes();
                 (batch, is_after_damage) = (next_batch(&header), false);
-                self.ends_at(offset);
+                self.set_end_offset(offset);
                 continue;
             }
             // The last segment may end with the rest of an interrupted write, which was never acknowledged. The first
@@ -227,7 +227,7 @@ impl SalvagedLog {
         Ok(false)
     }
 
-    fn ends_at(&mut self, offset: u64) {
+    fn set_end_offset(&mut self, offset: u64) {
         if let Some(current) = self.segments.last_mut() {
             current.end = offset;
         }
@@ -248,7 +248,7 @@ impl SalvagedLog {
             RecordKind::GroupState if !restates => {}
             RecordKind::GroupState => {
                 if let Some(shape) = payload.and_then(|payload| decode_record::<LogShape>(payload).ok()) {
-                    self.group(id).restate(&shape);
+                    self.group(id).apply_checkpoint(&shape);
                 }
             }
             RecordKind::Noop | RecordKind::Command | RecordKind::Configuration => {
@@ -257,15 +257,22 @@ impl SalvagedLog {
                     let (first, last) = current.entries.entry(id).or_insert((index, index));
                     (*first, *last) = (index.min(*first), index.max(*last));
                 }
-                self.give(id, segment, offset, header, payload);
+                self.apply_to_group(id, segment, offset, header, payload);
             }
             RecordKind::HardState | RecordKind::Truncate | RecordKind::Reset | RecordKind::Purge => {
-                self.give(id, segment, offset, header, payload);
+                self.apply_to_group(id, segment, offset, header, payload);
             }
         }
     }
 
-    fn give(&mut self, id: GroupId, segment: u32, offset: u32, header: &RecordHeader, payload: Option<&[u8]>) {
+    fn apply_to_group(
+        &mut self,
+        id: GroupId,
+        segment: u32,
+        offset: u32,
+        header: &RecordHeader,
+        payload: Option<&[u8]>,
+    ) {
         let place = SalvagedLocation { segment, location: RecordLocation { offset, length: header.length } };
         self.group(id).apply_record(place, header, payload);
     }

@@ -105,7 +105,7 @@ impl SalvagedGroup {
     }
 
     /// Returns whether the entry at `index` is known to follow the one before it.
-    pub(crate) fn follows(&self, index: LogIndex) -> bool {
+    pub(crate) fn follows_previous(&self, index: LogIndex) -> bool {
         let Some(slot) = self.slot(index) else { return false };
         match (self.slot(index.prev()), self.base_stretch) {
             (Some(before), _) => before.leads_to(slot),
@@ -122,7 +122,7 @@ impl SalvagedGroup {
     /// Returns whether the entry at `index` is known to be part of the log as it was last.
     pub(crate) fn is_current(&self, index: LogIndex) -> bool {
         let later = 1..=self.last_index().since(index);
-        self.is_end_certain() && later.into_iter().all(|count| self.follows(index.plus(count)))
+        self.is_end_certain() && later.into_iter().all(|count| self.follows_previous(index.plus(count)))
     }
 
     /// Returns the latest configuration that can be read, and whether the log is known to have no later one.
@@ -160,7 +160,7 @@ impl SalvagedGroup {
     /// checks whether the first of them follows `from`.
     pub(crate) fn readable_through(&self, from: LogIndex) -> LogIndex {
         let mut last = from;
-        while self.location_of(last.next()).is_some() && (last == from || self.follows(last.next())) {
+        while self.location_of(last.next()).is_some() && (last == from || self.follows_previous(last.next())) {
             last = last.next();
         }
         last
@@ -279,7 +279,7 @@ impl SalvagedGroup {
 
     /// Adopts the state of the group that is stored at the beginning of a segment. Entries that were found before
     /// remain readable if they still are part of the log.
-    pub(super) fn restate(&mut self, shape: &LogShape) {
+    pub(super) fn apply_checkpoint(&mut self, shape: &LogShape) {
         let known = self.clone();
         self.restart(shape.base, shape.base_configuration.clone());
         self.hard_state = shape.hard_state;

@@ -71,7 +71,7 @@ impl SegmentScanner {
     ///
     /// # Errors
     /// Fails if the file cannot be read, or if `take` returns an error.
-    pub(super) fn walk(
+    pub(super) fn for_each_record(
         &mut self,
         limit: u64,
         mut take: impl FnMut(u32, &RecordHeader, &[u8]) -> Result<(), LogError>,
@@ -113,7 +113,7 @@ impl SegmentScanner {
         }
         let record = self.bytes(offset, HEADER_BYTES + length)?;
         let payload = record.get(HEADER_BYTES..).unwrap_or_default();
-        Ok(header.fits(payload).then_some((header, payload)))
+        Ok(header.matches_payload(payload).then_some((header, payload)))
     }
 
     /// Returns the offset of the first header at or after `from` that was written to this segment in batch `batch` or a

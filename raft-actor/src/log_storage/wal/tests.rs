@@ -26,12 +26,12 @@ pub(super) fn options(segment_bytes: u64) -> WalOptions {
     WalOptions { segment_bytes, repair: false, ..WalOptions::default() }
 }
 
-pub(super) fn temporary() -> TempDir {
+pub(super) fn temp_dir() -> TempDir {
     tempfile::tempdir().expect("the machine has room for a temporary directory")
 }
 
 pub(super) fn open(directory: &Path) -> Wal {
-    disk::FaultyDisk::lazy().open(directory)
+    disk::FaultyDisk::without_syncs().open(directory)
 }
 
 pub(super) fn append(group: u64, entries: raft_actor_core::Entries) -> GroupWrite {
@@ -94,7 +94,7 @@ pub(super) fn open_with(directory: &Path, segment: &str, bytes: &[u8]) -> Result
         fs::remove_file(path).expect("a segment can be removed");
     }
     fs::write(directory.join(segment), bytes).expect("a segment can be written");
-    Wal::open_on(Arc::new(disk::FaultyDisk::lazy()), directory, options(SMALL))
+    Wal::open_on(Arc::new(disk::FaultyDisk::without_syncs()), directory, options(SMALL))
 }
 
 /// Returns the index of the last entry of group 1.
@@ -108,7 +108,7 @@ pub(super) fn last_index(wal: &mut Wal) -> u64 {
 
 #[test]
 fn wal_keeps_storage_contract() {
-    let directory = temporary();
+    let directory = temp_dir();
     contract::check(|place| {
         Wal::open(directory.path().join(place.to_string()), WalOptions::default()).expect("the log opens")
     });
@@ -116,6 +116,6 @@ fn wal_keeps_storage_contract() {
 
 #[test]
 fn wal_keeps_storage_contract_with_tiny_segments() {
-    let directory = temporary();
+    let directory = temp_dir();
     contract::check(|place| open(&directory.path().join(place.to_string())));
 }

@@ -52,7 +52,7 @@ impl GroupHistory {
         let path = DataDirectory::snapshots_of(Path::new(DATA), group.into());
         let meta = SnapshotMeta {
             position: self.position(through),
-            configuration: of(1..=3),
+            configuration: voters_of(1..=3),
             configured_at: self.position(1),
         };
         let store = SnapshotStore::open(Arc::clone(disk), &path, group.into()).expect("a store");
@@ -80,8 +80,8 @@ impl GroupHistory {
 }
 
 /// Writes a random history. Group 3 falls idle early, so that long histories move its entries.
-fn history(random: &mut ChaCha8Rng) -> (SimDisk, BTreeMap<u64, GroupHistory>) {
-    let disk = written(&[]);
+fn write_random_history(random: &mut ChaCha8Rng) -> (SimDisk, BTreeMap<u64, GroupHistory>) {
+    let disk = disk_with_groups(&[]);
     let process = disk.process();
     let open = || Wal::open_on(Arc::clone(&process), Path::new(DATA).join("wal"), options()).expect("the log opens");
     let (mut wal, mut pasts) = (open(), BTreeMap::new());
@@ -93,7 +93,7 @@ fn history(random: &mut ChaCha8Rng) -> (SimDisk, BTreeMap<u64, GroupHistory>) {
     };
     for group in GROUPS {
         let past = GroupHistory { log: vec![1], terms: [1].into(), ..GroupHistory::default() };
-        let first = Entry { position: past.position(1), payload: Payload::Configuration(Box::new(of(1..=3))) };
+        let first = Entry { position: past.position(1), payload: Payload::Configuration(Box::new(voters_of(1..=3))) };
         write(&mut wal, group, &past, LogWrite::Append(Entries::from(vec![first])));
         pasts.insert(group, past);
     }
@@ -115,7 +115,7 @@ fn history(random: &mut ChaCha8Rng) -> (SimDisk, BTreeMap<u64, GroupHistory>) {
     (disk, pasts)
 }
 
-fn lose(disk: &SimDisk, file: &Path, sector: u64) {
+fn lose_sector(disk: &SimDisk, file: &Path, sector: u64) {
     let file = disk.process().open(file).expect("the segment is there");
     file.write_at(&[0; SECTOR_BYTES as usize], sector * SECTOR_BYTES).and_then(|()| file.sync_data()).expect("a write");
 }
@@ -184,7 +184,7 @@ fn any_sector_loss_recovers_a_real_log() {
     let mut seen = OutcomeCounts::default();
     for seed in 0..SEEDS {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
-        let (whole, pasts) = history(&mut random);
+        let (whole, pasts) = write_random_history(&mut random);
         let found = inspect_on(&whole.process(), DATA).expect("it can be read");
         let is_complete = |group: &GroupFound| group.lost.is_empty() && !group.may_have_lost_more;
         assert!(found.groups.iter().all(is_complete) && !found.ends_abruptly, "seed {seed}: {found:?}");
@@ -196,7 +196,7 @@ fn any_sector_loss_recovers_a_real_log() {
         for first in (0..sectors.len()).filter(|at| sectors.len() - at <= 24 || at % 16 == seed as usize % 16) {
             let others = [first, first, (first + 1).min(sectors.len() - 1), random.random_range(0..sectors.len())];
             let (disk, lost) = (whole.fork(), [first, others[random.random_range(0..4)]]);
-            lost.iter().for_each(|at| lose(&disk, sectors[*at].0, sectors[*at].1));
+            lost.iter().for_each(|at| lose_sector(&disk, sectors[*at].0, sectors[*at].1));
             // The barrier at the end may begin in the sector before the last.
             let last = found.segments.last().expect("there is one");
             let is_end =
@@ -210,10 +210,11 @@ fn any_sector_loss_recovers_a_real_log() {
 
 #[test]
 fn lost_last_sector_is_reported_as_abrupt_end() {
-    let disk = written(&[(1, of(1..=3))]);
+    let disk = disk_with_groups(&[(1, voters_of(1..=3))]);
     let found = inspect_on(&disk.process(), DATA).expect("it can be read");
     let last = found.segments.last().expect("there is one");
-    (last.used_bytes / SECTOR_BYTES - 1..=last.used_bytes / SECTOR_BYTES).for_each(|at| lose(&disk, &last.file, at));
+    (last.used_bytes / SECTOR_BYTES - 1..=last.used_bytes / SECTOR_BYTES)
+        .for_each(|at| lose_sector(&disk, &last.file, at));
     let recovery = recover_now(&disk).expect("it can be recovered");
     assert!(recovery.ends_abruptly && recovery.groups[0].last_log_index < index(301), "{recovery:?}");
 }

@@ -195,7 +195,10 @@ impl World {
         }
     }
 
-    async fn received(&mut self, weather: impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>>) -> SnapshotReceived {
+    async fn run_until_received(
+        &mut self,
+        weather: impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>>,
+    ) -> SnapshotReceived {
         match self.run(weather).await {
             Some(Event::Received(received)) => received,
             end => panic!("{end:?}"),
@@ -204,12 +207,12 @@ impl World {
 
     /// Delivers all messages from now on, and checks that the follower gets this file.
     async fn assert_arrives(&mut self, file: &SnapshotFile) {
-        let received = self.received(calm).await;
-        self.check(received, file);
+        let received = self.run_until_received(deliver_all).await;
+        self.assert_same_file(received, file);
     }
 
     /// Checks that the follower has the same file as the leader.
-    fn check(&self, received: SnapshotReceived, file: &SnapshotFile) {
+    fn assert_same_file(&self, received: SnapshotReceived, file: &SnapshotFile) {
         assert_eq!(received.snapshot.meta(), file.meta());
         let adopted = self.follower.adopt(received.snapshot).expect("a sound disk");
         let size = usize::try_from(file.id().size_bytes).expect("a small one");
@@ -241,13 +244,13 @@ fn context(
 }
 
 /// Runs a test in virtual time: when all tasks wait, the clock jumps to the next timer.
-fn virtually(test: impl Future<Output = ()>) {
+fn in_virtual_time(test: impl Future<Output = ()>) {
     let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     System::with_tokio_rt(|| paused().expect("a runtime")).block_on(test);
 }
 
 /// Delivers all messages, in order.
-fn calm(in_flight: &mut Vec<Envelope>) -> Option<Vec<Envelope>> {
+fn deliver_all(in_flight: &mut Vec<Envelope>) -> Option<Vec<Envelope>> {
     Some(std::mem::take(in_flight))
 }
 
@@ -266,7 +269,7 @@ fn until_reported_whole(times: usize) -> impl FnMut(&mut Vec<Envelope>) -> Optio
     let mut wholes = 0;
     move |in_flight| {
         wholes += in_flight.iter().filter(|envelope| outcome(envelope) == Some(SnapshotOutcome::Whole)).count();
-        calm(in_flight).filter(|_| wholes < times)
+        deliver_all(in_flight).filter(|_| wholes < times)
     }
 }
 
@@ -286,12 +289,12 @@ fn outcome(envelope: &Envelope) -> Option<SnapshotOutcome> {
 
 #[test]
 fn snapshot_arrives_intact_with_senders_term() {
-    virtually(async {
+    in_virtual_time(async {
         let (mut world, file) = World::with_transfer();
-        let received = world.received(calm).await;
+        let received = world.run_until_received(deliver_all).await;
         assert_eq!((received.from, received.term, received.round), (LEADER, Term::new(5), Round::new(7)));
         assert_eq!((world.sent_bytes, world.questions), (file.id().size_bytes, 1));
-        world.check(received, &file);
+        world.assert_same_file(received, &file);
     });
 }
 
@@ -299,11 +302,11 @@ fn snapshot_arrives_intact_with_senders_term() {
 #[test]
 fn snapshot_survives_unreliable_network() {
     for seed in 0..100 {
-        virtually(async {
+        in_virtual_time(async {
             let mut chance = ChaCha8Rng::seed_from_u64(seed);
             let (mut world, file) = World::with_transfer();
             let received = world
-                .received(|in_flight| {
+                .run_until_received(|in_flight| {
                     let mut arriving = Vec::new();
                     while !in_flight.is_empty() && chance.random_bool(0.7) {
                         let picked = in_flight.swap_remove(chance.random_range(0..in_flight.len()));
@@ -317,14 +320,14 @@ fn snapshot_survives_unreliable_network() {
                     Some(arriving)
                 })
                 .await;
-            world.check(received, &file);
+            world.assert_same_file(received, &file);
         });
     }
 }
 
 #[test]
 fn unacked_chunks_stay_within_window() {
-    virtually(async {
+    in_virtual_time(async {
         let (mut world, file) = World::with_transfer();
         // Of the follower's replies, only the first one arrives. It says how much of the file the follower has.
         let mut has_answered = false;
@@ -338,7 +341,7 @@ fn unacked_chunks_stay_within_window() {
 
 #[test]
 fn silent_peer_is_probed_and_given_up() {
-    virtually(async {
+    in_virtual_time(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
         let begun = world.clock.now();
@@ -355,22 +358,22 @@ fn silent_peer_is_probed_and_given_up() {
 
 #[test]
 fn transfer_resumes_after_broken_connection() {
-    virtually(async {
+    in_virtual_time(async {
         let (mut world, file) = World::with_transfer();
         assert!(world.run(cut_after(150_000)).await.is_none());
         world.send(5, 8, &file);
-        let received = world.received(calm).await;
+        let received = world.run_until_received(deliver_all).await;
         assert_eq!(received.round, Round::new(8));
         let bytes_max = file.id().size_bytes - 150_000 + 2 * snapshot_limits().window_bytes;
         assert!(world.sent_bytes <= bytes_max, "{}", world.sent_bytes);
-        world.check(received, &file);
+        world.assert_same_file(received, &file);
     });
 }
 
 /// The sender gets no notice when the network is back. It continues because it asks again after a period of silence.
 #[test]
 fn transfer_resumes_when_network_returns() {
-    virtually(async {
+    in_virtual_time(async {
         let (mut world, file) = World::with_transfer();
         assert!(world.run(cut_after(150_000)).await.is_none());
         world.in_flight.clear();
@@ -381,7 +384,7 @@ fn transfer_resumes_when_network_returns() {
 
 #[test]
 fn restarted_receiver_keeps_chunks_on_disk() {
-    virtually(async {
+    in_virtual_time(async {
         let (mut world, file) = World::with_transfer();
         assert!(world.run(cut_after(200_000)).await.is_none());
         world.restart_follower();
@@ -394,7 +397,7 @@ fn restarted_receiver_keeps_chunks_on_disk() {
 /// The sender gets no notice of the restart. The follower replies that the chunks do not continue its file.
 #[test]
 fn transfer_survives_receiver_restart() {
-    virtually(async {
+    in_virtual_time(async {
         let (mut world, file) = World::with_transfer();
         assert!(world.run(cut_after(200_000)).await.is_none());
         world.restart_follower();
@@ -404,24 +407,24 @@ fn transfer_survives_receiver_restart() {
 
 #[test]
 fn new_leader_resumes_transfer_of_same_file() {
-    virtually(async {
+    in_virtual_time(async {
         let (mut world, file) = World::with_transfer();
         assert!(world.run(cut_after(200_000)).await.is_none());
         // Members with the same state write identical files.
         world.leader = open(&SimDisk::new(3));
         let same = write(&world.leader, 9);
         world.send(6, 2, &same);
-        let received = world.received(calm).await;
+        let received = world.run_until_received(deliver_all).await;
         assert_eq!((received.term, received.round), (Term::new(6), Round::new(2)));
         assert!(world.sent_bytes < 200_000, "{} bytes", world.sent_bytes);
-        world.check(received, &file);
+        world.assert_same_file(received, &file);
     });
 }
 
 /// Late chunks of the old file do not count.
 #[test]
 fn new_leader_with_other_file_restarts_transfer() {
-    virtually(async {
+    in_virtual_time(async {
         let (mut world, file) = World::with_transfer();
         let mut late = Vec::new();
         let mut cut = cut_after(200_000);
@@ -433,20 +436,20 @@ fn new_leader_with_other_file_restarts_transfer() {
         let newer = write(&world.leader, 12);
         world.send(6, 2, &newer);
         let received = world
-            .received(|in_flight| {
+            .run_until_received(|in_flight| {
                 let mut arriving = std::mem::take(in_flight);
                 arriving.extend(late.pop());
                 Some(arriving)
             })
             .await;
         assert_eq!(received.snapshot.meta(), newer.meta());
-        world.check(received, &newer);
+        world.assert_same_file(received, &newer);
     });
 }
 
 #[test]
 fn mismatching_snapshot_is_refused_and_given_up() {
-    virtually(async {
+    in_virtual_time(async {
         let (mut world, file) = World::with_transfer();
         let mut outcomes = BTreeSet::new();
         let end = world
@@ -475,15 +478,15 @@ fn mismatching_snapshot_is_refused_and_given_up() {
 /// The sender keeps asking after the complete file has arrived, because the core may still drop it.
 #[test]
 fn snapshot_is_resent_only_if_core_dropped_it() {
-    virtually(async {
+    in_virtual_time(async {
         let (mut world, file) = World::with_transfer();
-        let kept = world.received(calm).await;
+        let kept = world.run_until_received(deliver_all).await;
         assert!(world.run(until_reported_whole(5)).await.is_none());
         assert_eq!(world.sent_bytes, file.id().size_bytes);
         drop(kept);
-        let again = world.received(calm).await;
+        let again = world.run_until_received(deliver_all).await;
         assert_eq!(world.sent_bytes, 2 * file.id().size_bytes);
-        world.check(again, &file);
+        world.assert_same_file(again, &file);
         // Once the core has accepted the snapshot, the follower keeps it, even while its state machine is still loading
         // it.
         assert!(world.run(until_reported_whole(5)).await.is_none());
@@ -493,7 +496,7 @@ fn snapshot_is_resent_only_if_core_dropped_it() {
 
 #[test]
 fn up_to_date_peer_ends_transfer() {
-    virtually(async {
+    in_virtual_time(async {
         let (mut world, file) = World::with_transfer();
         let covered = |in_flight: &mut Vec<Envelope>| {
             let asked = in_flight.drain(..).next_back()?;
@@ -512,7 +515,7 @@ fn up_to_date_peer_ends_transfer() {
 /// Malformed messages from other nodes must do no harm.
 #[test]
 fn invalid_replies_and_chunks_are_ignored() {
-    virtually(async {
+    in_virtual_time(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
         let id = file.id();

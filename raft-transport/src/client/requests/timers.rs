@@ -7,7 +7,7 @@ use raft_actor::remote;
 use tokio::time::Instant;
 
 use super::{Destination, PendingRequest, PendingRequests, Waiter};
-use crate::client::after;
+use crate::client::deadline_after;
 use crate::client::error::{RemoteError, WaitingFor};
 
 impl PendingRequests {
@@ -30,7 +30,7 @@ impl PendingRequests {
         if std::mem::take(&mut self.leaderless) {
             // The current node knows no leader, but another node may know one.
             self.destination.get_or_insert(Destination::Elsewhere);
-            self.leave();
+            self.leave_node();
         }
         for request in std::mem::take(&mut self.parked) {
             self.queue(request);
@@ -38,7 +38,7 @@ impl PendingRequests {
     }
 
     /// Stops sending requests to the current node.
-    pub(super) fn leave(&mut self) {
+    pub(super) fn leave_node(&mut self) {
         if let Some(line) = &mut self.line {
             line.leaving = true;
         }
@@ -70,7 +70,7 @@ impl PendingRequests {
         self.flights.retain(|_, flight| flight.left > 0);
         for (request, trouble) in late {
             let maybe_applied = request.maybe_applied();
-            self.settle(request, Err(RemoteError::TimedOut { trouble, maybe_applied }), now);
+            self.complete_request(request, Err(RemoteError::TimedOut { trouble, maybe_applied }), now);
         }
     }
 
@@ -79,7 +79,7 @@ impl PendingRequests {
     fn leave_if_silent(&mut self, now: Instant) {
         let Some(line) = &self.line else { return };
         let Some(flight) = self.flights.values().next() else { return };
-        if after(self.patience, flight.sent_at.max(line.heard_at)) <= now && self.destination.is_none() {
+        if deadline_after(self.patience, flight.sent_at.max(line.heard_at)) <= now && self.destination.is_none() {
             self.patience = self.patience.saturating_mul(2);
             self.destination = Some(Destination::Elsewhere);
             tracing::info!(node = %line.node, "no answer for a while; asking another node");
@@ -95,7 +95,12 @@ impl PendingRequests {
                 && let Ok(bytes) = remote::keep_alive(&client, acknowledged)
             {
                 let waiter = Waiter::Sign { session: *id, client };
-                signs.push(PendingRequest::new(ForwardKind::Write, bytes, after(self.options.timeout, now), waiter));
+                signs.push(PendingRequest::new(
+                    ForwardKind::Write,
+                    bytes,
+                    deadline_after(self.options.timeout, now),
+                    waiter,
+                ));
             }
         }
         for sign in signs {
@@ -115,7 +120,7 @@ impl PendingRequests {
         let flying = self.flights.values().flat_map(|flight| flight.requests.iter().flatten());
         earliest.extend(flying.map(|request| request.deadline).min());
         if let (Some(line), Some(flight)) = (&self.line, self.flights.values().next()) {
-            earliest.push(after(self.patience, flight.sent_at.max(line.heard_at)));
+            earliest.push(deadline_after(self.patience, flight.sent_at.max(line.heard_at)));
         }
         earliest.extend(self.retry_at);
         earliest.into_iter().for_each(|at| self.wake_at(at));

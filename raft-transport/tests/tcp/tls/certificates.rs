@@ -29,7 +29,7 @@ pub(crate) struct CertificateSpec<'a> {
     pub(crate) days: i64,
 }
 
-fn of_ca(name: &str) -> CertificateParams {
+fn ca_params(name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
@@ -38,7 +38,7 @@ fn of_ca(name: &str) -> CertificateParams {
 
 impl Ca {
     pub(crate) fn new() -> Self {
-        let (params, key) = (of_ca("the CA of a test"), KeyPair::generate().unwrap());
+        let (params, key) = (ca_params("the CA of a test"), KeyPair::generate().unwrap());
         let pem = params.self_signed(&key).unwrap().pem();
         let directory = TempDir::new().unwrap();
         fs::write(directory.path().join("ca.pem"), &pem).unwrap();
@@ -73,7 +73,7 @@ impl Ca {
         let chain = match through {
             None => params.signed_by(&key, &self.issuer).unwrap().pem(),
             Some(days) => {
-                let (middle, middle_key) = (valid_for(of_ca("between"), days), KeyPair::generate().unwrap());
+                let (middle, middle_key) = (valid_for(ca_params("between"), days), KeyPair::generate().unwrap());
                 let middle_pem = middle.signed_by(&middle_key, &self.issuer).unwrap().pem();
                 let leaf: Certificate = params.signed_by(&key, &Issuer::new(middle, middle_key)).unwrap();
                 leaf.pem() + &middle_pem

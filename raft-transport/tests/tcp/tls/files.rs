@@ -13,35 +13,35 @@ use super::certificates::{Ca, CertificateSpec, DAY};
 use super::{client_config, exchange, start};
 use crate::support::message;
 
-fn wanted(days: i64) -> CertificateSpec<'static> {
+fn spec_valid_for(days: i64) -> CertificateSpec<'static> {
     CertificateSpec { name: "raft:test/node/2", days }
 }
 
 #[test]
 fn expired_certificate_is_renewed_without_restart() {
     let ca = Ca::new();
-    let certificate = ca.issue(&wanted(-1));
+    let certificate = ca.issue(&spec_valid_for(-1));
     let (good, expired) = (start(1, ca.node(1)), start(2, certificate.clone()));
     expired.set_address(good.id, &good.address);
     expired.eventually("it is refused", |node| node.count(Count::TlsExpired) >= 1);
     assert!(!certificate.reload().unwrap(), "the files are the same");
-    ca.issue(&wanted(90));
+    ca.issue(&spec_valid_for(90));
     assert!(certificate.reload().unwrap());
-    expired.confirmed_by(good.id);
+    expired.wait_confirmed_by(good.id);
     expired.send(message(expired.id, good.id, 5));
-    assert_eq!(good.delivered(), message(expired.id, good.id, 5));
+    assert_eq!(good.next_delivered(), message(expired.id, good.id, 5));
 }
 
 /// If the new files cannot be used, the old certificate stays in use, and the error gives the reason.
 #[test]
 fn unusable_new_files_keep_old_certificate() {
     let (ca, other) = (Ca::new(), Ca::new());
-    let certificate = ca.issue(&wanted(90));
+    let certificate = ca.issue(&spec_valid_for(90));
     let (names, expires_at) = (certificate.names(), certificate.expires_at());
     let (file, pem) = ("raft-test-node-2", |file: &str| format!("{file}.pem"));
-    ca.write("other", &wanted(30), None);
+    ca.write("other", &spec_valid_for(30), None);
     ca.write("third", &CertificateSpec { name: "raft:test/node/3", days: 90 }, None);
-    other.write("foreign", &wanted(90), None);
+    other.write("foreign", &spec_valid_for(90), None);
     let cases = [
         ("is not PEM", "no certificate", "nonsense".to_owned(), None),
         ("belongs to another key", "does not belong", ca.read_file("other.pem"), None),
@@ -74,7 +74,7 @@ fn unusable_new_files_keep_old_certificate() {
 fn certificate_expires_with_earliest_in_chain() {
     let ca = Ca::new();
     for (own, between) in [(100, 5), (5, 100)] {
-        ca.write("chain", &wanted(own), Some(between));
+        ca.write("chain", &spec_valid_for(own), Some(between));
         let certificate = ca.load("chain").unwrap();
         let left = certificate.expires_at().duration_since(SystemTime::now()).unwrap();
         assert!(left > 4 * DAY && left <= 5 * DAY, "{left:?}");
@@ -83,7 +83,7 @@ fn certificate_expires_with_earliest_in_chain() {
 }
 
 /// Performs the handshake of a client without a certificate, in memory. Returns the certificate of the server.
-fn presented(server: &Arc<ServerConfig>, ca: &Ca) -> CertificateDer<'static> {
+fn presented_certificate(server: &Arc<ServerConfig>, ca: &Ca) -> CertificateDer<'static> {
     let config = client_config().with_root_certificates(ca.roots()).with_no_client_auth();
     let host = ServerName::from(IpAddr::from(Ipv4Addr::LOCALHOST));
     let mut client = ClientConnection::new(Arc::new(config), host).unwrap();
@@ -103,12 +103,12 @@ fn presented(server: &Arc<ServerConfig>, ca: &Ca) -> CertificateDer<'static> {
 #[test]
 fn other_server_shares_current_certificate() {
     let ca = Ca::new();
-    let certificate = ca.issue(&wanted(90));
+    let certificate = ca.issue(&spec_valid_for(90));
     let server = Arc::new(certificate.server_config());
-    let first = presented(&server, &ca);
+    let first = presented_certificate(&server, &ca);
     assert_eq!(names_of(&first), certificate.names());
-    assert_eq!(presented(&server, &ca), first);
-    ca.issue(&wanted(90));
+    assert_eq!(presented_certificate(&server, &ca), first);
+    ca.issue(&spec_valid_for(90));
     certificate.reload().unwrap();
-    assert_ne!(presented(&server, &ca), first);
+    assert_ne!(presented_certificate(&server, &ca), first);
 }

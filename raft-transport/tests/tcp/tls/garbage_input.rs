@@ -28,7 +28,7 @@ fn client_hello() -> Vec<u8> {
     bytes
 }
 
-fn noise(rng: &mut StdRng, bytes_max: usize) -> Vec<u8> {
+fn random_bytes(rng: &mut StdRng, bytes_max: usize) -> Vec<u8> {
     let mut noise = vec![0; rng.random_range(0..bytes_max)];
     rng.fill(&mut noise[..]);
     noise
@@ -47,8 +47,8 @@ fn tls_port_survives_arbitrary_input() {
     for _ in 0..CONNECTIONS {
         let mut raw = RawSocket::connect(&target);
         match rng.random_range(0..6) {
-            0 => raw.try_write(&noise(&mut rng, 2_000)),
-            1 => raw.try_write(&[&[0x16, 0x03, 0x01], &noise(&mut rng, 40_000)[..]].concat()),
+            0 => raw.try_write(&random_bytes(&mut rng, 2_000)),
+            1 => raw.try_write(&[&[0x16, 0x03, 0x01], &random_bytes(&mut rng, 40_000)[..]].concat()),
             2 => raw.try_write(&hello[..rng.random_range(0..hello.len())]),
             3 => {
                 let mut damaged = hello.clone();
@@ -58,7 +58,7 @@ fn tls_port_survives_arbitrary_input() {
             4 => {
                 // A record that announces more than it contains.
                 raw.try_write(&[0x16, 0x03, 0x03, 0x40, 0x00]);
-                raw.try_write(&noise(&mut rng, 16_000));
+                raw.try_write(&random_bytes(&mut rng, 16_000));
             }
             _ => {}
         }
@@ -84,7 +84,7 @@ fn tls_port_survives_arbitrary_input() {
     // A node that is admitted and then sends records that do not belong to its session.
     for _ in 0..20 {
         let mut admitted = TlsSocket::connect(&target, &ca, "raft:test/node/9").admitted(&greeting(9, target.id));
-        let mut record = noise(&mut rng, 5_000);
+        let mut record = random_bytes(&mut rng, 5_000);
         record.splice(0..0, [0x17, 0x03, 0x03, 0x01, 0x00]);
         let _ = admitted.0.sock.write_all(&record);
         let _ = admitted.0.sock.shutdown(Shutdown::Write);
@@ -93,6 +93,6 @@ fn tls_port_survives_arbitrary_input() {
         node.count(Count::ClosedByPeer) + node.count(Count::ClosedReplaced) == 20
     });
     friend.send(message(friend.id, target.id, 5));
-    assert_eq!(target.delivered(), message(friend.id, target.id, 5));
+    assert_eq!(target.next_delivered(), message(friend.id, target.id, 5));
     assert_eq!(target.count(Count::Admitted), 21);
 }

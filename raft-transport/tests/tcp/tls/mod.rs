@@ -35,7 +35,7 @@ fn exchange(a: &Node, b: &Node) {
     for (from, to, mark) in [(a, b, 1), (b, a, 2)] {
         from.connect(to);
         from.send(large_message(from.id, to.id, mark, 1_000_000));
-        assert_eq!(to.delivered(), large_message(from.id, to.id, mark, 1_000_000));
+        assert_eq!(to.next_delivered(), large_message(from.id, to.id, mark, 1_000_000));
     }
 }
 
@@ -46,11 +46,11 @@ fn nodes_of_one_ca_exchange_messages_over_tls() {
     exchange(&a, &b);
     for id in 3..100 {
         a.send(message(a.id, b.id, id));
-        assert_eq!(mark(&b.delivered()), id);
+        assert_eq!(message_id(&b.next_delivered()), id);
     }
     assert_eq!(a.counters.unencrypted() + b.counters.unencrypted(), 0);
     drop(b);
-    a.lost(node(2));
+    a.wait_for_loss(node(2));
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn certified_host_finds_members_via_any_address() {
     let ca = Ca::new();
     let member = start(1, ca.node(1));
     let newcomer = Node::start_on(tcp().tls(ca.node(4)).seeds([member.address.clone()]), hello(4));
-    newcomer.confirmed_by(member.id);
+    newcomer.wait_confirmed_by(member.id);
     assert_eq!(member.counters.unencrypted(), 0);
 }
 
@@ -83,7 +83,7 @@ fn expired_or_foreign_certificate_is_refused() {
 fn node_without_certificate_is_refused_with_reason() {
     let (strict, plain) = (start(1, Ca::new().node(1)), Node::start(2));
     plain.set_address(strict.id, &strict.address);
-    assert_eq!(plain.refused_by(strict.id), Refusal::Unencrypted);
+    assert_eq!(plain.wait_refused_by(strict.id), Refusal::Unencrypted);
     assert!(strict.count(Count::TlsMissing) >= 1);
     strict.set_address(plain.id, &plain.address);
     plain.eventually("TLS is recognized", |node| node.count(Count::TlsUnexpected) >= 1);

@@ -121,7 +121,7 @@ impl Leader {
         for id in wish.voters.difference(&configuration.voters) {
             let matched = self.progress(*id).map_or(LogIndex::ZERO, Progress::matched);
             let rounds = self.change.catching_up.entry(*id).or_insert_with(|| CatchUp::begin(last, common.now));
-            rounds.reached(matched, last, common.now, timeout);
+            rounds.record_match_index(matched, last, common.now, timeout);
         }
     }
 
@@ -158,7 +158,7 @@ impl Leader {
     pub(crate) fn on_peer_disk_changed(&mut self, peer: NodeId) {
         self.forget_removed(peer);
         let last_round = self.rounds.last();
-        if let Some(progress) = self.addressee_mut(peer) {
+        if let Some(progress) = self.peer_progress_mut(peer) {
             progress.reset_for_new_disk(last_round);
         }
     }

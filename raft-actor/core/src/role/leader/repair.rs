@@ -15,7 +15,7 @@ impl Leader {
         let AppendEntriesReply { term: _, round, outcome, damage } = *reply;
         let (last, last_round) = (common.log().last().index, self.rounds.last());
         let is_peer = self.progress(from).is_some();
-        let Some(progress) = self.addressee_mut(from) else { return };
+        let Some(progress) = self.peer_progress_mut(from) else { return };
         let (holds, is_contradicted) = match outcome {
             AppendOutcome::Matched { durable } => (durable, false),
             AppendOutcome::Conflict { refused, hint } => {

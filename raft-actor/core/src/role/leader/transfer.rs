@@ -47,7 +47,7 @@ impl Leader {
             }
             return;
         }
-        match self.target(common, to) {
+        match self.choose_transfer_target(common, to) {
             Err(refusal) => {
                 if to.is_none() {
                     self.forget_refusals(common);
@@ -79,7 +79,7 @@ impl Leader {
         }
         // Do not ask a voter again that was told to campaign and did not take over in time.
         self.unwilling.extend(self.told_to_take_over.take());
-        let Ok(target) = self.target(common, None) else { return false };
+        let Ok(target) = self.choose_transfer_target(common, None) else { return false };
         self.begin_transfer(common, target, true);
         true
     }
@@ -91,7 +91,7 @@ impl Leader {
             return false;
         };
         self.unwilling.insert(from);
-        match self.target(common, None) {
+        match self.choose_transfer_target(common, None) {
             Ok(target) if refused.is_free => {
                 (refused.target, refused.told) = (target, false);
                 common.transfer = Some(refused);
@@ -116,7 +116,7 @@ impl Leader {
         }
     }
 
-    fn target(&self, common: &CommonState, to: Option<NodeId>) -> Result<NodeId, TransferRefusal> {
+    fn choose_transfer_target(&self, common: &CommonState, to: Option<NodeId>) -> Result<NodeId, TransferRefusal> {
         // Only the new voters of a joint configuration qualify, because the others are about to lose their votes.
         let voters = &common.log().configuration().voters;
         match to {

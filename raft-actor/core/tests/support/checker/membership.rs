@@ -45,7 +45,7 @@ impl Checker {
 
     /// Checks that a leader uses the latest configuration of its log. If it has no vote in it, it leads only until that
     /// configuration is committed.
-    pub(super) fn check_leads_on(&self, members: &Members, leader: &Status) -> Verdict {
+    pub(super) fn check_leader_configuration(&self, members: &Members, leader: &Status) -> Verdict {
         let id = leader.id;
         let all = configurations(&members[&id]);
         let (index, latest) = all[all.len() - 1];

@@ -21,7 +21,7 @@ fn reply(size_bytes: u64, received: u64) -> SnapshotReply {
 
 /// Decodes `frame` truncated at every byte, and with every byte set to every value under a correct checksum. Passes
 /// each message that can be decoded to `look`.
-fn decoded_of_mutants(frame: &[u8], mut look: impl FnMut(Body)) {
+fn decode_all_corruptions(frame: &[u8], mut look: impl FnMut(Body)) {
     for end in 0..frame.len() - LENGTH_BYTES {
         assert!(decode(&body(frame)[..end]).is_err(), "cut at {end}");
     }
@@ -71,7 +71,7 @@ fn reply_beyond_snapshot_size_is_refused() {
 #[test]
 fn changed_chunk_byte_stays_within_snapshot() {
     let frame = encoded(&envelope(Body::SnapshotChunk(chunk(30, 10, b"0123456789"))));
-    decoded_of_mutants(&frame, |body| match body {
+    decode_all_corruptions(&frame, |body| match body {
         Body::SnapshotChunk(chunk) => assert!(chunk.end().is_some_and(|end| end <= chunk.id.size_bytes)),
         // If the changed byte is the message's kind, the frame may be a valid message of that other kind.
         Body::SnapshotReply(_) | Body::Raft(_) | Body::Forward(_) | Body::ForwardReply(_) | Body::Pulse(_) => {}
@@ -81,7 +81,7 @@ fn changed_chunk_byte_stays_within_snapshot() {
 #[test]
 fn changed_reply_byte_stays_within_snapshot() {
     let frame = encoded(&envelope(Body::SnapshotReply(reply(30, 10))));
-    decoded_of_mutants(&frame, |body| match body {
+    decode_all_corruptions(&frame, |body| match body {
         Body::SnapshotReply(reply) => assert!(reply.received <= reply.id.size_bytes),
         Body::SnapshotChunk(_) | Body::Raft(_) | Body::Forward(_) | Body::ForwardReply(_) | Body::Pulse(_) => {}
     });
@@ -100,7 +100,7 @@ fn snapshot_reply_of_later_build_is_refused() {
     for (outcome, known) in [("Paused", false), ("Continue", true)] {
         let later = NewerHeader { id: id(9), round: Round::ZERO, received: 1, outcome };
         let header = MessageHeader { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(3), body: later };
-        let frame = forged(MessageKind::SnapshotReply.byte(), &header, &[]);
+        let frame = forged_frame(MessageKind::SnapshotReply.byte(), &header, &[]);
         assert_eq!(decode(super::body(&frame)).is_ok(), known, "{outcome}");
     }
 }

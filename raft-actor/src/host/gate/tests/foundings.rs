@@ -38,21 +38,23 @@ fn cluster(base: u64, origin: &DiskOrigin) -> [AdmissionGate; 3] {
 
 /// Returns a host that has joined, and has taken entries from `leader`.
 fn follower_of(leader: &AdmissionGate, node: u64, directory: u64) -> AdmissionGate {
-    let gate = host(node, directory, BTreeSet::new(), pending());
+    let gate = host(node, directory, BTreeSet::new(), pending_origin());
     connect(leader, &gate).0.expect("it has no founding yet");
-    assert!(gate.takes(leader.hello().node, SenderRole::Leader).0);
+    assert!(gate.accepts_message(leader.hello().node, SenderRole::Leader).0);
     gate
 }
 
 /// A directory of another founding is refused, whichever builds founded the two clusters.
 #[test]
 fn directory_of_another_founding_is_refused() {
-    for (earlier, later) in
-        [(pending(), pending()), (DiskOrigin::default(), pending()), (DiskOrigin::default(), DiskOrigin::default())]
-    {
+    for (earlier, later) in [
+        (pending_origin(), pending_origin()),
+        (DiskOrigin::default(), pending_origin()),
+        (DiskOrigin::default(), DiskOrigin::default()),
+    ] {
         let (old, new) = (cluster(100, &earlier), cluster(200, &later));
         let old_volume = follower_of(&old[0], 4, 104);
-        old_volume.on_members_changed(&recorded(90, &[1, 2, 3, 4], &[(4, 104)]));
+        old_volume.on_members_changed(&members_with_disks(90, &[1, 2, 3, 4], &[(4, 104)]));
         assert_eq!(connect(&old_volume, &new[1]).0, Err(Refusal::Incarnation));
         assert_eq!(connect(&new[1], &old_volume).0, Err(Refusal::Incarnation));
         connect_all(&[&old_volume, &old[1]]);
@@ -63,38 +65,38 @@ fn directory_of_another_founding_is_refused() {
 #[test]
 fn founding_disconnects_old_volume() {
     let old_volume = follower_of(&cluster(100, &DiskOrigin::default())[0], 4, 104);
-    let new = [1, 2, 3].map(|node| host(node, 200 + node, founders(3), pending()));
+    let new = [1, 2, 3].map(|node| host(node, 200 + node, founders(3), pending_origin()));
     connect(&old_volume, &new[0]).0.expect("the founder has no founding yet");
-    assert!(!new[0].takes(4.into(), SenderRole::Candidate).0);
+    assert!(!new[0].accepts_message(4.into(), SenderRole::Candidate).0);
     connect_all(&new.each_ref());
-    assert!(new[0].has_suffrage() && !new[0].takes(4.into(), SenderRole::Leader).0);
+    assert!(new[0].has_suffrage() && !new[0].accepts_message(4.into(), SenderRole::Leader).0);
     assert_eq!(connect(&old_volume, &new[0]).0, Err(Refusal::Incarnation));
 }
 
 #[test]
 fn leader_introduces_itself_again_after_founding() {
-    let new = [1, 2, 3].map(|node| host(node, node, founders(3), pending()));
-    let joiner = host(4, 4, BTreeSet::new(), pending());
+    let new = [1, 2, 3].map(|node| host(node, node, founders(3), pending_origin()));
+    let joiner = host(4, 4, BTreeSet::new(), pending_origin());
     connect(&new[0], &joiner).0.expect("neither has a founding");
     connect_all(&new.each_ref());
-    assert_eq!(joiner.takes(1.into(), SenderRole::Leader), (false, [1.into()].into()));
+    assert_eq!(joiner.accepts_message(1.into(), SenderRole::Leader), (false, [1.into()].into()));
     connect(&new[0], &joiner).0.expect("the joiner has no founding");
-    assert!(joiner.takes(1.into(), SenderRole::Leader).0);
+    assert!(joiner.accepts_message(1.into(), SenderRole::Leader).0);
     assert_eq!(joiner.state().origin.founding, new[0].state().origin.founding);
 }
 
 /// Both would have a majority of the first configuration, and the founder that is left has forgotten their old disks.
 #[test]
 fn removed_founders_returning_empty_get_no_vote() {
-    let [left, ..] = cluster(100, &pending());
+    let [left, ..] = cluster(100, &pending_origin());
     left.on_members_changed(&members(9, &[2, 3], &[1, 4, 5]));
-    let [two, three] = [2, 3].map(|node| host(node, 200 + node, founders(3), pending()));
+    let [two, three] = [2, 3].map(|node| host(node, 200 + node, founders(3), pending_origin()));
     [&two, &three].iter().for_each(|gate| assert!(gate.on_members_changed(&members(1, &[], &[1, 2, 3])).is_empty()));
     connect_all(&[&left, &two, &three]);
     assert!(two.suffrage(GROUP).has_joined && three.suffrage(GROUP).has_joined && !left.suffrage(GROUP).has_joined);
 }
 
-fn alone(directory: u64) -> AdmissionGate {
+fn sole_founder(directory: u64) -> AdmissionGate {
     let founding = Founding::Directories([DirectoryId(directory)].into());
     let gate = host(1, directory, founders(1), DiskOrigin { founding, founded_alone: true, ..DiskOrigin::default() });
     gate.on_members_changed(&members(1, &[], &[1]));
@@ -104,13 +106,13 @@ fn alone(directory: u64) -> AdmissionGate {
 /// A single founder stops for one member of the existing cluster. A cluster that has grown stops for a majority.
 #[test]
 fn mistaken_founder_stops_for_existing_cluster() {
-    let first = alone(101);
+    let first = sole_founder(101);
     let [two, three] = [2, 3].map(|node| follower_of(&first, node, 100 + node));
     connect_all(&[&two, &three]);
-    let wiped = alone(201);
+    let wiped = sole_founder(201);
     assert_eq!(connect(&two, &wiped).1.stop_for, Some(2.into()));
     assert!(!wiped.has_suffrage());
-    let grown = alone(301);
+    let grown = sole_founder(301);
     grown.on_members_changed(&members(5, &[], &[1, 4]));
     assert_eq!(connect(&two, &grown), (Err(Refusal::Incarnation), GateActions::default()));
     assert_eq!(connect(&three, &grown).1.stop_for, Some(3.into()));
@@ -118,7 +120,7 @@ fn mistaken_founder_stops_for_existing_cluster() {
 
 #[test]
 fn old_members_do_not_stop_a_restored_node() {
-    let old = cluster(100, &pending());
+    let old = cluster(100, &pending_origin());
     let identity = crate::recovery::identity::new_cluster_identity(1.into(), CLUSTER, 7);
     let hello = Hello { incarnation: identity.incarnation, ..hello(1, identity.directory.0) };
     let restored = AdmissionGate::new(hello, founders(1), (identity, DiskOrigin::default()), None);
@@ -132,7 +134,7 @@ fn old_members_do_not_stop_a_restored_node() {
 #[test]
 fn wiped_founders_stop_for_a_majority_of_later_members() {
     let pair = |base: u64| {
-        let both = [1, 2].map(|node| host(node, base + node, founders(2), pending()));
+        let both = [1, 2].map(|node| host(node, base + node, founders(2), pending_origin()));
         both.iter().for_each(|gate| drop(gate.on_members_changed(&members(1, &[], &[1, 2]))));
         connect_all(&both.each_ref());
         both
@@ -146,12 +148,15 @@ fn wiped_founders_stop_for_a_majority_of_later_members() {
 
 #[test]
 fn copy_from_when_a_node_was_alone_stops_for_a_later_voter() {
-    let (original, copy, shrunk) = (alone(101), alone(101), alone(101));
+    let (original, copy, shrunk) = (sole_founder(101), sole_founder(101), sole_founder(101));
     let two = follower_of(&original, 2, 102);
-    two.joins(GROUP);
-    two.on_members_changed(&MembersChanged { placed: [1.into()].into(), ..recorded(8, &[1, 2], &[(2, 102)]) });
+    two.record_group_join(GROUP);
+    two.on_members_changed(&MembersChanged {
+        placed: [1.into()].into(),
+        ..members_with_disks(8, &[1, 2], &[(2, 102)])
+    });
     assert_eq!(connect(&two, &copy), (Ok(()), GateActions::default()), "the addition may never have been committed");
-    two.on_members_changed(&recorded(9, &[1, 2], &[(2, 102)]));
+    two.on_members_changed(&members_with_disks(9, &[1, 2], &[(2, 102)]));
     shrunk.on_members_changed(&members(7, &[2], &[1]));
     assert_eq!(connect(&two, &shrunk).1.stop_for, None, "a removed leader may have a longer log");
     let (verdict, orders) = connect(&two, &copy);
@@ -160,6 +165,8 @@ fn copy_from_when_a_node_was_alone_stops_for_a_later_voter() {
 
 #[test]
 fn waiting_host_drops_messages_of_unadmitted_hosts() {
-    let joiner = host(4, 4, BTreeSet::new(), pending());
-    assert!([SenderRole::Leader, SenderRole::Candidate].iter().all(|sender| !joiner.takes(1.into(), *sender).0));
+    let joiner = host(4, 4, BTreeSet::new(), pending_origin());
+    assert!(
+        [SenderRole::Leader, SenderRole::Candidate].iter().all(|sender| !joiner.accepts_message(1.into(), *sender).0)
+    );
 }

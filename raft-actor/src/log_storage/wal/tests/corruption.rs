@@ -6,7 +6,7 @@ use super::*;
 
 /// Writes 400 entries of group 1 in 20 batches, over several segments, and does work that can wait in between. Returns
 /// the entries.
-fn written(directory: &Path) -> raft_actor_core::Entries {
+fn write_sample_log(directory: &Path) -> raft_actor_core::Entries {
     let mut wal = open(directory);
     let mut model = Model::default();
     let mut all = raft_actor_core::Entries::new();
@@ -46,8 +46,8 @@ proptest! {
     fn corrupt_log_is_refused_or_yields_a_prefix(
         damages in proptest::collection::vec((any::<usize>(), 0..6_u8, any::<usize>(), any::<u64>()), 1..4)
     ) {
-        let directory = temporary();
-        let entries = written(directory.path());
+        let directory = temp_dir();
+        let entries = write_sample_log(directory.path());
         let files = segments(directory.path());
         // Damage that also destroys all traces of the last records looks the same as a crash before they were written.
         let is_small = damages.iter().all(|(_, kind, ..)| matches!(kind, 1 | 2 | 4));
@@ -59,7 +59,7 @@ proptest! {
             }
             fs::write(path, bytes).unwrap();
         }
-        match Wal::open_on(Arc::new(disk::FaultyDisk::lazy()), directory.path(), options(SMALL)) {
+        match Wal::open_on(Arc::new(disk::FaultyDisk::without_syncs()), directory.path(), options(SMALL)) {
             Err(error) => prop_assert!(matches!(error, LogError::Damaged { .. }), "{error}"),
             Ok(mut wal) => {
                 let found = last_index(&mut wal);

@@ -21,7 +21,7 @@ fn refusal(directory: &Path) -> LogError {
 #[test]
 fn missing_segment_is_refused_wherever_it_was() {
     for missing in 0..4 {
-        let directory = temporary();
+        let directory = temp_dir();
         let found = several_segments(directory.path());
         fs::remove_file(&found[missing]).unwrap();
         let error = refusal(directory.path());
@@ -32,7 +32,7 @@ fn missing_segment_is_refused_wherever_it_was() {
 
 #[test]
 fn segment_under_another_name_is_refused() {
-    let directory = temporary();
+    let directory = temp_dir();
     let found = several_segments(directory.path());
     // Copied: the file has the name of the next segment.
     let next = directory.path().join(segment::segment_name(5));
@@ -55,7 +55,7 @@ fn segment_under_another_name_is_refused() {
 #[test]
 fn empty_or_headless_segment_is_refused() {
     for at in [0, 3] {
-        let directory = temporary();
+        let directory = temp_dir();
         let found = several_segments(directory.path());
         let whole = fs::read(&found[at]).unwrap();
         for length in [0, 10, 60] {
@@ -67,7 +67,7 @@ fn empty_or_headless_segment_is_refused() {
 
 #[test]
 fn cut_in_an_older_segment_is_refused() {
-    let directory = temporary();
+    let directory = temp_dir();
     let found = several_segments(directory.path());
     let whole = fs::read(&found[1]).unwrap();
     // Cut the segment only before its last record. That record only marks the end, and the next opening can write it
@@ -81,7 +81,7 @@ fn cut_in_an_older_segment_is_refused() {
 
 #[test]
 fn foreign_files_stay_and_unfinished_ones_are_removed() {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut wal = open(directory.path());
     write_and_sync(&mut wal, &[append(1, commands(1, 1..=3))]);
     drop(wal);
@@ -97,7 +97,7 @@ fn foreign_files_stay_and_unfinished_ones_are_removed() {
 
 #[test]
 fn second_owner_of_log_is_refused() {
-    let directory = temporary();
+    let directory = temp_dir();
     let wal = open(directory.path());
     assert!(matches!(refusal(directory.path()), LogError::Locked { .. }));
     drop(wal);
@@ -106,7 +106,7 @@ fn second_owner_of_log_is_refused() {
 
 #[test]
 fn log_of_a_newer_build_is_refused() {
-    let directory = temporary();
+    let directory = temp_dir();
     drop(open(directory.path()));
     let path = segments(directory.path()).pop().unwrap();
     let beginning = segment::SegmentHeader { version: 2, first_batch: 1, previous_end: None, groups: 0 };
@@ -121,7 +121,7 @@ fn log_of_a_newer_build_is_refused() {
 
 #[test]
 fn file_instead_of_the_directory_is_refused() {
-    let directory = temporary();
+    let directory = temp_dir();
     let path = directory.path().join("wal");
     fs::write(&path, b"x").unwrap();
     assert!(matches!(refusal(&path), LogError::Io { .. }));
@@ -129,7 +129,7 @@ fn file_instead_of_the_directory_is_refused() {
 
 #[test]
 fn missing_required_log_is_not_created() {
-    let directory = temporary();
+    let directory = temp_dir();
     let options = WalOptions { create: false, ..options(SMALL) };
     let error = Wal::open(directory.path(), options).map(|_| "opened").unwrap_err();
     assert!(matches!(error, LogError::Damaged { .. }), "{error}");
@@ -137,7 +137,7 @@ fn missing_required_log_is_not_created() {
 
 #[test]
 fn damage_while_open_is_detected_on_read() {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut wal = open(directory.path());
     write_and_sync(&mut wal, &[append(1, commands(1, 1..=9))]);
     let path = segments(directory.path()).pop().unwrap();

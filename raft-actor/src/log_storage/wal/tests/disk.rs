@@ -35,7 +35,7 @@ struct FaultyFile {
 
 impl FaultyDisk {
     /// Creates a disk that skips syncs, for tests that open hundreds of logs.
-    pub(super) fn lazy() -> Self {
+    pub(super) fn without_syncs() -> Self {
         Self { is_lazy: true, ..Self::default() }
     }
 

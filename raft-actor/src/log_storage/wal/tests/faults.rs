@@ -6,7 +6,7 @@ use super::disk::FaultyDisk;
 use super::*;
 
 fn log_on_faulty_disk() -> (TempDir, FaultyDisk, Wal) {
-    let (directory, disk) = (temporary(), FaultyDisk::default());
+    let (directory, disk) = (temp_dir(), FaultyDisk::default());
     let wal = disk.open(directory.path());
     (directory, disk, wal)
 }
@@ -91,8 +91,8 @@ fn full_disk_fails_write_without_ack() {
 /// as its writes fit.
 #[test]
 fn disk_without_space_for_spare_takes_writes() {
-    let directory = temporary();
-    let disk = FaultyDisk::lazy();
+    let directory = temp_dir();
+    let disk = FaultyDisk::without_syncs();
     let mut wal = disk.open(directory.path());
     let mut last = 0;
     while wal.active.end < SMALL / 2 || wal.active.length < SMALL {

@@ -23,7 +23,7 @@ fn fill(wal: &mut Wal, mut last: u64, mut between: impl FnMut(&mut Wal)) -> u64 
 }
 
 /// Returns how many entries of group 1 fit into this many bytes.
-fn fitting(bytes: u64) -> u64 {
+fn entries_that_fit(bytes: u64) -> u64 {
     let disk = SimDisk::new(0);
     let mut wal = Wal::open_on(disk.process(), "/wal", options(1 << 20)).unwrap();
     let start = wal.active.end;
@@ -40,7 +40,7 @@ fn log_can_use_all_free_space() {
             let mut wal = Wal::open_on(disk.process(), "/wal", options(1 << 20)).unwrap();
             let last =
                 fill(&mut wal, 0, |wal| while is_idle_between && wal.idle().expect("what can wait may fail to fit") {});
-            let fitting = fitting(quota);
+            let fitting = entries_that_fit(quota);
             // Fewer entries fit, because other records take up a little space.
             assert!(last + 3 >= fitting * 7 / 10, "{last} of {fitting} entries in {quota} bytes");
             drop(wal);
@@ -53,8 +53,8 @@ fn log_can_use_all_free_space() {
 
 #[test]
 fn file_size_limit_leads_to_more_segments() {
-    let directory = temporary();
-    let disk = FaultyDisk::lazy();
+    let directory = temp_dir();
+    let disk = FaultyDisk::without_syncs();
     disk.plan().file_bytes_max = Some(5_000);
     let mut wal = disk.open(directory.path());
     for first in (1..900).step_by(3) {

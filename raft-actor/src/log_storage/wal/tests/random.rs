@@ -32,7 +32,7 @@ enum CrashKind {
     Machine { kept: u64 },
 }
 
-fn ending() -> impl Strategy<Value = CrashKind> {
+fn any_crash_kind() -> impl Strategy<Value = CrashKind> {
     prop_oneof![Just(CrashKind::Process), any::<u64>().prop_map(|kept| CrashKind::Machine { kept })]
 }
 
@@ -43,12 +43,12 @@ fn choices() -> impl Strategy<Value = Vec<u64>> {
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         10 => choices().prop_map(Step::Write),
-        2 => (choices(), ending()).prop_map(|(choices, ending)| Step::Crash(choices, ending)),
+        2 => (choices(), any_crash_kind()).prop_map(|(choices, ending)| Step::Crash(choices, ending)),
         2 => (1..6_usize).prop_map(Step::Idle),
         1 => Just(Step::Reopen),
-        2 => (0..25_u32, any::<bool>(), ending())
+        2 => (0..25_u32, any::<bool>(), any_crash_kind())
             .prop_map(|(after, is_sync, ending)| Step::Fault { after, is_sync, ending }),
-        1 => (0..60_000_u64, ending()).prop_map(|(bytes, ending)| Step::Room { bytes, ending }),
+        1 => (0..60_000_u64, any_crash_kind()).prop_map(|(bytes, ending)| Step::Room { bytes, ending }),
     ]
 }
 
@@ -68,7 +68,7 @@ fn batch(model: &Model, choices: &[u64]) -> Vec<GroupWrite> {
 }
 
 /// Returns the states that a crash during this batch may leave: the model after each of its records.
-fn prefixes(model: &Model, writes: &[GroupWrite]) -> Vec<Model> {
+fn states_after_crash(model: &Model, writes: &[GroupWrite]) -> Vec<Model> {
     let mut all = vec![model.clone()];
     for write in writes {
         let group = write.group;
@@ -192,7 +192,7 @@ impl RandomRun {
         }
         self.disk.clear_orders();
         let found = Model::of(self.wal());
-        let allowed = prefixes(&self.model, &self.pending);
+        let allowed = states_after_crash(&self.model, &self.pending);
         // This also compares which groups exist. If only the first record of a new group reached the disk, which
         // truncates its log, the group exists without entries.
         assert!(

@@ -27,7 +27,7 @@ fn busy_and_idle(directory: &Path) -> (Wal, Model, u64) {
 
 #[test]
 fn idle_group_does_not_pin_oldest_segment() {
-    let directory = temporary();
+    let directory = temp_dir();
     let (mut wal, model, _) = busy_and_idle(directory.path());
     model.assert_same(&mut wal);
     let newest: u32 = wal.active.segment.number;
@@ -40,7 +40,7 @@ fn idle_group_does_not_pin_oldest_segment() {
 
 #[test]
 fn busy_log_reuses_all_purged_segments() {
-    let directory = temporary();
+    let directory = temp_dir();
     let (mut wal, mut model, mut next) = (open(directory.path()), Model::default(), 1);
     for segment in 4..=7 {
         while wal.active.segment.number < segment {
@@ -56,7 +56,7 @@ fn busy_log_reuses_all_purged_segments() {
 
 #[test]
 fn recycled_segment_leaks_no_old_records() {
-    let directory = temporary();
+    let directory = temp_dir();
     let (mut wal, mut model, mut next) = busy_and_idle(directory.path());
     for _ in 0..60 {
         write(&mut wal, &mut model, &[append(1, commands(2, next..=next + 4)), purge(1, next)]);
@@ -69,7 +69,7 @@ fn recycled_segment_leaks_no_old_records() {
 
 #[test]
 fn segment_is_not_recycled_while_it_is_read() {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut wal = open(directory.path());
     let mut model = Model::default();
     write(&mut wal, &mut model, &[append(1, commands(1, 1..=5))]);
@@ -91,7 +91,7 @@ fn segment_is_not_recycled_while_it_is_read() {
 
 #[test]
 fn many_restarts_do_not_pile_up_segments() {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut model = Model::default();
     for index in 1..=100 {
         let mut wal = open(directory.path());
@@ -103,7 +103,7 @@ fn many_restarts_do_not_pile_up_segments() {
 
 #[test]
 fn batch_larger_than_segment_gets_segment_of_its_own() {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut wal = open(directory.path());
     let mut model = Model::default();
     write(&mut wal, &mut model, &[append(1, commands(1, 1..=10))]);
@@ -116,7 +116,7 @@ fn batch_larger_than_segment_gets_segment_of_its_own() {
 
 #[test]
 fn log_opens_with_another_segment_size() {
-    let directory = temporary();
+    let directory = temp_dir();
     let (wal, model, _) = busy_and_idle(directory.path());
     drop(wal);
     for bytes in [1 << 20, 0, 64 << 20, SMALL] {
@@ -129,7 +129,7 @@ fn log_opens_with_another_segment_size() {
 /// million small entries stopped the log for hours. If that happened again, this test would not end.
 #[test]
 fn moving_a_long_run_takes_linear_time() {
-    let directory = temporary();
+    let directory = temp_dir();
     let wal = Wal::open(directory.path(), options(1 << 30)).unwrap();
     let count: u64 = 400_000;
     let mut index = WalIndex::default();
@@ -165,8 +165,8 @@ fn moving_a_long_run_takes_linear_time() {
 /// A purge may release many segments. The next write must not wait until all of them are recycled.
 #[test]
 fn many_free_segments_are_recycled_one_by_one() {
-    let directory = temporary();
-    let disk = disk::FaultyDisk::lazy();
+    let directory = temp_dir();
+    let disk = disk::FaultyDisk::without_syncs();
     let mut wal = disk.open(directory.path());
     let mut model = Model::default();
     let mut next = 1;

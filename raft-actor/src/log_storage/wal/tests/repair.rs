@@ -7,13 +7,13 @@ use crate::log_storage::sim_disk::{Keep, SimDisk};
 
 const WAL: &str = "/wal";
 
-fn repairing() -> WalOptions {
+fn repair_options() -> WalOptions {
     WalOptions { repair: true, create: false, ..options(SMALL) }
 }
 
 /// Options with segments that are large enough for the whole log.
-fn roomy() -> WalOptions {
-    WalOptions { segment_bytes: 1 << 20, ..repairing() }
+fn large_segment_options() -> WalOptions {
+    WalOptions { segment_bytes: 1 << 20, ..repair_options() }
 }
 
 fn voters(members: std::ops::RangeInclusive<u64>) -> Entries {
@@ -22,19 +22,19 @@ fn voters(members: std::ops::RangeInclusive<u64>) -> Entries {
     Entries::from(vec![Entry { position, payload: Payload::Configuration(Box::new(configuration)) }])
 }
 
-fn first(group: u64, members: std::ops::RangeInclusive<u64>) -> GroupWrite {
+fn first_write(group: u64, members: std::ops::RangeInclusive<u64>) -> GroupWrite {
     let hard_state = HardState { term: Term::new(1), vote: None, damage: None };
     GroupWrite { group: group.into(), hard_state: Some(hard_state), log: Some(LogWrite::Append(voters(members))) }
 }
 
 /// Creates a log on a simulated disk, with two groups of three voters each, over several segments.
-fn written(disk: &SimDisk) -> Wal {
+fn sample_log(disk: &SimDisk) -> Wal {
     let mut wal = Wal::open_on(disk.process(), WAL, options(SMALL)).expect("the log begins");
     let mut commit = |writes: &[GroupWrite]| {
         wal.write(writes).expect("a write succeeds");
         wal.sync().expect("a sync succeeds");
     };
-    commit(&[first(1, 1..=3), first(2, 1..=3)]);
+    commit(&[first_write(1, 1..=3), first_write(2, 1..=3)]);
     for round in 0..60 {
         let next = 2 + round * 12;
         commit(
@@ -50,25 +50,25 @@ fn written(disk: &SimDisk) -> Wal {
     wal
 }
 
-fn durable(disk: &SimDisk, path: &Path) -> Vec<u8> {
+fn durable_bytes(disk: &SimDisk, path: &Path) -> Vec<u8> {
     disk.with_durable(path, <[u8]>::to_vec).expect("the file is there")
 }
 
-fn named(disk: &SimDisk, prefix: &str) -> Vec<PathBuf> {
+fn files_with_prefix(disk: &SimDisk, prefix: &str) -> Vec<PathBuf> {
     let mut found = disk.files();
     found.retain(|path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix)));
     found
 }
 
 /// Returns a group's hard state and entries, and checks that the entries can be read.
-fn held(wal: &mut Wal, group: u64) -> (HardState, Vec<Entry>) {
+fn stored_state(wal: &mut Wal, group: u64) -> (HardState, Vec<Entry>) {
     let recovered = wal.recover(group.into()).expect("the group can be recovered");
     let (from, last) = (recovered.log.first_index(), recovered.log.last().index);
     let read = wal.reader().read(group.into(), from, last, u64::MAX).expect("the entries can be read");
     (recovered.hard_state, read.iter().collect())
 }
 
-fn mark(number: u64) -> Option<DamageId> {
+fn damage_mark(number: u64) -> Option<DamageId> {
     Some(DamageId(number))
 }
 
@@ -78,23 +78,23 @@ fn mark(number: u64) -> Option<DamageId> {
 #[test]
 fn repair_keeps_intact_prefix_and_last_vote() {
     let disk = SimDisk::new(1);
-    let mut whole = written(&disk);
-    let (vote, entries) = held(&mut whole, 1);
-    let (_, others) = held(&mut whole, 2);
+    let mut whole = sample_log(&disk);
+    let (vote, entries) = stored_state(&mut whole, 1);
+    let (_, others) = stored_state(&mut whole, 2);
     drop(whole);
-    let files = named(&disk, "segment-");
+    let files = files_with_prefix(&disk, "segment-");
     assert!(files.len() > 3, "there are several segments");
     let (mut mended, mut refused) = (0, 0);
     for (at, path) in files.iter().enumerate() {
         let is_last = at + 1 == files.len();
-        let places = records(&durable(&disk, path));
+        let places = records(&durable_bytes(&disk, path));
         // Leave out the last batch, because damage there would count as an interrupted write.
         let last_batch = places.iter().rev().find(|place| place.header.kind != RecordKind::Seal).unwrap().header.batch;
         let earlier = places.iter().filter(|place| !is_last || place.header.batch < last_batch);
         for place in earlier.step_by(5).filter(|place| place.header.kind != RecordKind::Seal) {
             let disk = disk.fork();
             assert!(disk.flip_bit(path, (place.offset + 3) as u64, 5));
-            let mut wal = match Wal::open_on(disk.process(), WAL, roomy()) {
+            let mut wal = match Wal::open_on(disk.process(), WAL, large_segment_options()) {
                 Ok(wal) => wal,
                 Err(LogError::Damaged { advice, .. }) => {
                     assert!(is_last, "what lies in an older segment is restated by the next: {}", path.display());
@@ -106,8 +106,8 @@ fn repair_keeps_intact_prefix_and_last_vote() {
             };
             mended += 1;
             let number = files.len() as u64 + 1;
-            let marked = HardState { damage: mark(number), ..vote };
-            let (hard_state, kept) = held(&mut wal, 1);
+            let marked = HardState { damage: damage_mark(number), ..vote };
+            let (hard_state, kept) = stored_state(&mut wal, 1);
             assert_eq!(hard_state, marked);
             assert_eq!(kept, entries[..kept.len()], "only what was there is there");
             assert!(kept.len() < entries.len());
@@ -115,20 +115,20 @@ fn repair_keeps_intact_prefix_and_last_vote() {
             if hit.group == 1 && matches!(hit.kind, RecordKind::Command | RecordKind::Configuration) {
                 assert_eq!(kept.len() as u64, hit.index - 1, "what stands in front of the damage stays");
             }
-            let (hard_state, kept) = held(&mut wal, 2);
-            assert_eq!((hard_state.damage, kept.as_slice()), (mark(number), &others[..kept.len()]));
+            let (hard_state, kept) = stored_state(&mut wal, 2);
+            assert_eq!((hard_state.damage, kept.as_slice()), (damage_mark(number), &others[..kept.len()]));
             drop(wal);
-            assert_eq!(named(&disk, "damaged-").len(), files.len(), "what was there is set aside");
+            assert_eq!(files_with_prefix(&disk, "damaged-").len(), files.len(), "what was there is set aside");
             // The log can be written to again, and keeps the new entries.
-            let mut wal = Wal::open_on(disk.process(), WAL, roomy()).expect("it opens");
-            let (hard_state, kept) = held(&mut wal, 1);
+            let mut wal = Wal::open_on(disk.process(), WAL, large_segment_options()).expect("it opens");
+            let (hard_state, kept) = stored_state(&mut wal, 1);
             assert_eq!(hard_state, marked, "a restart does not forget it");
             let next = kept.len() as u64 + 1;
             wal.write(&[append(1, commands(9, next..=next + 3))]).expect("it can be written to");
             wal.sync().expect("it can be synced");
             drop(wal);
-            let mut wal = Wal::open_on(disk.process(), WAL, roomy()).expect("it opens");
-            assert_eq!(held(&mut wal, 1).1.len() as u64, next + 3);
+            let mut wal = Wal::open_on(disk.process(), WAL, large_segment_options()).expect("it opens");
+            assert_eq!(stored_state(&mut wal, 1).1.len() as u64, next + 3);
         }
     }
     assert!(mended > 20 && refused > 0, "{mended} mended, {refused} refused");
@@ -138,14 +138,15 @@ fn repair_keeps_intact_prefix_and_last_vote() {
 #[test]
 fn repair_keeps_at_most_one_segment() {
     let disk = SimDisk::new(6);
-    drop(written(&disk));
-    let files = named(&disk, "segment-");
-    let places = records(&durable(&disk, &files[files.len() - 2]));
+    drop(sample_log(&disk));
+    let files = files_with_prefix(&disk, "segment-");
+    let places = records(&durable_bytes(&disk, &files[files.len() - 2]));
     // Do not damage the record that marks the end of the segment, because the next opening can write that again.
     let late = places.iter().rfind(|place| place.header.kind == RecordKind::Command).expect("it holds entries");
     assert!(disk.flip_bit(&files[files.len() - 2], late.offset as u64, 0));
-    let kept = |options| held(&mut Wal::open_on(disk.fork().process(), WAL, options).expect("it is mended"), 1).1;
-    let (all, some) = (kept(roomy()), kept(repairing()));
+    let kept =
+        |options| stored_state(&mut Wal::open_on(disk.fork().process(), WAL, options).expect("it is mended"), 1).1;
+    let (all, some) = (kept(large_segment_options()), kept(repair_options()));
     assert!(some.len() < all.len() && !some.is_empty());
     assert_eq!(some, all[..some.len()]);
 }
@@ -156,17 +157,17 @@ fn repair_keeps_at_most_one_segment() {
 fn small_log_can_be_repaired_once_it_was_idle() {
     let disk = SimDisk::new(7);
     let mut wal = Wal::open_on(disk.process(), WAL, options(SMALL)).expect("the log begins");
-    wal.write(&[first(1, 1..=3)]).expect("a write succeeds");
+    wal.write(&[first_write(1, 1..=3)]).expect("a write succeeds");
     wal.sync().expect("a sync succeeds");
     wal.write(&[append(1, commands(1, 2..=30))]).expect("a write succeeds");
     wal.sync().expect("a sync succeeds");
     while wal.idle().expect("it can be idle") {}
     drop(wal);
-    let only = &named(&disk, "segment-")[0];
-    let hit = *records(&durable(&disk, only)).iter().find(|place| place.header.index == 20).unwrap();
+    let only = &files_with_prefix(&disk, "segment-")[0];
+    let hit = *records(&durable_bytes(&disk, only)).iter().find(|place| place.header.index == 20).unwrap();
     assert!(disk.flip_bit(only, (hit.offset + 3) as u64, 1));
-    let mut wal = Wal::open_on(disk.process(), WAL, repairing()).expect("it is mended");
-    let (hard_state, kept) = held(&mut wal, 1);
+    let mut wal = Wal::open_on(disk.process(), WAL, repair_options()).expect("it is mended");
+    let (hard_state, kept) = stored_state(&mut wal, 1);
     assert_eq!((hard_state.term, kept.len()), (Term::new(1), 19));
     assert!(hard_state.damage.is_some());
 }
@@ -176,18 +177,19 @@ fn small_log_can_be_repaired_once_it_was_idle() {
 #[test]
 fn repair_is_atomic_across_crashes() {
     let disk = SimDisk::new(2);
-    drop(written(&disk));
-    let files = named(&disk, "segment-");
-    let places = records(&durable(&disk, &files[1]));
+    drop(sample_log(&disk));
+    let files = files_with_prefix(&disk, "segment-");
+    let places = records(&durable_bytes(&disk, &files[1]));
     assert!(disk.flip_bit(&files[1], (places[places.len() / 2].offset + 3) as u64, 5));
-    let expected = held(&mut Wal::open_on(disk.fork().process(), WAL, repairing()).expect("it is mended"), 1);
+    let expected =
+        stored_state(&mut Wal::open_on(disk.fork().process(), WAL, repair_options()).expect("it is mended"), 1);
     let mut steps = 0;
     loop {
         let mut has_died = false;
         for crash in [None, Some(Keep::Bits(0)), Some(Keep::Bits(0b0110_1001)), Some(Keep::Bits(u64::MAX))] {
             let disk = disk.fork();
             disk.kill_process_after(steps);
-            let first = Wal::open_on(disk.process(), WAL, repairing());
+            let first = Wal::open_on(disk.process(), WAL, repair_options());
             has_died |= disk.has_died_of_order();
             drop(first);
             disk.kill_process();
@@ -195,11 +197,11 @@ fn repair_is_atomic_across_crashes() {
             if let Some(keep) = crash {
                 disk.crash_machine_keeping(keep);
             }
-            let mut wal = Wal::open_on(disk.process(), WAL, repairing()).expect("it is mended");
-            assert_eq!(held(&mut wal, 1), expected, "after {steps} changes");
+            let mut wal = Wal::open_on(disk.process(), WAL, repair_options()).expect("it is mended");
+            assert_eq!(stored_state(&mut wal, 1), expected, "after {steps} changes");
             drop(wal);
-            assert_eq!(named(&disk, "segment-").len(), 1, "all the others are set aside");
-            assert_eq!(named(&disk, "damaged-").len(), files.len());
+            assert_eq!(files_with_prefix(&disk, "segment-").len(), 1, "all the others are set aside");
+            assert_eq!(files_with_prefix(&disk, "damaged-").len(), files.len());
         }
         if !has_died {
             break;
@@ -213,15 +215,15 @@ fn repair_is_atomic_across_crashes() {
 #[test]
 fn each_damage_gets_a_new_number() {
     let disk = SimDisk::new(3);
-    drop(written(&disk));
+    drop(sample_log(&disk));
     let mut numbers = Vec::new();
     for _ in 0..3 {
-        let oldest = named(&disk, "segment-").remove(0);
-        let places = records(&durable(&disk, &oldest));
+        let oldest = files_with_prefix(&disk, "segment-").remove(0);
+        let places = records(&durable_bytes(&disk, &oldest));
         let hit = places.iter().find(|place| place.header.index == 3).expect("an entry is there");
         assert!(disk.flip_bit(&oldest, (hit.offset + 50) as u64, 1));
-        let mut wal = Wal::open_on(disk.process(), WAL, repairing()).expect("it is mended");
-        let (hard_state, kept) = held(&mut wal, 1);
+        let mut wal = Wal::open_on(disk.process(), WAL, repair_options()).expect("it is mended");
+        let (hard_state, kept) = stored_state(&mut wal, 1);
         numbers.push(hard_state.damage.expect("it is marked"));
         // Write so much that the hard states of all groups are written again after the entries.
         let mut next = kept.len() as u64 + 1;
@@ -230,8 +232,8 @@ fn each_damage_gets_a_new_number() {
             wal.sync().expect("it can be synced");
             next += 10;
         }
-        let aside = named(&disk, "damaged-");
-        assert!(!aside.is_empty() && aside.iter().all(|path| !named(&disk, "segment-").contains(path)));
+        let aside = files_with_prefix(&disk, "damaged-");
+        assert!(!aside.is_empty() && aside.iter().all(|path| !files_with_prefix(&disk, "segment-").contains(path)));
     }
     assert!(numbers.windows(2).all(|pair| pair[0] < pair[1]), "{numbers:?}");
 }
@@ -242,7 +244,7 @@ fn damaged_log_of_only_voter_is_refused() {
         let disk = SimDisk::new(4);
         let mut wal = Wal::open_on(disk.process(), WAL, options(SMALL)).expect("the log begins");
         let members = |group| if group == alone { 1..=1 } else { 1..=3 };
-        wal.write(&[first(1, members(1)), first(2, members(2))]).expect("a write succeeds");
+        wal.write(&[first_write(1, members(1)), first_write(2, members(2))]).expect("a write succeeds");
         wal.sync().expect("a sync succeeds");
         for round in 0..60 {
             let next = 2 + round * 12;
@@ -250,11 +252,11 @@ fn damaged_log_of_only_voter_is_refused() {
             wal.sync().expect("a sync succeeds");
         }
         drop(wal);
-        let oldest = named(&disk, "segment-").remove(0);
-        let hit = *records(&durable(&disk, &oldest)).iter().find(|place| place.header.index == 5).unwrap();
+        let oldest = files_with_prefix(&disk, "segment-").remove(0);
+        let hit = *records(&durable_bytes(&disk, &oldest)).iter().find(|place| place.header.index == 5).unwrap();
         assert!(disk.flip_bit(&oldest, hit.offset as u64, 1));
         let before = disk.files();
-        let error = Wal::open_on(disk.process(), WAL, repairing()).map(|_| "opened").unwrap_err();
+        let error = Wal::open_on(disk.process(), WAL, repair_options()).map(|_| "opened").unwrap_err();
         let LogError::Damaged { offset, advice, .. } = error else { panic!("{error}") };
         assert_eq!(offset, hit.offset as u64);
         assert!(advice.contains("no other voter"), "{advice}");
@@ -268,26 +270,26 @@ fn damaged_log_of_only_voter_is_refused() {
 #[test]
 fn tombstone_and_torn_tail_get_no_damage_mark() {
     let disk = SimDisk::new(5);
-    let mut wal = written(&disk);
+    let mut wal = sample_log(&disk);
     wal.write(&[GroupWrite::tombstone(2.into())]).expect("a write succeeds");
     wal.sync().expect("a sync succeeds");
-    let next = held(&mut wal, 1).1.len() as u64 + 1;
+    let next = stored_state(&mut wal, 1).1.len() as u64 + 1;
     wal.write(&[append(1, commands(9, next..=next + 9))]).expect("a write succeeds");
     drop(wal);
     disk.crash_machine_keeping(Keep::Bits(0b10));
-    let mut wal = Wal::open_on(disk.process(), WAL, repairing()).expect("it opens");
-    assert_eq!(held(&mut wal, 1).0.damage, None, "a torn tail");
-    let mut next = held(&mut wal, 1).1.len() as u64 + 1;
+    let mut wal = Wal::open_on(disk.process(), WAL, repair_options()).expect("it opens");
+    assert_eq!(stored_state(&mut wal, 1).0.damage, None, "a torn tail");
+    let mut next = stored_state(&mut wal, 1).1.len() as u64 + 1;
     for _ in 0..30 {
         wal.write(&[append(1, commands(9, next..=next + 9))]).expect("a write succeeds");
         wal.sync().expect("a sync succeeds");
         next += 10;
     }
     drop(wal);
-    let oldest = named(&disk, "segment-").remove(0);
-    let hit = *records(&durable(&disk, &oldest)).iter().find(|place| place.header.index == 5).unwrap();
+    let oldest = files_with_prefix(&disk, "segment-").remove(0);
+    let hit = *records(&durable_bytes(&disk, &oldest)).iter().find(|place| place.header.index == 5).unwrap();
     assert!(disk.flip_bit(&oldest, hit.offset as u64, 1));
-    let mut wal = Wal::open_on(disk.process(), WAL, repairing()).expect("it is mended");
+    let mut wal = Wal::open_on(disk.process(), WAL, repair_options()).expect("it is mended");
     assert!(wal.recover(1.into()).expect("it is there").hard_state.damage.is_some());
     let destroyed = wal.recover(2.into()).expect("it is there");
     assert!(destroyed.is_destroyed() && destroyed.hard_state.damage.is_none());
@@ -295,17 +297,17 @@ fn tombstone_and_torn_tail_get_no_damage_mark() {
 
 /// Creates a log where group 1 has this many voters, and damages one of its entries while the log is in use. Returns
 /// the reader's error.
-fn corrupted(disk: &SimDisk, voters: u64, options: WalOptions) -> (Wal, LogError) {
+fn corrupted_log(disk: &SimDisk, voters: u64, options: WalOptions) -> (Wal, LogError) {
     let mut wal = Wal::open_on(disk.process(), WAL, WalOptions { create: true, ..options }).expect("the log begins");
-    wal.write(&[first(1, 1..=voters)]).expect("a write succeeds");
+    wal.write(&[first_write(1, 1..=voters)]).expect("a write succeeds");
     wal.sync().expect("a sync succeeds");
     for at in 0..3 {
         wal.write(&[append(1, commands(1, 2 + 10 * at..=11 + 10 * at))]).expect("a write succeeds");
         wal.sync().expect("a sync succeeds");
     }
-    let only = &named(disk, "segment-")[0];
+    let only = &files_with_prefix(disk, "segment-")[0];
     // Damage the entry at index 25, which is in the last batch.
-    let hit = *records(&durable(disk, only)).iter().find(|place| place.header.index == 25).unwrap();
+    let hit = *records(&durable_bytes(disk, only)).iter().find(|place| place.header.index == 25).unwrap();
     assert!(disk.flip_bit(only, (hit.offset + 3) as u64, 1));
     let index = LogIndex::new;
     assert_eq!(wal.reader().read(1.into(), index(2), index(24), u64::MAX).expect("others can be read").len(), 23);
@@ -320,12 +322,12 @@ fn corrupted(disk: &SimDisk, voters: u64, options: WalOptions) -> (Wal, LogError
 #[test]
 fn damage_found_in_use_is_repaired_at_next_start() {
     let disk = SimDisk::new(8);
-    let (mut wal, error) = corrupted(&disk, 3, repairing());
+    let (mut wal, error) = corrupted_log(&disk, 3, repair_options());
     assert!(error.to_string().contains("Start the node again: it gets back from its peers"), "{error}");
     wal.close().expect("its disk is well otherwise");
     drop(wal);
-    let mut wal = Wal::open_on(disk.process(), WAL, repairing()).expect("it is mended");
-    let (hard_state, kept) = held(&mut wal, 1);
+    let mut wal = Wal::open_on(disk.process(), WAL, repair_options()).expect("it is mended");
+    let (hard_state, kept) = stored_state(&mut wal, 1);
     assert_eq!((hard_state.term, kept.len()), (Term::new(1), 24));
     assert!(hard_state.damage.is_some(), "it promises nothing");
 }
@@ -334,13 +336,13 @@ fn damage_found_in_use_is_repaired_at_next_start() {
 #[test]
 fn unrepairable_damage_in_use_gives_advice() {
     let disk = SimDisk::new(9);
-    let (mut wal, error) = corrupted(&disk, 1, repairing());
+    let (mut wal, error) = corrupted_log(&disk, 1, repair_options());
     assert!(error.to_string().contains("no other voter to repair it from. Restore a backup"), "{error}");
     wal.close().expect("its disk is well otherwise");
     drop(wal);
-    let refused = Wal::open_on(disk.process(), WAL, repairing()).map(|_| "opened").unwrap_err();
+    let refused = Wal::open_on(disk.process(), WAL, repair_options()).map(|_| "opened").unwrap_err();
     assert!(refused.to_string().contains("no other voter"), "the next start says the same: {refused}");
-    let (_, error) = corrupted(&SimDisk::new(10), 3, WalOptions { repair: false, ..repairing() });
+    let (_, error) = corrupted_log(&SimDisk::new(10), 3, WalOptions { repair: false, ..repair_options() });
     assert!(error.to_string().contains("Remove this node from the cluster"), "{error}");
 }
 
@@ -348,13 +350,13 @@ fn unrepairable_damage_in_use_gives_advice() {
 #[test]
 fn closing_log_twice_writes_once() {
     let disk = SimDisk::new(11);
-    let mut wal = written(&disk);
+    let mut wal = sample_log(&disk);
     wal.close().expect("it is whole");
     let version = disk.version();
     wal.close().expect("it is whole");
     assert_eq!(disk.version(), version);
     while wal.idle().expect("it can be idle") {}
-    let end = |disk: &SimDisk| records(&durable(disk, named(disk, "segment-").last().unwrap())).len();
+    let end = |disk: &SimDisk| records(&durable_bytes(disk, files_with_prefix(disk, "segment-").last().unwrap())).len();
     let before = end(&disk);
     wal.close().expect("it is whole");
     assert_eq!(end(&disk), before);

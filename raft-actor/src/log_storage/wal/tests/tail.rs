@@ -8,7 +8,7 @@ const FIRST_SEGMENT: &str = "segment-0000000001.wal";
 /// record shows that it was durable.
 /// Returns the directory, and the bytes and records of the segment.
 fn four_batches() -> (TempDir, Vec<u8>, Vec<RecordLocation>) {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut wal = open(directory.path());
     write_and_sync(&mut wal, &[vote(1, 1), append(1, commands(1, 1..=2))]);
     write_and_sync(&mut wal, &[append(1, commands(1, 3..=4)), vote(2, 5)]);
@@ -100,7 +100,7 @@ fn every_flipped_bit_of_the_last_batch_is_a_torn_tail() {
 
 #[test]
 fn barrier_turns_flip_in_last_batch_into_damage() {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut wal = open(directory.path());
     write_and_sync(&mut wal, &[append(1, commands(1, 1..=2))]);
     while wal.idle().unwrap() {}
@@ -118,7 +118,7 @@ fn barrier_turns_flip_in_last_batch_into_damage() {
 #[test]
 fn partial_record_followed_by_zeros_is_invalid() {
     for cut in 1..=record::HEADER_BYTES {
-        let directory = temporary();
+        let directory = temp_dir();
         let path = directory.path().join(FIRST_SEGMENT);
         let mut wal = open(directory.path());
         write_and_sync(&mut wal, &[vote(1, 1)]);
@@ -140,7 +140,7 @@ fn partial_record_followed_by_zeros_is_invalid() {
 
 #[test]
 fn log_continues_in_same_segment_after_barrier() {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut wal = open(directory.path());
     for round in 1..=5 {
         write_and_sync(&mut wal, &[append(1, commands(1, round..=round))]);
@@ -237,7 +237,7 @@ fn record_bytes_inside_command_are_not_parsed() {
 /// segment.
 #[test]
 fn batch_never_mixes_with_crash_leftovers() {
-    let directory = temporary();
+    let directory = temp_dir();
     let mut wal = open(directory.path());
     wal.write(&[append(1, commands(1, 1..=1))]).unwrap();
     while wal.idle().unwrap() {}

@@ -8,13 +8,13 @@ use super::*;
 fn corrupt_snapshot_is_reported_and_not_sent() {
     let size = write(&open(&SimDisk::new(1)), 9).id().size_bytes;
     for offset in [0, 9, 14, 20, 1_000, 100_000, 299_000, size - 17, size - 1] {
-        virtually(async {
+        in_virtual_time(async {
             let mut world = World::new();
             let file = write(&world.leader, 9);
             let name = world.leader_disk.files().pop().expect("it is there");
             assert!(world.leader_disk.flip_bit(&name, offset, 3));
             world.send(5, 7, &file);
-            match world.run(calm).await {
+            match world.run(deliver_all).await {
                 Some(Event::Unreadable(id, error)) => {
                     assert_eq!(id, file.id());
                     let words = error.to_string();
@@ -24,7 +24,7 @@ fn corrupt_snapshot_is_reported_and_not_sent() {
             }
             assert_eq!(world.sent_bytes, 0, "nothing of it leaves");
             let told_at = world.clock.now();
-            assert!(matches!(world.run(calm).await, Some(Event::Unreachable)), "the core tries again");
+            assert!(matches!(world.run(deliver_all).await, Some(Event::Unreachable)), "the core tries again");
             assert!(world.clock.now() > told_at, "not at once: another one has to be taken first");
             // The node takes a new snapshot, which replaces the damaged one.
             let file = write(&world.leader, 9);
@@ -36,7 +36,7 @@ fn corrupt_snapshot_is_reported_and_not_sent() {
 
 #[test]
 fn snapshot_corrupted_in_transfer_is_not_resent() {
-    virtually(async {
+    in_virtual_time(async {
         let mut world = World::new();
         let file = write(&world.leader, 9);
         let name = world.leader_disk.files().pop().expect("it is there");
@@ -50,12 +50,12 @@ fn snapshot_corrupted_in_transfer_is_not_resent() {
                 if before < 100_000 && sent >= 100_000 {
                     assert!(disk.flip_bit(&name, 250_000, 3));
                 }
-                calm(in_flight)
+                deliver_all(in_flight)
             })
             .await;
         assert!(matches!(end, Some(Event::Unreachable)), "the follower has refused it: {end:?}");
         world.send(5, 8, &file);
-        let end = world.run(calm).await;
+        let end = world.run(deliver_all).await;
         assert!(matches!(end, Some(Event::Unreadable(..))), "{end:?}");
         assert_eq!(world.sent_bytes, 0);
     });
