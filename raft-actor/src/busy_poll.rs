@@ -19,15 +19,15 @@ mod waker_inbox;
 mod yielder;
 
 pub(crate) use waker_inbox::WakerInbox;
-pub(crate) use yielder::Yielder;
+pub(crate) use yielder::CpuYielder;
 
 /// The state of busy polling on one thread.
 #[derive(Default)]
-struct PollState {
+struct BusyPollState {
     /// How long the thread stays awake after the last request. `None` if the thread does not busy-poll.
     limit: Option<Duration>,
     /// Whether a request was made on this thread since the busy-polling task last checked.
-    is_stirred: bool,
+    has_new_request: bool,
     /// Wakes the busy-polling task. Set while that task waits and the thread may sleep.
     asleep: Option<Waker>,
     /// Other threads leave the wakers of this thread's tasks here.
@@ -48,7 +48,7 @@ fn current_runtime() -> Option<runtime::Id> {
     Handle::try_current().ok().map(|handle| handle.id())
 }
 
-impl PollState {
+impl BusyPollState {
     /// Returns whether the thread is busy-polling now. If so, nodes and tasks that have to be woken can be left for the
     /// busy-polling task.
     fn is_awake(&self) -> bool {
@@ -63,14 +63,14 @@ impl PollState {
 }
 
 thread_local! {
-    static WATCH: RefCell<PollState> = RefCell::default();
+    static WATCH: RefCell<BusyPollState> = RefCell::default();
 }
 
 /// Notes that a request was made or accepted on this thread.
 pub(crate) fn note_activity() {
     let is_gathered = WATCH.with_borrow_mut(|watch| {
         if watch.limit.is_some() {
-            watch.is_stirred = true;
+            watch.has_new_request = true;
             if let Some(asleep) = watch.asleep.take() {
                 asleep.wake();
             }
@@ -173,7 +173,7 @@ impl Drop for PollGuard {
 /// # }));
 /// ```
 pub async fn busy_poll(limit: Duration) {
-    let mut yielder = Yielder::default();
+    let mut yielder = CpuYielder::default();
     poll_with(limit, || yielder.try_yield()).await;
 }
 
@@ -192,7 +192,7 @@ async fn poll_with(limit: Duration, mut give_way: impl FnMut() -> bool) {
             WATCH.with_borrow_mut(|watch| {
                 watch.wakes_by = Some(cx.waker().vtable());
                 watch.runtime = current_runtime();
-                if watch.is_stirred {
+                if watch.has_new_request {
                     return Poll::Ready(());
                 }
                 watch.asleep = Some(cx.waker().clone());
@@ -206,9 +206,9 @@ async fn poll_with(limit: Duration, mut give_way: impl FnMut() -> bool) {
             wake_nodes();
             let is_news = post.wake_all(&mut spare);
             let now = Instant::now();
-            let (is_stirred, limit) =
-                WATCH.with_borrow_mut(|watch| (std::mem::take(&mut watch.is_stirred), watch.limit.unwrap_or_default()));
-            if is_stirred {
+            let (has_new_request, limit) = WATCH
+                .with_borrow_mut(|watch| (std::mem::take(&mut watch.has_new_request), watch.limit.unwrap_or_default()));
+            if has_new_request {
                 last = now;
             }
             if now - last >= limit {

@@ -42,7 +42,7 @@ pub(crate) struct WakeScheduler {
 struct WakeQueue {
     /// Nodes to be told that their writes are durable. They go first, so that requests in progress are completed before
     /// new ones begin.
-    confirmations: VecDeque<Confirmation>,
+    confirmations: VecDeque<SyncConfirmation>,
     /// Nodes with new requests.
     waiting: VecDeque<Arc<NodeWaker>>,
     /// The log that has to be told about new writes, and the number of rounds until it is told. It is told earlier if
@@ -57,7 +57,7 @@ struct WakeQueue {
 }
 
 /// Tells a node that its writes are durable.
-pub(crate) type Confirmation = (Arc<Recipient<Persisted>>, Persisted);
+pub(crate) type SyncConfirmation = (Arc<Recipient<Persisted>>, Persisted);
 
 /// The waker of one node. It queues the node instead of waking it if other nodes wait, or if enough were woken in this
 /// round.
@@ -83,7 +83,7 @@ impl WakeScheduler {
 
     /// Tells the nodes that one sync has made their writes durable. The thread of the log calls this. It only has to
     /// wake the node thread once, instead of sending a message to each node.
-    pub(crate) fn confirm(&self, confirmations: Vec<Confirmation>) {
+    pub(crate) fn confirm(&self, confirmations: Vec<SyncConfirmation>) {
         let mut queue = lock(&self.queue);
         if queue.is_closed || (queue.confirmations.is_empty() && confirmations.len() <= WOKEN_PER_ROUND) {
             // Send under the lock, as `next_round` does, so that a node learns of its writes in their order.
@@ -148,7 +148,7 @@ impl WakeQueue {
     }
 }
 
-fn send_confirmation((node, persisted): Confirmation) {
+fn send_confirmation((node, persisted): SyncConfirmation) {
     node.do_send(persisted);
 }
 
@@ -270,13 +270,13 @@ mod tests {
 
     /// A node that records what it is told.
     #[derive(Default)]
-    struct Recorder(Vec<u64>);
+    struct ConfirmationRecorder(Vec<u64>);
 
-    impl Actor for Recorder {
+    impl Actor for ConfirmationRecorder {
         type Context = actix::Context<Self>;
     }
 
-    impl Handler<Persisted> for Recorder {
+    impl Handler<Persisted> for ConfirmationRecorder {
         type Result = ();
         fn handle(&mut self, persisted: Persisted, _: &mut Self::Context) {
             self.0.push(persisted.seq.get());
@@ -287,7 +287,7 @@ mod tests {
     #[rtype(result = "Vec<u64>")]
     struct GetConfirmed;
 
-    impl Handler<GetConfirmed> for Recorder {
+    impl Handler<GetConfirmed> for ConfirmationRecorder {
         type Result = MessageResult<GetConfirmed>;
         fn handle(&mut self, _: GetConfirmed, _: &mut Self::Context) -> Self::Result {
             MessageResult(self.0.clone())
@@ -295,7 +295,7 @@ mod tests {
     }
 
     /// Returns what each of the nodes was told so far.
-    async fn told(nodes: &[Addr<Recorder>]) -> Vec<Vec<u64>> {
+    async fn told(nodes: &[Addr<ConfirmationRecorder>]) -> Vec<Vec<u64>> {
         let mut all = Vec::new();
         for node in nodes {
             all.push(node.send(GetConfirmed).await.expect("it lives"));
@@ -311,10 +311,12 @@ mod tests {
         let mut cx = Context::from_waker(&host_waker);
         let mut queue = pin!(scheduler.clone().run());
         assert!(queue.as_mut().poll(&mut cx).is_pending());
-        let nodes: Vec<Addr<Recorder>> = (0..WOKEN_PER_ROUND + 1).map(|_| Recorder::default().start()).collect();
+        let nodes: Vec<Addr<ConfirmationRecorder>> =
+            (0..WOKEN_PER_ROUND + 1).map(|_| ConfirmationRecorder::default().start()).collect();
         let sync = |seq, count| {
-            let confirmation =
-                |node: &Addr<Recorder>| (Arc::new(node.clone().recipient()), Persisted { seq: WriteSeq::new(seq) });
+            let confirmation = |node: &Addr<ConfirmationRecorder>| {
+                (Arc::new(node.clone().recipient()), Persisted { seq: WriteSeq::new(seq) })
+            };
             scheduler.confirm(nodes[..count].iter().map(confirmation).collect());
         };
         sync(1, 2);

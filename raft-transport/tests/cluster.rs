@@ -11,11 +11,11 @@ mod machine;
 
 use machine::{Sum, bind_three, host_builder};
 
-type Hosts = BTreeMap<u64, (RaftHandle<Sum>, std::sync::Arc<TcpCounters>)>;
+type TestCluster = BTreeMap<u64, (RaftHandle<Sum>, std::sync::Arc<TcpCounters>)>;
 
-async fn start_three() -> Hosts {
+async fn start_three() -> TestCluster {
     let (transports, peers) = bind_three();
-    let mut hosts = Hosts::new();
+    let mut hosts = TestCluster::new();
     for (id, tcp) in transports {
         let counters = tcp.counters();
         let host = host_builder(id, tcp).in_memory().peers(peers.clone()).start(Sum::default()).await.unwrap();
@@ -24,7 +24,7 @@ async fn start_three() -> Hosts {
     hosts
 }
 
-async fn shut_down(hosts: &Hosts) {
+async fn shut_down(hosts: &TestCluster) {
     for (raft, _) in hosts.values() {
         raft.shutdown().await;
     }

@@ -21,13 +21,13 @@ pub struct Commands {
 /// Consecutive commands in one shared block of memory. Even a small part of a run keeps the whole block in memory.
 #[derive(Clone)]
 pub struct CommandRun {
-    common: Arc<PackedBlock>,
+    common: Arc<PackedCommandBuffer>,
     start: usize,
     end: usize,
 }
 
 #[derive(Clone)]
-struct PackedBlock {
+struct PackedCommandBuffer {
     bytes: Bytes,
     /// The offset in `bytes` at which each command ends. The next command begins there; the first begins at 0.
     ends: Vec<u32>,
@@ -40,7 +40,7 @@ const ALLOCATION_BYTES: usize = 32;
 impl CommandRun {
     fn new(bytes: Bytes, ends: Vec<u32>) -> Self {
         let end = ends.len();
-        Self { common: Arc::new(PackedBlock { bytes, ends }), start: 0, end }
+        Self { common: Arc::new(PackedCommandBuffer { bytes, ends }), start: 0, end }
     }
 
     /// Returns the number of commands.
@@ -88,7 +88,7 @@ impl CommandRun {
 
     /// Returns the approximate memory that the commands take in addition to their content, in bytes.
     pub(crate) fn overhead_bytes(&self) -> usize {
-        size_of::<PackedBlock>() + ALLOCATION_BYTES + self.len() * size_of::<u32>()
+        size_of::<PackedCommandBuffer>() + ALLOCATION_BYTES + self.len() * size_of::<u32>()
     }
 
     /// Returns how many bytes the commands count towards any size limit: the sum of [`Entry::size_bytes`].

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use crate::compaction::Compaction;
 use crate::directories::DiskBindings;
-use crate::disk_space::SpaceState;
+use crate::disk_space::DiskSpaceState;
 use crate::election::{ElectionTimer, VoterState};
 use crate::installation::SnapshotInstall;
 use crate::outbox::Outbox;
 use crate::quorum::Quorum;
-use crate::role::FollowerLosses;
+use crate::role::FollowerEntryLosses;
 use crate::transfer::LeadershipTransfer;
 use crate::{
     AppendEntriesReply, AppendOutcome, Configuration, DamageId, Effects, Entries, HardState, Ignored, IgnoredCounts,
@@ -43,7 +43,7 @@ pub(crate) struct CommonState {
     /// Whether a leader checks which voters are present before future voters get their votes.
     pub(crate) checks_presence: bool,
     /// The space that the storage has for more entries.
-    pub(crate) space: SpaceState,
+    pub(crate) space: DiskSpaceState,
     /// The last candidate whose log lacks entries that this member holds, and when it asked for a vote.
     pub(crate) outdated_candidate: Option<(NodeId, Time)>,
     /// The leadership transfer that is in progress, or that has ended this member's leadership and is not confirmed by
@@ -52,7 +52,7 @@ pub(crate) struct CommonState {
     /// The snapshots of this member, and when the next one is due.
     pub(crate) compaction: Compaction,
     /// The cases in which this member, as a leader, noticed that a follower had lost acknowledged entries.
-    pub(crate) losses: FollowerLosses,
+    pub(crate) losses: FollowerEntryLosses,
     /// The leader's snapshot that is being installed. No entries are applied meanwhile.
     pub(crate) installation: Option<SnapshotInstall>,
     log: Log,
@@ -107,11 +107,11 @@ impl CommonState {
             applied: commit,
             can_apply: true,
             checks_presence: false,
-            space: SpaceState::default(),
+            space: DiskSpaceState::default(),
             outdated_candidate: None,
             transfer: None,
             compaction,
-            losses: FollowerLosses::default(),
+            losses: FollowerEntryLosses::default(),
             installation: None,
             log: start.log,
             commit,

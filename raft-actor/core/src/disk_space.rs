@@ -45,8 +45,8 @@ pub enum DiskSpace {
 
 /// How much space a member's storage has, and what the member has done for lack of it.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct SpaceState {
-    pub(crate) room: DiskSpace,
+pub(crate) struct DiskSpaceState {
+    pub(crate) level: DiskSpace,
     /// Number of bytes of entries that this member may still store while its disk is full.
     allowance_bytes: u64,
     /// Whether a message that the leader needs has exceeded the allowance. Asking for it again would be useless.
@@ -57,7 +57,7 @@ pub(crate) struct SpaceState {
     needed: (Term, LogIndex),
 }
 
-impl SpaceState {
+impl DiskSpaceState {
     /// Sets how many bytes of commands may be stored from now on while the disk is full.
     pub(crate) fn set_allowance(&mut self, bytes: u64) {
         (self.allowance_bytes, self.is_spent) = (bytes, false);
@@ -65,7 +65,7 @@ impl SpaceState {
 
     /// Records that entries are stored.
     pub(crate) fn record_stored(&mut self, entries: &Entries) {
-        if self.room == DiskSpace::Full {
+        if self.level == DiskSpace::Full {
             self.allowance_bytes = self.allowance_bytes.saturating_sub(entries.size_bytes());
         }
     }
@@ -79,7 +79,7 @@ impl SpaceState {
 impl CommonState {
     /// Tells the leader if this member's disk is full (rule 1). Builds without that rule ignore the message.
     pub(crate) fn report_if_full(&mut self, leader: NodeId, effects: &mut Effects) {
-        if self.space.room == DiskSpace::Full {
+        if self.space.level == DiskSpace::Full {
             self.send(leader, Message::PreVoteReply(PreVoteReply { term: self.term(), granted: false }), effects);
         }
     }
@@ -87,14 +87,14 @@ impl CommonState {
     /// Handles the leader's question whether this member holds the entry at `asked` (rule 3). `commit` is the commit
     /// index in that message.
     pub(crate) fn on_probe(&mut self, asked: LogIndex, commit: LogIndex) {
-        if self.space.room == DiskSpace::Full && commit < asked {
+        if self.space.level == DiskSpace::Full && commit < asked {
             self.space.needed = self.space.needed.max((self.term(), asked));
         }
     }
 
     /// Returns whether this member has no space for the entries of an AppendEntries, which it then has to ignore.
     pub(crate) fn lacks_space_for(&mut self, entries: &Entries) -> bool {
-        if self.space.room != DiskSpace::Full {
+        if self.space.level != DiskSpace::Full {
             return false;
         }
         // If the entries are stored already, they need no space.
@@ -115,7 +115,7 @@ impl CommonState {
     /// Returns whether this member should not tell its leader that it lacks the entry at `index`: the leader would only
     /// send commands again that this member has no space for.
     pub(crate) fn lacks_space_for_more(&self, index: LogIndex) -> bool {
-        let has_ignored = self.space.room == DiskSpace::Full && self.space.ignored_in == Some(self.term());
+        let has_ignored = self.space.level == DiskSpace::Full && self.space.ignored_in == Some(self.term());
         has_ignored && !self.space.is_needed(self.term(), index)
     }
 }

@@ -18,7 +18,7 @@ use crate::{
 
 /// The values of a member that the invariants refer to, copied at one moment.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct CheckedState {
+pub(crate) struct InvariantState {
     id: NodeId,
     role: Role,
     hard_state: HardState,
@@ -51,7 +51,7 @@ pub(crate) struct CheckedState {
     is_quiescent: bool,
 }
 
-impl CheckedState {
+impl InvariantState {
     pub(crate) fn of(raft: &Raft) -> Self {
         let (common, log) = (&raft.common, raft.common.log());
         let commit_term = log.term_at(common.commit()).unwrap_or_default();
@@ -93,8 +93,8 @@ macro_rules! ensure {
 }
 
 /// Checks the state after a step against the state `before` it. Returns the new state.
-pub(crate) fn check(before: &CheckedState, raft: &Raft, effects: &[Effect]) -> Result<CheckedState, String> {
-    let after = CheckedState::of(raft);
+pub(crate) fn check(before: &InvariantState, raft: &Raft, effects: &[Effect]) -> Result<InvariantState, String> {
+    let after = InvariantState::of(raft);
     check_state(&after)?;
     check_step(before, &after, raft)?;
     check_effects(&after, effects)?;
@@ -106,7 +106,7 @@ pub(crate) fn check(before: &CheckedState, raft: &Raft, effects: &[Effect]) -> R
 }
 
 /// Checks what holds for a member at any moment.
-fn check_state(now: &CheckedState) -> Result<(), String> {
+fn check_state(now: &InvariantState) -> Result<(), String> {
     // purged <= snapshot <= applied <= ordered to apply <= committed <= last. Only entries that are durable on this
     // member, in the log or in the snapshot, are applied.
     ensure!(now.base.index <= now.snapshot.index, now);
@@ -140,7 +140,7 @@ fn check_state(now: &CheckedState) -> Result<(), String> {
 }
 
 /// Checks that the step made no forbidden change.
-fn check_step(before: &CheckedState, after: &CheckedState, raft: &Raft) -> Result<(), String> {
+fn check_step(before: &InvariantState, after: &InvariantState, raft: &Raft) -> Result<(), String> {
     // Term, commit index and applied index never decrease, nor do the durable term and the number of writes.
     ensure!(before.hard_state.term <= after.hard_state.term, before, after);
     ensure!(before.hard_state_durable.term <= after.hard_state_durable.term, before, after);
@@ -183,7 +183,7 @@ fn check_step(before: &CheckedState, after: &CheckedState, raft: &Raft) -> Resul
 }
 
 /// Checks that a leader followed the rules for membership changes (§6, dissertation chapter 4).
-fn check_change(before: &CheckedState, after: &CheckedState, log: &Log) -> Result<(), String> {
+fn check_change(before: &InvariantState, after: &InvariantState, log: &Log) -> Result<(), String> {
     // A leader makes one change at a time, and none before it has committed an entry of its own term.
     ensure!(before.configuration.index <= after.commit.index, before, after);
     ensure!(after.commit.term == after.hard_state.term, before, after);
@@ -206,7 +206,7 @@ fn check_change(before: &CheckedState, after: &CheckedState, log: &Log) -> Resul
 
 /// Checks that no effect comes too early: most of them need certain entries, terms or votes to be durable or committed
 /// first.
-fn check_effects(now: &CheckedState, effects: &[Effect]) -> Result<(), String> {
+fn check_effects(now: &InvariantState, effects: &[Effect]) -> Result<(), String> {
     let durable = now.hard_state_durable;
     for effect in effects {
         match effect {
@@ -259,7 +259,7 @@ fn check_effects(now: &CheckedState, effects: &[Effect]) -> Result<(), String> {
 }
 
 /// Checks that a message promises only what is durable (Figure 2: stable storage before responding).
-fn check_message(now: &CheckedState, to: NodeId, message: &Message) -> Result<(), String> {
+fn check_message(now: &InvariantState, to: NodeId, message: &Message) -> Result<(), String> {
     let durable = now.hard_state_durable;
     match message {
         Message::PreVote(m) => ensure!(m.term == durable.term.next(), message, now),
@@ -294,7 +294,7 @@ fn check_message(now: &CheckedState, to: NodeId, message: &Message) -> Result<()
 }
 
 /// Checks that a leader sends TimeoutNow only to a voter whose durable log equals the leader's (dissertation 3.10).
-fn check_handover(now: &CheckedState, raft: &Raft, effects: &[Effect]) -> Result<(), String> {
+fn check_handover(now: &InvariantState, raft: &Raft, effects: &[Effect]) -> Result<(), String> {
     for effect in effects {
         let Effect::Send { to, message: Message::TimeoutNow(_) } = effect else { continue };
         let RoleState::Leader(leader) = &raft.role else { return Err(format!("{effect:?} by {now:?}")) };
@@ -306,7 +306,7 @@ fn check_handover(now: &CheckedState, raft: &Raft, effects: &[Effect]) -> Result
 }
 
 /// Checks that are too expensive to run after every step in production.
-fn recheck_from_scratch(before: &CheckedState, now: &CheckedState, raft: &Raft) -> Result<(), String> {
+fn recheck_from_scratch(before: &InvariantState, now: &InvariantState, raft: &Raft) -> Result<(), String> {
     let configuration = raft.log().configuration();
     // A server always uses the latest configuration in its log (§6).
     let Configuration { voters, voters_outgoing, learners, .. } = configuration;

@@ -2,7 +2,7 @@
 
 use crate::append::is_well_formed;
 use crate::common_state::CommonState;
-use crate::invariants::{self, CheckedState};
+use crate::invariants::{self, InvariantState};
 use crate::role::{Candidate, Follower, Leader, RoleState, Transition};
 use crate::{
     AppendOutcome, ChangeState, DirectoryId, Effect, Effects, HardState, Ignored, IgnoredCounts, Input, Log, LogIndex,
@@ -37,7 +37,7 @@ pub struct Raft {
     is_halted: bool,
     /// The values that the invariants compare, as they were after the last step. With `None`, the next step computes
     /// them again.
-    facts: Option<CheckedState>,
+    facts: Option<InvariantState>,
 }
 
 /// The state that a member starts from. All of it is durable, because it was read from the disk.
@@ -98,7 +98,7 @@ impl Raft {
         if self.is_halted {
             return;
         }
-        let before = self.facts.take().unwrap_or_else(|| CheckedState::of(self));
+        let before = self.facts.take().unwrap_or_else(|| InvariantState::of(self));
         let first_effect = effects.len();
         self.common.now = self.common.now.max(now);
         let violation = self.handle_input(input, effects).err();

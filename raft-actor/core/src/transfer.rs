@@ -77,7 +77,7 @@ pub(crate) struct LeadershipTransfer {
     /// The time at which the transfer fails.
     pub(crate) until: Time,
     /// Whether the target was told to campaign.
-    pub(crate) told: bool,
+    pub(crate) timeout_now_sent: bool,
     /// Whether the leader may choose another voter to take over, because the request named none.
     pub(crate) is_free: bool,
     /// The requests for this transfer. Empty if the leader hands over its leadership by itself.
@@ -88,7 +88,7 @@ impl LeadershipTransfer {
     /// Returns a leadership transfer to `target`. `is_free` is set if the leader chose the target, because the request
     /// named none.
     pub(crate) fn new(target: NodeId, is_free: bool, term: Term, until: Time) -> Self {
-        Self { target, term, until, told: false, is_free, asked: Vec::new() }
+        Self { target, term, until, timeout_now_sent: false, is_free, asked: Vec::new() }
     }
 
     /// Adds a request for this transfer.

@@ -14,7 +14,7 @@ use crate::network::LossReason;
 use crate::run::{SERVERS_MAX, SettingsChange, check_delay, check_disk_delay};
 use crate::server::Server;
 use crate::small_map::SmallMap;
-use crate::world::{World, address};
+use crate::world::{Simulation, address};
 
 /// Defines [`Action`] and the names and fields that it has in JSON.
 macro_rules! actions {
@@ -115,7 +115,7 @@ actions! {
 /// The node id in events that belong to no server.
 const NO_SERVER: NodeId = NodeId::new(0);
 
-impl World {
+impl Simulation {
     /// Applies an action of the user and handles its immediate consequences. Returns an error message for the user if
     /// the action is not possible now.
     pub(crate) fn apply_action(&mut self, action: &Action) -> Result<(), String> {

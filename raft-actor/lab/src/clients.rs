@@ -73,7 +73,7 @@ pub(crate) struct LastCommand {
 
 /// What a client does next.
 #[derive(Debug, Clone)]
-pub(crate) enum ClientStep {
+pub(crate) enum ClientAction {
     Ask(RequestId, NodeId, Command),
     GiveUp(RequestId, NodeId),
 }
@@ -132,7 +132,7 @@ impl Clients {
         settings: &Settings,
         random: &mut Random,
         servers: &[NodeId],
-    ) -> Option<ClientStep> {
+    ) -> Option<ClientAction> {
         let (id, client) = self.all.iter_mut().find(|(_, client)| client.due_us().is_some_and(|due| due <= now_us))?;
         if client.waiting.is_none() {
             client.begin_automatic(now_us, random, servers);
@@ -140,7 +140,7 @@ impl Clients {
         let request = RequestId { client: *id, sequence: client.sequence };
         let waiting = client.waiting.as_mut()?;
         if waiting.is_asked && waiting.is_bound {
-            return Some(ClientStep::GiveUp(request, waiting.server));
+            return Some(ClientAction::GiveUp(request, waiting.server));
         }
         if waiting.is_asked {
             waiting.server = next_server(servers, waiting.server).unwrap_or(waiting.server);
@@ -149,7 +149,7 @@ impl Clients {
         let patience_us = settings.election_ms_max * 2_000;
         // If the user has chosen the server, the client has no other one to try, so it waits longer.
         waiting.next_us = now_us + if waiting.is_bound { 5 * patience_us } else { patience_us };
-        Some(ClientStep::Ask(request, waiting.server, waiting.command.clone()))
+        Some(ClientAction::Ask(request, waiting.server, waiting.command.clone()))
     }
 
     /// Handles the reply of a server. Returns the command and its outcome if the command is done.

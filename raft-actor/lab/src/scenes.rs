@@ -9,7 +9,7 @@ use crate::disk::DiskImage;
 use crate::machine::LoggedCommand;
 use crate::run::{Settings, SettingsChange};
 use crate::server::Server;
-use crate::world::World;
+use crate::world::Simulation;
 use crate::{Action, Command};
 
 mod changes;
@@ -27,22 +27,22 @@ pub(crate) struct Scene {
     /// The terms of the entries on the disk of each server, from S1 on.
     logs: &'static [&'static [u64]],
     /// The steps that set the scene up, before the user begins to watch.
-    before: &'static [Step],
+    before: &'static [SceneStep],
     /// The steps of the scene that the user watches.
-    then: &'static [Step],
+    then: &'static [SceneStep],
     /// Returns whether the final state of the scene has been reached.
-    promise: fn(&World) -> bool,
+    promise: fn(&Simulation) -> bool,
 }
 
 /// Actions that are taken as soon as a condition holds.
-struct Step {
-    when: fn(&World) -> bool,
-    act: fn(&World) -> Vec<Action>,
+struct SceneStep {
+    when: fn(&Simulation) -> bool,
+    act: fn(&Simulation) -> Vec<Action>,
 }
 
 /// The progress of a scene.
 #[derive(Clone, Copy)]
-pub(crate) struct Playback {
+pub(crate) struct ScenePlayback {
     pub(crate) scene: &'static Scene,
     since_us: u64,
     /// Number of steps of the scene that have been taken.
@@ -55,7 +55,7 @@ pub(crate) struct Playback {
     pub(crate) is_taken_over: bool,
 }
 
-impl fmt::Debug for Playback {
+impl fmt::Debug for ScenePlayback {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} after {} steps", self.scene.name, self.done)
     }
@@ -79,19 +79,19 @@ const PLAIN: Scene = Scene {
 };
 
 /// Lets S1 be elected, and waits until all servers have committed its first entry.
-const S1_IS_ELECTED: [Step; 2] = [
-    Step { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
-    Step { when: |world| world.is_leader(1) && world.have_all_committed(1), act: |_| vec![] },
+const S1_IS_ELECTED: [SceneStep; 2] = [
+    SceneStep { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
+    SceneStep { when: |world| world.is_leader(1) && world.have_all_committed(1), act: |_| vec![] },
 ];
 
-impl World {
+impl Simulation {
     /// Replaces the simulated cluster by the beginning of the scene with this name.
     pub(crate) fn begin_scene(&mut self, name: &str) -> Result<(), String> {
         let scene = all().find(|scene| scene.name == name).ok_or_else(|| format!("There is no scene \"{name}\"."))?;
         self.settings = Settings::default().changed(&scene.settings)?;
         self.reset_servers(scene.servers, |id| initial_disk(scene.logs, id));
         let (since_us, is_taken_over) = (self.now_us, false);
-        self.scene = Some(Playback { scene, since_us, done: 0, begins_us: None, ends_us: None, is_taken_over });
+        self.scene = Some(ScenePlayback { scene, since_us, done: 0, begins_us: None, ends_us: None, is_taken_over });
         Ok(())
     }
 
@@ -107,7 +107,7 @@ impl World {
         if playback.ends_us.is_some() || playback.is_taken_over {
             return false;
         }
-        let Playback { scene, done, .. } = *playback;
+        let ScenePlayback { scene, done, .. } = *playback;
         if done >= scene.before.len() {
             playback.begins_us.get_or_insert(now_us);
         }

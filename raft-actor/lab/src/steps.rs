@@ -22,7 +22,7 @@ use crate::run::Settings;
 use crate::server::{CoreInput, Server};
 
 /// The parts of the world that a server uses during a step.
-pub(crate) struct StepContext<'a> {
+pub(crate) struct ServerEnvironment<'a> {
     pub(crate) now_us: u64,
     pub(crate) settings: &'a Settings,
     pub(crate) network: &'a mut Network,
@@ -37,7 +37,7 @@ pub(crate) struct StepContext<'a> {
 
 impl Server {
     /// Handles an input and everything that follows at once. A suspended process handles it later.
-    pub(crate) fn handle_input(&mut self, input: CoreInput, env: &mut StepContext<'_>) {
+    pub(crate) fn handle_input(&mut self, input: CoreInput, env: &mut ServerEnvironment<'_>) {
         let mut waiting = VecDeque::from([input]);
         while let Some(input) = waiting.pop_front() {
             if let Some(paused_inputs) = &mut self.paused_inputs {
@@ -56,7 +56,7 @@ impl Server {
         core: &mut Raft,
         CoreInput { input, message_id }: CoreInput,
         waiting: &mut VecDeque<CoreInput>,
-        env: &mut StepContext<'_>,
+        env: &mut ServerEnvironment<'_>,
     ) {
         let before = StateBeforeStep::of(core);
         if let Input::Received { from, message } = &input
@@ -89,7 +89,7 @@ impl Server {
         before: &StateBeforeStep,
         effect: Effect,
         waiting: &mut VecDeque<CoreInput>,
-        env: &mut StepContext<'_>,
+        env: &mut ServerEnvironment<'_>,
     ) {
         match effect {
             Effect::Persist { seq, hard_state, log } => {
@@ -162,12 +162,12 @@ impl Server {
     }
 
     /// Returns when a snapshot will be durable if the disk begins to write it now.
-    fn stored_us(&self, env: &StepContext<'_>) -> u64 {
+    fn stored_us(&self, env: &ServerEnvironment<'_>) -> u64 {
         // A snapshot is larger than a few entries, so its sync takes longer.
         env.now_us.saturating_add(self.disk.delay_us.unwrap_or(env.settings.disk_us).saturating_mul(4))
     }
 
-    fn send(&mut self, core: &Raft, to: NodeId, message: Message, env: &mut StepContext<'_>) {
+    fn send(&mut self, core: &Raft, to: NodeId, message: Message, env: &mut ServerEnvironment<'_>) {
         let is_refusal = match &message {
             Message::PreVoteReply(reply) => !reply.granted,
             Message::RequestVoteReply(reply) => !reply.granted,
@@ -186,7 +186,7 @@ impl Server {
         }
     }
 
-    fn send_snapshot(&mut self, core: &Raft, order: SnapshotOrder, env: &mut StepContext<'_>) {
+    fn send_snapshot(&mut self, core: &Raft, order: SnapshotOrder, env: &mut ServerEnvironment<'_>) {
         let SnapshotOrder { peer, term, round, position: _ } = order;
         let Some(newest) = self.disk.snapshot.clone() else { return };
         let through = newest.meta.position;
@@ -196,7 +196,7 @@ impl Server {
     }
 
     /// Applies the entries up to and including `through`, and answers the requests that wait for them.
-    fn apply(&mut self, through: LogIndex, env: &mut StepContext<'_>) {
+    fn apply(&mut self, through: LogIndex, env: &mut ServerEnvironment<'_>) {
         for entry in self.disk.written().range(self.machine.applied.index, through) {
             let answer = self.machine.apply(entry);
             env.judge.check_applied(self.id, entry.position.index, self.machine.digest);
@@ -212,7 +212,7 @@ impl Server {
     }
 
     /// Answers the reads that have waited for an entry that is now applied.
-    pub(crate) fn serve_reads(&mut self, env: &mut StepContext<'_>) {
+    pub(crate) fn serve_reads(&mut self, env: &mut ServerEnvironment<'_>) {
         let (applied, data) = (self.machine.applied.index, &self.machine.data);
         let ready = self.requests.reads.extract_if(.., |(index, ..)| *index <= applied);
         let answers =
@@ -220,7 +220,7 @@ impl Server {
         env.replies.extend(answers);
     }
 
-    fn on_proposal_outcome(&mut self, id: u64, outcome: ProposalOutcome, env: &mut StepContext<'_>) {
+    fn on_proposal_outcome(&mut self, id: u64, outcome: ProposalOutcome, env: &mut ServerEnvironment<'_>) {
         match outcome {
             ProposalOutcome::Appended { first } => {
                 if let Some((request, _)) = self.requests.at_core.remove(&id) {
@@ -237,7 +237,7 @@ impl Server {
         }
     }
 
-    fn refuse_request(&mut self, id: u64, error: String, leader: Option<NodeId>, env: &mut StepContext<'_>) {
+    fn refuse_request(&mut self, id: u64, error: String, leader: Option<NodeId>, env: &mut ServerEnvironment<'_>) {
         if let Some((request, _)) = self.requests.at_core.remove(&id) {
             let leader = leader.filter(|leader| *leader != self.id);
             env.replies.push((request, Reply::Refused { error, leader }));
@@ -245,7 +245,7 @@ impl Server {
     }
 
     /// Refuses the writes whose log entries are overwritten, because those entries are never applied.
-    fn forget_overwritten(&mut self, write: Option<&LogWrite>, env: &mut StepContext<'_>) {
+    fn forget_overwritten(&mut self, write: Option<&LogWrite>, env: &mut ServerEnvironment<'_>) {
         let from = match write {
             Some(LogWrite::Replace(entries)) => entries.first_index(),
             Some(LogWrite::Reset { .. }) => Some(LogIndex::ZERO),
@@ -269,7 +269,7 @@ fn overwritten_reply() -> Reply {
     Reply::Refused { error: "Another leader has overwritten the entry.".to_owned(), leader: None }
 }
 
-impl StepContext<'_> {
+impl ServerEnvironment<'_> {
     fn emit(&mut self, core: &Raft, event: EventKind) {
         self.events.emit(core.id(), core.term(), self.now_us, event);
     }

@@ -7,7 +7,7 @@ use crate::random::HASH_START;
 use crate::run::{RUN_US_MAX, Run};
 use crate::small_map::SmallMap;
 use crate::view::SceneView;
-use crate::world::World;
+use crate::world::Simulation;
 
 /// Initial time between two saved copies of the simulation's state. It doubles whenever there are too many copies.
 const FIRST_SPACING_US: u64 = 2_000_000;
@@ -22,9 +22,9 @@ const COPIES_MAX: usize = 64;
 #[derive(Debug)]
 pub(crate) struct Timeline {
     run: Run,
-    world: World,
+    world: Simulation,
     /// Saved copies of the simulation's state by their virtual times, including the initial state.
-    copies: SmallMap<u64, World>,
+    copies: SmallMap<u64, Simulation>,
     spacing_us: u64,
 }
 
@@ -32,7 +32,7 @@ impl Timeline {
     /// Returns the beginning of a run, and the events of its actions at time 0.
     pub(crate) fn new(run: Run) -> Result<(Self, Vec<Event>), String> {
         run.check()?;
-        let world = World::new(&run)?;
+        let world = Simulation::new(&run)?;
         let mut copies = SmallMap::default();
         copies.insert(0, world.clone());
         let mut timeline = Self { run, world, copies, spacing_us: FIRST_SPACING_US };
@@ -44,7 +44,7 @@ impl Timeline {
         &self.run
     }
 
-    pub(crate) fn world(&self) -> &World {
+    pub(crate) fn world(&self) -> &Simulation {
         &self.world
     }
 

@@ -18,7 +18,7 @@ use crate::network::{LinkState, Packet};
 use crate::run::Settings;
 use crate::server::Server;
 use crate::small_map::SmallMap;
-use crate::world::World;
+use crate::world::Simulation;
 
 /// The world at one moment.
 #[derive(Debug, Serialize)]
@@ -136,19 +136,19 @@ struct LinkView {
 #[derive(Debug, Serialize)]
 struct ClientView<'a> {
     id: u64,
-    waiting: Option<WaitingView<'a>>,
-    last: Option<LastView<'a>>,
+    waiting: Option<PendingCommandView<'a>>,
+    last: Option<LastCommandView<'a>>,
 }
 
 #[derive(Debug, Serialize)]
-struct WaitingView<'a> {
+struct PendingCommandView<'a> {
     command: &'a Command,
     server: NodeId,
     since_us: u64,
 }
 
 #[derive(Debug, Serialize)]
-struct LastView<'a> {
+struct LastCommandView<'a> {
     command: &'a Command,
     #[serde(skip_serializing_if = "Option::is_none")]
     answer: Option<&'a Answer>,
@@ -166,7 +166,7 @@ pub(crate) struct SceneView {
     ends_us: Option<u64>,
 }
 
-impl World {
+impl Simulation {
     /// Returns a view of the simulation at this moment, with the last `entries` entries of each log.
     pub(crate) fn view(&self, entries: u64) -> View<'_> {
         let servers: Vec<ServerView<'_>> =
@@ -323,8 +323,12 @@ fn client_view(id: u64, client: &Client) -> ClientView<'_> {
     let last = client.last.as_ref();
     ClientView {
         id,
-        waiting: waiting.map(|it| WaitingView { command: &it.command, server: it.server, since_us: it.since_us }),
-        last: last.map(|last| LastView {
+        waiting: waiting.map(|it| PendingCommandView {
+            command: &it.command,
+            server: it.server,
+            since_us: it.since_us,
+        }),
+        last: last.map(|last| LastCommandView {
             command: &last.command,
             answer: last.outcome.as_ref().ok(),
             error: last.outcome.as_ref().err().map(String::as_str),

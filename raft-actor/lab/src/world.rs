@@ -6,21 +6,21 @@
 use raft_actor_core::{Commands, Configuration, Input, NodeId, ProposalId, Raft, ReadId, Role, Term};
 
 use crate::checker::SafetyChecker;
-use crate::clients::{ClientStep, Clients, Reply, RequestId};
+use crate::clients::{ClientAction, Clients, Reply, RequestId};
 use crate::disk::DiskImage;
 use crate::events::{EventKind, EventLog};
 use crate::machine::{Command, LoggedCommand};
 use crate::network::{LossReason, Network, Packet};
 use crate::random::Random;
 use crate::run::{Run, Settings};
-use crate::scenes::Playback;
+use crate::scenes::ScenePlayback;
 use crate::server::{CoreInput, Server, disk_id};
 use crate::small_map::SmallMap;
-use crate::steps::StepContext;
+use crate::steps::ServerEnvironment;
 
 /// The whole state of the simulation. A clone continues in exactly the same way as the original.
 #[derive(Debug, Clone)]
-pub(crate) struct World {
+pub(crate) struct Simulation {
     pub(crate) now_us: u64,
     pub(crate) seed: u64,
     pub(crate) settings: Settings,
@@ -30,7 +30,7 @@ pub(crate) struct World {
     pub(crate) judge: SafetyChecker,
     pub(crate) events: EventLog,
     /// The current scene, if any.
-    pub(crate) scene: Option<Playback>,
+    pub(crate) scene: Option<ScenePlayback>,
     /// How many actions of the run were applied.
     pub(crate) actions_done: usize,
     pub(crate) random: Random,
@@ -47,7 +47,7 @@ enum EventSource {
     Client,
 }
 
-impl World {
+impl Simulation {
     /// Returns the world at the beginning of a run.
     pub(crate) fn new(run: &Run) -> Result<Self, String> {
         let settings = Settings::default().changed(&run.settings)?;
@@ -153,8 +153,8 @@ impl World {
     fn next_client(&mut self) {
         let ids = self.ids();
         match self.clients.next_step(self.now_us, &self.settings, &mut self.random, &ids) {
-            Some(ClientStep::Ask(request, server, command)) => self.send_command(request, server, &command),
-            Some(ClientStep::GiveUp(request, server)) => {
+            Some(ClientAction::Ask(request, server, command)) => self.send_command(request, server, &command),
+            Some(ClientAction::GiveUp(request, server)) => {
                 let error = "There is no answer. The command may still be applied.".to_owned();
                 self.reply_to_client(request, server, Reply::Refused { error, leader: None });
             }
@@ -200,7 +200,7 @@ impl World {
     /// Gives a server an input. Returns why the server refused a change of the membership or a transfer, if it did.
     pub(crate) fn give_input(&mut self, id: NodeId, input: impl Into<CoreInput>) -> Option<String> {
         let server = self.servers.get_mut(&id)?;
-        let mut env = StepContext {
+        let mut env = ServerEnvironment {
             now_us: self.now_us,
             settings: &self.settings,
             network: &mut self.network,
@@ -211,7 +211,7 @@ impl World {
             refusal: None,
         };
         server.handle_input(input.into(), &mut env);
-        let StepContext { replies, refusal, .. } = env;
+        let ServerEnvironment { replies, refusal, .. } = env;
         replies.into_iter().for_each(|(request, reply)| self.reply_to_client(request, id, reply));
         refusal
     }

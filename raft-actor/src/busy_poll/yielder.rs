@@ -12,11 +12,11 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Yields the processor for a thread that waits in a loop.
 #[derive(Debug, Default)]
-pub(crate) struct Yielder {
+pub(crate) struct CpuYielder {
     paused_until: Option<Instant>,
 }
 
-impl Yielder {
+impl CpuYielder {
     /// Lets other threads use this processor. Returns `false` instead if the caller should leave its loop.
     #[expect(clippy::disallowed_methods, reason = "it is about this thread, not about the time of nodes")]
     pub(crate) fn try_yield(&mut self) -> bool {
@@ -45,7 +45,7 @@ mod tests {
     #[test]
     #[expect(clippy::disallowed_methods, reason = "any moment will do")]
     fn thread_stops_yielding_after_losing_time_slice() {
-        let (mut yielder, start) = (Yielder::default(), Instant::now());
+        let (mut yielder, start) = (CpuYielder::default(), Instant::now());
         assert!(yielder.try_yield_at(start, || start + LONG / 2));
         assert!(yielder.try_yield_at(start + LONG, || start + 2 * LONG));
         assert!(!yielder.try_yield_at(start + PAUSE, || unreachable!("it does not yield")));

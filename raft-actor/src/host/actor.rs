@@ -47,9 +47,9 @@ pub(super) struct Disconnect(pub(super) BTreeMap<NodeId, Option<String>>);
 /// Runs a function on the host's actor. Once the host is stopping, the function is dropped instead.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct WithHost(pub(super) HostWork);
+pub(super) struct WithHost(pub(super) HostTask);
 
-type HostWork = Box<dyn FnOnce(&mut HostActor, &mut Context<HostActor>) + Send>;
+type HostTask = Box<dyn FnOnce(&mut HostActor, &mut Context<HostActor>) + Send>;
 
 /// What all groups of a host share.
 pub(super) struct HostResources {

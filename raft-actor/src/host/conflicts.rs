@@ -28,7 +28,7 @@ const INTRODUCES_WITHIN: Duration = Duration::from_secs(3);
 
 /// The conflicts of a host with others. Any thread may use this.
 #[derive(Debug)]
-pub(crate) struct Conflicts {
+pub(crate) struct ClusterConflicts {
     state: Mutex<ConflictState>,
     clock: Clock,
 }
@@ -100,7 +100,7 @@ fn reason_of(refusal: &Refusal) -> Option<ConflictReason> {
     }
 }
 
-impl Conflicts {
+impl ClusterConflicts {
     pub(crate) fn new(clock: Clock) -> Self {
         Self { state: Mutex::default(), clock }
     }

@@ -32,16 +32,16 @@ const PEERS_MAX: usize = 1024;
 pub(crate) struct AdmissionGate {
     hello: Hello,
     founders: BTreeSet<NodeId>,
-    state: Mutex<GateState>,
-    /// Whether a message may come from a host of another founding; see [`GateState::is_undecided`].
+    state: Mutex<AdmissionState>,
+    /// Whether a message may come from a host of another founding; see [`AdmissionState::is_undecided`].
     is_undecided: AtomicBool,
 }
 
 /// What the host has to do after a decision of its gate.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct GateActions {
+pub(crate) struct AdmissionActions {
     /// Tell the groups again whether they may vote, and which hosts were met.
-    pub(crate) tell_groups: bool,
+    pub(crate) update_groups: bool,
     /// Close the connections with these hosts. Connect again to those that have an address here.
     pub(crate) disconnect: BTreeMap<NodeId, Option<String>>,
     /// Stop for good, because this node has shown that this host's cluster goes on without this host's directory.
@@ -56,7 +56,7 @@ struct AdmittedHost {
     joining: BTreeSet<GroupId>,
 }
 
-struct GateState {
+struct AdmissionState {
     identity: Identity,
     origin: DiskOrigin,
     /// The data directory with the identity file. `None` if the identity is only in memory, or after the gate was
@@ -74,7 +74,7 @@ struct GateState {
     entry: entry::FoundingProgress,
 }
 
-impl GateState {
+impl AdmissionState {
     fn bindings(&self) -> DiskBindings<'_> {
         DiskBindings { groups: &self.groups, identity: &self.identity, origin: &self.origin }
     }
@@ -154,7 +154,7 @@ impl AdmissionGate {
         (identity, origin): (Identity, DiskOrigin),
         directory: Option<DataDirectory>,
     ) -> Self {
-        let state = GateState {
+        let state = AdmissionState {
             identity,
             origin,
             directory,
@@ -172,7 +172,7 @@ impl AdmissionGate {
         &self.hello
     }
 
-    fn state(&self) -> MutexGuard<'_, GateState> {
+    fn state(&self) -> MutexGuard<'_, AdmissionState> {
         // No panic can leave a change half made, so continue with a poisoned mutex.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -185,8 +185,8 @@ impl AdmissionGate {
         other: &Hello,
         credentials: Option<&Credentials>,
         answers: Option<DirectoryId>,
-    ) -> (Result<(), Refusal>, GateActions) {
-        let (mut state, mut orders) = (self.state(), GateActions::default());
+    ) -> (Result<(), Refusal>, AdmissionActions) {
+        let (mut state, mut orders) = (self.state(), AdmissionActions::default());
         let history = LogHistory::of(other, credentials);
         let verdict = if other.cluster != self.hello.cluster {
             Err(Refusal::Cluster { ours: self.hello.cluster.clone() })
@@ -213,7 +213,7 @@ impl AdmissionGate {
     /// Admits a host that may belong to this host's founding, unless it has the wrong disk.
     fn admit_disk(
         &self,
-        state: &mut GateState,
+        state: &mut AdmissionState,
         node: NodeId,
         admitted: AdmittedHost,
         answers: Option<DirectoryId>,
@@ -230,7 +230,7 @@ impl AdmissionGate {
         // Only the directories of members are remembered, because no other votes count. So a node with a wiped disk is
         // admitted once it was removed.
         let is_recorded = (is_known || state.is_member(node)) && self.may_record(state, node, &admitted.history);
-        let record = |state: &mut GateState| {
+        let record = |state: &mut AdmissionState| {
             if is_recorded {
                 state.set_peer(node, directory);
             }

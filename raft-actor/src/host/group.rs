@@ -11,7 +11,7 @@ use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, Start};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::actor::{HostActor, HostGuard, RunningGroup};
-use super::conflicts::Conflicts;
+use super::conflicts::ClusterConflicts;
 use super::member_options::MemberConfig;
 use super::open::StorageLocation;
 use super::outbound::GroupOutbound;
@@ -189,8 +189,8 @@ impl HostActor {
             let machine = Box::new(|| (machine.into_actor)(parts));
             let machine = start_machine(machine, resources.machine_arbiter.as_ref());
             let persisted = Arc::new(node.clone().recipient());
-            let (failed, room) = (node.clone().recipient(), node.recipient());
-            self.storage.do_send(LogClient { group, persisted, failed, room });
+            let (failed, space_notices) = (node.clone().recipient(), node.recipient());
+            self.storage.do_send(LogClient { group, persisted, failed, space_notices });
             RaftNode::new(NodeSetup {
                 raft,
                 observer: resources.observer.clone(),
@@ -299,7 +299,7 @@ fn start_machine(
     }
 }
 
-impl ConflictReport for Conflicts {
+impl ConflictReport for ClusterConflicts {
     fn list(&self) -> Vec<Conflict> {
         Self::list(self)
     }

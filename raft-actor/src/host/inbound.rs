@@ -9,8 +9,8 @@ use litemap::LiteMap;
 use raft_actor_core::{GroupId, Message, MovedServer, NodeId, Time};
 
 use super::actor::{Disconnect, HostActor, Shutdown};
-use super::conflicts::Conflicts;
-use super::gate::{AdmissionGate, GateActions, SenderRole};
+use super::conflicts::ClusterConflicts;
+use super::gate::{AdmissionActions, AdmissionGate, SenderRole};
 use super::labels::{KnownLabels, Labels};
 use super::pending_joins::{ForgetJoiner, PendingJoins};
 use super::pulse::{PulseReceived, ReportLossAt};
@@ -82,7 +82,7 @@ pub(crate) struct HostInbound {
     pub(super) gate: AdmissionGate,
     pub(super) groups: Registry<GroupId, Addr<RaftNode>>,
     pub(super) pending_joins: PendingJoins,
-    pub(super) conflicts: Arc<Conflicts>,
+    pub(super) conflicts: Arc<ClusterConflicts>,
     labels: KnownLabels,
     /// Limits log messages about other hosts that this one refuses.
     refusing: RefusalThrottles,
@@ -103,12 +103,12 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(50);
 struct LossThrottle {
     /// For each host that could not be reached: when the groups were last told so, and whether messages to it were lost
     /// since then.
-    told: LiteMap<NodeId, (Time, bool)>,
+    reported: LiteMap<NodeId, (Time, bool)>,
 }
 
 /// When to tell the groups that messages to a host were lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum WhenToReport {
+enum ReportTiming {
     Now,
     /// Tell the groups at this later time, because they were told about an earlier loss of messages a moment ago. They
     /// need another report, because messages that they have sent since that one are lost, too.
@@ -119,18 +119,18 @@ enum WhenToReport {
 
 impl LossThrottle {
     /// Records that messages to `peer` were lost.
-    fn record_loss(&mut self, peer: NodeId, now: Time) -> WhenToReport {
-        match self.told.get_mut(&peer) {
+    fn record_loss(&mut self, peer: NodeId, now: Time) -> ReportTiming {
+        match self.reported.get_mut(&peer) {
             Some((at, is_owed)) if now.since(*at) < REPORT_INTERVAL => {
                 if std::mem::replace(is_owed, true) {
-                    WhenToReport::WithEarlier
+                    ReportTiming::WithEarlier
                 } else {
-                    WhenToReport::At(at.after(REPORT_INTERVAL))
+                    ReportTiming::At(at.after(REPORT_INTERVAL))
                 }
             }
             Some(_) | None => {
-                self.told.insert(peer, (now, false));
-                WhenToReport::Now
+                self.reported.insert(peer, (now, false));
+                ReportTiming::Now
             }
         }
     }
@@ -138,7 +138,7 @@ impl LossThrottle {
     /// Returns whether messages to `peer` were lost since the last report to the groups. The caller then has to tell
     /// them.
     fn is_report_due(&mut self, peer: NodeId, now: Time) -> bool {
-        let Some((at, is_owed)) = self.told.get_mut(&peer).filter(|(_, is_owed)| *is_owed) else { return false };
+        let Some((at, is_owed)) = self.reported.get_mut(&peer).filter(|(_, is_owed)| *is_owed) else { return false };
         (*at, *is_owed) = (now, false);
         true
     }
@@ -149,7 +149,7 @@ impl HostInbound {
         let (refusing, refused) = (RefusalThrottles::new(), RefusalThrottles::new());
         let (groups, pending_joins, labels) = (Registry::default(), PendingJoins::default(), KnownLabels::new(labels));
         let (losses, host) = (Mutex::default(), Mutex::default());
-        let conflicts = Arc::new(Conflicts::new(clock.clone()));
+        let conflicts = Arc::new(ClusterConflicts::new(clock.clone()));
         Self { gate, groups, pending_joins, conflicts, labels, refusing, refused, losses, host, clock }
     }
 
@@ -216,11 +216,11 @@ impl HostInbound {
     }
 
     /// Carries out the orders of the gate.
-    fn execute(&self, GateActions { tell_groups, disconnect, stop_for }: GateActions) {
+    fn execute(&self, AdmissionActions { update_groups, disconnect, stop_for }: AdmissionActions) {
         if let Some(member) = stop_for {
             self.send_to_host(Shutdown { reason: StopReason::SecondFounding { member } });
         }
-        if tell_groups {
+        if update_groups {
             self.update_groups();
         }
         if !disconnect.is_empty() {
@@ -319,9 +319,9 @@ impl Inbound for HostInbound {
         }
         let tell = self.losses.lock().unwrap_or_else(PoisonError::into_inner).record_loss(peer, self.clock.now());
         match tell {
-            WhenToReport::Now => self.report_loss(peer),
-            WhenToReport::At(at) => self.send_to_host(ReportLossAt { peer, at }),
-            WhenToReport::WithEarlier => {}
+            ReportTiming::Now => self.report_loss(peer),
+            ReportTiming::At(at) => self.send_to_host(ReportLossAt { peer, at }),
+            ReportTiming::WithEarlier => {}
         }
     }
 
@@ -363,13 +363,13 @@ mod tests {
     #[test]
     fn second_message_loss_is_reported_after_a_delay() {
         let (mut losses, peer, at) = (LossThrottle::default(), NodeId::new(2), Time::from_millis);
-        assert_eq!(losses.record_loss(peer, at(1000)), WhenToReport::Now);
-        assert_eq!(losses.record_loss(peer, at(1030)), WhenToReport::At(at(1050)));
-        assert_eq!(losses.record_loss(peer, at(1040)), WhenToReport::WithEarlier);
-        assert_eq!(losses.record_loss(NodeId::new(3), at(1040)), WhenToReport::Now, "another peer");
+        assert_eq!(losses.record_loss(peer, at(1000)), ReportTiming::Now);
+        assert_eq!(losses.record_loss(peer, at(1030)), ReportTiming::At(at(1050)));
+        assert_eq!(losses.record_loss(peer, at(1040)), ReportTiming::WithEarlier);
+        assert_eq!(losses.record_loss(NodeId::new(3), at(1040)), ReportTiming::Now, "another peer");
         assert!(losses.is_report_due(peer, at(1050)) && !losses.is_report_due(peer, at(1050)), "once");
-        assert_eq!(losses.record_loss(peer, at(1060)), WhenToReport::At(at(1100)));
-        assert_eq!(losses.record_loss(peer, at(1101)), WhenToReport::Now);
+        assert_eq!(losses.record_loss(peer, at(1060)), ReportTiming::At(at(1100)));
+        assert_eq!(losses.record_loss(peer, at(1101)), ReportTiming::Now);
         assert!(!losses.is_report_due(peer, at(1102)), "the groups learned that together with the last loss");
     }
 }

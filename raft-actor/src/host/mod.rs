@@ -48,7 +48,7 @@ mod threads;
 pub use crate::handle::disk_check::DiskCheckError;
 pub use builder::HostBuilder;
 #[cfg(test)]
-pub(crate) use conflicts::Conflicts;
+pub(crate) use conflicts::ClusterConflicts;
 pub use group_error::GroupError;
 pub use group_options::GroupOptions;
 pub(crate) use member_options::{MemberOptions, member_option_setters};

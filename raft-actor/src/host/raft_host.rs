@@ -18,7 +18,7 @@ use super::open::{StorageLocation, destroy_group, found_group, join_group};
 use super::start_group::GroupLifetime;
 use super::{GroupError, StartError};
 use crate::handle::{HostControl, RaftHandle, StopReason};
-use crate::log_storage::{LogStorage, WithLog};
+use crate::log_storage::{LogStorage, RunOnLog};
 use crate::state_machine::StateMachine;
 
 /// One server of a cluster, with any number of groups. Begin with [`RaftHost::builder`].
@@ -66,7 +66,7 @@ pub(super) struct HostState {
     pub(super) home: StorageLocation,
     pub(super) groups: Arc<GroupTable>,
     host: Recipient<WithHost>,
-    log: Recipient<WithLog>,
+    log: Recipient<RunOnLog>,
     /// Whether the host runs entirely on the caller's thread, and may start no other.
     pub(super) is_on_one_thread: bool,
     pub(super) defaults: GroupDefaults,
@@ -295,7 +295,7 @@ impl RaftHost {
         write: impl FnOnce(&mut dyn LogStorage, &mut GroupClaim) -> Result<(), StartError> + Send + 'static,
     ) -> Result<GroupClaim, GroupError> {
         let (done, result) = oneshot::channel();
-        self.shared.log.do_send(WithLog(Box::new(move |log| {
+        self.shared.log.do_send(RunOnLog(Box::new(move |log| {
             if !done.is_closed() {
                 let outcome = write(log, &mut claim);
                 let _ = done.send(outcome.map(|()| claim));
@@ -322,7 +322,7 @@ impl RaftHost {
         work: impl FnOnce(&mut dyn LogStorage) -> T + Send + 'static,
     ) -> Result<T, GroupError> {
         let (done, result) = oneshot::channel();
-        self.shared.log.do_send(WithLog(Box::new(move |log| {
+        self.shared.log.do_send(RunOnLog(Box::new(move |log| {
             let _ = done.send(work(log));
         })));
         result.await.map_err(|_| GroupError::HostStopped)

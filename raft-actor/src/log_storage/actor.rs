@@ -10,7 +10,7 @@ use actix::prelude::*;
 use raft_actor_core::{GroupId, HardState, LogWrite, Time, WriteSeq};
 
 use super::{GroupWrite, LogCounters, LogCounts, LogError, LogStorage};
-use crate::busy_poll::Yielder;
+use crate::busy_poll::CpuYielder;
 use crate::clock::{Clock, Work};
 use crate::scheduler::{Flush, Persisted, WakeScheduler};
 
@@ -53,7 +53,7 @@ pub(crate) struct LogClient {
     pub(crate) group: GroupId,
     pub(crate) persisted: Arc<Recipient<Persisted>>,
     pub(crate) failed: Recipient<StorageFailed>,
-    pub(crate) room: Recipient<SpaceNotice>,
+    pub(crate) space_notices: Recipient<SpaceNotice>,
 }
 
 /// Tells the log's actor that a group's node has stopped. The actor drops the group's writes that are not in the log
@@ -65,9 +65,9 @@ pub(crate) struct ForgetLogClient(pub(crate) GroupId);
 /// Gives the log to a function, which runs on the log's thread after all writes that were ordered before.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct WithLog(pub(crate) LogWork);
+pub(crate) struct RunOnLog(pub(crate) LogTask);
 
-type LogWork = Box<dyn FnOnce(&mut dyn LogStorage) + Send>;
+type LogTask = Box<dyn FnOnce(&mut dyn LogStorage) + Send>;
 
 /// Tells the log's actor that the log refused a write. The node had made it with a function call, without the actor.
 #[derive(Debug, Message)]
@@ -197,7 +197,7 @@ pub(crate) struct LogStorageActor {
     newest: BTreeMap<GroupId, WriteSeq>,
     /// Whether the actor has a thread to itself. It may then block while it waits for more writes.
     is_alone: bool,
-    yielder: Yielder,
+    yielder: CpuYielder,
     /// Number of entries in the previous write.
     entries_before: u64,
     /// Data that was written and whose sync is not finished. In a simulation, this sync takes virtual time.
@@ -227,7 +227,7 @@ impl LogStorageActor {
             queue: Vec::new(),
             newest: BTreeMap::new(),
             is_alone: false,
-            yielder: Yielder::default(),
+            yielder: CpuYielder::default(),
             entries_before: 0,
             syncing: None,
             share,
@@ -438,10 +438,10 @@ impl Handler<ForgetLogClient> for LogStorageActor {
     }
 }
 
-impl Handler<WithLog> for LogStorageActor {
+impl Handler<RunOnLog> for LogStorageActor {
     type Result = ();
 
-    fn handle(&mut self, WithLog(work): WithLog, ctx: &mut Context<Self>) {
+    fn handle(&mut self, RunOnLog(work): RunOnLog, ctx: &mut Context<Self>) {
         if let Err(error) = self.finish(ctx) {
             // The log has failed, so drop `work` without running it. Its sender notices that.
             return self.fail(error, ctx);

@@ -35,7 +35,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 /// The space of a host's disk, as measured.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct MeasuredSpace {
-    pub(super) room: DiskSpace,
+    pub(super) level: DiskSpace,
     pub(super) free_bytes: u64,
     /// The size of the log's reserve when it is complete.
     pub(super) unit_bytes: u64,
@@ -106,7 +106,7 @@ impl MeasuredSpace {
     }
 
     fn refuses_commands(&self) -> bool {
-        self.room != DiskSpace::Enough
+        self.level != DiskSpace::Enough
     }
 
     fn gain_bytes_min(&self) -> u64 {

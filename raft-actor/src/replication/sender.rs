@@ -5,7 +5,7 @@ use bytes::Bytes;
 use raft_actor_core::{NodeId, SnapshotOrder, Time};
 
 use super::disk_work::run_blocking;
-use super::window::Window;
+use super::window::SendWindow;
 use super::{StreamContext, Unreadable};
 use crate::envelope::{Body, Envelope, SnapshotChunk, SnapshotOutcome, SnapshotReply};
 use crate::state_machine::snapshots::{SnapshotError, SnapshotFile};
@@ -51,7 +51,7 @@ struct SnapshotSender {
     context: StreamContext,
     order: SnapshotOrder,
     file: SnapshotFile,
-    window: Window,
+    window: SendWindow,
     /// When the peer last replied.
     heard_at: Time,
     /// Whether the file is being verified or read on another thread.
@@ -66,7 +66,7 @@ struct SnapshotSender {
 
 impl SnapshotSender {
     fn new(context: StreamContext, order: SnapshotOrder, file: SnapshotFile) -> Self {
-        let window = Window::new(file.id().size_bytes, context.snapshot_limits);
+        let window = SendWindow::new(file.id().size_bytes, context.snapshot_limits);
         let heard_at = context.clock.now();
         Self {
             context,

@@ -39,7 +39,7 @@ impl SnapshotLimits {
 
 /// Which parts of a snapshot file were sent and acknowledged.
 #[derive(Debug)]
-pub(super) struct Window {
+pub(super) struct SendWindow {
     limits: SnapshotLimits,
     size_bytes: u64,
     /// The peer has all bytes before this offset. `None` until it has replied for the first time.
@@ -50,7 +50,7 @@ pub(super) struct Window {
     gap: Option<u64>,
 }
 
-impl Window {
+impl SendWindow {
     pub(super) fn new(size_bytes: u64, limits: SnapshotLimits) -> Self {
         Self { limits, size_bytes, acknowledged: None, next: 0, gap: None }
     }
@@ -107,10 +107,10 @@ impl Window {
 mod tests {
     use super::*;
 
-    fn window(size_bytes: u64) -> Window {
+    fn window(size_bytes: u64) -> SendWindow {
         let second = Duration::from_secs(1);
         let limits = SnapshotLimits { chunk_bytes: 10, window_bytes: 40, ask_after: second, give_up_after: 2 * second };
-        Window::new(size_bytes, limits)
+        SendWindow::new(size_bytes, limits)
     }
 
     #[test]

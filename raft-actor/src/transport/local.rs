@@ -33,7 +33,7 @@ pub struct LocalNetwork {
 #[derive(Default)]
 struct NetworkState {
     stations: Registry<NodeId, Arc<LocalHost>>,
-    links: Mutex<Links>,
+    links: Mutex<LinkTable>,
     /// Incremented whenever a link may have been lost. Hosts cache which others they reach, and discard the cache when
     /// this changes.
     changes: AtomicU64,
@@ -46,7 +46,7 @@ struct LocalHost {
 }
 
 #[derive(Default)]
-struct Links {
+struct LinkTable {
     /// Links that are cut, as (sender, receiver).
     cut: BTreeSet<(NodeId, NodeId)>,
     /// Pairs of hosts, each with its data directory at that time. The second host has admitted the first.
@@ -110,7 +110,7 @@ impl LocalNetwork {
         self.shared.changes.fetch_add(1, Ordering::AcqRel);
     }
 
-    fn links(&self) -> std::sync::MutexGuard<'_, Links> {
+    fn links(&self) -> std::sync::MutexGuard<'_, LinkTable> {
         // No panic can leave the sets inconsistent, so continue with a poisoned mutex.
         self.shared.links.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -23,7 +23,7 @@ enum NewCommand {
 
 /// The commands of a build that cannot read what older builds wrote.
 #[derive(Clone, Serialize, Deserialize)]
-enum CarelessCommand {
+enum IncompatibleCommand {
     Add { amount: u64, channel: String },
 }
 
@@ -47,7 +47,7 @@ impl Command for NewCommand {
     }
 }
 
-impl Command for CarelessCommand {
+impl Command for IncompatibleCommand {
     fn apply(self, sum: u64) -> u64 {
         let Self::Add { amount, channel: _ } = self;
         sum + amount
@@ -135,7 +135,7 @@ async fn node_unable_to_read_log_is_no_transfer_target() {
     let servers = Servers::new();
     let mut first = servers.start::<OldCommand>(1).await;
     let mut second = servers.start::<OldCommand>(2).await;
-    let third = servers.start::<CarelessCommand>(3).await;
+    let third = servers.start::<IncompatibleCommand>(3).await;
     // Node 3 may have been elected first. It would refuse these commands, because its build cannot decode them.
     transfer_leadership_to(&first, 1).await;
     first.write(OldCommand::Add(1)).await.expect("a majority runs");

@@ -156,14 +156,14 @@ fn one() -> u64 {
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct UnreadableState<T>(Vec<T>);
 
-trait OfNumber: Clone + Default + Serialize + DeserializeOwned + Send + 'static {
+trait NumberWrapper: Clone + Default + Serialize + DeserializeOwned + Send + 'static {
     fn of(value: u64) -> Self;
     fn value(&self) -> u64;
 }
 
 macro_rules! of_number {
     ($($name:ident)*) => {$(
-        impl OfNumber for $name {
+        impl NumberWrapper for $name {
             fn of(value: u64) -> Self {
                 Self { value }
             }
@@ -176,7 +176,7 @@ macro_rules! of_number {
 
 of_number!(LossyDefault MissingField);
 
-impl<T: OfNumber> StateMachine for UnreadableState<T> {
+impl<T: NumberWrapper> StateMachine for UnreadableState<T> {
     type Command = u64;
     type Response = ();
     type Query = ();

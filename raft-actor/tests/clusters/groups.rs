@@ -15,9 +15,9 @@ use crate::counter::Counter;
 
 /// A second type of state machine besides [`Counter`]. It remembers the last word.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct LastWord(String);
+pub(crate) struct LastWordMachine(String);
 
-impl StateMachine for LastWord {
+impl StateMachine for LastWordMachine {
     type Command = String;
     type Response = String;
     type Query = ();
@@ -33,7 +33,7 @@ impl StateMachine for LastWord {
 }
 
 /// Three hosts, with their network, thread and directory.
-struct Hosts {
+struct MultiGroupCluster {
     network: LocalNetwork,
     thread: NodeThread,
     place: tempfile::TempDir,
@@ -41,7 +41,7 @@ struct Hosts {
     hosts: BTreeMap<u64, RaftHost>,
 }
 
-impl Hosts {
+impl MultiGroupCluster {
     async fn start() -> Self {
         Self::begin(true).await
     }
@@ -114,10 +114,10 @@ fn ids(groups: &BTreeMap<GroupId, bool>) -> Vec<(u64, bool)> {
 
 #[actix_rt::test]
 async fn groups_are_created_and_destroyed_at_run_time() {
-    let hosts = Hosts::start().await;
+    let hosts = MultiGroupCluster::start().await;
     let counters = hosts.create::<Counter>(7).await;
     assert_eq!(counters[0].write(5).await.expect("a majority is there"), 5);
-    let words = hosts.create::<LastWord>(9).await;
+    let words = hosts.create::<LastWordMachine>(9).await;
     assert_eq!(words[1].write("first".to_owned()).await.expect("a majority is there"), "");
     assert_eq!(counters[2].read(()).await.expect("a majority is there"), 5);
     assert_eq!(ids(&hosts.host(2).groups()), [(7, true), (9, true)]);
@@ -131,8 +131,8 @@ async fn groups_are_created_and_destroyed_at_run_time() {
 
 #[actix_rt::test]
 async fn groups_and_their_data_survive_restart() {
-    let mut hosts = Hosts::start().await;
-    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWord>(9).await);
+    let mut hosts = MultiGroupCluster::start().await;
+    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWordMachine>(9).await);
     for round in 1..=20 {
         counters[0].write(1).await.expect("a majority is there");
         words[0].write(format!("word {round}")).await.expect("a majority is there");
@@ -148,15 +148,15 @@ async fn groups_and_their_data_survive_restart() {
     let again = hosts.host(1).create_group(7, Counter::default(), GroupOptions::default()).await;
     assert!(matches!(again, Err(GroupError::Exists { .. })), "what it voted there counts");
     let counters = hosts.open::<Counter>(7, &[1, 2, 3]).await;
-    let words = hosts.open::<LastWord>(9, &[1, 2, 3]).await;
+    let words = hosts.open::<LastWordMachine>(9, &[1, 2, 3]).await;
     assert_eq!(counters[0].read(()).await.expect("a majority is there"), 20);
     assert_eq!(words[2].read(()).await.expect("a majority is there"), "word 20");
 }
 
 #[actix_rt::test]
 async fn group_stops_and_reopens_on_running_host() {
-    let hosts = Hosts::start().await;
-    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWord>(9).await);
+    let hosts = MultiGroupCluster::start().await;
+    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWordMachine>(9).await);
     counters[0].write(5).await.expect("a majority is there");
     let mut members = counters;
     for round in 1..=5 {
@@ -173,7 +173,7 @@ async fn group_stops_and_reopens_on_running_host() {
 /// Neither messages of other hosts nor restarts revive it.
 #[actix_rt::test]
 async fn destroyed_group_stays_destroyed() {
-    let mut hosts = Hosts::start().await;
+    let mut hosts = MultiGroupCluster::start().await;
     let counters = hosts.create::<Counter>(7).await;
     counters[0].write(5).await.expect("a majority is there");
     hosts.host(3).destroy_group(7).await.expect("it is there");
@@ -194,9 +194,9 @@ async fn destroyed_group_stays_destroyed() {
 
 #[actix_rt::test]
 async fn host_leaves_and_joins_groups_independently() {
-    let mut hosts = Hosts::start().await;
+    let mut hosts = MultiGroupCluster::start().await;
     hosts.restart(4).await;
-    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWord>(9).await);
+    let (counters, words) = (hosts.create::<Counter>(7).await, hosts.create::<LastWordMachine>(9).await);
     counters[0].write(5).await.expect("a majority is there");
     let joined = hosts.host(4).create_group(7, Counter::default(), GroupOptions::default().join()).await;
     let joined = joined.expect("a new group");
@@ -211,7 +211,7 @@ async fn host_leaves_and_joins_groups_independently() {
 /// Switching lease reads on when they are already on adds nothing to the log.
 #[actix_rt::test]
 async fn group_options_enable_lease_reads_from_start() {
-    let hosts = Hosts::in_memory().await;
+    let hosts = MultiGroupCluster::in_memory().await;
     let lease_reads = LeaseReads { election_timeout_ms_min: 300, drift_percent_max: 10 };
     for (group, drift_percent) in [(7, Some(10)), (9, None)] {
         let members = hosts.create_with::<Counter>(group, GroupOptions::default().lease_reads(drift_percent)).await;
@@ -225,7 +225,7 @@ async fn group_options_enable_lease_reads_from_start() {
 
 #[actix_rt::test]
 async fn invalid_lease_options_create_no_group() {
-    let hosts = Hosts::in_memory().await;
+    let hosts = MultiGroupCluster::in_memory().await;
     let options = GroupOptions::default().lease_reads(50);
     let error = hosts.host(1).create_group(7, Counter::default(), options).await.map(|_| ()).expect_err("too much");
     assert!(matches!(error, GroupError::Start(_)), "{error}");
@@ -234,7 +234,7 @@ async fn invalid_lease_options_create_no_group() {
 
 #[actix_rt::test]
 async fn non_initial_member_cannot_found_group() {
-    let hosts = Hosts::start().await;
+    let hosts = MultiGroupCluster::start().await;
     let options = GroupOptions::default().members([(2, "local:2"), (3, "local:3")]);
     let error = hosts.host(1).create_group(7, Counter::default(), options).await.map(|_| ()).expect_err("not listed");
     assert!(matches!(error, GroupError::Start(_)), "{error}");
@@ -243,7 +243,7 @@ async fn non_initial_member_cannot_found_group() {
 
 #[actix_rt::test]
 async fn host_runs_while_any_handle_exists() {
-    let mut hosts = Hosts::start().await;
+    let mut hosts = MultiGroupCluster::start().await;
     let counters = hosts.create::<Counter>(7).await;
     let stopped = hosts.host(1).stopped();
     hosts.hosts.clear();
@@ -268,7 +268,7 @@ async fn leader_of<S: StateMachine>(members: &[RaftHandle<S>]) -> u64 {
 
 #[actix_rt::test]
 async fn thousand_groups_elect_quiesce_and_serve() {
-    let hosts = Hosts::in_memory().await;
+    let hosts = MultiGroupCluster::in_memory().await;
     let mut groups = Vec::new();
     for group in 1..=1000 {
         groups.push(hosts.create::<Counter>(group).await);
@@ -286,7 +286,7 @@ async fn thousand_groups_elect_quiesce_and_serve() {
 
 #[actix_rt::test]
 async fn quiescent_groups_fail_over_on_host_loss() {
-    let hosts = Hosts::in_memory().await;
+    let hosts = MultiGroupCluster::in_memory().await;
     let mut groups = Vec::new();
     for group in 1..=30 {
         groups.push(hosts.create::<Counter>(group).await);
@@ -309,9 +309,9 @@ async fn quiescent_groups_fail_over_on_host_loss() {
 /// A quiescent group elects another leader if its leader stops on a host that keeps running.
 #[actix_rt::test]
 async fn quiescent_group_replaces_stopped_leader() {
-    let hosts = Hosts::in_memory().await;
+    let hosts = MultiGroupCluster::in_memory().await;
     let counters = hosts.create::<Counter>(7).await;
-    let words = hosts.create::<LastWord>(9).await;
+    let words = hosts.create::<LastWordMachine>(9).await;
     counters[0].write(5).await.expect("a majority is there");
     words[0].write("there".to_owned()).await.expect("a majority is there");
     wait_until_quiescent(&counters).await;
@@ -350,7 +350,7 @@ impl StateMachine for SlowMachine {
 
 #[actix_rt::test]
 async fn slow_machine_costs_no_group_its_leader() {
-    let hosts = Hosts::in_memory().await;
+    let hosts = MultiGroupCluster::in_memory().await;
     let (slow, counters) = (hosts.create::<SlowMachine>(7).await, hosts.create::<Counter>(9).await);
     slow[0].write(0).await.expect("a majority is there");
     counters[0].write(1).await.expect("a majority is there");
@@ -372,7 +372,7 @@ fn poll_once_and_drop(begun: impl Future) {
 /// group.
 #[tokio::test]
 async fn cancelled_create_or_destroy_stays_consistent() {
-    let hosts = Hosts::start().await;
+    let hosts = MultiGroupCluster::start().await;
     let host = hosts.host(1);
     let alone = || GroupOptions::default().members([(1, "local:1")]);
     for group in 10..30_u64 {

@@ -16,25 +16,25 @@ use crate::counter::Counter;
 /// writes.
 struct BlockableLog {
     wal: Wal,
-    gate: Arc<Gate>,
+    gate: Arc<SyncGate>,
 }
 
 #[derive(Default)]
-struct Gate {
-    state: Mutex<GateState>,
+struct SyncGate {
+    state: Mutex<SyncGateState>,
     changed: Condvar,
     /// Whether the log was closed cleanly.
     is_log_closed: AtomicBool,
 }
 
 #[derive(Default)]
-struct GateState {
+struct SyncGateState {
     is_shut: bool,
     /// Whether the log's thread is blocked at the closed gate.
     has_visitor: bool,
 }
 
-impl Gate {
+impl SyncGate {
     fn wait_while_shut(&self) {
         let mut state = self.state.lock().expect("nothing panics with it");
         while state.is_shut {
@@ -89,8 +89,8 @@ impl LogStorage for BlockableLog {
 }
 
 /// Starts a host on `thread`. Its log has a thread of its own, and a gate.
-async fn start_gated_host(thread: &NodeThread, place: &tempfile::TempDir) -> (RaftHost, Arc<Gate>) {
-    let gate = Arc::<Gate>::default();
+async fn start_gated_host(thread: &NodeThread, place: &tempfile::TempDir) -> (RaftHost, Arc<SyncGate>) {
+    let gate = Arc::<SyncGate>::default();
     let options = WalOptions { segment_bytes: 64 << 10, ..WalOptions::default() };
     let wal = Wal::open(place.path(), options).expect("an empty directory");
     let host = RaftHost::builder()

@@ -8,7 +8,7 @@ use raft_actor::log_storage::{GroupWrite, LogStorage, MemoryLog};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupId, NodeId, QueueLimits, RaftHost, ReadError, WriteError};
 
-use crate::groups::LastWord;
+use crate::groups::LastWordMachine;
 
 /// Returns the log of a cluster with one member that accepted a command of a newer build.
 fn log_from_a_newer_build() -> MemoryLog {
@@ -40,7 +40,7 @@ async fn node_unable_to_apply_fails_callers_at_once() {
         .transport(network.transport(1))
         .peers([(1, "local:1")])
         .queue_limits(QueueLimits { requests_max: 16, ..QueueLimits::default() })
-        .start(LastWord::default())
+        .start(LastWordMachine::default())
         .await
         .expect("starts")
         .with_timeout(Duration::from_secs(30));

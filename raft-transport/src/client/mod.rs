@@ -46,7 +46,7 @@ pub use options::ClientOptions;
 
 use address_book::AddressBook;
 use driver::ClientState;
-use requests::{Outcome, PendingRequest, PendingRequests, Waiter};
+use requests::{Outcome, PendingRequest, PendingRequests, ResponseWaiter};
 
 /// Maximum duration until a deadline. It is so long that it makes no difference, and cannot overflow the clock.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 3_600);
@@ -293,7 +293,7 @@ impl<S: StateMachine> RemoteClient<S> {
             let mut push = |bytes| {
                 let (sender, receiver): (oneshot::Sender<Outcome>, _) = oneshot::channel();
                 let request =
-                    PendingRequest::new(kind, bytes, deadline_after(self.timeout, now), Waiter::Caller(sender));
+                    PendingRequest::new(kind, bytes, deadline_after(self.timeout, now), ResponseWaiter::Caller(sender));
                 requests.push(request, session).map(|()| receiver)
             };
             let pushed: Vec<_> = encoded.into_iter().map(|bytes| bytes.and_then(&mut push)).collect();

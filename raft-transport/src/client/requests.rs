@@ -50,7 +50,7 @@ pub(super) struct PendingRequest {
     /// The session and the sequence number of the command.
     pub(super) number: Option<SequenceNumber>,
     pub(super) deadline: Instant,
-    pub(super) waiter: Waiter,
+    pub(super) waiter: ResponseWaiter,
     /// Number of attempts whose outcome is unknown.
     doubts: u32,
     first_sent_at: Option<Instant>,
@@ -59,7 +59,7 @@ pub(super) struct PendingRequest {
 }
 
 /// The receiver of a request's outcome.
-pub(super) enum Waiter {
+pub(super) enum ResponseWaiter {
     Caller(oneshot::Sender<Outcome>),
     /// No caller: this request only tells the cluster that the session is still in use.
     Sign {
@@ -69,7 +69,7 @@ pub(super) enum Waiter {
 }
 
 impl PendingRequest {
-    pub(super) fn new(kind: ForwardKind, bytes: Bytes, deadline: Instant, waiter: Waiter) -> Self {
+    pub(super) fn new(kind: ForwardKind, bytes: Bytes, deadline: Instant, waiter: ResponseWaiter) -> Self {
         Self { kind, bytes, number: None, deadline, waiter, doubts: 0, first_sent_at: None, trouble: None }
     }
 
@@ -80,7 +80,7 @@ impl PendingRequest {
 
     /// Returns whether the request can safely be repeated although an earlier attempt may have been applied.
     fn may_be_repeated(&self) -> bool {
-        let is_sign = matches!(self.waiter, Waiter::Sign { .. });
+        let is_sign = matches!(self.waiter, ResponseWaiter::Sign { .. });
         (self.kind != ForwardKind::Write || self.number.is_some() || is_sign) && self.doubts < UNKNOWN_OUTCOMES_MAX
     }
 }
@@ -277,12 +277,12 @@ impl PendingRequests {
     /// Returns the encoded request with its header, or `None` if its session has ended.
     fn frame(&self, request: &PendingRequest, now: Instant) -> Option<Bytes> {
         match (request.kind, &request.number, &request.waiter) {
-            (ForwardKind::Write, Some(number), Waiter::Caller(_)) => {
+            (ForwardKind::Write, Some(number), ResponseWaiter::Caller(_)) => {
                 let mut sequence = self.sessions.get(&number.session)?.sequence(number)?;
                 sequence.may_open &= request.first_sent_at.is_none_or(|at| now - at < BEGINS_WITHIN);
                 remote::frame(Some(sequence), &request.bytes).ok()
             }
-            (ForwardKind::Write, None, Waiter::Caller(_)) => remote::frame(None, &request.bytes).ok(),
+            (ForwardKind::Write, None, ResponseWaiter::Caller(_)) => remote::frame(None, &request.bytes).ok(),
             _ => Some(request.bytes.clone()),
         }
     }
@@ -389,8 +389,8 @@ impl PendingRequests {
             self.done(number, &outcome, now);
         }
         match request.waiter {
-            Waiter::Caller(caller) => self.settled.push((caller, outcome)),
-            Waiter::Sign { session, client } => self.keep_alive_done(session, &client, &outcome, now),
+            ResponseWaiter::Caller(caller) => self.settled.push((caller, outcome)),
+            ResponseWaiter::Sign { session, client } => self.keep_alive_done(session, &client, &outcome, now),
         }
     }
 

@@ -24,10 +24,10 @@ pub(super) struct Session {
     held: VecDeque<PendingRequest>,
     /// When the cluster last confirmed that it knows the session. `None` if it never did.
     known_at: Option<Instant>,
-    sign_every: Duration,
+    keep_alive_interval: Duration,
     /// The state of the message that keeps the idle session from expiring: none is pending, one waits for its answer,
     /// or the last one was lost at a given time.
-    sign: KeepAlive,
+    keep_alive: KeepAlive,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,8 +62,8 @@ impl Session {
             outstanding: BTreeSet::new(),
             held: VecDeque::new(),
             known_at: None,
-            sign_every: FIRST_KEEP_ALIVE_AFTER,
-            sign: KeepAlive::None,
+            keep_alive_interval: FIRST_KEEP_ALIVE_AFTER,
+            keep_alive: KeepAlive::None,
         }
     }
 
@@ -137,7 +137,7 @@ impl Session {
     /// session's name and the sequence number up to which all answers have arrived.
     pub(super) fn begin_keep_alive(&mut self, now: Instant) -> Option<(Arc<str>, u64)> {
         (self.keep_alive_due()? <= now).then(|| {
-            self.sign = KeepAlive::UnderWay;
+            self.keep_alive = KeepAlive::UnderWay;
             (Arc::clone(&self.name), self.first_outstanding() - 1)
         })
     }
@@ -146,9 +146,9 @@ impl Session {
     /// does not know the session, or if commands keep it alive.
     pub(super) fn keep_alive_due(&self) -> Option<Instant> {
         let known_at = self.known_at.filter(|_| self.outstanding.is_empty())?;
-        match self.sign {
-            KeepAlive::None => Some(known_at + self.sign_every),
-            KeepAlive::LostAt(at) => Some(at + FIRST_KEEP_ALIVE_AFTER.min(self.sign_every)),
+        match self.keep_alive {
+            KeepAlive::None => Some(known_at + self.keep_alive_interval),
+            KeepAlive::LostAt(at) => Some(at + FIRST_KEEP_ALIVE_AFTER.min(self.keep_alive_interval)),
             KeepAlive::UnderWay => None,
         }
     }
@@ -161,12 +161,12 @@ impl Session {
         }
         match lifetime {
             Some(lifetime) => {
-                self.sign = KeepAlive::None;
+                self.keep_alive = KeepAlive::None;
                 self.known_at = Some(now);
                 // With three signs of life in each lifetime, the session survives if two of them are lost.
-                self.sign_every = (lifetime / 3).max(KEEP_ALIVE_INTERVAL_MIN);
+                self.keep_alive_interval = (lifetime / 3).max(KEEP_ALIVE_INTERVAL_MIN);
             }
-            None => self.sign = KeepAlive::LostAt(now),
+            None => self.keep_alive = KeepAlive::LostAt(now),
         }
     }
 }

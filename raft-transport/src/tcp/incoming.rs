@@ -34,7 +34,7 @@ pub(super) struct IncomingConnections {
     listener: Option<TcpListener>,
     next_connection: u64,
     /// Connections whose handshake is not complete, oldest first.
-    strangers: LiteMap<u64, TaskGuard>,
+    unidentified: LiteMap<u64, TaskGuard>,
     admitted: LiteMap<(NodeId, ConnectionKind), AdmittedPeer>,
     /// Connections of clients, by connection number.
     clients: LiteMap<u64, TaskGuard>,
@@ -55,7 +55,7 @@ impl IncomingConnections {
         Self {
             listener: Some(listener),
             next_connection: 0,
-            strangers: LiteMap::new(),
+            unidentified: LiteMap::new(),
             admitted: LiteMap::new(),
             clients: LiteMap::new(),
         }
@@ -66,7 +66,7 @@ impl IncomingConnections {
         if let Some(listener) = self.listener.take() {
             socket::stop_listening((&listener).into());
         }
-        self.strangers.clear();
+        self.unidentified.clear();
         self.admitted.clear();
         self.clients.clear();
     }
@@ -97,7 +97,7 @@ impl IncomingConnections {
 
     /// Records that a handshake is complete. Returns the task of the connection, unless it was closed meanwhile.
     fn finish_handshake(&mut self, connection: u64) -> Option<TaskGuard> {
-        self.strangers.remove(&connection)
+        self.unidentified.remove(&connection)
     }
 
     /// Records `connection` as the current one of its peer. Returns the peer's limit for unprocessed bytes, or `None`
@@ -162,15 +162,15 @@ fn accept_connection(shared: &Rc<TransportState>, stream: TcpStream, address: So
         Supply::Ample => shared.options.handshakes_max,
         Supply::Scarce | Supply::Exhausted => shared.options.handshakes_max.min(SCARCE_HANDSHAKES_MAX),
     };
-    while incoming.strangers.len() >= handshakes_max.max(1) {
-        let oldest = incoming.strangers.first().map(|(id, _)| *id);
-        incoming.strangers.retain(|id, _| Some(*id) != oldest);
+    while incoming.unidentified.len() >= handshakes_max.max(1) {
+        let oldest = incoming.unidentified.first().map(|(id, _)| *id);
+        incoming.unidentified.retain(|id, _| Some(*id) != oldest);
         shared.counters.increment(Count::HandshakeCrowdedOut);
     }
     let connection = incoming.next_connection;
     incoming.next_connection += 1;
     let task = TaskGuard::spawn(serve(Rc::clone(shared), stream, address, connection));
-    incoming.strangers.insert(connection, task);
+    incoming.unidentified.insert(connection, task);
 }
 
 /// Runs an incoming connection from the handshake to its end.

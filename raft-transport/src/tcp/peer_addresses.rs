@@ -44,7 +44,7 @@ enum AddressPolicy {
 #[derive(Debug, Default)]
 pub(super) struct PeerAddresses {
     /// The addresses that the `RaftHost` has given for this peer, latest first.
-    told: Vec<String>,
+    configured: Vec<String>,
     /// The address that the peer sent when it last connected, and when to use it.
     announced: Option<(String, AddressPolicy)>,
     /// The addresses that other members have named for this peer, latest first.
@@ -63,12 +63,12 @@ impl PeerAddresses {
     /// Adds an address that the `RaftHost` has given. Returns whether it is new, and the peer has not been reached
     /// there yet.
     pub(super) fn add_configured(&mut self, address: &str) -> bool {
-        let known = self.told.iter().position(|told| told == address);
+        let known = self.configured.iter().position(|configured| configured == address);
         if let Some(place) = known {
-            self.told.remove(place);
+            self.configured.remove(place);
         }
-        self.told.insert(0, address.to_owned());
-        self.told.truncate(CONFIGURED_MAX);
+        self.configured.insert(0, address.to_owned());
+        self.configured.truncate(CONFIGURED_MAX);
         // The transport has probably reached a moved peer at its new address before the `RaftHost` learns that address.
         let is_new = known.is_none() && !self.is_reached(address);
         if is_new {
@@ -95,7 +95,7 @@ impl PeerAddresses {
     }
 
     pub(super) fn is_configured(&self) -> bool {
-        !self.told.is_empty()
+        !self.configured.is_empty()
     }
 
     /// Records that the connection to this address works.
@@ -124,13 +124,13 @@ impl PeerAddresses {
     /// Returns the addresses to try first, the most promising one at the beginning.
     pub(super) fn preferred(&self) -> Vec<String> {
         let reached = self.reached_at().map(|address| address.to_string());
-        reached.into_iter().chain(self.announced(AddressPolicy::News)).chain(self.told.iter().cloned()).collect()
+        reached.into_iter().chain(self.announced(AddressPolicy::News)).chain(self.configured.iter().cloned()).collect()
     }
 
     /// Returns the address that the peer itself has sent, to try if the peer is not found at those that the `RaftHost`
     /// has given.
     fn last_resort(&self) -> Option<String> {
-        self.announced(AddressPolicy::LastResort).filter(|address| !self.told.contains(address))
+        self.announced(AddressPolicy::LastResort).filter(|address| !self.configured.contains(address))
     }
 
     /// Records an address that another member has named for this peer.
@@ -145,7 +145,7 @@ impl PeerAddresses {
     /// Returns the addresses to try if the peer is not found at the [promising](Self::preferred) ones.
     pub(super) fn fallbacks(&self) -> Vec<String> {
         let own = self.last_resort();
-        let heard = self.heard.iter().filter(|heard| !self.told.contains(heard) && own.as_ref() != Some(*heard));
+        let heard = self.heard.iter().filter(|heard| !self.configured.contains(heard) && own.as_ref() != Some(*heard));
         own.iter().chain(heard).cloned().collect()
     }
 
@@ -164,17 +164,18 @@ impl PeerAddresses {
     /// `RaftHost` has given. Returns `None` if it was not, or if there are no other addresses.
     pub(super) fn detected_move(&self) -> Option<(String, Vec<String>)> {
         let (address, _) = self.announced.as_ref().filter(|(address, _)| self.is_reached(address))?;
-        let others = self.told.iter().filter(|told| !self.is_reached(told)).cloned().collect::<Vec<_>>();
+        let others =
+            self.configured.iter().filter(|configured| !self.is_reached(configured)).cloned().collect::<Vec<_>>();
         (!others.is_empty()).then(|| (address.clone(), others))
     }
 
     /// Returns the peer's address to pass on to clients, or `None` if the `RaftHost` has given no address for the peer.
     pub(super) fn best_address(&self) -> Option<String> {
-        let latest = self.told.first()?;
+        let latest = self.configured.first()?;
         let is_reached = |address: &&String| self.is_reached(address);
         let announced = self.announced.as_ref().map(|(address, _)| address).filter(is_reached).cloned();
         let announced = announced.or_else(|| self.announced(AddressPolicy::News));
-        Some(announced.unwrap_or_else(|| self.told.iter().find(is_reached).unwrap_or(latest).clone()))
+        Some(announced.unwrap_or_else(|| self.configured.iter().find(is_reached).unwrap_or(latest).clone()))
     }
 
     /// Records that all attempts have failed. Returns whether it is time for a warning.

@@ -30,11 +30,11 @@ const SCHEME: &str = "raft:";
 pub struct CertificateName {
     /// The name of the cluster, or `None` for every cluster.
     cluster: Option<String>,
-    holder: Holder,
+    holder: CertificateHolder,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Holder {
+enum CertificateHolder {
     Node(NodeId),
     Client(String),
 }
@@ -47,17 +47,17 @@ pub struct NameError;
 impl CertificateName {
     /// Returns the name of a node.
     pub fn node(cluster: impl Into<String>, node: impl Into<NodeId>) -> Self {
-        Self { cluster: Some(cluster.into()), holder: Holder::Node(node.into()) }
+        Self { cluster: Some(cluster.into()), holder: CertificateHolder::Node(node.into()) }
     }
 
     /// Returns the name of a client.
     pub fn client(cluster: impl Into<String>, client: impl Into<String>) -> Self {
-        Self { cluster: Some(cluster.into()), holder: Holder::Client(client.into()) }
+        Self { cluster: Some(cluster.into()), holder: CertificateHolder::Client(client.into()) }
     }
 
     /// Returns whether the holder is this node.
     pub fn is_node(&self, cluster: &str, node: NodeId) -> bool {
-        self.is_in_cluster(cluster) && self.holder == Holder::Node(node)
+        self.is_in_cluster(cluster) && self.holder == CertificateHolder::Node(node)
     }
 
     /// Returns whether the holder may use the cluster as a client. Its nodes may do so, too.
@@ -77,8 +77,8 @@ impl fmt::Display for CertificateName {
             write!(f, "{}/", percent_encode(cluster))?;
         }
         match &self.holder {
-            Holder::Node(node) => write!(f, "node/{node}"),
-            Holder::Client(client) => write!(f, "client/{}", percent_encode(client)),
+            CertificateHolder::Node(node) => write!(f, "node/{node}"),
+            CertificateHolder::Client(client) => write!(f, "client/{}", percent_encode(client)),
         }
     }
 }
@@ -93,8 +93,8 @@ impl FromStr for CertificateName {
             return Err(NameError);
         };
         let holder = match kind {
-            "node" => Holder::Node(id.parse::<u64>().map_err(|_| NameError)?.into()),
-            "client" => Holder::Client(percent_decode(id)?),
+            "node" => CertificateHolder::Node(id.parse::<u64>().map_err(|_| NameError)?.into()),
+            "client" => CertificateHolder::Client(percent_decode(id)?),
             _ => return Err(NameError),
         };
         Ok(Self { cluster: cluster.map(percent_decode).transpose()?, holder })

@@ -10,13 +10,13 @@ use raft_transport::client::ClientOptions;
 use super::machine::{Sum, bind_three, host_builder};
 
 /// Three running hosts with the ids 1 to 3, and handles of their Raft groups.
-struct Hosts {
+struct TestCluster {
     addresses: BTreeMap<u64, String>,
     hosts: Vec<RaftHost>,
     groups: Vec<RaftHandle<Sum>>,
 }
 
-impl Hosts {
+impl TestCluster {
     async fn with(groups: [u64; 2]) -> Self {
         let (transports, addresses) = bind_three();
         let mut all = Self { addresses, hosts: Vec::new(), groups: Vec::new() };
@@ -40,7 +40,7 @@ impl Hosts {
 
 #[tokio::test]
 async fn client_reaches_only_its_named_group() {
-    let hosts = Hosts::with([7, 9]).await;
+    let hosts = TestCluster::with([7, 9]).await;
     let patience = Duration::from_secs(60);
     let (seven, nine) = (hosts.client(7, patience).await, hosts.client(9, patience).await);
     assert_eq!(seven.write(5).await.unwrap(), 5);

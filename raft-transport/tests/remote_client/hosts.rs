@@ -9,13 +9,13 @@ use raft_transport::{RemoteClient, Tcp};
 use super::machine::{Sum, bind_three, host_builder};
 
 /// Hosts 1, 2 and 3, except those that were stopped.
-pub(crate) struct Hosts {
+pub(crate) struct TestCluster {
     pub(crate) running: BTreeMap<u64, RaftHandle<Sum>>,
     pub(crate) addresses: BTreeMap<u64, String>,
     directory: PathBuf,
 }
 
-impl Hosts {
+impl TestCluster {
     pub(crate) async fn start(name: &str) -> Self {
         let directory = std::env::temp_dir().join(format!("remote-client-{name}-{}", std::process::id()));
         let (transports, addresses) = bind_three();
@@ -68,7 +68,7 @@ impl Hosts {
     }
 }
 
-impl Drop for Hosts {
+impl Drop for TestCluster {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.directory);
     }

@@ -7,13 +7,13 @@ use raft_transport::client::{AttemptError, ClientBuilder, ClientOptions};
 use raft_transport::tls::{TlsMode, TlsProblem};
 
 use super::certificates::{Ca, CertificateSpec};
-use super::hosts::Hosts;
+use super::hosts::TestCluster;
 use super::machine::Sum;
 
 /// A client with a certificate meets nodes without TLS while a cluster in use changes to TLS.
 #[tokio::test]
 async fn client_uses_plaintext_only_if_configured() {
-    let hosts = Hosts::start("prefers").await;
+    let hosts = TestCluster::start("prefers").await;
     let certificate = Ca::new().issue(&CertificateSpec { name: "raft:sum/client/billing", days: 1 });
     let client = || -> ClientBuilder<Sum> { RemoteClient::builder("sum", hosts.addresses.values().cloned()) };
     let prefers = client().tls(certificate.clone().mode(TlsMode::Prefer)).connect().await.unwrap();

@@ -2,9 +2,9 @@ use super::*;
 use crate::testing::*;
 use crate::*;
 
-fn valid_leader_state() -> CheckedState {
+fn valid_leader_state() -> InvariantState {
     let hard_state = HardState { term: Term::new(2), vote: Some(id(1)), damage: None };
-    CheckedState {
+    InvariantState {
         id: id(1),
         role: Role::Leader,
         hard_state,
@@ -31,7 +31,7 @@ fn valid_leader_state() -> CheckedState {
 #[test]
 fn each_broken_invariant_is_named() {
     assert_eq!(check_state(&valid_leader_state()), Ok(()));
-    type Corruption = fn(&mut CheckedState);
+    type Corruption = fn(&mut InvariantState);
     let breaks: [(Corruption, &str); 11] = [
         (|f| f.base = at(1, 3), "now.base.index <= now.snapshot.index"),
         (|f| f.applied = LogIndex::new(1), "now.snapshot.index <= now.applied"),
@@ -71,7 +71,9 @@ fn reply_ahead_of_durable_state_is_a_violation() {
     assert!(!check(&send(vote(3))), "term 3 is not durable");
     let timeout_now = send(Message::TimeoutNow(TimeoutNow { term: Term::new(2) }));
     assert!(!check(&timeout_now), "this leader is not handing over");
-    assert!(check_effects(&CheckedState { hands_over_to: Some(id(2)), ..valid_leader_state() }, &timeout_now).is_ok());
+    assert!(
+        check_effects(&InvariantState { hands_over_to: Some(id(2)), ..valid_leader_state() }, &timeout_now).is_ok()
+    );
     assert!(!check(&[Effect::Apply { through: LogIndex::new(5) }]), "the entry is neither committed nor durable");
 }
 

@@ -12,7 +12,7 @@ impl Raft {
     /// The core does not refuse the commands of clients by itself. The node should do that, and should
     /// [transfer](crate::Input::TransferLeadership) the leadership.
     pub fn set_disk_space(&mut self, room: DiskSpace) {
-        if std::mem::replace(&mut self.common.space.room, room) != room {
+        if std::mem::replace(&mut self.common.space.level, room) != room {
             self.set_allowance(self.common.settings.uncommitted_bytes_max / 2);
         }
     }
@@ -53,6 +53,6 @@ impl Raft {
 
     /// Returns how much space the storage has for more entries, as last passed to `set_disk_space`.
     pub fn disk_space(&self) -> DiskSpace {
-        self.common.space.room
+        self.common.space.level
     }
 }

@@ -285,7 +285,7 @@ impl Handle<TimeoutNow> for Follower {
     fn handle(&mut self, common: &mut CommonState, from: NodeId, _: TimeoutNow, effects: &mut Effects) -> NextRole {
         // Obey only the leader that this member follows, because any other sender could make it disturb that leader
         // (dissertation 3.10). Obey only if this member is a voter whose storage works.
-        let is_able = common.can_apply && common.space.room == DiskSpace::Enough;
+        let is_able = common.can_apply && common.space.level == DiskSpace::Enough;
         if self.leader == Some(from) && !is_able {
             // Refuse, so that the leader can choose another voter at once.
             let refusal = PreVoteReply { term: common.term(), granted: false };

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
 use crate::check_quorum::RoundTracker;
 use crate::common_state::CommonState;
-use crate::progress::{AppendBatch, OnReject, Progress};
+use crate::progress::{AppendBatch, Progress, RejectionResponse};
 use crate::read_index::ReadIndex;
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, Ignored,
@@ -26,7 +26,7 @@ mod transfer;
 
 use quiescence::Quiescence;
 use removed_members::RemovedMember;
-pub(crate) use repair::FollowerLosses;
+pub(crate) use repair::FollowerEntryLosses;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Leader {
@@ -38,7 +38,7 @@ pub(crate) struct Leader {
     /// Removed members that may not know about their removal yet.
     removed: Vec<RemovedMember>,
     /// Whether the latest configuration waits for future voters to catch up.
-    has_wish: bool,
+    has_target_membership: bool,
     change: membership::PendingChange,
     rounds: RoundTracker,
     heartbeat_at: Time,
@@ -50,7 +50,7 @@ pub(crate) struct Leader {
     /// Followers that have said that their disks are full, and until when that counts.
     full: BTreeMap<NodeId, Time>,
     /// The voter that was last told to campaign because this leader cannot apply the log.
-    told_to_take_over: Option<NodeId>,
+    timeout_now_sent_to: Option<NodeId>,
     /// Whether this leader has told a voter to campaign. That message may start an election at any later time in this
     /// term.
     has_called_election: bool,
@@ -101,7 +101,7 @@ impl Leader {
             noop: position.index,
             peers,
             removed,
-            has_wish: common.log().configuration().wish.is_some(),
+            has_target_membership: common.log().configuration().wish.is_some(),
             change: membership::PendingChange::default(),
             rounds: RoundTracker::new(&common.settings, common.now),
             heartbeat_at: common.now.after(common.settings.heartbeat()),
@@ -109,7 +109,7 @@ impl Leader {
             reads: ReadIndex::default(),
             unwilling: BTreeSet::new(),
             full: BTreeMap::new(),
-            told_to_take_over: None,
+            timeout_now_sent_to: None,
             has_called_election: false,
             quiescence: Quiescence::Active { since: common.now },
             woken_at: None,
@@ -463,7 +463,7 @@ impl Handle<AppendEntriesReply> for Leader {
             }
             AppendOutcome::Conflict { refused, hint } => {
                 progress.record_reply(round, sent_at, now);
-                if progress.record_refusal(refused, hint, round, last_round, common.log()) == OnReject::Late {
+                if progress.record_refusal(refused, hint, round, last_round, common.log()) == RejectionResponse::Late {
                     common.count_ignored(Ignored::UnexpectedReply);
                 }
             }

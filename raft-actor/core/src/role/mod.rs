@@ -26,7 +26,7 @@ mod leader;
 
 pub(crate) use candidate::Candidate;
 pub(crate) use follower::Follower;
-pub(crate) use leader::{FollowerLosses, Leader};
+pub(crate) use leader::{FollowerEntryLosses, Leader};
 
 /// Handles one kind of message.
 pub(crate) trait Handle<M> {

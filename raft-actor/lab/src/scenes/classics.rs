@@ -1,6 +1,6 @@
 //! Scenes that are not part of the tour. One of them is a prepared state of RaftScope, another visualization of Raft.
 
-use super::{PLAIN, S1_IS_ELECTED, Scene, Step, write};
+use super::{PLAIN, S1_IS_ELECTED, Scene, SceneStep, write};
 use crate::Action;
 
 pub(super) const SCENES: &[Scene] = &[
@@ -8,17 +8,17 @@ pub(super) const SCENES: &[Scene] = &[
         name: "log_replication",
         title: "The leader has entries that three of its followers lack",
         before: &[
-            Step { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
-            Step {
+            SceneStep { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
+            SceneStep {
                 when: |world| world.is_leader(1) && world.have_all_committed(1),
                 act: |_| {
                     let stops = (3..=5).map(|server| Action::Stop { server });
                     stops.chain(["1", "2", "3"].map(|value| write("x", value, Some(1)))).collect()
                 },
             },
-            Step { when: |world| world.term_in_log(2, 4).is_some(), act: |_| vec![] },
+            SceneStep { when: |world| world.term_in_log(2, 4).is_some(), act: |_| vec![] },
         ],
-        then: &[Step { when: |_| true, act: |_| (3..=5).map(|server| Action::Resume { server }).collect() }],
+        then: &[SceneStep { when: |_| true, act: |_| (3..=5).map(|server| Action::Resume { server }).collect() }],
         promise: |world| world.have_all_committed(4),
         ..PLAIN
     },
@@ -27,7 +27,7 @@ pub(super) const SCENES: &[Scene] = &[
         title: "A leader with a slow clock does not notice that it was replaced, and commits nothing",
         before: &S1_IS_ELECTED,
         then: &[
-            Step {
+            SceneStep {
                 when: |_| true,
                 act: |_| {
                     vec![
@@ -36,11 +36,11 @@ pub(super) const SCENES: &[Scene] = &[
                     ]
                 },
             },
-            Step {
+            SceneStep {
                 when: |world| !(3..=5).any(|server| world.hears_leader(server)),
                 act: |_| vec![Action::TimeOut { server: 3 }],
             },
-            Step {
+            SceneStep {
                 when: |world| world.is_leader(1) && (3..=5).any(|server| world.is_leader(server)),
                 act: |world| {
                     let successor = world.leader().map(|leader| leader.get());
@@ -59,8 +59,8 @@ pub(super) const SCENES: &[Scene] = &[
         title: "A server that lacks entries cannot be elected",
         logs: &[&[1], &[1, 1, 1], &[1, 1, 1], &[1, 1, 1], &[1, 1]],
         then: &[
-            Step { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
-            Step { when: |world| world.follow_one_leader(), act: |_| vec![] },
+            SceneStep { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
+            SceneStep { when: |world| world.follow_one_leader(), act: |_| vec![] },
         ],
         promise: |world| !world.is_leader(1) && !world.is_leader(5) && world.have_all_committed(4),
         ..PLAIN

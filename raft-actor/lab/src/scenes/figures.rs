@@ -1,6 +1,6 @@
 //! The chapters of the tour about Figures 7 and 8 of the paper.
 
-use super::{PLAIN, Scene, Step};
+use super::{PLAIN, Scene, SceneStep};
 use crate::network::Packet;
 use crate::{Action, SettingsChange};
 
@@ -19,8 +19,8 @@ pub(super) const SCENES: &[Scene] = &[
             &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
         ],
         before: &[
-            Step { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
-            Step { when: |world| world.is_leader(1), act: |_| vec![] },
+            SceneStep { when: |_| true, act: |_| vec![Action::TimeOut { server: 1 }] },
+            SceneStep { when: |world| world.is_leader(1), act: |_| vec![] },
         ],
         promise: |world| world.is_leader(1) && world.have_all_committed(11),
         ..PLAIN
@@ -32,8 +32,8 @@ pub(super) const SCENES: &[Scene] = &[
         settings: SettingsChange { append_batch_bytes_max: Some(1), ..SettingsChange::NONE },
         logs: &[&[1, 2], &[1, 2], &[1], &[1], &[1, 3]],
         before: &[
-            Step { when: |_| true, act: |_| vec![Action::Stop { server: 5 }, Action::TimeOut { server: 1 }] },
-            Step {
+            SceneStep { when: |_| true, act: |_| vec![Action::Stop { server: 5 }, Action::TimeOut { server: 1 }] },
+            SceneStep {
                 when: |world| {
                     // S1 leads term 4 and knows that entry 2, which is of term 2, is on three of five servers.
                     let matched = |server| {
@@ -46,7 +46,7 @@ pub(super) const SCENES: &[Scene] = &[
             },
         ],
         then: &[
-            Step {
+            SceneStep {
                 when: |_| true,
                 act: |world| {
                     // The messages that S1 has just sent are lost as well.
@@ -55,12 +55,12 @@ pub(super) const SCENES: &[Scene] = &[
                     drops.chain([Action::Stop { server: 1 }, Action::Stop { server: 2 }]).collect()
                 },
             },
-            Step {
+            SceneStep {
                 when: |world| [3, 4].into_iter().all(|server| !world.hears_leader(server)),
                 act: |_| vec![Action::Resume { server: 5 }, Action::TimeOut { server: 5 }],
             },
             // S5 has learned of term 4 from the others, and can now campaign in term 5.
-            Step {
+            SceneStep {
                 when: |world| world.running_core(5).is_some_and(|core| core.term().get() == 4),
                 act: |_| vec![Action::TimeOut { server: 5 }],
             },

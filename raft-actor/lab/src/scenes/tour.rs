@@ -1,6 +1,6 @@
 //! The first chapters of the tour: elections, replication and partitions.
 
-use super::{PLAIN, S1_IS_ELECTED, Scene, Step, write};
+use super::{PLAIN, S1_IS_ELECTED, Scene, SceneStep, write};
 use crate::Action;
 
 pub(super) const SCENES: &[Scene] = &[
@@ -8,14 +8,14 @@ pub(super) const SCENES: &[Scene] = &[
         name: "consensus",
         title: "Five servers agree on what their clients write",
         before: &S1_IS_ELECTED,
-        then: &[Step { when: |_| true, act: |_| vec![Action::Clients { count: 3, every_us: 200_000 }] }],
+        then: &[SceneStep { when: |_| true, act: |_| vec![Action::Clients { count: 3, every_us: 200_000 }] }],
         promise: |world| world.have_all_committed(5),
         ..PLAIN
     },
     Scene {
         name: "election",
         title: "The servers elect a leader",
-        then: &[Step { when: |_| true, act: |_| vec![Action::SpreadTimers {}] }],
+        then: &[SceneStep { when: |_| true, act: |_| vec![Action::SpreadTimers {}] }],
         promise: |world| world.follow_one_leader(),
         ..PLAIN
     },
@@ -23,7 +23,7 @@ pub(super) const SCENES: &[Scene] = &[
         name: "replication",
         title: "The leader brings a command to a majority, and commits it",
         before: &S1_IS_ELECTED,
-        then: &[Step { when: |_| true, act: |_| vec![write("colour", "blue", None)] }],
+        then: &[SceneStep { when: |_| true, act: |_| vec![write("colour", "blue", None)] }],
         promise: |world| world.have_all_committed(2),
         ..PLAIN
     },
@@ -32,9 +32,9 @@ pub(super) const SCENES: &[Scene] = &[
         title: "The leader fails, and another one takes over",
         before: &S1_IS_ELECTED,
         then: &[
-            Step { when: |_| true, act: |_| vec![write("colour", "blue", None)] },
-            Step { when: |world| world.have_all_committed(2), act: |_| vec![Action::Stop { server: 1 }] },
-            Step { when: |world| world.follow_one_leader(), act: |_| vec![write("colour", "green", None)] },
+            SceneStep { when: |_| true, act: |_| vec![write("colour", "blue", None)] },
+            SceneStep { when: |world| world.have_all_committed(2), act: |_| vec![Action::Stop { server: 1 }] },
+            SceneStep { when: |world| world.follow_one_leader(), act: |_| vec![write("colour", "green", None)] },
         ],
         promise: |world| world.have_all_committed(4),
         ..PLAIN
@@ -43,7 +43,7 @@ pub(super) const SCENES: &[Scene] = &[
         name: "split_vote",
         title: "Two candidates share the votes, and nobody wins",
         then: &[
-            Step {
+            SceneStep {
                 when: |_| true,
                 act: |_| {
                     // S1 and S5 campaign at the same time. S2 hears S1 first, and S4 hears S5 first, so each gets two
@@ -53,7 +53,7 @@ pub(super) const SCENES: &[Scene] = &[
                     [Action::Stop { server: 3 }, slow(1, 4), slow(5, 2)].into_iter().chain(campaigns).collect()
                 },
             },
-            Step {
+            SceneStep {
                 when: |world| {
                     let votes = |server| world.running_core(server).filter(|core| !core.is_asking_for_pre_votes());
                     [1, 5].into_iter().all(|server| votes(server).is_some_and(|core| core.votes_granted().count() == 2))
@@ -72,13 +72,13 @@ pub(super) const SCENES: &[Scene] = &[
         title: "The network falls apart, and only the majority can decide",
         before: &S1_IS_ELECTED,
         then: &[
-            Step {
+            SceneStep {
                 when: |_| true,
                 act: |_| {
                     vec![Action::Partition { groups: vec![vec![1, 2], vec![3, 4, 5]] }, write("colour", "red", Some(1))]
                 },
             },
-            Step {
+            SceneStep {
                 when: |world| (3..=5).any(|server| world.is_leader(server)),
                 act: |world| vec![write("colour", "green", world.leader().map(|leader| leader.get()))],
             },

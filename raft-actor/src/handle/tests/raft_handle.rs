@@ -56,7 +56,7 @@ impl<M: Message<Result = ()>> Handler<M> for UnresponsiveNode {
     fn handle(&mut self, _: M, _: &mut Context<Self>) {}
 }
 
-struct TestParts {
+struct HandleFixture {
     raft: RaftHandle<WordList>,
     node: ClientQueue,
     status: watch::Sender<Arc<Status>>,
@@ -102,7 +102,7 @@ fn status(role: Role) -> Arc<Status> {
 }
 
 /// Must be called within an actix System, because it starts an actor.
-fn parts() -> TestParts {
+fn parts() -> HandleFixture {
     let (queue, node) = words();
     let host = FakeHost::default();
     let (shutdowns, drops) = (host.shutdowns.clone(), host.drops.clone());
@@ -137,7 +137,7 @@ fn parts() -> TestParts {
         node: Arc::new(face),
         sessions: Arc::new(SessionNameGenerator::new(7, Duration::from_secs(3_600))),
     });
-    TestParts { raft, node, status, stopped, shutdowns, drops, deaf }
+    HandleFixture { raft, node, status, stopped, shutdowns, drops, deaf }
 }
 
 /// Returns a handle of a node that does nothing.
@@ -170,7 +170,7 @@ fn handles_and_their_futures_are_send() {
 
 #[actix_rt::test]
 async fn requests_are_enqueued_at_the_call() {
-    let TestParts { raft, node, .. } = parts();
+    let HandleFixture { raft, node, .. } = parts();
     let (write, read, local) = (raft.write("a".to_owned()), raft.read(0), raft.read_local(0));
     let batch = node.batch().expect("they are in line");
     assert!(batch.writes.is_some() && batch.reads.is_some() && batch.local_reads.is_some());
@@ -180,7 +180,7 @@ async fn requests_are_enqueued_at_the_call() {
 
 #[actix_rt::test]
 async fn batch_of_writes_has_ordered_outcomes() {
-    let TestParts { raft, node, .. } = parts();
+    let HandleFixture { raft, node, .. } = parts();
     let writes = raft.write_many(["a", "b", "c", "d"].map(str::to_owned));
     let mut waiting = node.writes().waiting;
     answer(waiting.split_to(2), 1);
@@ -193,7 +193,7 @@ async fn batch_of_writes_has_ordered_outcomes() {
 
 #[actix_rt::test]
 async fn handle_with_other_deadline_uses_same_node() {
-    let TestParts { raft, node, .. } = parts();
+    let HandleFixture { raft, node, .. } = parts();
     let _default = raft.write("five seconds".to_owned());
     let default = node.writes().waiting.earliest_deadline();
     let _short = raft.with_timeout(Duration::ZERO).clone().write("none".to_owned());
@@ -205,7 +205,7 @@ async fn handle_with_other_deadline_uses_same_node() {
 
 #[actix_rt::test]
 async fn status_is_latest_and_can_be_awaited() {
-    let TestParts { raft, status: sender, stopped, .. } = parts();
+    let HandleFixture { raft, status: sender, stopped, .. } = parts();
     assert_eq!(raft.status().role, Role::Follower);
     let mut watch = raft.watch();
     sender.send_replace(status(Role::Leader));
@@ -270,7 +270,7 @@ fn status_serializes_like_status_page() {
 
 #[actix_rt::test]
 async fn waiting_for_stop_returns_the_reason() {
-    let TestParts { raft, stopped, .. } = parts();
+    let HandleFixture { raft, stopped, .. } = parts();
     let (before, after) = (raft.stopped(), raft.stopped());
     stopped.send_replace(Some(StopReason::ShutDown));
     assert!(matches!(before.await, StopReason::ShutDown));
@@ -281,14 +281,14 @@ async fn waiting_for_stop_returns_the_reason() {
 
 #[actix_rt::test]
 async fn node_vanishing_silently_counts_as_lost() {
-    let TestParts { raft, stopped, .. } = parts();
+    let HandleFixture { raft, stopped, .. } = parts();
     drop(stopped);
     assert!(matches!(raft.stopped().await, StopReason::Lost { part: "node" }));
 }
 
 #[actix_rt::test]
 async fn host_stops_with_last_handle_despite_waiters() {
-    let TestParts { raft, drops, shutdowns, stopped, .. } = parts();
+    let HandleFixture { raft, drops, shutdowns, stopped, .. } = parts();
     let (clone, admin, waiting, shutdown) = (raft.clone(), raft.admin(), raft.stopped(), raft.shutdown());
     assert_eq!(shutdowns.load(Ordering::SeqCst), 1, "begun at the call");
     drop(raft);
@@ -303,7 +303,7 @@ async fn host_stops_with_last_handle_despite_waiters() {
 
 #[actix_rt::test]
 async fn unanswered_membership_change_gets_a_reason() {
-    let TestParts { raft, stopped, deaf, .. } = parts();
+    let HandleFixture { raft, stopped, deaf, .. } = parts();
     let asked = raft.change_membership(Membership::of_voters([1, 2]));
     let reason = || StopReason::Broken { violation: "x".into() };
     stopped.send_replace(Some(reason()));

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 
 use super::founding::{self, FoundingEvidence, LogHistory, UNKNOWN};
-use super::{AdmissionGate, GateActions, GateState, PEERS_MAX};
+use super::{AdmissionActions, AdmissionGate, AdmissionState, PEERS_MAX};
 use crate::node::Suffrage;
 use crate::transport::{Credentials, Founding, Hello};
 
@@ -21,7 +21,7 @@ pub(super) struct FoundingProgress {
     /// The founders that have recorded this host's directory, each with the id of its own directory at that time.
     confirmed_by: BTreeMap<NodeId, DirectoryId>,
     /// Hosts that were admitted before this host knew that they belong to another founding.
-    strangers: BTreeSet<NodeId>,
+    foreign_hosts: BTreeSet<NodeId>,
     /// The leaders that were asked to introduce themselves again, and whether each has done so.
     asked_again: BTreeMap<NodeId, bool>,
     /// The hosts of other foundings that have this node as a member; see [`founding::claim_on`].
@@ -33,7 +33,7 @@ pub(super) struct FoundingProgress {
 impl FoundingProgress {
     /// Records that a host was admitted.
     pub(super) fn record_admitted(&mut self, node: NodeId) {
-        self.strangers.remove(&node);
+        self.foreign_hosts.remove(&node);
         // Old volumes that return one after another are no majority.
         self.claims.remove(&node);
         self.asked_again.entry(node).and_modify(|has_answered| *has_answered = true);
@@ -50,14 +50,14 @@ pub(crate) enum SenderRole {
     Any,
 }
 
-impl GateState {
+impl AdmissionState {
     fn is_pending(&self) -> bool {
         self.origin.founding == Founding::Pending
     }
 
     /// Returns whether each incoming message must be checked, because its sender may belong to another founding.
     pub(super) fn is_undecided(&self) -> bool {
-        self.is_pending() || self.identity.incarnation == UNKNOWN || !self.entry.strangers.is_empty()
+        self.is_pending() || self.identity.incarnation == UNKNOWN || !self.entry.foreign_hosts.is_empty()
     }
 
     /// Returns whether this directory is one of those on which the cluster was founded. It then has replaced no other.
@@ -86,29 +86,29 @@ impl GateState {
     }
 
     /// Returns the orders after this host has entered a founding: it parts from the hosts of all others.
-    fn actions_after_founding(&mut self) -> GateActions {
-        let strangers = self.admitted.iter().filter(|(node, peer)| !self.may_share_founding(**node, &peer.history));
-        let strangers: BTreeSet<NodeId> = strangers.map(|(node, _)| *node).collect();
-        self.admitted.retain(|node, _| !strangers.contains(node));
-        let disconnect = strangers.iter().map(|node| (*node, None)).collect();
-        self.entry.strangers.extend(strangers);
-        GateActions { tell_groups: true, disconnect, stop_for: None }
+    fn actions_after_founding(&mut self) -> AdmissionActions {
+        let foreign_hosts = self.admitted.iter().filter(|(node, peer)| !self.may_share_founding(**node, &peer.history));
+        let foreign_hosts: BTreeSet<NodeId> = foreign_hosts.map(|(node, _)| *node).collect();
+        self.admitted.retain(|node, _| !foreign_hosts.contains(node));
+        let disconnect = foreign_hosts.iter().map(|node| (*node, None)).collect();
+        self.entry.foreign_hosts.extend(foreign_hosts);
+        AdmissionActions { update_groups: true, disconnect, stop_for: None }
     }
 
     /// Handles a host of another founding that may `claim` this node as a member. Stops this host, durably, if it has
     /// founded a second cluster.
-    pub(super) fn on_claim(&mut self, by: NodeId, claim: Option<usize>) -> GateActions {
+    pub(super) fn on_claim(&mut self, by: NodeId, claim: Option<usize>) -> AdmissionActions {
         // A member of both clusters may be on an old volume, as after a new installation. So several founders count only
         // hosts that were added to the other cluster.
         let is_founder = self.origin.founded_alone || (self.is_first_directory() && !self.is_member(by));
         let may_stop = is_founder && self.origin.stopped_by.is_none() && !self.closed;
         let Some(members) = claim.filter(|_| may_stop && self.entry.claims.len() < PEERS_MAX) else {
-            return GateActions::default();
+            return AdmissionActions::default();
         };
         self.entry.claims.insert(by, members);
         let to_outnumber = if self.origin.founded_alone { 0 } else { self.others().len() + 1 };
         if !founding::is_second_founding(self.is_alone(), to_outnumber, &self.entry.claims) {
-            return GateActions::default();
+            return AdmissionActions::default();
         }
         self.stop_for(by)
     }
@@ -133,18 +133,18 @@ impl GateState {
     }
 
     /// Stops this host for good, because a member has shown that the cluster has gone on without this directory.
-    pub(super) fn stop_for(&mut self, by: NodeId) -> GateActions {
+    pub(super) fn stop_for(&mut self, by: NodeId) -> AdmissionActions {
         self.origin.stopped_by = Some(by);
         // Stop despite an error. After a restart, the other host connects again.
         self.store_or_log("record on its disk that it must not serve again");
-        GateActions { stop_for: Some(by), ..GateActions::default() }
+        AdmissionActions { stop_for: Some(by), ..AdmissionActions::default() }
     }
 }
 
 impl AdmissionGate {
     /// Returns whether the directory of an admitted host may be recorded. A recorded directory is evidence of a common
     /// founding, so a host without a founding records only those that may still found the cluster with it.
-    pub(super) fn may_record(&self, state: &GateState, node: NodeId, theirs: &LogHistory) -> bool {
+    pub(super) fn may_record(&self, state: &AdmissionState, node: NodeId, theirs: &LogHistory) -> bool {
         !state.is_pending()
             || match theirs.evidence {
                 FoundingEvidence::Full(_) => !theirs.has_begun_without(self.hello.directory),
@@ -153,16 +153,16 @@ impl AdmissionGate {
     }
 
     /// Processes the message that another host has recorded our directory.
-    pub(crate) fn confirmed(&self, by: &Hello) -> GateActions {
+    pub(crate) fn confirmed(&self, by: &Hello) -> AdmissionActions {
         let mut state = self.state();
         if state.identity.confirmed || !self.founders.contains(&by.node) {
-            return GateActions::default();
+            return AdmissionActions::default();
         }
         if state.identity.peers.get(&by.node).is_some_and(|known| *known != by.directory) {
             // That host's disk was wiped since we met it. If that happens again, it forgets the id of our data
             // directory. So do not count its confirmation that it has recorded this id.
             tracing::warn!(node = %self.hello.node, by = %by.node, "this peer has another data directory than when this node met it, so it does not count as met");
-            return GateActions::default();
+            return AdmissionActions::default();
         }
         let is_news = state.entry.confirmed_by.insert(by.node, by.directory).is_none();
         let orders = self.begin_if_all_have_met(&mut state);
@@ -174,13 +174,13 @@ impl AdmissionGate {
     }
 
     /// Gives this founder its vote if it has admitted all other founders, and all of them have recorded its directory.
-    pub(super) fn begin_if_all_have_met(&self, state: &mut GateState) -> GateActions {
+    pub(super) fn begin_if_all_have_met(&self, state: &mut AdmissionState) -> AdmissionActions {
         if state.identity.confirmed || self.founders.is_empty() || !self.missing_founders(state).is_empty() {
-            return GateActions::default();
+            return AdmissionActions::default();
         }
         let (own, others) = (self.hello.directory, state.entry.confirmed_by.clone());
         let histories: Vec<LogHistory> = others.keys().map(|founder| state.admitted[founder].history.clone()).collect();
-        let begin = |state: &mut GateState| {
+        let begin = |state: &mut AdmissionState| {
             match founding::begun_among(own, &histories) {
                 Some(begun) => state.adopt_founding(begun),
                 None if state.is_pending() => {
@@ -195,14 +195,14 @@ impl AdmissionGate {
         };
         // After an error, the next contact with any founder tries again.
         if !state.store_change("record on its disk that all first members have met, so it has no vote yet", begin) {
-            return GateActions::default();
+            return AdmissionActions::default();
         }
         tracing::info!(node = %self.hello.node, "all first members have met");
         state.actions_after_founding()
     }
 
     /// Returns the founders that have not met this host in both directions.
-    fn missing_founders(&self, state: &GateState) -> Vec<u64> {
+    fn missing_founders(&self, state: &AdmissionState) -> Vec<u64> {
         let has_met = |founder: &NodeId| {
             let admitted = state.admitted.get(founder).map(|peer| peer.history.directory);
             admitted.is_some() && admitted == state.entry.confirmed_by.get(founder).copied()
@@ -228,7 +228,7 @@ impl AdmissionGate {
 
     /// Handles the refusal of a host that knows this node with another disk. Earlier builds show in this way that they
     /// have this node as a member.
-    pub(crate) fn refused_as_wiped(&self, by: NodeId) -> GateActions {
+    pub(crate) fn refused_as_wiped(&self, by: NodeId) -> AdmissionActions {
         self.state().on_claim(by, Some(usize::MAX))
     }
 
@@ -257,26 +257,30 @@ impl AdmissionGate {
 
     /// Returns whether a message may be processed, although its sender may have been admitted before this host knew its
     /// own founding.
-    pub(crate) fn accepts_from(&self, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
+    pub(crate) fn accepts_from(&self, peer: NodeId, sender: SenderRole) -> (bool, AdmissionActions) {
         let mut state = self.state();
         let verdict = match state.admitted.get(&peer) {
             Some(_) if state.is_pending() || state.identity.incarnation == UNKNOWN => {
                 Self::adopt_senders_founding(&mut state, peer, sender)
             }
             // The sender was admitted in an earlier run, if at all, so nothing is known about its founding.
-            None if state.is_pending() => (false, GateActions::default()),
-            Some(_) | None => (!state.entry.strangers.contains(&peer), GateActions::default()),
+            None if state.is_pending() => (false, AdmissionActions::default()),
+            Some(_) | None => (!state.entry.foreign_hosts.contains(&peer), AdmissionActions::default()),
         };
         self.is_undecided.store(state.is_undecided(), Ordering::Release);
         verdict
     }
 
     /// Takes over the founding of a message's sender, if the message would make this host a part of it.
-    fn adopt_senders_founding(state: &mut GateState, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
+    fn adopt_senders_founding(
+        state: &mut AdmissionState,
+        peer: NodeId,
+        sender: SenderRole,
+    ) -> (bool, AdmissionActions) {
         let (address, theirs) = (state.admitted[&peer].address.clone(), state.admitted[&peer].history.clone());
         // A host that has joined the cluster may found groups, and then votes in them before it has heard any leader.
         let may_vote = state.identity.confirmed && state.groups.values().any(|members| members.latest > LogIndex::ZERO);
-        let nothing = GateActions::default();
+        let nothing = AdmissionActions::default();
         if *theirs.founding() == Founding::Pending && sender == SenderRole::Leader {
             // The leader has entered its founding since it connected, so it has to introduce itself again. If it still
             // has none after that, it leads a group of hosts that have all joined, and have met no other.
@@ -284,7 +288,7 @@ impl AdmissionGate {
                 Some(has_answered) => (*has_answered, nothing),
                 None => {
                     state.entry.asked_again.insert(peer, false);
-                    (false, GateActions { disconnect: [(peer, Some(address))].into(), ..nothing })
+                    (false, AdmissionActions { disconnect: [(peer, Some(address))].into(), ..nothing })
                 }
             };
         }
@@ -295,7 +299,7 @@ impl AdmissionGate {
             // election needs its vote yet.
             return (may_vote || sender != SenderRole::Candidate, nothing);
         }
-        let enter = |state: &mut GateState| {
+        let enter = |state: &mut AdmissionState| {
             state.adopt_founding(&theirs);
             state.set_peer(peer, theirs.directory);
         };

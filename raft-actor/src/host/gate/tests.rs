@@ -24,7 +24,7 @@ impl AdmissionGate {
     /// Meets another host in both directions. Returns whether this has completed the founding.
     fn is_confirmed_by(&self, by: &Hello) -> bool {
         let admitted = self.admit(by, Some(&NOTHING), None).1;
-        self.confirmed(by).tell_groups || admitted.tell_groups
+        self.confirmed(by).update_groups || admitted.update_groups
     }
 
     fn has_suffrage(&self) -> bool {

@@ -1,5 +1,5 @@
 //! Watches the free space of the log's disk. Tells the nodes when they must take no more commands, and when they have to
-//! free their logs. The module `relief` decides the latter.
+//! free their logs. The module `reclaimer` decides the latter.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,11 +71,11 @@ impl SpaceUsage {
 #[derive(Default)]
 pub(super) struct SpaceMonitor {
     /// How much space there is for more entries, as the nodes were last told.
-    room: DiskSpace,
+    level: DiskSpace,
     /// The allowance that the nodes were last told since the room changed.
     allowance_bytes: Option<u64>,
     usages: BTreeMap<GroupId, Arc<SpaceUsage>>,
-    relief: SpaceReclaimer,
+    reclaimer: SpaceReclaimer,
     /// Size of the entries that were written since the last measurement.
     pub(super) unmeasured_bytes: u64,
     /// The timer of the next measurement. `None` if the log does not know its free space.
@@ -87,18 +87,21 @@ impl LogStorageActor {
     pub(super) fn watch_group(&mut self, client: &LogClient) {
         let usage = Arc::<SpaceUsage>::default();
         self.watch.usages.insert(client.group, Arc::clone(&usage));
-        client.room.do_send(SpaceNotice::Watched(usage));
-        if self.watch.room != DiskSpace::Enough {
-            client.room.do_send(SpaceNotice::Changed(self.watch.room));
+        client.space_notices.do_send(SpaceNotice::Watched(usage));
+        if self.watch.level != DiskSpace::Enough {
+            client.space_notices.do_send(SpaceNotice::Changed(self.watch.level));
         }
-        self.watch.allowance_bytes.into_iter().for_each(|bytes| client.room.do_send(SpaceNotice::Allowance(bytes)));
+        self.watch
+            .allowance_bytes
+            .into_iter()
+            .for_each(|bytes| client.space_notices.do_send(SpaceNotice::Allowance(bytes)));
     }
 
     /// Measures the free space if much was written since the last time, or if a write has found too little.
     pub(super) fn watch_space_if_due(&mut self, ctx: &mut Context<Self>) {
         let is_due = match self.watch.timer {
             Some(_) => self.watch.unmeasured_bytes > self.storage.borrow().reserve_bytes() / MEASUREMENTS_PER_RESERVE,
-            None => self.watch.room != DiskSpace::Enough,
+            None => self.watch.level != DiskSpace::Enough,
         };
         if is_due {
             self.watch_space(ctx);
@@ -131,16 +134,16 @@ impl LogStorageActor {
     /// Returns `None` if the log knows of no limit to its space.
     fn measure_space(&mut self) -> Option<MeasuredSpace> {
         let mut storage = self.storage.borrow_mut();
-        let (free_bytes, room) = (storage.measure_room(), storage.room());
+        let (free_bytes, level) = (storage.measure_room(), storage.room());
         self.share.counters.record_free_bytes(free_bytes);
         self.watch.unmeasured_bytes = 0;
-        let free_bytes = free_bytes.or((room != DiskSpace::Enough).then_some(0))?;
-        Some(MeasuredSpace { room, free_bytes, unit_bytes: storage.reserve_bytes() })
+        let free_bytes = free_bytes.or((level != DiskSpace::Enough).then_some(0))?;
+        Some(MeasuredSpace { level, free_bytes, unit_bytes: storage.reserve_bytes() })
     }
 
     /// Frees space as far as necessary, and tells the nodes the outcome. Returns whether there may be more to do soon.
     fn reclaim_space(&mut self, mut disk: MeasuredSpace) -> Result<bool, LogError> {
-        let runs = |group: &GroupId| self.clients.get(group).is_some_and(|client| client.room.connected());
+        let runs = |group: &GroupId| self.clients.get(group).is_some_and(|client| client.space_notices.connected());
         self.watch.usages.retain(|group, _| runs(group));
         let groups: Vec<GroupSpace> = self.watch.usages.iter().map(|(group, usage)| usage.read(*group)).collect();
         let mut steps = 0;
@@ -148,27 +151,27 @@ impl LogStorageActor {
             disk = self.measure_space().unwrap_or(disk);
             steps += 1;
         }
-        let was_under_way = self.watch.relief.is_in_progress();
-        let plan = self.watch.relief.plan(self.clock.now(), &disk, &groups);
+        let was_under_way = self.watch.reclaimer.is_in_progress();
+        let plan = self.watch.reclaimer.plan(self.clock.now(), &disk, &groups);
         self.storage.borrow_mut().lend_reserve(plan.lends_reserve)?;
         self.report_space();
         for group in plan.groups {
             tracing::info!(%group, free_bytes = disk.free_bytes, "the disk is short of space; a snapshot frees the log");
             self.watch.usages[&group].is_freeing.store(true, Ordering::Release);
-            self.clients[&group].room.do_send(SpaceNotice::FreeLog { tail_bytes_max: plan.tail_bytes_max });
+            self.clients[&group].space_notices.do_send(SpaceNotice::FreeLog { tail_bytes_max: plan.tail_bytes_max });
         }
         self.report_allowance(disk.free_bytes);
-        Ok(steps > 0 || was_under_way || self.watch.relief.is_in_progress())
+        Ok(steps > 0 || was_under_way || self.watch.reclaimer.is_in_progress())
     }
 
     /// Tells the nodes if the log's space for more entries has changed since they were last told.
     pub(super) fn report_space(&mut self) {
-        let room = self.storage.borrow().room();
-        if std::mem::replace(&mut self.watch.room, room) == room {
+        let level = self.storage.borrow().room();
+        if std::mem::replace(&mut self.watch.level, level) == level {
             return;
         }
         let free_bytes = self.share.counters.read().disk_free_bytes;
-        match room {
+        match level {
             DiskSpace::Enough => tracing::info!(free_bytes, "the disk has space again; this node takes commands again"),
             DiskSpace::Low => tracing::error!(
                 free_bytes,
@@ -181,18 +184,18 @@ impl LogStorageActor {
                  reserved. If no snapshot ends that, free some space or enlarge the disk; it notices that by itself"
             ),
         }
-        self.notify_all(&SpaceNotice::Changed(room));
+        self.notify_all(&SpaceNotice::Changed(level));
         self.watch.allowance_bytes = None;
         self.report_allowance(0);
     }
 
     /// Tells the nodes how many commands they may store on a full disk, if that has changed.
     fn report_allowance(&mut self, free_bytes: u64) {
-        if self.watch.room != DiskSpace::Full {
+        if self.watch.level != DiskSpace::Full {
             return;
         }
         // A snapshot that is being written may take the free space.
-        let free_bytes = if self.watch.relief.is_in_progress() { 0 } else { free_bytes };
+        let free_bytes = if self.watch.reclaimer.is_in_progress() { 0 } else { free_bytes };
         let storage = self.storage.borrow();
         let left_bytes = storage.reserve_left_bytes().saturating_add(free_bytes);
         let bytes = allowance_bytes(left_bytes, storage.reserve_bytes(), self.clients.len());
@@ -202,6 +205,6 @@ impl LogStorageActor {
     }
 
     fn notify_all(&self, news: &SpaceNotice) {
-        self.clients.values().for_each(|client| client.room.do_send(news.clone()));
+        self.clients.values().for_each(|client| client.space_notices.do_send(news.clone()));
     }
 }

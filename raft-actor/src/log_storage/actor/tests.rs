@@ -58,9 +58,9 @@ impl<M: actix::Message<Result = ()>> Handler<M> for FakeNode {
 
 /// Returns where the log sends its answers to the node of group 1.
 fn client_of(member: &Addr<FakeNode>) -> LogClient {
-    let (persisted, failed, room) =
+    let (persisted, failed, space_notices) =
         (member.clone().recipient(), member.clone().recipient(), member.clone().recipient());
-    LogClient { group: 1.into(), persisted: Arc::new(persisted), failed, room }
+    LogClient { group: 1.into(), persisted: Arc::new(persisted), failed, space_notices }
 }
 
 /// Returns a write of group 1 that stores this term. Its sequence number is the term.

@@ -50,13 +50,13 @@ impl Disk for ReadOnlyDisk {
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         match File::open(path) {
             Ok(file) => lock_shared(file),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Some(Box::new(NothingToLock))),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Some(Box::new(NoopLock))),
             Err(error) => Err(error),
         }
     }
 }
 
 #[derive(Debug)]
-struct NothingToLock;
+struct NoopLock;
 
-impl Lock for NothingToLock {}
+impl Lock for NoopLock {}

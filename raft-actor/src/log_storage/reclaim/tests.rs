@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn disk(room: DiskSpace, free_bytes: u64) -> MeasuredSpace {
-    MeasuredSpace { room, free_bytes, unit_bytes: 64 }
+fn disk(level: DiskSpace, free_bytes: u64) -> MeasuredSpace {
+    MeasuredSpace { level, free_bytes, unit_bytes: 64 }
 }
 
 fn group(id: u64, log_bytes: u64, snapshot_bytes: u64) -> GroupSpace {

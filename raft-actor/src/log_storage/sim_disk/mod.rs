@@ -76,7 +76,7 @@ struct DiskState {
     locks: BTreeSet<PathBuf>,
     orders: PendingFaults,
     /// Number of bytes that can still be written, if that is limited.
-    room: Option<u64>,
+    writable_bytes: Option<u64>,
     /// Maximum total size of all files in bytes, if that is limited.
     quota: Option<u64>,
     happened: DiskFaultCounts,
@@ -179,7 +179,7 @@ impl SimDisk {
             last_file: 0,
             locks: BTreeSet::new(),
             orders: PendingFaults::default(),
-            room: None,
+            writable_bytes: None,
             quota: None,
             happened: DiskFaultCounts::default(),
             version: 1,
@@ -202,7 +202,7 @@ impl SimDisk {
         let mut state = self.state().clone();
         state.end_process();
         state.orders = PendingFaults::default();
-        (state.room, state.quota) = (None, None);
+        (state.writable_bytes, state.quota) = (None, None);
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
@@ -311,7 +311,7 @@ impl SimDisk {
     /// Limits the number of bytes that can still be written, or removes that limit. Overwriting also uses up space, as
     /// on a copy-on-write file system. A write that does not fit writes as much as possible and fails.
     pub fn set_room(&self, bytes: Option<u64>) {
-        self.state().room = bytes;
+        self.state().writable_bytes = bytes;
     }
 
     /// Limits the total size of all files in bytes, or removes that limit. Overwriting uses no space. A write that does
@@ -389,7 +389,7 @@ impl DiskState {
 
     /// Returns how many of `count` bytes can be written to a file at `offset`.
     fn bytes_that_fit(&self, id: FileId, offset: u64, count: usize) -> usize {
-        let mut fitting = self.room.unwrap_or(u64::MAX);
+        let mut fitting = self.writable_bytes.unwrap_or(u64::MAX);
         if let Some(quota) = self.quota {
             let length = self.files[&id].pages.length() as u64;
             let largest = length + quota.saturating_sub(self.used_bytes());

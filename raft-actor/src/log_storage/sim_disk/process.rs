@@ -187,7 +187,7 @@ impl DiskFile for SimFile {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let (mut state, dies) = self.process.change()?;
         let count = state.bytes_that_fit(self.id, offset, if dies { bytes.len() / 2 } else { bytes.len() });
-        state.room = state.room.map(|room| room - count as u64);
+        state.writable_bytes = state.writable_bytes.map(|writable_bytes| writable_bytes - count as u64);
         state.file_mut(self.id).pages.write(&bytes[..count], offset);
         if dies {
             return Err(dead_process_error());

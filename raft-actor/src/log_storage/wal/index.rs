@@ -11,7 +11,7 @@ use raft_actor_core::{Configuration, DamageId, Entry, GroupId, HardState, Log, L
 
 use super::record::{self, DAMAGED, MOVED, RecordHeader, RecordKind, VOTED};
 use super::segment::Segment;
-use super::shape::LogShape;
+use super::shape::LogMetadata;
 use crate::encoding::decode_record;
 
 /// The location of a record within its segment.
@@ -97,7 +97,7 @@ impl EntryRun {
 /// The log of one group.
 #[derive(Debug, Default)]
 pub(super) struct GroupIndex {
-    pub(super) shape: LogShape,
+    pub(super) shape: LogMetadata,
     /// The group's entries after the last purged one, in ascending order and without a gap.
     runs: VecDeque<EntryRun>,
 }
@@ -269,7 +269,7 @@ impl WalIndex {
 
     /// Adds a group from its state at the beginning of the oldest segment. Its earlier entries were in segments that no
     /// longer exist. Those that are still part of the log must follow as copies.
-    pub(super) fn restore(&mut self, group: GroupId, shape: LogShape) -> Result<(), &'static str> {
+    pub(super) fn restore(&mut self, group: GroupId, shape: LogMetadata) -> Result<(), &'static str> {
         let count = usize::try_from(shape.last.since(shape.base.index)).unwrap_or(usize::MAX);
         let runs = (count > 0).then(|| EntryRun::missing(shape.base.index.next(), count)).into_iter().collect();
         if self.groups.insert(group, GroupIndex { shape, runs }).is_some() {
@@ -279,7 +279,7 @@ impl WalIndex {
     }
 
     /// Checks that the state of a group at the beginning of a later segment matches the records before that segment.
-    pub(super) fn confirm(&self, group: GroupId, shape: &LogShape) -> Result<(), &'static str> {
+    pub(super) fn confirm(&self, group: GroupId, shape: &LogMetadata) -> Result<(), &'static str> {
         match self.groups.get(&group) {
             Some(known) if known.shape == *shape => Ok(()),
             Some(_) | None => Err("a segment begins with another state than the one before ends with"),

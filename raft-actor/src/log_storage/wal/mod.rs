@@ -28,7 +28,7 @@
 //! | `salvage`, `salvaged_group` | reading what is left of a log, whatever is damaged |
 //! | `rewrite` | a new log from what is left |
 //! | `recycle` | moving entries and recycling segments |
-//! | `room` | space in reserve for a full disk |
+//! | `space_level` | space in reserve for a full disk |
 //! | `shrink` | giving space back to a disk that is short of it |
 //! | `reader` | reading entries while the writer continues |
 
@@ -63,12 +63,12 @@ mod tests;
 
 pub use options::WalOptions;
 pub(crate) use repairers::is_configured_in_snapshot;
-pub(crate) use rewrite::{KeptGroup, rewrite};
+pub(crate) use rewrite::{GroupToRewrite, rewrite};
 pub(crate) use salvage::SalvagedLog;
 pub(crate) use salvaged_group::SalvagedGroup;
 
 use self::active::{ActiveSegment, MissingResource};
-use self::batch::{Label, RecordBatch};
+use self::batch::{RecordBatch, RecordLabel};
 use self::files::{SpareFile, WalDirectory};
 use self::index::WalIndex;
 use self::open::OpenedWal;
@@ -92,7 +92,7 @@ const RESTATEMENTS_APART: u64 = 16;
 const BUFFER_KEPT_BYTES: usize = 8 << 20;
 
 /// An entry to copy to the end of the log, so that its old segment can be removed.
-type EntryToMove = (Label, Bytes);
+type EntryToMove = (RecordLabel, Bytes);
 
 /// A durable [`LogStorage`] that consists of segment files in a directory.
 #[derive(Debug)]
@@ -119,7 +119,7 @@ pub struct Wal {
     is_moving: bool,
     reserve: SpaceReserve,
     /// How much space there was for more entries when it was last measured, or when a batch last did not fit.
-    room: DiskSpace,
+    space_level: DiskSpace,
     /// The free space of the disk in bytes when it was last measured.
     free_bytes: u64,
     /// Whether the disk has so little free space that the log prepares none for later writes.
@@ -185,7 +185,7 @@ impl Wal {
             is_settled,
             is_moving: false,
             reserve: SpaceReserve::Missing,
-            room: DiskSpace::Enough,
+            space_level: DiskSpace::Enough,
             free_bytes: 0,
             is_scarce: false,
             is_lending: false,
@@ -311,7 +311,7 @@ impl Wal {
     /// looks like an interrupted write. Returns whether there was space for the barrier.
     fn write_barrier(&mut self) -> Result<bool, LogError> {
         self.is_settled =
-            self.append_if_it_fits(&|batch| batch.record(Label::of_segment(RecordKind::Barrier, 0), &[]))?;
+            self.append_if_it_fits(&|batch| batch.record(RecordLabel::of_segment(RecordKind::Barrier, 0), &[]))?;
         self.sync_batch()?;
         Ok(self.is_settled)
     }
@@ -399,7 +399,7 @@ impl LogStorage for Wal {
     }
 
     fn room(&self) -> DiskSpace {
-        self.room
+        self.space_level
     }
 
     fn measure_room(&mut self) -> Option<u64> {

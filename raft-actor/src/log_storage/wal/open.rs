@@ -17,13 +17,13 @@ use serde::Deserialize;
 
 use super::WalOptions;
 use super::active::{ActiveSegment, CopiedRecord, MissingResource, SegmentLink, encode_beginning, seal};
-use super::batch::Label;
+use super::batch::RecordLabel;
 use super::files::{FileListing, SpareFile, WalDirectory};
 use super::index::WalIndex;
 use super::record::{HEADER_BYTES, LAST, RecordHeader, RecordKind};
 use super::scan::{SegmentScanner, SegmentTail};
 use super::segment::{FORMAT_VERSION, Segment, SegmentHeader};
-use super::shape::LogShape;
+use super::shape::LogMetadata;
 use super::{damage_error, repair};
 use crate::encoding::decode_record;
 use crate::log_storage::LogError;
@@ -216,7 +216,7 @@ fn apply_group_checkpoint(
     payload: &[u8],
     is_oldest: bool,
 ) -> Result<(), &'static str> {
-    let shape: LogShape = decode_record(payload).map_err(|_| "the state of a group cannot be decoded")?;
+    let shape: LogMetadata = decode_record(payload).map_err(|_| "the state of a group cannot be decoded")?;
     if is_oldest { index.restore(group, shape) } else { index.confirm(group, &shape) }
 }
 
@@ -292,7 +292,7 @@ fn continue_in_new_segment(
         let (header, payload) =
             record.ok_or_else(|| damage_error(&last.segment.path, offset, "a record changed while it was read"))?;
         let RecordHeader { kind, flags, group, term, index, .. } = header;
-        carried.push((Label { kind, flags: flags & !LAST, group, term, index }, payload.to_vec()));
+        carried.push((RecordLabel { kind, flags: flags & !LAST, group, term, index }, payload.to_vec()));
         offset += header.record_bytes();
     }
     let batches = if start == tail.end { tail.next_batch() } else { tail.batch };

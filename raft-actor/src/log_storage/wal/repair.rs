@@ -20,7 +20,7 @@ use litemap::LiteMap;
 use raft_actor_core::{DamageId, GroupId, HardState};
 
 use super::active::{ActiveSegment, CopiedRecord, SegmentLink, encode_beginning};
-use super::batch::Label;
+use super::batch::RecordLabel;
 use super::files::{FileListing, WalDirectory};
 use super::index::{self, WalIndex};
 use super::open::{FoundSegment, read, read_beginning};
@@ -28,7 +28,7 @@ use super::record::{LAST, MOVED, RecordHeader, RecordKind};
 use super::repairers::{self, RepairSources};
 use super::scan::SegmentScanner;
 use super::segment::{Segment, SegmentHeader};
-use super::shape::LogShape;
+use super::shape::LogMetadata;
 use super::{MANUAL, WalOptions, damage_error};
 use crate::encoding::decode_record;
 use crate::log_storage::{LogError, TOMBSTONE};
@@ -52,9 +52,9 @@ const ONE_VOTER: &str = "Start the node again. If it is the only voter, there is
 /// voters that can repair it.
 pub(super) fn advice_while_running(index: &WalIndex, repair: bool) -> &'static str {
     // A log that is being repaired may still lack the configurations that added the other members.
-    let is_known = |shape: &&LogShape| shape.hard_state.term != TOMBSTONE.term && shape.hard_state.damage.is_none();
+    let is_known = |shape: &&LogMetadata| shape.hard_state.term != TOMBSTONE.term && shape.hard_state.damage.is_none();
     let shapes = index.groups.values().map(|group| &group.shape);
-    let mut configurations = shapes.filter(is_known).map(LogShape::last_configuration);
+    let mut configurations = shapes.filter(is_known).map(LogMetadata::last_configuration);
     if !repair {
         MANUAL
     } else if configurations.clone().any(|last| last.members().len() == 1) {
@@ -168,7 +168,7 @@ impl LatestHardStates {
                 self.restated = beginning.map(|beginning| (beginning.groups, LiteMap::new()));
             }
             RecordKind::Barrier if header.index > 0 => self.restated = Some((header.index, LiteMap::new())),
-            RecordKind::GroupState => match decode_record::<LogShape>(payload) {
+            RecordKind::GroupState => match decode_record::<LogMetadata>(payload) {
                 Ok(shape) => self.state(group, shape.hard_state),
                 Err(_) => self.forget(),
             },
@@ -283,7 +283,8 @@ fn read_kept_entries(index: &mut WalIndex, bytes_max: u64) -> Result<Vec<CopiedR
                     return Err(damage_error(&segment.path, place, "a record changed while it was read"));
                 };
                 let RecordHeader { kind, flags, group, term, index, .. } = header;
-                carried.push((Label { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()));
+                carried
+                    .push((RecordLabel { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()));
                 kept = kept.next();
             }
         }

@@ -61,7 +61,7 @@ impl Wal {
         let mut free = self.query_free_bytes()?;
         // An attempt that fails takes all free space for a moment, so make it only if it can succeed. A log that was
         // just opened does not know yet whether the file exists.
-        let may_fit = free + self.reserve.bytes() >= reserve_bytes || self.room == DiskSpace::Enough;
+        let may_fit = free + self.reserve.bytes() >= reserve_bytes || self.space_level == DiskSpace::Enough;
         if matches!(self.reserve, SpaceReserve::Missing | SpaceReserve::Lent(_)) && may_fit && !self.is_lending {
             self.reserve = self.open_reserve(reserve_bytes);
             free = self.query_free_bytes()?;
@@ -73,15 +73,16 @@ impl Wal {
         };
         // Accept commands again only when there is more space than when the log began to refuse them. Otherwise the
         // leadership would go back and forth. The smallest gain for which a snapshot is taken has to be enough.
-        let enough = 2 * reserve_bytes + if self.room == DiskSpace::Enough { 0 } else { reserve_bytes / 8 };
-        self.room = match usable {
+        let enough = 2 * reserve_bytes + if self.space_level == DiskSpace::Enough { 0 } else { reserve_bytes / 8 };
+        self.space_level = match usable {
             usable if usable < reserve_bytes => DiskSpace::Full,
             usable if usable < enough => DiskSpace::Low,
             _ => DiskSpace::Enough,
         };
         self.free_bytes = free;
         // The limits are two segments apart, because the log prepares up to that much space.
-        self.is_scarce = self.room != DiskSpace::Enough || free < if self.is_scarce { 4 } else { 2 } * reserve_bytes;
+        self.is_scarce =
+            self.space_level != DiskSpace::Enough || free < if self.is_scarce { 4 } else { 2 } * reserve_bytes;
         if matches!(self.active.shortage, MissingResource::None | MissingResource::Disk) {
             self.active.shortage = if self.is_scarce { MissingResource::Disk } else { MissingResource::None };
         }
@@ -97,7 +98,7 @@ impl Wal {
                     .file
                     .truncate(kept_bytes)
                     .map_err(io_error("shorten the reserve in", self.files.directory()))?;
-                self.room = DiskSpace::Full;
+                self.space_level = DiskSpace::Full;
                 SpaceReserve::Lent(SpareFile { length: kept_bytes, ..reserve })
             }
             other @ (SpaceReserve::Missing | SpaceReserve::Lent(_) | SpaceReserve::Unsupported) => other,
@@ -136,7 +137,7 @@ impl Wal {
             return Err(no_room);
         };
         self.active.undo_partial_write(self.buffer.len(), &no_room)?;
-        self.room = DiskSpace::Full;
+        self.space_level = DiskSpace::Full;
         self.spare = Some(reserve);
         if let Some(no_room) = self.roll_segment()? {
             return Err(no_room);

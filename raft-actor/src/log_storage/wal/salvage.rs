@@ -16,7 +16,7 @@ use super::record::{HEADER_BYTES, RecordHeader, RecordKind};
 use super::salvaged_group::{SalvagedGroup, SalvagedLocation};
 use super::scan::SegmentScanner;
 use super::segment::{Segment, SegmentHeader, WalFileName, aside_name, segment_name};
-use super::shape::LogShape;
+use super::shape::LogMetadata;
 use crate::encoding::decode_record;
 use crate::log_storage::LogError;
 use crate::log_storage::disk::Disk;
@@ -247,7 +247,7 @@ impl SalvagedLog {
             RecordKind::Segment | RecordKind::Barrier | RecordKind::Seal => {}
             RecordKind::GroupState if !restates => {}
             RecordKind::GroupState => {
-                if let Some(shape) = payload.and_then(|payload| decode_record::<LogShape>(payload).ok()) {
+                if let Some(shape) = payload.and_then(|payload| decode_record::<LogMetadata>(payload).ok()) {
                     self.group(id).apply_checkpoint(&shape);
                 }
             }

@@ -21,7 +21,7 @@ use raft_actor_core::{Configuration, HardState, LogIndex, LogPosition, Term};
 
 use super::index::{RecordLocation, hard_state};
 use super::record::{MOVED, RecordHeader, RecordKind};
-use super::shape::LogShape;
+use super::shape::LogMetadata;
 use crate::encoding::decode_record;
 use crate::log_storage::TOMBSTONE;
 
@@ -279,7 +279,7 @@ impl SalvagedGroup {
 
     /// Adopts the state of the group that is stored at the beginning of a segment. Entries that were found before
     /// remain readable if they still are part of the log.
-    pub(super) fn apply_checkpoint(&mut self, shape: &LogShape) {
+    pub(super) fn apply_checkpoint(&mut self, shape: &LogMetadata) {
         let known = self.clone();
         self.restart(shape.base, shape.base_configuration.clone());
         self.hard_state = shape.hard_state;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// The terms, bounds and configurations of one group's log, and the group's hard state.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(super) struct LogShape {
+pub(super) struct LogMetadata {
     pub(super) hard_state: HardState,
     /// The last entry that was purged or replaced by a snapshot. The log continues after it.
     pub(super) base: LogPosition,
@@ -24,7 +24,7 @@ pub(super) struct LogShape {
     configurations: BTreeMap<LogIndex, Configuration>,
 }
 
-impl LogShape {
+impl LogMetadata {
     /// Returns the term of an entry, or of the last purged one. `None` for any other index.
     pub(super) fn term_at(&self, index: LogIndex) -> Option<Term> {
         if index == self.base.index {

@@ -98,7 +98,7 @@ impl Handler<Unreadable> for FakeNode {
 }
 
 /// A leader and a follower with their disks, and the network between them.
-struct World {
+struct TransferFixture {
     happens: EventSender,
     events: channel::UnboundedReceiver<Event>,
     owner: Addr<FakeNode>,
@@ -116,7 +116,7 @@ struct World {
     questions: usize,
 }
 
-impl World {
+impl TransferFixture {
     fn new() -> Self {
         let (happens, events) = channel::unbounded_channel();
         let (leader_disk, follower_disk) = (SimDisk::new(1), SimDisk::new(2));
@@ -290,7 +290,7 @@ fn outcome(envelope: &Envelope) -> Option<SnapshotOutcome> {
 #[test]
 fn snapshot_arrives_intact_with_senders_term() {
     in_virtual_time(async {
-        let (mut world, file) = World::with_transfer();
+        let (mut world, file) = TransferFixture::with_transfer();
         let received = world.run_until_received(deliver_all).await;
         assert_eq!((received.from, received.term, received.round), (LEADER, Term::new(5), Round::new(7)));
         assert_eq!((world.sent_bytes, world.questions), (file.id().size_bytes, 1));
@@ -304,7 +304,7 @@ fn snapshot_survives_unreliable_network() {
     for seed in 0..100 {
         in_virtual_time(async {
             let mut chance = ChaCha8Rng::seed_from_u64(seed);
-            let (mut world, file) = World::with_transfer();
+            let (mut world, file) = TransferFixture::with_transfer();
             let received = world
                 .run_until_received(|in_flight| {
                     let mut arriving = Vec::new();
@@ -328,7 +328,7 @@ fn snapshot_survives_unreliable_network() {
 #[test]
 fn unacked_chunks_stay_within_window() {
     in_virtual_time(async {
-        let (mut world, file) = World::with_transfer();
+        let (mut world, file) = TransferFixture::with_transfer();
         // Of the follower's replies, only the first one arrives. It says how much of the file the follower has.
         let mut has_answered = false;
         let mut arrives =
@@ -342,7 +342,7 @@ fn unacked_chunks_stay_within_window() {
 #[test]
 fn silent_peer_is_probed_and_given_up() {
     in_virtual_time(async {
-        let mut world = World::new();
+        let mut world = TransferFixture::new();
         let file = write(&world.leader, 9);
         let begun = world.clock.now();
         world.send(5, 7, &file);
@@ -359,7 +359,7 @@ fn silent_peer_is_probed_and_given_up() {
 #[test]
 fn transfer_resumes_after_broken_connection() {
     in_virtual_time(async {
-        let (mut world, file) = World::with_transfer();
+        let (mut world, file) = TransferFixture::with_transfer();
         assert!(world.run(cut_after(150_000)).await.is_none());
         world.send(5, 8, &file);
         let received = world.run_until_received(deliver_all).await;
@@ -374,7 +374,7 @@ fn transfer_resumes_after_broken_connection() {
 #[test]
 fn transfer_resumes_when_network_returns() {
     in_virtual_time(async {
-        let (mut world, file) = World::with_transfer();
+        let (mut world, file) = TransferFixture::with_transfer();
         assert!(world.run(cut_after(150_000)).await.is_none());
         world.in_flight.clear();
         world.assert_arrives(&file).await;
@@ -385,7 +385,7 @@ fn transfer_resumes_when_network_returns() {
 #[test]
 fn restarted_receiver_keeps_chunks_on_disk() {
     in_virtual_time(async {
-        let (mut world, file) = World::with_transfer();
+        let (mut world, file) = TransferFixture::with_transfer();
         assert!(world.run(cut_after(200_000)).await.is_none());
         world.restart_follower();
         world.send(5, 8, &file);
@@ -398,7 +398,7 @@ fn restarted_receiver_keeps_chunks_on_disk() {
 #[test]
 fn transfer_survives_receiver_restart() {
     in_virtual_time(async {
-        let (mut world, file) = World::with_transfer();
+        let (mut world, file) = TransferFixture::with_transfer();
         assert!(world.run(cut_after(200_000)).await.is_none());
         world.restart_follower();
         world.assert_arrives(&file).await;
@@ -408,7 +408,7 @@ fn transfer_survives_receiver_restart() {
 #[test]
 fn new_leader_resumes_transfer_of_same_file() {
     in_virtual_time(async {
-        let (mut world, file) = World::with_transfer();
+        let (mut world, file) = TransferFixture::with_transfer();
         assert!(world.run(cut_after(200_000)).await.is_none());
         // Members with the same state write identical files.
         world.leader = open(&SimDisk::new(3));
@@ -425,7 +425,7 @@ fn new_leader_resumes_transfer_of_same_file() {
 #[test]
 fn new_leader_with_other_file_restarts_transfer() {
     in_virtual_time(async {
-        let (mut world, file) = World::with_transfer();
+        let (mut world, file) = TransferFixture::with_transfer();
         let mut late = Vec::new();
         let mut cut = cut_after(200_000);
         let keep_and_cut = |in_flight: &mut Vec<Envelope>| {
@@ -450,7 +450,7 @@ fn new_leader_with_other_file_restarts_transfer() {
 #[test]
 fn mismatching_snapshot_is_refused_and_given_up() {
     in_virtual_time(async {
-        let (mut world, file) = World::with_transfer();
+        let (mut world, file) = TransferFixture::with_transfer();
         let mut outcomes = BTreeSet::new();
         let end = world
             .run(|in_flight| {
@@ -479,7 +479,7 @@ fn mismatching_snapshot_is_refused_and_given_up() {
 #[test]
 fn snapshot_is_resent_only_if_core_dropped_it() {
     in_virtual_time(async {
-        let (mut world, file) = World::with_transfer();
+        let (mut world, file) = TransferFixture::with_transfer();
         let kept = world.run_until_received(deliver_all).await;
         assert!(world.run(until_reported_whole(5)).await.is_none());
         assert_eq!(world.sent_bytes, file.id().size_bytes);
@@ -497,7 +497,7 @@ fn snapshot_is_resent_only_if_core_dropped_it() {
 #[test]
 fn up_to_date_peer_ends_transfer() {
     in_virtual_time(async {
-        let (mut world, file) = World::with_transfer();
+        let (mut world, file) = TransferFixture::with_transfer();
         let covered = |in_flight: &mut Vec<Envelope>| {
             let asked = in_flight.drain(..).next_back()?;
             let Body::SnapshotChunk(SnapshotChunk { round, id, .. }) = asked.body else { return None };
@@ -516,7 +516,7 @@ fn up_to_date_peer_ends_transfer() {
 #[test]
 fn invalid_replies_and_chunks_are_ignored() {
     in_virtual_time(async {
-        let mut world = World::new();
+        let mut world = TransferFixture::new();
         let file = write(&world.leader, 9);
         let id = file.id();
         world.send(5, 7, &file);

@@ -6,7 +6,7 @@ use raft_actor::envelope::ForwardKind;
 use raft_actor::remote;
 use tokio::time::Instant;
 
-use super::{Destination, PendingRequest, PendingRequests, Waiter};
+use super::{Destination, PendingRequest, PendingRequests, ResponseWaiter};
 use crate::client::deadline_after;
 use crate::client::error::{RemoteError, WaitingFor};
 
@@ -94,7 +94,7 @@ impl PendingRequests {
             if let Some((client, acknowledged)) = session.begin_keep_alive(now)
                 && let Ok(bytes) = remote::keep_alive(&client, acknowledged)
             {
-                let waiter = Waiter::Sign { session: *id, client };
+                let waiter = ResponseWaiter::Sign { session: *id, client };
                 signs.push(PendingRequest::new(
                     ForwardKind::Write,
                     bytes,

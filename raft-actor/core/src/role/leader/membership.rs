@@ -167,7 +167,7 @@ impl Leader {
     /// while no change is in progress.
     pub(super) fn continue_change(&mut self, common: &mut CommonState, effects: &mut Effects) -> NextRole {
         let is_voter = common.quorum.contains(common.id);
-        if is_voter && !common.quorum.is_joint() && !self.has_wish {
+        if is_voter && !common.quorum.is_joint() && !self.has_target_membership {
             return NextRole::Stay;
         }
         let (index, configuration) = common.log().configuration_entry();
@@ -214,7 +214,7 @@ impl Leader {
         self.take_removed(common, &mut known);
         self.peers = peers(common, known, before, self.rounds.last());
         let wish = common.log().configuration().wish.as_ref();
-        self.has_wish = wish.is_some();
+        self.has_target_membership = wish.is_some();
         let forced = self.change.forced.take().filter(|voters| wish.is_some_and(|wish| wish.voters == *voters));
         self.change = PendingChange { forced, ..PendingChange::default() };
         position

@@ -14,7 +14,7 @@ impl Leader {
     /// Returns what a check of this leadership has found by `now`.
     pub(crate) fn presence(&self, common: &CommonState, check: &PresenceCheck, now: Time) -> Presence {
         let mut presence = Presence { is_over: now >= check.until, ..Presence::default() };
-        if common.space.room == DiskSpace::Full {
+        if common.space.level == DiskSpace::Full {
             presence.absent.insert(common.id, Absence::Full);
         }
         for (id, progress) in self.peers() {

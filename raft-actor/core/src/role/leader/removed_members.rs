@@ -33,18 +33,18 @@ pub(super) struct RemovedMember {
     removed_by: LogPosition,
     /// Set once the removal is committed: the number of the first message that told the member so, and when to stop
     /// notifying it.
-    told: Option<(Round, Time)>,
+    notified: Option<(Round, Time)>,
 }
 
 impl RemovedMember {
     fn new(peer: PeerReplication, removed_by: LogPosition) -> Self {
-        Self { peer, removed_by, told: None }
+        Self { peer, removed_by, notified: None }
     }
 
     /// Returns whether the member knows of its committed removal, after it acknowledged the log through `durable` in
     /// reply to message number `round`.
     fn knows_of_removal(&self, durable: LogIndex, round: Round) -> bool {
-        durable >= self.removed_by.index && self.told.is_some_and(|(told, _)| round >= told)
+        durable >= self.removed_by.index && self.notified.is_some_and(|(notified, _)| round >= notified)
     }
 
     fn send_notice(&self, leader: &mut Leader, common: &mut CommonState, effects: &mut Effects) {
@@ -110,8 +110,8 @@ impl Leader {
         let until = common.now.after(common.settings.election_timeout_min() * 2);
         let mut all = std::mem::take(&mut self.removed);
         for member in &mut all {
-            if member.told.is_none() && common.commit() >= member.removed_by.index {
-                member.told = Some((self.rounds.last().next(), until));
+            if member.notified.is_none() && common.commit() >= member.removed_by.index {
+                member.notified = Some((self.rounds.last().next(), until));
                 member.send_notice(self, common, effects);
             }
         }
@@ -124,7 +124,7 @@ impl Leader {
     pub(super) fn send_removal_notices(&mut self, common: &mut CommonState, effects: &mut Effects) {
         let mut all = std::mem::take(&mut self.removed);
         all.iter().for_each(|member| member.send_notice(self, common, effects));
-        all.retain(|member| member.told.is_none_or(|(_, until)| common.now < until));
+        all.retain(|member| member.notified.is_none_or(|(_, until)| common.now < until));
         self.removed = all;
     }
 

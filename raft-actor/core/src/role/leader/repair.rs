@@ -57,11 +57,11 @@ impl Leader {
 
 /// The cases in which this member, as a leader, noticed that a follower had lost acknowledged entries.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct FollowerLosses {
+pub(crate) struct FollowerEntryLosses {
     latest: Option<Loss>,
 }
 
-impl FollowerLosses {
+impl FollowerEntryLosses {
     fn add(&mut self, member: NodeId, acknowledged: LogIndex, holds: LogIndex) {
         let number = self.latest.map_or(1, |loss| loss.number + 1);
         self.latest = Some(Loss { number, member, acknowledged, holds });

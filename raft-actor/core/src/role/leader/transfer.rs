@@ -78,7 +78,7 @@ impl Leader {
             return true;
         }
         // Do not ask a voter again that was told to campaign and did not take over in time.
-        self.unwilling.extend(self.told_to_take_over.take());
+        self.unwilling.extend(self.timeout_now_sent_to.take());
         let Ok(target) = self.choose_transfer_target(common, None) else { return false };
         self.begin_transfer(common, target, true);
         true
@@ -87,13 +87,15 @@ impl Leader {
     /// Handles a denying PreVoteReply of `from`. Returns whether it means that the target of a leadership transfer
     /// refuses to lead.
     pub(super) fn is_refused_by(&mut self, common: &mut CommonState, from: NodeId, effects: &mut Effects) -> bool {
-        let Some(mut refused) = common.transfer.take_if(|transfer| transfer.told && transfer.target == from) else {
+        let Some(mut refused) =
+            common.transfer.take_if(|transfer| transfer.timeout_now_sent && transfer.target == from)
+        else {
             return false;
         };
         self.unwilling.insert(from);
         match self.choose_transfer_target(common, None) {
             Ok(target) if refused.is_free => {
-                (refused.target, refused.told) = (target, false);
+                (refused.target, refused.timeout_now_sent) = (target, false);
                 common.transfer = Some(refused);
             }
             Err(refusal) if refused.is_free => {
@@ -144,7 +146,7 @@ impl Leader {
     /// lost on replication while there is no leader (dissertation 3.10).
     pub(super) fn continue_transfer(&mut self, common: &mut CommonState, effects: &mut Effects) {
         if let Some(transfer) = &common.transfer
-            && !transfer.told
+            && !transfer.timeout_now_sent
         {
             self.send_timeout_now(common, effects);
         }
@@ -157,8 +159,8 @@ impl Leader {
         let Some(transfer) = &mut common.transfer else { return };
         let target = transfer.target;
         if self.progress(target).is_some_and(|progress| progress.matched() == last) {
-            transfer.told = true;
-            self.told_to_take_over = (!common.can_apply).then_some(target);
+            transfer.timeout_now_sent = true;
+            self.timeout_now_sent_to = (!common.can_apply).then_some(target);
             self.has_called_election = true;
             let term = common.term();
             common.send(target, Message::TimeoutNow(TimeoutNow { term }), effects);

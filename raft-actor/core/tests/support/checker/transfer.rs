@@ -12,7 +12,7 @@ pub(super) struct TransferChecks {
     /// The unanswered transfers, each with the member that was asked and its term at that time.
     open: BTreeMap<ProposalId, (NodeId, Term)>,
     /// The voters that were told to campaign, with the term of the message.
-    told: BTreeSet<(Term, NodeId)>,
+    timeout_now_sent: BTreeSet<(Term, NodeId)>,
 }
 
 impl Checker {
@@ -24,7 +24,7 @@ impl Checker {
 
     /// Returns how often a voter was told to campaign, counted once per term.
     pub fn told_to_campaign(&self) -> usize {
-        self.transfers.told.len()
+        self.transfers.timeout_now_sent.len()
     }
 
     pub(super) fn transfer_ends(&mut self, id: ProposalId) -> Verdict {
@@ -66,14 +66,14 @@ impl Checker {
         let is_damaged = target.hard_state.damage.is_some();
         let has_all = target.hard_state.term != term || is_damaged || target.last() == leader.last;
         ensure!(has_all, "n{to} must campaign with {}, but leader n{from}@{term} has {}", target.last(), leader.last);
-        self.transfers.told.insert((term, to));
+        self.transfers.timeout_now_sent.insert((term, to));
         Ok(())
     }
 
     /// Checks that a candidate disturbs a living leader only if that leader told it to campaign.
     pub(super) fn check_campaign(&self, candidate: NodeId, request: &RequestVote) -> Verdict {
         let before = Term::new(request.term.get().saturating_sub(1));
-        let is_told = self.transfers.told.contains(&(before, candidate));
+        let is_told = self.transfers.timeout_now_sent.contains(&(before, candidate));
         ensure!(
             !request.leadership_transfer || is_told,
             "n{candidate} campaigns in term {} as if its leader had told it to",

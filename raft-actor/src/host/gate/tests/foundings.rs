@@ -11,7 +11,7 @@ fn host(node: u64, directory: u64, founders: BTreeSet<NodeId>, origin: DiskOrigi
     AdmissionGate::new(hello, founders, (identity, origin), None)
 }
 
-fn connect(from: &AdmissionGate, to: &AdmissionGate) -> (Result<(), Refusal>, GateActions) {
+fn connect(from: &AdmissionGate, to: &AdmissionGate) -> (Result<(), Refusal>, AdmissionActions) {
     let (verdict, orders) = to.admit(from.hello(), Some(&from.credentials()), None);
     if verdict.is_ok() {
         from.confirmed(to.hello());
@@ -114,7 +114,7 @@ fn mistaken_founder_stops_for_existing_cluster() {
     assert!(!wiped.has_suffrage());
     let grown = sole_founder(301);
     grown.on_members_changed(&members(5, &[], &[1, 4]));
-    assert_eq!(connect(&two, &grown), (Err(Refusal::Incarnation), GateActions::default()));
+    assert_eq!(connect(&two, &grown), (Err(Refusal::Incarnation), AdmissionActions::default()));
     assert_eq!(connect(&three, &grown).1.stop_for, Some(3.into()));
 }
 
@@ -126,9 +126,9 @@ fn old_members_do_not_stop_a_restored_node() {
     let restored = AdmissionGate::new(hello, founders(1), (identity, DiskOrigin::default()), None);
     restored.on_members_changed(&members(9, &[], &[1]));
     for member in &old[1..] {
-        assert_eq!(connect(member, &restored), (Err(Refusal::Incarnation), GateActions::default()));
+        assert_eq!(connect(member, &restored), (Err(Refusal::Incarnation), AdmissionActions::default()));
     }
-    assert_eq!(restored.refused_as_wiped(2.into()), GateActions::default());
+    assert_eq!(restored.refused_as_wiped(2.into()), AdmissionActions::default());
 }
 
 #[test]
@@ -155,7 +155,11 @@ fn copy_from_when_a_node_was_alone_stops_for_a_later_voter() {
         placed: [1.into()].into(),
         ..members_with_disks(8, &[1, 2], &[(2, 102)])
     });
-    assert_eq!(connect(&two, &copy), (Ok(()), GateActions::default()), "the addition may never have been committed");
+    assert_eq!(
+        connect(&two, &copy),
+        (Ok(()), AdmissionActions::default()),
+        "the addition may never have been committed"
+    );
     two.on_members_changed(&members_with_disks(9, &[1, 2], &[(2, 102)]));
     shrunk.on_members_changed(&members(7, &[2], &[1]));
     assert_eq!(connect(&two, &shrunk).1.stop_for, None, "a removed leader may have a longer log");

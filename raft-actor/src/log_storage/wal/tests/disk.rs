@@ -19,7 +19,7 @@ pub(super) struct FaultPlan {
     /// Number of syncs that still succeed before all others fail.
     pub(super) syncs_left: Option<u32>,
     /// Number of bytes that can still be written. A write beyond that is carried out in part.
-    pub(super) room_bytes: Option<usize>,
+    pub(super) writable_bytes: Option<usize>,
     /// Maximum size of a file in bytes. A write beyond that is carried out in part.
     pub(super) file_bytes_max: Option<u64>,
     /// The operations on files so far, in order.
@@ -97,8 +97,8 @@ impl DiskFile for FaultyFile {
             self.file.write_at(&bytes[..fitting as usize], offset)?;
             return Err(ErrorKind::FileTooLarge.into());
         }
-        let room = plan.room_bytes.unwrap_or(usize::MAX);
-        plan.room_bytes = plan.room_bytes.map(|room| room.saturating_sub(bytes.len()));
+        let room = plan.writable_bytes.unwrap_or(usize::MAX);
+        plan.writable_bytes = plan.writable_bytes.map(|room| room.saturating_sub(bytes.len()));
         if room < bytes.len() {
             self.file.write_at(&bytes[..room], offset)?;
             return Err(ErrorKind::StorageFull.into());

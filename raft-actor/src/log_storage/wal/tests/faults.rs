@@ -65,7 +65,7 @@ fn full_disk_fails_write_without_ack() {
     for room in (0..4000).step_by(131) {
         let (directory, disk, mut wal) = log_on_faulty_disk();
         write_and_sync(&mut wal, &[append(1, commands(1, 1..=3))]);
-        disk.plan().room_bytes = Some(room);
+        disk.plan().writable_bytes = Some(room);
         let mut acknowledged = 3;
         let error = loop {
             let result = wal.write(&[append(1, commands(1, acknowledged + 1..=acknowledged + 9))]);
@@ -81,7 +81,7 @@ fn full_disk_fails_write_without_ack() {
         );
         assert_stopped(&mut wal);
         drop(wal);
-        disk.plan().room_bytes = None;
+        disk.plan().writable_bytes = None;
         let found = last_index(&mut disk.open(directory.path()));
         assert!(found >= acknowledged, "{found} of {acknowledged} entries are left with room for {room} bytes");
     }
@@ -99,12 +99,12 @@ fn disk_without_space_for_spare_takes_writes() {
         write_and_sync(&mut wal, &[append(1, commands(1, last + 1..=last + 9))]);
         last += 9;
     }
-    disk.plan().room_bytes = Some(1000);
+    disk.plan().writable_bytes = Some(1000);
     while wal.idle().unwrap() {}
     assert!(wal.spare.is_none());
     let names = fs::read_dir(directory.path()).unwrap().map(|file| file.unwrap().file_name());
     assert!(!names.into_iter().any(|name| name.to_string_lossy().starts_with("spare-")), "its room is given back");
-    disk.plan().room_bytes = Some(1000);
+    disk.plan().writable_bytes = Some(1000);
     write_and_sync(&mut wal, &[append(1, commands(1, last + 1..=last + 1))]);
     assert_eq!(last_index(&mut wal), last + 1);
 }

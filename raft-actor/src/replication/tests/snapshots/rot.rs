@@ -9,7 +9,7 @@ fn corrupt_snapshot_is_reported_and_not_sent() {
     let size = write(&open(&SimDisk::new(1)), 9).id().size_bytes;
     for offset in [0, 9, 14, 20, 1_000, 100_000, 299_000, size - 17, size - 1] {
         in_virtual_time(async {
-            let mut world = World::new();
+            let mut world = TransferFixture::new();
             let file = write(&world.leader, 9);
             let name = world.leader_disk.files().pop().expect("it is there");
             assert!(world.leader_disk.flip_bit(&name, offset, 3));
@@ -37,7 +37,7 @@ fn corrupt_snapshot_is_reported_and_not_sent() {
 #[test]
 fn snapshot_corrupted_in_transfer_is_not_resent() {
     in_virtual_time(async {
-        let mut world = World::new();
+        let mut world = TransferFixture::new();
         let file = write(&world.leader, 9);
         let name = world.leader_disk.files().pop().expect("it is there");
         let disk = world.leader_disk.clone();
