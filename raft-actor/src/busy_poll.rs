@@ -310,7 +310,7 @@ mod tests {
 
     /// The node is woken when the other tasks have had their turns, or when enough of them have sent a request.
     #[test]
-    fn node_wakeup_waits_for_neighbouring_tasks() {
+    fn node_wakes_after_other_ready_tasks() {
         let (turns, node) = (Arc::<WakeScheduler>::default(), Arc::<WakeScheduler>::default());
         let waker = || Waker::from(Arc::clone(&node));
         let woken = || node.0.load(Ordering::Relaxed);

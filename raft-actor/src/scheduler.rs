@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn no_node_waits_after_wake_task_ends() {
+    fn queued_nodes_are_woken_when_scheduler_ends() {
         let scheduler = WakeScheduler::default();
         let mut queue = Box::pin(scheduler.clone().run());
         assert!(queue.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn gathered_messages_are_flushed_when_pipe_ends() {
+    async fn deferred_messages_are_flushed_on_close() {
         let ((pipe, mut there), mut sent, mut received) = (connected(500).await, Vec::new(), Vec::new());
         while sent.len() < 2_000 || pipe.bytes() == 0 {
             pipe.push_deferred(&answer(10, &mut sent)).unwrap();

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn member_gone_again_keeps_recorded_address() {
+    fn member_unreachable_at_new_address_keeps_recorded_one() {
         let mut moves = AddressChanges::default();
         moves.insert(moved_server(2, "new", &["n2"]));
         moves.remove(id(2));

@@ -192,7 +192,7 @@ fn leader_rewriting_own_entries_is_ignored() {
 /// A server that commits a configuration which no correct leader writes may be useless afterwards. But it does not
 /// halt, and makes nothing worse.
 #[test]
-fn odd_configuration_does_not_halt_leader() {
+fn invalid_configuration_does_not_halt_leader() {
     let mut leaders = 0;
     for seed in 0..500 {
         let mut liar = MessageForger { rng: ChaCha8Rng::seed_from_u64(seed) };

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn unintroduced_host_of_same_cluster_name_is_rival() {
+    fn unknown_host_with_same_cluster_name_is_a_conflict() {
         for (reason, is_rival) in [(OtherHistory, true), (OtherName, false)] {
             let mut state = ConflictState::default();
             (0..=3).for_each(|second| record_conflict(&mut state.refusing, NodeId::new(2), reason, false, at(second)));
@@ -265,7 +265,7 @@ mod tests {
 
     /// Hosts that only connect make no node unready, and take bounded memory.
     #[test]
-    fn bare_connections_leave_node_ready() {
+    fn connections_without_membership_leave_node_ready() {
         let mut state = ConflictState::default();
         (2..1_000).for_each(|node| record_conflict(&mut state.refused, NodeId::new(node), OtherHistory, false, at(0)));
         assert_eq!(state.list(at(5)).len(), HOSTS_MAX);

@@ -78,7 +78,7 @@ fn tricky_values() -> Vec<TrickyValue> {
 
 /// Plain MessagePack would lose these values.
 #[tokio::test]
-async fn tricky_values_survive_replication_and_restart() {
+async fn ambiguous_serde_values_survive_replication_and_restart() {
     let builder = LocalCluster::<ValueStore<TrickyValue>>::builder(3).durable().snapshot_every(4).log_tail(0);
     let mut cluster = builder.start(ValueStore::default).await.expect("starts");
     let things = tricky_values();
@@ -118,7 +118,7 @@ async fn tricky_values_survive_replication_and_restart() {
 }
 
 #[tokio::test]
-async fn repeated_response_equals_the_first() {
+async fn duplicate_command_gets_identical_response() {
     let cluster = LocalCluster::<ValueStore<Option<Option<u8>>>>::start(3).await.expect("starts");
     for id in cluster.ids() {
         let raft = cluster.node(id).with_timeout(LONG_TIMEOUT);

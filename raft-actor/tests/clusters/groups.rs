@@ -349,7 +349,7 @@ impl StateMachine for SlowMachine {
 }
 
 #[actix_rt::test]
-async fn slow_machine_costs_no_group_its_leader() {
+async fn slow_state_machine_causes_no_election_in_other_group() {
     let hosts = MultiGroupCluster::in_memory().await;
     let (slow, counters) = (hosts.create::<SlowMachine>(7).await, hosts.create::<Counter>(9).await);
     slow[0].write(0).await.expect("a majority is there");

@@ -37,7 +37,7 @@ async fn wiped_single_founder_stops_permanently() {
 }
 
 #[tokio::test]
-async fn waiting_host_founds_once_and_keeps_data() {
+async fn joining_host_bootstraps_once_and_keeps_data() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let joining = || host_on_disk(&network, place.path(), 1).join();
     start(joining()).await.shutdown().await;
@@ -104,7 +104,7 @@ async fn node_stops_when_its_directory_is_deleted() {
 }
 
 #[tokio::test]
-async fn copy_from_when_a_node_was_alone_stops_for_good() {
+async fn stale_single_node_copy_stops_permanently() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     let joining = |id| host_on_disk(&network, place.path(), id).join();
     start(joining(1).found()).await.shutdown().await;

@@ -199,7 +199,7 @@ mod tests {
     /// The first command fails without an answer, so the cluster may not know the session. If a later command could not
     /// open the session, the cluster would report that it has expired, although it never began.
     #[test]
-    fn later_command_opens_session_after_failures() {
+    fn next_command_opens_session_if_first_ones_fail() {
         let mut session = Session::new();
         let first = session.next_sequence_number(0).unwrap();
         session.done(&first, None);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn numbered_commands_fit_remembered_responses() {
+    fn commands_in_flight_are_limited_by_response_cache() {
         let mut session = Session::new();
         let numbers: Vec<SequenceNumber> = std::iter::from_fn(|| session.next_sequence_number(0)).take(5_000).collect();
         assert_eq!(numbers.len() as u64, SESSION_WINDOW);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn expired_sessions_commands_are_not_sent_in_next() {
+    fn commands_of_expired_session_are_not_resent() {
         let mut session = Session::new();
         let old = session.next_sequence_number(0).unwrap();
         let name = Arc::clone(&session.name);

@@ -275,7 +275,7 @@ mod tests {
 
     /// Addresses from other members are tried last, and displace no other address.
     #[test]
-    fn second_hand_addresses_are_tried_last() {
+    fn addresses_learned_from_others_are_tried_last() {
         let mut peer = PeerAddresses::default();
         peer.add_configured("old:1");
         ["old:1", "0.0.0.0:1", "new:1", "new:1"].into_iter().for_each(|address| peer.add_hint(address));
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn late_news_of_a_move_keeps_the_connection() {
+    fn late_address_update_keeps_the_connection() {
         let mut peer = PeerAddresses::default();
         peer.add_configured("10.0.0.7:1");
         peer.announce("10.0.0.8:1".to_owned(), true);

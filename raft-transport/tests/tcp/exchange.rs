@@ -162,7 +162,7 @@ fn newer_connection_of_a_peer_replaces_the_older() {
 }
 
 #[test]
-fn lanes_of_a_peer_coexist() {
+fn raft_and_snapshot_connections_of_a_peer_coexist() {
     let a = Node::start(1);
     let mut raft = RawSocket::admitted(9, &a);
     let lane = "Bulk".to_owned();

@@ -118,7 +118,7 @@ fn frame_larger_than_whole_credit_still_gets_through() {
 
 /// An entry without a command takes one byte in a frame and fifty in memory.
 #[test]
-fn tiny_entries_cost_their_memory_in_credit() {
+fn flow_control_charges_decoded_size_of_tiny_entries() {
     let pair = HostAndPeer::start(TcpOptions { credit_bytes: CREDIT_BYTES, ..options() });
     pair.target.hold_credit();
     let noops =

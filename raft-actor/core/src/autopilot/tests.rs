@@ -146,7 +146,7 @@ fn stalled_joiner_is_dropped_and_retried_last() {
 }
 
 #[test]
-fn only_a_new_high_mark_counts_as_progress() {
+fn joiner_progress_needs_a_new_best_lag() {
     let mut attempts = PromotionAttempts::default();
     let mut stalled_after = |missing, snapshot_bytes| {
         attempts.record_progress([(id(4), missing)].into_iter(), POLL_INTERVAL);
@@ -159,7 +159,7 @@ fn only_a_new_high_mark_counts_as_progress() {
 
 /// An operator's change may stall for five minutes, unless a voter has to be replaced.
 #[test]
-fn operator_change_gets_five_minutes() {
+fn operator_change_may_stall_for_five_minutes() {
     let (mut autopilot, addition) = (autopilot(REPLACES, &[(3, MINUTE)]), operator_change(&[1, 2, 3, 4, 5]));
     stall_joiner(&mut autopilot, MINUTE);
     assert_eq!(revised_change(&mut autopilot, &addition, &[]), None);

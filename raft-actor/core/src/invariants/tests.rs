@@ -89,7 +89,7 @@ fn violation_halts_member_and_reports_values() {
 }
 
 #[test]
-fn overconfirming_storage_or_machine_halts_member() {
+fn confirming_unrequested_write_or_apply_halts_member() {
     for input in [Input::Persisted(WriteSeq::new(1)), Input::Applied(LogIndex::new(1))] {
         let mut raft = Raft::new(start(1, [1, 2, 3], &[1, 1]));
         let effects = step(&mut raft, Time::ZERO, input);

@@ -127,7 +127,7 @@ fn waiting_messages_are_dropped_when_the_term_changes() {
 }
 
 #[test]
-fn repeated_requests_do_not_pile_up() {
+fn repeated_requests_queue_only_one_reply() {
     let mut outbox = outbox();
     outbox.set_hard_state(vote(1, 2));
     for peer in 0..3000 {

@@ -29,7 +29,7 @@ fn healthy_voter_stays_while_another_is_absent() {
 }
 
 #[test]
-fn only_refusal_of_change_waits_for_late_replies() {
+fn presence_check_waits_for_late_replies_only_to_refuse() {
     let presence = Presence { is_over: false, ..presence_with(&[(3, Silent)]) };
     assert_eq!(allows_change(&presence, &[1, 2, 3], &[1, 3], Operator), None);
     assert_eq!(allows_change(&presence, &[1, 2, 3], &[1, 2], Operator), Some(true));
@@ -37,7 +37,7 @@ fn only_refusal_of_change_waits_for_late_replies() {
 
 /// A future voter counts for an operator's change, unless it is silent and would get its vote at once.
 #[test]
-fn silent_future_voter_counts_only_for_operator() {
+fn silent_future_voter_counts_only_in_operator_change() {
     let mut presence = presence_with(&[(3, Silent), (4, Silent)]);
     assert_eq!(allows_change(&presence, &[1, 2, 3], &[1, 2, 3, 4], Operator), Some(true), "it is checked again");
     assert_eq!(allows_change(&presence, &[1, 2, 3], &[1, 2, 3, 4], Automatic), Some(false));

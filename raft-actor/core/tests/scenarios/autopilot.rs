@@ -24,7 +24,7 @@ fn poll_for(cluster: &mut Cluster, autopilot: &mut Autopilot, seconds: u64) -> O
 }
 
 #[test]
-fn absence_counts_only_while_leader_runs() {
+fn voter_absence_is_timed_only_while_leader_runs() {
     let (mut cluster, mut autopilot) = (ClusterSetup::of(3).fast().start(), replacing_after(8000));
     cluster.elect(1);
     assert_eq!(autopilot.next_deadline(cluster.raft(2)), Time::NEVER, "it does not lead");

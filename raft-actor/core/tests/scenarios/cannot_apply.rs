@@ -87,7 +87,7 @@ fn single_member_unable_to_apply_does_not_lead() {
 /// n3 can apply the log but lacks entries. n1 and n2 must refuse it their votes. If neither of them campaigned, the
 /// group would never have a leader.
 #[test]
-fn members_unable_to_apply_catch_up_the_able_one() {
+fn members_unable_to_apply_replicate_to_one_that_can() {
     let mut cluster = led_by_node_1(3);
     cluster.partition(&[3]);
     cluster.propose(1, "c");

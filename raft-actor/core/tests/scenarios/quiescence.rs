@@ -193,7 +193,7 @@ fn leaderless_follower_does_not_stay_quiescent() {
 }
 
 #[test]
-fn false_host_alarm_costs_at_most_an_election() {
+fn false_host_silence_costs_at_most_one_election() {
     let mut cluster = quiescent_cluster();
     report_host_silent(&mut cluster, 2, 1);
     report_host_silent(&mut cluster, 3, 1);

@@ -66,7 +66,7 @@ fn picture_matches_server_status() {
 }
 
 #[test]
-fn first_election_shown_has_no_complications() {
+fn first_election_shown_has_one_candidate() {
     let Some(mut tab) = Tab::open("") else { return };
     tab.seek(400_000);
     let told: Vec<String> =

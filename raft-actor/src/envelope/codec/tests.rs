@@ -173,7 +173,7 @@ fn maximum_terms_and_indexes_cannot_wrap() {
 }
 
 #[test]
-fn meaningless_payloads_are_refused() {
+fn malformed_payloads_are_refused() {
     let cases: [(&str, u32, &[u8]); 6] = [
         ("bytes are left over", 1, &[0, 1, 1, 7]),
         ("a run of no entries", 1, &[0, 0, 0]),
@@ -245,7 +245,7 @@ fn endless_header_nesting_does_not_overflow_stack() {
 }
 
 #[test]
-fn reason_of_a_later_build_counts_as_unknown() {
+fn error_from_newer_build_decodes_as_unknown() {
     let body = ForwardReplyHeader { id: 1, first: 0, count: 1 };
     let header = MessageHeader { from: NodeId::from(1), to: NodeId::from(2), group: GroupId::from(3), body };
     let mut payload = rmp_serde::to_vec_named("QuotaExceeded").unwrap();

@@ -22,7 +22,7 @@ fn forward(kind: ForwardKind, requests: Vec<Bytes>) -> Forward {
 }
 
 #[test]
-fn origin_decodes_each_response_for_its_caller() {
+fn forwarding_node_decodes_each_response_for_its_caller() {
     let (queue, node) = words();
     let callers = queue.words(100);
     let mut waiting = node.writes().waiting;
@@ -104,7 +104,7 @@ fn forwarded_responses_free_queue_capacity() {
 }
 
 #[test]
-fn leader_answers_remote_callers_by_number() {
+fn leader_answers_forwarded_requests_by_position() {
     let (outlet, replies) = reply_sink();
     let mut waiting = WaitingCallers::remote(9, 0, far_deadline(), vec![Bytes::new(); 6], outlet);
     let mut first = waiting.split_to(2);

@@ -111,7 +111,7 @@ fn only_push_into_empty_queue_wakes_node() {
 
 /// After it has taken a batch, the node either learns that there is more or is woken by the next request.
 #[test]
-fn node_sees_more_requests_or_is_woken() {
+fn node_misses_no_wakeup_for_new_requests() {
     let (queue, node) = words();
     let wakes = Arc::new(CountingWaker::default());
     let waker = Waker::from(Arc::clone(&wakes));

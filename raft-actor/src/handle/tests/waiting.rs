@@ -41,7 +41,7 @@ fn failed_batch_gives_every_caller_the_reason() {
 }
 
 #[test]
-fn first_outcome_wins() {
+fn caller_gets_only_its_first_outcome() {
     let (queue, node) = words();
     let callers = queue.words(3);
     let mut waiting = node.writes().waiting;
@@ -93,7 +93,7 @@ fn expiry_fails_only_due_callers_and_keeps_slots() {
 }
 
 #[test]
-fn earliest_deadline_is_never_late() {
+fn earliest_deadline_is_a_lower_bound() {
     let (queue, node) = words();
     let _callers = queue.words(2);
     let mut waiting = node.writes().waiting;
@@ -163,7 +163,7 @@ fn caller_is_woken_through_its_latest_waker() {
 }
 
 #[test]
-fn query_is_answered_from_the_slot_it_waits_in() {
+fn waiting_query_is_read_and_answered_in_place() {
     let (queue, node) = words();
     let reader = queue.read(42, Consistency::Linearizable, SECOND);
     let mut waiting = node.reads();

@@ -334,7 +334,7 @@ fn group_gets_observed_disks_not_recorded_ones() {
 
 /// A founder may vote once all others have confirmed its directory. It then knows the directories of all founders.
 #[test]
-fn confirming_founder_counts_as_met() {
+fn founder_that_confirms_this_host_counts_as_known() {
     let gate = gate();
     gate.is_confirmed_by(&hello(2, 22));
     assert!(gate.is_confirmed_by(&hello(3, 33)));

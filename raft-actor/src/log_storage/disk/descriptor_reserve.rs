@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn other_errors_are_not_retried() {
+    fn only_descriptor_exhaustion_is_retried() {
         let mut attempts = 0;
         let open = || {
             attempts += 1;

@@ -180,7 +180,7 @@ fn check(disk: &SimDisk, pasts: &BTreeMap<u64, GroupHistory>, is_end_hit: bool, 
 
 /// The recovered log has existed before, and each loss is reported.
 #[test]
-fn any_sector_loss_recovers_a_real_log() {
+fn recovery_after_sector_loss_invents_no_entries() {
     let mut seen = OutcomeCounts::default();
     for seed in 0..SEEDS {
         let mut random = ChaCha8Rng::seed_from_u64(seed);

@@ -172,7 +172,7 @@ fn no_message_makes_any_role_panic() {
 }
 
 #[test]
-fn candidacy_of_a_new_disk_needs_a_newer_log() {
+fn candidate_with_replaced_disk_needs_a_newer_log() {
     let with_new_disk_of_3 = || {
         let mut raft = follower();
         raft.bind(id(3), DirectoryId(30));

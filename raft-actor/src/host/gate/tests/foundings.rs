@@ -63,7 +63,7 @@ fn directory_of_another_founding_is_refused() {
 }
 
 #[test]
-fn founding_disconnects_old_volume() {
+fn bootstrap_disconnects_host_of_older_cluster() {
     let old_volume = follower_of(&cluster(100, &DiskOrigin::default())[0], 4, 104);
     let new = [1, 2, 3].map(|node| host(node, 200 + node, founders(3), pending_origin()));
     connect(&old_volume, &new[0]).0.expect("the founder has no founding yet");
@@ -147,7 +147,7 @@ fn wiped_founders_stop_for_a_majority_of_later_members() {
 }
 
 #[test]
-fn copy_from_when_a_node_was_alone_stops_for_a_later_voter() {
+fn stale_single_node_copy_stops_on_meeting_later_voter() {
     let (original, copy, shrunk) = (sole_founder(101), sole_founder(101), sole_founder(101));
     let two = follower_of(&original, 2, 102);
     two.record_group_join(GROUP);

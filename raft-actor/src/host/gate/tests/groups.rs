@@ -34,7 +34,7 @@ fn disk_admitted_by_one_group_is_no_voter_of_other() {
 }
 
 #[test]
-fn proof_for_one_group_rebinds_no_other() {
+fn disk_replaced_in_one_group_stays_bound_in_others() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = in_two_groups(place.path());
     gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");

@@ -128,7 +128,7 @@ fn log_opens_with_another_segment_size() {
 /// In an earlier version, moving one entry copied the locations of the later entries in its segment. So a segment of a
 /// million small entries stopped the log for hours. If that happened again, this test would not end.
 #[test]
-fn moving_a_long_run_takes_linear_time() {
+fn relocating_many_entries_takes_linear_time() {
     let directory = temp_dir();
     let wal = Wal::open(directory.path(), options(1 << 30)).unwrap();
     let count: u64 = 400_000;

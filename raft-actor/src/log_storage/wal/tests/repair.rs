@@ -213,7 +213,7 @@ fn repair_is_atomic_across_crashes() {
 
 /// Each repair gives the damage a new number, and removes the files that the previous repair set aside.
 #[test]
-fn each_damage_gets_a_new_number() {
+fn each_repair_gets_a_new_damage_id() {
     let disk = SimDisk::new(3);
     drop(sample_log(&disk));
     let mut numbers = Vec::new();

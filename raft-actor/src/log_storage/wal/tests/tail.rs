@@ -64,7 +64,7 @@ fn log_cut_anywhere_keeps_earlier_records() {
 
 /// The error names the file and the offset.
 #[test]
-fn flip_in_earlier_batch_is_refused_with_advice() {
+fn bit_flip_in_earlier_batch_is_refused_with_advice() {
     let (directory, bytes, places) = four_batches();
     let last_batch = places.last().unwrap().header.batch;
     for place in places.iter().filter(|place| place.header.batch < last_batch) {
@@ -99,7 +99,7 @@ fn every_flipped_bit_of_the_last_batch_is_a_torn_tail() {
 }
 
 #[test]
-fn barrier_turns_flip_in_last_batch_into_damage() {
+fn bit_flip_before_barrier_is_damage_not_torn_tail() {
     let directory = temp_dir();
     let mut wal = open(directory.path());
     write_and_sync(&mut wal, &[append(1, commands(1, 1..=2))]);
