@@ -15,11 +15,11 @@ use tokio::runtime::{self, Handle};
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
+mod cpu_yield;
 mod waker_inbox;
-mod yielder;
 
+pub(crate) use cpu_yield::CpuYielder;
 pub(crate) use waker_inbox::WakerInbox;
-pub(crate) use yielder::CpuYielder;
 
 /// The state of busy polling on one thread.
 #[derive(Default)]

@@ -6,10 +6,10 @@ use raft_actor::transport::Transport;
 use raft_actor::{Membership, RaftHandle, Status};
 use raft_transport::{Count, Tcp, TcpCounters};
 
-#[path = "remote_client/machine.rs"]
-mod machine;
+#[path = "remote_client/sum_hosts.rs"]
+mod sum_hosts;
 
-use machine::{Sum, bind_three, host_builder};
+use sum_hosts::{Sum, bind_three, host_builder};
 
 type TestCluster = BTreeMap<u64, (RaftHandle<Sum>, std::sync::Arc<TcpCounters>)>;
 

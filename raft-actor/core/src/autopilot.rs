@@ -3,7 +3,7 @@
 //! From time to time the leader's node calls [`Autopilot::poll`]. The answer is a membership that the node requests like
 //! one that an operator wants ([`Input::ChangeMembership`](crate::Input::ChangeMembership)). So these changes can do
 //! nothing that an operator could not do, and at most one is in progress. Safety does not depend on these rules, and
-//! `presence` keeps each change from putting the majority at risk.
+//! `voter_presence` keeps each change from putting the majority at risk.
 //!
 //! # What comes first
 //!
@@ -15,7 +15,7 @@
 //! # Why each change ends
 //!
 //! A change waits only for future voters. Each check either finds that they have come closer to the end of the log than
-//! ever before, which cannot go on for ever, or counts the time against them (`attempts`). When that time is up, the
+//! ever before, which cannot go on for ever, or counts the time against them (`promotion_attempts`). When that time is up, the
 //! change is called off. The server is tried again later, after the others. A replacement is also called off when the
 //! voter answers again. Each leader continues from the log and from the servers that wait, so no step depends on the
 //! memory of the leader that took the step before.
@@ -24,7 +24,7 @@
 //! next. It does not subtract two readings of the clock, because then a leader that was paused for an hour would find
 //! that all others were gone for an hour. A new leader counts from zero.
 
-mod attempts;
+mod promotion_attempts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -34,7 +34,7 @@ use crate::{
     ChangeOrigin, Configuration, LogIndex, Membership, MovedServer, NodeId, Presence, PresenceCheck, Raft, Role,
     Settings, TargetMembership, Term, Time,
 };
-use attempts::{PromotionAttempts, STALL_TIMEOUT_MAX, STALL_TIMEOUT_MIN};
+use promotion_attempts::{PromotionAttempts, STALL_TIMEOUT_MAX, STALL_TIMEOUT_MIN};
 
 /// How often a leader checks whether the membership should change, unless its election timeout is longer than this.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use crate::compaction::Compaction;
-use crate::directories::DiskBindings;
+use crate::disk_bindings::DiskBindings;
 use crate::disk_space::DiskSpaceState;
 use crate::election::{ElectionTimer, VoterState};
-use crate::installation::SnapshotInstall;
+use crate::leadership_transfer::LeadershipTransfer;
 use crate::outbox::Outbox;
 use crate::quorum::Quorum;
 use crate::role::FollowerEntryLosses;
-use crate::transfer::LeadershipTransfer;
+use crate::snapshot_install::SnapshotInstall;
 use crate::{
     AppendEntriesReply, AppendOutcome, Configuration, DamageId, Effects, Entries, HardState, Ignored, IgnoredCounts,
     Log, LogIndex, LogPosition, LogWrite, Message, NodeId, RepairTarget, Round, Settings, SnapshotMeta, Start, Term,
-    Time, TransferOutcome, commit, election, leadership, repair,
+    Time, TransferOutcome, commit, election, leader_eligibility, log_repair,
 };
 
 /// The state of a member that outlives its roles.
@@ -38,7 +38,7 @@ pub(crate) struct CommonState {
     pub(crate) apply_ordered: LogIndex,
     /// The highest index that the state machine has applied.
     pub(crate) applied: LogIndex,
-    /// Whether the state machine can apply committed entries; see `leadership`.
+    /// Whether the state machine can apply committed entries; see `leader_eligibility`.
     pub(crate) can_apply: bool,
     /// Whether a leader checks which voters are present before future voters get their votes.
     pub(crate) checks_presence: bool,
@@ -67,7 +67,7 @@ pub(crate) struct CommonState {
     /// to equal the leader's.
     announced: LogIndex,
     /// The index through which this member must hold the leader's log to be repaired, as this term's leader said; see
-    /// `repair`.
+    /// `log_repair`.
     repair_target: Option<LogIndex>,
     /// According to a leader, this member never acknowledged an entry beyond this position. While the member is
     /// damaged, a candidate's log must reach at least this position to get its vote.
@@ -204,7 +204,8 @@ impl CommonState {
 
     /// Stops marking the log as damaged once this member is repaired. That is durable before its next message leaves.
     pub(crate) fn end_repair(&mut self) {
-        if self.damage().is_some() && repair::is_repaired(self.repair_target, self.verified, self.outbox.durable()) {
+        if self.damage().is_some() && log_repair::is_repaired(self.repair_target, self.verified, self.outbox.durable())
+        {
             self.outbox.set_hard_state(HardState { damage: None, ..self.outbox.hard_state() });
             self.repair_target = None;
             self.election_timer.restart(self.now);
@@ -354,7 +355,7 @@ impl CommonState {
             may_vote: self.has_suffrage()
                 && !self.quorum.is_empty()
                 && !self.is_storage_stuck()
-                && repair::may_vote(self.damage(), self.acked_upper_bound(), self.is_unbound()),
+                && log_repair::may_vote(self.damage(), self.acked_upper_bound(), self.is_unbound()),
             leader_alive,
         }
     }
@@ -364,7 +365,7 @@ impl CommonState {
         self.has_suffrage()
             && !self.quorum.is_empty()
             && !self.is_storage_stuck()
-            && repair::may_campaign(self.damage())
+            && log_repair::may_campaign(self.damage())
             && self.log.may_be_voter(self.id, self.commit)
             && self.may_lead()
             // There is no term after the highest one to campaign in.
@@ -376,7 +377,7 @@ impl CommonState {
         let voters = &self.log.configuration().voters;
         let waiting = self.outdated_candidate.filter(|(candidate, _)| voters.contains(candidate));
         let waited = waiting.map(|(_, at)| self.now.since(at));
-        leadership::may_lead(self.can_apply, waited, self.settings.election_timeout_max())
+        leader_eligibility::may_lead(self.can_apply, waited, self.settings.election_timeout_max())
     }
 
     /// Records a candidate whose log ends at `last`, if this member cannot apply the log and the candidate's log is
@@ -388,7 +389,7 @@ impl CommonState {
     }
 
     /// Returns whether this member needs a leader to repair its log, and could lead itself after that. It then has to
-    /// ask for votes, because members that cannot apply the log campaign only if such a voter asks (see `leadership`).
+    /// ask for votes, because members that cannot apply the log campaign only if such a voter asks (see `leader_eligibility`).
     pub(crate) fn waits_for_repair(&self) -> bool {
         self.damage().is_some() && self.can_apply && self.has_suffrage() && self.quorum.contains(self.id)
     }

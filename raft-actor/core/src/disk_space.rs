@@ -5,7 +5,7 @@
 //!
 //! - With [`DiskSpace::Low`], the member takes no commands from clients. Its node refuses them, and asks the core to transfer
 //!   the leadership. The member refuses [`TimeoutNow`](crate::TimeoutNow), so that the leader chooses another voter
-//!   (`role/leader/transfer`). It still stores what its leader sends.
+//!   (`role/leader/leadership_transfer`). It still stores what its leader sends.
 //! - With [`DiskSpace::Full`], the member takes no commands from its leader either. It ignores each AppendEntries that has
 //!   some, as if the message had been lost, and answers heartbeats. So the leader keeps its followers and commits with
 //!   the others. When there is space again, the leader's next question whether the entries have arrived gets an answer,

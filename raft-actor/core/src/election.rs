@@ -16,7 +16,7 @@ pub(crate) struct VoterState {
     /// The term and index of the server's last log entry, durable or not.
     pub(crate) last: LogPosition,
     /// Whether the server may vote now. It needs the right to vote, a configuration in its log, and a storage that
-    /// still confirms writes. If its log is damaged, the rules in `repair` apply as well.
+    /// still confirms writes. If its log is damaged, the rules in `log_repair` apply as well.
     pub(crate) may_vote: bool,
     /// Whether the server heard from a leader within the minimum election timeout, or is itself a leader in contact
     /// with its quorum.

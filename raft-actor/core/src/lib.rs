@@ -39,15 +39,15 @@
 //! | reads without a round trip to a quorum | `lease`, `role/leader/lease` |
 //! | the time by which sessions and locks expire | `log_clock` |
 //! | whether a leader is still in contact with its quorum | `check_quorum` |
-//! | which members do not lead | `leadership` |
-//! | how a leader hands its leadership to another voter | `transfer`, `role/leader/transfer` |
+//! | which members do not lead | `leader_eligibility` |
+//! | how a leader hands its leadership to another voter | `leadership_transfer`, `role/leader/leadership_transfer` |
 //! | when a snapshot is taken and the log purged behind it | `compaction` |
-//! | how a received snapshot is installed | `installation`, carried out in `raft/snapshots` |
+//! | how a received snapshot is installed | `snapshot_install`, carried out in `raft/snapshots` |
 //! | the members of the cluster, and how they change | `configuration`, `membership`, `role/leader/membership` |
-//! | whether a group can do without some of its voters | `presence`, `role/leader/presence` |
+//! | whether a group can do without some of its voters | `voter_presence`, `role/leader/presence_check` |
 //! | which members a leader adds and replaces without an operator | `autopilot` |
 //! | when a leader records the new address of a member | `address_changes` |
-//! | what a member with a damaged log may not do, and when it is repaired | `repair`, `role/leader/repair` |
+//! | what a member with a damaged log may not do, and when it is repaired | `log_repair`, `role/leader/follower_repair` |
 //! | how messages wait until the state that they promise is durable | `outbox` |
 //! | the state that outlives a role | `common_state`, with the [`Log`]'s terms, sizes and configurations |
 //! | the invariants that every step is checked against | `invariants` |
@@ -98,41 +98,41 @@ mod common_state;
 mod compaction;
 mod configuration;
 mod deprecated;
-mod directories;
+mod disk_bindings;
 mod disk_space;
 mod effect;
 mod election;
 mod entries;
 mod entry;
 mod ids;
-mod ignored;
+mod ignored_messages;
 mod input;
-mod installation;
 mod invariants;
-mod leadership;
+mod leader_eligibility;
+mod leadership_transfer;
 mod lease;
 mod log;
 mod log_clock;
+mod log_repair;
 mod membership;
 mod message;
 mod message_summary;
 pub mod notation;
 mod outbox;
-mod presence;
 mod progress;
 mod quorum;
 mod raft;
 mod read_index;
-mod repair;
 mod rng;
 mod role;
 mod settings;
 mod snapshot;
+mod snapshot_install;
 mod status;
 #[cfg(test)]
 mod testing;
-mod transfer;
 mod vote_refusal;
+mod voter_presence;
 
 pub use address_changes::MovedServer;
 pub use autopilot::{Autopilot, AutopilotRules, WaitingServer};
@@ -146,8 +146,9 @@ pub use entry::{Entry, HardState, Payload};
 pub use ids::{
     DamageId, DirectoryId, GroupId, LogIndex, LogPosition, NodeId, ProposalId, ReadId, Round, Term, Time, WriteSeq,
 };
-pub use ignored::{Ignored, IgnoredCounts};
+pub use ignored_messages::{Ignored, IgnoredCounts};
 pub use input::Input;
+pub use leadership_transfer::{TransferOutcome, TransferRefusal};
 pub use lease::{LEASE_DRIFT_PERCENT_MAX, LEASE_TIMEOUT_MS_MAX, LeaseChange, LeaseReads};
 pub use log::Log;
 pub use log_clock::{ClockReading, LogClock};
@@ -157,11 +158,10 @@ pub use message::{
     RequestVote, RequestVoteReply, TimeoutNow,
 };
 pub use message_summary::MessageSummary;
-pub use presence::{Absence, ChangeOrigin, Presence, PresenceCheck, Shortfall};
 pub use raft::{Raft, Start, TERM_JUMP_MAX};
 pub use rng::SeededRng;
 pub use settings::{ELECTION_PRIORITY_MAX, Settings};
 pub use snapshot::{LogAtStart, SnapshotMeta};
 pub use status::{Loss, PeerState, PeerStatus, Role, Status};
-pub use transfer::{TransferOutcome, TransferRefusal};
 pub use vote_refusal::VoteRefusal;
+pub use voter_presence::{Absence, ChangeOrigin, Presence, PresenceCheck, Shortfall};

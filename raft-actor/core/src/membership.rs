@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::directories::DiskBindings;
+use crate::disk_bindings::DiskBindings;
 use crate::{Configuration, LeaseChange, Log, LogIndex, LogPosition, NodeId, TargetMembership};
 
 /// The wanted members of a cluster; see [`Input::ChangeMembership`](crate::Input::ChangeMembership).
@@ -176,7 +176,7 @@ pub(crate) fn begin_change(
 }
 
 /// Returns the next configuration if `current` waits for future voters and all of them have caught up. A server gets a
-/// vote only in a configuration that records the disks of all voters; see `directories`.
+/// vote only in a configuration that records the disks of all voters; see `disk_bindings`.
 pub(crate) fn promote_future_voters(
     current: &Configuration,
     directories: &DiskBindings,

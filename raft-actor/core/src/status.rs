@@ -32,7 +32,7 @@ pub struct Status {
     /// Whether the member is quiescent: the group is idle and sends no heartbeats.
     pub rests: bool,
     /// Whether the log has lost entries that are not known to be recovered. Meanwhile the member does not campaign, and
-    /// votes only under the conditions in `repair`.
+    /// votes only under the conditions in `log_repair`.
     pub damaged: bool,
     /// The highest index known to be committed.
     pub commit: LogIndex,

@@ -9,12 +9,12 @@ use crate::clients::CLIENTS_MAX;
 use crate::disk::DiskImage;
 use crate::events::EventKind;
 use crate::json::{FromJson, ObjectFields, Value};
-use crate::machine::Command;
+use crate::kv_machine::Command;
 use crate::network::LossReason;
-use crate::run::{SERVERS_MAX, SettingsChange, check_delay, check_disk_delay};
+use crate::run_config::{SERVERS_MAX, SettingsChange, check_delay, check_disk_delay};
 use crate::server::Server;
+use crate::simulation::{Simulation, address};
 use crate::small_map::SmallMap;
-use crate::world::{Simulation, address};
 
 /// Defines [`Action`] and the names and fields that it has in JSON.
 macro_rules! actions {

@@ -5,9 +5,9 @@
 
 use raft_actor_core::NodeId;
 
-use crate::machine::{Answer, Command};
+use crate::kv_machine::{Answer, Command};
 use crate::random::Random;
-use crate::run::Settings;
+use crate::run_config::Settings;
 use crate::small_map::SmallMap;
 
 /// Maximum number of clients.

@@ -6,7 +6,7 @@ use raft_actor_core::{
     Configuration, DirectoryId, Entries, Entry, HardState, Log, LogAtStart, LogIndex, LogPosition, LogWrite, WriteSeq,
 };
 
-use crate::machine::Snapshot;
+use crate::kv_machine::Snapshot;
 
 /// The content of a disk: term, vote and log.
 #[derive(Debug, Clone, Default)]

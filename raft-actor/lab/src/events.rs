@@ -27,10 +27,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_actor_core::{LogIndex, LogPosition, MessageSummary, NodeId, Term};
 use serde::Serialize;
 
-use crate::machine::{Answer, Command};
+use crate::kv_machine::{Answer, Command};
 use crate::{Action, random};
 
-pub(crate) mod step;
+pub(crate) mod from_core_step;
 
 /// An event of the simulation, such as a sent message or a change of role, with its server and time.
 #[derive(Debug, Clone, Serialize)]

@@ -15,11 +15,11 @@
 //!
 //! | to see | read |
 //! |---|---|
-//! | the requests | `lab` |
+//! | the requests | `json_api` |
 //! | what users can do | `actions` |
-//! | what a picture shows | `view`, `events` |
-//! | the order of events | `world` |
-//! | how a core is driven | `steps` and `server` |
+//! | what a picture shows | `view_model`, `events` |
+//! | the order of events | `simulation` |
+//! | how a core is driven | `core_driver` and `server` |
 //! | how time moves back | `timeline` |
 //! | what must never happen | `checker` |
 //! | the prepared scenes | `scenes` |
@@ -32,25 +32,25 @@ mod actions;
 mod checker;
 mod clients;
 mod clock;
+mod core_driver;
 mod disk;
 mod events;
 mod json;
-mod lab;
-mod machine;
+mod json_api;
+mod kv_machine;
 mod network;
 mod random;
-mod run;
+mod run_config;
 mod scenes;
 mod server;
+mod simulation;
 mod small_map;
-mod steps;
 mod timeline;
-mod view;
+mod view_model;
 #[cfg(target_arch = "wasm32")]
 mod wasm;
-mod world;
 
 pub use actions::Action;
-pub use lab::Lab;
-pub use machine::Command;
-pub use run::{Run, Settings, SettingsChange};
+pub use json_api::Lab;
+pub use kv_machine::Command;
+pub use run_config::{Run, Settings, SettingsChange};

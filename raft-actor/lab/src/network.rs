@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raft_actor_core::{Message, NodeId};
 
-use crate::machine::Snapshot;
+use crate::kv_machine::Snapshot;
 use crate::random::Random;
 use crate::small_map::SmallMap;
 

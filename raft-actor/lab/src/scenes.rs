@@ -6,15 +6,15 @@ use std::fmt;
 use raft_actor_core::{Entry, HardState, LogIndex, LogPosition, NodeId, Payload, Raft, Role, Term};
 
 use crate::disk::DiskImage;
-use crate::machine::LoggedCommand;
-use crate::run::{Settings, SettingsChange};
+use crate::kv_machine::LoggedCommand;
+use crate::run_config::{Settings, SettingsChange};
 use crate::server::Server;
-use crate::world::Simulation;
+use crate::simulation::Simulation;
 use crate::{Action, Command};
 
-mod changes;
-mod classics;
-mod figures;
+mod extra_scenes;
+mod membership_and_snapshots;
+mod paper_figures;
 mod tour;
 
 /// A scene: how it begins, what happens, and how it ends.
@@ -63,7 +63,7 @@ impl fmt::Debug for ScenePlayback {
 
 /// Returns all scenes: first the chapters of the tour, in order.
 pub(crate) fn all() -> impl Iterator<Item = &'static Scene> {
-    [tour::SCENES, figures::SCENES, changes::SCENES, classics::SCENES].into_iter().flatten()
+    [tour::SCENES, paper_figures::SCENES, membership_and_snapshots::SCENES, extra_scenes::SCENES].into_iter().flatten()
 }
 
 /// Default values for the fields of a scene.

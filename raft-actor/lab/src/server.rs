@@ -9,8 +9,8 @@ use raft_actor_core::{
 use crate::clients::RequestId;
 use crate::clock::Clock;
 use crate::disk::{Disk, DiskImage};
-use crate::machine::{KvMachine, Snapshot};
-use crate::run::Settings;
+use crate::kv_machine::{KvMachine, Snapshot};
+use crate::run_config::Settings;
 use crate::small_map::SmallMap;
 
 /// An input of the Raft core. If the input is a received message, `message_id` is its number, otherwise 0.

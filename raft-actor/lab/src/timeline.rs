@@ -4,10 +4,10 @@
 use crate::Action;
 use crate::events::{self, Event};
 use crate::random::HASH_START;
-use crate::run::{RUN_US_MAX, Run};
+use crate::run_config::{RUN_US_MAX, Run};
+use crate::simulation::Simulation;
 use crate::small_map::SmallMap;
-use crate::view::SceneView;
-use crate::world::Simulation;
+use crate::view_model::SceneView;
 
 /// Initial time between two saved copies of the simulation's state. It doubles whenever there are too many copies.
 const FIRST_SPACING_US: u64 = 2_000_000;

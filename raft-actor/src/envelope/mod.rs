@@ -9,10 +9,10 @@ use raft_actor_core::{GroupId, Message, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
 pub mod codec;
-mod pulse;
+mod keep_alive;
 mod snapshot;
 
-pub use pulse::Pulse;
+pub use keep_alive::Pulse;
 pub use snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
 
 /// A message on its way from one host to another.

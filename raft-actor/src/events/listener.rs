@@ -6,7 +6,7 @@ use std::sync::Arc;
 use raft_actor_core::{Term, Time};
 use tokio::sync::broadcast::{self, error::RecvError, error::TryRecvError};
 
-use super::feed::FeedState;
+use super::publisher::FeedState;
 use super::{Event, EventKind};
 
 /// The events of a node since [`RaftAdmin::events`](crate::RaftAdmin::events) was called. Does not keep the node

@@ -14,9 +14,9 @@ use raft_actor_core::notation;
 use raft_actor_core::{GroupId, LogIndex, LogPosition, NodeId, Role, Term, Time};
 use serde::{Serialize, Serializer};
 
-mod feed;
+mod from_core_step;
 mod listener;
-mod step;
+mod publisher;
 
 #[cfg(test)]
 mod tests;
@@ -24,7 +24,7 @@ mod tests;
 pub use listener::Events;
 pub use raft_actor_core::MessageSummary;
 
-pub(crate) use feed::EventFeed;
+pub(crate) use publisher::EventFeed;
 
 /// An event in a node.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use raft_actor_core::{GroupId, NodeId};
 use tokio::sync::watch;
 
 use super::connect::UnstartedTransport;
-use super::groups::GroupTable;
+use super::group_table::GroupTable;
 use super::inbound::HostInbound;
 use super::liveness::Liveness;
 use super::threads::{JOIN_MAX, OwnedThreads};

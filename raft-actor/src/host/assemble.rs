@@ -10,13 +10,13 @@ use raft_actor_core::{GroupId, LogIndex, NodeId};
 use tokio::sync::watch;
 
 use super::actor::{HostActor, HostResources, LogAccess};
+use super::admission::AdmissionGate;
 use super::builder::HostBuilder;
 use super::connect::UnstartedTransport;
-use super::gate::AdmissionGate;
-use super::groups::{GroupState, GroupTable};
+use super::group_table::{GroupState, GroupTable};
 use super::inbound::HostInbound;
 use super::liveness::Liveness;
-use super::open::HostStorage;
+use super::open_storage::HostStorage;
 use super::raft_host::{GroupDefaults, RaftHost};
 use super::threads::{OwnedThreads, spawn_arbiter};
 use super::{NodeThread, StartError};

@@ -9,11 +9,11 @@ use litemap::LiteMap;
 use raft_actor_core::{GroupId, Message, MovedServer, NodeId, Time};
 
 use super::actor::{Disconnect, HostActor, Shutdown};
-use super::conflicts::ClusterConflicts;
-use super::gate::{AdmissionActions, AdmissionGate, SenderRole};
+use super::admission::{AdmissionActions, AdmissionGate, SenderRole};
+use super::cluster_conflicts::ClusterConflicts;
+use super::keep_alive::{PulseReceived, ReportLossAt};
 use super::labels::{KnownLabels, Labels};
 use super::pending_joins::{ForgetJoiner, PendingJoins};
-use super::pulse::{PulseReceived, ReportLossAt};
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope, ForwardError};
 use crate::handle::{JoiningNode, StopReason};

@@ -5,55 +5,55 @@
 //!
 //! | file | what it is about |
 //! |---|---|
-//! | `builder`, `member_options`, `group_options`, `placement` | the options of a host and its groups |
-//! | `start`, `open`, `assemble`, `connect` | starts a host: opens its disk, assembles its parts, starts the transport |
-//! | `raft_host`, `groups` | [`RaftHost`], and which groups a host has |
-//! | `start_group`, `restore`, `group` | starts a group: restores its state, runs its node |
+//! | `builder`, `member_options`, `group_options`, `thread_placement` | the options of a host and its groups |
+//! | `start`, `open_storage`, `assemble`, `connect` | starts a host: opens its disk, assembles its parts, starts the transport |
+//! | `raft_host`, `group_table` | [`RaftHost`], and which groups a host has |
+//! | `start_group`, `restore_group`, `group_lifecycle` | starts a group: restores its state, runs its node |
 //! | `discarded_entries` | starts a group whose damaged log was given up |
 //! | `actor`, `threads` | owns the parts of a host, and takes them down |
-//! | `gate` | which other hosts may connect, and whether this one may vote |
+//! | `admission` | which other hosts may connect, and whether this one may vote |
 //! | `inbound`, `outbound` | pass messages between the transport and the groups |
-//! | `conflicts` | the hosts that belong to another cluster than this one |
+//! | `cluster_conflicts` | the hosts that belong to another cluster than this one |
 //! | `labels` | the labels of this host and of the others |
 //! | `pending_joins` | the hosts that wait to be added to a group |
-//! | `liveness`, `pulse` | tell quiescent groups whether the hosts of their leaders are alive |
+//! | `liveness`, `keep_alive` | tell quiescent groups whether the hosts of their leaders are alive |
 
 mod actor;
+mod admission;
 mod assemble;
 mod builder;
-mod conflicts;
+mod cluster_conflicts;
 mod connect;
 mod discarded_entries;
-mod gate;
-mod group;
 mod group_error;
+mod group_lifecycle;
 mod group_options;
-mod groups;
+mod group_table;
 mod inbound;
+mod keep_alive;
 mod labels;
 mod liveness;
 mod member_options;
-mod open;
+mod open_storage;
 mod outbound;
 mod pending_joins;
-mod placement;
-mod pulse;
 mod raft_host;
-mod restore;
+mod restore_group;
 mod start;
 mod start_error;
 mod start_group;
+mod thread_placement;
 mod threads;
 
 pub use crate::handle::disk_check::DiskCheckError;
 pub use builder::HostBuilder;
 #[cfg(test)]
-pub(crate) use conflicts::ClusterConflicts;
+pub(crate) use cluster_conflicts::ClusterConflicts;
 pub use group_error::GroupError;
 pub use group_options::GroupOptions;
 pub(crate) use member_options::{MemberOptions, member_option_setters};
-pub(crate) use open::GROUP;
-pub use placement::Placement;
+pub(crate) use open_storage::GROUP;
 pub use raft_host::RaftHost;
 pub use start_error::StartError;
+pub use thread_placement::Placement;
 pub use threads::NodeThread;

@@ -5,7 +5,7 @@ use tokio::sync::oneshot;
 
 use super::assemble::assemble;
 use super::builder::HostBuilder;
-use super::open::{GROUP, open};
+use super::open_storage::{GROUP, open};
 use super::raft_host::RaftHost;
 use super::threads::on_a_thread;
 use super::{GroupError, StartError};

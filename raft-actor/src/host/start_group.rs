@@ -8,11 +8,11 @@ use raft_actor_core::GroupId;
 
 use super::actor::HostActor;
 use super::discarded_entries::accept;
-use super::group::GroupToStart;
-use super::groups::GroupClaim;
+use super::group_lifecycle::GroupToStart;
+use super::group_table::GroupClaim;
 use super::member_options::MemberConfig;
 use super::raft_host::RaftHost;
-use super::restore::{OpenedGroup, recover};
+use super::restore_group::{OpenedGroup, recover};
 use super::threads::on_a_thread;
 use super::{GroupError, StartError};
 use crate::handle::RaftHandle;

@@ -62,11 +62,11 @@ impl DataDirectory {
         // machine could bring back the previous one.
         disk.sync_directory(&path).map_err(io_error("sync", &path))?;
         let (identity, origin) = read_identity_file(disk.as_ref(), &path)?.unzip();
-        if restoring::is_marked(disk.as_ref(), &path)? {
+        if backup_restore::is_marked(disk.as_ref(), &path)? {
             if identity.is_none() {
                 return Err(LogError::HalfRestored { path });
             }
-            restoring::remove_marker(disk.as_ref(), &path);
+            backup_restore::remove_marker(disk.as_ref(), &path);
         }
         if identity.is_none() {
             refuse_orphaned_log(disk.as_ref(), &path)?;
@@ -181,7 +181,7 @@ fn refuse_orphaned_log(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
     })
 }
 
+mod backup_restore;
 mod log_owner;
-mod restoring;
 #[cfg(test)]
 mod tests;

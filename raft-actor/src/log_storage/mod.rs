@@ -19,13 +19,13 @@ pub use raft_actor_core::{
 mod actor;
 mod cache;
 pub mod contract;
-mod counts;
+mod counters;
 pub(crate) mod directory;
 pub mod disk;
 mod error;
 mod identity;
 mod memory;
-mod reclaim;
+mod reclaim_space;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim_disk;
 mod wal;
@@ -35,8 +35,8 @@ pub(crate) use actor::{
     SpaceNotice, SpaceUsage, StorageFailed,
 };
 pub(crate) use cache::LogCache;
-pub(crate) use counts::LogCounters;
-pub use counts::LogCounts;
+pub(crate) use counters::LogCounters;
+pub use counters::LogCounts;
 pub use directory::DataDirectory;
 pub use error::LogError;
 pub(crate) use error::lacks_space;

@@ -6,7 +6,7 @@
 
 use raft_actor_core::{Configuration, DamageId, GroupId, LogIndex, LogPosition, Term};
 
-use super::contents::DirectoryContents;
+use super::directory_contents::DirectoryContents;
 use super::plan::awaits_repair;
 use crate::log_storage::{SalvagedGroup, SalvagedLog};
 

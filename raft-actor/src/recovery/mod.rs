@@ -5,28 +5,28 @@
 //!
 //! | file | what it is about |
 //! |---|---|
-//! | `contents` | reading a data directory without changing anything |
+//! | `directory_contents` | reading a data directory without changing anything |
 //! | `inspection` | the result for people and programs |
 //! | `kept_range` | which entries of a group can be kept, and which are lost |
 //! | `plan` | how all groups of a host go on |
 //! | `recover` | carrying that out, step by step |
-//! | `copy` | the copy of the data directory |
+//! | `directory_copy` | the copy of the data directory |
 //! | `identity` | the identity of a cluster that begins anew |
-//! | `numbering` | its first index and term |
+//! | `new_term_and_index` | its first index and term |
 
-mod contents;
-mod copy;
+mod directory_contents;
+mod directory_copy;
 mod error;
 pub(crate) mod identity;
 mod inspection;
 mod kept_range;
-pub(crate) mod numbering;
+pub(crate) mod new_term_and_index;
 mod plan;
 mod recover;
 #[cfg(test)]
 mod tests;
 
-pub use contents::{inspect, inspect_on};
+pub use directory_contents::{inspect, inspect_on};
 pub use error::RecoveryError;
 pub use inspection::{DamageFound, GroupFound, IdentityFound, Inspection, SegmentFound, SnapshotFound};
 pub use plan::{GroupRecovery, Recovery};

@@ -8,9 +8,9 @@ use litemap::LiteMap;
 use raft_actor_core::{Configuration, DamageId, GroupId, HardState, LogIndex, LogPosition, NodeId, Term};
 use serde::Serialize;
 
-use super::contents::DirectoryContents;
+use super::directory_contents::DirectoryContents;
 use super::kept_range::{GroupOutcome, KeptRange};
-use super::numbering::term_above;
+use super::new_term_and_index::term_above;
 use super::{DamageFound, RecoveryError};
 use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::{GroupToRewrite, Identity, SalvagedGroup, TOMBSTONE};

@@ -18,10 +18,10 @@ use std::time::SystemTime;
 
 use raft_actor_core::{Entries, Entry, LogPosition, LogWrite, Payload};
 
-use super::contents::DirectoryContents;
+use super::directory_contents::DirectoryContents;
 use super::identity::new_cluster_identity;
 use super::plan::{Recovery, RecoveryPlan};
-use super::{RecoveryError, copy};
+use super::{RecoveryError, directory_copy};
 use crate::log_storage::disk::{Disk, HostDisk, ReadOnlyDisk};
 use crate::log_storage::{
     DataDirectory, GroupWrite, LogError, LogStorage, Wal, WalOptions, directory::read_identity_file, rewrite,
@@ -38,7 +38,8 @@ pub fn plan(path: impl AsRef<Path>) -> Result<Recovery, RecoveryError> {
     if !DirectoryContents::has_node_data(&disk, path)? {
         return Err(RecoveryError::NoData { path: path.to_owned() });
     }
-    let _lock = super::contents::lock(&disk, path)?.ok_or_else(|| LogError::Locked { path: path.to_owned() })?;
+    let _lock =
+        super::directory_contents::lock(&disk, path)?.ok_or_else(|| LogError::Locked { path: path.to_owned() })?;
     let (identity, origin) =
         read_identity_file(&disk, path)?.ok_or_else(|| RecoveryError::NoData { path: path.to_owned() })?;
     let survey = DirectoryContents::read(&disk, path)?;
@@ -96,8 +97,8 @@ fn recover_at(
     }
     let snapshots = survey.snapshots.iter().flat_map(|(group, all)| all.iter().map(|snapshot| (*group, snapshot)));
     recovery.copy = match plan.begun_with {
-        Some(_) => copy::newest(disk.as_ref(), path)?,
-        None => Some(copy::copy_directory(disk.as_ref(), path, snapshots.clone())?),
+        Some(_) => directory_copy::newest(disk.as_ref(), path)?,
+        None => Some(directory_copy::copy_directory(disk.as_ref(), path, snapshots.clone())?),
     };
     let mut next = new_cluster_identity(identity.node, &identity.cluster, seed);
     next.directory = plan.begun_with.unwrap_or(next.directory);

@@ -16,8 +16,8 @@ use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, Recove
 use crate::state_machine::snapshots::SnapshotStore;
 use crate::transport::{DirectoryId, Incarnation};
 
-mod cut;
-mod losses;
+mod lost_sectors;
+mod truncated_log;
 
 const DATA: &str = "/data";
 const CLUSTER: &str = "demo";

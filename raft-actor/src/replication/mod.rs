@@ -6,10 +6,10 @@
 //! | file | what it is about |
 //! |---|---|
 //! | `mod` | [`ReplicationStream`]: sends log entries to one peer |
-//! | `sender` | sends a snapshot to one peer |
-//! | `window` | which part of the snapshot to send next |
-//! | `receiver` | collects the chunks of a snapshot and passes the complete snapshot to the node |
-//! | `disk_work` | keeps disk work away from the node's thread |
+//! | `snapshot_sender` | sends a snapshot to one peer |
+//! | `send_window` | which part of the snapshot to send next |
+//! | `snapshot_receiver` | collects the chunks of a snapshot and passes the complete snapshot to the node |
+//! | `blocking_io` | keeps disk work away from the node's thread |
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -27,15 +27,15 @@ use crate::state_machine::snapshots::{SnapshotError, SnapshotId, SnapshotStore};
 use crate::tasks::blocking;
 use crate::transport::Outbound;
 
-mod disk_work;
-mod receiver;
-mod sender;
-mod window;
+mod blocking_io;
+mod send_window;
+mod snapshot_receiver;
+mod snapshot_sender;
 
-pub(crate) use disk_work::run_blocking;
-pub(crate) use receiver::{SnapshotReceived, SnapshotReception};
-pub(crate) use sender::SnapshotSending;
-pub(crate) use window::SnapshotLimits;
+pub(crate) use blocking_io::run_blocking;
+pub(crate) use send_window::SnapshotLimits;
+pub(crate) use snapshot_receiver::{SnapshotReceived, SnapshotReception};
+pub(crate) use snapshot_sender::SnapshotSending;
 
 /// Asks a stream to send the log entries that the core has ordered.
 #[derive(Debug, Message)]

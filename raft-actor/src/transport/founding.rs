@@ -1,4 +1,4 @@
-//! What a host says about the founding of its cluster. `host/gate/founding.rs` has the rules.
+//! What a host says about the founding of its cluster. `host/admission/founding.rs` has the rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,24 +1,24 @@
 //! Tests of whole clusters in one process, through the public interface.
 
-mod builds;
+mod bootstrap;
 #[path = "../counter/mod.rs"]
 mod counter;
 mod deposed_leader;
-mod encoding;
 mod events;
 mod follower_reads;
-mod founding;
 mod full_disk;
 mod groups;
+mod leadership_transfer;
 mod local_cluster;
+mod log_repair;
+mod log_time;
 mod lost_disks;
 mod membership;
-mod repair;
 mod restart;
+mod rolling_upgrades;
 mod sessions;
 mod shutdown;
 mod snapshots;
 mod support;
-mod time;
-mod transfer;
 mod undecodable_command;
+mod value_encoding;

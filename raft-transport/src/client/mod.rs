@@ -7,11 +7,11 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `driver` | the background task: connects, reads answers, handles deadlines |
+//! | `background_task` | the background task: connects, reads answers, handles deadlines |
 //! | `requests` | all unanswered requests, and what happens to them |
 //! | `session` | sequence numbers for commands, so that each is applied once |
 //! | `book` | the addresses of nodes |
-//! | `answer` | the futures that callers wait for |
+//! | `response_future` | the futures that callers wait for |
 //! | `builder` | options of a connection |
 
 use std::fmt;
@@ -28,16 +28,16 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
 mod address_book;
-mod answer;
+mod background_task;
 mod builder;
-mod driver;
 mod error;
 mod options;
 mod requests;
+mod response_future;
 mod session;
 
-pub use answer::{RemoteAnswer, RemoteAnswers};
 pub use builder::ClientBuilder;
+pub use response_future::{RemoteAnswer, RemoteAnswers};
 // The former name. A type alias would break `use Trouble::*`.
 #[doc(hidden)]
 pub use error::WaitingFor as Trouble;
@@ -45,7 +45,7 @@ pub use error::{AttemptError, ConnectError, RemoteError, WaitingFor};
 pub use options::ClientOptions;
 
 use address_book::AddressBook;
-use driver::ClientState;
+use background_task::ClientState;
 use requests::{Outcome, PendingRequest, PendingRequests, ResponseWaiter};
 
 /// Maximum duration until a deadline. It is so long that it makes no difference, and cannot overflow the clock.
@@ -176,7 +176,7 @@ impl<S: StateMachine> RemoteClient<S> {
         let requests = PendingRequests::new(Arc::clone(&options), AddressBook::new(addresses));
         let shared = Arc::new(ClientState::new(cluster, options, requests, tls));
         let mut attempts = shared.attempts();
-        let task = tokio::spawn(driver::run(Arc::clone(&shared))).abort_handle();
+        let task = tokio::spawn(background_task::run(Arc::clone(&shared))).abort_handle();
         let core = Arc::new(ClientConnection { shared, task });
         while !*attempts.borrow_and_update() {
             if core.shared.lock().book.all_failed_for_good()

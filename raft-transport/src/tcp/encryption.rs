@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use super::handshake::{self, AnyGreeting};
-use super::link::ConnectError;
+use super::peer_link::ConnectError;
 use super::{Count, TcpOptions, TransportState, socket};
 use crate::dial::DialError;
 use crate::stream::Stream;

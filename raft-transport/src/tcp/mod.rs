@@ -13,14 +13,14 @@
 //! | `receive` | reading the messages of one peer |
 //! | `outgoing` | the known peers |
 //! | `peer_addresses` | the possible addresses of a peer |
-//! | `link` | one outgoing connection: connect, write, reconnect |
+//! | `peer_link` | one outgoing connection: connect, write, reconnect |
 //! | `frames` | splitting a stream into frames |
 //! | `clients` | serving clients without a node |
 //! | `client_frames` | memory for their large requests |
-//! | `bulk` | a second connection to the same peer for snapshots, opened and closed as needed |
-//! | `queue` | messages that wait to be written |
+//! | `snapshot_connection` | a second connection to the same peer for snapshots, opened and closed as needed |
+//! | `send_queue` | messages that wait to be written |
 //! | `moved_peers` | noticing that a peer has moved for good |
-//! | `seeds` | finding the members of a cluster through one of them |
+//! | `seed_discovery` | finding the members of a cluster through one of them |
 //! | `socket` | options of the operating system's sockets |
 //!
 //! Everything runs in tasks on the thread on which the transport was started. Only the counters are shared with other
@@ -46,7 +46,6 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 mod address;
-mod bulk;
 mod client_frames;
 mod clients;
 mod counters;
@@ -54,14 +53,15 @@ mod encryption;
 pub(crate) mod frames;
 pub(crate) mod handshake;
 mod incoming;
-mod link;
 mod moved_peers;
 mod options;
 mod outgoing;
 mod peer_addresses;
-mod queue;
+mod peer_link;
 pub(crate) mod receive;
-mod seeds;
+mod seed_discovery;
+mod send_queue;
+mod snapshot_connection;
 pub(crate) mod socket;
 
 pub use address::{AddressError, NodeAddress};
@@ -245,7 +245,7 @@ impl Transport for Tcp {
             search: Notify::new(),
         });
         let accept = TaskGuard::spawn(incoming::accept(Rc::clone(&shared)));
-        let find = TaskGuard::spawn(seeds::find_members(Rc::clone(&shared), self.seeds));
+        let find = TaskGuard::spawn(seed_discovery::find_members(Rc::clone(&shared), self.seeds));
         let renew = shared.tls.clone().map(|tls| TaskGuard::spawn(async move { match tls.renew().await {} }));
         Ok(Rc::new(TcpOutbound { shared, _tasks: [Some(accept), Some(find), renew] }))
     }

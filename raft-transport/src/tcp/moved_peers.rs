@@ -8,7 +8,7 @@ use raft_actor::NodeId;
 
 use super::TransportState;
 use super::peer_addresses::PeerAddresses;
-use super::seeds;
+use super::seed_discovery;
 use crate::backoff::Backoff;
 
 /// How long a connection has to last before the first check whether the peer has moved, in units of
@@ -44,7 +44,7 @@ pub(super) async fn report_move(
 /// Returns whether an address certainly does not lead to the peer any more. A silent name server or proxy is no proof,
 /// because the address may work again later.
 async fn has_left(peer: NodeId, address: &str, shared: &TransportState) -> bool {
-    match seeds::query_seeds(shared, &[address.to_owned()]).await {
+    match seed_discovery::query_seeds(shared, &[address.to_owned()]).await {
         Ok((_, welcome)) => welcome.hello.node != peer,
         Err(failures) => failures.are_all_resolved() && failures.show_peer_has_moved(),
     }

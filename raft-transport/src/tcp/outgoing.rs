@@ -8,10 +8,10 @@ use raft_actor::NodeId;
 use raft_actor::envelope::{Body, Envelope};
 
 use super::handshake::ConnectionKind;
-use super::link::{self, PeerLink};
 use super::peer_addresses::{AddressChange, PeerAddresses};
-use super::queue::DropReason;
-use super::{Count, TaskGuard, TransportState, bulk, complain};
+use super::peer_link::{self, PeerLink};
+use super::send_queue::DropReason;
+use super::{Count, TaskGuard, TransportState, complain, snapshot_connection};
 
 /// All peers that this host may send to.
 #[derive(Default)]
@@ -194,8 +194,8 @@ impl TransportState {
             let link = Rc::new(PeerLink::new(peer, Rc::clone(peer_addresses), lane, &self.options));
             link.queue.borrow_mut().set_open(for_message);
             let task = match lane {
-                ConnectionKind::Raft => TaskGuard::spawn(link::run(Rc::clone(&link), Rc::clone(self))),
-                ConnectionKind::Bulk => TaskGuard::spawn(bulk::run(Rc::clone(&link), Rc::clone(self))),
+                ConnectionKind::Raft => TaskGuard::spawn(peer_link::run(Rc::clone(&link), Rc::clone(self))),
+                ConnectionKind::Bulk => TaskGuard::spawn(snapshot_connection::run(Rc::clone(&link), Rc::clone(self))),
             };
             OpenLink { link, task }
         });

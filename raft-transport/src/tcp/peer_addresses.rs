@@ -14,7 +14,7 @@ use std::time::Duration;
 use raft_actor::NodeId;
 use tokio::time::Instant;
 
-use super::link::ConnectError;
+use super::peer_link::ConnectError;
 use crate::dial::Candidate;
 
 /// Maximum number of addresses to remember for one peer, of those that the `RaftHost` has given.

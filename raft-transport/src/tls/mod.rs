@@ -9,13 +9,13 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `names` | the names in certificates |
-//! | `files` | loads and checks certificates and keys |
+//! | `certificate_names` | the names in certificates |
+//! | `certificate_files` | loads and checks certificates and keys |
 //! | `renewal` | loads changed files, and warns before a certificate expires |
 //! | `verifier` | checks the certificate of a node |
 //! | `stream` | an encrypted connection |
 //! | `server` | the certificate for other servers in the same process |
-//! | `problem` | why TLS prevented a connection |
+//! | `handshake_errors` | why TLS prevented a connection |
 
 use std::fmt;
 use std::path::PathBuf;
@@ -29,23 +29,23 @@ use tokio::time::timeout;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-mod files;
-mod names;
-mod problem;
+mod certificate_files;
+mod certificate_names;
+mod handshake_errors;
 mod renewal;
 mod server;
 mod stream;
 mod verifier;
 
-pub use files::TlsError;
-pub use names::{CertificateName, NameError};
-pub use problem::TlsProblem;
+pub use certificate_files::TlsError;
+pub use certificate_names::{CertificateName, NameError};
+pub use handshake_errors::TlsProblem;
 pub use server::names_of;
 pub(crate) use stream::{Decryptor, Session, TlsStream};
 /// The TLS library.
 pub use tokio_rustls::rustls;
 
-use files::{LoadedTls, TlsFiles};
+use certificate_files::{LoadedTls, TlsFiles};
 
 /// How long the connection stays open after a failed TLS handshake, so that the other side can read the reason.
 const LINGER_MAX: Duration = Duration::from_secs(1);

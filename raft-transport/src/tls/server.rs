@@ -10,8 +10,8 @@ use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme, version};
 
 use super::Tls;
-use super::files::{crypto_provider, names_in};
-use super::names::CertificateName;
+use super::certificate_files::{crypto_provider, names_in};
+use super::certificate_names::CertificateName;
 
 impl Tls {
     /// Returns the settings of a server for another protocol, such as HTTPS. The server presents the current certificate,

@@ -15,9 +15,9 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio_rustls::rustls::Connection;
 
-use super::files::names_in;
-use super::names::CertificateName;
-use super::problem::{IdentityMismatch, TlsProblem};
+use super::certificate_files::names_in;
+use super::certificate_names::CertificateName;
+use super::handshake_errors::{IdentityMismatch, TlsProblem};
 
 /// Size of the buffer for one read from the socket. The library alone would read 4 KiB at a time.
 const READ_BUFFER_BYTES: usize = 16 << 10;

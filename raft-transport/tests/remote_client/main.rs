@@ -6,9 +6,9 @@
 #[path = "../tcp/tls/certificates.rs"]
 mod certificates;
 mod fake_node;
-mod groups;
-mod hosts;
-mod lost_and_refused;
-mod machine;
+mod faulty_nodes;
+mod multiple_groups;
+mod real_clusters;
+mod sum_hosts;
+mod test_cluster;
 mod tls;
-mod whole_clusters;

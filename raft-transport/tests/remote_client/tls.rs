@@ -7,8 +7,8 @@ use raft_transport::client::{AttemptError, ClientBuilder, ClientOptions};
 use raft_transport::tls::{TlsMode, TlsProblem};
 
 use super::certificates::{Ca, CertificateSpec};
-use super::hosts::TestCluster;
-use super::machine::Sum;
+use super::sum_hosts::Sum;
+use super::test_cluster::TestCluster;
 
 /// A client with a certificate meets nodes without TLS while a cluster in use changes to TLS.
 #[tokio::test]

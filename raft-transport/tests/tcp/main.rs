@@ -2,13 +2,13 @@
 //!
 //! No test waits for a fixed time. Each waits for an event, and fails after [`support::WAIT_MAX`].
 
-mod addresses;
-mod bulk;
-mod clients;
-mod exchange;
+mod address_changes;
+mod client_connections;
 mod handshake;
-mod malformed;
-mod overload;
+mod malformed_frames;
+mod message_exchange;
+mod slow_peers;
+mod snapshot_connection;
 mod support;
 mod tls;
 mod unknown_connections;

@@ -15,7 +15,7 @@ impl Raft {
     }
 
     /// Returns the damage to this member's log that is not repaired yet. Until it is, the member does not campaign and
-    /// acknowledges nothing, and votes only under the conditions in `repair`.
+    /// acknowledges nothing, and votes only under the conditions in `log_repair`.
     pub fn damage(&self) -> Option<DamageId> {
         self.common.damage()
     }

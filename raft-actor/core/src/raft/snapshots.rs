@@ -1,8 +1,8 @@
 //! Snapshots in any role (§7): this member takes them, or installs those of the leader (Figure 13).
 
 use super::Raft;
-use crate::installation::SnapshotInstall;
 use crate::role::RoleState;
+use crate::snapshot_install::SnapshotInstall;
 use crate::{Effect, Effects, LogPosition, SnapshotMeta, compaction};
 
 impl Raft {

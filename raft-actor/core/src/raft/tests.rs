@@ -1,7 +1,7 @@
 //! Tests of single members, step by step.
 
+mod invalid_messages;
 mod leadership;
-mod remote_input;
 
 use crate::testing::*;
 use crate::*;

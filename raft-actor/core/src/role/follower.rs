@@ -4,7 +4,7 @@ use super::candidate::ask_for_a_leader;
 use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
 use crate::append::{self, LogChange, LogMatch};
 use crate::common_state::CommonState;
-use crate::installation::{self, SnapshotNeed};
+use crate::snapshot_install::{self, SnapshotNeed};
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, DiskSpace, Effects, Ignored, InstallSnapshot, Message, NodeId,
     PreVote, PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow, commit,
@@ -178,7 +178,7 @@ impl Handle<AppendEntries> for Follower {
                 common.commit_through(commit::follower_commit_index(common.commit(), leader_commit, verified));
                 if common.has_vote_of_founder() {
                     // The leader may take this disk for that of a first member, so no commit may rely on it. If it was
-                    // added again instead, the entries up to its removal are committed (see `directories`).
+                    // added again instead, the entries up to its removal are committed (see `disk_bindings`).
                     let durable = common.commit().min(common.outbox.durable());
                     match is_heartbeat {
                         true => common.reply_append(from, round, AppendOutcome::Matched { durable }, effects),
@@ -225,7 +225,7 @@ impl Handle<InstallSnapshot> for Follower {
             return NextRole::Stay;
         }
         let covered = snapshot.position.index;
-        match installation::compare_snapshot(common.log(), common.commit(), snapshot.position) {
+        match snapshot_install::compare_snapshot(common.log(), common.commit(), snapshot.position) {
             SnapshotNeed::ConflictsWithCommitted => common.count_ignored(Ignored::ConflictsWithCommitted),
             // The log is known to match this leader's beyond the snapshot, but lacks the snapshot's last entry. So this
             // leader has replaced entries, but a correct leader only appends.

@@ -15,18 +15,18 @@ use crate::{
 };
 
 mod disk_space;
+mod follower_repair;
+mod leadership_transfer;
 mod lease;
 mod membership;
-mod presence;
+mod presence_check;
 mod quiescence;
 mod removed_members;
-mod repair;
 mod snapshot;
-mod transfer;
 
+pub(crate) use follower_repair::FollowerEntryLosses;
 use quiescence::Quiescence;
 use removed_members::RemovedMember;
-pub(crate) use repair::FollowerEntryLosses;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Leader {
@@ -311,7 +311,7 @@ impl Leader {
     fn replicate(&mut self, common: &mut CommonState, effects: &mut Effects) {
         let mut peers = std::mem::take(&mut self.peers);
         for PeerReplication { id, progress } in &mut peers {
-            // With entries, a new disk could win an election with a vote that it was never given (`directories`).
+            // With entries, a new disk could win an election with a vote that it was never given (`disk_bindings`).
             if progress.acked_index() == LogIndex::ZERO && common.has_replaced_disk(*id) {
                 continue;
             }

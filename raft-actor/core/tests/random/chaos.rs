@@ -16,7 +16,7 @@ use crate::support::{Cluster, ClusterSetup, at, membership, node, voters};
 
 use crate::event_counts::EventCounts;
 
-mod idle;
+mod idle_recovery;
 mod leases;
 mod recovery;
 mod snapshots;

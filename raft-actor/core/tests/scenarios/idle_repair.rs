@@ -5,7 +5,7 @@ use raft_actor_core::{
     AppendEntriesReply, AppendOutcome, DamageId, Input, Message, PreVoteReply, RequestVoteReply, Round,
 };
 
-use crate::repair::cluster_with_damaged_n3;
+use crate::log_repair::cluster_with_damaged_n3;
 use crate::support::{Cluster, ClusterSetup, SingleNode, at, index, log_of_terms};
 
 /// Returns three servers under leader n1 that become quiescent when they are idle for 200 ms.

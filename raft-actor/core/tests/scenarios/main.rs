@@ -3,23 +3,23 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod absent_voters;
 mod autopilot;
-mod cannot_apply;
 mod commit;
-mod disks;
 mod durability;
 mod elections;
 mod full_disks;
 mod idle_repair;
 mod leader_exit;
 mod leases;
-mod losses;
+mod log_repair;
+mod lost_entries;
 mod membership;
-mod presence;
 mod quiescence;
 mod reads;
-mod repair;
+mod replaced_disks;
 mod replication;
+mod unknown_commands;
 
 use support::Cluster;
 

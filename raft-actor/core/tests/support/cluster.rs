@@ -13,9 +13,9 @@ use raft_actor_core::{
 use super::checker::membership::configurations;
 use super::checker::{Checker, Members, Verdict};
 use super::disk::Disk;
-use super::machine::TaskResult;
 use super::member::Member;
 use super::network::{Network, Packet};
+use super::state_machine::TaskResult;
 use super::{membership, node};
 
 mod snapshots;

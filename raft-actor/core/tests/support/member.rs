@@ -9,8 +9,8 @@ use raft_actor_core::{
 };
 
 use super::disk::{Disk, DiskImage};
-use super::machine::{Machine, TaskResult};
 use super::snapshots::{FullLog, Snapshot, SnapshotStore};
+use super::state_machine::{Machine, TaskResult};
 
 /// A member of a test cluster.
 pub struct Member {

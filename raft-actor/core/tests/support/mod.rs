@@ -6,12 +6,12 @@
 pub mod checker;
 pub mod cluster;
 pub mod disk;
-pub mod machine;
 pub mod member;
 pub mod network;
 pub mod setup;
 pub mod single_node;
 pub mod snapshots;
+pub mod state_machine;
 
 pub use cluster::Cluster;
 pub use network::Packet;

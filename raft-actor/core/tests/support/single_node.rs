@@ -5,8 +5,8 @@ use raft_actor_core::{
     PreVote, PreVoteReply, RequestVote, RequestVoteReply, Role, Round, Status, Term, Time,
 };
 
-use super::machine::TaskResult;
 use super::member::Member;
+use super::state_machine::TaskResult;
 use super::{ClusterSetup, index, node, term};
 
 /// A single Raft member under test. The messages and effects that it emits are collected for the test.

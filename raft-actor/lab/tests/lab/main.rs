@@ -1,9 +1,9 @@
 //! Tests the lab through its public interface, as the page uses it.
 
 mod actions;
-mod documents;
-mod hashes;
-mod random;
+mod docs_match_code;
+mod event_hashes;
+mod random_actions;
 mod scenes;
 mod support;
 mod timeline;

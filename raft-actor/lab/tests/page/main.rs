@@ -3,6 +3,6 @@
 mod actions;
 mod browser;
 mod layout;
-mod picture;
+mod rendering;
 mod tab;
 mod tour;

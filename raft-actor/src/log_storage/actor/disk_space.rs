@@ -11,7 +11,7 @@ use raft_actor_core::{DiskSpace, GroupId};
 
 use super::{LogClient, LogStorageActor};
 use crate::log_storage::LogError;
-use crate::log_storage::reclaim::{GroupSpace, MeasuredSpace, ReclaimAttempt, SpaceReclaimer, allowance_bytes};
+use crate::log_storage::reclaim_space::{GroupSpace, MeasuredSpace, ReclaimAttempt, SpaceReclaimer, allowance_bytes};
 
 /// Time between two measurements of the free space.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);

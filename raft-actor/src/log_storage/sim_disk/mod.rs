@@ -34,7 +34,7 @@
 //!
 //! | file | what it is about |
 //! |---|---|
-//! | `pages` | the content of one file, in the page cache and on the disk |
+//! | `page_cache` | the content of one file, in the page cache and on the disk |
 //! | `names` | directories and file names |
 //! | `process` | the [`Disk`] that one process uses |
 
@@ -47,12 +47,12 @@ use raft_actor_core::SeededRng;
 use rand::RngExt;
 
 use self::namespace::{FileId, Namespace};
-use self::pages::FileContent;
+use self::page_cache::FileContent;
 use self::process::ProcessDisk;
 use super::disk::Disk;
 
 mod namespace;
-mod pages;
+mod page_cache;
 mod process;
 #[cfg(test)]
 mod tests;

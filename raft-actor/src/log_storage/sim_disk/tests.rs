@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use super::*;
 use crate::log_storage::disk::DiskFile;
 
-const SECTOR: usize = pages::SECTOR_BYTES;
+const SECTOR: usize = page_cache::SECTOR_BYTES;
 
 fn path(name: &str) -> PathBuf {
     Path::new("/d").join(name)

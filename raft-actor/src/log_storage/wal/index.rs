@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use raft_actor_core::{Configuration, DamageId, Entry, GroupId, HardState, Log, LogIndex, LogPosition, NodeId, Term};
 
+use super::log_metadata::LogMetadata;
 use super::record::{self, DAMAGED, MOVED, RecordHeader, RecordKind, VOTED};
 use super::segment::Segment;
-use super::shape::LogMetadata;
 use crate::encoding::decode_record;
 
 /// The location of a record within its segment.

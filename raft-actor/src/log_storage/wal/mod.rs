@@ -21,15 +21,15 @@
 //! | `record` | the format of one record |
 //! | `batch` | encoding the records that are written together |
 //! | `segment`, `files` | one file; the directory of files |
-//! | `active` | the segment that is written to, and how a new one starts |
-//! | `shape`, `index` | the terms and configurations of a log; the locations of its entries |
+//! | `active_segment` | the segment that is written to, and how a new one starts |
+//! | `log_metadata`, `index` | the terms and configurations of a log; the locations of its entries |
 //! | `scan`, `open` | reading through a segment; opening the log |
-//! | `repair`, `repairers` | repairing a damaged log; whether other voters can do that |
+//! | `repair`, `repair_sources` | repairing a damaged log; whether other voters can do that |
 //! | `salvage`, `salvaged_group` | reading what is left of a log, whatever is damaged |
 //! | `rewrite` | a new log from what is left |
 //! | `recycle` | moving entries and recycling segments |
 //! | `space_level` | space in reserve for a full disk |
-//! | `shrink` | giving space back to a disk that is short of it |
+//! | `release_space` | giving space back to a disk that is short of it |
 //! | `reader` | reading entries while the writer continues |
 
 use std::collections::{BTreeMap, VecDeque};
@@ -39,35 +39,35 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_actor_core::{DiskSpace, GroupId, HardState, LogIndex, LogWrite};
 
-mod active;
+mod active_segment;
 mod batch;
 mod files;
 mod index;
+mod log_metadata;
 mod open;
 mod options;
 mod reader;
 mod record;
 mod recycle;
+mod release_space;
 mod repair;
-mod repairers;
-mod reserve;
+mod repair_sources;
 mod rewrite;
 mod salvage;
 mod salvaged_group;
 mod scan;
 mod segment;
-mod shape;
-mod shrink;
+mod space_reserve;
 #[cfg(test)]
 mod tests;
 
 pub use options::WalOptions;
-pub(crate) use repairers::is_configured_in_snapshot;
+pub(crate) use repair_sources::is_configured_in_snapshot;
 pub(crate) use rewrite::{GroupToRewrite, rewrite};
 pub(crate) use salvage::SalvagedLog;
 pub(crate) use salvaged_group::SalvagedGroup;
 
-use self::active::{ActiveSegment, MissingResource};
+use self::active_segment::{ActiveSegment, MissingResource};
 use self::batch::{RecordBatch, RecordLabel};
 use self::files::{SpareFile, WalDirectory};
 use self::index::WalIndex;
@@ -75,8 +75,8 @@ use self::open::OpenedWal;
 use self::reader::ReaderState;
 use self::record::{RecordHeader, RecordKind};
 use self::recycle::IDLE_AHEAD_BYTES;
-use self::reserve::SpaceReserve;
 use self::segment::Segment;
+use self::space_reserve::SpaceReserve;
 use super::disk::{Disk, HostDisk};
 use super::{GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup};
 
@@ -219,7 +219,7 @@ impl Wal {
             }
             self.active.encode(&mut self.buffer, fill);
             if !self.active.has_space_for(self.buffer.len(), self.limit_bytes) {
-                return Err(active::too_large(&self.active.segment.path));
+                return Err(active_segment::too_large(&self.active.segment.path));
             }
         }
         let start = self.active.end;

@@ -16,14 +16,14 @@ use raft_actor_core::GroupId;
 use serde::Deserialize;
 
 use super::WalOptions;
-use super::active::{ActiveSegment, CopiedRecord, MissingResource, SegmentLink, encode_beginning, seal};
+use super::active_segment::{ActiveSegment, CopiedRecord, MissingResource, SegmentLink, encode_beginning, seal};
 use super::batch::RecordLabel;
 use super::files::{FileListing, SpareFile, WalDirectory};
 use super::index::WalIndex;
+use super::log_metadata::LogMetadata;
 use super::record::{HEADER_BYTES, LAST, RecordHeader, RecordKind};
 use super::scan::{SegmentScanner, SegmentTail};
 use super::segment::{FORMAT_VERSION, Segment, SegmentHeader};
-use super::shape::LogMetadata;
 use super::{damage_error, repair};
 use crate::encoding::decode_record;
 use crate::log_storage::LogError;

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use super::active::{ActiveSegment, MissingResource, encode_beginning, seal, write_zeros};
+use super::active_segment::{ActiveSegment, MissingResource, encode_beginning, seal, write_zeros};
 use super::batch::RecordLabel;
 use super::{EntryToMove, Wal};
 use crate::log_storage::disk::lacks_descriptors;

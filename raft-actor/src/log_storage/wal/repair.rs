@@ -19,16 +19,16 @@ use std::sync::Arc;
 use litemap::LiteMap;
 use raft_actor_core::{DamageId, GroupId, HardState};
 
-use super::active::{ActiveSegment, CopiedRecord, SegmentLink, encode_beginning};
+use super::active_segment::{ActiveSegment, CopiedRecord, SegmentLink, encode_beginning};
 use super::batch::RecordLabel;
 use super::files::{FileListing, WalDirectory};
 use super::index::{self, WalIndex};
+use super::log_metadata::LogMetadata;
 use super::open::{FoundSegment, read, read_beginning};
 use super::record::{LAST, MOVED, RecordHeader, RecordKind};
-use super::repairers::{self, RepairSources};
+use super::repair_sources::{self, RepairSources};
 use super::scan::SegmentScanner;
 use super::segment::{Segment, SegmentHeader};
-use super::shape::LogMetadata;
 use super::{MANUAL, WalOptions, damage_error};
 use crate::encoding::decode_record;
 use crate::log_storage::{LogError, TOMBSTONE};
@@ -88,7 +88,7 @@ pub(super) fn repair(files: &WalDirectory, options: &WalOptions, damage: LogErro
     let Some(last) = survey.segments.last() else { return Err(damage) };
     let words = LatestHardStates::read(files, *last)?;
     let mut index = intact_prefix(files, &survey.segments)?;
-    let repairers = repairers::sources_of_groups(files)?;
+    let repairers = repair_sources::sources_of_groups(files)?;
     if repairers.values().any(|repairers| *repairers == RepairSources::None) {
         return Err(with_advice(damage, NO_PEER_ADVICE));
     }
@@ -97,7 +97,9 @@ pub(super) fn repair(files: &WalDirectory, options: &WalOptions, damage: LogErro
     let number = numbers.max().copied().unwrap_or_default();
     let number = number.checked_add(1).expect("four thousand million segments outlast any disk");
     // Use a new segment number as the id of this damage, so that it differs from the ids of all earlier damage.
-    mark_groups_damaged(&mut index, hard_states, |group| repairers::damage_id(number, repairers.get(&group).copied()));
+    mark_groups_damaged(&mut index, hard_states, |group| {
+        repair_sources::damage_id(number, repairers.get(&group).copied())
+    });
     let carried = read_kept_entries(&mut index, options.segment_limit_bytes())?;
     let damage = with_advice(damage, "The log is cut in front of that, and the peers repair it by themselves");
     tracing::warn!(segments = ?survey.segments, "{damage}");

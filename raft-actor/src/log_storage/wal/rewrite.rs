@@ -9,16 +9,16 @@ use std::sync::Arc;
 use litemap::LiteMap;
 use raft_actor_core::{Configuration, GroupId, HardState, LogIndex, LogPosition};
 
-use super::active::{ActiveSegment, SegmentLink, encode_beginning, too_large};
+use super::active_segment::{ActiveSegment, SegmentLink, encode_beginning, too_large};
 use super::batch::RecordLabel;
 use super::damage_error;
 use super::files::WalDirectory;
 use super::index::WalIndex;
+use super::log_metadata::LogMetadata;
 use super::record::{HEADER_BYTES, LAST, MOVED, RecordHeader, RecordKind};
 use super::salvage::SalvagedLog;
 use super::salvaged_group::SalvagedGroup;
 use super::scan::SegmentScanner;
-use super::shape::LogMetadata;
 use crate::log_storage::LogError;
 use crate::log_storage::disk::Disk;
 

@@ -11,12 +11,12 @@ use litemap::LiteMap;
 use raft_actor_core::{GroupId, LogIndex};
 
 use super::index::RecordLocation;
+use super::log_metadata::LogMetadata;
 use super::open::read_beginning;
 use super::record::{HEADER_BYTES, RecordHeader, RecordKind};
 use super::salvaged_group::{SalvagedGroup, SalvagedLocation};
 use super::scan::SegmentScanner;
 use super::segment::{Segment, SegmentHeader, WalFileName, aside_name, segment_name};
-use super::shape::LogMetadata;
 use crate::encoding::decode_record;
 use crate::log_storage::LogError;
 use crate::log_storage::disk::Disk;

@@ -20,8 +20,8 @@ use std::collections::{BTreeMap, VecDeque};
 use raft_actor_core::{Configuration, HardState, LogIndex, LogPosition, Term};
 
 use super::index::{RecordLocation, hard_state};
+use super::log_metadata::LogMetadata;
 use super::record::{MOVED, RecordHeader, RecordKind};
-use super::shape::LogMetadata;
 use crate::encoding::decode_record;
 use crate::log_storage::TOMBSTONE;
 

@@ -10,14 +10,14 @@ use super::*;
 use crate::log_storage::contract::{self, Model, commands};
 
 mod corruption;
-mod directory;
-mod disk;
-mod faults;
+mod disk_faults;
+mod faulty_disk;
 mod full_disk;
-mod random;
+mod random_crashes;
 mod recycling;
 mod repair;
-mod tail;
+mod tampered_files;
+mod torn_tail;
 
 /// Size of a segment in bytes. It is so small that a new segment starts after a few batches.
 const SMALL: u64 = 16 << 10;
@@ -31,7 +31,7 @@ pub(super) fn temp_dir() -> TempDir {
 }
 
 pub(super) fn open(directory: &Path) -> Wal {
-    disk::FaultyDisk::without_syncs().open(directory)
+    faulty_disk::FaultyDisk::without_syncs().open(directory)
 }
 
 pub(super) fn append(group: u64, entries: raft_actor_core::Entries) -> GroupWrite {
@@ -94,7 +94,7 @@ pub(super) fn open_with(directory: &Path, segment: &str, bytes: &[u8]) -> Result
         fs::remove_file(path).expect("a segment can be removed");
     }
     fs::write(directory.join(segment), bytes).expect("a segment can be written");
-    Wal::open_on(Arc::new(disk::FaultyDisk::without_syncs()), directory, options(SMALL))
+    Wal::open_on(Arc::new(faulty_disk::FaultyDisk::without_syncs()), directory, options(SMALL))
 }
 
 /// Returns the index of the last entry of group 1.

@@ -15,7 +15,7 @@ use crate::log_storage::sim_disk::SimDisk;
 use crate::state_machine::snapshots::SnapshotFile;
 use crate::transport::Credit;
 
-mod rot;
+mod corruption;
 
 const GROUP: GroupId = GroupId::new(1);
 const LEADER: NodeId = NodeId::new(1);

@@ -1,7 +1,7 @@
 //! Encrypted connections, and those that are refused because of a certificate.
 
+mod certificate_files;
 mod certificates;
-mod files;
 mod garbage_input;
 
 use std::io::{self, Read, Write};

@@ -59,7 +59,7 @@ proptest! {
             }
             fs::write(path, bytes).unwrap();
         }
-        match Wal::open_on(Arc::new(disk::FaultyDisk::without_syncs()), directory.path(), options(SMALL)) {
+        match Wal::open_on(Arc::new(faulty_disk::FaultyDisk::without_syncs()), directory.path(), options(SMALL)) {
             Err(error) => prop_assert!(matches!(error, LogError::Damaged { .. }), "{error}"),
             Ok(mut wal) => {
                 let found = last_index(&mut wal);

@@ -3,7 +3,7 @@
 
 use raft_actor_core::DiskSpace;
 
-use super::disk::FaultyDisk;
+use super::faulty_disk::FaultyDisk;
 use super::*;
 use crate::log_storage::sim_disk::SimDisk;
 

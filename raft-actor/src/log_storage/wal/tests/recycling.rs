@@ -166,7 +166,7 @@ fn relocating_many_entries_takes_linear_time() {
 #[test]
 fn many_free_segments_are_recycled_one_by_one() {
     let directory = temp_dir();
-    let disk = disk::FaultyDisk::without_syncs();
+    let disk = faulty_disk::FaultyDisk::without_syncs();
     let mut wal = disk.open(directory.path());
     let mut model = Model::default();
     let mut next = 1;

@@ -1,0 +1,44 @@
+//! Decides which members are useful as a leader. This is a pure function.
+//!
+//! A member's state machine may be unable to apply a committed entry: its program is too old to know the command, or so
+//! new that it can no longer read it. Such a member is still a good follower. It stores and acknowledges entries and
+//! votes, so the cluster keeps its majority. But a leader answers a write once its own state machine has applied it, so
+//! this member would answer none. Therefore:
+//!
+//! - It does not campaign. It refuses [`TimeoutNow`](crate::TimeoutNow), so that the leader chooses another voter
+//!   (`role/leader/leadership_transfer`).
+//! - If it leads, it appends nothing more and hands over its leadership. If no voter takes over, it steps down
+//!   (`role/leader/leadership_transfer`).
+//!
+//! **One exception.** The latest entries may be only on members that cannot apply the log. These members must refuse
+//! their votes to a voter that lacks the entries (§5.4.1), even if it could apply them. If they did not campaign
+//! either, the group would never have a leader. So a member that received a pre-vote request from a voter with an
+//! outdated log does campaign. As the leader it accepts no commands, brings that voter up to date and hands over to it.
+
+use std::time::Duration;
+
+/// Returns whether a member may campaign. `waited` is the time since the last pre-vote request from a voter with an
+/// outdated log, if there was one. `election_timeout` is the longest possible election timeout. A voter that still
+/// needs a leader asks again within that time, or a little later if its priority is low. If it has not asked for twice
+/// that time, it no longer needs this member.
+pub(crate) fn may_lead(can_apply: bool, waited: Option<Duration>, election_timeout: Duration) -> bool {
+    can_apply || waited.is_some_and(|waited| waited <= election_timeout * 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A member that cannot apply the log leads only to help a voter that lacks entries.
+    #[test]
+    fn member_unable_to_apply_leads_only_to_replicate() {
+        let timeout = Duration::from_millis(200);
+        assert!(may_lead(true, None, timeout));
+        assert!(!may_lead(false, None, timeout));
+        assert!(may_lead(false, Some(timeout), timeout));
+        assert!(
+            !may_lead(false, Some(timeout * 3), timeout),
+            "that voter has been repaired by another leader, or is gone"
+        );
+    }
+}

@@ -1,0 +1,169 @@
+//! How a leader hands its leadership to another voter (dissertation 3.10).
+//!
+//! 1. It stops appending commands and configurations.
+//! 2. It continues to replicate until the target durably holds its whole log.
+//! 3. It tells the target to campaign at once ([`TimeoutNow`]), and repeats that with each heartbeat, because the
+//!    message may be lost. The target enters a later term, which ends this leadership. Its log is as up-to-date as any
+//!    other. Its RequestVote says that the leader told it to campaign, so voters do not refuse it because a leader is
+//!    alive.
+//! 4. If no new leader appears within a minimum election timeout, the leader accepts commands again. The cluster is
+//!    then as before. If the target campaigns late, it is a candidate like any other.
+//!
+//! A target refuses if its state machine cannot apply the log, or if its storage has little space left (`disk_space`). If the
+//! request left the choice of the target to the leader, the leader chooses another one.
+//!
+//! A leader whose own state machine cannot apply the log begins a transfer by itself (`leader_eligibility`), because it could
+//! not answer any write. It steps down if no voter takes over.
+//!
+//! Reads continue: a quorum that still follows the leader confirms them as usual. But the leader does not use a lease
+//! from step 1 on. After step 3 it has none for the rest of its term, because the message may arrive late (dissertation
+//! 6.4.1).
+
+use super::Leader;
+use crate::common_state::CommonState;
+use crate::leadership_transfer::LeadershipTransfer;
+use crate::progress::Progress;
+use crate::{Effect, Effects, Message, NodeId, ProposalId, Time, TimeoutNow, TransferOutcome, TransferRefusal};
+
+impl Leader {
+    /// Begins a leadership transfer, joins one that is in progress, or refuses with the reason.
+    pub(crate) fn transfer_leadership(
+        &mut self,
+        common: &mut CommonState,
+        id: ProposalId,
+        to: Option<NodeId>,
+        effects: &mut Effects,
+    ) {
+        let answer = |outcome, effects: &mut Effects| effects.push(Effect::Transfer { id, outcome });
+        if let Some(under_way) = &mut common.transfer {
+            match to {
+                // Refuse a second transfer target: the two would campaign against each other, and commands would have
+                // to wait for both.
+                Some(other) if other != under_way.target => {
+                    let refusal = TransferRefusal::InProgress { to: under_way.target };
+                    answer(TransferOutcome::Refused(refusal), effects);
+                }
+                Some(_) | None => under_way.join(id),
+            }
+            return;
+        }
+        match self.choose_transfer_target(common, to) {
+            Err(refusal) => {
+                if to.is_none() {
+                    self.forget_refusals(common);
+                }
+                answer(TransferOutcome::Refused(refusal), effects);
+            }
+            Ok(own) if own == common.id => {
+                answer(TransferOutcome::Done { leader: own, term: common.term() }, effects);
+            }
+            Ok(target) => self.begin_transfer(common, target, to.is_none()).join(id),
+        }
+    }
+
+    fn begin_transfer<'a>(
+        &self,
+        common: &'a mut CommonState,
+        target: NodeId,
+        is_free: bool,
+    ) -> &'a mut LeadershipTransfer {
+        let until = common.now.after(common.settings.election_timeout_min());
+        common.transfer.insert(LeadershipTransfer::new(target, is_free, common.term(), until))
+    }
+
+    /// Begins a leadership transfer, because this leader's state machine cannot apply the log. Returns whether there is
+    /// a voter that may take over.
+    pub(super) fn transfer_if_cannot_apply(&mut self, common: &mut CommonState) -> bool {
+        if common.transfer.is_some() {
+            return true;
+        }
+        // Do not ask a voter again that was told to campaign and did not take over in time.
+        self.unwilling.extend(self.timeout_now_sent_to.take());
+        let Ok(target) = self.choose_transfer_target(common, None) else { return false };
+        self.begin_transfer(common, target, true);
+        true
+    }
+
+    /// Handles a denying PreVoteReply of `from`. Returns whether it means that the target of a leadership transfer
+    /// refuses to lead.
+    pub(super) fn is_refused_by(&mut self, common: &mut CommonState, from: NodeId, effects: &mut Effects) -> bool {
+        let Some(mut refused) =
+            common.transfer.take_if(|transfer| transfer.timeout_now_sent && transfer.target == from)
+        else {
+            return false;
+        };
+        self.unwilling.insert(from);
+        match self.choose_transfer_target(common, None) {
+            Ok(target) if refused.is_free => {
+                (refused.target, refused.timeout_now_sent) = (target, false);
+                common.transfer = Some(refused);
+            }
+            Err(refusal) if refused.is_free => {
+                self.forget_refusals(common);
+                refused.end(TransferOutcome::Refused(refusal), effects);
+            }
+            Ok(_) | Err(_) => {
+                refused.end(TransferOutcome::Refused(TransferRefusal::CannotApply { to: from }), effects);
+            }
+        }
+        true
+    }
+
+    /// Forgets which voters have refused to take over the leadership, because no other voter is left to ask. The next
+    /// transfer asks them again, because their disks may have space by then. A leader that cannot apply the log steps
+    /// down instead (`transfer_if_cannot_apply`).
+    fn forget_refusals(&mut self, common: &CommonState) {
+        if common.can_apply {
+            self.unwilling.clear();
+        }
+    }
+
+    fn choose_transfer_target(&self, common: &CommonState, to: Option<NodeId>) -> Result<NodeId, TransferRefusal> {
+        // Only the new voters of a joint configuration qualify, because the others are about to lose their votes.
+        let voters = &common.log().configuration().voters;
+        match to {
+            Some(to) if voters.contains(&to) => Ok(to),
+            Some(to) => Err(TransferRefusal::NotVoter { to }),
+            None => {
+                let is_able = |id: &NodeId| voters.contains(id) && !self.unwilling.contains(id);
+                let others = self.peers().filter(|(id, progress)| is_able(id) && self.is_responsive(common, progress));
+                // The voter that holds most of the log needs the least time to catch up. Among equals, prefer the one
+                // that answered last.
+                let best = others.max_by_key(|(_, progress)| (progress.matched(), progress.last_contact()));
+                best.map(|(id, _)| id).ok_or(TransferRefusal::NobodyElse)
+            }
+        }
+    }
+
+    /// Returns whether a peer is probably running. It is if it answered lately, if this leadership has just begun, or
+    /// if the group was quiescent a moment ago, when no peer had to answer.
+    pub(super) fn is_responsive(&self, common: &CommonState, progress: &Progress) -> bool {
+        let since = progress.last_contact().max(self.woken_at.unwrap_or(Time::ZERO));
+        common.now.since(since) < common.settings.election_timeout_min()
+    }
+
+    /// Tells the target to campaign once it durably holds the whole log. Only then is it sure to win, and no time is
+    /// lost on replication while there is no leader (dissertation 3.10).
+    pub(super) fn continue_transfer(&mut self, common: &mut CommonState, effects: &mut Effects) {
+        if let Some(transfer) = &common.transfer
+            && !transfer.timeout_now_sent
+        {
+            self.send_timeout_now(common, effects);
+        }
+    }
+
+    /// Tells the target to campaign if it holds the whole log. This is repeated with each heartbeat, because the
+    /// message may be lost.
+    pub(super) fn send_timeout_now(&mut self, common: &mut CommonState, effects: &mut Effects) {
+        let last = common.log().last().index;
+        let Some(transfer) = &mut common.transfer else { return };
+        let target = transfer.target;
+        if self.progress(target).is_some_and(|progress| progress.matched() == last) {
+            transfer.timeout_now_sent = true;
+            self.timeout_now_sent_to = (!common.can_apply).then_some(target);
+            self.has_called_election = true;
+            let term = common.term();
+            common.send(target, Message::TimeoutNow(TimeoutNow { term }), effects);
+        }
+    }
+}

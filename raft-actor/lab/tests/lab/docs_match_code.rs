@@ -1,0 +1,102 @@
+//! Tests that the documents describe the lab as it is: its events, requests, actions and settings.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::support::JsonLab;
+
+fn read(path: &str) -> String {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
+    std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// Returns the names between backticks.
+fn backticked_names(text: &str) -> BTreeSet<String> {
+    text.split('`').skip(1).step_by(2).map(str::to_owned).collect()
+}
+
+/// Returns the names in the first column of all tables, each with the names between backticks in the rest of its row.
+fn table_row_names(text: &str) -> BTreeMap<String, BTreeSet<String>> {
+    let mut rows: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for line in text.lines() {
+        let Some((_, row)) = line.split_once("| `") else { continue };
+        let row = format!("`{row}");
+        let (names, rest) = row.split_once(" | ").unwrap_or((&row, ""));
+        for name in backticked_names(names) {
+            rows.entry(name).or_default().extend(backticked_names(rest));
+        }
+    }
+    rows
+}
+
+#[test]
+fn lab_events_match_production_names_and_fields() {
+    let mut known = table_row_names(&read("../../docs/reference/EVENTS.md"));
+    for (name, fields) in table_row_names(&read("src/events.rs")) {
+        known.entry(name).or_default().extend(fields);
+    }
+    let always = ["event", "node", "group", "term", "at_us"];
+    let mut seen = BTreeSet::new();
+    let mut check = |kind: &str, object: &Value, always: &[&str]| {
+        let fields = known.get(kind).unwrap_or_else(|| panic!("no document knows {kind}"));
+        for name in object.as_object().expect("an object").keys() {
+            assert!(always.contains(&name.as_str()) || fields.contains(name), "{kind} has a field {name}: {object}");
+        }
+        seen.insert(kind.to_owned());
+    };
+    for line in read("tests/hashes.txt").lines() {
+        let run: Value = serde_json::from_str(line.splitn(4, ' ').last().expect("a run")).expect("a run");
+        let mut lab = JsonLab::of(&run);
+        for event in lab.pass_ms(10_000) {
+            check(event["event"].as_str().expect("a name"), &event, &always);
+            if let Some(kind) = event["message"]["kind"].as_str() {
+                check(kind, &event["message"], &["kind", "term"]);
+            }
+        }
+    }
+    let rare = ["entries_lost", "cannot_apply", "lost", "violation", "action_refused", "membership_refused"];
+    let missing: Vec<&String> =
+        known.keys().filter(|name| !seen.contains(*name) && !rare.contains(&name.as_str())).collect();
+    assert!(missing.len() < 20, "few of these happen: {missing:?}");
+}
+
+#[test]
+fn lab_page_lists_requests_actions_and_settings() {
+    let page = read("../../docs/internals/LAB.md");
+    let actions = backticked_names(&page);
+    for line in read("src/actions.rs").lines().filter(|line| line.contains(" = \"") && line.contains("\" {")) {
+        let name = line.split('"').nth(1).expect("a name");
+        assert!(actions.contains(name), "docs/internals/LAB.md does not name the action {name}");
+    }
+    for line in read("src/json_api.rs").lines() {
+        if let Some((name, _)) = line.trim().strip_prefix('"').and_then(|line| line.split_once("\" => ")) {
+            assert!(
+                page.contains(&format!("{{\"do\":\"{name}\"")),
+                "docs/internals/LAB.md does not explain the request {name}"
+            );
+        }
+    }
+    let view = JsonLab::with(1, 1).ask(&json!({"do": "view"}));
+    for setting in view["settings"].as_object().expect("settings").keys() {
+        assert!(actions.contains(setting), "docs/internals/LAB.md does not name the setting {setting}");
+    }
+}
+
+/// Only the core implements the rules of Raft, so these files must not deal with votes and terms. The safety checker,
+/// the scenes and the views may do that, because they only look at the result.
+#[test]
+fn lab_contains_no_raft_rules() {
+    for file in ["actions", "clients", "disk", "machine", "network", "server", "steps", "timeline", "world"] {
+        let text = read(&format!("src/{file}.rs"));
+        let code = text.lines().map(|line| line.split("//").next().unwrap_or(""));
+        for (line, code) in (1..).zip(code) {
+            for word in
+                ["majority", "quorum", "voted_for", "votes_granted", "match_index", "next_index", "term <", "term >"]
+            {
+                assert!(!code.contains(word), "src/{file}.rs:{line} speaks of `{word}`");
+            }
+        }
+    }
+}

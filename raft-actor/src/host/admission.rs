@@ -1,0 +1,425 @@
+//! Decides which other hosts may connect, and whether this host may vote. Stores what these decisions rely on.
+//!
+//! Two rules decide: [`founding`] keeps the hosts of other foundings out, and [`bindings`] ties each voter of each group
+//! to one disk. This file applies them to hosts that connect and to members that change. [`entry`] applies them to this
+//! host itself, until it belongs to a founding.
+
+mod disk_bindings;
+mod founding;
+mod founding_progress;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use litemap::LiteMap;
+use raft_actor_core::{GroupId, LeaseReads, LogIndex, NodeId};
+
+use crate::handle::JoiningNode;
+use crate::log_storage::directory::DiskOrigin;
+use crate::log_storage::{DataDirectory, Identity, LogError};
+use crate::node::{MembersChanged, PeerMet};
+use crate::transport::{Ancestry, Credentials, DirectoryId, Founding, Hello, Incarnation, Refusal};
+use disk_bindings::{DiskBindings, GroupMembers};
+use founding::{FoundingEvidence, LogHistory, UNKNOWN};
+
+pub(super) use founding_progress::SenderRole;
+
+/// Maximum number of other hosts whose directories are remembered.
+const PEERS_MAX: usize = 1024;
+
+/// Admits other hosts, and maintains the identity file.
+pub(crate) struct AdmissionGate {
+    hello: Hello,
+    founders: BTreeSet<NodeId>,
+    state: Mutex<AdmissionState>,
+    /// Whether a message may come from a host of another founding; see [`AdmissionState::is_undecided`].
+    is_undecided: AtomicBool,
+}
+
+/// What the host has to do after a decision of its gate.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct AdmissionActions {
+    /// Tell the groups again whether they may vote, and which hosts were met.
+    pub(crate) update_groups: bool,
+    /// Close the connections with these hosts. Connect again to those that have an address here.
+    pub(crate) disconnect: BTreeMap<NodeId, Option<String>>,
+    /// Stop for good, because this node has shown that this host's cluster goes on without this host's directory.
+    pub(crate) stop_for: Option<NodeId>,
+}
+
+/// A host that was admitted in this run, as it introduced itself.
+struct AdmittedHost {
+    address: String,
+    history: LogHistory,
+    configured: BTreeMap<GroupId, LogIndex>,
+    joining: BTreeSet<GroupId>,
+}
+
+struct AdmissionState {
+    identity: Identity,
+    origin: DiskOrigin,
+    /// The data directory with the identity file. `None` if the identity is only in memory, or after the gate was
+    /// closed.
+    directory: Option<DataDirectory>,
+    /// Whether the data directory was released, so that nothing can be recorded any more.
+    closed: bool,
+    groups: LiteMap<GroupId, GroupMembers>,
+    /// The hosts that were admitted in this run. A host that leaves all groups is removed from here.
+    admitted: BTreeMap<NodeId, AdmittedHost>,
+    /// Hosts that were admitted and have left all groups since. Their connections may still be open.
+    departed: BTreeSet<NodeId>,
+    /// The disks that were refused in this run, because their nodes were known with other disks.
+    refused: BTreeMap<NodeId, DirectoryId>,
+    entry: founding_progress::FoundingProgress,
+}
+
+impl AdmissionState {
+    fn bindings(&self) -> DiskBindings<'_> {
+        DiskBindings { groups: &self.groups, identity: &self.identity, origin: &self.origin }
+    }
+
+    /// Returns whether a host is a member of any group. While no group is known, every host may be a member.
+    fn is_member(&self, node: NodeId) -> bool {
+        self.groups.is_empty() || self.groups.values().any(|members| members.all.contains(&node))
+    }
+
+    /// Returns whether a host is a member of another group than this one.
+    fn is_member_besides(&self, group: GroupId, node: NodeId) -> bool {
+        self.groups.iter().any(|(other, members)| *other != group && members.all.contains(&node))
+    }
+
+    /// Returns the other members of all groups on this host.
+    fn others(&self) -> BTreeSet<NodeId> {
+        let members = self.groups.values().flat_map(|members| &members.all);
+        members.copied().filter(|node| *node != self.identity.node).collect()
+    }
+
+    /// Returns the directories of all known hosts. If a host was admitted in this run, the directory that it had then
+    /// takes precedence over the one in the identity file.
+    fn peer_directories(&self) -> BTreeMap<NodeId, DirectoryId> {
+        let mut known = self.identity.peers.clone();
+        known.extend(self.admitted.iter().map(|(peer, admitted)| (*peer, admitted.history.directory)));
+        known
+    }
+
+    /// Returns whether another host may belong to the same founding as this one.
+    fn may_share_founding(&self, node: NodeId, theirs: &LogHistory) -> bool {
+        let mut peers = self.identity.peers.clone();
+        if self.groups.values().any(|members| members.directories.get(&node) == Some(&theirs.directory)) {
+            peers.insert(node, theirs.directory);
+        }
+        let evidence = FoundingEvidence::Full(Ancestry { founding: self.origin.founding.clone(), peers });
+        let ours = LogHistory { directory: self.identity.directory, incarnation: self.identity.incarnation, evidence };
+        founding::may_be_same_founding(&self.identity.cluster, &ours, node, theirs)
+    }
+
+    /// Sets the directory with which this host knows another one. The groups keep the one that they have bound.
+    fn set_peer(&mut self, node: NodeId, directory: DirectoryId) {
+        if let Some(before) = self.identity.peers.insert(node, directory).filter(|before| *before != directory) {
+            for group in self.bindings().bindings_to_keep(node) {
+                self.origin.bound.entry(group).or_default().entry(node).or_insert(before);
+            }
+        }
+    }
+
+    /// Makes a change durable. Undoes it if that fails, and logs that this host therefore `cannot` do something.
+    fn store_change(&mut self, cannot: &str, change: impl FnOnce(&mut Self)) -> bool {
+        let before = (self.identity.clone(), self.origin.clone());
+        change(self);
+        if (&self.identity, &self.origin) == (&before.0, &before.1) {
+            return true;
+        }
+        let is_stored = !self.closed && self.store_or_log(cannot);
+        if !is_stored {
+            (self.identity, self.origin) = before;
+        }
+        is_stored
+    }
+
+    /// Stores the identity. If that fails, logs that this host `cannot` do something, and returns false.
+    fn store_or_log(&mut self, cannot: &str) -> bool {
+        let Self { identity, origin, directory, .. } = self;
+        let stored: Result<(), LogError> =
+            directory.as_mut().map_or(Ok(()), |file| file.store_with_origin(identity, origin));
+        let node = identity.node;
+        stored.inspect_err(|error| tracing::error!(%error, %node, "this node cannot {cannot}")).is_ok()
+    }
+}
+
+impl AdmissionGate {
+    pub(crate) fn new(
+        hello: Hello,
+        founders: BTreeSet<NodeId>,
+        (identity, origin): (Identity, DiskOrigin),
+        directory: Option<DataDirectory>,
+    ) -> Self {
+        let state = AdmissionState {
+            identity,
+            origin,
+            directory,
+            closed: false,
+            groups: LiteMap::new(),
+            admitted: BTreeMap::new(),
+            departed: BTreeSet::new(),
+            refused: BTreeMap::new(),
+            entry: founding_progress::FoundingProgress::default(),
+        };
+        Self { hello, founders, is_undecided: AtomicBool::new(state.is_undecided()), state: Mutex::new(state) }
+    }
+
+    pub(crate) fn hello(&self) -> &Hello {
+        &self.hello
+    }
+
+    fn state(&self) -> MutexGuard<'_, AdmissionState> {
+        // No panic can leave a change half made, so continue with a poisoned mutex.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Decides whether another host may connect. On `Ok`, its directory is recorded on disk if it is a member.
+    /// `credentials` is `None` if the transport carries none. `answers` is the directory with which that node answers
+    /// this host at present.
+    pub(crate) fn admit(
+        &self,
+        other: &Hello,
+        credentials: Option<&Credentials>,
+        answers: Option<DirectoryId>,
+    ) -> (Result<(), Refusal>, AdmissionActions) {
+        let (mut state, mut orders) = (self.state(), AdmissionActions::default());
+        let history = LogHistory::of(other, credentials);
+        let verdict = if other.cluster != self.hello.cluster {
+            Err(Refusal::Cluster { ours: self.hello.cluster.clone() })
+        } else if !state.may_share_founding(other.node, &history) {
+            orders = state.on_claim(other.node, founding::size_of_claiming_cluster(self.hello.node, &history));
+            Err(Refusal::Incarnation)
+        } else if other.node == self.hello.node {
+            Err(Refusal::Identity { node: other.node })
+        } else if credentials.is_some_and(|theirs| state.is_older_copy(theirs)) {
+            orders = state.stop_for(other.node);
+            Err(Refusal::Incarnation)
+        } else {
+            let Credentials { configured, joining, .. } = credentials.cloned().unwrap_or_default();
+            let admitted = AdmittedHost { address: other.address.clone(), history, configured, joining };
+            self.admit_disk(&mut state, other.node, admitted, answers)
+        };
+        if verdict.is_ok() {
+            orders = self.begin_if_all_have_met(&mut state);
+        }
+        self.is_undecided.store(state.is_undecided(), Ordering::Release);
+        (verdict, orders)
+    }
+
+    /// Admits a host that may belong to this host's founding, unless it has the wrong disk.
+    fn admit_disk(
+        &self,
+        state: &mut AdmissionState,
+        node: NodeId,
+        admitted: AdmittedHost,
+        answers: Option<DirectoryId>,
+    ) -> Result<(), Refusal> {
+        let directory = admitted.history.directory;
+        if let Some(known) = state.bindings().conflicting_disk((node, directory), &admitted.configured, answers) {
+            state.refused.insert(node, directory);
+            return Err(Refusal::Wiped { node, known });
+        }
+        let is_known = state.identity.peers.contains_key(&node);
+        if !is_known && (state.closed || state.peer_directories().len() >= PEERS_MAX) {
+            return Err(Refusal::Busy);
+        }
+        // Only the directories of members are remembered, because no other votes count. So a node with a wiped disk is
+        // admitted once it was removed.
+        let is_recorded = (is_known || state.is_member(node)) && self.may_record(state, node, &admitted.history);
+        let record = |state: &mut AdmissionState| {
+            if is_recorded {
+                state.set_peer(node, directory);
+            }
+            // This host has lost the record of its founding, because it has run an earlier build in between.
+            if state.origin.founding == Founding::Unrecorded && *admitted.history.founding() != Founding::Pending {
+                state.origin.founding = admitted.history.founding().clone();
+            }
+        };
+        if !state.store_change("record a peer on its disk, so the peer is not let in", record) {
+            return Err(Refusal::Busy);
+        }
+        state.admitted.insert(node, admitted);
+        state.entry.record_admitted(node);
+        state.departed.remove(&node);
+        state.refused.retain(|peer, refused| (*peer, *refused) != (node, directory));
+        Ok(())
+    }
+
+    /// Returns the index of the last committed configuration of a group that this host has processed, in this run or an
+    /// earlier one. The index may be too low if no member has left since then, which does no harm.
+    pub(crate) fn configuration_index(&self, group: GroupId) -> LogIndex {
+        self.state().identity.configured.get(&group).copied().unwrap_or(LogIndex::ZERO)
+    }
+
+    /// Processes a change of a group's members. Forgets the hosts that have left, unless they are members of another
+    /// group, and records the directories of new members.
+    ///
+    /// Returns the hosts that must introduce themselves again: those whose disk would now be judged differently, and
+    /// those that have left and returned, because they may still use their old connection.
+    pub(crate) fn on_members_changed(&self, changed: &MembersChanged) -> BTreeSet<NodeId> {
+        let MembersChanged {
+            group,
+            committed,
+            left,
+            members,
+            latest,
+            voters,
+            learners,
+            placed,
+            directories,
+            addresses: _,
+        } = changed;
+        let (own, mut state) = (self.hello.node, self.state());
+        let (voters, learners, is_committed) = (voters.clone(), learners.clone(), committed >= latest);
+        let all = members.clone();
+        state.groups.insert(
+            *group,
+            GroupMembers { all, latest: *latest, is_committed, voters, learners, directories: directories.clone() },
+        );
+        let before = state.identity.peers.clone();
+        let gone: BTreeSet<NodeId> =
+            left.iter().copied().filter(|node| !state.is_member_besides(*group, *node)).collect();
+        for node in &gone {
+            state.identity.peers.remove(node);
+            state.refused.remove(node);
+            if state.admitted.remove(node).is_some() {
+                state.departed.insert(*node);
+            }
+        }
+        if !gone.is_empty() || state.identity.configured.contains_key(group) {
+            let configured = state.identity.configured.entry(*group).or_default();
+            *configured = (*committed).max(*configured);
+        }
+        let mut to_introduce: BTreeSet<NodeId> = state.departed.extract_if(.., |peer| members.contains(peer)).collect();
+        for member in members.iter().copied().filter(|member| *member != own) {
+            let bindings = state.bindings();
+            let is_refused = |disk, configured| bindings.conflicting_disk((member, disk), configured, None).is_some();
+            let admitted = state.admitted.get(&member);
+            let is_wrong = admitted.is_some_and(|peer| is_refused(peer.history.directory, &peer.configured));
+            let unproven = BTreeMap::new();
+            let is_right_now = state.refused.get(&member).is_some_and(|disk| !is_refused(*disk, &unproven));
+            let met = admitted.filter(|peer| !is_wrong && self.may_record(&state, member, &peer.history));
+            if let Some(directory) = met.map(|peer| peer.history.directory).or(directories.get(&member).copied()) {
+                state.identity.peers.entry(member).or_insert(directory);
+            }
+            if is_wrong || is_right_now {
+                state.refused.remove(&member);
+                to_introduce.insert(member);
+            }
+        }
+        if let Some(directory) =
+            state.bindings().disk_of_voter(*group, own).filter(|disk| *disk != self.hello.directory)
+        {
+            tracing::warn!(node = %own, %group, %directory, ours = %self.hello.directory,
+                "this node once got its vote with another directory, which was wiped or replaced. If it was removed \
+                 from the cluster and added again since, it gets its vote back when it has caught up; if not, do so \
+                 now: until then it neither votes nor counts");
+        }
+        let is_ours = !changed.voters.contains(&own) || directories.get(&own) == Some(&self.hello.directory);
+        let has_got_place = placed.contains(&own) && is_ours && state.origin.waiting.remove(group);
+        if (state.identity.peers != before || has_got_place || !gone.is_empty()) && !state.closed {
+            // Continue despite an error: the membership change applies in memory, and after a restart the host reads it
+            // from the log again.
+            state.store_or_log("record the members on its disk");
+        }
+        to_introduce
+    }
+
+    /// Returns what this host says about its founding and its groups when it connects, without its labels.
+    pub(crate) fn credentials(&self) -> Credentials {
+        let (Hello { node, directory, .. }, state) = (&self.hello, self.state());
+        let names_us = |members: &GroupMembers| members.directories.get(node) == Some(directory);
+        // This host waits for a group if it has no entries, or only those in which the vote belongs to its former disk.
+        let has_former_vote = |group: &GroupId, members: &GroupMembers| {
+            let is_recorded = members.directories.contains_key(node);
+            members.voters.contains(node) && !names_us(members) && (is_recorded || state.has_joined(*group))
+        };
+        let waiting = state.groups.iter().filter(|(group, members)| {
+            members.all.is_empty() || state.origin.waiting.contains(group) || has_former_vote(group, members)
+        });
+        let joining = waiting.map(|(group, _)| *group).take(Credentials::GROUPS_MAX).collect();
+        let named = state.groups.iter().filter(|(_, members)| names_us(members));
+        let configured = named.map(|(group, members)| (*group, members.latest)).take(Credentials::GROUPS_MAX).collect();
+        // This host's `Hello` message only has the incarnation that it knew at its start. So send one that it has
+        // learned since.
+        let has_learned = self.hello.incarnation != state.identity.incarnation;
+        let incarnation = if has_learned { state.identity.incarnation } else { UNKNOWN };
+        let founding = match &state.origin.founding {
+            Founding::Directories(all) => {
+                Founding::Directories(all.iter().copied().take(Ancestry::DIRECTORIES_MAX).collect())
+            }
+            other @ (Founding::Pending | Founding::Unrecorded) => other.clone(),
+        };
+        let peers =
+            state.identity.peers.iter().map(|(peer, disk)| (*peer, *disk)).take(Ancestry::DIRECTORIES_MAX).collect();
+        let ancestry = Some(Ancestry { founding, peers });
+        Credentials { configured, incarnation, joining, ancestry, labels: BTreeMap::new() }
+    }
+
+    /// Returns what a group has to know of a host that has connected with this directory.
+    pub(crate) fn peer_info(&self, group: GroupId, peer: NodeId, directory: DirectoryId) -> PeerMet {
+        PeerMet { peer, directory, bound: self.state().bindings().initial_disk(group, peer).unwrap_or(directory) }
+    }
+
+    /// Returns the directories of all hosts that this one has met.
+    pub(crate) fn known_directories(&self) -> BTreeMap<NodeId, DirectoryId> {
+        self.state().peer_directories()
+    }
+
+    /// Returns the hosts that were admitted for another group, and that wait for this one with a new disk.
+    pub(crate) fn joiners_with_new_disk(&self, group: GroupId) -> Vec<JoiningNode> {
+        let state = self.state();
+        let is_replaced = |(node, peer): &(&NodeId, &AdmittedHost)| {
+            let bound = state.bindings().disk_of_voter(group, **node);
+            peer.joining.contains(&group) && bound.is_some_and(|bound| bound != peer.history.directory)
+        };
+        let replaced = state.admitted.iter().filter(is_replaced);
+        replaced.map(|(node, peer)| JoiningNode::new(*node, &peer.address, true, true)).collect()
+    }
+
+    /// Forgets a group that was destroyed on this host.
+    pub(crate) fn forget_group(&self, group: GroupId) {
+        let mut state = self.state();
+        state.groups.remove(&group);
+        // This change need not be written to the disk now. A destroyed group never returns, so an outdated record of it
+        // does no harm.
+        state.identity.configured.remove(&group);
+        state.origin.joined.remove(&group);
+        state.origin.waiting.remove(&group);
+        state.origin.bound.remove(&group);
+    }
+
+    /// Returns the other members of all groups on this host.
+    pub(crate) fn others(&self) -> BTreeSet<NodeId> {
+        self.state().others()
+    }
+
+    /// Returns whether a host is a member of another group than this one.
+    pub(crate) fn is_member_besides(&self, group: GroupId, node: NodeId) -> bool {
+        self.state().is_member_besides(group, node)
+    }
+
+    /// Releases the data directory, so that another host can open it.
+    pub(crate) fn close(&self) {
+        let mut state = self.state();
+        state.closed = true;
+        state.directory = None;
+    }
+}
+
+/// Returns the incarnation of a cluster that is founded with this name and this first configuration.
+pub(super) fn incarnation(cluster: &str, founders: &BTreeSet<NodeId>, lease_reads: Option<LeaseReads>) -> Incarnation {
+    let mut members: Vec<u8> = founders.iter().flat_map(|founder| founder.get().to_le_bytes()).collect();
+    if let Some(LeaseReads { election_timeout_ms_min, drift_percent_max }) = lease_reads {
+        members.extend(election_timeout_ms_min.to_le_bytes());
+        members.push(drift_percent_max);
+    }
+    crate::recovery::identity::founding(cluster, &members)
+}
+
+#[cfg(test)]
+mod tests;

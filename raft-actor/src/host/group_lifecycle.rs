@@ -1,0 +1,352 @@
+//! Runs the groups of a host: starts a group on the node's thread, stops it, and forgets a destroyed one.
+
+use std::cell::RefCell;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+
+use actix::WeakRecipient;
+use actix::prelude::*;
+use raft_actor_core::{GroupId, LogPosition, NodeId, Raft, Start};
+use tokio::sync::{Semaphore, oneshot, watch};
+
+use super::actor::{HostActor, HostGuard, RunningGroup};
+use super::cluster_conflicts::ClusterConflicts;
+use super::member_options::MemberConfig;
+use super::open_storage::StorageLocation;
+use super::outbound::GroupOutbound;
+use super::restore_group::{LoadedMachine, OpenedGroup};
+use super::start_group::GroupLifetime;
+use super::threads::on_a_thread;
+use crate::events::EventFeed;
+use crate::handle::{
+    ClientQueue, Conflict, ConflictReport, HandleParts, HostControl, NodeChannels, RaftHandle, RequestQueue,
+    SessionNameGenerator, Status, StopReason, Subscriptions,
+};
+use crate::latency::GroupLatencies;
+use crate::log_storage::{LogCache, LogClient};
+use crate::node::{ClientSide, MachineAddresses, NodeSetup, RaftNode, StopNode};
+use crate::replication::{SnapshotLimits, StreamContext};
+use crate::state_machine::snapshots::SnapshotStore;
+use crate::state_machine::{MachineParts, MachineReports, SharedSessions, StateMachine, StateMachineActor};
+
+/// A group that is about to run.
+pub(super) struct GroupToStart<S> {
+    pub(super) group: GroupId,
+    pub(super) opened: OpenedGroup<S>,
+    pub(super) loaded: LoadedMachine,
+    pub(super) config: MemberConfig,
+    /// Seeds the group's random numbers, and distinguishes this run of the group from all others.
+    pub(super) seed: u64,
+    pub(super) lifetime: GroupLifetime,
+    pub(super) hold: Arc<HostGuard>,
+}
+
+/// A state machine without its type, so that the compiler generates the code that starts a node only once.
+struct MachineToStart {
+    /// The version of commands that the state machine understands.
+    version: u32,
+    queue: ClientQueue,
+    into_actor: Box<dyn FnOnce(MachineParts) -> StateMachineActor + Send>,
+}
+
+/// A node that was just started, and what its handles need.
+struct StartedNode {
+    node: Addr<RaftNode>,
+    status: watch::Receiver<Arc<Status>>,
+    subscriptions: Subscriptions,
+    events: EventFeed,
+    latencies: GroupLatencies,
+    /// This channel closes when the state machine has been dropped, because the state machine's actor owns the sender.
+    machine: watch::Receiver<()>,
+}
+
+impl HostActor {
+    /// Starts a group on the node's thread, and returns its handle.
+    pub(super) fn add_group<S: StateMachine>(&mut self, host: &Addr<Self>, new: GroupToStart<S>) -> RaftHandle<S> {
+        let GroupToStart { group, opened, loaded, config, seed, lifetime, hold } = new;
+        let OpenedGroup { machine, owner, recovered, snapshots } = opened;
+        let (queue, node_queue) = RequestQueue::<S>::new(config.queue_limits, self.resources.clock.clone());
+        let (version, views) = (machine.version(), Arc::clone(queue.views()));
+        let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
+        let machine = MachineToStart { version, queue: node_queue, into_actor };
+        let opened = OpenedGroup { machine, owner, recovered, snapshots };
+        let sessions = Arc::new(SessionNameGenerator::new(seed, config.session_lifetime));
+        let node = self.run_group(host, GroupToStart { group, opened, loaded, config, seed, lifetime, hold });
+        RaftHandle::new(HandleParts { gateway: Mutex::default(), queue, node, sessions })
+    }
+
+    /// Starts a group, and returns the part of its handle that does not depend on the state machine.
+    fn run_group(&mut self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> Arc<NodeChannels> {
+        let group = new.group;
+        let (snapshots, lifetime, hold) = (new.opened.snapshots.clone(), new.lifetime, Arc::clone(&new.hold));
+        self.liveness.add_group(&new.config.settings, self.resources.clock.now());
+        let started = self.start_node(host, new);
+        let node = started.node;
+        self.inbound.groups.insert(group, node.clone());
+        // This host may have become allowed to vote while the node was being created, so tell it that as well.
+        self.inbound.update_group(group, &node);
+        self.resources.groups.mark_started(group);
+        let (control, has_stopped, stopped): (Arc<dyn HostControl>, _, _) = match lifetime {
+            GroupLifetime::WithHost => (Arc::clone(&hold) as _, hold.stopped.clone(), None),
+            GroupLifetime::OfItsOwn => {
+                let (stopped, has_stopped) = watch::channel(None);
+                let node = node.downgrade().recipient();
+                (Arc::new(GroupGuard { node, stopped: has_stopped.clone(), host: hold }), has_stopped, Some(stopped))
+            }
+        };
+        // Use a weak reference. A strong one would keep the groups running for as long as there is a handle.
+        let inbound = Arc::downgrade(&self.inbound);
+        let (of_joining, of_labels) = (inbound.clone(), inbound.clone());
+        let joining = move || of_joining.upgrade().map(|inbound| inbound.joining(group)).unwrap_or_default();
+        let labels = move || of_labels.upgrade().map(|inbound| inbound.labels()).unwrap_or_default();
+        let face = NodeChannels {
+            waiting_for: Box::new(move || inbound.upgrade()?.gate.try_waiting_for()),
+            joining: Box::new(joining),
+            labels: Box::new(labels),
+            conflicts: Arc::clone(&self.inbound.conflicts) as _,
+            status: started.status,
+            stopped: has_stopped,
+            log: Arc::clone(&self.resources.log.counters),
+            latencies: started.latencies,
+            change_membership: node.downgrade().recipient(),
+            transfer_leadership: node.downgrade().recipient(),
+            take_snapshot: node.downgrade().recipient(),
+            read_snapshot: node.downgrade().recipient(),
+            backups: Arc::new(Semaphore::new(1)),
+            listen_from_status: node.downgrade().recipient(),
+            await_barrier: node.downgrade().recipient(),
+            address_rule: self.resources.address_rule,
+            disk: self.resources.disk_check.clone(),
+            subscriptions: started.subscriptions,
+            events: started.events,
+            host: control,
+        };
+        self.groups.insert(group, RunningGroup { node, snapshots, machine: started.machine, stopped });
+        self.update_pulse_peers();
+        self.send_pulse_if_due();
+        Arc::new(face)
+    }
+
+    /// Starts the actors of a group's node and its state machine.
+    fn start_node(&self, host: &Addr<Self>, new: GroupToStart<MachineToStart>) -> StartedNode {
+        let GroupToStart { group, opened, loaded, config, seed, .. } = new;
+        let OpenedGroup { machine, owner, recovered, snapshots } = opened;
+        let (resources, gate) = (&self.resources, &self.inbound.gate);
+        let clock = resources.clock.clone();
+        if recovered.log.last() == LogPosition::ZERO && recovered.hard_state.damage.is_none() {
+            gate.record_group_join(group);
+        }
+        let suffrage = gate.suffrage(group);
+        let mut raft = Raft::new(Start {
+            id: resources.node,
+            settings: config.settings,
+            hard_state: recovered.hard_state,
+            log: recovered.log,
+            snapshot: snapshots.newest().map(|file| file.meta().clone()),
+            applied: loaded.covered.position.index,
+            suffrage: suffrage.is_granted,
+            directory: Some(gate.hello().directory),
+            seed,
+            now: clock.now(),
+        });
+        raft.check_presence_before_promotions();
+        raft.set_joined(suffrage.has_joined);
+        let versions = (loaded.sessions.version(), machine.version);
+        let cluster = Arc::clone(&resources.cluster);
+        let status = Status::new(Arc::clone(&cluster), &raft.status(), versions, clock.now());
+        let (publisher, status) = watch::channel(Arc::new(status));
+        let (subscriptions, events) = (Subscriptions::default(), EventFeed::new(resources.node, group));
+        let client_side = ClientSide {
+            queue: Arc::new(machine.queue),
+            status: publisher,
+            subscriptions: subscriptions.clone(),
+            events: events.clone(),
+            cluster,
+        };
+        let sessions = SharedSessions::from(loaded.sessions);
+        let latencies = GroupLatencies::default();
+        let (exists, machine_exists) = watch::channel(());
+        let inbound = Arc::clone(&self.inbound);
+        let joining = move || inbound.joining(group);
+        snapshots.shares_disk_with(self.storage.downgrade().recipient());
+        let node = RaftNode::create(|ctx| {
+            let node = ctx.address();
+            let context = self.stream_context(group, &node, &raft, snapshots.clone(), config.log_cache_bytes);
+            let (applied, stopped) = (node.clone().recipient(), node.clone().recipient());
+            let parts = MachineParts {
+                owner,
+                covered: loaded.covered,
+                sessions: sessions.clone(),
+                stored: loaded.stored,
+                feedback: MachineReports { applied, stopped, snapshots: node.clone().recipient() },
+                snapshots,
+                saves_here: resources.is_on_one_thread,
+                clock,
+                apply_times: Arc::clone(&latencies.apply),
+                exists,
+            };
+            let machine = Box::new(|| (machine.into_actor)(parts));
+            let machine = start_machine(machine, resources.machine_arbiter.as_ref());
+            let persisted = Arc::new(node.clone().recipient());
+            let (failed, space_notices) = (node.clone().recipient(), node.recipient());
+            self.storage.do_send(LogClient { group, persisted, failed, space_notices });
+            RaftNode::new(NodeSetup {
+                raft,
+                observer: resources.observer.clone(),
+                context,
+                storage: resources.log.orders.clone(),
+                machine,
+                client_side,
+                timer: resources.timer.clone(),
+                scheduler: resources.scheduler.clone(),
+                host: host.clone().recipient(),
+                members: host.clone().recipient(),
+                addresses: resources.peers.clone(),
+                configured: gate.configuration_index(group),
+                commit_times: Arc::clone(&latencies.commit),
+                upkeep: config.upkeep,
+                joining: Rc::new(joining),
+                commands_version_max: versions.1,
+                sessions,
+                session_lifetime: config.session_lifetime,
+                snapshot_expansion: config.snapshot_expansion,
+                run: seed,
+            })
+        });
+        StartedNode { node, status, subscriptions, events, latencies, machine: machine_exists }
+    }
+
+    /// Returns the context that the replication streams to the group's other members need.
+    fn stream_context(
+        &self,
+        group: GroupId,
+        node: &Addr<RaftNode>,
+        raft: &Raft,
+        snapshots: SnapshotStore,
+        log_cache_bytes: u64,
+    ) -> StreamContext {
+        let resources = &self.resources;
+        let outbound = self.outbound.clone().expect("no group starts while the host is stopping");
+        StreamContext {
+            node: resources.node,
+            group,
+            cache: Rc::new(RefCell::new(LogCache::new(log_cache_bytes))),
+            reader: Arc::clone(&resources.log.reader),
+            reader_is_fast: resources.log.is_inline,
+            outbound: Rc::new(GroupOutbound::new(group, outbound, Arc::clone(&self.inbound))),
+            unreadable: node.downgrade().recipient(),
+            unreachable: node.downgrade().recipient(),
+            snapshots,
+            snapshot_limits: SnapshotLimits::of(raft.settings(), resources.snapshot_message_bytes_max),
+            clock: resources.clock.clone(),
+        }
+    }
+
+    /// Tells a group to stop. Returns a receiver that learns when it has stopped. `None` if the group does not run.
+    pub(super) fn stop_group(&mut self, group: GroupId) -> Option<watch::Receiver<Option<StopReason>>> {
+        let running = self.groups.get(&group)?;
+        running.node.do_send(StopNode { reason: StopReason::ShutDown });
+        running.stopped.as_ref().map(watch::Sender::subscribe)
+    }
+
+    /// Deletes the snapshots of a group that was destroyed in the log, and forgets its members.
+    pub(super) fn forget_group(
+        &mut self,
+        group: GroupId,
+        home: StorageLocation,
+        done: oneshot::Sender<()>,
+        ctx: &mut Context<Self>,
+    ) {
+        let may_block = !home.is_memory() && !self.resources.is_on_one_thread;
+        let remove = move || home.remove_snapshots(group);
+        let forget = move |host: &mut Self| {
+            host.inbound.gate.forget_group(group);
+            // Sending fails only if the caller no longer waits, so ignore the error.
+            let _ = done.send(());
+        };
+        if !may_block {
+            remove();
+            return forget(self);
+        }
+        ctx.spawn(on_a_thread("raft-destroy", remove).into_actor(self).map(move |removed, host, _| {
+            if let Err(error) = removed {
+                tracing::warn!(%group, %error, "snapshots of a destroyed group may be left");
+            }
+            forget(host);
+        }));
+    }
+}
+
+/// Starts the actor of a state machine, on the given thread or on this one.
+fn start_machine(
+    new: Box<dyn FnOnce() -> StateMachineActor + Send>,
+    arbiter: Option<&ArbiterHandle>,
+) -> MachineAddresses {
+    let (inline, addr) = match arbiter {
+        Some(arbiter) => (None, StateMachineActor::start_in_arbiter(arbiter, |_| new())),
+        None => {
+            let actor = new();
+            (actor.inline(), actor.start())
+        }
+    };
+    MachineAddresses {
+        inline,
+        apply: addr.clone().recipient(),
+        query: addr.clone().recipient(),
+        take_snapshot: addr.clone().recipient(),
+        restore: addr.recipient(),
+    }
+}
+
+impl ConflictReport for ClusterConflicts {
+    fn list(&self) -> Vec<Conflict> {
+        Self::list(self)
+    }
+
+    fn is_in_wrong_cluster(&self, members: &[NodeId], has_leader: bool) -> bool {
+        Self::is_in_wrong_cluster(self, members, has_leader)
+    }
+
+    fn members_met(&self) -> Vec<NodeId> {
+        Self::members_met(self)
+    }
+}
+
+/// Keeps one of several groups running. All handles of the group share it, and dropping the last one stops the group at
+/// once.
+struct GroupGuard {
+    node: WeakRecipient<StopNode>,
+    stopped: watch::Receiver<Option<StopReason>>,
+    /// Keeps the host running for at least as long as this group.
+    host: Arc<HostGuard>,
+}
+
+impl GroupGuard {
+    fn stop(&self, reason: StopReason) {
+        if let Some(node) = self.node.upgrade() {
+            node.do_send(StopNode { reason });
+        }
+    }
+}
+
+impl HostControl for GroupGuard {
+    fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        self.stop(StopReason::ShutDown);
+        let mut stopped = self.stopped.clone();
+        Box::pin(async move {
+            // An error means that the whole host has stopped.
+            let _ = stopped.wait_for(Option::is_some).await;
+        })
+    }
+
+    fn run(&self, task: Box<dyn FnOnce() + Send>) {
+        self.host.run(task);
+    }
+}
+
+impl Drop for GroupGuard {
+    fn drop(&mut self) {
+        self.stop(StopReason::Dropped);
+    }
+}

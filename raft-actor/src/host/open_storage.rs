@@ -1,0 +1,273 @@
+//! Opens the data directory, identity and log of a host, and founds its cluster on the first start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use raft_actor_core::{
+    Configuration, Entries, Entry, GroupId, HardState, LeaseReads, LogIndex, LogPosition, LogWrite, NodeId, Payload,
+    Term,
+};
+use rand::rngs::ChaCha8Rng;
+use rand::{RngExt, SeedableRng};
+
+use super::StartError;
+use super::admission::incarnation;
+use super::builder::{HostBuilder, LogLocation};
+use crate::handle::disk_check::DiskCheck;
+use crate::log_storage::directory::DiskOrigin;
+use crate::log_storage::disk::Disk;
+use crate::log_storage::{DataDirectory, GroupWrite, Identity, LogStorage, MemoryLog, RecoveredGroup, Wal, WalOptions};
+use crate::state_machine::snapshots::SnapshotStore;
+use crate::state_machine::{Owner, SnapshotError};
+use crate::transport::{DirectoryId, Founding, Incarnation};
+
+/// The only group of a host that is started with a state machine.
+pub(crate) const GROUP: GroupId = GroupId::new(1);
+
+/// What a host has on its disk. All of it is durable.
+pub(super) struct HostStorage {
+    pub(super) identity: Identity,
+    pub(super) origin: DiskOrigin,
+    /// Whether the host has founded its cluster alone, and has not served yet.
+    pub(super) must_listen: bool,
+    /// The open data directory. `None` if the log is not in a directory.
+    pub(super) directory: Option<DataDirectory>,
+    pub(super) storage: Box<dyn LogStorage>,
+    pub(super) home: StorageLocation,
+}
+
+/// Where a host keeps everything that is not in its log.
+#[derive(Debug, Clone)]
+pub(super) struct StorageLocation {
+    pub(super) node: NodeId,
+    cluster: Arc<str>,
+    disk: Arc<dyn Disk>,
+    /// Path of the data directory. `None` if the host keeps its data in memory.
+    pub(super) path: Option<PathBuf>,
+}
+
+/// Opens a host's log, and founds the cluster if this is the host's first start. Blocks while it reads the disk.
+///
+/// `only_group` is the group of a host that has no other. It is founded here, so that the directory can record whether
+/// that has happened: a log that is missing later was lost, and must not be founded again.
+pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Result<HostStorage, StartError> {
+    let node = builder.node.expect("validated before");
+    let founders = builder.founders();
+    let founder_ids: BTreeSet<NodeId> = founders.keys().copied().collect();
+    let OpenedLog { mut directory, mut identity, mut origin, mut storage } = open_log(builder, node, &founder_ids)?;
+    let path = directory.as_ref().map(|directory| directory.path().to_owned());
+    if let Some(member) = origin.stopped_by {
+        return Err(StartError::SecondFounding { path: path.unwrap_or_default(), member });
+    }
+    let stored = (identity.clone(), origin.clone());
+    // An earlier build has created this directory. If it still waits, it belongs to no founding.
+    let may_wait = !identity.confirmed || identity.incarnation == Incarnation::default();
+    if origin.founding == Founding::Unrecorded && may_wait && has_heard_no_leader(storage.as_mut())? {
+        origin.founding = Founding::Pending;
+    }
+    // Until all founders have met, all of them must be started with the same cluster name, first members and lease
+    // reads. Otherwise they would create different clusters.
+    let is_founding = !founders.is_empty() && identity.incarnation != Incarnation::default() && !identity.confirmed;
+    if is_founding && identity.incarnation != incarnation(&builder.cluster, &founder_ids, builder.founding_lease()) {
+        return Err(StartError::OtherFounders { node, peers: founders.keys().map(|peer| peer.get()).collect() });
+    }
+    let founded = only_group.filter(|_| !founders.is_empty());
+    let has_waited = builder.founds_alone && identity.confirmed && origin.founding == Founding::Pending;
+    if has_waited {
+        // Keep the id of the directory, because other hosts that wait may have recorded it.
+        let incarnation = incarnation(&builder.cluster, &founder_ids, builder.founding_lease());
+        identity = Identity { incarnation, peers: BTreeMap::new(), ..identity };
+        origin = founded_alone(identity.directory);
+    }
+    if let Some(group) = founded.filter(|_| has_waited || !identity.has_log) {
+        found_group(storage.as_mut(), group, &founders, builder.founding_lease())?;
+    }
+    identity.has_log = true;
+    if let Some(directory) = directory.as_mut().filter(|_| (&identity, &origin) != (&stored.0, &stored.1)) {
+        directory.store_with_origin(&identity, &origin)?;
+    }
+    if let Some(group) = founded
+        && is_lost(&storage.recover(group)?)
+    {
+        return Err(StartError::LogMissing { path: path.unwrap_or_default(), node });
+    }
+    let home =
+        StorageLocation { node, cluster: builder.cluster.as_str().into(), disk: Arc::clone(&builder.disk), path };
+    let must_listen = origin.founded_alone && has_heard_no_leader(storage.as_mut())?;
+    Ok(HostStorage { identity, origin, must_listen, directory, storage, home })
+}
+
+/// Returns whether the log has nothing but the first configurations of groups, which belong to term 1.
+fn has_heard_no_leader(storage: &mut dyn LogStorage) -> Result<bool, StartError> {
+    for group in storage.groups() {
+        let RecoveredGroup { log, hard_state, .. } = storage.recover(group)?;
+        if log.last().term > Term::new(1) || hard_state.damage.is_some() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Returns whether the log of a group that was founded here has disappeared. A log that is empty because of damage is
+/// not lost in this sense: the storage has noticed the damage, and the leader sends the entries again.
+fn is_lost(recovered: &RecoveredGroup) -> bool {
+    recovered.log.last() == LogPosition::ZERO && recovered.hard_state.damage.is_none()
+}
+
+impl StorageLocation {
+    /// Returns whether everything is in memory, so that reading it never blocks.
+    pub(super) fn is_memory(&self) -> bool {
+        self.path.is_none()
+    }
+
+    /// Returns a check of the disk. `None` if everything is in memory.
+    pub(super) fn disk_check(&self) -> Option<DiskCheck> {
+        self.path.as_ref().map(|path| DiskCheck::new(Arc::clone(&self.disk), path))
+    }
+
+    /// Returns the names of the cluster and the group, which a state machine on disk stores together with its state.
+    pub(super) fn owner(&self, group: GroupId) -> Owner {
+        Owner { cluster: Arc::clone(&self.cluster), group }
+    }
+
+    /// Opens the snapshots of a group.
+    pub(super) fn snapshots(&self, group: GroupId) -> Result<SnapshotStore, SnapshotError> {
+        match &self.path {
+            Some(path) => SnapshotStore::open(Arc::clone(&self.disk), &DataDirectory::snapshots_of(path, group), group),
+            None => Ok(SnapshotStore::in_memory(group)),
+        }
+    }
+
+    /// Removes the snapshots of a destroyed group. A file that cannot be removed does no harm.
+    pub(super) fn remove_snapshots(&self, group: GroupId) {
+        let Some(path) = self.path.as_ref().map(|path| DataDirectory::snapshots_of(path, group)) else { return };
+        // Ignore a missing directory: most groups never had a snapshot.
+        let Ok(names) = self.disk.list(&path) else { return };
+        for name in names {
+            let file = path.join(name);
+            if let Err(error) = self.disk.remove(&file) {
+                tracing::warn!(file = %file.display(), %error, "cannot remove a snapshot of a destroyed group");
+            }
+        }
+    }
+}
+
+/// An open log, the identity of its host, and the data directory that contains both, if they are in one.
+struct OpenedLog {
+    directory: Option<DataDirectory>,
+    identity: Identity,
+    origin: DiskOrigin,
+    storage: Box<dyn LogStorage>,
+}
+
+fn open_log(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> Result<OpenedLog, StartError> {
+    match builder.log.take().expect("validated before") {
+        LogLocation::Directory(path) => open_directory(path, builder, node, founders),
+        LogLocation::Memory => {
+            let (identity, origin) = new_identity(builder, node, founders);
+            Ok(OpenedLog { directory: None, identity, origin, storage: Box::new(MemoryLog::new()) })
+        }
+        LogLocation::Custom(storage) => {
+            let (identity, origin) = new_identity(builder, node, founders);
+            Ok(OpenedLog { directory: None, identity, origin, storage })
+        }
+    }
+}
+
+fn open_directory(
+    path: PathBuf,
+    builder: &mut HostBuilder,
+    node: NodeId,
+    founders: &BTreeSet<NodeId>,
+) -> Result<OpenedLog, StartError> {
+    let mut directory = DataDirectory::open_on(Arc::clone(&builder.disk), path)?;
+    let identity = match directory.identity().cloned() {
+        Some(identity) => {
+            identity.check_owner(directory.path(), node, &builder.cluster)?;
+            identity
+        }
+        None => {
+            let (identity, origin) = new_identity(builder, node, founders);
+            directory.store_with_origin(&identity, &origin)?;
+            identity
+        }
+    };
+    directory.check_log_owner(&identity)?;
+    // Only the first start may create the log. If it is missing later, it was lost.
+    let (segment_bytes, repair) = (builder.log_segment_bytes, builder.repair_log);
+    let options = WalOptions { segment_bytes, create: !identity.has_log, repair };
+    let wal = Wal::open_on(Arc::clone(&builder.disk), directory.wal_path(), options)?;
+    if let Err(error) = directory.set_log_owner(&identity) {
+        // A full disk must not keep the node from starting. The next start tries again.
+        tracing::warn!(%error, "cannot record in the log which data directory it belongs to");
+    }
+    let origin = directory.origin().clone();
+    Ok(OpenedLog { directory: Some(directory), identity, origin, storage: Box::new(wal) })
+}
+
+fn new_identity(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> (Identity, DiskOrigin) {
+    // Rotate the seed, so that the directory's id does not depend on the same random numbers as election timeouts.
+    let directory = DirectoryId(ChaCha8Rng::seed_from_u64(builder.draw_seed().rotate_left(32)).random());
+    let (cluster, lease_reads) = (&builder.cluster, builder.founding_lease());
+    let is_alone = founders.len() == 1;
+    let joins = founders.is_empty();
+    let incarnation = if joins { Incarnation::default() } else { incarnation(cluster, founders, lease_reads) };
+    let origin = if is_alone {
+        founded_alone(directory)
+    } else {
+        DiskOrigin { founding: Founding::Pending, ..DiskOrigin::default() }
+    };
+    let identity = Identity {
+        // A single founder may vote at once, because no other founder has to record its directory. A joining host
+        // cannot vote anyway before it has received a configuration.
+        confirmed: is_alone || joins,
+        ..Identity::new(node, cluster, incarnation, directory)
+    };
+    (identity, origin)
+}
+
+/// Returns the origin of a directory on which its node founds a cluster alone.
+fn founded_alone(directory: DirectoryId) -> DiskOrigin {
+    DiskOrigin { founding: Founding::Directories([directory].into()), founded_alone: true, ..DiskOrigin::default() }
+}
+
+/// Founds a group: writes its first configuration as the first entry of the log. The entry is the same on all founders.
+pub(super) fn found_group(
+    storage: &mut dyn LogStorage,
+    group: GroupId,
+    founders: &BTreeMap<NodeId, String>,
+    lease_reads: Option<LeaseReads>,
+) -> Result<(), StartError> {
+    // If a crash interrupted the founding, the entry may already exist. No other entry can follow it yet, because the
+    // group has not started.
+    if storage.recover(group)?.log.last() != LogPosition::ZERO {
+        return Ok(());
+    }
+    let members = founders.iter().map(|(id, address)| (*id, address.clone()));
+    let first = Entry {
+        position: LogPosition::new(Term::new(1), LogIndex::new(1)),
+        payload: Payload::Configuration(Box::new(Configuration::of_voters(members).with_lease_reads(lease_reads))),
+    };
+    storage.write(&[GroupWrite {
+        group,
+        hard_state: Some(HardState { term: Term::new(1), vote: None, damage: None }),
+        log: Some(LogWrite::Append(Entries::from(vec![first]))),
+    }])?;
+    Ok(storage.sync()?)
+}
+
+/// Joins a group: records that it exists, with an empty log. The group's leader will send the entries.
+pub(super) fn join_group(storage: &mut dyn LogStorage, group: GroupId) -> Result<(), StartError> {
+    storage.write(&[GroupWrite { group, hard_state: Some(HardState::default()), log: None }])?;
+    Ok(storage.sync()?)
+}
+
+/// Destroys a group for ever, durably.
+pub(super) fn destroy_group(storage: &mut dyn LogStorage, group: GroupId) -> Result<(), StartError> {
+    storage.write(&[GroupWrite::tombstone(group)])?;
+    Ok(storage.sync()?)
+}
+
+#[cfg(test)]
+pub(super) mod tests;

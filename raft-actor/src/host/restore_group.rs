@@ -1,0 +1,269 @@
+//! Brings the log, the snapshots and the state machine of a group into agreement before the group starts.
+//!
+//! A crash may have interrupted the installation of a snapshot, the log may be damaged, and a state machine on disk may
+//! have applied more or less than the newest snapshot covers. After [`recover`], no entry is missing between the newest
+//! snapshot and the log. After [`OpenedGroup::load`], the state machine can continue with the log's entries.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use raft_actor_core::{DamageId, GroupId, Log, LogAtStart, LogIndex, LogPosition, LogWrite, NodeId, SnapshotMeta};
+
+use super::StartError;
+use super::open_storage::StorageLocation;
+use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
+use crate::state_machine::on_disk::{self, StoredRecords, StoredState};
+use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
+use crate::state_machine::{MachineError, Owner, Sessions, StateMachine, check_version, freeze, load, save};
+
+/// Reads a group's log. If a crash prevented the log from being reset to the newest snapshot, resets it first.
+pub(super) fn recover(
+    storage: &mut dyn LogStorage,
+    group: GroupId,
+    home: &StorageLocation,
+    snapshots: &SnapshotStore,
+) -> Result<RecoveredGroup, StartError> {
+    let recovered = storage.recover(group)?;
+    let newest = snapshots.newest();
+    let covered = newest.as_ref().map(SnapshotFile::meta);
+    check_repairable(&recovered, covered, home)?;
+    match LogAtStart::of(&recovered.log, covered) {
+        LogAtStart::Continues => Ok(recovered),
+        LogAtStart::LacksSnapshot { reset_to } => reset(storage, group, reset_to),
+        LogAtStart::BeginsAboveSnapshot => Err(StartError::SnapshotMissing {
+            path: home.path.clone().unwrap_or_default(),
+            node: home.node,
+            log_base: recovered.log.base().index,
+            snapshot: covered.map_or(LogIndex::ZERO, |covered| covered.position.index),
+        }),
+    }
+}
+
+/// Refuses a damaged log if this host is known to be the only voter, because no other member could restore the lost
+/// entries. The log is cut, so it does not say who the voters are now; see `log_storage/wal/repair_sources.rs`.
+fn check_repairable(
+    recovered: &RecoveredGroup,
+    snapshot: Option<&SnapshotMeta>,
+    home: &StorageLocation,
+) -> Result<(), StartError> {
+    let Some(damage) = recovered.hard_state.damage.filter(|damage| *damage != DamageId::GIVEN_UP) else {
+        return Ok(());
+    };
+    let in_log = Some(recovered.log.configuration()).filter(|in_log| !in_log.voters.is_empty());
+    let is_only_voter = |set: &BTreeSet<NodeId>| set.len() == 1 && set.contains(&home.node);
+    let last = in_log.or(snapshot.map(|snapshot| &snapshot.configuration));
+    if !last.is_some_and(|last| last.voter_sets().any(is_only_voter)) {
+        return Ok(());
+    }
+    if in_log.is_none() && is_configured_in_snapshot(damage) {
+        return Err(StartError::NobodyToRepair { path: home.path.clone().unwrap_or_default(), node: home.node });
+    }
+    tracing::warn!(
+        "what is left of the log is from a time when this node was the only voter; it waits for the voters that were \
+         added since. Only if there are none: restore a backup (raftctl restore), or keep what is left (raftctl recover)"
+    );
+    Ok(())
+}
+
+/// Resets the log to the snapshot that was installed last (Figure 13, rule 7), because a crash came before that.
+fn reset(storage: &mut dyn LogStorage, group: GroupId, to: LogPosition) -> Result<RecoveredGroup, StartError> {
+    tracing::info!(%group, %to, "the log is reset to the snapshot that was installed last");
+    storage.write(&[GroupWrite { group, hard_state: None, log: Some(LogWrite::Reset { to }) }])?;
+    storage.sync()?;
+    Ok(storage.recover(group)?)
+}
+
+/// A group whose log was recovered, with the state machine that will continue it.
+pub(super) struct OpenedGroup<S> {
+    pub(super) machine: S,
+    pub(super) owner: Owner,
+    pub(super) recovered: RecoveredGroup,
+    pub(super) snapshots: SnapshotStore,
+}
+
+/// How far a loaded state machine has applied the log, and what else belongs to its state.
+pub(super) struct LoadedMachine {
+    /// The last entry that the state machine has applied, and the configuration at that entry.
+    pub(super) covered: SnapshotMeta,
+    /// The sessions of clients at that entry, with the answers that are remembered for them.
+    pub(super) sessions: Sessions,
+    /// Which position and configuration a state machine on disk has already stored. `None` if it has stored none.
+    pub(super) stored: Option<StoredRecords>,
+}
+
+impl<S: StateMachine> OpenedGroup<S> {
+    /// Saves a snapshot of a state machine on disk, if that has applied entries that a damaged log has lost. The log
+    /// can then continue from this snapshot, as if the leader had sent it.
+    ///
+    /// Returns whether it saved one. If so, [`recover`] the log again.
+    pub(super) fn snapshot_lost_entries(&mut self) -> Result<bool, StartError> {
+        if self.has_discarded_entries() {
+            return self.snapshot_discarded_entries();
+        }
+        let Self { machine, owner, recovered, snapshots } = self;
+        if recovered.hard_state.damage.is_none() {
+            return Ok(false);
+        }
+        let Some(StoredState { covered, sessions }) = stored_state(machine, owner)? else { return Ok(false) };
+        let newest = snapshots.newest().map_or(LogIndex::ZERO, |file| file.meta().position.index);
+        // The state machine has applied only committed entries. If the log holds an entry of another term at this
+        // index, that entry is outdated, and the committed one that replaced it is among the lost entries.
+        if covered.position.index <= newest || recovered.log.contains(covered.position) {
+            return Ok(false);
+        }
+        tracing::info!(position = %covered.position, "the state machine holds what the damaged log has lost");
+        machine.on_disk().map_or(Ok(()), on_disk::sync)?;
+        save::<S>(snapshots, covered, &sessions, freeze(machine)?)?;
+        Ok(true)
+    }
+
+    /// Loads the newest snapshot into the state machine, unless the state machine has stored at least as much itself.
+    /// Fails if the log does not contain the entries that the state machine needs next.
+    pub(super) fn load(&mut self) -> Result<LoadedMachine, StartError> {
+        let has_given_up = self.has_discarded_entries();
+        let Self { machine, owner, recovered, snapshots } = self;
+        let newest = snapshots.newest();
+        let snapshot = newest.as_ref().map(SnapshotFile::meta);
+        let snapshot_index = snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
+        let held = stored_state(machine, owner)?;
+        let stored = held.as_ref().map(|held| StoredRecords::of(&held.covered));
+        let applied = match &held {
+            Some(held) => held.covered.position.index,
+            None => machine.durable_through().unwrap_or(LogIndex::ZERO),
+        };
+        let (held, sessions) = held.map(|StoredState { covered, sessions }| (covered, sessions)).unzip();
+        let mut sessions = sessions.unwrap_or_default();
+        if machine.on_disk().is_some() {
+            sessions.note_changes();
+        }
+        if let Some(file) = newest.as_ref().filter(|_| applied < snapshot_index) {
+            if !has_given_up {
+                check_not_from_before_restore(file.meta(), &recovered.log, held.as_ref(), applied)?;
+            }
+            let known = machine.version();
+            sessions.replace(load(machine, known, &mut file.body())?);
+            let mut loaded = LoadedMachine { covered: file.meta().clone(), sessions, stored };
+            loaded.store_in(machine, owner)?;
+            return Ok(loaded);
+        }
+        if let Some(file) = newest.as_ref().filter(|_| has_given_up && applied == snapshot_index) {
+            let mut loaded = LoadedMachine { covered: file.meta().clone(), sessions, stored };
+            loaded.store_in(machine, owner)?;
+            return Ok(loaded);
+        }
+        let covered = match held {
+            Some(held) => check_log_holds_applied(held, recovered)?,
+            // This state machine has only stored the index of its last entry, not the term. So nothing shows whether
+            // the damaged log holds the same entry at that index, or an outdated one whose replacement is lost.
+            None if recovered.hard_state.damage.is_some_and(DamageId::is_found_by_storage)
+                && !has_given_up
+                && snapshot_index < applied =>
+            {
+                return Err(machine_mismatch_error(&recovered.log, applied));
+            }
+            None => meta_at_applied_index(&recovered.log, snapshot, applied)?,
+        };
+        Ok(LoadedMachine { covered, sessions, stored })
+    }
+}
+
+impl LoadedMachine {
+    /// Makes a loaded snapshot durable in a state machine on disk. Does nothing for a state machine in memory.
+    fn store_in<S: StateMachine>(&mut self, machine: &mut S, owner: &Owner) -> Result<(), MachineError> {
+        let Some(disk) = machine.on_disk() else { return Ok(()) };
+        on_disk::commit(disk, owner, &self.covered, &mut self.sessions, &mut self.stored)?;
+        on_disk::sync(disk)
+    }
+}
+
+/// Returns the position and the sessions that a state machine on disk has stored. `None` if the state machine is in
+/// memory, is new, or stores no such records.
+pub(super) fn stored_state<S: StateMachine>(
+    machine: &mut S,
+    owner: &Owner,
+) -> Result<Option<StoredState>, MachineError> {
+    let Some(disk) = machine.on_disk() else { return Ok(None) };
+    let Some(held) = on_disk::read_stored(disk, owner)? else { return Ok(None) };
+    check_version(held.sessions.version(), machine.version()).map_err(|why| MachineError::Failed {
+        action: "continue",
+        source: io::Error::other(why + ": use a newer build"),
+    })?;
+    let records = held.covered.position.index;
+    match machine.durable_through() {
+        Some(machine) if machine > records => Err(MachineError::Apart { machine, records }),
+        Some(_) | None => Ok(Some(held)),
+    }
+}
+
+/// Fails unless the log contains the last entry that the state machine has applied, because the state machine continues
+/// after that entry.
+fn check_log_holds_applied(held: SnapshotMeta, recovered: &RecoveredGroup) -> Result<SnapshotMeta, StartError> {
+    let (log, applied) = (&recovered.log, held.position);
+    match log.term_at(applied.index) {
+        Some(term) if term == applied.term => Ok(held),
+        Some(term) => Err(StartError::MachineDiverges { applied, in_log: LogPosition::new(term, applied.index) }),
+        None => Err(machine_mismatch_error(log, applied.index)),
+    }
+}
+
+/// Refuses the database of the old cluster at the first start after a restore. The snapshot would overwrite it, although
+/// it may be the only copy of what was written after the backup.
+///
+/// A state machine is behind the beginning of the log only if the snapshot came from a leader or from a backup, and an
+/// only voter has no leader. The position of the snapshot's configuration is then that of the backup's last entry.
+fn check_not_from_before_restore(
+    snapshot: &SnapshotMeta,
+    log: &Log,
+    held: Option<&SnapshotMeta>,
+    applied: LogIndex,
+) -> Result<(), StartError> {
+    let SnapshotMeta { position, configuration, configured_at } = snapshot;
+    let is_restored = configuration.members().len() == 1
+        && (log.base(), log.last()) == (*position, *position)
+        && configured_at.term == position.term;
+    match held {
+        Some(held) if is_restored && applied >= configured_at.index && held.position.term != position.term => {
+            let in_log = LogPosition::new(position.term, applied);
+            Err(StartError::MachineDiverges { applied: held.position, in_log })
+        }
+        None if is_restored && applied > configured_at.index => Err(machine_mismatch_error(log, applied)),
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn machine_mismatch_error(log: &Log, applied: LogIndex) -> StartError {
+    StartError::MachineMismatch { applied, log_base: log.base().index, log_last: log.last().index }
+}
+
+/// Returns the position and the configuration of a state machine that has applied all entries through `applied`. Finds
+/// them in the log and the newest snapshot. Fails if that index is after the end of the log, or before its beginning,
+/// because the state machine would miss entries.
+fn meta_at_applied_index(
+    log: &Log,
+    snapshot: Option<&SnapshotMeta>,
+    applied: LogIndex,
+) -> Result<SnapshotMeta, StartError> {
+    if let Some(snapshot) = snapshot.filter(|snapshot| snapshot.position.index == applied) {
+        return Ok(snapshot.clone());
+    }
+    let log_base = log.base().index;
+    let term = log.term_at(applied).ok_or_else(|| machine_mismatch_error(log, applied))?;
+    let position = LogPosition::new(term, applied);
+    // If the log contains no configuration up to this index, the one from before the beginning of the log still
+    // applies. The snapshot contains it, if there is a snapshot.
+    let in_log = log.configurations(log_base.next(), applied).filter(|(index, _)| *index > log_base).last();
+    Ok(match (in_log, snapshot) {
+        (Some((index, configuration)), _) => {
+            let configured_at = LogPosition::new(log.term_at(index).unwrap_or(term), index);
+            SnapshotMeta { position, configuration: configuration.clone(), configured_at }
+        }
+        (None, Some(snapshot)) => SnapshotMeta { position, ..snapshot.clone() },
+        (None, None) => {
+            let configuration = log.configurations(log_base, log_base).last().map(|(_, last)| last.clone());
+            SnapshotMeta { position, configuration: configuration.unwrap_or_default(), configured_at: log.base() }
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests;

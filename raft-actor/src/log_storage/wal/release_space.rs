@@ -1,0 +1,63 @@
+//! Gives space back to a disk that is short of it.
+//!
+//! A purge frees nothing by itself. Only whole segments are removed, oldest first, and never the active one. So a few
+//! entries of an idle group can keep all later segments. The log then copies these entries to its end, and begins a new
+//! segment if the active one is the only one left.
+
+use super::Wal;
+use super::active_segment::encode_beginning;
+use super::space_reserve::SpaceReserve;
+use crate::log_storage::LogError;
+
+/// Maximum number of bytes that are copied for each byte that this frees.
+const COPIED_PER_FREED_MAX: u64 = 4;
+
+impl Wal {
+    /// Does one piece of work that frees space. Returns whether there was any.
+    pub(super) fn give_space_back(&mut self) -> Result<bool, LogError> {
+        self.sync_batch()?;
+        Ok(self.recycle_segments(usize::MAX)? > 0 || self.drop_prepared()? || self.empty_oldest()?)
+    }
+
+    /// Frees the space that only makes later writes faster.
+    fn drop_prepared(&mut self) -> Result<bool, LogError> {
+        // Without a complete reserve, the rest of the active segment may be what is left of it.
+        let has_reserve = matches!(self.reserve, SpaceReserve::Ready(_) | SpaceReserve::Unsupported);
+        let has_zeros = has_reserve && self.active.length > self.active.end;
+        if !self.is_scarce || (self.spare.is_none() && !has_zeros) {
+            return Ok(false);
+        }
+        self.remove_spare_files()?;
+        if has_zeros {
+            self.active.shorten(0)?;
+        }
+        Ok(true)
+    }
+
+    /// Takes the next step to remove the oldest segment, if that is worth the work and there is space for it.
+    fn empty_oldest(&mut self) -> Result<bool, LogError> {
+        let piece_bytes = self.full_reserve_bytes() / 8;
+        let live_bytes = self.shared.index().live_bytes();
+        let obsolete_bytes = self.total_bytes().saturating_sub(live_bytes);
+        if obsolete_bytes < piece_bytes.max(live_bytes / COPIED_PER_FREED_MAX) {
+            return Ok(false);
+        }
+        // Each segment begins with the state of all groups, so a new one frees less than it seems.
+        let beginning_bytes = encode_beginning(self.active.link_after(), &self.shared.index()).len() as u64;
+        if obsolete_bytes < piece_bytes + beginning_bytes {
+            return Ok(false);
+        }
+        // A copy that stops halfway only takes space. And votes must fit until the segment is removed.
+        let fits = |bytes: u64, space: u64| bytes + beginning_bytes + piece_bytes / 4 <= space;
+        let Some((oldest, _)) = self.older.front() else {
+            return Ok(fits(live_bytes, self.free_bytes) && self.roll_segment()?.is_none());
+        };
+        let entries = self.shared.index().entries_in(oldest, u64::MAX);
+        let copied_bytes = entries.iter().map(|entry| entry.record_bytes()).sum();
+        if entries.is_empty() || !fits(copied_bytes, self.free_bytes + (self.active.length - self.active.end)) {
+            return Ok(false);
+        }
+        let moves = self.read_oldest(piece_bytes)?;
+        self.append_moves(&moves)
+    }
+}

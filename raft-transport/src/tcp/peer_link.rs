@@ -1,0 +1,343 @@
+//! One outgoing connection: connects, performs the handshake, writes, and reconnects when it breaks.
+
+use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use raft_actor::NodeId;
+use raft_actor::envelope::Envelope;
+use raft_actor::transport::{Hello, Refusal};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
+
+use super::handshake::{self, ConnectionKind, Greeting, HandshakeError};
+use super::peer_addresses::{self, ConnectFailures, PeerAddresses};
+use super::send_queue::{DropReason, SendLimits, SendQueue};
+use super::{Count, TcpOptions, TransportState, moved_peers};
+use crate::backoff::Backoff;
+use crate::dial::{Candidate, DialError};
+use crate::stream::{Stream, StreamHalf};
+use crate::tls::TlsProblem;
+
+/// The outgoing connection to one peer.
+pub(super) struct PeerLink {
+    pub(super) peer: NodeId,
+    /// The possible addresses of the peer. The connections for Raft messages and for snapshots share them.
+    peer_addresses: Rc<RefCell<PeerAddresses>>,
+    lane: ConnectionKind,
+    limits: SendLimits,
+    pub(super) queue: RefCell<SendQueue>,
+    is_connected: Cell<bool>,
+    /// Notified when there is something to write.
+    filled: Notify,
+    /// Notified when there is a reason to reconnect before the delay is over.
+    retry: Notify,
+}
+
+impl PeerLink {
+    pub(super) fn new(
+        peer: NodeId,
+        peer_addresses: Rc<RefCell<PeerAddresses>>,
+        lane: ConnectionKind,
+        options: &TcpOptions,
+    ) -> Self {
+        let (queue, limits) = (RefCell::new(SendQueue::default()), SendLimits::of(options, lane));
+        let (is_connected, filled, retry) = (Cell::new(false), Notify::new(), Notify::new());
+        Self { peer, peer_addresses, lane, limits, queue, is_connected, filled, retry }
+    }
+
+    pub(super) fn push(&self, envelope: &Envelope, shared: &TransportState) -> Result<(), DropReason> {
+        let mut queue = self.queue.borrow_mut();
+        if queue.push(envelope, &self.limits)? {
+            self.filled.notify_one();
+        }
+        shared.counters.record_queue_size(self.lane, queue.bytes());
+        Ok(())
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        self.is_connected.get()
+    }
+
+    /// Waits until there is something to write.
+    pub(super) async fn wait_for_messages(&self) {
+        self.filled.notified().await;
+    }
+
+    /// Ends the delay before the next attempt to connect, if there is one.
+    pub(super) fn retry_now(&self) {
+        self.retry.notify_waiters();
+    }
+}
+
+/// Why a connection to one address failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ConnectError {
+    #[error(transparent)]
+    Dial(#[from] DialError),
+    #[error("no answer to our handshake within {0:?}")]
+    Unanswered(Duration),
+    #[error(transparent)]
+    Tls(#[from] TlsProblem),
+    #[error("handshake failed: {0}")]
+    Handshake(HandshakeError),
+}
+
+impl From<HandshakeError> for ConnectError {
+    fn from(error: HandshakeError) -> Self {
+        // The peer checks this host's certificate only after this host has finished its TLS handshake. So a rejected
+        // certificate appears as an I/O error of the protocol's handshake.
+        let problem = if let HandshakeError::Io(error) = &error { TlsProblem::in_error(error) } else { None };
+        problem.map_or(Self::Handshake(error), Self::Tls)
+    }
+}
+
+impl ConnectError {
+    /// Returns whether the peer's machine answers that nothing listens there.
+    fn is_connection_refused(&self) -> bool {
+        matches!(self, Self::Dial(DialError::Io(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
+    }
+}
+
+impl ConnectFailures {
+    /// Returns whether the peer has left all addresses that were tried: at each, either no connection opens or another
+    /// node answers. A connection that opens but brings no answer proves nothing, because it may end at a proxy that
+    /// cannot reach the peer.
+    pub(super) fn show_peer_has_moved(&self) -> bool {
+        self.0.iter().all(|(_, error)| match error {
+            ConnectError::Dial(_) => true,
+            ConnectError::Unanswered(_) | ConnectError::Tls(_) => false,
+            ConnectError::Handshake(error) => matches!(
+                error,
+                HandshakeError::WrongNode { .. }
+                    | HandshakeError::Refused(Refusal::Target { .. } | Refusal::Cluster { .. })
+            ),
+        })
+    }
+
+    /// Returns whether an IP address was found for every name.
+    pub(super) fn are_all_resolved(&self) -> bool {
+        self.0.iter().all(|(place, _)| place.address.is_some())
+    }
+
+    /// Returns why the peer refuses this host, if it does. A refusal with the reason "wrong node" comes from another
+    /// node at one of the addresses, so it is returned only if there is no other refusal.
+    pub(super) fn refusal(self) -> Option<Refusal> {
+        let refusals = self.0.into_iter().filter_map(|(_, error)| match error {
+            ConnectError::Handshake(HandshakeError::Refused(refusal)) => Some(refusal),
+            ConnectError::Dial(_) | ConnectError::Unanswered(_) | ConnectError::Tls(_) | ConnectError::Handshake(_) => {
+                None
+            }
+        });
+        refusals.min_by_key(|refusal| matches!(refusal, Refusal::Target { .. }))
+    }
+}
+
+/// Keeps the connection for Raft messages open, and reconnects for ever.
+pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
+    let mut wait = Backoff::new(shared.options.reconnect_delay_min, shared.options.reconnect_delay_max);
+    let mut last_refusal = None;
+    let mut was_there = false;
+    loop {
+        match connect(&link, &shared, &mut was_there).await {
+            Ok((stream, hello, place)) => {
+                (last_refusal, was_there) = (None, true);
+                let since = Instant::now();
+                serve(&link, &shared, stream, &hello, &place).await;
+                // A connection that closes soon after it was opened is not a success, so it does not reset the
+                // reconnect delay.
+                if since.elapsed() >= shared.options.reconnect_delay_max {
+                    wait.reset();
+                }
+            }
+            Err(failures) => {
+                tracing::debug!(peer = %link.peer, %failures, "cannot connect");
+                if link.queue.borrow_mut().set_open(false) {
+                    // The messages that waited for the first connection are lost.
+                    shared.inbound.unreachable(link.peer);
+                }
+                if link.peer_addresses.borrow_mut().is_unreachable(Instant::now()) {
+                    peer_addresses::warn_unreachable(link.peer, &failures);
+                }
+                if failures.show_peer_has_moved() {
+                    shared.search.notify_one();
+                }
+                match failures.refusal() {
+                    Some(refusal) => {
+                        wait.set_to_maximum();
+                        shared.counters.increment(Count::ConnectRefused);
+                        report_refusal(&link, &shared, refusal, &mut last_refusal);
+                    }
+                    None => shared.counters.increment(Count::ConnectFailed),
+                }
+            }
+        }
+        tokio::select! {
+            () = tokio::time::sleep(wait.next()) => {}
+            () = link.retry.notified() => {
+                // Keep a short delay. Otherwise two hosts that accept and then disconnect each other would reconnect in
+                // an endless loop.
+                wait.reset();
+                tokio::time::sleep(wait.next()).await;
+            }
+        }
+    }
+}
+
+/// Tells the host that a peer has refused its connection, and again when the reason changes. The transport keeps trying
+/// to connect, because the peer may admit this host later.
+fn report_refusal(link: &PeerLink, shared: &TransportState, refusal: Refusal, last: &mut Option<Refusal>) {
+    if last.as_ref() != Some(&refusal) {
+        *last = Some(refusal.clone());
+        shared.inbound.refused(link.peer, refusal);
+    } else {
+        shared.inbound.still_refused(link.peer, &refusal);
+    }
+}
+
+/// Connects to the first address at which the peer answers and accepts this host. `was_there` is true from a successful
+/// connection until the transport reports that the peer's process has ended.
+pub(super) async fn connect(
+    link: &PeerLink,
+    shared: &TransportState,
+    was_there: &mut bool,
+) -> Result<Connection, ConnectFailures> {
+    let mut failures = ConnectFailures::default();
+    let promising = link.peer_addresses.borrow().preferred();
+    if let Some(connection) = try_all_addresses(link, shared, promising, was_there, &mut failures).await {
+        return Ok(connection);
+    }
+    let elsewhere = if failures.show_peer_has_moved() { link.peer_addresses.borrow().fallbacks() } else { Vec::new() };
+    try_all_addresses(link, shared, elsewhere, was_there, &mut failures).await.ok_or(failures)
+}
+
+/// A connection that is ready for messages, the peer, and its address.
+pub(super) type Connection = (Stream, Hello, Candidate);
+
+async fn try_all_addresses(
+    link: &PeerLink,
+    shared: &TransportState,
+    addresses: impl IntoIterator<Item = String, IntoIter: Clone>,
+    was_there: &mut bool,
+    failures: &mut ConnectFailures,
+) -> Option<Connection> {
+    let (addresses, before) = (addresses.into_iter(), failures.0.len());
+    let mut dial = shared.dialer.dial(addresses.clone(), shared.options.connect_timeout);
+    loop {
+        let (place, opened) = tokio::select! {
+            biased;
+            next = dial.next() => next?,
+            () = link.retry.notified() => {
+                // The peer runs now, perhaps at an address that has just failed. Begin again, because an address that
+                // loses all packets would delay the next attempt for the whole timeout.
+                failures.0.truncate(before);
+                dial = shared.dialer.dial(addresses.clone(), shared.options.connect_timeout);
+                continue;
+            }
+        };
+        let introduced = match opened {
+            Ok(stream) => {
+                let whom = format_args!("node {}", link.peer);
+                shared.connect_tls(stream, whom, async |stream| greet(link, shared, stream).await).await
+            }
+            Err(error) => Err(error.into()),
+        };
+        match introduced {
+            Ok((stream, hello)) => {
+                link.peer_addresses.borrow_mut().record_reached(&place);
+                return Some((stream, hello, place));
+            }
+            Err(error) => {
+                let is_gone = error.is_connection_refused() && link.peer_addresses.borrow().was_at(&place);
+                if is_gone && std::mem::take(was_there) {
+                    // The process of the peer has ended, not only the connection.
+                    shared.inbound.hung_up(link.peer);
+                }
+                failures.0.push((place, error));
+            }
+        }
+    }
+}
+
+/// Performs the handshake, and checks that the right peer answers.
+async fn greet(link: &PeerLink, shared: &TransportState, mut stream: Stream) -> Result<(Stream, Hello), ConnectError> {
+    let limit = shared.options.handshake_timeout;
+    let mut greeting = Greeting::new(shared.hello.clone(), link.peer, link.lane);
+    (greeting.port, greeting.credentials) = (shared.port, shared.inbound.credentials());
+    let greeted = timeout(limit, handshake::greet(&mut stream, &greeting));
+    let hello = greeted.await.map_err(|_| ConnectError::Unanswered(limit))??;
+    if let Stream::Tls(stream) = &stream {
+        stream.is_node(hello.node, &shared.hello.cluster).map_err(TlsProblem::from)?;
+    }
+    Ok((stream, hello))
+}
+
+/// Writes the queue until the connection breaks.
+async fn serve(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello, place: &Candidate) {
+    shared.counters.increment(Count::Connected);
+    tracing::info!(peer = %link.peer, address = %place, "connected");
+    link.is_connected.set(true);
+    link.queue.borrow_mut().set_open(true);
+    shared.inbound.confirmed(hello);
+    let stream = RefCell::new(stream);
+    let error = tokio::select! {
+        biased;
+        Err(error) = wait_for_close(StreamHalf(&stream)) => error,
+        Err(error) = write(link, shared, StreamHalf(&stream)) => error,
+        never = moved_peers::report_move(link.peer, &link.peer_addresses, shared) => match never {},
+    };
+    link.is_connected.set(false);
+    link.queue.borrow_mut().set_open(false);
+    shared.counters.increment(Count::Disconnected);
+    tracing::info!(peer = %link.peer, address = %place, %error, "disconnected");
+    shared.inbound.unreachable(link.peer);
+}
+
+/// Waits until the peer closes the connection. The peer never sends anything after the handshake, so reading is the
+/// only way to notice that.
+pub(super) async fn wait_for_close(mut reader: StreamHalf<'_>) -> io::Result<Infallible> {
+    let said = reader.read(&mut [0; 1]).await?;
+    let what = if said == 0 { "closed by the peer" } else { "the peer has sent unexpected data" };
+    Err(io::Error::other(what))
+}
+
+async fn write(link: &PeerLink, shared: &TransportState, mut writer: StreamHalf<'_>) -> io::Result<Infallible> {
+    let mut buffer = Vec::new();
+    loop {
+        buffer = link.queue.borrow_mut().take(buffer);
+        if buffer.is_empty() {
+            link.wait_for_messages().await;
+        }
+        write_all(link, shared, &mut writer, &buffer).await?;
+    }
+}
+
+/// Writes data from the queue, unless there is no progress for too long.
+pub(super) async fn write_all(
+    link: &PeerLink,
+    shared: &TransportState,
+    writer: &mut StreamHalf<'_>,
+    mut left: &[u8],
+) -> io::Result<()> {
+    while !left.is_empty() {
+        let stalled = |_| io::Error::new(io::ErrorKind::TimedOut, "the peer accepts no more data");
+        let write = async {
+            let written = writer.write(left).await?;
+            if written == left.len() {
+                // TLS may still buffer a part of the data. Without TLS, flushing does nothing.
+                writer.flush().await?;
+            }
+            io::Result::Ok(written)
+        };
+        let written = timeout(shared.options.stall_timeout, write).await.map_err(stalled)??;
+        shared.counters.add(Count::BytesOut, written);
+        if link.lane == ConnectionKind::Bulk {
+            shared.counters.add(Count::BulkBytesOut, written);
+        }
+        left = &left[written..];
+    }
+    Ok(())
+}

@@ -1,0 +1,70 @@
+//! The connection for snapshots. It is opened when there is a snapshot to send, and closed afterwards.
+//!
+//! The snapshot connection is not used to tell whether a peer is reachable. The other connection is, because it carries
+//! the heartbeats. The sender of a snapshot waits for answers from the receiver, asks again when there are none, and
+//! finally gives up.
+
+use std::cell::RefCell;
+use std::io;
+use std::rc::Rc;
+
+use raft_actor::transport::Hello;
+use tokio::time::timeout;
+
+use super::peer_link::{self, PeerLink};
+use super::{Count, TransportState};
+use crate::stream::{Stream, StreamHalf};
+
+/// Runs one connection, from the first message in the queue to the last.
+pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
+    let pause = match peer_link::connect(&link, &shared, &mut false).await {
+        Ok((stream, hello, place)) => match serve(&link, &shared, stream, &hello).await {
+            Ok(()) => {
+                tracing::debug!(peer = %link.peer, "closed the connection for snapshots, which was idle");
+                shared.counters.increment(Count::BulkClosedIdle);
+                return shared.remove_bulk_link(&link);
+            }
+            Err(error) => {
+                tracing::info!(peer = %link.peer, address = %place, %error, "connection for snapshots lost");
+                shared.counters.increment(Count::BulkDisconnected);
+                shared.options.reconnect_delay_min
+            }
+        },
+        Err(failures) => {
+            shared.counters.increment(Count::ConnectFailed);
+            tracing::debug!(peer = %link.peer, %failures, "cannot connect for snapshots");
+            shared.options.reconnect_delay_max
+        }
+    };
+    // The waiting messages are lost, and so are those that are sent before the next attempt to connect.
+    link.queue.borrow_mut().set_open(false);
+    tokio::time::sleep(pause).await;
+    shared.remove_bulk_link(&link);
+}
+
+/// Writes the messages in the queue until it has been empty for a while.
+async fn serve(link: &PeerLink, shared: &TransportState, stream: Stream, hello: &Hello) -> io::Result<()> {
+    shared.counters.increment(Count::BulkConnected);
+    tracing::debug!(peer = %link.peer, "connected for snapshots");
+    shared.inbound.confirmed(hello);
+    let stream = RefCell::new(stream);
+    tokio::select! {
+        biased;
+        Err(error) = peer_link::wait_for_close(StreamHalf(&stream)) => Err(error),
+        written = write(link, shared, StreamHalf(&stream)) => written,
+    }
+}
+
+async fn write(link: &PeerLink, shared: &TransportState, mut writer: StreamHalf<'_>) -> io::Result<()> {
+    let mut buffer = Vec::new();
+    loop {
+        buffer = link.queue.borrow_mut().take(buffer);
+        if buffer.is_empty() {
+            let filled = timeout(shared.options.bulk_idle_timeout, link.wait_for_messages()).await;
+            if filled.is_err() && link.queue.borrow().bytes() == 0 {
+                return Ok(());
+            }
+        }
+        peer_link::write_all(link, shared, &mut writer, &buffer).await?;
+    }
+}

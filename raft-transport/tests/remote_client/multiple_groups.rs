@@ -1,0 +1,55 @@
+//! Clients of hosts with several groups.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use raft_actor::{GroupId, GroupOptions, RaftHandle, RaftHost};
+use raft_transport::RemoteClient;
+use raft_transport::client::ClientOptions;
+
+use super::sum_hosts::{Sum, bind_three, host_builder};
+
+/// Three running hosts with the ids 1 to 3, and handles of their Raft groups.
+struct TestCluster {
+    addresses: BTreeMap<u64, String>,
+    hosts: Vec<RaftHost>,
+    groups: Vec<RaftHandle<Sum>>,
+}
+
+impl TestCluster {
+    async fn with(groups: [u64; 2]) -> Self {
+        let (transports, addresses) = bind_three();
+        let mut all = Self { addresses, hosts: Vec::new(), groups: Vec::new() };
+        for (id, tcp) in transports {
+            let builder = host_builder(id, tcp).in_memory().peers(all.addresses.clone());
+            let host = builder.start_host().await.unwrap();
+            for group in groups {
+                all.groups.push(host.create_group(group, Sum::default(), GroupOptions::default()).await.unwrap());
+            }
+            all.hosts.push(host);
+        }
+        all
+    }
+
+    async fn client(&self, group: u64, timeout: Duration) -> RemoteClient<Sum> {
+        let options = ClientOptions { group: GroupId::new(group), ..ClientOptions::default() };
+        let client = RemoteClient::connect_with("sum", self.addresses.values().cloned(), options).await.unwrap();
+        client.with_timeout(timeout)
+    }
+}
+
+#[tokio::test]
+async fn client_reaches_only_its_named_group() {
+    let hosts = TestCluster::with([7, 9]).await;
+    let patience = Duration::from_secs(60);
+    let (seven, nine) = (hosts.client(7, patience).await, hosts.client(9, patience).await);
+    assert_eq!(seven.write(5).await.unwrap(), 5);
+    assert_eq!(nine.write(1).await.unwrap(), 1);
+    assert_eq!(seven.read(()).await.unwrap(), 5);
+    let nobodys = hosts.client(8, Duration::from_millis(300)).await;
+    nobodys.write(1).await.expect_err("there is no such group");
+    assert_eq!((seven.read(()).await.unwrap(), nine.read(()).await.unwrap()), (5, 1));
+    for host in hosts.hosts {
+        host.shutdown().await;
+    }
+}

@@ -1,0 +1,75 @@
+//! Hosts on the loopback interface, with logs on disk.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use raft_actor::RaftHandle;
+use raft_transport::{RemoteClient, Tcp};
+
+use super::sum_hosts::{Sum, bind_three, host_builder};
+
+/// Hosts 1, 2 and 3, except those that were stopped.
+pub(crate) struct TestCluster {
+    pub(crate) running: BTreeMap<u64, RaftHandle<Sum>>,
+    pub(crate) addresses: BTreeMap<u64, String>,
+    directory: PathBuf,
+}
+
+impl TestCluster {
+    pub(crate) async fn start(name: &str) -> Self {
+        let directory = std::env::temp_dir().join(format!("remote-client-{name}-{}", std::process::id()));
+        let (transports, addresses) = bind_three();
+        let mut hosts = Self { running: BTreeMap::new(), addresses, directory };
+        for (id, tcp) in transports {
+            hosts.start_on(id, tcp).await;
+        }
+        hosts
+    }
+
+    async fn start_on(&mut self, id: u64, tcp: Tcp) {
+        let builder = host_builder(id, tcp).data_dir(self.directory.join(id.to_string())).peers(self.addresses.clone());
+        self.running.insert(id, builder.start(Sum::default()).await.unwrap());
+    }
+
+    /// Starts a host again at the same address.
+    pub(crate) async fn restart(&mut self, id: u64) {
+        let tcp = Tcp::bind(&self.addresses[&id]).unwrap();
+        self.start_on(id, tcp).await;
+    }
+
+    pub(crate) async fn stop(&mut self, id: u64) {
+        self.running.remove(&id).unwrap().shutdown().await;
+    }
+
+    /// Crashes a host. It neither transfers its leadership nor answers its callers.
+    pub(crate) async fn crash(&mut self, id: u64) {
+        let raft = self.running.remove(&id).unwrap();
+        let mut watch = raft.watch();
+        drop(raft);
+        // Wait until the node has ended, which closes the channel of this watcher.
+        while watch.changed().await.is_ok() {}
+    }
+
+    pub(crate) async fn leader(&self) -> u64 {
+        let (_, raft) = self.running.first_key_value().unwrap();
+        let mut watch = raft.watch();
+        let led = watch.wait_for(|status| status.leader_id.is_some()).await.unwrap();
+        led.leader_id.unwrap().get()
+    }
+
+    pub(crate) async fn client(&self) -> RemoteClient<Sum> {
+        RemoteClient::connect("sum", self.addresses.values().cloned()).await.unwrap()
+    }
+
+    pub(crate) async fn end(mut self) {
+        for id in self.running.keys().copied().collect::<Vec<_>>() {
+            self.stop(id).await;
+        }
+    }
+}
+
+impl Drop for TestCluster {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.directory);
+    }
+}
