@@ -88,7 +88,7 @@ pub(crate) struct AppendBatch {
 
 /// What the leader does when a peer refuses an AppendEntries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RejectionResponse {
+pub(crate) enum OnReject {
     /// The leader accepts the refusal, and continues to send from another index.
     Used,
     /// The refusal is outdated and changes nothing.
@@ -359,17 +359,17 @@ impl Progress {
         round: Round,
         last_round: Round,
         log: &Log,
-    ) -> RejectionResponse {
+    ) -> OnReject {
         // Acknowledged entries keep matching while this leader leads, so a refusal at or below `matched` is outdated.
         // So is every refusal while a snapshot is being sent, because no entries are sent meanwhile.
         if round <= self.state_since || refused <= self.matched || self.state == PeerState::Snapshot {
-            return RejectionResponse::Late;
+            return OnReject::Late;
         }
         let candidate = log.last_index_at_most(hint.term, hint.index);
         self.next = candidate.index.max(self.matched).next();
         let is_compacted = hint.index < log.base().index && self.matched < log.base().index;
         self.enter_state(if is_compacted { PeerState::Snapshot } else { PeerState::Probe }, last_round);
-        RejectionResponse::Used
+        OnReject::Used
     }
 
     /// Records that the messages in flight are lost.

@@ -134,7 +134,7 @@ impl MessageForger {
     }
 }
 
-fn committed_positions(lone: &SingleNode) -> Vec<LogPosition> {
+fn committed(lone: &SingleNode) -> Vec<LogPosition> {
     let commit = usize::try_from(lone.status().commit.get()).expect("a short log");
     lone.log()[..commit].to_vec()
 }
@@ -147,7 +147,7 @@ fn no_message_can_halt_a_server() {
         let setup = ClusterSetup::of(3).seed(seed).log(1, log_of_terms(&[1, 1, 2]));
         let mut lone = SingleNode::with(&setup);
         for number in 0..300 {
-            let before = committed_positions(&lone);
+            let before = committed(&lone);
             lone.member.disk.held = liar.rng.random_bool(0.5);
             if liar.rng.random_bool(0.15) {
                 liar.send_local_input(&mut lone, number);
@@ -155,11 +155,7 @@ fn no_message_can_halt_a_server() {
                 let message = liar.message(&lone);
                 lone.receive(liar.rng.random_range(0..5), message);
             }
-            assert_eq!(
-                committed_positions(&lone)[..before.len()],
-                before,
-                "seed {seed}: committed entries never change"
-            );
+            assert_eq!(committed(&lone)[..before.len()], before, "seed {seed}: committed entries never change");
             match lone.status().role {
                 Role::Follower | Role::Learner => roles[0] += 1,
                 Role::Candidate => roles[1] += 1,

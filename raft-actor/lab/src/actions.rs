@@ -178,9 +178,7 @@ impl Simulation {
                 let missed = paused_inputs.ok_or_else(|| format!("S{id} does not hang."))?;
                 missed.into_iter().for_each(|input| drop(self.give_input(id, input)));
             }
-            Action::Request { command, client, server } => {
-                self.send_client_request(command.as_ref(), *client, *server)?
-            }
+            Action::Request { command, client, server } => self.send_request(command.as_ref(), *client, *server)?,
             Action::Drop { message } => {
                 if !self.network.drop_packets(LossReason::Dropped, |packet| packet.id == *message) {
                     return Err("That message is not on its way.".to_owned());
@@ -284,7 +282,7 @@ impl Simulation {
 
     // ---- larger actions ----
 
-    fn send_client_request(
+    fn send_request(
         &mut self,
         command: Option<&Command>,
         client: Option<u64>,

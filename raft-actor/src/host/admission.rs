@@ -39,7 +39,7 @@ pub(crate) struct AdmissionGate {
 
 /// What the host has to do after a decision of its gate.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct AdmissionActions {
+pub(crate) struct GateActions {
     /// Tell the groups again whether they may vote, and which hosts were met.
     pub(crate) update_groups: bool,
     /// Close the connections with these hosts. Connect again to those that have an address here.
@@ -185,8 +185,8 @@ impl AdmissionGate {
         other: &Hello,
         credentials: Option<&Credentials>,
         answers: Option<DirectoryId>,
-    ) -> (Result<(), Refusal>, AdmissionActions) {
-        let (mut state, mut orders) = (self.state(), AdmissionActions::default());
+    ) -> (Result<(), Refusal>, GateActions) {
+        let (mut state, mut orders) = (self.state(), GateActions::default());
         let history = LogHistory::of(other, credentials);
         let verdict = if other.cluster != self.hello.cluster {
             Err(Refusal::Cluster { ours: self.hello.cluster.clone() })

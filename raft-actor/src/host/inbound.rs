@@ -9,7 +9,7 @@ use litemap::LiteMap;
 use raft_actor_core::{GroupId, Message, MovedServer, NodeId, Time};
 
 use super::actor::{Disconnect, HostActor, Shutdown};
-use super::admission::{AdmissionActions, AdmissionGate, SenderRole};
+use super::admission::{AdmissionGate, GateActions, SenderRole};
 use super::cluster_conflicts::ClusterConflicts;
 use super::keep_alive::{PulseReceived, ReportLossAt};
 use super::labels::{KnownLabels, Labels};
@@ -216,7 +216,7 @@ impl HostInbound {
     }
 
     /// Carries out the orders of the gate.
-    fn execute(&self, AdmissionActions { update_groups, disconnect, stop_for }: AdmissionActions) {
+    fn execute(&self, GateActions { update_groups, disconnect, stop_for }: GateActions) {
         if let Some(member) = stop_for {
             self.send_to_host(Shutdown { reason: StopReason::SecondFounding { member } });
         }

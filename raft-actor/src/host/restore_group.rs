@@ -161,7 +161,7 @@ impl<S: StateMachine> OpenedGroup<S> {
             {
                 return Err(machine_mismatch_error(&recovered.log, applied));
             }
-            None => meta_at_applied_index(&recovered.log, snapshot, applied)?,
+            None => applied_meta(&recovered.log, snapshot, applied)?,
         };
         Ok(LoadedMachine { covered, sessions, stored })
     }
@@ -238,11 +238,7 @@ fn machine_mismatch_error(log: &Log, applied: LogIndex) -> StartError {
 /// Returns the position and the configuration of a state machine that has applied all entries through `applied`. Finds
 /// them in the log and the newest snapshot. Fails if that index is after the end of the log, or before its beginning,
 /// because the state machine would miss entries.
-fn meta_at_applied_index(
-    log: &Log,
-    snapshot: Option<&SnapshotMeta>,
-    applied: LogIndex,
-) -> Result<SnapshotMeta, StartError> {
+fn applied_meta(log: &Log, snapshot: Option<&SnapshotMeta>, applied: LogIndex) -> Result<SnapshotMeta, StartError> {
     if let Some(snapshot) = snapshot.filter(|snapshot| snapshot.position.index == applied) {
         return Ok(snapshot.clone());
     }

@@ -80,7 +80,7 @@ async fn read(shared: &TransportState, reader: ReadHalf, pipe: &Arc<SharedWriter
                 };
                 let credit = Arc::clone(&shared.clients_credit).acquire_many_owned(cost).await;
                 shared.counters.increment(Count::MessagesIn);
-                let request = pass_request_to_host(shared, group, forward, pipe);
+                let request = pass_to_host(shared, group, forward, pipe);
                 shared.inbound.asked(request, Credit::new(credit.expect("a credit is never closed")));
             }
             Err(error) => {
@@ -93,12 +93,7 @@ async fn read(shared: &TransportState, reader: ReadHalf, pipe: &Arc<SharedWriter
     }
 }
 
-fn pass_request_to_host(
-    shared: &TransportState,
-    group: GroupId,
-    forward: Forward,
-    pipe: &Arc<SharedWriter>,
-) -> ClientRequest {
+fn pass_to_host(shared: &TransportState, group: GroupId, forward: Forward, pipe: &Arc<SharedWriter>) -> ClientRequest {
     let (node, pipe, counters) = (shared.hello.node, Arc::clone(pipe), Arc::clone(&shared.counters));
     let home = thread::current().id();
     let replies = move |reply| write_reply((&pipe, home), &counters, (node, group), reply);

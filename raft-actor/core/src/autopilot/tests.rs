@@ -12,7 +12,7 @@ fn ids(ids: &[u64]) -> BTreeSet<NodeId> {
     ids.iter().map(|n| id(*n)).collect()
 }
 
-fn waiting_servers(ids: impl IntoIterator<Item = u64>) -> Vec<WaitingServer> {
+fn joiners(ids: impl IntoIterator<Item = u64>) -> Vec<WaitingServer> {
     ids.into_iter().map(|n| WaitingServer { id: id(n), address: format!("n{n}") }).collect()
 }
 
@@ -33,8 +33,7 @@ const REPLACES: AutopilotRules = AutopilotRules { adds_servers: false, replaces_
 const BOTH: AutopilotRules = AutopilotRules { adds_servers: true, ..REPLACES };
 
 fn voters_after(autopilot: &Autopilot, voters: &[u64], newcomers: &[u64]) -> Option<BTreeSet<NodeId>> {
-    let change =
-        autopilot.next_change(&configuration(voters.iter().copied()), &waiting_servers(newcomers.iter().copied()));
+    let change = autopilot.next_change(&configuration(voters.iter().copied()), &joiners(newcomers.iter().copied()));
     change.map(|membership| membership.voters)
 }
 
@@ -49,7 +48,7 @@ fn pending_server_is_added_only_when_safe() {
     let one_gone = autopilot(ADDS, &[(3, MINUTE)]);
     assert_eq!(voters_after(&one_gone, &[1, 2, 3], &[4]), None, "if server 4 failed, two of four would be no majority");
     assert_eq!(voters_after(&one_gone, &[1, 2, 3, 4, 5], &[6]), Some(ids(&[1, 2, 3, 4, 5, 6])));
-    let many = autopilot(ADDS, &[]).next_change(&configuration(1..=7), &waiting_servers([8])).expect("a change");
+    let many = autopilot(ADDS, &[]).next_change(&configuration(1..=7), &joiners([8])).expect("a change");
     assert_eq!((many.voters.len(), many.learners), (VOTERS_MAX, ids(&[8])));
 }
 
@@ -84,7 +83,7 @@ fn full_or_damaged_disk_makes_voter_count_as_absent() {
 #[test]
 fn replaced_disk_gets_its_old_role_back() {
     let with_learner = Configuration { learners: ids(&[4]), ..configuration([1, 2, 3]) };
-    let change = autopilot(ADDS, &[(4, MINUTE)]).next_change(&with_learner, &waiting_servers([4]));
+    let change = autopilot(ADDS, &[(4, MINUTE)]).next_change(&with_learner, &joiners([4]));
     assert_eq!(change, None, "a learner keeps its place");
     let after_removal = Autopilot { former_voters: ids(&[9]), ..autopilot(ADDS, &[]) };
     assert_eq!(voters_after(&after_removal, &[1, 2, 3, 4, 5, 6], &[8, 9]), Some(ids(&[1, 2, 3, 4, 5, 6, 9])));
@@ -117,11 +116,8 @@ fn revised_change(
     now: &Configuration,
     spares: &[u64],
 ) -> Option<(BTreeSet<NodeId>, BTreeSet<NodeId>)> {
-    let membership = autopilot.revise_pending_change(
-        now,
-        now.wish.as_ref().expect("a wish"),
-        &waiting_servers(spares.iter().copied()),
-    )?;
+    let membership =
+        autopilot.revise_pending_change(now, now.wish.as_ref().expect("a wish"), &joiners(spares.iter().copied()))?;
     Some((membership.voters, membership.learners))
 }
 
@@ -194,7 +190,7 @@ proptest! {
         let absences: Vec<_> = absent.iter().map(|(n, seconds)| (*n, Duration::from_secs(*seconds))).collect();
         let autopilot = autopilot(rules, &absences);
         let before = configuration(1..=voters);
-        let Some(after) = autopilot.next_change(&before, &waiting_servers(newcomers)) else { return Ok(()) };
+        let Some(after) = autopilot.next_change(&before, &joiners(newcomers)) else { return Ok(()) };
         let answers = |id: &&NodeId| autopilot.silent_for(**id).is_zero();
         let present: BTreeSet<NodeId> = before.voters.iter().filter(answers).copied().collect();
         prop_assert!(present.len() * 2 > before.voters.len());

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Handle, Transition, answer_pre_vote, answer_request_vote};
 use crate::check_quorum::RoundTracker;
 use crate::common_state::CommonState;
-use crate::progress::{AppendBatch, Progress, RejectionResponse};
+use crate::progress::{AppendBatch, OnReject, Progress};
 use crate::read_index::ReadIndex;
 use crate::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Commands, Effect, Effects, Entries, Entry, Ignored,
@@ -348,7 +348,7 @@ impl Leader {
             let matched = progress.acked_index();
             let prev = common.log().term_at(matched).map_or(LogPosition::ZERO, |term| LogPosition::new(term, matched));
             let about = HeartbeatFields { rest, repair: progress.repair_target() };
-            send_empty_append(&mut self.rounds, common, *id, (prev, matched), about, effects);
+            send_empty(&mut self.rounds, common, *id, (prev, matched), about, effects);
         }
         self.send_removal_notices(common, effects);
     }
@@ -365,14 +365,7 @@ impl Leader {
         {
             let prev = LogPosition::new(term, sent_through);
             progress.record_probe(self.rounds.last().next(), now);
-            send_empty_append(
-                &mut self.rounds,
-                common,
-                peer,
-                (prev, sent_through),
-                HeartbeatFields::default(),
-                effects,
-            );
+            send_empty(&mut self.rounds, common, peer, (prev, sent_through), HeartbeatFields::default(), effects);
         }
     }
 }
@@ -385,7 +378,7 @@ struct HeartbeatFields {
 }
 
 /// Sends an AppendEntries without entries. Its commit index is at most `commit_max`.
-fn send_empty_append(
+fn send_empty(
     rounds: &mut RoundTracker,
     common: &mut CommonState,
     to: NodeId,
@@ -463,7 +456,7 @@ impl Handle<AppendEntriesReply> for Leader {
             }
             AppendOutcome::Conflict { refused, hint } => {
                 progress.record_reply(round, sent_at, now);
-                if progress.record_refusal(refused, hint, round, last_round, common.log()) == RejectionResponse::Late {
+                if progress.record_refusal(refused, hint, round, last_round, common.log()) == OnReject::Late {
                     common.count_ignored(Ignored::UnexpectedReply);
                 }
             }

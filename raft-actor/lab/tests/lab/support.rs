@@ -50,7 +50,7 @@ impl JsonLab {
 
     /// Tries an action that must fail. Returns the reason.
     #[track_caller]
-    pub(crate) fn act_expecting_error(&mut self, action: Value) -> String {
+    pub(crate) fn refusal_of(&mut self, action: Value) -> String {
         let answer = self.try_ask(&json!({"do": "act", "action": action}));
         answer["error"].as_str().unwrap_or_else(|| panic!("{action} was not refused")).to_owned()
     }
@@ -78,11 +78,11 @@ impl JsonLab {
 
     /// Returns the roles of all servers, in the order of their ids.
     pub(crate) fn roles(&mut self) -> Vec<String> {
-        self.field_of_servers("role").iter().map(|role| role.as_str().expect("a role").to_owned()).collect()
+        self.of_servers("role").iter().map(|role| role.as_str().expect("a role").to_owned()).collect()
     }
 
     /// Returns this field of all servers, in the order of their ids.
-    pub(crate) fn field_of_servers(&mut self, field: &str) -> Vec<Value> {
+    pub(crate) fn of_servers(&mut self, field: &str) -> Vec<Value> {
         let view = self.view();
         view["servers"].as_array().expect("servers").iter().map(|server| server[field].clone()).collect()
     }
@@ -101,6 +101,6 @@ fn events(mut answer: Value) -> Vec<Value> {
 }
 
 /// Returns the events of this kind.
-pub(crate) fn events_of_kind<'a>(events: &'a [Value], kind: &str) -> Vec<&'a Value> {
+pub(crate) fn of_kind<'a>(events: &'a [Value], kind: &str) -> Vec<&'a Value> {
     events.iter().filter(|event| event["event"] == kind).collect()
 }

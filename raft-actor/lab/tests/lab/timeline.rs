@@ -73,7 +73,7 @@ fn action_in_the_past_discards_later_events() {
     let mut lab = JsonLab::of(&eventful_run());
     lab.ask(&json!({"do": "seek", "to_us": 6_000_000}));
     lab.ask(&json!({"do": "seek", "to_us": 1_600_000}));
-    assert!(lab.act_expecting_error(json!({"act": "stop", "server": 2})).contains("does not run"));
+    assert!(lab.refusal_of(json!({"act": "stop", "server": 2})).contains("does not run"));
     assert_eq!(lab.ask(&json!({"do": "run"})), eventful_run(), "a refused action changes nothing");
     lab.act(json!({"act": "resume", "server": 2}));
     let run = lab.ask(&json!({"do": "run"}));
@@ -82,7 +82,7 @@ fn action_in_the_past_discards_later_events() {
     // From here on, everything follows from the changed run, and not from the original one.
     lab.ask(&json!({"do": "seek", "to_us": 5_000_000}));
     assert_eq!(lab.view(), view_at(&mut JsonLab::of(&run), 5_000_000));
-    assert_eq!(lab.field_of_servers("voters")[0], json!([1, 2, 3, 4, 5]));
+    assert_eq!(lab.of_servers("voters")[0], json!([1, 2, 3, 4, 5]));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 
 use super::founding::{self, FoundingEvidence, LogHistory, UNKNOWN};
-use super::{AdmissionActions, AdmissionGate, AdmissionState, PEERS_MAX};
+use super::{AdmissionGate, AdmissionState, GateActions, PEERS_MAX};
 use crate::node::Suffrage;
 use crate::transport::{Credentials, Founding, Hello};
 
@@ -86,29 +86,29 @@ impl AdmissionState {
     }
 
     /// Returns the orders after this host has entered a founding: it parts from the hosts of all others.
-    fn actions_after_founding(&mut self) -> AdmissionActions {
+    fn actions_after_founding(&mut self) -> GateActions {
         let foreign_hosts = self.admitted.iter().filter(|(node, peer)| !self.may_share_founding(**node, &peer.history));
         let foreign_hosts: BTreeSet<NodeId> = foreign_hosts.map(|(node, _)| *node).collect();
         self.admitted.retain(|node, _| !foreign_hosts.contains(node));
         let disconnect = foreign_hosts.iter().map(|node| (*node, None)).collect();
         self.entry.foreign_hosts.extend(foreign_hosts);
-        AdmissionActions { update_groups: true, disconnect, stop_for: None }
+        GateActions { update_groups: true, disconnect, stop_for: None }
     }
 
     /// Handles a host of another founding that may `claim` this node as a member. Stops this host, durably, if it has
     /// founded a second cluster.
-    pub(super) fn on_claim(&mut self, by: NodeId, claim: Option<usize>) -> AdmissionActions {
+    pub(super) fn on_claim(&mut self, by: NodeId, claim: Option<usize>) -> GateActions {
         // A member of both clusters may be on an old volume, as after a new installation. So several founders count only
         // hosts that were added to the other cluster.
         let is_founder = self.origin.founded_alone || (self.is_first_directory() && !self.is_member(by));
         let may_stop = is_founder && self.origin.stopped_by.is_none() && !self.closed;
         let Some(members) = claim.filter(|_| may_stop && self.entry.claims.len() < PEERS_MAX) else {
-            return AdmissionActions::default();
+            return GateActions::default();
         };
         self.entry.claims.insert(by, members);
         let to_outnumber = if self.origin.founded_alone { 0 } else { self.others().len() + 1 };
         if !founding::is_second_founding(self.is_alone(), to_outnumber, &self.entry.claims) {
-            return AdmissionActions::default();
+            return GateActions::default();
         }
         self.stop_for(by)
     }
@@ -133,11 +133,11 @@ impl AdmissionState {
     }
 
     /// Stops this host for good, because a member has shown that the cluster has gone on without this directory.
-    pub(super) fn stop_for(&mut self, by: NodeId) -> AdmissionActions {
+    pub(super) fn stop_for(&mut self, by: NodeId) -> GateActions {
         self.origin.stopped_by = Some(by);
         // Stop despite an error. After a restart, the other host connects again.
         self.store_or_log("record on its disk that it must not serve again");
-        AdmissionActions { stop_for: Some(by), ..AdmissionActions::default() }
+        GateActions { stop_for: Some(by), ..GateActions::default() }
     }
 }
 
@@ -153,16 +153,16 @@ impl AdmissionGate {
     }
 
     /// Processes the message that another host has recorded our directory.
-    pub(crate) fn confirmed(&self, by: &Hello) -> AdmissionActions {
+    pub(crate) fn confirmed(&self, by: &Hello) -> GateActions {
         let mut state = self.state();
         if state.identity.confirmed || !self.founders.contains(&by.node) {
-            return AdmissionActions::default();
+            return GateActions::default();
         }
         if state.identity.peers.get(&by.node).is_some_and(|known| *known != by.directory) {
             // That host's disk was wiped since we met it. If that happens again, it forgets the id of our data
             // directory. So do not count its confirmation that it has recorded this id.
             tracing::warn!(node = %self.hello.node, by = %by.node, "this peer has another data directory than when this node met it, so it does not count as met");
-            return AdmissionActions::default();
+            return GateActions::default();
         }
         let is_news = state.entry.confirmed_by.insert(by.node, by.directory).is_none();
         let orders = self.begin_if_all_have_met(&mut state);
@@ -174,9 +174,9 @@ impl AdmissionGate {
     }
 
     /// Gives this founder its vote if it has admitted all other founders, and all of them have recorded its directory.
-    pub(super) fn begin_if_all_have_met(&self, state: &mut AdmissionState) -> AdmissionActions {
+    pub(super) fn begin_if_all_have_met(&self, state: &mut AdmissionState) -> GateActions {
         if state.identity.confirmed || self.founders.is_empty() || !self.missing_founders(state).is_empty() {
-            return AdmissionActions::default();
+            return GateActions::default();
         }
         let (own, others) = (self.hello.directory, state.entry.confirmed_by.clone());
         let histories: Vec<LogHistory> = others.keys().map(|founder| state.admitted[founder].history.clone()).collect();
@@ -195,7 +195,7 @@ impl AdmissionGate {
         };
         // After an error, the next contact with any founder tries again.
         if !state.store_change("record on its disk that all first members have met, so it has no vote yet", begin) {
-            return AdmissionActions::default();
+            return GateActions::default();
         }
         tracing::info!(node = %self.hello.node, "all first members have met");
         state.actions_after_founding()
@@ -228,7 +228,7 @@ impl AdmissionGate {
 
     /// Handles the refusal of a host that knows this node with another disk. Earlier builds show in this way that they
     /// have this node as a member.
-    pub(crate) fn refused_as_wiped(&self, by: NodeId) -> AdmissionActions {
+    pub(crate) fn refused_as_wiped(&self, by: NodeId) -> GateActions {
         self.state().on_claim(by, Some(usize::MAX))
     }
 
@@ -257,30 +257,26 @@ impl AdmissionGate {
 
     /// Returns whether a message may be processed, although its sender may have been admitted before this host knew its
     /// own founding.
-    pub(crate) fn accepts_from(&self, peer: NodeId, sender: SenderRole) -> (bool, AdmissionActions) {
+    pub(crate) fn accepts_from(&self, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
         let mut state = self.state();
         let verdict = match state.admitted.get(&peer) {
             Some(_) if state.is_pending() || state.identity.incarnation == UNKNOWN => {
-                Self::adopt_senders_founding(&mut state, peer, sender)
+                Self::learn_founding(&mut state, peer, sender)
             }
             // The sender was admitted in an earlier run, if at all, so nothing is known about its founding.
-            None if state.is_pending() => (false, AdmissionActions::default()),
-            Some(_) | None => (!state.entry.foreign_hosts.contains(&peer), AdmissionActions::default()),
+            None if state.is_pending() => (false, GateActions::default()),
+            Some(_) | None => (!state.entry.foreign_hosts.contains(&peer), GateActions::default()),
         };
         self.is_undecided.store(state.is_undecided(), Ordering::Release);
         verdict
     }
 
     /// Takes over the founding of a message's sender, if the message would make this host a part of it.
-    fn adopt_senders_founding(
-        state: &mut AdmissionState,
-        peer: NodeId,
-        sender: SenderRole,
-    ) -> (bool, AdmissionActions) {
+    fn learn_founding(state: &mut AdmissionState, peer: NodeId, sender: SenderRole) -> (bool, GateActions) {
         let (address, theirs) = (state.admitted[&peer].address.clone(), state.admitted[&peer].history.clone());
         // A host that has joined the cluster may found groups, and then votes in them before it has heard any leader.
         let may_vote = state.identity.confirmed && state.groups.values().any(|members| members.latest > LogIndex::ZERO);
-        let nothing = AdmissionActions::default();
+        let nothing = GateActions::default();
         if *theirs.founding() == Founding::Pending && sender == SenderRole::Leader {
             // The leader has entered its founding since it connected, so it has to introduce itself again. If it still
             // has none after that, it leads a group of hosts that have all joined, and have met no other.
@@ -288,7 +284,7 @@ impl AdmissionGate {
                 Some(has_answered) => (*has_answered, nothing),
                 None => {
                     state.entry.asked_again.insert(peer, false);
-                    (false, AdmissionActions { disconnect: [(peer, Some(address))].into(), ..nothing })
+                    (false, GateActions { disconnect: [(peer, Some(address))].into(), ..nothing })
                 }
             };
         }

@@ -17,7 +17,7 @@ const NOTHING: Credentials = Credentials {
 };
 
 impl AdmissionGate {
-    fn admission_verdict(&self, other: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
+    fn verdict(&self, other: &Hello, credentials: &Credentials) -> Result<(), Refusal> {
         self.admit(other, Some(credentials), None).0
     }
 
@@ -31,13 +31,13 @@ impl AdmissionGate {
         self.suffrage(GROUP).is_granted
     }
 
-    fn accepts_message(&self, peer: NodeId, sender: SenderRole) -> (bool, BTreeSet<NodeId>) {
+    fn accepts(&self, peer: NodeId, sender: SenderRole) -> (bool, BTreeSet<NodeId>) {
         let (takes, orders) = self.accepts_from(peer, sender);
         (takes, orders.disconnect.into_keys().collect())
     }
 
     /// Returns what the credentials say about the groups.
-    fn group_credentials(&self) -> Credentials {
+    fn claims(&self) -> Credentials {
         Credentials { ancestry: None, ..self.credentials() }
     }
 }
@@ -99,9 +99,9 @@ fn founder_votes_after_all_others_confirm_it() {
 #[test]
 fn wiped_disk_is_refused_and_confirms_nothing() {
     let gate = gate();
-    gate.admission_verdict(&hello(2, 22), &NOTHING).expect("the first time");
-    gate.admission_verdict(&hello(2, 22), &NOTHING).expect("again");
-    let refusal = gate.admission_verdict(&hello(2, 23), &NOTHING).expect_err("another directory");
+    gate.verdict(&hello(2, 22), &NOTHING).expect("the first time");
+    gate.verdict(&hello(2, 22), &NOTHING).expect("again");
+    let refusal = gate.verdict(&hello(2, 23), &NOTHING).expect_err("another directory");
     assert_eq!(refusal, Refusal::Wiped { node: NodeId::from(2), known: DirectoryId(22) });
     assert!(!gate.is_confirmed_by(&hello(3, 33)));
     assert!(!gate.is_confirmed_by(&hello(2, 23)));
@@ -115,7 +115,7 @@ fn foreign_hosts_are_refused_with_reason() {
     let other = |change: fn(&mut Hello)| {
         let mut hello = hello(2, 22);
         change(&mut hello);
-        gate.admission_verdict(&hello, &NOTHING)
+        gate.verdict(&hello, &NOTHING)
     };
     assert!(matches!(other(|hello| hello.cluster = "d".to_owned()), Err(Refusal::Cluster { ours }) if ours == CLUSTER));
     assert_eq!(other(|hello| hello.incarnation = Incarnation(7)), Err(Refusal::Incarnation));
@@ -126,16 +126,16 @@ fn foreign_hosts_are_refused_with_reason() {
 #[test]
 fn joiner_without_founding_is_admitted() {
     let joining = Hello { incarnation: Incarnation::default(), ..hello(4, 44) };
-    assert_eq!(gate().admission_verdict(&joining, &NOTHING), Ok(()));
+    assert_eq!(gate().verdict(&joining, &NOTHING), Ok(()));
 }
 
 #[test]
 fn host_without_log_reports_its_wait_reason() {
     let gate = gate();
-    gate.on_members_changed(&members_with_disks(0, &[], &[]));
-    assert_eq!(gate.group_credentials(), Credentials { joining: [GROUP].into(), ..NOTHING });
-    gate.on_members_changed(&members_with_disks(5, &[2, 3], &[]));
-    assert_eq!(gate.group_credentials(), NOTHING, "it may have been removed again, which must last");
+    gate.on_members_changed(&with_disks(0, &[], &[]));
+    assert_eq!(gate.claims(), Credentials { joining: [GROUP].into(), ..NOTHING });
+    gate.on_members_changed(&with_disks(5, &[2, 3], &[]));
+    assert_eq!(gate.claims(), NOTHING, "it may have been removed again, which must last");
 }
 
 #[test]
@@ -152,21 +152,21 @@ fn different_initial_members_give_other_founding() {
 fn peer_table_is_bounded_and_admits_known_peers() {
     let gate = gate();
     for node in 2..2 + PEERS_MAX as u64 {
-        gate.admission_verdict(&hello(node, node), &NOTHING).expect("there is room");
+        gate.verdict(&hello(node, node), &NOTHING).expect("there is room");
     }
-    assert_eq!(gate.admission_verdict(&hello(9999, 1), &NOTHING), Err(Refusal::Busy));
-    assert_eq!(gate.admission_verdict(&hello(2, 2), &NOTHING), Ok(()));
+    assert_eq!(gate.verdict(&hello(9999, 1), &NOTHING), Err(Refusal::Busy));
+    assert_eq!(gate.verdict(&hello(2, 2), &NOTHING), Ok(()));
 }
 
 #[test]
 fn admissions_and_confirmations_survive_restart() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
-    gate.admission_verdict(&hello(2, 22), &NOTHING).expect("the first time");
+    gate.verdict(&hello(2, 22), &NOTHING).expect("the first time");
     gate.is_confirmed_by(&hello(2, 22));
     drop(gate);
     let gate = gate_in(place.path());
-    assert!(matches!(gate.admission_verdict(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
+    assert!(matches!(gate.verdict(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
     assert_eq!(gate.waiting_for(), [2, 3], "earlier confirmations must be repeated until all have confirmed");
     gate.is_confirmed_by(&hello(3, 33));
     assert!(gate.is_confirmed_by(&hello(2, 22)));
@@ -184,7 +184,7 @@ fn unrecorded_confirmation_is_retried() {
     std::fs::rename(&path, &away).expect("moves");
     assert!(!gate.is_confirmed_by(&hello(3, 33)), "nothing can be recorded");
     assert!(!gate.has_suffrage());
-    assert_eq!(gate.admission_verdict(&hello(3, 33), &NOTHING), Err(Refusal::Busy));
+    assert_eq!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Busy));
     assert!(!gate.known_directories().contains_key(&3.into()), "what could not be recorded was not recorded");
     std::fs::rename(&away, &path).expect("moves back");
     assert!(gate.is_confirmed_by(&hello(3, 33)));
@@ -197,11 +197,7 @@ fn closed_gate_releases_its_directory() {
     assert!(matches!(DataDirectory::open(place.path()), Err(LogError::Locked { .. })));
     gate.close();
     DataDirectory::open(place.path()).expect("it is free");
-    assert_eq!(
-        gate.admission_verdict(&hello(2, 22), &NOTHING),
-        Err(Refusal::Busy),
-        "it could not be remembered any more"
-    );
+    assert_eq!(gate.verdict(&hello(2, 22), &NOTHING), Err(Refusal::Busy), "it could not be remembered any more");
 }
 
 fn members(committed: u64, left: &[u64], members: &[u64]) -> MembersChanged {
@@ -226,20 +222,20 @@ fn readded_wiped_node_is_bound_to_new_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
-    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
-    assert!(matches!(gate.admission_verdict(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })));
+    gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
+    assert!(matches!(gate.verdict(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })));
     gate.on_members_changed(&members(5, &[3], &[1, 2]));
-    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("the old one may still run");
-    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("its votes do not count as long as it is no member");
+    gate.verdict(&hello(3, 33), &NOTHING).expect("the old one may still run");
+    gate.verdict(&hello(3, 34), &NOTHING).expect("its votes do not count as long as it is no member");
     gate.on_members_changed(&members(7, &[], &[1, 2, 3]));
-    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("the disk that it had when it was added");
-    assert!(matches!(gate.admission_verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
+    gate.verdict(&hello(3, 34), &NOTHING).expect("the disk that it had when it was added");
+    assert!(matches!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
     drop(gate);
     let gate = gate_in(place.path());
     assert_eq!(gate.configuration_index(GROUP), LogIndex::new(7));
     gate.on_members_changed(&members(7, &[], &[1, 2, 3]));
     assert!(
-        matches!(gate.admission_verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })),
+        matches!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })),
         "it is remembered over a restart"
     );
 }
@@ -248,10 +244,10 @@ fn readded_wiped_node_is_bound_to_new_disk() {
 fn quickly_readded_member_is_recorded_again() {
     let gate = gate();
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
-    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
+    gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
     gate.on_members_changed(&members(7, &[3], &[1, 2, 3]));
-    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("with the disk that it was added with");
-    assert!(matches!(gate.admission_verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
+    gate.verdict(&hello(3, 34), &NOTHING).expect("with the disk that it was added with");
+    assert!(matches!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })));
 }
 
 /// This host forgets the directory of a host that leaves its group. If that host is then added to another group, it has
@@ -262,12 +258,12 @@ fn host_changing_groups_introduces_itself_again() {
     let gate = gate();
     let other = MembersChanged { group: GroupId::new(2), ..members(3, &[], &[1, 2, 3]) };
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
-    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
+    gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
     assert_eq!(gate.on_members_changed(&members(5, &[3], &[1, 2])), [].into());
     assert!(!gate.known_directories().contains_key(&3.into()));
     assert_eq!(gate.on_members_changed(&other), [3.into()].into(), "its connection is that of before");
     assert_eq!(gate.on_members_changed(&other), [].into(), "once");
-    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
+    gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
     assert!(gate.known_directories().contains_key(&3.into()));
 }
 
@@ -277,18 +273,18 @@ fn host_remaining_in_one_group_stays_known() {
     let other = |left: &[u64], of: &[u64]| MembersChanged { group: GroupId::new(2), ..members(3, left, of) };
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
     gate.on_members_changed(&other(&[], &[1, 2, 3]));
-    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
+    gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
     gate.on_members_changed(&members(5, &[3], &[1, 2]));
     assert!(
-        matches!(gate.admission_verdict(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })),
+        matches!(gate.verdict(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })),
         "its votes count in the other group"
     );
     gate.on_members_changed(&other(&[3], &[1, 2]));
-    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("its votes do not count any more");
+    gate.verdict(&hello(3, 34), &NOTHING).expect("its votes do not count any more");
 }
 
 /// Like [`members`], with the directories that the latest configuration records.
-fn members_with_disks(committed: u64, of: &[u64], directories: &[(u64, u64)]) -> MembersChanged {
+fn with_disks(committed: u64, of: &[u64], directories: &[(u64, u64)]) -> MembersChanged {
     let directories = directories.iter().map(|(id, directory)| (NodeId::from(*id), DirectoryId(*directory)));
     MembersChanged { directories: directories.collect(), ..members(committed, &[], of) }
 }
@@ -300,16 +296,16 @@ fn recorded_disk_wins_over_observed_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
     gate.on_members_changed(&members(1, &[], &[1, 2, 3, 4]));
-    gate.admission_verdict(&hello(2, 22), &NOTHING).expect("a member");
-    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("whichever comes first");
-    let recorded = members_with_disks(5, &[1, 2, 3, 4], &[(1, 11), (2, 22), (3, 33), (4, 44)]);
+    gate.verdict(&hello(2, 22), &NOTHING).expect("a member");
+    gate.verdict(&hello(3, 34), &NOTHING).expect("whichever comes first");
+    let recorded = with_disks(5, &[1, 2, 3, 4], &[(1, 11), (2, 22), (3, 33), (4, 44)]);
     assert_eq!(gate.on_members_changed(&recorded), [3.into()].into(), "the one that is connected is another one");
     let lets_in_those_only = |gate: AdmissionGate| {
         let wiped = |node: u64, known| Err(Refusal::Wiped { node: NodeId::from(node), known: DirectoryId(known) });
-        assert_eq!(gate.admission_verdict(&hello(3, 34), &NOTHING), wiped(3, 33));
-        assert_eq!(gate.admission_verdict(&hello(4, 45), &NOTHING), wiped(4, 44), "this host has not met it");
-        gate.admission_verdict(&hello(3, 33), &NOTHING).expect("the one that counts");
-        gate.admission_verdict(&hello(4, 44), &NOTHING).expect("the one that counts");
+        assert_eq!(gate.verdict(&hello(3, 34), &NOTHING), wiped(3, 33));
+        assert_eq!(gate.verdict(&hello(4, 45), &NOTHING), wiped(4, 44), "this host has not met it");
+        gate.verdict(&hello(3, 33), &NOTHING).expect("the one that counts");
+        gate.verdict(&hello(4, 44), &NOTHING).expect("the one that counts");
     };
     lets_in_those_only(gate);
     let restarted = gate_in(place.path());
@@ -321,14 +317,14 @@ fn recorded_disk_wins_over_observed_disk() {
 fn group_gets_observed_disks_not_recorded_ones() {
     let gate = gate();
     gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
-    gate.admission_verdict(&hello(3, 34), &NOTHING).expect("whichever comes first");
-    gate.admission_verdict(&hello(9, 99), &NOTHING).expect("a stranger");
-    gate.on_members_changed(&members_with_disks(5, &[1, 2, 3], &[(2, 22), (3, 33)]));
+    gate.verdict(&hello(3, 34), &NOTHING).expect("whichever comes first");
+    gate.verdict(&hello(9, 99), &NOTHING).expect("a stranger");
+    gate.on_members_changed(&with_disks(5, &[1, 2, 3], &[(2, 22), (3, 33)]));
     let met = |gate: &AdmissionGate| {
         gate.known_directories().into_iter().map(|(id, met)| (id.get(), met.0)).collect::<Vec<_>>()
     };
     assert_eq!(met(&gate), [(2, 22), (3, 34), (9, 99)]);
-    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("the one that counts");
+    gate.verdict(&hello(3, 33), &NOTHING).expect("the one that counts");
     assert_eq!(met(&gate), [(2, 22), (3, 33), (9, 99)]);
 }
 
@@ -339,11 +335,11 @@ fn founder_that_confirms_this_host_counts_as_known() {
     gate.is_confirmed_by(&hello(2, 22));
     assert!(gate.is_confirmed_by(&hello(3, 33)));
     assert_eq!(gate.known_directories().len(), 2);
-    assert!(matches!(gate.admission_verdict(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
+    assert!(matches!(gate.verdict(&hello(2, 23), &NOTHING), Err(Refusal::Wiped { .. })));
 }
 
 /// Returns the credentials of a host whose log names its directory in the configuration at `index`.
-fn credentials_with_disk(index: u64) -> Credentials {
+fn with_disk(index: u64) -> Credentials {
     Credentials { configured: [(GROUP, LogIndex::new(index))].into(), ..NOTHING }
 }
 
@@ -353,41 +349,37 @@ fn credentials_with_disk(index: u64) -> Credentials {
 fn stale_log_does_not_block_member_with_new_disk() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = gate_in(place.path());
-    let old = |index| members_with_disks(index, &[1, 2, 3], &[(2, 22), (3, 33)]);
+    let old = |index| with_disks(index, &[1, 2, 3], &[(2, 22), (3, 33)]);
     gate.on_members_changed(&old(5));
     let wiped = Err(Refusal::Wiped { node: NodeId::from(2), known: DirectoryId(22) });
-    assert_eq!(gate.admission_verdict(&hello(2, 23), &NOTHING), wiped, "it may just be wiped");
-    assert_eq!(gate.admission_verdict(&hello(2, 23), &credentials_with_disk(5)), wiped, "no later than what we know");
-    assert_eq!(gate.admission_verdict(&hello(2, 23), &credentials_with_disk(9)), Ok(()));
+    assert_eq!(gate.verdict(&hello(2, 23), &NOTHING), wiped, "it may just be wiped");
+    assert_eq!(gate.verdict(&hello(2, 23), &with_disk(5)), wiped, "no later than what we know");
+    assert_eq!(gate.verdict(&hello(2, 23), &with_disk(9)), Ok(()));
     assert_eq!(gate.on_members_changed(&old(7)), [].into(), "history closes no connection");
-    assert_eq!(
-        gate.admission_verdict(&hello(2, 23), &credentials_with_disk(9)),
-        Ok(()),
-        "nor does it keep anybody out"
-    );
-    gate.on_members_changed(&members_with_disks(9, &[1, 2, 3], &[(2, 23), (3, 33)]));
+    assert_eq!(gate.verdict(&hello(2, 23), &with_disk(9)), Ok(()), "nor does it keep anybody out");
+    gate.on_members_changed(&with_disks(9, &[1, 2, 3], &[(2, 23), (3, 33)]));
     assert!(
-        matches!(gate.admission_verdict(&hello(2, 22), &credentials_with_disk(7)), Err(Refusal::Wiped { .. })),
+        matches!(gate.verdict(&hello(2, 22), &with_disk(7)), Err(Refusal::Wiped { .. })),
         "the old disk comes back"
     );
-    gate.admission_verdict(&hello(2, 23), &NOTHING).expect("the one that counts");
+    gate.verdict(&hello(2, 23), &NOTHING).expect("the one that counts");
 }
 
 #[test]
 fn joiner_keeps_leader_while_replaying_old_members() {
     let gate = gate();
-    gate.admission_verdict(&hello(2, 23), &credentials_with_disk(9)).expect("nothing is known yet");
+    gate.verdict(&hello(2, 23), &with_disk(9)).expect("nothing is known yet");
     for index in 1..9 {
-        let history = members_with_disks(index, &[1, 2, 3], &[(1, 10), (2, 22)]);
+        let history = with_disks(index, &[1, 2, 3], &[(1, 10), (2, 22)]);
         assert_eq!(gate.on_members_changed(&history), [].into(), "at {index}");
     }
     assert_eq!(
-        gate.group_credentials(),
+        gate.claims(),
         Credentials { joining: [GROUP].into(), ..NOTHING },
         "it has another directory than the last one names"
     );
-    gate.on_members_changed(&members_with_disks(10, &[1, 2, 3], &[(1, 11), (2, 23)]));
-    assert_eq!(gate.group_credentials(), credentials_with_disk(10));
+    gate.on_members_changed(&with_disks(10, &[1, 2, 3], &[(1, 11), (2, 23)]));
+    assert_eq!(gate.claims(), with_disk(10));
 }
 
 /// Identifies a cluster that was recovered from the original cluster, which the hosts of [`hello`] belong to.
@@ -415,30 +407,18 @@ fn joiner_accepts_entries_of_one_history_only() {
     let directory = tempfile::tempdir().expect("a directory");
     let gate = joined_gate(directory.path());
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
-    gate.admission_verdict(&recovered, &NOTHING).expect("it knows no history yet");
-    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("it knows no history yet");
-    assert_eq!(
-        gate.accepts_message(3.into(), SenderRole::Candidate),
-        (false, BTreeSet::new()),
-        "its vote would not count"
-    );
-    assert_eq!(
-        gate.accepts_message(1.into(), SenderRole::Leader),
-        (true, [3.into()].into()),
-        "it follows the first leader"
-    );
-    assert!(!gate.accepts_message(3.into(), SenderRole::Leader).0, "messages of others may still be on their way");
-    assert_eq!(gate.admission_verdict(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation));
-    gate.admission_verdict(&recovered, &NOTHING).expect("a member");
-    assert_eq!(gate.group_credentials().incarnation, RECOVERED, "its hello does not say so before the next start");
+    gate.verdict(&recovered, &NOTHING).expect("it knows no history yet");
+    gate.verdict(&hello(3, 33), &NOTHING).expect("it knows no history yet");
+    assert_eq!(gate.accepts(3.into(), SenderRole::Candidate), (false, BTreeSet::new()), "its vote would not count");
+    assert_eq!(gate.accepts(1.into(), SenderRole::Leader), (true, [3.into()].into()), "it follows the first leader");
+    assert!(!gate.accepts(3.into(), SenderRole::Leader).0, "messages of others may still be on their way");
+    assert_eq!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation));
+    gate.verdict(&recovered, &NOTHING).expect("a member");
+    assert_eq!(gate.claims().incarnation, RECOVERED, "its hello does not say so before the next start");
     gate.close();
     let gate = joined_gate(directory.path());
     assert_eq!((gate.hello().incarnation, gate.is_undecided()), (RECOVERED, false));
-    assert_eq!(
-        gate.admission_verdict(&hello(3, 33), &NOTHING),
-        Err(Refusal::Incarnation),
-        "a restart does not forget it"
-    );
+    assert_eq!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation), "a restart does not forget it");
 }
 
 /// Builds of version 0.1.1 and earlier never tell a host that joins to which incarnation it belongs.
@@ -447,14 +427,14 @@ fn recovered_cluster_refuses_unknown_history() {
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
     let identity = Identity::new(recovered.node, CLUSTER, RECOVERED, recovered.directory);
     let gate = AdmissionGate::new(recovered, BTreeSet::new(), (identity, DiskOrigin::default()), None);
-    gate.on_members_changed(&members_with_disks(5, &[1, 5], &[(5, 55)]));
+    gate.on_members_changed(&with_disks(5, &[1, 5], &[(5, 55)]));
     let joined = |node, directory| Hello { incarnation: Incarnation::default(), ..hello(node, directory) };
-    gate.admission_verdict(&joined(4, 44), &NOTHING).expect("it has no entries, so it may join");
-    assert_eq!(gate.admission_verdict(&joined(4, 44), &credentials_with_disk(9)), Err(Refusal::Incarnation));
-    gate.admission_verdict(&joined(5, 55), &credentials_with_disk(9)).expect("the log of this cluster names its disk");
-    let learned = Credentials { incarnation: RECOVERED, ..credentials_with_disk(9) };
-    gate.admission_verdict(&joined(4, 44), &learned).expect("it belongs to this cluster");
+    gate.verdict(&joined(4, 44), &NOTHING).expect("it has no entries, so it may join");
+    assert_eq!(gate.verdict(&joined(4, 44), &with_disk(9)), Err(Refusal::Incarnation));
+    gate.verdict(&joined(5, 55), &with_disk(9)).expect("the log of this cluster names its disk");
+    let learned = Credentials { incarnation: RECOVERED, ..with_disk(9) };
+    gate.verdict(&joined(4, 44), &learned).expect("it belongs to this cluster");
     // In a cluster that was never recovered, there is no other history.
     let founded = AdmissionGate::new(hello(1, 11), founders(3), (self::identity(), DiskOrigin::default()), None);
-    founded.admission_verdict(&joined(4, 44), &credentials_with_disk(9)).expect("a member that joined");
+    founded.verdict(&joined(4, 44), &with_disk(9)).expect("a member that joined");
 }

@@ -93,7 +93,7 @@ fn applied_state_metadata_comes_from_snapshot_and_log() {
     push(at(2, 6), None);
     push(at(3, 7), Some(&[1]));
     let snapshot = meta(at(2, 4));
-    let covered = |applied| meta_at_applied_index(&log, Some(&snapshot), LogIndex::new(applied));
+    let covered = |applied| applied_meta(&log, Some(&snapshot), LogIndex::new(applied));
     assert_eq!(covered(4).expect("the snapshot's own"), snapshot);
     // A state machine on disk may have applied more entries than the snapshot covers.
     for (applied, position, ids, configured_at) in
@@ -103,10 +103,10 @@ fn applied_state_metadata_comes_from_snapshot_and_log() {
         assert_eq!(covered(applied).expect("the log holds it"), expected);
     }
     let earlier = meta(at(1, 3));
-    let between = meta_at_applied_index(&log, Some(&earlier), LogIndex::new(4)).expect("the log holds it");
+    let between = applied_meta(&log, Some(&earlier), LogIndex::new(4)).expect("the log holds it");
     assert_eq!(between, SnapshotMeta { position: at(2, 4), ..earlier }, "the configuration is the snapshot's still");
     assert!(matches!(covered(8), Err(StartError::MachineMismatch { .. })), "it is ahead of the log");
     assert!(matches!(covered(2), Err(StartError::MachineMismatch { .. })), "the log does not reach back to it");
-    let nothing = meta_at_applied_index(&Log::default(), None, LogIndex::ZERO);
+    let nothing = applied_meta(&Log::default(), None, LogIndex::ZERO);
     assert!(nothing.is_ok_and(|meta| meta.position == LogPosition::ZERO));
 }

@@ -87,11 +87,7 @@ impl DescriptorReserve {
     /// Runs `open`, which needs a descriptor. If there is none, closes one of the reserve and tries again. If the
     /// reserve is empty, `pause` waits for other parts of the process to close a file, and returns whether to try
     /// again.
-    fn open_with_reserve<T>(
-        &self,
-        mut open: impl FnMut() -> io::Result<T>,
-        mut pause: impl FnMut() -> bool,
-    ) -> io::Result<T> {
+    fn open_fd<T>(&self, mut open: impl FnMut() -> io::Result<T>, mut pause: impl FnMut() -> bool) -> io::Result<T> {
         let mut has_warned = false;
         loop {
             match open() {
@@ -115,9 +111,9 @@ impl DescriptorReserve {
 }
 
 impl HostDisk {
-    fn open_with_reserve<T>(&self, open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    fn open_fd<T>(&self, open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let mut pauses_left = PAUSES;
-        self.reserve.open_with_reserve(open, || {
+        self.reserve.open_fd(open, || {
             std::thread::sleep(PAUSE);
             pauses_left -= 1;
             pauses_left > 0
@@ -131,15 +127,15 @@ impl HostDisk {
 
 impl Disk for HostDisk {
     fn create_directory(&self, path: &Path) -> io::Result<()> {
-        self.open_with_reserve(|| RealDisk.create_directory(path))
+        self.open_fd(|| RealDisk.create_directory(path))
     }
 
     fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
-        self.open_with_reserve(|| RealDisk.list(directory))
+        self.open_fd(|| RealDisk.list(directory))
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        self.open_with_reserve(|| RealFile::create(path)).map(|file| self.file(file))
+        self.open_fd(|| RealFile::create(path)).map(|file| self.file(file))
     }
 
     fn create_ahead(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
@@ -147,11 +143,11 @@ impl Disk for HostDisk {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        self.open_with_reserve(|| RealFile::open(path)).map(|file| self.file(file))
+        self.open_fd(|| RealFile::open(path)).map(|file| self.file(file))
     }
 
     fn open_to_read(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        self.open_with_reserve(|| RealFile::open_to_read(path)).map(|file| self.file(file))
+        self.open_fd(|| RealFile::open_to_read(path)).map(|file| self.file(file))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -163,7 +159,7 @@ impl Disk for HostDisk {
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
-        let directory = self.open_with_reserve(|| File::open(directory))?;
+        let directory = self.open_fd(|| File::open(directory))?;
         let synced = directory.sync_all();
         self.reserve.close_and_keep(directory);
         synced
@@ -178,11 +174,11 @@ impl Disk for HostDisk {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
-        self.open_with_reserve(|| RealDisk.lock(path))
+        self.open_fd(|| RealDisk.lock(path))
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.open_with_reserve(|| RealDisk.link(from, to))
+        self.open_fd(|| RealDisk.link(from, to))
     }
 }
 
@@ -250,7 +246,7 @@ mod tests {
         reserve.refill();
         let open =
             || if reserve.descriptors().len() == RESERVED { Err(none_left()) } else { Ok(reserve.descriptors().len()) };
-        let left = reserve.open_with_reserve(open, || unreachable!("nobody need wait")).expect("there is a reserve");
+        let left = reserve.open_fd(open, || unreachable!("nobody need wait")).expect("there is a reserve");
         assert_eq!(left, RESERVED - 1);
         assert_eq!(reserve.descriptors().len(), RESERVED);
     }
@@ -275,9 +271,9 @@ mod tests {
             attempts += 1;
             if attempts < 3 { Err(none_left()) } else { Ok(()) }
         };
-        reserve.open_with_reserve(open, || true).expect("the third attempt succeeds");
+        reserve.open_fd(open, || true).expect("the third attempt succeeds");
         reserve.descriptors().clear();
-        let error = reserve.open_with_reserve(
+        let error = reserve.open_fd(
             || Err::<(), _>(none_left()),
             || {
                 pauses += 1;
@@ -296,7 +292,7 @@ mod tests {
             Err::<(), _>(io::ErrorKind::PermissionDenied.into())
         };
         DescriptorReserve::default()
-            .open_with_reserve(open, || unreachable!("nobody need wait"))
+            .open_fd(open, || unreachable!("nobody need wait"))
             .expect_err("it stays forbidden");
         assert_eq!(attempts, 1);
     }

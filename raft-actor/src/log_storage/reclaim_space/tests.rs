@@ -14,38 +14,30 @@ fn at(seconds: u64) -> Time {
     Time::ZERO.after(Duration::from_secs(seconds))
 }
 
-fn chosen_groups(disk: MeasuredSpace, groups: &[GroupSpace]) -> Vec<u64> {
+fn chosen(disk: MeasuredSpace, groups: &[GroupSpace]) -> Vec<u64> {
     SpaceReclaimer::default().plan(at(0), &disk, groups).groups.iter().map(|group| group.get()).collect()
 }
 
 #[test]
 fn snapshot_starts_while_largest_size_still_fits() {
-    assert_eq!(chosen_groups(disk(DiskSpace::Enough, 1_428), &[group(1, 300, 1_000)]), [0; 0]);
-    assert_eq!(chosen_groups(disk(DiskSpace::Enough, 1_427), &[group(1, 300, 1_000)]), [1]);
+    assert_eq!(chosen(disk(DiskSpace::Enough, 1_428), &[group(1, 300, 1_000)]), [0; 0]);
+    assert_eq!(chosen(disk(DiskSpace::Enough, 1_427), &[group(1, 300, 1_000)]), [1]);
 }
 
 #[test]
 fn no_snapshot_for_small_gain_or_without_space() {
-    assert_eq!(chosen_groups(disk(DiskSpace::Low, 10), &[group(1, 15, 1)]), [0; 0]);
-    assert_eq!(chosen_groups(disk(DiskSpace::Low, 10), &[group(1, 16, 1)]), [1]);
-    assert_eq!(
-        chosen_groups(disk(DiskSpace::Enough, 1_100), &[group(1, 60, 1_000)]),
-        [0; 0],
-        "much work for little log"
-    );
-    assert_eq!(chosen_groups(disk(DiskSpace::Enough, 900), &[group(1, 500, 1_000)]), [0; 0], "it would fill the disk");
-    assert_eq!(
-        chosen_groups(disk(DiskSpace::Low, 50), &[group(1, 20, 1_000)]),
-        [1],
-        "the state may have become smaller"
-    );
+    assert_eq!(chosen(disk(DiskSpace::Low, 10), &[group(1, 15, 1)]), [0; 0]);
+    assert_eq!(chosen(disk(DiskSpace::Low, 10), &[group(1, 16, 1)]), [1]);
+    assert_eq!(chosen(disk(DiskSpace::Enough, 1_100), &[group(1, 60, 1_000)]), [0; 0], "much work for little log");
+    assert_eq!(chosen(disk(DiskSpace::Enough, 900), &[group(1, 500, 1_000)]), [0; 0], "it would fill the disk");
+    assert_eq!(chosen(disk(DiskSpace::Low, 50), &[group(1, 20, 1_000)]), [1], "the state may have become smaller");
 }
 
 #[test]
 fn groups_snapshot_by_log_size_as_space_allows() {
     let groups = [group(1, 5, 0), group(2, 12, 0), group(3, 1, 900), group(4, 10, 0), group(5, 9, 0)];
-    assert_eq!(chosen_groups(disk(DiskSpace::Enough, 120), &groups), [2, 4], "the rest is no gain");
-    assert_eq!(chosen_groups(disk(DiskSpace::Low, 20), &groups), [2]);
+    assert_eq!(chosen(disk(DiskSpace::Enough, 120), &groups), [2, 4], "the rest is no gain");
+    assert_eq!(chosen(disk(DiskSpace::Low, 20), &groups), [2]);
     let plan = SpaceReclaimer::default().plan(at(0), &disk(DiskSpace::Low, 20), &groups[..4]);
     assert_eq!(plan.tail_bytes_max, 2, "all tails together are no reason for another round");
 }

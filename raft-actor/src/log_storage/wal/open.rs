@@ -196,7 +196,7 @@ pub(super) fn read(
     let tail = found.scanner.for_each_record(limit, |offset, header, payload| {
         let taken = if header.kind == RecordKind::GroupState {
             groups += 1;
-            apply_group_checkpoint(index, header.group.into(), payload, is_oldest)
+            apply_checkpoint(index, header.group.into(), payload, is_oldest)
         } else {
             index.apply(&segment, offset, header, payload)
         };
@@ -210,12 +210,7 @@ pub(super) fn read(
     Ok(tail)
 }
 
-fn apply_group_checkpoint(
-    index: &mut WalIndex,
-    group: GroupId,
-    payload: &[u8],
-    is_oldest: bool,
-) -> Result<(), &'static str> {
+fn apply_checkpoint(index: &mut WalIndex, group: GroupId, payload: &[u8], is_oldest: bool) -> Result<(), &'static str> {
     let shape: LogMetadata = decode_record(payload).map_err(|_| "the state of a group cannot be decoded")?;
     if is_oldest { index.restore(group, shape) } else { index.confirm(group, &shape) }
 }

@@ -97,9 +97,7 @@ pub(super) fn repair(files: &WalDirectory, options: &WalOptions, damage: LogErro
     let number = numbers.max().copied().unwrap_or_default();
     let number = number.checked_add(1).expect("four thousand million segments outlast any disk");
     // Use a new segment number as the id of this damage, so that it differs from the ids of all earlier damage.
-    mark_groups_damaged(&mut index, hard_states, |group| {
-        repair_sources::damage_id(number, repairers.get(&group).copied())
-    });
+    mark_damaged(&mut index, hard_states, |group| repair_sources::damage_id(number, repairers.get(&group).copied()));
     let carried = read_kept_entries(&mut index, options.segment_limit_bytes())?;
     let damage = with_advice(damage, "The log is cut in front of that, and the peers repair it by themselves");
     tracing::warn!(segments = ?survey.segments, "{damage}");
@@ -248,7 +246,7 @@ fn beginning_of(files: &WalDirectory, number: u32) -> Result<Option<(Arc<Segment
 }
 
 /// Sets the latest hard state of each group, and records in it that the group's log has this damage.
-fn mark_groups_damaged(
+fn mark_damaged(
     index: &mut WalIndex,
     hard_states: LiteMap<GroupId, HardState>,
     damage_of: impl Fn(GroupId) -> DamageId,

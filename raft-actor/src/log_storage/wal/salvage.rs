@@ -257,22 +257,15 @@ impl SalvagedLog {
                     let (first, last) = current.entries.entry(id).or_insert((index, index));
                     (*first, *last) = (index.min(*first), index.max(*last));
                 }
-                self.apply_to_group(id, segment, offset, header, payload);
+                self.add_record(id, segment, offset, header, payload);
             }
             RecordKind::HardState | RecordKind::Truncate | RecordKind::Reset | RecordKind::Purge => {
-                self.apply_to_group(id, segment, offset, header, payload);
+                self.add_record(id, segment, offset, header, payload);
             }
         }
     }
 
-    fn apply_to_group(
-        &mut self,
-        id: GroupId,
-        segment: u32,
-        offset: u32,
-        header: &RecordHeader,
-        payload: Option<&[u8]>,
-    ) {
+    fn add_record(&mut self, id: GroupId, segment: u32, offset: u32, header: &RecordHeader, payload: Option<&[u8]>) {
         let place = SalvagedLocation { segment, location: RecordLocation { offset, length: header.length } };
         self.group(id).apply_record(place, header, payload);
     }

@@ -20,7 +20,7 @@
 //! know whether its predecessor has done so. If the removal was known to be committed when the new leader was elected,
 //! notifying was the predecessor's task.
 
-use super::{HeartbeatFields, Leader, PeerReplication, send_empty_append};
+use super::{HeartbeatFields, Leader, PeerReplication, send_empty};
 use crate::common_state::CommonState;
 use crate::progress::Progress;
 use crate::{Effect, Effects, LogIndex, LogPosition, NodeId, Round, Time};
@@ -49,7 +49,7 @@ impl RemovedMember {
 
     fn send_notice(&self, leader: &mut Leader, common: &mut CommonState, effects: &mut Effects) {
         let LogPosition { index, .. } = self.removed_by;
-        send_empty_append(
+        send_empty(
             &mut leader.rounds,
             common,
             self.peer.id,

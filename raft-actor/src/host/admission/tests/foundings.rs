@@ -11,7 +11,7 @@ fn host(node: u64, directory: u64, founders: BTreeSet<NodeId>, origin: DiskOrigi
     AdmissionGate::new(hello, founders, (identity, origin), None)
 }
 
-fn connect(from: &AdmissionGate, to: &AdmissionGate) -> (Result<(), Refusal>, AdmissionActions) {
+fn connect(from: &AdmissionGate, to: &AdmissionGate) -> (Result<(), Refusal>, GateActions) {
     let (verdict, orders) = to.admit(from.hello(), Some(&from.credentials()), None);
     if verdict.is_ok() {
         from.confirmed(to.hello());
@@ -40,7 +40,7 @@ fn cluster(base: u64, origin: &DiskOrigin) -> [AdmissionGate; 3] {
 fn follower_of(leader: &AdmissionGate, node: u64, directory: u64) -> AdmissionGate {
     let gate = host(node, directory, BTreeSet::new(), pending_origin());
     connect(leader, &gate).0.expect("it has no founding yet");
-    assert!(gate.accepts_message(leader.hello().node, SenderRole::Leader).0);
+    assert!(gate.accepts(leader.hello().node, SenderRole::Leader).0);
     gate
 }
 
@@ -54,7 +54,7 @@ fn directory_of_another_founding_is_refused() {
     ] {
         let (old, new) = (cluster(100, &earlier), cluster(200, &later));
         let old_volume = follower_of(&old[0], 4, 104);
-        old_volume.on_members_changed(&members_with_disks(90, &[1, 2, 3, 4], &[(4, 104)]));
+        old_volume.on_members_changed(&with_disks(90, &[1, 2, 3, 4], &[(4, 104)]));
         assert_eq!(connect(&old_volume, &new[1]).0, Err(Refusal::Incarnation));
         assert_eq!(connect(&new[1], &old_volume).0, Err(Refusal::Incarnation));
         connect_all(&[&old_volume, &old[1]]);
@@ -67,9 +67,9 @@ fn bootstrap_disconnects_host_of_older_cluster() {
     let old_volume = follower_of(&cluster(100, &DiskOrigin::default())[0], 4, 104);
     let new = [1, 2, 3].map(|node| host(node, 200 + node, founders(3), pending_origin()));
     connect(&old_volume, &new[0]).0.expect("the founder has no founding yet");
-    assert!(!new[0].accepts_message(4.into(), SenderRole::Candidate).0);
+    assert!(!new[0].accepts(4.into(), SenderRole::Candidate).0);
     connect_all(&new.each_ref());
-    assert!(new[0].has_suffrage() && !new[0].accepts_message(4.into(), SenderRole::Leader).0);
+    assert!(new[0].has_suffrage() && !new[0].accepts(4.into(), SenderRole::Leader).0);
     assert_eq!(connect(&old_volume, &new[0]).0, Err(Refusal::Incarnation));
 }
 
@@ -79,9 +79,9 @@ fn leader_introduces_itself_again_after_founding() {
     let joiner = host(4, 4, BTreeSet::new(), pending_origin());
     connect(&new[0], &joiner).0.expect("neither has a founding");
     connect_all(&new.each_ref());
-    assert_eq!(joiner.accepts_message(1.into(), SenderRole::Leader), (false, [1.into()].into()));
+    assert_eq!(joiner.accepts(1.into(), SenderRole::Leader), (false, [1.into()].into()));
     connect(&new[0], &joiner).0.expect("the joiner has no founding");
-    assert!(joiner.accepts_message(1.into(), SenderRole::Leader).0);
+    assert!(joiner.accepts(1.into(), SenderRole::Leader).0);
     assert_eq!(joiner.state().origin.founding, new[0].state().origin.founding);
 }
 
@@ -114,7 +114,7 @@ fn mistaken_founder_stops_for_existing_cluster() {
     assert!(!wiped.has_suffrage());
     let grown = sole_founder(301);
     grown.on_members_changed(&members(5, &[], &[1, 4]));
-    assert_eq!(connect(&two, &grown), (Err(Refusal::Incarnation), AdmissionActions::default()));
+    assert_eq!(connect(&two, &grown), (Err(Refusal::Incarnation), GateActions::default()));
     assert_eq!(connect(&three, &grown).1.stop_for, Some(3.into()));
 }
 
@@ -126,9 +126,9 @@ fn old_members_do_not_stop_a_restored_node() {
     let restored = AdmissionGate::new(hello, founders(1), (identity, DiskOrigin::default()), None);
     restored.on_members_changed(&members(9, &[], &[1]));
     for member in &old[1..] {
-        assert_eq!(connect(member, &restored), (Err(Refusal::Incarnation), AdmissionActions::default()));
+        assert_eq!(connect(member, &restored), (Err(Refusal::Incarnation), GateActions::default()));
     }
-    assert_eq!(restored.refused_as_wiped(2.into()), AdmissionActions::default());
+    assert_eq!(restored.refused_as_wiped(2.into()), GateActions::default());
 }
 
 #[test]
@@ -151,16 +151,9 @@ fn stale_single_node_copy_stops_on_meeting_later_voter() {
     let (original, copy, shrunk) = (sole_founder(101), sole_founder(101), sole_founder(101));
     let two = follower_of(&original, 2, 102);
     two.record_group_join(GROUP);
-    two.on_members_changed(&MembersChanged {
-        placed: [1.into()].into(),
-        ..members_with_disks(8, &[1, 2], &[(2, 102)])
-    });
-    assert_eq!(
-        connect(&two, &copy),
-        (Ok(()), AdmissionActions::default()),
-        "the addition may never have been committed"
-    );
-    two.on_members_changed(&members_with_disks(9, &[1, 2], &[(2, 102)]));
+    two.on_members_changed(&MembersChanged { placed: [1.into()].into(), ..with_disks(8, &[1, 2], &[(2, 102)]) });
+    assert_eq!(connect(&two, &copy), (Ok(()), GateActions::default()), "the addition may never have been committed");
+    two.on_members_changed(&with_disks(9, &[1, 2], &[(2, 102)]));
     shrunk.on_members_changed(&members(7, &[2], &[1]));
     assert_eq!(connect(&two, &shrunk).1.stop_for, None, "a removed leader may have a longer log");
     let (verdict, orders) = connect(&two, &copy);
@@ -170,7 +163,5 @@ fn stale_single_node_copy_stops_on_meeting_later_voter() {
 #[test]
 fn waiting_host_drops_messages_of_unadmitted_hosts() {
     let joiner = host(4, 4, BTreeSet::new(), pending_origin());
-    assert!(
-        [SenderRole::Leader, SenderRole::Candidate].iter().all(|sender| !joiner.accepts_message(1.into(), *sender).0)
-    );
+    assert!([SenderRole::Leader, SenderRole::Candidate].iter().all(|sender| !joiner.accepts(1.into(), *sender).0));
 }

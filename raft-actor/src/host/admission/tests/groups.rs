@@ -21,12 +21,12 @@ fn with_learner(index: u64, learner: u64) -> MembersChanged {
 fn disk_admitted_by_one_group_is_no_voter_of_other() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = in_two_groups(place.path());
-    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
+    gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
     let waits = Credentials { joining: [GROUP, OTHER].into(), ..NOTHING };
-    assert!(matches!(gate.admission_verdict(&hello(3, 34), &waits), Err(Refusal::Wiped { .. })));
+    assert!(matches!(gate.verdict(&hello(3, 34), &waits), Err(Refusal::Wiped { .. })));
     gate.on_members_changed(&members(5, &[3], &[1, 2]));
     assert_eq!(gate.on_members_changed(&with_learner(6, 3)), [3.into()].into(), "it was refused, and has to ask again");
-    gate.admission_verdict(&hello(3, 34), &waits).expect("a learner may have any disk");
+    gate.verdict(&hello(3, 34), &waits).expect("a learner may have any disk");
     assert_eq!((gate.joiners_with_new_disk(GROUP).len(), gate.joiners_with_new_disk(OTHER).len()), (0, 1));
     drop(gate);
     let gate = in_two_groups(place.path());
@@ -37,8 +37,8 @@ fn disk_admitted_by_one_group_is_no_voter_of_other() {
 fn disk_replaced_in_one_group_stays_bound_in_others() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = in_two_groups(place.path());
-    gate.admission_verdict(&hello(3, 33), &NOTHING).expect("a member");
-    gate.admission_verdict(&hello(3, 34), &credentials_with_disk(9)).expect("our log of the first group is behind");
+    gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
+    gate.verdict(&hello(3, 34), &with_disk(9)).expect("our log of the first group is behind");
     assert_eq!(gate.peer_info(OTHER, 3.into(), DirectoryId(34)).bound, DirectoryId(33));
 }
 
@@ -46,8 +46,8 @@ fn disk_replaced_in_one_group_stays_bound_in_others() {
 fn learner_disk_changes_only_if_old_one_is_silent() {
     let gate = gate();
     gate.on_members_changed(&with_learner(5, 4));
-    gate.admission_verdict(&hello(4, 44), &NOTHING).expect("a member");
+    gate.verdict(&hello(4, 44), &NOTHING).expect("a member");
     let refused = gate.admit(&hello(4, 45), Some(&NOTHING), Some(DirectoryId(44))).0;
     assert_eq!(refused, Err(Refusal::Wiped { node: 4.into(), known: DirectoryId(44) }));
-    gate.admission_verdict(&hello(4, 45), &NOTHING).expect("the old disk is silent");
+    gate.verdict(&hello(4, 45), &NOTHING).expect("the old disk is silent");
 }
