@@ -58,13 +58,7 @@ impl ConflictRecord {
     }
 }
 
-fn record(
-    list: &mut BTreeMap<NodeId, ConflictRecord>,
-    node: NodeId,
-    reason: ConflictReason,
-    is_older: bool,
-    now: Time,
-) {
+fn add(list: &mut BTreeMap<NodeId, ConflictRecord>, node: NodeId, reason: ConflictReason, is_older: bool, now: Time) {
     list.retain(|_, record| record.is_current(now));
     let first = list.remove(&node).filter(|before| before.reason == reason).map_or(now, |before| before.first);
     if list.len() < HOSTS_MAX {
@@ -132,7 +126,7 @@ impl ClusterConflicts {
             Err(Some(reason)) => {
                 let (own, ours) = ours();
                 let is_older = is_from_before((hello, theirs), (own, &ours));
-                record(&mut self.state().refused, node, reason, is_older, self.clock.now());
+                add(&mut self.state().refused, node, reason, is_older, self.clock.now());
             }
         }
     }
@@ -140,7 +134,7 @@ impl ClusterConflicts {
     /// Records that another host refuses this one.
     pub(super) fn refused_by(&self, node: NodeId, refusal: &Refusal) {
         if let Some(reason) = reason_of(refusal) {
-            record(&mut self.state().refusing, node, reason, false, self.clock.now());
+            add(&mut self.state().refusing, node, reason, false, self.clock.now());
         }
     }
 
@@ -218,8 +212,8 @@ mod tests {
     fn apart_from(others: &[u64], are_older: bool) -> ConflictState {
         let mut state = ConflictState::default();
         for other in others {
-            record(&mut state.refusing, NodeId::new(*other), OtherHistory, false, at(0));
-            record(&mut state.refused, NodeId::new(*other), OtherHistory, are_older, at(0));
+            add(&mut state.refusing, NodeId::new(*other), OtherHistory, false, at(0));
+            add(&mut state.refused, NodeId::new(*other), OtherHistory, are_older, at(0));
         }
         state
     }
@@ -258,7 +252,7 @@ mod tests {
     fn unknown_host_with_same_cluster_name_is_a_conflict() {
         for (reason, is_rival) in [(OtherHistory, true), (OtherName, false)] {
             let mut state = ConflictState::default();
-            (0..=3).for_each(|second| record(&mut state.refusing, NodeId::new(2), reason, false, at(second)));
+            (0..=3).for_each(|second| add(&mut state.refusing, NodeId::new(2), reason, false, at(second)));
             assert_eq!((is_wrong(&state, &[1], 2), is_wrong(&state, &[1], 3)), (false, is_rival));
         }
     }
@@ -267,7 +261,7 @@ mod tests {
     #[test]
     fn connections_without_membership_leave_node_ready() {
         let mut state = ConflictState::default();
-        (2..1_000).for_each(|node| record(&mut state.refused, NodeId::new(node), OtherHistory, false, at(0)));
+        (2..1_000).for_each(|node| add(&mut state.refused, NodeId::new(node), OtherHistory, false, at(0)));
         assert_eq!(state.list(at(5)).len(), HOSTS_MAX);
         assert!(!is_wrong(&state, &[1], 5) && !is_in_wrong_cluster(&state, &[], false, at(5)));
     }

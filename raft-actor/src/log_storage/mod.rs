@@ -42,7 +42,7 @@ pub use error::LogError;
 pub(crate) use error::lacks_space;
 pub use identity::Identity;
 pub use memory::MemoryLog;
-pub(crate) use wal::{GroupToRewrite, SalvagedGroup, SalvagedLog, is_configured_in_snapshot, rewrite};
+pub(crate) use wal::{KeptGroup, SalvagedGroup, SalvagedLog, is_configured_in_snapshot, rewrite};
 pub use wal::{Wal, WalOptions};
 
 /// The durable logs and hard states of all groups of a host.

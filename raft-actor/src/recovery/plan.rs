@@ -13,7 +13,7 @@ use super::kept_range::{GroupOutcome, KeptRange};
 use super::new_term_and_index::term_above;
 use super::{DamageFound, RecoveryError};
 use crate::log_storage::directory::DiskOrigin;
-use crate::log_storage::{GroupToRewrite, Identity, SalvagedGroup, TOMBSTONE};
+use crate::log_storage::{Identity, KeptGroup, SalvagedGroup, TOMBSTONE};
 use crate::transport::DirectoryId;
 
 /// The report of a recovery, after which a node serves without the other members of its groups; see
@@ -144,7 +144,7 @@ impl<'a> RecoveryPlan<'a> {
     }
 
     /// Returns the content of a new log for all groups of the host.
-    pub(super) fn new_log(&self, directory: DirectoryId) -> LiteMap<GroupId, GroupToRewrite<'a>> {
+    pub(super) fn new_log(&self, directory: DirectoryId) -> LiteMap<GroupId, KeptGroup<'a>> {
         let log = &self.survey.log;
         let all = log.groups.iter().map(|(id, remains)| {
             let Some(group) = self.groups.get(id) else {
@@ -152,14 +152,11 @@ impl<'a> RecoveryPlan<'a> {
                 let base = if remains.is_destroyed() { TOMBSTONE } else { remains.base };
                 let through = base.index;
                 let hard_state = HardState { damage: None, ..remains.hard_state };
-                return (
-                    *id,
-                    GroupToRewrite { hard_state, base, source: (log, remains), through, configuration: None },
-                );
+                return (*id, KeptGroup { hard_state, base, source: (log, remains), through, configuration: None });
             };
             let KeptRange { source, base, through } = group.choice;
             let configuration = Some(group.configuration(self.identity.node, directory));
-            (*id, GroupToRewrite { hard_state: group.hard_state(), base, source, through, configuration })
+            (*id, KeptGroup { hard_state: group.hard_state(), base, source, through, configuration })
         });
         let mut kept = LiteMap::new();
         all.for_each(|(id, group)| drop(kept.insert(id, group)));

@@ -80,7 +80,7 @@ pub(super) async fn membership(
     let mut wanted: MembershipRequest = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let former = wanted.instead_of.take().map(|was| Membership::of_voters(was.voters).learners(was.learners));
     let is_forced = wanted.force;
-    let wanted = validate_request(wanted).map_err(bad)?;
+    let wanted = validate(wanted).map_err(bad)?;
     let (voters, learners) = (wanted.voters.clone(), wanted.learners.clone());
     let in_time = node.with_timeout(timeout);
     let at = match former {
@@ -109,9 +109,7 @@ pub(super) async fn can_stop(http: HttpRequest, TargetNode(node): TargetNode) ->
 }
 
 /// Finds mistakes that do not depend on the present membership or leader.
-fn validate_request(
-    MembershipRequest { voters, learners, peers, .. }: MembershipRequest,
-) -> Result<Membership, String> {
+fn validate(MembershipRequest { voters, learners, peers, .. }: MembershipRequest) -> Result<Membership, String> {
     let mut members = BTreeSet::new();
     for id in voters.iter().chain(&learners) {
         if id.get() == 0 {

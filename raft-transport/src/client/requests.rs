@@ -62,7 +62,7 @@ pub(super) struct PendingRequest {
 pub(super) enum ResponseWaiter {
     Caller(oneshot::Sender<Outcome>),
     /// No caller: this request only tells the cluster that the session is still in use.
-    Sign {
+    KeepAlive {
         session: u64,
         client: Arc<str>,
     },
@@ -80,7 +80,7 @@ impl PendingRequest {
 
     /// Returns whether the request can safely be repeated although an earlier attempt may have been applied.
     fn may_be_repeated(&self) -> bool {
-        let is_sign = matches!(self.waiter, ResponseWaiter::Sign { .. });
+        let is_sign = matches!(self.waiter, ResponseWaiter::KeepAlive { .. });
         (self.kind != ForwardKind::Write || self.number.is_some() || is_sign) && self.doubts < UNKNOWN_OUTCOMES_MAX
     }
 }
@@ -390,7 +390,7 @@ impl PendingRequests {
         }
         match request.waiter {
             ResponseWaiter::Caller(caller) => self.settled.push((caller, outcome)),
-            ResponseWaiter::Sign { session, client } => self.keep_alive_done(session, &client, &outcome, now),
+            ResponseWaiter::KeepAlive { session, client } => self.keep_alive_done(session, &client, &outcome, now),
         }
     }
 

@@ -27,7 +27,7 @@ struct RenewalWarnings {
 impl RenewalWarnings {
     /// Returns whether to warn that the new files cannot be used. Only the second failed check warns, because the first
     /// one may have run while the files were being replaced.
-    fn should_warn_of_unusable_files(&mut self, checked: &Result<bool, TlsError>) -> bool {
+    fn is_warning_due(&mut self, checked: &Result<bool, TlsError>) -> bool {
         let Err(error) = checked else {
             self.trouble = None;
             return false;
@@ -64,7 +64,7 @@ impl Tls {
             let of_files = self.clone();
             // Reading a file can take long, for example from a network drive.
             let Ok(checked) = spawn_blocking(move || of_files.reload()).await else { continue };
-            if watch.should_warn_of_unusable_files(&checked)
+            if watch.is_warning_due(&checked)
                 && let Err(error) = &checked
             {
                 tracing::warn!("the new certificate is not used, and the old one stays in use: {error}");
@@ -112,7 +112,7 @@ mod tests {
     fn persistently_unusable_files_cause_warning() {
         let mut watch = RenewalWarnings::default();
         let mut warns = |error: Option<&'static str>| {
-            watch.should_warn_of_unusable_files(
+            watch.is_warning_due(
                 &error.map_or(Ok(false), |wanted| Err(TlsError::Malformed { path: "f".into(), wanted })),
             )
         };

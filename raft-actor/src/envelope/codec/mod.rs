@@ -275,10 +275,10 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope, DecodeError> {
         MessageKind::Forward => read(&frame, |m| read_forward(m, frame.payload)),
         MessageKind::ForwardReply => read(&frame, |m| read_forward_reply(m, frame.payload)),
         MessageKind::SnapshotChunk => {
-            read(&frame, |m| Ok(Body::SnapshotChunk(snapshot::assemble_chunk(m, frame.payload)?)))
+            read(&frame, |m| Ok(Body::SnapshotChunk(snapshot::join_chunk(m, frame.payload)?)))
         }
         MessageKind::SnapshotReply => {
-            read(&frame, |m: SnapshotReply| Ok(Body::SnapshotReply(snapshot::validate_reply(m)?)))
+            read(&frame, |m: SnapshotReply| Ok(Body::SnapshotReply(snapshot::check_reply(m)?)))
         }
         MessageKind::Pulse => read(&frame, |m: Pulse| Ok(Body::Pulse(m))),
     }

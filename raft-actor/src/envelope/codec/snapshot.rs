@@ -22,7 +22,7 @@ pub(super) fn split_chunk(chunk: &SnapshotChunk) -> (SnapshotChunkHeader, &Bytes
     (SnapshotChunkHeader { term, round, id, offset }, bytes)
 }
 
-pub(super) fn assemble_chunk(header: SnapshotChunkHeader, payload: &[u8]) -> Result<SnapshotChunk, DecodeError> {
+pub(super) fn join_chunk(header: SnapshotChunkHeader, payload: &[u8]) -> Result<SnapshotChunk, DecodeError> {
     let SnapshotChunkHeader { term, round, id, offset } = header;
     // Check the range before copying the payload. The frame's size limit bounds the copy.
     let end = u64::try_from(payload.len()).ok().and_then(|length| offset.checked_add(length));
@@ -32,7 +32,7 @@ pub(super) fn assemble_chunk(header: SnapshotChunkHeader, payload: &[u8]) -> Res
     Ok(SnapshotChunk { term, round, id, offset, bytes: Bytes::copy_from_slice(payload) })
 }
 
-pub(super) fn validate_reply(reply: SnapshotReply) -> Result<SnapshotReply, DecodeError> {
+pub(super) fn check_reply(reply: SnapshotReply) -> Result<SnapshotReply, DecodeError> {
     if reply.received > reply.id.size_bytes {
         return Err(DecodeError::Payload("more was received of a snapshot than there is"));
     }

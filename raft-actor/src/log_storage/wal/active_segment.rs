@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::batch::{RecordBatch, RecordLabel};
+use super::batch::{Label, RecordBatch};
 use super::files::{SpareFile, WalDirectory};
 use super::index::WalIndex;
 use super::record::{HEADER_BYTES, LAST, RecordHeader, RecordKind};
@@ -75,7 +75,7 @@ pub(super) struct SegmentLink {
 }
 
 /// A record to copy from an old segment: the fields of its header that describe the content, and its payload.
-pub(super) type CopiedRecord = (RecordLabel, Vec<u8>);
+pub(super) type CopiedRecord = (Label, Vec<u8>);
 
 impl ActiveSegment {
     /// Creates a segment with two batches: the encoded `beginning`, and one with the records `carried`. Returns the
@@ -277,10 +277,10 @@ pub(super) fn encode_beginning(link: SegmentLink, index: &WalIndex) -> Vec<u8> {
     let encoded = rmp_serde::to_vec_named(&beginning).expect("numbers can be encoded");
     let mut buffer = Vec::new();
     let mut batch = RecordBatch::begin(&mut buffer, 0, link.number, 0);
-    batch.record(RecordLabel::of_segment(RecordKind::Segment, u64::from(link.number)), &encoded);
+    batch.record(Label::of_segment(RecordKind::Segment, u64::from(link.number)), &encoded);
     for (id, group) in &index.groups {
         let encoded = rmp_serde::to_vec_named(&group.shape).expect("a shape is plain data");
-        let label = RecordLabel { group: id.get(), ..RecordLabel::of_segment(RecordKind::GroupState, 0) };
+        let label = Label { group: id.get(), ..Label::of_segment(RecordKind::GroupState, 0) };
         batch.record(label, &encoded);
     }
     batch.finish();

@@ -63,12 +63,12 @@ mod tests;
 
 pub use options::WalOptions;
 pub(crate) use repair_sources::is_configured_in_snapshot;
-pub(crate) use rewrite::{GroupToRewrite, rewrite};
+pub(crate) use rewrite::{KeptGroup, rewrite};
 pub(crate) use salvage::SalvagedLog;
 pub(crate) use salvaged_group::SalvagedGroup;
 
 use self::active_segment::{ActiveSegment, MissingResource};
-use self::batch::{RecordBatch, RecordLabel};
+use self::batch::{Label, RecordBatch};
 use self::files::{SpareFile, WalDirectory};
 use self::index::WalIndex;
 use self::open::OpenedWal;
@@ -92,7 +92,7 @@ const RESTATEMENTS_APART: u64 = 16;
 const BUFFER_KEPT_BYTES: usize = 8 << 20;
 
 /// An entry to copy to the end of the log, so that its old segment can be removed.
-type EntryToMove = (RecordLabel, Bytes);
+type EntryToMove = (Label, Bytes);
 
 /// A durable [`LogStorage`] that consists of segment files in a directory.
 #[derive(Debug)]
@@ -311,7 +311,7 @@ impl Wal {
     /// looks like an interrupted write. Returns whether there was space for the barrier.
     fn write_barrier(&mut self) -> Result<bool, LogError> {
         self.is_settled =
-            self.append_if_it_fits(&|batch| batch.record(RecordLabel::of_segment(RecordKind::Barrier, 0), &[]))?;
+            self.append_if_it_fits(&|batch| batch.record(Label::of_segment(RecordKind::Barrier, 0), &[]))?;
         self.sync_batch()?;
         Ok(self.is_settled)
     }

@@ -17,7 +17,7 @@ use serde::Deserialize;
 
 use super::WalOptions;
 use super::active_segment::{ActiveSegment, CopiedRecord, MissingResource, SegmentLink, encode_beginning, seal};
-use super::batch::RecordLabel;
+use super::batch::Label;
 use super::files::{FileListing, SpareFile, WalDirectory};
 use super::index::WalIndex;
 use super::log_metadata::LogMetadata;
@@ -287,7 +287,7 @@ fn continue_in_new_segment(
         let (header, payload) =
             record.ok_or_else(|| damage_error(&last.segment.path, offset, "a record changed while it was read"))?;
         let RecordHeader { kind, flags, group, term, index, .. } = header;
-        carried.push((RecordLabel { kind, flags: flags & !LAST, group, term, index }, payload.to_vec()));
+        carried.push((Label { kind, flags: flags & !LAST, group, term, index }, payload.to_vec()));
         offset += header.record_bytes();
     }
     let batches = if start == tail.end { tail.next_batch() } else { tail.batch };

@@ -69,8 +69,7 @@ impl ReaderState {
         let read = read.map_err(io_error("read", &segment.path))?;
         buffer.truncate(read);
         let buffer = Bytes::from(buffer);
-        let record =
-            verify_record(segment, location, &buffer).ok_or_else(|| self.unreadable_entry_error(segment, location));
+        let record = verify(segment, location, &buffer).ok_or_else(|| self.unreadable_entry_error(segment, location));
         record.map(|(header, payload)| (header, buffer.slice_ref(payload)))
     }
 
@@ -173,7 +172,7 @@ fn read_entry(
     record: &[u8],
     packer: &mut EntryPacker,
 ) -> Option<()> {
-    let (header, payload) = verify_record(segment, location, record)?;
+    let (header, payload) = verify(segment, location, record)?;
     if header.group != group.get() || header.index != index.get() {
         return None;
     }
@@ -194,11 +193,7 @@ fn read_entry(
     Some(())
 }
 
-fn verify_record<'a>(
-    segment: &Segment,
-    location: RecordLocation,
-    record: &'a [u8],
-) -> Option<(RecordHeader, &'a [u8])> {
+fn verify<'a>(segment: &Segment, location: RecordLocation, record: &'a [u8]) -> Option<(RecordHeader, &'a [u8])> {
     let header = RecordHeader::decode(record, location.offset)?;
     let end = HEADER_BYTES + to_usize(u64::from(header.length));
     if header.epoch != segment.number || header.length != location.length || record.len() < end {

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use super::active_segment::{ActiveSegment, MissingResource, encode_beginning, seal, write_zeros};
-use super::batch::RecordLabel;
+use super::batch::Label;
 use super::{EntryToMove, Wal};
 use crate::log_storage::disk::lacks_descriptors;
 use crate::log_storage::error::io_error;
@@ -118,13 +118,8 @@ impl Wal {
             .into_iter()
             .map(|location| {
                 let (header, payload) = self.shared.read_record(oldest, location)?;
-                let label = RecordLabel {
-                    kind: header.kind,
-                    flags: 0,
-                    group: header.group,
-                    term: header.term,
-                    index: header.index,
-                };
+                let label =
+                    Label { kind: header.kind, flags: 0, group: header.group, term: header.term, index: header.index };
                 Ok((label, payload))
             })
             .collect()

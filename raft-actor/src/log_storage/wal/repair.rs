@@ -20,7 +20,7 @@ use litemap::LiteMap;
 use raft_actor_core::{DamageId, GroupId, HardState};
 
 use super::active_segment::{ActiveSegment, CopiedRecord, SegmentLink, encode_beginning};
-use super::batch::RecordLabel;
+use super::batch::Label;
 use super::files::{FileListing, WalDirectory};
 use super::index::{self, WalIndex};
 use super::log_metadata::LogMetadata;
@@ -283,8 +283,7 @@ fn read_kept_entries(index: &mut WalIndex, bytes_max: u64) -> Result<Vec<CopiedR
                     return Err(damage_error(&segment.path, place, "a record changed while it was read"));
                 };
                 let RecordHeader { kind, flags, group, term, index, .. } = header;
-                carried
-                    .push((RecordLabel { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()));
+                carried.push((Label { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()));
                 kept = kept.next();
             }
         }

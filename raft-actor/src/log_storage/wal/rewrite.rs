@@ -10,7 +10,7 @@ use litemap::LiteMap;
 use raft_actor_core::{Configuration, GroupId, HardState, LogIndex, LogPosition};
 
 use super::active_segment::{ActiveSegment, SegmentLink, encode_beginning, too_large};
-use super::batch::RecordLabel;
+use super::batch::Label;
 use super::damage_error;
 use super::files::WalDirectory;
 use super::index::WalIndex;
@@ -27,7 +27,7 @@ const BATCH_BYTES: usize = 4 << 20;
 
 /// The hard state and the entries of one group that the rewritten log keeps.
 #[derive(Debug)]
-pub(crate) struct GroupToRewrite<'a> {
+pub(crate) struct KeptGroup<'a> {
     pub(crate) hard_state: HardState,
     /// The last entry before the beginning of the rewritten log.
     pub(crate) base: LogPosition,
@@ -40,7 +40,7 @@ pub(crate) struct GroupToRewrite<'a> {
 }
 
 /// The header fields and the payload of a record for the rewritten log.
-type RecordToWrite = (RecordLabel, Vec<u8>);
+type RecordToWrite = (Label, Vec<u8>);
 
 /// Writes a new log in `directory`, and removes the old one. All entries that are kept must be readable.
 ///
@@ -50,7 +50,7 @@ type RecordToWrite = (RecordLabel, Vec<u8>);
 pub(crate) fn rewrite(
     disk: &Arc<dyn Disk>,
     directory: &Path,
-    groups: &LiteMap<GroupId, GroupToRewrite<'_>>,
+    groups: &LiteMap<GroupId, KeptGroup<'_>>,
 ) -> Result<(), LogError> {
     let files = WalDirectory::open(Arc::clone(disk), directory.to_owned())?;
     let survey = files.list_files()?;
@@ -69,7 +69,7 @@ pub(crate) fn rewrite(
     }
     next.write()?;
     // End with a barrier: a record that shows that everything before it was durable.
-    next.add((RecordLabel::of_segment(RecordKind::Barrier, 0), Vec::new()))?;
+    next.add((Label::of_segment(RecordKind::Barrier, 0), Vec::new()))?;
     next.write()?;
     files.publish_next(number)?;
     files.set_aside(&survey.segments)?;
@@ -112,7 +112,7 @@ impl SegmentWriter {
     }
 }
 
-impl GroupToRewrite<'_> {
+impl KeptGroup<'_> {
     /// Returns the term and index of the configuration entry that is appended after the kept entries.
     fn added_at(&self) -> LogPosition {
         LogPosition::new(self.hard_state.term, self.through.next())
@@ -154,14 +154,14 @@ impl GroupToRewrite<'_> {
             let changed = || damage_error(&segment.path, u64::from(offset), "a record changed while it was read");
             let (header, payload) = scanner.record(offset)?.ok_or_else(changed)?;
             let RecordHeader { kind, flags, group, term, index, .. } = header;
-            next.add((RecordLabel { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()))?;
+            next.add((Label { kind, flags: (flags & !LAST) | MOVED, group, term, index }, payload.to_vec()))?;
             open = Some((place.segment, scanner));
         }
         if let Some(configuration) = &self.configuration {
             let LogPosition { term, index } = self.added_at();
             let (group, term, index) = (id.get(), term.get(), index.get());
             let encoded = rmp_serde::to_vec_named(configuration).expect("a configuration is plain data");
-            next.add((RecordLabel { kind: RecordKind::Configuration, flags: MOVED, group, term, index }, encoded))?;
+            next.add((Label { kind: RecordKind::Configuration, flags: MOVED, group, term, index }, encoded))?;
         }
         Ok(())
     }

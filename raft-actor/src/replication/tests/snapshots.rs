@@ -195,10 +195,7 @@ impl TransferFixture {
         }
     }
 
-    async fn run_until_received(
-        &mut self,
-        weather: impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>>,
-    ) -> SnapshotReceived {
+    async fn receive(&mut self, weather: impl FnMut(&mut Vec<Envelope>) -> Option<Vec<Envelope>>) -> SnapshotReceived {
         match self.run(weather).await {
             Some(Event::Received(received)) => received,
             end => panic!("{end:?}"),
@@ -207,7 +204,7 @@ impl TransferFixture {
 
     /// Delivers all messages from now on, and checks that the follower gets this file.
     async fn assert_arrives(&mut self, file: &SnapshotFile) {
-        let received = self.run_until_received(deliver_all).await;
+        let received = self.receive(deliver_all).await;
         self.assert_same_file(received, file);
     }
 
@@ -291,7 +288,7 @@ fn outcome(envelope: &Envelope) -> Option<SnapshotOutcome> {
 fn snapshot_arrives_intact_with_senders_term() {
     in_virtual_time(async {
         let (mut world, file) = TransferFixture::with_transfer();
-        let received = world.run_until_received(deliver_all).await;
+        let received = world.receive(deliver_all).await;
         assert_eq!((received.from, received.term, received.round), (LEADER, Term::new(5), Round::new(7)));
         assert_eq!((world.sent_bytes, world.questions), (file.id().size_bytes, 1));
         world.assert_same_file(received, &file);
@@ -306,7 +303,7 @@ fn snapshot_survives_unreliable_network() {
             let mut chance = ChaCha8Rng::seed_from_u64(seed);
             let (mut world, file) = TransferFixture::with_transfer();
             let received = world
-                .run_until_received(|in_flight| {
+                .receive(|in_flight| {
                     let mut arriving = Vec::new();
                     while !in_flight.is_empty() && chance.random_bool(0.7) {
                         let picked = in_flight.swap_remove(chance.random_range(0..in_flight.len()));
@@ -362,7 +359,7 @@ fn transfer_resumes_after_broken_connection() {
         let (mut world, file) = TransferFixture::with_transfer();
         assert!(world.run(cut_after(150_000)).await.is_none());
         world.send(5, 8, &file);
-        let received = world.run_until_received(deliver_all).await;
+        let received = world.receive(deliver_all).await;
         assert_eq!(received.round, Round::new(8));
         let bytes_max = file.id().size_bytes - 150_000 + 2 * snapshot_limits().window_bytes;
         assert!(world.sent_bytes <= bytes_max, "{}", world.sent_bytes);
@@ -414,7 +411,7 @@ fn new_leader_resumes_transfer_of_same_file() {
         world.leader = open(&SimDisk::new(3));
         let same = write(&world.leader, 9);
         world.send(6, 2, &same);
-        let received = world.run_until_received(deliver_all).await;
+        let received = world.receive(deliver_all).await;
         assert_eq!((received.term, received.round), (Term::new(6), Round::new(2)));
         assert!(world.sent_bytes < 200_000, "{} bytes", world.sent_bytes);
         world.assert_same_file(received, &file);
@@ -436,7 +433,7 @@ fn new_leader_with_other_file_restarts_transfer() {
         let newer = write(&world.leader, 12);
         world.send(6, 2, &newer);
         let received = world
-            .run_until_received(|in_flight| {
+            .receive(|in_flight| {
                 let mut arriving = std::mem::take(in_flight);
                 arriving.extend(late.pop());
                 Some(arriving)
@@ -480,11 +477,11 @@ fn mismatching_snapshot_is_refused_and_given_up() {
 fn snapshot_is_resent_only_if_core_dropped_it() {
     in_virtual_time(async {
         let (mut world, file) = TransferFixture::with_transfer();
-        let kept = world.run_until_received(deliver_all).await;
+        let kept = world.receive(deliver_all).await;
         assert!(world.run(until_reported_whole(5)).await.is_none());
         assert_eq!(world.sent_bytes, file.id().size_bytes);
         drop(kept);
-        let again = world.run_until_received(deliver_all).await;
+        let again = world.receive(deliver_all).await;
         assert_eq!(world.sent_bytes, 2 * file.id().size_bytes);
         world.assert_same_file(again, &file);
         // Once the core has accepted the snapshot, the follower keeps it, even while its state machine is still loading

@@ -94,7 +94,7 @@ impl PendingRequests {
             if let Some((client, acknowledged)) = session.begin_keep_alive(now)
                 && let Ok(bytes) = remote::keep_alive(&client, acknowledged)
             {
-                let waiter = ResponseWaiter::Sign { session: *id, client };
+                let waiter = ResponseWaiter::KeepAlive { session: *id, client };
                 signs.push(PendingRequest::new(
                     ForwardKind::Write,
                     bytes,
