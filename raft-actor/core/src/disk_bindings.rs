@@ -144,10 +144,8 @@ mod tests {
     fn unbound_voter_counts_with_any_disk() {
         assert!(!directories(&[(2, 22)]).has_other_disk(id(2), &configuration([1, 2])));
         let mut unknown = configuration([1, 2]);
-        assert!(
-            DiskBindings::new(id(1), None).record(&mut unknown),
-            "a member without a disk id records nothing and waits for nothing"
-        );
+        let is_complete = DiskBindings::new(id(1), None).record(&mut unknown);
+        assert!(is_complete, "a member without a disk id records nothing and waits for nothing");
         assert_eq!(unknown, configuration([1, 2]));
     }
 

@@ -36,9 +36,7 @@ mod tests {
         assert!(may_lead(true, None, timeout));
         assert!(!may_lead(false, None, timeout));
         assert!(may_lead(false, Some(timeout), timeout));
-        assert!(
-            !may_lead(false, Some(timeout * 3), timeout),
-            "that voter has been repaired by another leader, or is gone"
-        );
+        let leads = may_lead(false, Some(timeout * 3), timeout);
+        assert!(!leads, "that voter has been repaired by another leader, or is gone");
     }
 }

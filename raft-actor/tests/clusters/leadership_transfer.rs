@@ -67,12 +67,8 @@ async fn leader_shutdown_hands_over_without_failures() {
     let others: Vec<u64> = (1..=3).filter(|id| *id != leader.get()).collect();
     let load = WriteLoad::on(others.iter().map(|id| cluster.node(*id).clone()));
     cluster.node(leader.get()).shutdown().await;
-    let new = cluster
-        .node(others[0])
-        .watch()
-        .wait_for(|status| status.leader_id.is_some_and(|id| id != leader))
-        .await
-        .unwrap();
+    let mut watch = cluster.node(others[0]).watch();
+    let new = watch.wait_for(|status| status.leader_id.is_some_and(|id| id != leader)).await.unwrap();
     assert_eq!(new.term, term.next(), "nobody had to notice that it was gone: {new:?}");
     for id in &others {
         cluster.node(*id).write(1).await.unwrap();

@@ -69,10 +69,9 @@ async fn without_majority_only_stale_reads_succeed() {
     cluster.stop(3).await;
     let alone = cluster.node(1).with_timeout(Duration::from_millis(400));
     let write = alone.write(1).await.expect_err("no majority");
-    assert!(
-        matches!(write, WriteError::NoLeader { .. } | WriteError::TimedOut { .. } | WriteError::Unknown { .. }),
-        "{write:?}"
-    );
+    let lacks_majority =
+        matches!(write, WriteError::NoLeader { .. } | WriteError::TimedOut { .. } | WriteError::Unknown { .. });
+    assert!(lacks_majority, "{write:?}");
     let read = alone.read(()).await.expect_err("no majority");
     assert!(matches!(read, ReadError::NoLeader { .. } | ReadError::TimedOut { .. }), "{read:?}");
     assert_eq!(alone.read_local(()).await.expect("needs nobody"), 5);

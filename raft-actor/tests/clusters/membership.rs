@@ -288,10 +288,9 @@ async fn invalid_change_is_refused_at_any_node() {
         assert!(matches!(nobody, Err(MembershipError::Invalid(InvalidMembership::NoVoters))), "{nobody:?}");
         let nowhere = refused(Membership::of_voters([1, 2, 9])).await;
         let unknown = NodeId::from(9);
-        assert!(
-            matches!(nowhere, Err(MembershipError::Invalid(InvalidMembership::NoAddress { id })) if id == unknown),
-            "{nowhere:?}"
-        );
+        let lacks_address =
+            matches!(nowhere, Err(MembershipError::Invalid(InvalidMembership::NoAddress { id })) if id == unknown);
+        assert!(lacks_address, "{nowhere:?}");
     }
     cluster.shutdown().await;
 }
@@ -303,10 +302,9 @@ async fn stalled_promotion_keeps_voters_and_can_cancel() {
     let wanted = membership(&[1, 2, 3, 4], &[]); // there is no node 4
     for id in 1..=3 {
         let told = cluster.node(id).with_timeout(Duration::from_millis(300)).change_membership(wanted.clone()).await;
-        assert!(
-            matches!(&told, Err(MembershipError::NotCaughtUp { waiting_for, .. }) if *waiting_for == ids(&[4])),
-            "{told:?}"
-        );
+        let waits_for_4 =
+            matches!(&told, Err(MembershipError::NotCaughtUp { waiting_for, .. }) if *waiting_for == ids(&[4]));
+        assert!(waits_for_4, "{told:?}");
         assert_eq!(cluster.node(id).status().voters, ids(&[1, 2, 3]));
     }
     let node = patient_admin(cluster.node(1));

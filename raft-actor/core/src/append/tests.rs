@@ -21,10 +21,8 @@ fn entries_have_no_gaps_or_falling_terms() {
     assert!(!check(at(1, 4), entries(5, &[4])), "an entry's term is higher than the leader's");
     assert!(!check(at(4, 4), Entries::new()), "prev's term is higher than the leader's");
     assert!(!check(at(1, 0), Entries::new()), "index 0 has no term");
-    assert!(
-        !check(at(1, u64::MAX), [noop(1, u64::MAX)].into_iter().collect()),
-        "no entry can follow the highest index"
-    );
+    let is_well_formed = check(at(1, u64::MAX), [noop(1, u64::MAX)].into_iter().collect());
+    assert!(!is_well_formed, "no entry can follow the highest index");
 }
 
 #[test]

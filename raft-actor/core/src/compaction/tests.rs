@@ -72,10 +72,8 @@ fn snapshots_are_serial_and_back_off_on_failure() {
     assert!(!due(&compaction, 69));
     assert!(due(&compaction, 70));
     assert!(compaction.may_take_snapshot(LogIndex::new(51)), "a requested snapshot needs no minimum interval");
-    assert!(
-        compaction.record_snapshot(snapshot(70)) && !compaction.record_snapshot(snapshot(60)),
-        "an older snapshot changes nothing"
-    );
+    let keeps_newest = compaction.record_snapshot(snapshot(70)) && !compaction.record_snapshot(snapshot(60));
+    assert!(keeps_newest, "an older snapshot changes nothing");
     assert_eq!(compaction.snapshot_position(), at(1, 70));
     assert!(!compaction.may_take_snapshot(LogIndex::new(70)), "no entry was applied since the last snapshot");
 }

@@ -204,10 +204,8 @@ mod change_state {
         let mut wanted = membership(&[1, 2, 3], &[]);
         assert!(configuration([1, 2, 3]).leads_to(&wanted));
         wanted.addresses.insert(id(9), "n9".to_owned());
-        assert!(
-            configuration([1, 2, 3]).leads_to(&wanted),
-            "the address of a server outside the configuration is ignored"
-        );
+        let is_reached = configuration([1, 2, 3]).leads_to(&wanted);
+        assert!(is_reached, "the address of a server outside the configuration is ignored");
         wanted.addresses.insert(id(2), "elsewhere".to_owned());
         assert!(!configuration([1, 2, 3]).leads_to(&wanted));
     }

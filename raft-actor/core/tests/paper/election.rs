@@ -31,10 +31,8 @@ fn idle_leader_sends_heartbeats_to_all_followers() {
     for _ in 0..2 {
         let before = leader.now;
         leader.deadline();
-        assert!(
-            leader.now.since(before) <= leader.member.settings.heartbeat(),
-            "the leader waited longer than a heartbeat interval"
-        );
+        let is_in_time = leader.now.since(before) <= leader.member.settings.heartbeat();
+        assert!(is_in_time, "the leader waited longer than a heartbeat interval");
         let heartbeats = leader.sent_appends();
         let mut receivers: Vec<u64> = heartbeats.iter().map(|(to, _)| *to).collect();
         receivers.sort_unstable();

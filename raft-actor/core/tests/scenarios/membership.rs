@@ -188,11 +188,8 @@ fn removed_server_does_not_disrupt_cluster() {
     assert_settled(&cluster, &[1, 2], &[1, 2]);
     cluster.heal();
     cluster.run(30_000);
-    assert_eq!(
-        voter_sets(&cluster, 3).0,
-        ids(&[1, 2, 3]),
-        "n3 does not know of its removal, and is no longer notified"
-    );
+    let voters = voter_sets(&cluster, 3).0;
+    assert_eq!(voters, ids(&[1, 2, 3]), "n3 does not know of its removal, and is no longer notified");
     assert!(cluster.trace.iter().any(|line| line.contains("n3@1 follower => candidate")), "n3 campaigned");
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, term(1)));
     assert_eq!((cluster.role(2), cluster.term(2)), (Role::Follower, term(1)));
@@ -246,10 +243,8 @@ fn removal_notice_is_repeated_until_acked() {
     assert_eq!(cluster.role(3), Role::Learner);
     let told = cluster.trace.len();
     cluster.run(1000);
-    assert!(
-        !cluster.trace[told..].iter().any(|line| line.contains("n1@1 -> n3")),
-        "n3 knows of its removal, so no more notices are sent"
-    );
+    let is_notified = cluster.trace[told..].iter().any(|line| line.contains("n1@1 -> n3"));
+    assert!(!is_notified, "n3 knows of its removal, so no more notices are sent");
 }
 
 /// The removed server holds all entries and replies, but does not count towards any majority.
@@ -326,10 +321,8 @@ fn server_campaigns_until_its_removal_commits() {
     cluster.heal();
     cluster.deadline(1);
     cluster.settle();
-    assert!(
-        cluster.trace.iter().any(|line| line.contains("n1@2 candidate => leader")),
-        "n1 won with the votes of n2 and n3"
-    );
+    let has_won = cluster.trace.iter().any(|line| line.contains("n1@2 candidate => leader"));
+    assert!(has_won, "n1 won with the votes of n2 and n3");
     assert_eq!(cluster.role(1), Role::Learner, "n1 has completed the change and stepped down");
     cluster.run(5000);
     assert_settled(&cluster, &[1, 2, 3], &[2, 3]);

@@ -290,10 +290,8 @@ fn no_election_during_quiescent_leaders_lease() {
             has_answered |= is_answered;
             cluster.run(1);
         }
-        assert!(
-            has_answered && cluster.leaders().iter().any(|leader| *leader != 1),
-            "seed {seed}: no read was answered or no other leader was elected"
-        );
+        let is_exercised = has_answered && cluster.leaders().iter().any(|leader| *leader != 1);
+        assert!(is_exercised, "seed {seed}: no read was answered or no other leader was elected");
     }
 }
 

@@ -72,10 +72,8 @@ fn lab_page_lists_requests_actions_and_settings() {
     }
     for line in read("src/json_api.rs").lines() {
         if let Some((name, _)) = line.trim().strip_prefix('"').and_then(|line| line.split_once("\" => ")) {
-            assert!(
-                page.contains(&format!("{{\"do\":\"{name}\"")),
-                "docs/internals/LAB.md does not explain the request {name}"
-            );
+            let is_explained = page.contains(&format!("{{\"do\":\"{name}\""));
+            assert!(is_explained, "docs/internals/LAB.md does not explain the request {name}");
         }
     }
     let view = JsonLab::with(1, 1).ask(&json!({"do": "view"}));

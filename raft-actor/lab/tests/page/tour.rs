@@ -250,10 +250,8 @@ fn each_tour_task_starts_unsolved_and_is_solvable() {
         tab.wait_for(&format!("document.querySelector('#tour .told').dataset.place === '{chapter} task'"));
         assert!(tab.get::<bool>(TEXT_FITS_JS), "too long: the task of {chapter}");
         for step in solution {
-            assert!(
-                !tab.get::<bool>("Boolean(document.querySelector('#tour .done'))"),
-                "{chapter} is solved too early"
-            );
+            let is_solved = tab.get::<bool>("Boolean(document.querySelector('#tour .done'))");
+            assert!(!is_solved, "{chapter} is solved too early");
             match step {
                 Menu(server, label) => {
                     tab.click(&format!("[data-node='{server}'] .disc"));

@@ -71,10 +71,8 @@ fn batch_enqueue_equals_single_enqueues() {
     let commands = texts.iter().inspect(|_| write_meanwhile()).cloned();
     let mut callers = queue.write_many(commands, SECOND);
     assert_eq!(callers.len(), texts.len());
-    assert!(
-        matches!(expect_write_error(callers.remove(100)), WriteError::TooLarge { .. }),
-        "the others are none the worse for it"
-    );
+    let is_too_large = matches!(expect_write_error(callers.remove(100)), WriteError::TooLarge { .. });
+    assert!(is_too_large, "the others are none the worse for it");
     let batch = node.writes();
     let decoded = batch.commands.iter().map(|bytes| decode::<String>(&bytes[1..]).expect("a word"));
     let accepted = texts.iter().enumerate().filter(|(at, _)| *at != 100).map(|(_, text)| text.as_str());

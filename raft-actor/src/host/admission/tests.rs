@@ -234,10 +234,8 @@ fn readded_wiped_node_is_bound_to_new_disk() {
     let gate = gate_in(place.path());
     assert_eq!(gate.configuration_index(GROUP), LogIndex::new(7));
     gate.on_members_changed(&members(7, &[], &[1, 2, 3]));
-    assert!(
-        matches!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. })),
-        "it is remembered over a restart"
-    );
+    let is_refused = matches!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Wiped { .. }));
+    assert!(is_refused, "it is remembered over a restart");
 }
 
 #[test]
@@ -275,10 +273,8 @@ fn host_remaining_in_one_group_stays_known() {
     gate.on_members_changed(&other(&[], &[1, 2, 3]));
     gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
     gate.on_members_changed(&members(5, &[3], &[1, 2]));
-    assert!(
-        matches!(gate.verdict(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. })),
-        "its votes count in the other group"
-    );
+    let is_refused = matches!(gate.verdict(&hello(3, 34), &NOTHING), Err(Refusal::Wiped { .. }));
+    assert!(is_refused, "its votes count in the other group");
     gate.on_members_changed(&other(&[3], &[1, 2]));
     gate.verdict(&hello(3, 34), &NOTHING).expect("its votes do not count any more");
 }
@@ -358,10 +354,8 @@ fn stale_log_does_not_block_member_with_new_disk() {
     assert_eq!(gate.on_members_changed(&old(7)), [].into(), "history closes no connection");
     assert_eq!(gate.verdict(&hello(2, 23), &with_disk(9)), Ok(()), "nor does it keep anybody out");
     gate.on_members_changed(&with_disks(9, &[1, 2, 3], &[(2, 23), (3, 33)]));
-    assert!(
-        matches!(gate.verdict(&hello(2, 22), &with_disk(7)), Err(Refusal::Wiped { .. })),
-        "the old disk comes back"
-    );
+    let is_refused = matches!(gate.verdict(&hello(2, 22), &with_disk(7)), Err(Refusal::Wiped { .. }));
+    assert!(is_refused, "the old disk comes back");
     gate.verdict(&hello(2, 23), &NOTHING).expect("the one that counts");
 }
 
@@ -373,8 +367,9 @@ fn joiner_keeps_leader_while_replaying_old_members() {
         let history = with_disks(index, &[1, 2, 3], &[(1, 10), (2, 22)]);
         assert_eq!(gate.on_members_changed(&history), [].into(), "at {index}");
     }
+    let claims = gate.claims();
     assert_eq!(
-        gate.claims(),
+        claims,
         Credentials { joining: [GROUP].into(), ..NOTHING },
         "it has another directory than the last one names"
     );

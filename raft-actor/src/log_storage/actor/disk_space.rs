@@ -91,10 +91,9 @@ impl LogStorageActor {
         if self.watch.level != DiskSpace::Enough {
             client.space_notices.do_send(SpaceNotice::Changed(self.watch.level));
         }
-        self.watch
-            .allowance_bytes
-            .into_iter()
-            .for_each(|bytes| client.space_notices.do_send(SpaceNotice::Allowance(bytes)));
+        if let Some(bytes) = self.watch.allowance_bytes {
+            client.space_notices.do_send(SpaceNotice::Allowance(bytes));
+        }
     }
 
     /// Measures the free space if much was written since the last time, or if a write has found too little.

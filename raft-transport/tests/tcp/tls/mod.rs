@@ -195,10 +195,8 @@ fn certificate_cannot_impersonate_another_node() {
     let names = ["raft:test/node/9", "raft:test/client/billing", "raft:other/node/2", "https://node/2"];
     for (refused, name) in (1..).zip(names) {
         let refusal = TlsSocket::connect(&target, &ca, name).refused(&greeting(2, target.id));
-        assert!(
-            matches!(&refusal, Refusal::Certificate { claimed, .. } if claimed == "raft:test/node/2"),
-            "{refusal:?}"
-        );
+        let is_refused = matches!(&refusal, Refusal::Certificate { claimed, .. } if claimed == "raft:test/node/2");
+        assert!(is_refused, "{refusal:?}");
         assert_eq!(target.count(Count::TlsWrongName), refused, "{name}");
     }
     assert_eq!(target.count(Count::Admitted), 0);

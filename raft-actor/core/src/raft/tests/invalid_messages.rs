@@ -162,10 +162,8 @@ fn no_message_makes_any_role_panic() {
             for from in [1, 2, 3, 9] {
                 step(&mut role.clone(), NOW, received(from, message.clone()));
                 let effects = step(&mut worn, NOW, received(from, message.clone()));
-                assert!(
-                    !effects.iter().any(|effect| matches!(effect, Effect::Halt { .. })),
-                    "{message:?}: {effects:?}"
-                );
+                let has_halted = effects.iter().any(|effect| matches!(effect, Effect::Halt { .. }));
+                assert!(!has_halted, "{message:?}: {effects:?}");
             }
         }
     }
