@@ -1,23 +1,17 @@
 //! After a host has stopped, its directory and its address are free.
 
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{NodeThread, Placement, RaftHost};
+use raft_actor::{NodeThread, Placement};
 
 use crate::counter::Counter;
+use crate::support::single_host;
 
 async fn restart_repeatedly(placement: Placement) {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
     for run in 1..=20 {
-        let host = RaftHost::builder()
-            .node(1)
-            .data_dir(place.path())
-            .log_segment_bytes(64 << 10)
-            .transport(network.transport(1))
-            .peers([(1, "local:1")])
-            .placement(placement.clone())
-            .start(Counter::default())
-            .await
-            .expect("the directory and the address are free");
+        let builder = single_host(&network).data_dir(place.path()).log_segment_bytes(64 << 10);
+        let host = builder.placement(placement.clone()).start(Counter::default()).await;
+        let host = host.expect("the directory and the address are free");
         assert_eq!(host.write(1).await.expect("it decides alone"), run, "what was written before is still there");
         host.shutdown().await;
     }

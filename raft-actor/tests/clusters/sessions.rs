@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{ApplyContext, LocalCluster, RaftHost, StateMachine, WriteError};
+use raft_actor::{ApplyContext, LocalCluster, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};
 
 use crate::counter::Counter;
+use crate::support::single_host;
 
 /// Each leader fails while commands are in progress. The sum shows whether a command was applied twice or was lost.
 #[tokio::test]
@@ -48,16 +49,8 @@ async fn duplicate_gets_first_response_at_every_node() {
 #[tokio::test]
 async fn session_outlives_a_restart_from_a_snapshot() {
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
-    let start = || {
-        RaftHost::builder()
-            .node(1)
-            .data_dir(place.path())
-            .transport(network.transport(1))
-            .peers([(1, "local:1")])
-            .snapshot_every(20)
-            .log_tail(0)
-            .start(Counter::default())
-    };
+    let start =
+        || single_host(&network).data_dir(place.path()).snapshot_every(20).log_tail(0).start(Counter::default());
     let host = start().await.expect("starts");
     assert_eq!(host.write_once("till-7", 1, 5).await.expect("it decides alone"), 5);
     for _ in 0..100 {
@@ -78,15 +71,8 @@ async fn idle_session_expires_with_an_error() {
     // half of this time.
     const LIFETIME: Duration = Duration::from_secs(1);
     let (network, place) = (LocalNetwork::default(), tempfile::tempdir().expect("a directory"));
-    let host = RaftHost::builder()
-        .node(1)
-        .data_dir(place.path())
-        .transport(network.transport(1))
-        .peers([(1, "local:1")])
-        .session_lifetime(LIFETIME)
-        .start(Counter::default())
-        .await
-        .expect("starts");
+    let builder = single_host(&network).data_dir(place.path()).session_lifetime(LIFETIME);
+    let host = builder.start(Counter::default()).await.expect("starts");
     let idle = host.session();
     idle.write(1).await.expect("it decides alone");
     let mut pause = LIFETIME;

@@ -11,6 +11,7 @@ use raft_actor::{GroupId, GroupOptions, NodeThread, Placement, RaftHost};
 use tokio::sync::oneshot;
 
 use crate::counter::Counter;
+use crate::support::single_host;
 
 /// A log on disk that the test can block: while the gate is closed, its syncs wait, and so does its work between
 /// writes.
@@ -93,11 +94,8 @@ async fn start_gated_host(thread: &NodeThread, place: &tempfile::TempDir) -> (Ra
     let gate = Arc::<SyncGate>::default();
     let options = WalOptions { segment_bytes: 64 << 10, ..WalOptions::default() };
     let wal = Wal::open(place.path(), options).expect("an empty directory");
-    let host = RaftHost::builder()
-        .node(1)
+    let host = single_host(&LocalNetwork::default())
         .log_storage(BlockableLog { wal, gate: Arc::clone(&gate) })
-        .transport(LocalNetwork::default().transport(1))
-        .peers([(1, "local:1")])
         .placement(Placement::on_thread(thread))
         .start_host();
     (host.await.expect("it starts"), gate)

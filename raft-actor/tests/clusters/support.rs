@@ -18,3 +18,8 @@ pub(crate) fn local_peers(ids: impl IntoIterator<Item = u64>) -> Vec<(u64, Strin
 pub(crate) fn host_on_disk(network: &LocalNetwork, place: &Path, id: u64) -> HostBuilder {
     RaftHost::builder().node(id).data_dir(place.join(id.to_string())).transport(network.transport(id))
 }
+
+/// Builds host 1 as a cluster of its own.
+pub(crate) fn single_host(network: &LocalNetwork) -> HostBuilder {
+    RaftHost::builder().node(1).transport(network.transport(1)).peers(local_peers([1]))
+}

@@ -6,9 +6,10 @@ use std::time::Duration;
 use raft_actor::consensus::{Configuration, Entry, HardState, LogIndex, LogPosition, LogWrite, Payload, Term};
 use raft_actor::log_storage::{GroupWrite, LogStorage, MemoryLog};
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{GroupId, NodeId, QueueLimits, RaftHost, ReadError, WriteError};
+use raft_actor::{GroupId, NodeId, QueueLimits, ReadError, WriteError};
 
 use crate::groups::LastWordMachine;
+use crate::support::single_host;
 
 /// Returns the log of a cluster with one member that accepted a command of a newer build.
 fn log_from_a_newer_build() -> MemoryLog {
@@ -34,16 +35,9 @@ fn log_from_a_newer_build() -> MemoryLog {
 #[tokio::test]
 async fn node_unable_to_apply_fails_callers_at_once() {
     let network = LocalNetwork::default();
-    let host = RaftHost::builder()
-        .node(1)
-        .log_storage(log_from_a_newer_build())
-        .transport(network.transport(1))
-        .peers([(1, "local:1")])
-        .queue_limits(QueueLimits { requests_max: 16, ..QueueLimits::default() })
-        .start(LastWordMachine::default())
-        .await
-        .expect("starts")
-        .with_timeout(Duration::from_secs(30));
+    let limits = QueueLimits { requests_max: 16, ..QueueLimits::default() };
+    let builder = single_host(&network).log_storage(log_from_a_newer_build()).queue_limits(limits);
+    let host = builder.start(LastWordMachine::default()).await.expect("starts").with_timeout(Duration::from_secs(30));
     let note = "x".repeat(512 << 10);
     for _ in 0..40 {
         let error = host.write(note.clone()).await.expect_err("nothing is applied here");
