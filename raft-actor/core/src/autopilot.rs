@@ -15,10 +15,10 @@
 //! # Why each change ends
 //!
 //! A change waits only for future voters. Each check either finds that they have come closer to the end of the log than
-//! ever before, which cannot go on for ever, or counts the time against them (`promotion_attempts`). When that time is up, the
-//! change is called off. The server is tried again later, after the others. A replacement is also called off when the
-//! voter answers again. Each leader continues from the log and from the servers that wait, so no step depends on the
-//! memory of the leader that took the step before.
+//! ever before, which cannot go on for ever, or counts the time against them (`promotion_attempts`). When that time is
+//! up, the change is called off. The server is tried again later, after the others. A replacement is also called off
+//! when the voter answers again. Each leader continues from the log and from the servers that wait, so no step depends
+//! on the memory of the leader that took the step before.
 //!
 //! A voter is gone if the leader hears nothing from it. The leader adds up this absence from one periodic check to the
 //! next. It does not subtract two readings of the clock, because then a leader that was paused for an hour would find

@@ -389,7 +389,8 @@ impl CommonState {
     }
 
     /// Returns whether this member needs a leader to repair its log, and could lead itself after that. It then has to
-    /// ask for votes, because members that cannot apply the log campaign only if such a voter asks (see `leader_eligibility`).
+    /// ask for votes, because members that cannot apply the log campaign only if such a voter asks (see
+    /// `leader_eligibility`).
     pub(crate) fn waits_for_repair(&self) -> bool {
         self.damage().is_some() && self.can_apply && self.has_suffrage() && self.quorum.contains(self.id)
     }

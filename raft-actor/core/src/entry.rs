@@ -53,8 +53,8 @@ pub struct HardState {
     pub term: Term,
     /// The candidate that this server voted for in that term. It is set at most once in a term.
     pub vote: Option<NodeId>,
-    /// Set while the log may lack entries that were lost to damage; see the rules in `log_repair`. The storage sets it when
-    /// it finds the damage, and the core sets it when a leader reports a loss. Only the core clears it.
+    /// Set while the log may lack entries that were lost to damage; see the rules in `log_repair`. The storage sets it
+    /// when it finds the damage, and the core sets it when a leader reports a loss. Only the core clears it.
     #[serde(default)]
     pub damage: Option<DamageId>,
 }

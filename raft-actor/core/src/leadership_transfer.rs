@@ -1,8 +1,8 @@
 //! The state of a leadership transfer (dissertation 3.10).
 //!
-//! The leader's rules are in `role/leader/leadership_transfer`. This file holds the state that outlives the leadership: the
-//! requests to answer, and the deadline. A successful transfer ends the old leadership before any member knows the next
-//! leader. So the member answers the requests in whatever role it has by then.
+//! The leader's rules are in `role/leader/leadership_transfer`. This file holds the state that outlives the leadership:
+//! the requests to answer, and the deadline. A successful transfer ends the old leadership before any member knows the
+//! next leader. So the member answers the requests in whatever role it has by then.
 
 use thiserror::Error;
 

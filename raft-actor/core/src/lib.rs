@@ -47,7 +47,7 @@
 //! | whether a group can do without some of its voters | `voter_presence`, `role/leader/presence_check` |
 //! | which members a leader adds and replaces without an operator | `autopilot` |
 //! | when a leader records the new address of a member | `address_changes` |
-//! | what a member with a damaged log may not do, and when it is repaired | `log_repair`, `role/leader/follower_repair` |
+//! | the limits of a member with a damaged log, and its repair | `log_repair`, `role/leader/follower_repair` |
 //! | how messages wait until the state that they promise is durable | `outbox` |
 //! | the state that outlives a role | `common_state`, with the [`Log`]'s terms, sizes and configurations |
 //! | the invariants that every step is checked against | `invariants` |

@@ -120,8 +120,9 @@ impl Raft {
 
     /// Records that the state machine cannot apply a committed entry, because this build does not understand it. The
     /// state machine applies nothing more until a snapshot from the leader is [installed](Input::SnapshotInstalled).
-    /// The member votes, stores and acknowledges as before, but does not lead; see the rules in `leader_eligibility`. This
-    /// takes effect with the next step, which the caller should trigger at once, for example with [`Input::Stirred`].
+    /// The member votes, stores and acknowledges as before, but does not lead; see the rules in `leader_eligibility`.
+    /// This takes effect with the next step, which the caller should trigger at once, for example with
+    /// [`Input::Stirred`].
     pub fn cannot_apply(&mut self) {
         self.common.can_apply = false;
         self.facts = None;

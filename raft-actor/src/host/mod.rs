@@ -6,7 +6,7 @@
 //! | file | what it is about |
 //! |---|---|
 //! | `builder`, `member_options`, `group_options`, `thread_placement` | the options of a host and its groups |
-//! | `start`, `open_storage`, `assemble`, `connect` | starts a host: opens its disk, assembles its parts, starts the transport |
+//! | `start`, `open_storage`, `assemble`, `connect` | starts a host: its disk, then its parts, then the transport |
 //! | `raft_host`, `group_table` | [`RaftHost`], and which groups a host has |
 //! | `start_group`, `restore_group`, `group_lifecycle` | starts a group: restores its state, runs its node |
 //! | `discarded_entries` | starts a group whose damaged log was given up |

@@ -80,8 +80,9 @@ impl PendingRequest {
 
     /// Returns whether the request can safely be repeated although an earlier attempt may have been applied.
     fn may_be_repeated(&self) -> bool {
-        let is_sign = matches!(self.waiter, ResponseWaiter::KeepAlive { .. });
-        (self.kind != ForwardKind::Write || self.number.is_some() || is_sign) && self.doubts < UNKNOWN_OUTCOMES_MAX
+        let is_keep_alive = matches!(self.waiter, ResponseWaiter::KeepAlive { .. });
+        (self.kind != ForwardKind::Write || self.number.is_some() || is_keep_alive)
+            && self.doubts < UNKNOWN_OUTCOMES_MAX
     }
 }
 

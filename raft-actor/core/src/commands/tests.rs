@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn as_byte_vectors(commands: &Commands) -> Vec<Vec<u8>> {
+fn to_vecs(commands: &Commands) -> Vec<Vec<u8>> {
     commands.iter().map(<[u8]>::to_vec).collect()
 }
 
@@ -21,14 +21,14 @@ proptest! {
     #[test]
     fn commands_split_and_join_like_a_vec(list in any_command_lists(), cut in 0..31_usize) {
         let commands: Commands = list.iter().cloned().map(Bytes::from).collect();
-        prop_assert_eq!(as_byte_vectors(&commands), list.clone());
+        prop_assert_eq!(to_vecs(&commands), list.clone());
         prop_assert_eq!((commands.len(), commands.is_empty()), (list.len(), list.is_empty()));
         prop_assert_eq!(commands.each().map(Vec::from).collect::<Vec<_>>(), list.clone());
 
         let cut = cut.min(list.len());
         let mut first = commands.clone();
         let later = first.split_off(cut);
-        prop_assert_eq!((as_byte_vectors(&first), as_byte_vectors(&later)), (list[..cut].to_vec(), list[cut..].to_vec()));
+        prop_assert_eq!((to_vecs(&first), to_vecs(&later)), (list[..cut].to_vec(), list[cut..].to_vec()));
         prop_assert!(first.runs.iter().chain(&later.runs).all(|run| !run.is_empty()));
         first.append(later);
         prop_assert_eq!(first, commands);
@@ -79,6 +79,6 @@ fn changing_commands_leaves_clones_untouched() {
     let kept = commands.clone();
     let mut part = commands.split_off(1);
     part.change(|command| command[0] == b'a', |command| command[1] = b'!');
-    assert_eq!(as_byte_vectors(&part), [b"b1", b"a!", b"c1"]);
-    assert_eq!(as_byte_vectors(&kept), [b"a1", b"b1", b"a2", b"c1"]);
+    assert_eq!(to_vecs(&part), [b"b1", b"a!", b"c1"]);
+    assert_eq!(to_vecs(&kept), [b"a1", b"b1", b"a2", b"c1"]);
 }

@@ -86,7 +86,9 @@ fn lab_page_lists_requests_actions_and_settings() {
 /// the scenes and the views may do that, because they only look at the result.
 #[test]
 fn lab_contains_no_raft_rules() {
-    for file in ["actions", "clients", "disk", "machine", "network", "server", "steps", "timeline", "world"] {
+    let files =
+        ["actions", "clients", "disk", "kv_machine", "network", "server", "core_driver", "timeline", "simulation"];
+    for file in files {
         let text = read(&format!("src/{file}.rs"));
         let code = text.lines().map(|line| line.split("//").next().unwrap_or(""));
         for (line, code) in (1..).zip(code) {

@@ -9,8 +9,8 @@
 //! 3. the one with which this host has met the node ([`Identity::peers`]).
 //!
 //! The third is shared by all groups, so that a thousand groups cost no more writes than one. Before it is replaced,
-//! [`DiskBindings::bindings_to_keep`] names the groups that store it as their second. So the disk to which a group has bound a voter
-//! changes only with that group's own log.
+//! [`DiskBindings::bindings_to_keep`] names the groups that store it as their second. So the disk to which a group has
+//! bound a voter changes only with that group's own log.
 //!
 //! Each group's core ignores the replies of other disks by itself. To refuse their connections as well tells the
 //! operator what is wrong, and keeps a second process with the same id from displacing the first.

@@ -141,7 +141,8 @@ impl ActiveSegment {
     }
 
     /// Writes an encoded batch. If the file has to grow, also writes zeros ahead of it, up to `limit_bytes`. Returns
-    /// `Some` if there is no space for the batch, which is then not part of the log; see [`undo_partial_write`](Self::undo_partial_write).
+    /// `Some` if there is no space for the batch, which is then not part of the log; see
+    /// [`undo_partial_write`](Self::undo_partial_write).
     pub(super) fn write(&mut self, batch: &[u8], limit_bytes: u64) -> Result<Option<LogError>, LogError> {
         match self.segment.file.write_at(batch, self.end).map_err(io_error("write to", &self.segment.path)) {
             Err(error) if error.is_out_of_space() => return Ok(Some(error)),

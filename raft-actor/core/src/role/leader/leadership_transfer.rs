@@ -12,8 +12,8 @@
 //! A target refuses if its state machine cannot apply the log, or if its storage has little space left (`disk_space`). If the
 //! request left the choice of the target to the leader, the leader chooses another one.
 //!
-//! A leader whose own state machine cannot apply the log begins a transfer by itself (`leader_eligibility`), because it could
-//! not answer any write. It steps down if no voter takes over.
+//! A leader whose own state machine cannot apply the log begins a transfer by itself (`leader_eligibility`), because it
+//! could not answer any write. It steps down if no voter takes over.
 //!
 //! Reads continue: a quorum that still follows the leader confirms them as usual. But the leader does not use a lease
 //! from step 1 on. After step 3 it has none for the rest of its term, because the message may arrive late (dissertation

@@ -3,8 +3,8 @@
 //! 1. The leader receives a request, and appends the first configuration of the change. That configuration takes effect
 //!    at once ([`Leader::change_membership`]).
 //! 2. Once it is committed, the current leader continues the change without another request, even if an earlier leader
-//!    began it. When the future voters have caught up, and enough voters are present (`voter_presence`), it appends the joint
-//!    configuration, and after that the last one ([`Leader::continue_change`]).
+//!    began it. When the future voters have caught up, and enough voters are present (`voter_presence`), it appends the
+//!    joint configuration, and after that the last one ([`Leader::continue_change`]).
 //! 3. A leader that is not in the last configuration replicates and commits it without counting itself, and then steps
 //!    down (dissertation 4.2.2).
 //!
