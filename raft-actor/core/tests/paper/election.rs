@@ -132,7 +132,7 @@ fn duplicate_and_non_voter_votes_do_not_count() {
 #[test]
 fn election_without_losses_takes_one_round() {
     for size in [1, 2, 3, 5, 7] {
-        let mut cluster = Cluster::led_by_1(size);
+        let cluster = Cluster::led_by_1(size);
         assert_eq!(cluster.term(1), term(1));
         for n in 2..=size {
             let status = cluster.status(n);

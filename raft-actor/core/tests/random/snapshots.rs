@@ -44,21 +44,21 @@ impl FaultyCluster {
             self.cluster.adopt_snapshot(id);
         }
         if self.rng.random_range(0..100) < self.mix.snapshots.store {
-            if self.happens(self.mix.snapshots.fail) {
+            if self.random_chance(self.mix.snapshots.fail) {
                 self.cluster.fail_snapshot(id);
             } else {
                 self.cluster.store_snapshot(id);
             }
         }
-        if self.is_installing_snapshot(n) && self.happens(self.mix.crash_in_change) {
+        if self.is_installing_snapshot(n) && self.random_chance(self.mix.crash_in_change) {
             self.crash(n);
             return;
         }
-        if self.happens(self.mix.snapshots.ask) {
+        if self.random_chance(self.mix.snapshots.ask) {
             let input = if self.rng.random_bool(0.25) { Input::SnapshotLost } else { Input::TakeSnapshot };
             self.cluster.step(id, input);
         }
-        if self.happens(self.mix.snapshots.give_up) {
+        if self.random_chance(self.mix.snapshots.give_up) {
             self.abort_snapshot_sends(n);
         }
         self.cluster.report_failure(id);
