@@ -67,7 +67,7 @@ fn member_has_moved_only_if_old_address_fails() {
 
 #[test]
 fn host_finds_all_members_via_any_one_address() {
-    let (a, b) = connected_pair();
+    let (a, _b) = connected_pair();
     let tcp = Tcp::bind("127.0.0.1:0").unwrap().options(options());
     let newcomer = Node::start_on(tcp.seeds([unused_address(), a.address.clone()]), hello(4));
     let is_of = |event: &Event, id| matches!(event, Event::Confirmed(by) if by.node == node(id));

@@ -422,7 +422,7 @@ fn new_leader_resumes_transfer_of_same_file() {
 #[test]
 fn new_leader_with_other_file_restarts_transfer() {
     in_virtual_time(async {
-        let (mut world, file) = TransferFixture::with_transfer();
+        let (mut world, _file) = TransferFixture::with_transfer();
         let mut late = Vec::new();
         let mut cut = cut_after(200_000);
         let keep_and_cut = |in_flight: &mut Vec<Envelope>| {
@@ -494,7 +494,7 @@ fn snapshot_is_resent_only_if_core_dropped_it() {
 #[test]
 fn up_to_date_peer_ends_transfer() {
     in_virtual_time(async {
-        let (mut world, file) = TransferFixture::with_transfer();
+        let (mut world, _file) = TransferFixture::with_transfer();
         let covered = |in_flight: &mut Vec<Envelope>| {
             let asked = in_flight.drain(..).next_back()?;
             let Body::SnapshotChunk(SnapshotChunk { round, id, .. }) = asked.body else { return None };
