@@ -110,7 +110,7 @@ fn parts() -> HandleFixture {
     let (stopped, stopped_receiver) = watch::channel(None);
     let deaf = UnresponsiveNode.start();
     let face = NodeChannels {
-        conflicts: Arc::new(crate::host::Conflicts::new(crate::clock::Clock::start())),
+        conflicts: Arc::new(crate::host::ClusterConflicts::new(crate::clock::Clock::start())),
         latencies: GroupLatencies::default(),
         waiting_for: Box::new(|| None),
         joining: Box::new(Vec::new),

@@ -88,7 +88,7 @@ fn process_exit_loses_no_data() {
     durable_file(&*process(&disk)).write_at(b"b", 0).unwrap();
     disk.kill_process();
     assert_eq!(sector_letters(&content(&disk)), "baa");
-    assert_eq!(disk.with_durable(&path("file"), letters).unwrap(), "aaa");
+    assert_eq!(disk.with_durable(&path("file"), sector_letters).unwrap(), "aaa");
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn failed_sync_drops_dirty_pages_until_rewritten() {
     file.sync_data().unwrap();
     assert_eq!(disk.happened().failed_syncs, 1);
     assert_eq!(sector_letters(&content(&disk)), "bba", "the page cache looks as if all were well");
-    assert_eq!(disk.with_durable(&path("file"), letters).unwrap(), "aaa");
+    assert_eq!(disk.with_durable(&path("file"), sector_letters).unwrap(), "aaa");
     file.write_at(b"c", 0).unwrap();
     file.sync_data().unwrap();
     disk.crash_machine_keeping(Keep::Everything);
@@ -182,7 +182,7 @@ fn flipped_bit_is_seen_on_disk_and_in_page_cache() {
     assert!(!disk.flip_bit(&path("file"), 3 * SECTOR as u64, 1), "there is no such byte");
     assert!(!disk.flip_bit(&path("none"), 0, 1));
     assert_eq!(sector_letters(&content(&disk)), "cba", "newer bytes stand in the page cache");
-    assert_eq!(disk.with_durable(&path("file"), letters).unwrap(), "cca");
+    assert_eq!(disk.with_durable(&path("file"), sector_letters).unwrap(), "cca");
     assert_eq!(disk.happened().flipped_bits, 2);
 }
 

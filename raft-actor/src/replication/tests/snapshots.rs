@@ -325,7 +325,7 @@ fn snapshot_survives_unreliable_network() {
 #[test]
 fn unacked_chunks_stay_within_window() {
     in_virtual_time(async {
-        let (mut world, file) = TransferFixture::with_transfer();
+        let (mut world, _file) = TransferFixture::with_transfer();
         // Of the follower's replies, only the first one arrives. It says how much of the file the follower has.
         let mut has_answered = false;
         let mut arrives =
