@@ -58,9 +58,7 @@ fn backup_under_load_restores_a_new_cluster() {
     assert_eq!(saved["bytes"].as_u64(), fs::metadata(file).ok().map(|file| file.len()));
     let again = fails(&["--node", node.base(), "backup", file]);
     assert!(again.contains("exists already") && again.contains("--force"), "{again}");
-    for node in &mut cluster.nodes {
-        assert!(node.terminate().success());
-    }
+    (0..3).for_each(|at| cluster.terminate(at));
 
     let old = cluster.data_dir(0);
     let full = fails(&["restore", file, "--data-dir", old.to_str().expect("text")]);
@@ -148,7 +146,7 @@ fn failed_backup_is_reported_and_leaves_no_file() {
 fn released_backup_restores_with_sessions() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/1.backup");
     let mut cluster = Cluster::start(1);
-    assert!(cluster.nodes[0].terminate().success());
+    cluster.terminate(0);
     let (new, output) = (cluster.dir.path().join("new"), cluster.dir.path().join("new.txt"));
     let address = cluster.raft_address(0);
     let directory = new.to_str().expect("text");

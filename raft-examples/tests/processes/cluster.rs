@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use raft_tests::kv::checks;
+use raft_tests::kv::load::Load;
 use raft_tests::proxy::ProxyMesh;
 use tempfile::TempDir;
 
@@ -170,6 +172,24 @@ impl Cluster {
             let (leader, _) = (named.len() == 1).then(|| named[0])?;
             usize::try_from(leader - 1).ok()
         })
+    }
+
+    /// Stops the clients. Checks that their answers are linearizable, and that all nodes have the same data.
+    pub(crate) fn stop_and_check(&mut self, load: Load) {
+        self.settled();
+        println!("{}", load.summary());
+        let nodes = &self.clients;
+        let record = load.stop(nodes);
+        eventually("all nodes have applied everything", || checks::have_applied_all(nodes).then_some(()));
+        let wrong = [checks::differing_values(nodes, &record), checks::wrong_answers(&record)].concat();
+        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    }
+
+    /// Stops a node with SIGTERM, and checks that it exits without an error.
+    #[track_caller]
+    pub(crate) fn terminate(&mut self, at: usize) {
+        let status = self.nodes[at].terminate();
+        assert!(status.success(), "{status}: {}", self.nodes[at].printed());
     }
 
     /// Repeats a write through all nodes until one accepts it.

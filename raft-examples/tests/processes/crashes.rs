@@ -2,10 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use raft_tests::kv::load::{Load, LoadPlan};
+
 use crate::client::{Client, PendingResponse, eventually};
 use crate::cluster::Cluster;
-use crate::oracle::Oracle;
-use crate::workload::{REGISTER, Workload, swaps_of};
+use crate::process::Process;
 
 /// How often the leader is killed. Set `RAFT_KV_LEADER_KILLS=100` for a soak test.
 fn leader_kills() -> usize {
@@ -16,7 +17,10 @@ fn leader_kills() -> usize {
 #[test]
 fn kill_9_under_load_loses_no_acked_write() {
     let mut cluster = Cluster::start(3);
-    let load = Workload::start(&cluster.clients, 4);
+    // A write returns the value that it replaces, so a lost or repeated write shows even if it is overwritten later.
+    let pause = Duration::from_millis(1);
+    let plan = LoadPlan { clients: 4, keys: 16, reads_percent: 0, pause, timeout_ms: 1_500, retries: false, seed: 1 };
+    let load = Load::start(&cluster.clients, plan);
     load.progress();
 
     for kill in 1..=leader_kills() {
@@ -30,42 +34,14 @@ fn kill_9_under_load_loses_no_acked_write() {
     }
 
     cluster.settled();
-    for node in &mut cluster.nodes {
-        node.kill();
-    }
+    cluster.nodes.iter_mut().for_each(Process::kill);
     let killed = Instant::now();
-    for node in &mut cluster.nodes {
-        node.restart();
-    }
+    cluster.nodes.iter_mut().for_each(Process::restart);
     cluster.write_until_accepted("after-kill-of-all", "x");
     println!("kill -9 of all: a write was accepted again after {:?}", killed.elapsed());
     load.progress();
 
-    let (oracle, seen) = load.stop();
-    println!(
-        "{} writes were acknowledged, {} asked for",
-        oracle.acknowledged(),
-        oracle.once.len() + oracle.swaps.len()
-    );
-    check(&cluster, &oracle, &seen);
-}
-
-/// Reads all keys through every node, and compares them with the responses that the clients got.
-fn check(cluster: &Cluster, oracle: &Oracle, seen: &[String]) {
-    std::thread::scope(|scope| {
-        for client in &cluster.clients {
-            scope.spawn(|| {
-                for key in oracle.once.keys() {
-                    oracle.check_read(key, read(client, key).as_deref());
-                }
-            });
-        }
-    });
-    let register = read(&cluster.clients[0], REGISTER);
-    oracle.check_swaps(swaps_of(register.as_deref()));
-    for value in seen.iter().chain(&register) {
-        oracle.check_seen(value);
-    }
+    cluster.stop_and_check(load);
 }
 
 /// Repeats a linearizable read until it is answered.
@@ -85,13 +61,8 @@ fn read(client: &Client, key: &str) -> Option<String> {
 fn sigterm_exits_cleanly_and_keeps_data() {
     let mut cluster = Cluster::start(3);
     cluster.write_until_accepted("x", "3");
-    for node in &mut cluster.nodes {
-        let status = node.terminate();
-        assert!(status.success(), "{status}: {}", node.printed());
-    }
-    for node in &mut cluster.nodes {
-        node.restart();
-    }
+    (0..3).for_each(|at| cluster.terminate(at));
+    cluster.nodes.iter_mut().for_each(Process::restart);
     for client in &cluster.clients {
         assert_eq!(read(client, "x").as_deref(), Some("3"));
     }

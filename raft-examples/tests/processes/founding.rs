@@ -64,7 +64,7 @@ fn removed_node_reports_removal_after_restart() {
     let at = (leader + 1) % 3;
     done(&cluster.clients[leader], &["remove", &(at + 1).to_string()]);
     eventually("it is told", || is_unready_as(&cluster.clients[at], "removed"));
-    assert!(cluster.nodes[at].terminate().success());
+    cluster.terminate(at);
     cluster.nodes[at].restart();
     eventually("it says so again", || is_unready_as(&cluster.clients[at], "removed"));
 }

@@ -20,7 +20,6 @@ mod live_page;
 mod majority;
 mod membership;
 mod nemesis;
-mod oracle;
 mod output;
 mod packages;
 mod page;
@@ -34,7 +33,6 @@ mod rolling_restart;
 mod tab;
 mod tls;
 mod tokens;
-mod workload;
 mod writers;
 
 use raft_tests::kv::{client, process};

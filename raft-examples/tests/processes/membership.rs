@@ -72,10 +72,7 @@ fn replacing_all_members_fails_no_write() {
     load.move_to(new);
     change(&new[0], json!({ "voters": [4, 5, 6] }));
     load.progress();
-    for node in &mut cluster.nodes[..3] {
-        let status = node.terminate();
-        assert!(status.success(), "{status}: {}", node.printed());
-    }
+    (0..3).for_each(|at| cluster.terminate(at));
     load.progress();
     for client in new {
         let status = client.status().expect("an answer");

@@ -44,8 +44,7 @@ fn nodes_serve_and_stop_while_output_reader_stalls() {
     let mut cluster = Cluster::start(3);
     let mut readers = start_with_pipes(&mut cluster, true);
     cluster.write_until_accepted("x", "stalled");
-    let status = cluster.nodes[0].terminate();
-    assert!(status.success(), "{status}");
+    cluster.terminate(0);
 
     // Node 2's reader continues, and gets the lines that waited for it.
     let mut said = String::new();

@@ -169,7 +169,7 @@ fn watch_prints_events_until_node_stops() {
     );
     assert_eq!(lost["node"], json!(leader + 1));
 
-    assert!(cluster.nodes[leader].terminate().success());
+    cluster.terminate(leader);
     events.for_each(drop);
     let ended = watching.wait_with_output().expect("a child of ours");
     let said = String::from_utf8_lossy(&ended.stderr);

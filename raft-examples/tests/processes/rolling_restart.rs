@@ -31,8 +31,7 @@ pub(crate) fn write(clients: &[Client], writer: usize, turn: usize, key: &str) {
 
 /// Stops a node and starts it again, with these arguments. Returns when the next one can be stopped.
 pub(crate) fn restart(cluster: &mut Cluster, load: &Writers, at: usize, args: Vec<String>) {
-    let status = cluster.nodes[at].terminate();
-    assert!(status.success(), "{status}: {}", cluster.nodes[at].printed());
+    cluster.terminate(at);
     load.progress();
     cluster.nodes[at].restart_with(args);
     eventually("the node follows again", || {

@@ -119,12 +119,6 @@ impl Client {
         self.send("GET", &format!("/kv/{key}?consistency=stale"), b"")
     }
 
-    /// Writes a key if it has the expected value.
-    pub fn cas(&self, key: &str, expect: Option<&str>, value: &str, timeout_ms: u64) -> Result<Response, NoResponse> {
-        let body = serde_json::json!({ "expect": expect, "value": value }).to_string();
-        self.send("POST", &format!("/kv/{key}/cas?timeout_ms={timeout_ms}"), body.as_bytes())
-    }
-
     /// Returns the status of the node.
     pub fn status(&self) -> Result<Value, NoResponse> {
         let answer = self.send("GET", "/raft/status", b"")?;

@@ -15,7 +15,6 @@ mod watch;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use raft_tests::kv::checks;
 use raft_tests::kv::load::{Load, LoadPlan};
 use raft_tests::length::scaled;
 use rand::rngs::StdRng;
@@ -24,6 +23,7 @@ use rand::{RngExt, SeedableRng};
 
 use crate::client::{DEADLINE, eventually};
 use crate::cluster::Cluster;
+use crate::process::Process;
 use fault::Fault;
 use watch::StatusPoller;
 
@@ -145,17 +145,12 @@ impl Nemesis {
     }
 
     fn kill_all(&mut self) {
-        for node in &mut self.cluster.nodes {
-            node.kill();
-        }
-        for node in &mut self.cluster.nodes {
-            node.restart();
-        }
+        self.cluster.nodes.iter_mut().for_each(Process::kill);
+        self.cluster.nodes.iter_mut().for_each(Process::restart);
     }
 
     fn terminate(&mut self, victim: usize) {
-        let status = self.cluster.nodes[victim].terminate();
-        assert!(status.success(), "{status}: {}", self.cluster.nodes[victim].printed());
+        self.cluster.terminate(victim);
         self.load.progress();
         self.cluster.nodes[victim].restart();
     }
@@ -200,13 +195,7 @@ impl Nemesis {
         }
         println!("faults: {:?}", self.happened);
         println!("lines: {:?}", self.cluster.mesh.as_ref().expect("a cluster under fire").counts());
-        self.cluster.settled();
-        println!("{}", self.load.summary());
-        let nodes = &self.cluster.clients;
-        let record = self.load.stop(nodes);
-        eventually("all nodes have applied everything", || checks::have_applied_all(nodes).then_some(()));
-        let wrong = [checks::differing_values(nodes, &record), checks::wrong_answers(&record)].concat();
-        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+        self.cluster.stop_and_check(self.load);
         println!("terms: {}", self.watch.stop());
     }
 }
