@@ -17,7 +17,7 @@ use raft_actor::{ApplyContext, LocalCluster, RaftAdmin, RaftHandle, RaftHost, St
 use raft_tests::register::{DiskRegister, Get};
 use serde::{Deserialize, Serialize};
 
-use crate::recovered::damage;
+use crate::recovered::damage_entry;
 use crate::register_host::{NumberingClient, host, kill, start};
 
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -296,7 +296,7 @@ async fn restored_single_node_refuses_damaged_log() {
     let raft = start_new(&disk.process(), Bank::default()).await.expect("it was restored");
     raft.write((0, 1, 0x0102_0304_0506_0708)).await.expect("it leads alone");
     raft.shutdown().await;
-    damage(&disk, &[1, 2, 3, 4, 5, 6, 7, 8]);
+    damage_entry(&disk, &[1, 2, 3, 4, 5, 6, 7, 8], 0);
     for _ in 0..2 {
         let error =
             start_new(&disk.process(), Bank::default()).await.map(|raft| raft.status()).expect_err("it is alone");

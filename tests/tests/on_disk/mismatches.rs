@@ -5,11 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::transport::LocalNetwork;
-use raft_actor::{GroupError, GroupOptions, MachineError, RaftHost, StartError};
+use raft_actor::{GroupError, GroupOptions, MachineError, StartError};
 use raft_tests::register::{DiskRegister, Get};
 
-use crate::register_host::{NumberingClient, kill, start};
+use crate::register_host::{NumberingClient, host, kill, single_host, start};
 
 const JOURNAL: &str = "/machine/journal";
 
@@ -32,9 +31,7 @@ fn put_machine(disk: &SimDisk, bytes: &[u8]) {
 async fn run_host(disk: &SimDisk, till: &mut NumberingClient, writes: usize) {
     let raft = start(disk).await.expect("starts");
     raft.read(Get(0)).await.expect("it leads");
-    for _ in 0..writes {
-        till.write(&raft).await.expect("it works");
-    }
+    till.write_many(&raft, writes).await;
     kill(disk, raft).await;
 }
 
@@ -126,16 +123,7 @@ async fn machine_of_another_history_is_refused_by_name() {
 async fn machine_of_another_group_is_refused_by_name() {
     let disk = SimDisk::new(1);
     let process = disk.process();
-    let host = RaftHost::builder()
-        .node(1)
-        .disk(Arc::clone(&process))
-        .data_dir("/data")
-        .log_segment_bytes(64 << 10)
-        .transport(LocalNetwork::default().transport(1))
-        .peers([(1, "local:1")])
-        .start_host()
-        .await
-        .expect("starts");
+    let host = single_host(Arc::clone(&process)).start_host().await.expect("starts");
     let mut till = NumberingClient::default();
     let open = || DiskRegister::open(Arc::clone(&process));
     let raft = host.create_group(7, open(), GroupOptions::default()).await.expect("it is new");
@@ -157,11 +145,7 @@ async fn unreadable_machine_is_refused_with_disk_error() {
     // The state machine is the next to read the disk, so its read fails.
     disk.fail_next_read();
     let machine = DiskRegister::open(Arc::clone(&process));
-    let error = crate::register_host::host(process)
-        .start(machine)
-        .await
-        .map(|raft| raft.status())
-        .expect_err("it has no state");
+    let error = host(process).start(machine).await.map(|raft| raft.status()).expect_err("it has no state");
     assert!(matches!(error, StartError::Machine(MachineError::Failed { .. })), "{error}");
     let raft = start(&disk).await.expect("only that read fails");
     till.check(&raft).await;

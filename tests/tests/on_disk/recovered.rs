@@ -17,13 +17,8 @@ async fn start(disk: &SimDisk) -> Result<RaftHandle<DiskRegister>, raft_actor::S
     host(Arc::clone(&process)).snapshot_every(1_000_000).start(DiskRegister::open(process)).await
 }
 
-/// Flips a bit in the first entry that contains this text.
-pub(crate) fn damage(disk: &SimDisk, text: &[u8]) -> PathBuf {
-    damage_entry(disk, text, 0)
-}
-
 /// Flips a bit in an entry that contains this text, after `skipped` others.
-fn damage_entry(disk: &SimDisk, text: &[u8], skipped: usize) -> PathBuf {
+pub(crate) fn damage_entry(disk: &SimDisk, text: &[u8], skipped: usize) -> PathBuf {
     let found = inspect_on(&disk.fork().process(), "/data").expect("it can be read");
     let in_file = |file: &PathBuf| {
         let place = disk.with_durable(file, |bytes| {
@@ -42,11 +37,9 @@ async fn disk_machine_keeps_entries_lost_from_log() {
     let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
     let raft = start(&disk).await.expect("starts");
     raft.read(Get(0)).await.expect("it leads");
-    for _ in 0..20 {
-        till.write(&raft).await.expect("it works");
-    }
+    till.write_many(&raft, 20).await;
     raft.shutdown().await;
-    damage(&disk, &b"x".repeat(40));
+    damage_entry(&disk, &b"x".repeat(40), 0);
     let Err(refused) = start(&disk).await else { panic!("it is damaged, and there is no other voter") };
     assert!(refused.to_string().contains("no other voter"), "{refused}");
 
@@ -76,9 +69,7 @@ async fn log_continues_after_recovered_state() {
         let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
         let raft = start(&disk).await.expect("starts");
         raft.read(Get(0)).await.expect("it leads");
-        for _ in 0..writes {
-            till.write(&raft).await.expect("it works");
-        }
+        till.write_many(&raft, writes).await;
         raft.shutdown().await;
         damage_entry(&disk, &b"x".repeat(40), writes - 1);
         let recovery = recover_on(&disk.process(), "/data", 5).expect("it can be recovered");

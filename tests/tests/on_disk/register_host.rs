@@ -11,8 +11,8 @@ use raft_tests::register::{Command, DiskRegister, Get, Key, Response, Value};
 
 pub(crate) type Handle = RaftHandle<DiskRegister>;
 
-/// Configures a host that is a cluster of its own and often takes a snapshot.
-pub(crate) fn host(process: Arc<dyn Disk>) -> HostBuilder {
+/// Configures a host that is a cluster of its own.
+pub(crate) fn single_host(process: Arc<dyn Disk>) -> HostBuilder {
     RaftHost::builder()
         .node(1)
         .disk(process)
@@ -20,8 +20,11 @@ pub(crate) fn host(process: Arc<dyn Disk>) -> HostBuilder {
         .log_segment_bytes(64 << 10)
         .transport(LocalNetwork::default().transport(1))
         .peers([(1, "local:1")])
-        .snapshot_every(7)
-        .log_tail(0)
+}
+
+/// Configures a host that is a cluster of its own and often takes a snapshot.
+pub(crate) fn host(process: Arc<dyn Disk>) -> HostBuilder {
+    single_host(process).snapshot_every(7).log_tail(0)
 }
 
 pub(crate) async fn start(disk: &SimDisk) -> Result<Handle, StartError> {
@@ -54,6 +57,13 @@ impl NumberingClient {
         let number = self.asked.len();
         self.asked.push((number as Key % 5, None));
         self.ask(raft, number).await
+    }
+
+    /// Sends this number of new writes, which must succeed.
+    pub(crate) async fn write_many(&mut self, raft: &Handle, count: usize) {
+        for _ in 0..count {
+            self.write(raft).await.expect("it works");
+        }
     }
 
     async fn ask(&mut self, raft: &Handle, number: usize) -> Result<(), WriteError> {

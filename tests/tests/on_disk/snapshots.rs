@@ -14,9 +14,7 @@ use crate::register_host::{Handle, NumberingClient, host, kill, start};
 async fn log_is_purged_only_up_to_durable_state() {
     let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
     let raft = start(&disk).await.expect("starts");
-    for _ in 0..50 {
-        till.write(&raft).await.expect("it works");
-    }
+    till.write_many(&raft, 50).await;
     let covered = raft.snapshot().await.expect("it works");
     assert!(raft.status().first_log_index > LogIndex::new(40), "it was purged: {:?}", raft.status());
     kill(&disk, raft).await;
@@ -48,15 +46,11 @@ async fn returning_member_stores_snapshot_in_machine() {
     for (node, disk) in (1..).zip(&disks) {
         nodes.push(start_in(&network, node, disk).await.expect("starts"));
     }
-    for _ in 0..10 {
-        till.write(&nodes[0]).await.expect("all run");
-    }
+    till.write_many(&nodes[0], 10).await;
     let away = nodes.pop().expect("three");
     let before = away.status().last_applied;
     kill(&disks[2], away).await;
-    for _ in 0..40 {
-        till.write(&nodes[0]).await.expect("two of three run");
-    }
+    till.write_many(&nodes[0], 40).await;
     for raft in &nodes {
         raft.snapshot().await.expect("there is space");
         raft.watch().wait_for(|status| status.first_log_index > before.next()).await.expect("it runs");

@@ -1,8 +1,6 @@
 //! Members that a cluster adds and replaces without an operator.
 
-use raft_simulator::SimCluster;
-
-use crate::support::{Journal, Script, all_agree, ms, read, run_script_on, settings, write};
+use crate::support::*;
 
 /// Returns the voters that the leader knows, or none while they change.
 fn voters(sim: &Script) -> Vec<u64> {
@@ -12,23 +10,20 @@ fn voters(sim: &Script) -> Vec<u64> {
 
 #[test]
 fn single_node_cluster_adds_pending_servers() {
-    let cluster: SimCluster<Journal> = SimCluster::of(1).joiners(2).settings(settings());
-    run_script_on(&cluster.add_nodes(true), |sim| {
+    run_script_on(&cluster_of(1, 2).add_nodes(true), |sim| {
         sim.await_leader()?;
         write(sim, 1, "alone")?;
         sim.expect("all are voters", |sim| voters(sim) == [1, 2, 3])?;
         all_agree(sim)?;
         sim.crash_in_silence(1);
         write(sim, 2, "without the founder")?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["alone", "without the founder"], &format!("nothing is lost: {lines:?}"))
+        require_lines(sim, 3, &["alone", "without the founder"], "nothing is lost")
     });
 }
 
 #[test]
 fn removed_running_server_is_not_readded() {
-    let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
-    run_script_on(&cluster.add_nodes(true), |sim| {
+    run_script_on(&cluster_of(3, 1).add_nodes(true), |sim| {
         sim.expect("server 4 is a voter", |sim| voters(sim) == [1, 2, 3, 4])?;
         all_agree(sim)?;
         sim.change_membership(1, raft_actor::Membership::of_voters([1, 2, 3]));
@@ -42,8 +37,7 @@ fn removed_running_server_is_not_readded() {
 /// id and its new disk.
 #[test]
 fn member_with_replaced_disk_rejoins_automatically() {
-    let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
-    run_script_on(&cluster.add_nodes(true), |sim| {
+    run_script_on(&cluster_of(3, 1).add_nodes(true), |sim| {
         sim.expect("server 4 is a voter", |sim| voters(sim) == [1, 2, 3, 4])?;
         write(sim, 1, "on the old disk")?;
         sim.wipe(4);
@@ -60,8 +54,7 @@ fn member_with_replaced_disk_rejoins_automatically() {
 
 #[test]
 fn pending_server_replaces_dead_voter() {
-    let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(2).settings(settings());
-    run_script_on(&cluster.replace_after(ms(30_000)), |sim| {
+    run_script_on(&cluster_of(3, 2).replace_after(ms(30_000)), |sim| {
         sim.await_leader()?;
         write(sim, 1, "under three")?;
         sim.run_for(ms(60_000))?;

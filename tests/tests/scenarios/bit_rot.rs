@@ -6,10 +6,7 @@ use raft_actor::Membership;
 use raft_actor::consensus::{NodeId, Settings};
 use raft_simulator::SimCluster;
 
-use crate::support::{
-    Journal, Script, ScriptResult, all_agree, begin_write, elect, elect_and_converge, is_applied, ms, read,
-    run_script_on, settings, write,
-};
+use crate::support::*;
 
 /// Configures a cluster whose servers keep so little in memory that they read most entries from disk.
 fn cluster(founders: u64) -> SimCluster<Journal> {
@@ -22,14 +19,6 @@ fn with_snapshots(founders: u64) -> SimCluster<Journal> {
     SimCluster::of(founders).settings(settings)
 }
 
-/// Writes enough that later records also contain the term and the vote of each server.
-pub(crate) fn write_much(sim: &mut Script) -> ScriptResult {
-    for number in 0..20 {
-        write(sim, 1, &format!("line {number} {}", "long ".repeat(200)))?;
-    }
-    sim.run_for(ms(500))
-}
-
 fn has_all_of(sim: &Script, node: u64, other: u64) -> bool {
     sim.seen(node).map(|seen| seen.applied) >= sim.seen(other).map(|seen| seen.applied)
 }
@@ -40,13 +29,11 @@ fn bit_rot_is_found_at_restart_and_repaired() {
     run_script_on(&cluster(3), |sim| {
         elect_and_converge(sim, 1)?;
         write_much(sim)?;
-        let rots = sim.rot_disk(3, 15);
-        sim.require(rots, "a bit flips")?;
+        assert!(sim.rot_disk(3, 15), "a bit flips");
         write(sim, 1, "with 3")?;
         all_agree(sim)?;
         sim.require(sim.is_up(3) && sim.situations().damage_repaired == 0, "it has not noticed")?;
-        sim.crash(3);
-        sim.start(3);
+        restart(sim, 3);
         sim.expect("it is repaired", |sim| sim.situations().damage_repaired == 1)?;
         let lines = read(sim, 3)?;
         sim.require(lines.len() == 21, "it has all lines")
@@ -60,15 +47,13 @@ fn new_group_is_not_blamed_for_earlier_bit_rot() {
     run_script_on(&cluster(3).groups(2), |sim| {
         elect_and_converge(sim, 1)?;
         write_much(sim)?;
-        let rots = sim.rot_disk(1, 15);
-        sim.require(rots, "a bit flips")?;
+        assert!(sim.rot_disk(1, 15), "a bit flips");
         let group = sim.create_group(sim.ids());
         sim.select_group(group);
         sim.await_leader()?;
         write(sim, 1, "in the new group")?;
         all_agree(sim)?;
-        sim.crash(1);
-        sim.start(1);
+        restart(sim, 1);
         sim.expect("it is repaired", |sim| sim.situations().damage_repaired == 2)?;
         write(sim, 1, "in a group that needed no repair")?;
         let lines = read(sim, 1)?;
@@ -84,18 +69,15 @@ fn leader_with_unreadable_log_is_replaced() {
         elect_and_converge(sim, 1)?;
         sim.isolate(3);
         write_much(sim)?;
-        sim.crash(1);
-        sim.start(1);
+        restart(sim, 1);
         elect(sim, 1)?;
-        let term = sim.seen(1).expect("it runs").term;
-        let rots = sim.rot_disk(1, 15);
-        sim.require(rots, "a bit flips")?;
+        let term = state_of(sim, 1).term;
+        assert!(sim.rot_disk(1, 15), "a bit flips");
         sim.heal_network();
         sim.expect("it stops", |sim| !sim.is_up(1))?;
-        let words = sim.exit_reason(1).unwrap_or_default().to_owned();
-        sim.require(words.contains("/data/wal/segment-"), &format!("it says where: {words}"))?;
-        sim.require(words.contains("is damaged at byte"), &format!("it names the damage: {words}"))?;
-        sim.require(words.contains("Start the node again: it gets back"), &format!("it says what to do: {words}"))?;
+        require_exit_reason(sim, 1, &["/data/wal/segment-"], "it says where")?;
+        require_exit_reason(sim, 1, &["is damaged at byte"], "it names the damage")?;
+        require_exit_reason(sim, 1, &["Start the node again: it gets back"], "it says what to do")?;
         sim.expect("another server leads", |sim| {
             sim.leader()
                 .is_some_and(|leader| leader != 1.into() && sim.seen(leader).is_some_and(|seen| seen.term > term))
@@ -117,28 +99,28 @@ fn sole_voter_with_damage_advises_backup() {
     run_script_on(&cluster(1).joiners(1), |sim| {
         sim.await_leader()?;
         write_much(sim)?;
-        sim.crash(1);
-        sim.start(1);
+        restart(sim, 1);
         sim.await_leader()?;
         all_agree(sim)?;
-        let rots = sim.rot_disk(1, 15);
-        sim.require(rots, "a bit flips")?;
+        assert!(sim.rot_disk(1, 15), "a bit flips");
         write(sim, 1, "which nobody has to read")?;
         sim.change_membership(1, Membership::of_voters([1]).learners([2]).address(2, "sim:2"));
         sim.expect("it stops", |sim| sim.exit_reason(1).is_some())?;
-        let words = sim.exit_reason(1).unwrap_or_default().to_owned();
-        sim.require(words.contains("is damaged at byte"), &format!("it names the damage: {words}"))?;
-        sim.require(
-            words.contains("no other voter") && words.contains("backup"),
-            &format!("it says what to do: {words}"),
-        )?;
+        require_exit_reason(sim, 1, &["is damaged at byte"], "it names the damage")?;
+        require_exit_reason(sim, 1, &["no other voter", "backup"], "it says what to do")?;
         sim.expect("it refuses to start with that", |sim| sim.is_lost(1))?;
-        let words = sim.exit_reason(1).unwrap_or_default().to_owned();
-        sim.require(
-            words.contains("no other voter") && words.contains("backup"),
-            &format!("it says what to do: {words}"),
-        )
+        require_exit_reason(sim, 1, &["no other voter", "backup"], "it says what to do")
     });
+}
+
+/// Cuts off server 3 until it needs a snapshot, and flips a bit in that of the leader.
+fn corrupt_needed_snapshot(sim: &mut Script) -> ScriptResult {
+    elect_and_converge(sim, 1)?;
+    sim.isolate(3);
+    write_many(sim, 1, 35)?;
+    sim.run_for(ms(500))?;
+    assert!(sim.rot_snapshot(1), "a bit flips");
+    Ok(())
 }
 
 /// A snapshot on the leader's disk is damaged, and the entries before it were purged from the log. The leader's state
@@ -148,14 +130,7 @@ fn sole_voter_with_damage_advises_backup() {
 fn corrupt_snapshot_is_retaken_instead_of_sent() {
     for writes_more in [false, true] {
         let report = run_script_on(&with_snapshots(3), |sim| {
-            elect_and_converge(sim, 1)?;
-            sim.isolate(3);
-            for number in 0..35 {
-                write(sim, 1, &format!("line {number}"))?;
-            }
-            sim.run_for(ms(500))?;
-            let rots = sim.rot_snapshot(1);
-            sim.require(rots, "a bit flips")?;
+            corrupt_needed_snapshot(sim)?;
             if writes_more {
                 write(sim, 1, "one more")?;
             }
@@ -165,8 +140,7 @@ fn corrupt_snapshot_is_retaken_instead_of_sent() {
             let lines = read(sim, 3)?;
             sim.require(lines.len() == 35 + usize::from(writes_more), "3 has all lines")?;
             // The new snapshot has replaced the damaged one on the disk, so the server can start with it.
-            sim.crash(1);
-            sim.start(1);
+            restart(sim, 1);
             sim.expect("it runs again", |sim| sim.seen(1).is_some() && sim.leader().is_some())?;
             all_agree(sim)
         });
@@ -180,14 +154,7 @@ fn corrupt_snapshot_is_retaken_instead_of_sent() {
 #[test]
 fn corrupt_snapshot_is_retaken_when_space_returns() {
     run_script_on(&with_snapshots(3), |sim| {
-        elect_and_converge(sim, 1)?;
-        sim.isolate(3);
-        for number in 0..35 {
-            write(sim, 1, &format!("line {number}"))?;
-        }
-        sim.run_for(ms(500))?;
-        let rots = sim.rot_snapshot(1);
-        sim.require(rots, "a bit flips")?;
+        corrupt_needed_snapshot(sim)?;
         sim.fill_disk(1, 100);
         sim.heal_network();
         sim.run_for(Duration::from_secs(3))?;
@@ -204,23 +171,15 @@ fn corrupt_snapshot_is_retaken_when_space_returns() {
 fn corrupt_snapshot_is_refused_at_start_with_advice() {
     run_script_on(&with_snapshots(3), |sim| {
         elect_and_converge(sim, 1)?;
-        for number in 0..15 {
-            write(sim, 1, &format!("line {number}"))?;
-        }
+        write_many(sim, 1, 15)?;
         all_agree(sim)?;
         sim.run_for(ms(500))?;
-        let rots = sim.rot_snapshot(3);
-        sim.require(rots, "a bit flips")?;
+        assert!(sim.rot_snapshot(3), "a bit flips");
         write(sim, 1, "with 3")?;
-        sim.crash(3);
-        sim.start(3);
+        restart(sim, 3);
         sim.expect("it refuses", |sim| sim.is_lost(3))?;
-        let words = sim.exit_reason(3).unwrap_or_default().to_owned();
-        sim.require(
-            words.contains("/data/snapshots/") && words.contains("at byte"),
-            &format!("it says where: {words}"),
-        )?;
-        sim.require(words.contains("remove this node from the cluster"), &format!("it says what to do: {words}"))?;
+        require_exit_reason(sim, 3, &["/data/snapshots/", "at byte"], "it says where")?;
+        require_exit_reason(sim, 3, &["remove this node from the cluster"], "it says what to do")?;
         sim.start(3);
         sim.run_for(Duration::from_secs(5))?;
         sim.require(!sim.is_up(3), "it does not start by itself")?;

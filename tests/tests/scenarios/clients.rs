@@ -7,10 +7,7 @@ use raft_actor::envelope::Body;
 use raft_actor::remote::Sequence;
 use raft_simulator::{Outcome, Ticket, Transit, Violation};
 
-use crate::support::{
-    Script, all_agree, append_reply, begin_write, elect, elect_and_converge, is_applied, is_on, ms, read, run_script,
-    write,
-};
+use crate::support::*;
 
 /// A leader that steps down does not remove its entries, and does not fail their callers (CCF #5674). The next leader
 /// may have the entries and commit them.
@@ -19,11 +16,9 @@ fn deposed_leader_acks_write_that_survived() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         // Server 2 receives the entry. Its acknowledgement does not reach server 1.
-        sim.intercept(|sent| {
-            if append_reply(sent).is_some() && sent.to == 1.into() { Transit::Lost } else { Transit::Arrives }
-        });
+        drop_acks_to(sim, 1);
         let ticket = begin_write(sim, 1, "of the first leader");
-        sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == sim.seen(1).expect("it runs").last))?;
+        sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
         sim.isolate(1);
         sim.intercept_nothing();
         sim.expect("1 steps down", |sim| sim.seen(1).is_some_and(|seen| seen.role != Role::Leader))?;
@@ -33,8 +28,7 @@ fn deposed_leader_acks_write_that_survived() {
         sim.expect("its client is told", |sim| sim.is_done(ticket))?;
         sim.require(is_applied(sim, ticket), "the client is told that it was applied")?;
         all_agree(sim)?;
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["of the first leader"], "it was applied once")
+        require_lines(sim, 1, &["of the first leader"], "it was applied once")
     });
 }
 
@@ -67,20 +61,16 @@ fn overwritten_writes_are_never_acked() {
 fn retry_of_unknown_write_can_apply_it_twice() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        sim.intercept(|sent| {
-            if append_reply(sent).is_some() && sent.to == 1.into() { Transit::Lost } else { Transit::Arrives }
-        });
+        drop_acks_to(sim, 1);
         let first = begin_write(sim, 1, "add one");
-        sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == sim.seen(1).expect("it runs").last))?;
+        sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
         sim.run_for(ms(5))?;
         sim.crash(1);
         sim.intercept_nothing();
-        sim.expect("the client is told", |sim| sim.is_done(first))?;
-        sim.require(sim.outcome(first) == Some(Outcome::Unknown), "the client is told that the outcome is unknown")?;
+        await_outcome(sim, first, Outcome::Unknown)?;
         elect(sim, 2)?;
         write(sim, 2, "add one")?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["add one", "add one"], "both attempts were applied")
+        require_lines(sim, 3, &["add one", "add one"], "both attempts were applied")
     });
 }
 
@@ -89,17 +79,13 @@ fn retry_of_unknown_write_can_apply_it_twice() {
 fn duplicated_forward_is_applied_once() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        sim.intercept(|sent| {
-            let is_forward = matches!(sent.body, Body::Forward(_));
-            if is_forward { Transit::Copied } else { Transit::Arrives }
-        });
+        intercept_if(sim, Transit::Copied, |sent| matches!(sent.body, Body::Forward(_)));
         write(sim, 2, "through 2")?;
         sim.require(sim.held().count() == 1, "it was forwarded once")?;
         sim.let_go();
         sim.run_for(ms(100))?;
         all_agree(sim)?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["through 2"], "it is applied once")
+        require_lines(sim, 3, &["through 2"], "it is applied once")
     });
 }
 
@@ -115,10 +101,8 @@ fn forward_repeated_after_restart_is_applied_once() {
         elect(sim, 1)?;
         sim.let_go();
         sim.run_for(ms(100))?;
-        sim.expect("its client is told", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "its client is told that the outcome is unknown")?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["through 2"], "it is applied once")
+        await_outcome(sim, ticket, Outcome::Unknown)?;
+        require_lines(sim, 3, &["through 2"], "it is applied once")
     });
 }
 
@@ -133,15 +117,13 @@ fn restarted_leader_never_claims_not_appended() {
         // Server 1 is connected to the others again, and no server campaigns yet.
         sim.run_for(ms(20))?;
         sim.let_go();
-        sim.expect("its client is told", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "its client is told that the outcome is unknown")?;
+        await_outcome(sim, ticket, Outcome::Unknown)?;
         // A new request cannot have been appended before, so it waits for the next leader.
         let fresh = begin_write(sim, 2, "later");
         elect(sim, 3)?;
         sim.expect("it is answered", |sim| sim.is_done(fresh))?;
         sim.require(is_applied(sim, fresh), "it is applied")?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["through 2", "later"], "each is applied once")
+        require_lines(sim, 3, &["through 2", "later"], "each is applied once")
     });
 }
 
@@ -168,16 +150,11 @@ fn forwarded_and_applied_unanswered(sim: &mut Script) -> Result<Ticket, Violatio
 fn forward_with_lost_reply_is_unknown() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        sim.intercept(|sent| {
-            let is_answer = is_on(sent, 1, 2) && matches!(sent.body, Body::ForwardReply(_));
-            if is_answer { Transit::Lost } else { Transit::Arrives }
-        });
+        intercept_if(sim, Transit::Lost, |sent| is_on(sent, 1, 2) && matches!(sent.body, Body::ForwardReply(_)));
         let ticket = begin_write(sim, 2, "through 2");
-        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "its outcome is unknown")?;
+        await_outcome(sim, ticket, Outcome::Unknown)?;
         sim.intercept_nothing();
-        let lines = read(sim, 2)?;
-        sim.require(lines == ["through 2"], "it was applied")
+        require_lines(sim, 2, &["through 2"], "it was applied")
     });
 }
 
@@ -189,14 +166,12 @@ fn unappended_write_is_certainly_not_applied() {
         sim.crash(1);
         sim.crash(3);
         let ticket = begin_write(sim, 2, "to nobody");
-        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Failed), "it is reported as failed")?;
+        await_outcome(sim, ticket, Outcome::Failed)?;
         sim.start(1);
         sim.start(3);
         sim.await_leader()?;
         write(sim, 2, "later")?;
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["later"], "it was not applied")
+        require_lines(sim, 1, &["later"], "it was not applied")
     });
 }
 
@@ -225,9 +200,7 @@ fn lost_reply_fails_no_retryable_request() {
         sim.require(sim.outcome(ticket) == Some(Outcome::Applied(&2)), "the command of a session is answered")?;
         lose_one_answer(sim);
         let ticket = begin_write(sim, 2, "plain");
-        sim.expect("its client gives up", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "it is told that the write may have happened")?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["before", "once", "plain"], "each was applied once")
+        await_outcome(sim, ticket, Outcome::Unknown)?;
+        require_lines(sim, 3, &["before", "once", "plain"], "each was applied once")
     });
 }

@@ -5,8 +5,7 @@ use std::time::Duration;
 use raft_actor::consensus::{NodeId, Role};
 use raft_simulator::{Keep, Outcome};
 
-use crate::bit_rot::write_much;
-use crate::support::{Script, all_agree, begin_write, elect_and_converge, is_applied, ms, read, run_script, write};
+use crate::support::*;
 
 /// A leader with a stuck disk could still send heartbeats. If it kept the leadership, no write would ever succeed (etcd
 /// #13527, hashicorp/raft #503).
@@ -20,7 +19,7 @@ fn leader_with_stuck_disk_is_replaced() {
         write(sim, 2, "without 1")?;
         write(sim, 3, "without 1 either")?;
         sim.run_for(Duration::from_secs(60))?;
-        let role = sim.seen(1).expect("it runs").role;
+        let role = state_of(sim, 1).role;
         sim.require(role == Role::Follower, "1 does not campaign while its disk is stuck")
     });
 }
@@ -30,12 +29,10 @@ fn leader_with_stuck_disk_is_replaced() {
 fn followers_with_slow_disks_keep_their_leader() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        let term = sim.seen(1).expect("it runs").term;
+        let term = state_of(sim, 1).term;
         sim.slow_disk(2, ms(900));
         sim.slow_disk(3, ms(900));
-        for number in 0..5 {
-            write(sim, 1, &format!("line {number}"))?;
-        }
+        write_many(sim, 1, 5)?;
         sim.require(sim.running().iter().all(|seen| seen.term == term), "there was no election")
     });
 }
@@ -80,8 +77,7 @@ fn disk_full_mid_record_loses_only_that_record() {
         let on_disk = sim.durable(1).expect("the log is intact").state(1.into()).last();
         sim.fill_disk(1, 700);
         let ticket = begin_write(sim, 1, &"too much".repeat(200));
-        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "it is not acknowledged")?;
+        await_outcome(sim, ticket, Outcome::Unknown)?;
         sim.require(sim.happened_to_disk(1).full_writes >= 1, "its record was cut short")?;
         let words = sim.exit_reason(1).unwrap_or_default().to_owned();
         sim.require(
@@ -91,8 +87,7 @@ fn disk_full_mid_record_loses_only_that_record() {
 
         sim.heal_disk(1);
         sim.expect("it runs again", |sim| sim.leader().is_some())?;
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["before"], "the earlier line is there, and nothing of the record")?;
+        require_lines(sim, 1, &["before"], "the earlier line is there, and nothing of the record")?;
         write(sim, 1, "after")?;
         let log = sim.durable(1).expect("the log is intact").state(1.into()).last();
         sim.require(log > on_disk, "the log goes on")
@@ -111,20 +106,17 @@ fn cluster_on_full_disks_reads_elects_and_recovers() {
         sim.run_for(Duration::from_secs(2))?;
         for node in 1..=3 {
             let ticket = begin_write(sim, node, "too much");
-            sim.expect("the request ends", |sim| sim.is_done(ticket))?;
-            sim.require(sim.outcome(ticket) == Some(Outcome::Failed), "it is certainly not applied")?;
+            await_outcome(sim, ticket, Outcome::Failed)?;
         }
         sim.crash(1);
         sim.await_leader()?;
         sim.start(1);
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["before"], "a server that restarted on a full disk serves reads")?;
+        require_lines(sim, 1, &["before"], "a server that restarted on a full disk serves reads")?;
 
         (1..=3).for_each(|node| sim.size_disk(node, Some(4 << 20)));
         sim.run_for(Duration::from_secs(2))?;
         write(sim, 2, "after")?;
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["before", "after"], "the log goes on")
+        require_lines(sim, 1, &["before", "after"], "the log goes on")
     });
 }
 
@@ -180,16 +172,12 @@ fn torn_tail_is_cut_and_server_continues() {
 fn server_with_possibly_lost_vote_refuses_to_start() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        for number in 0..3 {
-            write(sim, 1, &format!("line {number}"))?;
-        }
+        write_many(sim, 1, 3)?;
         sim.run_for(ms(500))?;
-        let is_damaged = sim.damage_disk(3);
-        sim.require(is_damaged, "a bit flips")?;
+        assert!(sim.damage_disk(3), "a bit flips");
         sim.expect("it refuses", |sim| sim.is_lost(3))?;
-        let words = sim.exit_reason(3).unwrap_or_default().to_owned();
-        sim.require(words.contains("/data/wal/") && words.contains("at byte"), &format!("it says where: {words}"))?;
-        sim.require(words.contains("whom it voted for"), &format!("it says why: {words}"))?;
+        require_exit_reason(sim, 3, &["/data/wal/", "at byte"], "it says where")?;
+        require_exit_reason(sim, 3, &["whom it voted for"], "it says why")?;
         sim.start(3);
         sim.run_for(Duration::from_secs(5))?;
         sim.require(!sim.is_up(3), "it does not start by itself")?;
@@ -205,8 +193,7 @@ fn damaged_follower_is_repaired_automatically() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         write_much(sim)?;
-        let is_damaged = sim.damage_disk(3);
-        sim.require(is_damaged, "a bit flips")?;
+        assert!(sim.damage_disk(3), "a bit flips");
         write(sim, 1, "without 3")?;
         sim.expect("it is repaired", |sim| sim.situations().damage_repaired == 1)?;
         // After the repair, the entries on server 3 count towards a majority again, and so does its vote.
@@ -226,8 +213,7 @@ fn damaged_leader_is_repaired_by_successor() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         write_much(sim)?;
-        let is_damaged = sim.damage_disk(1);
-        sim.require(is_damaged, "a bit flips")?;
+        assert!(sim.damage_disk(1), "a bit flips");
         let leader = sim.await_leader()?;
         sim.require(leader != NodeId::from(1), "another server leads")?;
         sim.expect("it is repaired", |sim| sim.situations().damage_repaired == 1)?;
@@ -245,8 +231,7 @@ fn damaged_server_does_not_vote_until_repaired() {
         write_much(sim)?;
         sim.isolate(2);
         write(sim, 1, "on 1 and 3")?;
-        let is_damaged = sim.damage_disk(3);
-        sim.require(is_damaged, "a bit flips")?;
+        assert!(sim.damage_disk(3), "a bit flips");
         sim.crash(1);
         sim.heal_network();
         sim.expect("3 has started", |sim| sim.status(3).is_some())?;
@@ -255,8 +240,7 @@ fn damaged_server_does_not_vote_until_repaired() {
             sim.jump_clock(3, ms(600));
             sim.run_for(ms(500))?;
             sim.require(sim.leader().is_none(), "no server is elected with the vote of 3")?;
-            sim.crash(3);
-            sim.start(3);
+            restart(sim, 3);
         }
         sim.start(1);
         sim.await_leader()?;
@@ -289,8 +273,7 @@ fn server_returning_with_empty_disk_gets_no_vote() {
         sim.require(sim.refusal(3, 2).is_some_and(|why| why.to_string().contains("wiped")), "2 tells 3 why")?;
         sim.start(1);
         sim.await_leader()?;
-        let lines = read(sim, 2)?;
-        sim.require(lines == ["on 1 and 3"], "all acknowledged lines are there")
+        require_lines(sim, 2, &["on 1 and 3"], "all acknowledged lines are there")
     });
 }
 
@@ -319,7 +302,6 @@ fn ack_from_before_wipe_still_counts() {
         sim.run_for(Duration::from_secs(5))?;
         sim.require(sim.leader().is_none(), "2 alone decides nothing")?;
         sim.start(1);
-        let lines = read(sim, 2)?;
-        sim.require(lines == ["on 1, and for a moment on 3"], "all acknowledged lines are there")
+        require_lines(sim, 2, &["on 1, and for a moment on 3"], "all acknowledged lines are there")
     });
 }

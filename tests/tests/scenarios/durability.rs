@@ -5,10 +5,7 @@ use std::time::Duration;
 use raft_actor::consensus::{AppendOutcome, LogIndex};
 use raft_simulator::{Keep, Outcome, Transit};
 
-use crate::support::{
-    Script, all_agree, append, append_reply, begin_write, durable_terms, elect, elect_and_converge, is_applied, is_on,
-    ms, read, run_script, write,
-};
+use crate::support::*;
 
 /// Returns the last entry that would remain on this server after a power loss. Its log begins with entry 1.
 fn on_disk(sim: &Script, id: u64) -> LogIndex {
@@ -25,8 +22,7 @@ fn single_server_acks_survive_power_loss() {
         sim.crash_machine_keeping(1, Keep::Nothing);
         sim.start(1);
         sim.await_leader()?;
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["acknowledged"], "the line that was just acknowledged is there")?;
+        require_lines(sim, 1, &["acknowledged"], "the line that was just acknowledged is there")?;
 
         sim.slow_disk(1, ms(500));
         let ticket = begin_write(sim, 1, "on its way to the disk");
@@ -36,8 +32,7 @@ fn single_server_acks_survive_power_loss() {
         sim.heal_disk(1);
         sim.start(1);
         sim.await_leader()?;
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["acknowledged"], "only the unacknowledged line was lost")
+        require_lines(sim, 1, &["acknowledged"], "only the unacknowledged line was lost")
     });
 }
 
@@ -47,7 +42,7 @@ fn follower_acks_survive_power_loss() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         sim.isolate(3);
-        let before = sim.seen(2).expect("it runs").last;
+        let before = state_of(sim, 2).last;
         sim.slow_disk(2, ms(150));
         let ticket = begin_write(sim, 1, "on two disks");
         sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last > before))?;
@@ -64,8 +59,7 @@ fn follower_acks_survive_power_loss() {
         sim.heal_network();
         sim.start(2);
         sim.expect("2 leads", |sim| sim.leader() == Some(2.into()))?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["on two disks"], "nothing acknowledged is lost")
+        require_lines(sim, 3, &["on two disks"], "nothing acknowledged is lost")
     });
 }
 
@@ -75,13 +69,13 @@ fn follower_acks_survive_power_loss() {
 fn sync_of_overwritten_entries_confirms_no_others() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        let before = sim.seen(1).expect("it runs").last;
+        let before = state_of(sim, 1).last;
         let sync = ms(400);
         sim.isolate(1);
         sim.slow_disk(1, sync);
         begin_write(sim, 1, "of the first leader");
         sim.run_for(ms(1))?;
-        let line = sim.seen(1).expect("it runs").last;
+        let line = state_of(sim, 1).last;
 
         // Server 1 votes for server 2 while its first sync is in progress, so the vote waits for a second sync. During
         // the second sync, the entries arrive that replace the first leader's entry.
@@ -92,13 +86,11 @@ fn sync_of_overwritten_entries_confirms_no_others() {
             _ => Transit::Arrives,
         });
         elect(sim, 2)?;
-        let term = sim.seen(2).expect("it runs").term;
+        let term = state_of(sim, 2).term;
         sim.expect("1 knows the term", |sim| sim.seen(1).is_some_and(|seen| seen.term == term))?;
         sim.expect("the second sync is in progress", |sim| on_disk(sim, 1) == line)?;
         sim.require(durable_terms(sim, 1).last() < Some(&term.get()), "the first sync has written the line")?;
-        sim.intercept(|sent| {
-            if is_on(sent, 1, 2) && append_reply(sent).is_some() { Transit::Copied } else { Transit::Arrives }
-        });
+        intercept_if(sim, Transit::Copied, |sent| is_on(sent, 1, 2) && append_reply(sent).is_some());
         sim.let_go();
 
         let acknowledges = |sim: &Script| {
@@ -120,7 +112,7 @@ fn restarted_server_syncs_page_cache_before_acking() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         sim.isolate(3);
-        let before = sim.seen(2).expect("it runs").last;
+        let before = state_of(sim, 2).last;
         sim.slow_disk(2, Duration::from_secs(60));
         let ticket = begin_write(sim, 1, "in 2's page cache");
         sim.run_for(ms(5))?;
@@ -143,8 +135,7 @@ fn failed_sync_stops_server_without_ack() {
         write(sim, 1, "before")?;
         sim.fail_next_sync(1);
         let ticket = begin_write(sim, 1, "not on the disk");
-        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "its outcome is unknown")?;
+        await_outcome(sim, ticket, Outcome::Unknown)?;
         sim.require(sim.happened_to_disk(1).failed_syncs == 1, "the sync failed")?;
         sim.expect("the server stops", |sim| sim.exit_reason(1).is_some())?;
 

@@ -3,10 +3,7 @@
 use raft_actor::consensus::{NodeId, Role};
 use raft_simulator::{Keep, Transit};
 
-use crate::support::{
-    Script, TIMEOUT, all_agree, begin_write, campaign, elect, elect_and_converge, is_on, is_request, ms, read,
-    run_script, vote, write,
-};
+use crate::support::*;
 
 /// Servers must update stable storage before they respond (Figure 2). Two candidates in the same term request the vote
 /// of one server. Its machine crashes in between, and returns with the content of its disk.
@@ -16,12 +13,11 @@ fn vote_survives_power_loss_and_is_given_once() {
         elect_and_converge(sim, 1)?;
         sim.crash(1);
         // Neither candidate receives messages from the other.
-        sim.cut(2, 3);
-        sim.cut(3, 2);
-        sim.intercept(|sent| if is_request(sent) { Transit::Held } else { Transit::Arrives });
+        cut_both(sim, 2, 3);
+        intercept_if(sim, Transit::Held, |sent| is_request(sent));
         campaign(sim, 2)?;
         campaign(sim, 3)?;
-        let term = sim.seen(2).expect("it runs").term;
+        let term = state_of(sim, 2).term;
         let campaigns = |id: u64| sim.seen(id).is_some_and(|seen| (seen.role, seen.term) == (Role::Candidate, term));
         sim.require(campaigns(2) && campaigns(3), "both campaign in the same term")?;
         sim.expect("both ask 4", |sim| [2, 3].into_iter().all(|id| sim.held().any(|held| is_on(held, id, 4))))?;
@@ -64,7 +60,7 @@ fn longer_log_of_an_older_term_is_not_elected() {
         sim.run_for(ms(10))?;
         elect(sim, 2)?;
         write(sim, 2, "kept")?;
-        let longest = |sim: &Script| sim.seen(1).expect("it runs").last > sim.seen(3).expect("it runs").last;
+        let longest = |sim: &Script| state_of(sim, 1).last > state_of(sim, 3).last;
         sim.require(longest(sim), "1 has the longest log")?;
         sim.crash(2);
         sim.heal_network();
@@ -74,8 +70,7 @@ fn longer_log_of_an_older_term_is_not_elected() {
             sim.require(sim.leader() != Some(1.into()), "1 is not elected")?;
         }
         sim.expect("3 leads", |sim| sim.leader() == Some(3.into()))?;
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["kept"], "the committed line is there")
+        require_lines(sim, 1, &["kept"], "the committed line is there")
     });
 }
 
@@ -91,16 +86,15 @@ fn better_log_is_elected_despite_lowest_term() {
         sim.crash(1);
         sim.heal_network();
         // Servers 2 and 3 campaign without success in term after term.
-        sim.intercept(|sent| if vote(sent).is_some() { Transit::Lost } else { Transit::Arrives });
-        let term = sim.seen(2).expect("it runs").term;
+        intercept_if(sim, Transit::Lost, |sent| vote(sent).is_some());
+        let term = state_of(sim, 2).term;
         sim.expect("terms grow", |sim| sim.seen(2).is_some_and(|seen| seen.term.get() > term.get() + 3))?;
         sim.crash(3);
         sim.intercept_nothing();
         sim.start(1);
         sim.expect("1 leads", |sim| sim.leader() == Some(1.into()))?;
         all_agree(sim)?;
-        let lines = read(sim, 2)?;
-        sim.require(lines == ["only 1 has it"], "the line that only 1 had is there")
+        require_lines(sim, 2, &["only 1 has it"], "the line that only 1 had is there")
     });
 }
 
@@ -110,9 +104,8 @@ fn better_log_is_elected_despite_lowest_term() {
 fn partial_partition_causes_no_election() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        let term = sim.seen(1).expect("it runs").term;
-        sim.cut(1, 3);
-        sim.cut(3, 1);
+        let term = state_of(sim, 1).term;
+        cut_both(sim, 1, 3);
         // At first, server 3 has all entries, so its log is no reason to refuse a vote. Server 2 refuses only because
         // it hears the leader.
         sim.run_for(TIMEOUT * 20)?;
@@ -122,7 +115,7 @@ fn partial_partition_causes_no_election() {
             sim.require(sim.leader() == Some(1.into()), "1 stays the leader")?;
         }
         sim.require(sim.running().iter().all(|seen| seen.term == term), "no term has changed")?;
-        sim.require(sim.seen(3).expect("it runs").role != Role::Leader, "3 never led")?;
+        sim.require(state_of(sim, 3).role != Role::Leader, "3 never led")?;
         sim.heal_network();
         all_agree(sim)
     });
@@ -139,7 +132,7 @@ fn only_server_hearing_a_majority_is_elected() {
             others.into_iter().filter(|to| *to != from).for_each(|to| sim.cut(from, to));
         }
         sim.expect("the hub leads", |sim| sim.leader() == Some(hub.into()))?;
-        let term = sim.seen(hub).expect("it runs").term;
+        let term = state_of(sim, hub).term;
         for number in 0..20 {
             write(sim, 5, &format!("line {number}"))?;
             sim.run_for(ms(500))?;
@@ -155,10 +148,10 @@ fn only_server_hearing_a_majority_is_elected() {
 fn long_isolated_server_returns_without_election() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        let term = sim.seen(1).expect("it runs").term;
+        let term = state_of(sim, 1).term;
         sim.isolate(3);
         sim.run_for(TIMEOUT * 50)?;
-        sim.require(sim.seen(3).expect("it runs").term == term, "its term has not grown")?;
+        sim.require(state_of(sim, 3).term == term, "its term has not grown")?;
         sim.heal_network();
         write(sim, 3, "after it is back")?;
         sim.require(sim.leader() == Some(NodeId::from(1)), "1 still leads")?;
@@ -173,10 +166,7 @@ fn simultaneous_candidates_yield_one_leader() {
         elect_and_converge(sim, 1)?;
         sim.crash(1);
         // Neither candidate receives the other's request before both have sent theirs, so each votes for itself.
-        sim.intercept(|sent| {
-            let is_between = is_on(sent, 2, 3) || is_on(sent, 3, 2);
-            if is_between { Transit::Held } else { Transit::Arrives }
-        });
+        intercept_if(sim, Transit::Held, |sent| is_on(sent, 2, 3) || is_on(sent, 3, 2));
         sim.run_for(TIMEOUT + ms(1))?;
         sim.jump_clock(2, TIMEOUT * 2);
         sim.jump_clock(3, TIMEOUT * 2);

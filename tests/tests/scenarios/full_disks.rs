@@ -10,7 +10,7 @@ use raft_actor::{ApplyContext, RaftHost, StateMachine, TakeSnapshotError};
 use raft_simulator::{Outcome, Report, Sim, SimCluster, Violation};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{ScriptResult, settings};
+use crate::support::{ScriptResult, restart, settings};
 
 /// The size of a segment of the log in simulations, and so of its reserve.
 const SEGMENT: u64 = 64 << 10;
@@ -139,8 +139,7 @@ fn externally_filled_disk_is_freed_by_snapshot() {
                 let used = sim.durable(node).expect("the log is intact").disk().bytes();
                 sim.size_disk(node, Some(used));
                 if restarts {
-                    sim.crash(node);
-                    sim.start(node);
+                    restart(sim, node);
                 }
             }
             sim.run_for(Duration::from_secs(5))?;

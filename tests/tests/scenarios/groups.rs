@@ -6,7 +6,7 @@ use std::rc::Rc;
 use raft_actor::consensus::{GroupId, NodeId};
 use raft_simulator::{SimCluster, Transit};
 
-use super::support::*;
+use crate::support::*;
 
 const FIRST: GroupId = GroupId::new(1);
 const SECOND: GroupId = GroupId::new(2);
@@ -37,11 +37,7 @@ fn send_failure_in_one_group_wakes_no_other() {
     play_groups(|sim| {
         sim.select_group(SECOND);
         let (leader, other) = leader_and_other(sim)?;
-        sim.intercept(
-            move |envelope| {
-                if envelope.group == SECOND && envelope.to == other { Transit::Lost } else { Transit::Arrives }
-            },
-        );
+        intercept_if(sim, Transit::Lost, move |envelope| envelope.group == SECOND && envelope.to == other);
         for line in 1..=20 {
             write(sim, leader, &line.to_string())?;
         }
@@ -71,7 +67,7 @@ fn late_messages_and_restart_revive_no_group() {
     play_groups(|sim| {
         sim.select_group(SECOND);
         let (leader, other) = leader_and_other(sim)?;
-        sim.intercept(|envelope| if envelope.group == SECOND { Transit::Copied } else { Transit::Arrives });
+        intercept_if(sim, Transit::Copied, |envelope| envelope.group == SECOND);
         write(sim, leader, "before")?;
         sim.intercept_nothing();
         sim.destroy_group(other);

@@ -1,13 +1,13 @@
 //! Transfers of the leadership, and their effects on clients.
 
-use crate::support::{TIMEOUT, begin_write, elect_and_converge, is_applied, ms, read, run_script, write};
+use crate::support::*;
 
 /// A rolling restart. The other servers do not need an election timeout to notice that the leader has stopped.
 #[test]
 fn graceful_leader_stop_loses_no_time_or_write() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        let term = sim.seen(1).expect("it runs").term;
+        let term = state_of(sim, 1).term;
         // When the leader is told to stop, these writes are in its queue, in its log, or on their way from followers.
         let before: Vec<_> = (1..=3).map(|node| begin_write(sim, node, "before")).collect();
         assert!(sim.shut_down(1), "it runs");
@@ -15,7 +15,7 @@ fn graceful_leader_stop_loses_no_time_or_write() {
         sim.run_for(ms(40))?;
         let leader = sim.leader().expect("somebody leads");
         sim.require(leader != 1.into(), "another server leads")?;
-        sim.require(sim.seen(leader).expect("it runs").term == term.next(), "it was elected at the first attempt")?;
+        sim.require(state_of(sim, leader).term == term.next(), "it was elected at the first attempt")?;
         let are_applied = before.iter().skip(1).chain(&meanwhile).all(|ticket| is_applied(sim, *ticket));
         sim.require(are_applied, "all writes of the other servers are acknowledged within an election timeout")
     });
@@ -40,14 +40,14 @@ fn dead_leader_is_replaced_before_election_timeout() {
 fn closed_connection_between_two_deposes_no_leader() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        let term = sim.seen(1).expect("it runs").term;
+        let term = state_of(sim, 1).term;
         for line in 0..20 {
             sim.hang_up(1, 2);
             sim.run_for(ms(17 * line % 100))?;
             write(sim, 2, &format!("line {line}"))?;
         }
         sim.require(sim.leader() == Some(1.into()), "1 still leads")?;
-        sim.require(sim.seen(2).expect("it runs").term == term, "in the same term")
+        sim.require(state_of(sim, 2).term == term, "in the same term")
     });
 }
 
@@ -80,14 +80,13 @@ fn transfer_target_catches_up_before_timeout_now() {
         elect_and_converge(sim, 1)?;
         sim.cut(1, 3);
         write(sim, 1, "of which 3 does not hear")?;
-        let last = sim.seen(1).expect("it runs").last;
-        sim.require(sim.seen(3).expect("it runs").last < last, "3 lags")?;
+        let last = state_of(sim, 1).last;
+        sim.require(state_of(sim, 3).last < last, "3 lags")?;
         assert!(sim.transfer_leadership(1, Some(3.into())), "1 runs");
         sim.run_for(ms(20))?;
         sim.require(sim.leader() == Some(1.into()), "no server that lacks entries is told to campaign")?;
         sim.heal_network();
         sim.expect("3 leads", |sim| sim.leader() == Some(3.into()))?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["of which 3 does not hear"], "3 has all lines")
+        require_lines(sim, 3, &["of which 3 does not hear"], "3 has all lines")
     });
 }

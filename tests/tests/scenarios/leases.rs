@@ -1,13 +1,10 @@
 //! Reads that a leader answers by its lease, and events that could make such an answer old.
 
-use raft_actor::consensus::Message;
+use raft_actor::consensus::{Message, Role};
 use raft_actor::envelope::{Body, Envelope};
-use raft_simulator::{SimCluster, Ticket, Transit};
+use raft_simulator::{SimCluster, Ticket, Transit, Violation};
 
-use crate::support::{
-    Journal, Script, ScriptResult, TIMEOUT, all_agree, answer, campaign, elect, elect_and_converge, is_on, ms,
-    run_script_on, settings, write,
-};
+use crate::support::*;
 
 /// Configures a cluster whose clocks are wrong by at most 10 % of an election timeout.
 fn with_leases() -> SimCluster<Journal> {
@@ -15,7 +12,7 @@ fn with_leases() -> SimCluster<Journal> {
 }
 
 /// Waits until there is a leader and all members are up-to-date, without changing any clock.
-fn begin(sim: &mut Script) -> Result<u64, raft_simulator::Violation> {
+fn begin(sim: &mut Script) -> Result<u64, Violation> {
     let leader = sim.await_leader()?.get();
     write(sim, leader, "old")?;
     all_agree(sim)?;
@@ -27,7 +24,7 @@ fn read_lease(sim: &mut Script, node: u64) -> Ticket {
 }
 
 /// Returns whether a new read is answered without contacting other servers.
-fn is_answered_at_once(sim: &mut Script, node: u64) -> Result<bool, raft_simulator::Violation> {
+fn is_answered_at_once(sim: &mut Script, node: u64) -> Result<bool, Violation> {
     let ticket = read_lease(sim, node);
     sim.run_for(ms(1))?;
     Ok(answer(sim, ticket).is_some())
@@ -70,7 +67,7 @@ fn paused_leader_does_not_use_expired_lease() {
         // This read waits in the queue of the paused leader, which processes it first when it continues.
         let mut tickets = vec![read_lease(sim, leader)];
         sim.expect("another server leads", |sim| {
-            sim.running().iter().any(|seen| seen.node.get() != leader && seen.role == raft_actor::Role::Leader)
+            sim.running().iter().any(|seen| seen.node.get() != leader && seen.role == Role::Leader)
         })?;
         let [one, _] = others(leader);
         write(sim, one, "new")?;
@@ -115,14 +112,12 @@ fn restarted_server_does_not_break_lease() {
     run_script_on(&with_leases(), |sim| {
         let leader = begin(sim)?;
         let [bound, cut_off] = others(leader);
-        sim.cut(leader, cut_off);
-        sim.cut(cut_off, leader);
+        cut_both(sim, leader, cut_off);
         // The server that does not hear the leader has enough time to campaign, and is refused.
         sim.run_for(TIMEOUT * 3)?;
-        let term = sim.seen(leader).expect("it runs").term;
+        let term = state_of(sim, leader).term;
         for _ in 0..20 {
-            sim.crash(bound);
-            sim.start(bound);
+            restart(sim, bound);
             sim.run_for(ms(37))?;
             // The leader may or may not answer this read by its lease. The simulator's checker ensures that no server
             // leads in a later term.
@@ -146,27 +141,18 @@ fn late_timeout_now_does_not_break_lease() {
     run_script_on(&with_leases(), |sim| {
         let leader = begin(sim)?;
         let [target, _] = others(leader);
-        sim.intercept(|sent| if is_timeout_now(sent) { Transit::Held } else { Transit::Arrives });
+        intercept_if(sim, Transit::Held, |sent| is_timeout_now(sent));
         assert!(sim.transfer_leadership(leader, Some(target.into())), "it runs");
         sim.run_for(TIMEOUT + ms(50))?;
         sim.require(sim.leader() == Some(leader.into()), "the transfer has failed")?;
         write(sim, leader, "the leader accepts commands again")?;
         // From here on, the leader receives no messages, so it does not notice the election of another server.
-        sim.intercept(move |sent| {
-            if is_on(sent, target, leader) || is_on(sent, others(leader)[1], leader) {
-                Transit::Lost
-            } else {
-                Transit::Arrives
-            }
+        intercept_if(sim, Transit::Lost, move |sent| {
+            is_on(sent, target, leader) || is_on(sent, others(leader)[1], leader)
         });
         sim.let_go();
-        sim.expect("the target leads", |sim| {
-            sim.seen(target).is_some_and(|seen| seen.role == raft_actor::Role::Leader)
-        })?;
-        sim.require(
-            sim.seen(leader).is_some_and(|seen| seen.role == raft_actor::Role::Leader),
-            "the old leader still believes that it leads",
-        )?;
+        sim.expect("the target leads", |sim| has_role(sim, target, Role::Leader))?;
+        sim.require(has_role(sim, leader, Role::Leader), "the old leader still believes that it leads")?;
         let is_answered = is_answered_at_once(sim, leader)?;
         sim.require(!is_answered, "the old leader answers nothing by its lease")
     });
@@ -203,10 +189,10 @@ fn excess_clock_drift_breaks_lease_and_is_caught() {
 #[test]
 fn lease_reads_can_be_enabled_at_run_time() {
     use raft_actor::{LeaseChange, LeaseReads, Membership};
-    run_script_on(&SimCluster::of(3).settings(settings()), |sim| {
+    run_script(3, |sim| {
         elect(sim, 1)?;
         all_agree(sim)?;
-        let asks = |sim: &mut Script| -> Result<bool, raft_simulator::Violation> {
+        let asks = |sim: &mut Script| -> Result<bool, Violation> {
             sim.isolate(1);
             let is_answered = is_answered_at_once(sim, 1)?;
             sim.heal_network();

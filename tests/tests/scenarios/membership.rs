@@ -2,55 +2,33 @@
 
 use std::time::Duration;
 
-use raft_actor::Membership;
 use raft_actor::consensus::{NodeId, Role};
 use raft_actor::envelope::Body;
-use raft_simulator::{SimCluster, Transit};
+use raft_simulator::Transit;
 
-use crate::support::{
-    Script, TIMEOUT, all_agree, append, begin_write, elect, elect_and_converge, is_applied, is_on, ms, read,
-    run_script_on, settings, vote, write,
-};
-
-/// Configures a cluster with this number of founders, and of servers that wait to be added.
-pub(crate) fn cluster(founders: u64, joiners: u64) -> SimCluster<crate::support::Journal> {
-    SimCluster::of(founders).joiners(joiners).settings(settings())
-}
-
-/// Returns a membership with these voters and the addresses of all servers.
-pub(crate) fn of_voters(voters: &[u64]) -> Membership {
-    let membership = Membership::of_voters(voters.iter().copied());
-    (1..=5_u64).fold(membership, |membership, id| membership.address(id, format!("sim:{id}")))
-}
-
-fn voters_at(sim: &Script, node: u64) -> Vec<u64> {
-    sim.status(node).map(|status| status.voters.iter().map(|id| id.get()).collect()).unwrap_or_default()
-}
+use crate::support::*;
 
 /// A bug in Raft's membership changes that was found in 2015: two disjoint majorities are possible if a new leader
 /// changes the membership before it knows which configuration is committed.
 #[test]
 fn new_leader_commits_own_entry_before_any_change() {
-    run_script_on(&cluster(4, 1), |sim| {
+    run_script_on(&cluster_of(4, 1), |sim| {
         elect_and_converge(sim, 1)?;
         // The first leader appends a configuration with server 5, and no other server receives it.
         [2, 3, 4].into_iter().for_each(|other| sim.cut(1, other));
         sim.force_membership(1, of_voters(&[1, 2, 3, 4, 5]));
-        let first_term = sim.seen(1).expect("it runs").term;
+        let first_term = state_of(sim, 1).term;
         sim.run_for(ms(50))?;
         sim.crash(1);
         sim.heal_network();
         // The second leader is told to remove server 1 before any entry of its own term is committed.
-        sim.intercept(move |sent| match append(sent) {
-            Some(message) if message.entries.iter().any(|entry| entry.position.term > first_term) => Transit::Held,
-            _ => Transit::Arrives,
-        });
+        intercept_if(sim, Transit::Held, move |sent| carries_entry(sent, |at| at.term > first_term));
         elect(sim, 2)?;
-        let log = sim.seen(2).expect("it runs").last;
+        let log = state_of(sim, 2).last;
         sim.change_membership(2, of_voters(&[2, 3, 4]));
         sim.run_for(TIMEOUT)?;
         sim.require(sim.leader() == Some(2.into()), "2 leads and is in contact")?;
-        sim.require(sim.seen(2).expect("it runs").last == log, "nothing is appended")?;
+        sim.require(state_of(sim, 2).last == log, "nothing is appended")?;
         sim.require(voters_at(sim, 2) == [1, 2, 3, 4], "the previous membership is in force")?;
         sim.intercept_nothing();
         sim.let_go();
@@ -63,24 +41,19 @@ fn new_leader_commits_own_entry_before_any_change() {
 /// alone.
 #[test]
 fn configuration_takes_effect_on_append() {
-    run_script_on(&cluster(1, 1), |sim| {
+    run_script_on(&cluster_of(1, 1), |sim| {
         sim.await_leader()?;
         all_agree(sim)?;
         // Server 2 catches up as a learner, and does not receive the configuration that makes it a voter.
         sim.change_membership(1, of_voters(&[1]).learners([2]));
-        sim.expect("2 learns", |sim| {
-            sim.seen(2).is_some_and(|seen| seen.applied == sim.seen(1).expect("it runs").applied)
-        })?;
-        let joint = sim.seen(1).expect("it runs").last.next();
-        sim.intercept(move |sent| match append(sent) {
-            Some(message) if message.entries.iter().any(|entry| entry.position.index > joint) => Transit::Lost,
-            _ => Transit::Arrives,
-        });
+        sim.expect("2 learns", |sim| sim.seen(2).is_some_and(|seen| seen.applied == state_of(sim, 1).applied))?;
+        let joint = state_of(sim, 1).last.next();
+        intercept_if(sim, Transit::Lost, move |sent| carries_entry(sent, |at| at.index > joint));
         sim.change_membership(1, of_voters(&[1, 2]));
         sim.expect("1 has it in its log", |sim| voters_at(sim, 1) == [1, 2])?;
         let ticket = begin_write(sim, 1, "by both or not at all");
         sim.run_for(ms(200))?;
-        sim.require(sim.seen(1).expect("it runs").role == Role::Leader, "1 leads")?;
+        sim.require(state_of(sim, 1).role == Role::Leader, "1 leads")?;
         sim.require(!is_applied(sim, ticket), "it no longer decides alone")?;
         sim.intercept_nothing();
         sim.expect("it is committed with 2", |sim| is_applied(sim, ticket))
@@ -90,14 +63,13 @@ fn configuration_takes_effect_on_append() {
 /// If a configuration is truncated from the log, the previous one is in force again, also after each restart.
 #[test]
 fn overwritten_configuration_stays_gone_on_restart() {
-    run_script_on(&cluster(3, 2), |sim| {
+    run_script_on(&cluster_of(3, 2), |sim| {
         elect_and_converge(sim, 1)?;
         sim.isolate(1);
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("it is in force at once", |sim| sim.status(1).is_some_and(|status| !status.learners.is_empty()))?;
         sim.run_for(ms(20))?;
-        sim.crash(1);
-        sim.start(1);
+        restart(sim, 1);
         sim.expect("it is in force after a restart", |sim| {
             sim.status(1).is_some_and(|status| status.learners == [NodeId::from(4)])
         })?;
@@ -119,13 +91,13 @@ fn overwritten_configuration_stays_gone_on_restart() {
 /// A server that was removed and does not know it campaigns for ever (hashicorp/raft #524).
 #[test]
 fn unaware_removed_server_causes_no_election() {
-    run_script_on(&cluster(4, 0), |sim| {
+    run_script_on(&cluster_of(4, 0), |sim| {
         elect_and_converge(sim, 1)?;
         sim.isolate(4);
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 is removed", |sim| [1, 2, 3].into_iter().all(|id| voters_at(sim, id) == [1, 2, 3]))?;
         write(sim, 1, "without 4")?;
-        let term = sim.seen(1).expect("it runs").term;
+        let term = state_of(sim, 1).term;
         sim.heal_network();
         for number in 0..20 {
             sim.jump_clock(4, TIMEOUT * 2);
@@ -143,7 +115,7 @@ fn unaware_removed_server_causes_no_election() {
 /// A learner that has become a voter without knowing it is needed for a majority, so it must not refuse to vote.
 #[test]
 fn server_believing_itself_learner_still_votes() {
-    run_script_on(&cluster(3, 1), |sim| {
+    run_script_on(&cluster_of(3, 1), |sim| {
         elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("4 learns", |sim| {
@@ -152,18 +124,14 @@ fn server_believing_itself_learner_still_votes() {
         all_agree(sim)?;
         // Let the learner's acknowledgement reach the leader, so that the promotion takes no further entry.
         sim.run_for(ms(100))?;
-        let learned = sim.seen(4).expect("it runs").last;
-        sim.intercept(move |sent| match append(sent) {
-            Some(message) if sent.to == 4.into() => {
-                let is_news = message.entries.iter().any(|entry| entry.position.index > learned);
-                if is_news { Transit::Lost } else { Transit::Arrives }
-            }
-            _ => Transit::Arrives,
+        let learned = state_of(sim, 4).last;
+        intercept_if(sim, Transit::Lost, move |sent| {
+            sent.to == 4.into() && carries_entry(sent, |at| at.index > learned)
         });
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("it is a voter", |sim| [1, 2, 3].into_iter().all(|id| voters_at(sim, id) == [1, 2, 3, 4]))?;
         all_agree_of(sim, &[1, 2, 3])?;
-        sim.require(sim.seen(4).expect("it runs").role == Role::Learner, "4 does not know that it is a voter")?;
+        sim.require(state_of(sim, 4).role == Role::Learner, "4 does not know that it is a voter")?;
 
         // A majority needs three of the four voters.
         sim.crash(1);
@@ -174,7 +142,7 @@ fn server_believing_itself_learner_still_votes() {
         });
         let leader = sim.await_leader()?;
         sim.require(sim.held().any(|sent| vote(sent).is_some() && sent.to == leader), "it voted for the leader")?;
-        sim.require(sim.seen(4).expect("it runs").role == Role::Learner, "4 considers itself a learner")?;
+        sim.require(state_of(sim, 4).role == Role::Learner, "4 considers itself a learner")?;
         sim.intercept_nothing();
         write(sim, 2, "with the vote of 4")
     });
@@ -183,7 +151,7 @@ fn server_believing_itself_learner_still_votes() {
 /// A majority must not depend on a server that has nothing of the log yet.
 #[test]
 fn majority_never_depends_on_lagging_joiner() {
-    run_script_on(&cluster(3, 1), |sim| {
+    run_script_on(&cluster_of(3, 1), |sim| {
         elect_and_converge(sim, 1)?;
         write(sim, 1, "before")?;
         sim.cut(1, 4);
@@ -195,12 +163,8 @@ fn majority_never_depends_on_lagging_joiner() {
         write(sim, 1, "by 1 and 2")?;
         sim.heal_network();
         sim.expect("4 gets its vote when it has caught up", |sim| voters_at(sim, 1) == [1, 2, 3, 4])?;
-        sim.require(
-            sim.seen(4).is_some_and(|seen| seen.last >= sim.seen(2).expect("it runs").commit.prev()),
-            "it has",
-        )?;
-        let lines = read(sim, 4)?;
-        sim.require(lines == ["before", "by 1 and 2"], "4 serves")
+        sim.require(sim.seen(4).is_some_and(|seen| seen.last >= state_of(sim, 2).commit.prev()), "it has")?;
+        require_lines(sim, 4, &["before", "by 1 and 2"], "4 serves")
     });
 }
 
@@ -208,7 +172,7 @@ fn majority_never_depends_on_lagging_joiner() {
 /// second.
 #[test]
 fn competing_membership_changes_converge_on_one() {
-    run_script_on(&cluster(3, 2), |sim| {
+    run_script_on(&cluster_of(3, 2), |sim| {
         elect_and_converge(sim, 1)?;
         sim.cut(1, 2);
         sim.cut(1, 3);
@@ -226,14 +190,14 @@ fn competing_membership_changes_converge_on_one() {
         sim.require([2, 3, 5].into_iter().all(|id| voters_at(sim, id) == [2, 3, 5]), "it stays in force")?;
         sim.require(sim.leader().is_some_and(|leader| [2, 3, 5].contains(&leader.get())), "one of its voters leads")?;
         let from_first = |sent: &raft_actor::envelope::Envelope| is_on(sent, 1, 4) && append(sent).is_some();
-        sim.intercept(move |sent| if from_first(sent) { Transit::Copied } else { Transit::Arrives });
+        intercept_if(sim, Transit::Copied, move |sent| from_first(sent));
         sim.run_for(TIMEOUT * 10)?;
         sim.require(sim.held().next().is_none(), "1 has no followers")?;
         write(sim, 3, "still in the second")
     });
 }
 
-fn all_agree_of(sim: &mut Script, ids: &[u64]) -> crate::support::ScriptResult {
+fn all_agree_of(sim: &mut Script, ids: &[u64]) -> ScriptResult {
     sim.expect("they have applied the whole log", |sim| {
         let seen: Vec<_> = ids.iter().filter_map(|id| sim.seen(*id)).collect();
         seen.len() == ids.len()
@@ -247,7 +211,7 @@ fn all_agree_of(sim: &mut Script, ids: &[u64]) -> crate::support::ScriptResult {
 /// disk, and it could return with another one and vote.
 #[test]
 fn server_that_was_added_again_is_known_by_its_disk() {
-    run_script_on(&cluster(4, 0), |sim| {
+    run_script_on(&cluster_of(4, 0), |sim| {
         elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 is removed", |sim| (1..=3).all(|id| voters_at(sim, id) == [1, 2, 3]))?;
@@ -268,7 +232,7 @@ fn server_that_was_added_again_is_known_by_its_disk() {
 /// A process that dies while it records a peer must end at once, even if it needs its disk for nothing else.
 #[test]
 fn crash_while_recording_peer_is_recoverable() {
-    run_script_on(&cluster(3, 1), |sim| {
+    run_script_on(&cluster_of(3, 1), |sim| {
         // Server 3 learns that server 4 is a member, but does not connect to it. So server 3 does not know the disk of
         // server 4, because the configuration does not contain the disk of a learner.
         sim.cut(4, 3);
@@ -292,7 +256,7 @@ fn crash_while_recording_peer_is_recoverable() {
 /// second disk it is a normal member, and the check after the faults must accept it as leader.
 #[test]
 fn joiner_wiped_before_being_added_may_lead() {
-    run_script_on(&cluster(3, 1), |sim| {
+    run_script_on(&cluster_of(3, 1), |sim| {
         sim.wipe(4);
         sim.start(4);
         elect_and_converge(sim, 1)?;
@@ -310,9 +274,9 @@ fn joiner_wiped_before_being_added_may_lead() {
 /// Meanwhile the change was undone.
 #[test]
 fn change_repeated_after_restart_is_made_once() {
-    run_script_on(&cluster(3, 1), |sim| {
+    run_script_on(&cluster_of(3, 1), |sim| {
         elect_and_converge(sim, 1)?;
-        sim.intercept(|sent| if matches!(sent.body, Body::Forward(_)) { Transit::Copied } else { Transit::Arrives });
+        intercept_if(sim, Transit::Copied, |sent| matches!(sent.body, Body::Forward(_)));
         sim.change_membership(2, of_voters(&[1, 2, 3]).learners([4]));
         let learners_are = |sim: &Script, learners: &[u64]| {
             let status = sim.status(1).expect("it runs");

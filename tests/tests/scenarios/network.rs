@@ -3,16 +3,14 @@
 use raft_actor::transport::Refusal;
 use raft_simulator::Transit;
 
-use crate::support::{
-    all_agree, append, append_reply, begin_write, elect_and_converge, is_applied, is_on, ms, read, run_script, write,
-};
+use crate::support::*;
 
 /// All messages to one peer are lost without notice. The other servers are not affected.
 #[test]
 fn black_holed_link_does_not_delay_others() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        let term = sim.seen(1).expect("it runs").term;
+        let term = state_of(sim, 1).term;
         sim.cut(1, 3);
         for number in 0..50 {
             // The round trip to server 2 is shorter than a heartbeat interval. If the write is applied by then, it did
@@ -38,11 +36,9 @@ fn server_of_other_cluster_is_refused_with_reason() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         write(sim, 1, "ours")?;
-        let term = sim.seen(1).expect("it runs").term;
+        let term = state_of(sim, 1).term;
         sim.wipe(3);
-        sim.intercept(
-            |sent| if sent.from == 3.into() || sent.to == 3.into() { Transit::Copied } else { Transit::Arrives },
-        );
+        intercept_if(sim, Transit::Copied, |sent| sent.from == 3.into() || sent.to == 3.into());
         sim.start_in(3, "another");
         sim.expect("it has started", |sim| sim.status(3).is_some())?;
         for _ in 0..20 {
@@ -64,23 +60,21 @@ fn server_of_other_cluster_is_refused_with_reason() {
 fn late_messages_of_old_leader_change_nothing() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        sim.intercept(|sent| {
-            let is_late = is_on(sent, 1, 3) && (append(sent).is_some() || append_reply(sent).is_some());
-            if is_late { Transit::Held } else { Transit::Arrives }
+        intercept_if(sim, Transit::Held, |sent| {
+            is_on(sent, 1, 3) && (append(sent).is_some() || append_reply(sent).is_some())
         });
         begin_write(sim, 1, "of the past");
         sim.run_for(ms(100))?;
-        sim.crash(1);
-        sim.start(1);
+        restart(sim, 1);
         sim.intercept_nothing();
         sim.await_leader()?;
         write(sim, 2, "of the present")?;
         all_agree(sim)?;
-        let before = sim.seen(3).expect("it runs");
+        let before = state_of(sim, 3);
         sim.require(sim.held().next().is_some(), "something is late")?;
         sim.let_go();
         sim.run_for(ms(20))?;
-        let after = sim.seen(3).expect("it runs");
+        let after = state_of(sim, 3);
         sim.require(
             (before.term, before.last, before.commit) == (after.term, after.last, after.commit),
             "3 has not changed",

@@ -1,9 +1,8 @@
 //! Reads that must not return old data.
 
-use raft_actor::consensus::Term;
 use raft_simulator::Transit;
 
-use crate::support::{TIMEOUT, all_agree, answer, append, elect, elect_and_converge, ms, read, run_script, write};
+use crate::support::*;
 
 /// §8: a leader does not know what is committed before an entry of its own term is committed (tikv #9239).
 #[test]
@@ -11,22 +10,15 @@ fn new_leader_serves_no_read_before_no_op_commits() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         // Servers 2 and 3 have the entry, but only server 1 knows that it is committed.
-        sim.intercept(|sent| match append(sent) {
-            Some(message) if message.entries.is_empty() => Transit::Lost,
-            _ => Transit::Arrives,
-        });
+        intercept_if(sim, Transit::Lost, |sent| append(sent).is_some_and(|message| message.entries.is_empty()));
         write(sim, 1, "acknowledged by 1")?;
         sim.crash(1);
         sim.require(sim.seen(2).is_some_and(|seen| seen.commit < seen.last), "2 does not know that it is committed")?;
 
-        let first_term = sim.seen(2).expect("it runs").term;
+        let first_term = state_of(sim, 2).term;
         // The heartbeats of the new leader arrive, so the other servers confirm that it leads. Its first entry, the
         // no-op, does not arrive.
-        let is_of_second = move |term: Term| term > first_term;
-        sim.intercept(move |sent| match append(sent) {
-            Some(message) if message.entries.iter().any(|entry| is_of_second(entry.position.term)) => Transit::Held,
-            _ => Transit::Arrives,
-        });
+        intercept_if(sim, Transit::Held, move |sent| carries_entry(sent, |at| at.term > first_term));
         elect(sim, 2)?;
         let ticket = sim.read(2, ()).expect("it runs");
         sim.run_for(TIMEOUT)?;
@@ -63,8 +55,7 @@ fn paused_leader_answers_no_read_locally() {
                 "no read misses a line that was acknowledged before it",
             )?;
         }
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["old", "new"], "finally, 1 answers as well")
+        require_lines(sim, 1, &["old", "new"], "finally, 1 answers as well")
     });
 }
 

@@ -5,11 +5,7 @@ use std::cell::Cell;
 use raft_actor::consensus::{LogIndex, Role};
 use raft_simulator::Transit;
 
-use crate::membership::{cluster, of_voters};
-use crate::support::{
-    Script, ScriptResult, TIMEOUT, all_agree, append, append_reply, begin_write, elect, elect_and_converge, is_applied,
-    is_on, ms, run_script_on,
-};
+use crate::support::*;
 
 fn last(sim: &Script, node: u64) -> LogIndex {
     sim.seen(node).map(|seen| seen.last).unwrap_or_default()
@@ -27,8 +23,7 @@ fn remove_the_only_follower(sim: &mut Script) -> ScriptResult {
     sim.expect("4 learns", |sim| sim.status(1).is_some_and(|status| status.learners.len() == 1))?;
     all_agree(sim)?;
     for other in [2, 3] {
-        sim.cut(1, other);
-        sim.cut(other, 1);
+        cut_both(sim, 1, other);
     }
     let before = last(sim, 1);
     sim.change_membership(1, of_voters(&[1, 2, 3]));
@@ -41,7 +36,7 @@ fn remove_the_only_follower(sim: &mut Script) -> ScriptResult {
 /// 6.2).
 #[test]
 fn removed_member_does_not_count_for_check_quorum() {
-    run_script_on(&cluster(3, 1), |sim| {
+    run_script_on(&cluster_of(3, 1), |sim| {
         remove_the_only_follower(sim)?;
         for other in [2, 3] {
             sim.cut(other, 4);
@@ -55,9 +50,9 @@ fn removed_member_does_not_count_for_check_quorum() {
 /// current leader (dissertation 4.2.3).
 #[test]
 fn removed_members_term_deposes_no_leader() {
-    run_script_on(&cluster(3, 1), |sim| {
+    run_script_on(&cluster_of(3, 1), |sim| {
         remove_the_only_follower(sim)?;
-        let term = sim.seen(1).expect("it runs").term;
+        let term = state_of(sim, 1).term;
         sim.intercept(move |sent| match append_reply(sent) {
             Some(reply) if is_on(sent, 4, 1) && reply.term > term => Transit::Copied,
             _ => Transit::Arrives,
@@ -66,7 +61,7 @@ fn removed_members_term_deposes_no_leader() {
         elect(sim, 2)?;
         sim.expect("4 answers 1 in a later term", |sim| sim.held().count() > 0)?;
         sim.run_for(ms(10))?;
-        let seen = sim.seen(1).expect("it runs");
+        let seen = state_of(sim, 1);
         sim.require((seen.role, seen.term) == (Role::Leader, term), "1 leads until it checks its quorum")
     });
 }
@@ -74,36 +69,30 @@ fn removed_members_term_deposes_no_leader() {
 /// The notice that tells a server of its removal may be lost, so it must be repeated.
 #[test]
 fn lost_removal_notice_is_resent() {
-    run_script_on(&cluster(4, 0), |sim| {
+    run_script_on(&cluster_of(4, 0), |sim| {
         elect_and_converge(sim, 1)?;
         // The removal appends two entries: the joint configuration, and then the configuration without server 4.
         let removed_by = last(sim, 1).plus(2);
         let is_lost = Cell::new(false);
-        sim.intercept(move |sent| match append(sent) {
-            Some(farewell) if is_on(sent, 1, 4) && farewell.commit >= removed_by && !is_lost.replace(true) => {
-                Transit::Lost
-            }
-            _ => Transit::Arrives,
+        intercept_if(sim, Transit::Lost, move |sent| {
+            is_on(sent, 1, 4)
+                && append(sent).is_some_and(|notice| notice.commit >= removed_by)
+                && !is_lost.replace(true)
         });
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 knows that it was removed", |sim| commit(sim, 4) >= removed_by)?;
-        sim.require(sim.seen(4).is_some_and(|seen| seen.role == Role::Learner), "it is no longer a voter")
+        sim.require(has_role(sim, 4, Role::Learner), "it is no longer a voter")
     });
 }
 
 /// The leader crashes before it can notify the removed servers.
 #[test]
 fn next_leader_sends_removal_notice() {
-    run_script_on(&cluster(5, 0), |sim| {
+    run_script_on(&cluster_of(5, 0), |sim| {
         elect_and_converge(sim, 1)?;
         let removed_by = last(sim, 1).plus(2);
-        sim.intercept(move |sent| match append(sent) {
-            Some(message)
-                if !is_on(sent, 1, 2) && message.entries.last_position().is_some_and(|at| at.index >= removed_by) =>
-            {
-                Transit::Lost
-            }
-            _ => Transit::Arrives,
+        intercept_if(sim, Transit::Lost, move |sent| {
+            !is_on(sent, 1, 2) && carries_entry(sent, |at| at.index >= removed_by)
         });
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("2 has the configuration without 4 and 5", |sim| last(sim, 2) >= removed_by)?;
@@ -121,7 +110,7 @@ fn next_leader_sends_removal_notice() {
 /// forward writes to the leader, whose answer then has to open a connection.
 #[test]
 fn write_that_a_removed_server_forwards_is_answered() {
-    run_script_on(&cluster(4, 0), |sim| {
+    run_script_on(&cluster_of(4, 0), |sim| {
         elect_and_converge(sim, 1)?;
         let removed_by = last(sim, 1).plus(2);
         sim.change_membership(1, of_voters(&[1, 2, 3]));

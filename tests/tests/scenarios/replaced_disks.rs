@@ -1,29 +1,10 @@
 //! Members that return with an empty disk. The other members must agree on whether such a member counts, even if some
 //! of them have never met its old disk.
 
-use raft_actor::Membership;
 use raft_actor::consensus::{Role, Settings};
 use raft_simulator::SimCluster;
 
-use crate::support::{
-    Journal, Script, all_agree, begin_write, elect, elect_and_converge, is_applied, ms, read, run_script_on, settings,
-    write,
-};
-
-/// Returns a membership with these voters and the addresses of all servers.
-fn of_voters(voters: &[u64]) -> Membership {
-    let membership = Membership::of_voters(voters.iter().copied());
-    (1..=4_u64).fold(membership, |membership, id| membership.address(id, format!("sim:{id}")))
-}
-
-fn voters_at(sim: &Script, node: u64) -> Vec<u64> {
-    sim.status(node).map(|status| status.voters.iter().map(|id| id.get()).collect()).unwrap_or_default()
-}
-
-fn cut_both(sim: &mut Script, a: u64, b: u64) {
-    sim.cut(a, b);
-    sim.cut(b, a);
-}
+use crate::support::*;
 
 fn is_wiped(sim: &Script, from: u64, to: u64) -> bool {
     sim.refusal(from, to).is_some_and(|why| why.to_string().contains("wiped"))
@@ -57,7 +38,7 @@ fn new_leader_does_not_count_replaced_disk() {
         sim.heal(2, 3);
         sim.heal(3, 2);
         sim.start(3);
-        sim.require(sim.seen(2).is_some_and(|seen| seen.role == Role::Leader), "2 has not noticed")?;
+        sim.require(has_role(sim, 2, Role::Leader), "2 has not noticed")?;
         let ticket = begin_write(sim, 2, "on 2 and the empty disk");
         sim.expect("2 refuses 3", |sim| is_wiped(sim, 3, 2))?;
         sim.expect("2 is alone", |sim| sim.seen(2).is_some_and(|seen| seen.role != Role::Leader))?;
@@ -66,8 +47,7 @@ fn new_leader_does_not_count_replaced_disk() {
         sim.heal_network();
         elect(sim, 1)?;
         write(sim, 1, "under 1")?;
-        let lines = read(sim, 2)?;
-        sim.require(lines == ["under 2", "under 1"], &format!("nothing else is there: {lines:?}"))?;
+        require_lines(sim, 2, &["under 2", "under 1"], "nothing else is there")?;
         // Server 3 counts again only after it was removed and added again.
         sim.change_membership(1, of_voters(&[1, 2]));
         sim.expect("3 is removed", |sim| [1, 2].iter().all(|id| voters_at(sim, *id) == [1, 2]))?;
@@ -84,8 +64,7 @@ fn new_leader_does_not_count_replaced_disk() {
 /// all members.
 #[test]
 fn wiped_joiner_votes_with_disk_that_caught_up() {
-    let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
-    run_script_on(&cluster, |sim| {
+    run_script_on(&cluster_of(3, 1), |sim| {
         cut_both(sim, 2, 4);
         elect_and_converge(sim, 1)?;
         write(sim, 1, "for all")?;
@@ -121,11 +100,11 @@ fn wiped_joiner_votes_with_disk_that_caught_up() {
 /// with its old disk. So it tells server 3 to campaign, which has no effect.
 #[test]
 fn transfer_to_wiped_server_keeps_the_leader() {
-    run_script_on(&SimCluster::of(3).settings(settings()), |sim| {
+    run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         write(sim, 1, "which 3 has on its disk")?;
         all_agree(sim)?;
-        let term = sim.seen(1).expect("it runs").term;
+        let term = state_of(sim, 1).term;
         sim.wipe(3);
         sim.start(3);
         sim.expect("3 hears the leader", |sim| {
@@ -144,8 +123,7 @@ fn transfer_to_wiped_server_keeps_the_leader() {
 /// The old disk holds every entry of the idle group, so it looks as if it had caught up.
 #[test]
 fn wiped_learner_is_promoted_with_its_new_disk() {
-    let cluster: SimCluster<Journal> = SimCluster::of(3).joiners(1).settings(settings());
-    run_script_on(&cluster, |sim| {
+    run_script_on(&cluster_of(3, 1), |sim| {
         elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("4 is a learner", |sim| voters_at(sim, 4) == [1, 2, 3])?;

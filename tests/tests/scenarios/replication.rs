@@ -3,10 +3,7 @@
 use raft_actor::consensus::{AppendEntries, LogIndex, Role, Settings};
 use raft_simulator::{SimCluster, Transit};
 
-use crate::support::{
-    TIMEOUT, all_agree, append, append_reply, begin_write, durable_terms, elect, elect_and_converge, is_applied, is_on,
-    ms, read, run_script, run_script_on, settings, write,
-};
+use crate::support::*;
 
 /// Figure 8: an entry of an older term is on a majority, but that does not commit it (§5.4.2).
 #[test]
@@ -15,37 +12,31 @@ fn older_term_entry_on_majority_can_be_overwritten() {
     let one_by_one = Settings { append_batch_bytes_max: 1, ..settings() };
     run_script_on(&SimCluster::of(5).settings(one_by_one), |sim| {
         elect_and_converge(sim, 1)?;
-        let committed = sim.seen(1).expect("it runs").commit;
+        let committed = state_of(sim, 1).commit;
 
         // (a) S1 leads and replicates an entry to S2 only.
         [3, 4, 5].into_iter().for_each(|other| sim.cut(1, other));
         let lost = begin_write(sim, 1, "of S1");
         sim.run_for(ms(1))?;
-        let old = sim.seen(1).expect("it runs").last;
+        let old = state_of(sim, 1).last;
         sim.expect("S2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == old))?;
-        let first_term = sim.seen(1).expect("it runs").term;
+        let first_term = state_of(sim, 1).term;
         sim.run_for(ms(5))?;
 
         // (b) S1 crashes. S5 is elected by S3 and S4, and has a different entry at that index, which reaches no other
         // server.
         sim.crash_in_silence(1);
         sim.heal_network();
-        sim.intercept(|sent| match append(sent) {
-            Some(message) if !message.entries.is_empty() => Transit::Lost,
-            _ => Transit::Arrives,
-        });
+        intercept_if(sim, Transit::Lost, |sent| append(sent).is_some_and(|message| !message.entries.is_empty()));
         sim.isolate(2);
         elect(sim, 5)?;
         sim.run_for(ms(5))?;
-        let overwriting_term = sim.seen(5).expect("it runs").term;
+        let overwriting_term = state_of(sim, 5).term;
         sim.crash_in_silence(5);
         sim.heal_network();
 
         // (c) S1 restarts, is elected, and replicates its old entry to S3 and S4. No entry of its new term arrives.
-        sim.intercept(move |sent| match append(sent) {
-            Some(message) if message.entries.iter().any(|entry| entry.position.term > first_term) => Transit::Lost,
-            _ => Transit::Arrives,
-        });
+        intercept_if(sim, Transit::Lost, move |sent| carries_entry(sent, |at| at.term > first_term));
         sim.start(1);
         elect(sim, 1)?;
         sim.expect("S1 knows that the old entry is on a majority", |sim| {
@@ -78,22 +69,19 @@ fn older_term_entry_on_majority_can_be_overwritten() {
 fn late_duplicate_append_truncates_nothing() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        sim.intercept(
-            |sent| if append(sent).is_some() && is_on(sent, 1, 2) { Transit::Copied } else { Transit::Arrives },
-        );
+        intercept_if(sim, Transit::Copied, |sent| append(sent).is_some() && is_on(sent, 1, 2));
         write(sim, 1, "first")?;
         sim.intercept_nothing();
         write(sim, 1, "second")?;
         write(sim, 1, "third")?;
         all_agree(sim)?;
-        let (before, terms) = (sim.seen(2).expect("it runs"), durable_terms(sim, 2));
+        let (before, terms) = (state_of(sim, 2), durable_terms(sim, 2));
         sim.require(sim.held().any(|late| !append(late).expect("only such").entries.is_empty()), "the first is held")?;
 
         // Server 2 restarts and receives nothing from other servers, so it knows neither what is committed nor what it
         // has acknowledged.
         sim.isolate(2);
-        sim.crash(2);
-        sim.start(2);
+        restart(sim, 2);
         sim.expect("2 is back", |sim| {
             sim.seen(2).is_some_and(|seen| (seen.last, seen.term) == (before.last, before.term))
         })?;
@@ -110,8 +98,8 @@ fn reordered_acks_commit_monotonically() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         sim.isolate(3);
-        sim.intercept(|sent| if append_reply(sent).is_some() { Transit::Held } else { Transit::Arrives });
-        let before = sim.seen(1).expect("it runs").commit;
+        intercept_if(sim, Transit::Held, |sent| append_reply(sent).is_some());
+        let before = state_of(sim, 1).commit;
         let tickets: Vec<_> = (0..4)
             .map(|number| {
                 let ticket = begin_write(sim, 1, &format!("line {number}"));
@@ -119,17 +107,17 @@ fn reordered_acks_commit_monotonically() {
             })
             .collect::<Result<_, _>>()?;
         sim.require(sim.held().count() >= 4, "each was acknowledged on its own")?;
-        sim.require(sim.seen(1).expect("it runs").commit == before, "no acknowledgement arrived")?;
+        sim.require(state_of(sim, 1).commit == before, "no acknowledgement arrived")?;
         let mut commit = before;
         while sim.held().next().is_some() {
             sim.let_newest_go();
-            sim.intercept(|sent| if append_reply(sent).is_some() { Transit::Lost } else { Transit::Arrives });
+            intercept_if(sim, Transit::Lost, |sent| append_reply(sent).is_some());
             sim.run_for(ms(1))?;
-            let now = sim.seen(1).expect("it runs").commit;
+            let now = state_of(sim, 1).commit;
             sim.require(now >= commit, "the commit index never decreases")?;
             commit = now;
         }
-        sim.require(commit == sim.seen(1).expect("it runs").last, "all acknowledged entries are committed")?;
+        sim.require(commit == state_of(sim, 1).last, "all acknowledged entries are committed")?;
         sim.require(tickets.iter().all(|ticket| is_applied(sim, *ticket)), "the clients know")
     });
 }
@@ -141,10 +129,10 @@ fn later_entries_are_never_sent_under_older_term() {
     let one_by_one = Settings { inflight_appends_max: 1, ..settings() };
     run_script_on(&SimCluster::of(3).settings(one_by_one), |sim| {
         elect_and_converge(sim, 1)?;
-        let first_term = sim.seen(1).expect("it runs").term;
+        let first_term = state_of(sim, 1).term;
         // When server 1 is paused, one message is on its way to server 3, and three more entries wait behind it.
         sim.cut(1, 2);
-        sim.intercept(|sent| if is_on(sent, 3, 1) { Transit::Held } else { Transit::Arrives });
+        intercept_if(sim, Transit::Held, |sent| is_on(sent, 3, 1));
         for number in 0..4 {
             begin_write(sim, 1, &format!("of the first leader {number}"));
             sim.run_for(ms(3))?;
@@ -154,7 +142,7 @@ fn later_entries_are_never_sent_under_older_term() {
         // message of the new leader.
         sim.let_go();
         sim.run_for(ms(3))?;
-        sim.intercept(|sent| if append(sent).is_some() { Transit::Copied } else { Transit::Arrives });
+        intercept_if(sim, Transit::Copied, |sent| append(sent).is_some());
         sim.jump_clock(2, TIMEOUT);
         sim.jump_clock(3, TIMEOUT * 2);
         sim.expect("3 leads", |sim| sim.leader() == Some(3.into()))?;
@@ -162,7 +150,7 @@ fn later_entries_are_never_sent_under_older_term() {
             write(sim, 3, &format!("of the second leader {number}"))?;
         }
         sim.resume(1);
-        sim.expect("1 follows", |sim| sim.seen(1).is_some_and(|seen| seen.role == Role::Follower))?;
+        sim.expect("1 follows", |sim| has_role(sim, 1, Role::Follower))?;
         all_agree(sim)?;
         let sent: Vec<_> = sim.held().filter_map(append).collect();
         sim.require(sent.iter().any(|message| message.term > first_term), "3 led in a later term")?;
@@ -178,7 +166,7 @@ fn paused_follower_costs_at_most_one_window() {
     run_script_on(&SimCluster::of(3).settings(narrow), |sim| {
         elect_and_converge(sim, 1)?;
         sim.pause(3);
-        sim.intercept(|sent| if is_on(sent, 1, 3) { Transit::Copied } else { Transit::Arrives });
+        intercept_if(sim, Transit::Copied, |sent| is_on(sent, 1, 3));
         for number in 0..200 {
             write(sim, 1, &format!("{number} {}", "x".repeat(500)))?;
         }
@@ -196,18 +184,15 @@ fn stalled_leader_bounds_uncommitted_entries() {
     let tight = Settings { uncommitted_bytes_max: 10_000, ..settings() };
     run_script_on(&SimCluster::of(3).settings(tight), |sim| {
         elect_and_converge(sim, 1)?;
-        let before = sim.seen(1).expect("it runs").last;
-        sim.intercept(|sent| match append(sent) {
-            Some(message) if !message.entries.is_empty() => Transit::Lost,
-            _ => Transit::Arrives,
-        });
+        let before = state_of(sim, 1).last;
+        intercept_if(sim, Transit::Lost, |sent| append(sent).is_some_and(|message| !message.entries.is_empty()));
         let tickets: Vec<_> = (0..100)
             .map(|_| {
                 let ticket = begin_write(sim, 1, &"x".repeat(1_000));
                 sim.run_for(ms(1)).map(|()| ticket)
             })
             .collect::<Result<_, _>>()?;
-        let leader = sim.seen(1).expect("it runs");
+        let leader = state_of(sim, 1);
         sim.require(leader.role == Role::Leader, "it is still in contact with its followers")?;
         let refused = tickets.iter().filter(|ticket| sim.is_done(**ticket)).count();
         sim.require(refused >= 90, "it refused at once what exceeds its limit")?;
@@ -234,7 +219,6 @@ fn follower_whose_log_is_behind_is_not_elected() {
             sim.require(sim.leader() != Some(3.into()), "3 does not lead")?;
         }
         sim.expect("2 leads", |sim| sim.leader() == Some(2.into()))?;
-        let lines = read(sim, 2)?;
-        sim.require(lines == ["that 3 does not have"], "nothing is lost")
+        require_lines(sim, 2, &["that 3 does not have"], "nothing is lost")
     });
 }

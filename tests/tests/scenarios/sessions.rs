@@ -5,9 +5,7 @@ use raft_actor::envelope::{Body, ForwardKind};
 use raft_actor::remote::Sequence;
 use raft_simulator::{Outcome, SimCluster, Transit};
 
-use crate::support::{
-    append_reply, elect, elect_and_converge, is_applied, ms, read, run_script, run_script_on, settings, write,
-};
+use crate::support::*;
 
 fn number(sequence: u64, acknowledged: u64) -> Sequence<'static> {
     Sequence { client: "till-7", sequence, acknowledged, may_open: sequence == 1 }
@@ -18,22 +16,17 @@ fn number(sequence: u64, acknowledged: u64) -> Sequence<'static> {
 fn command_retried_after_leader_death_applies_once() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        sim.intercept(|sent| {
-            if append_reply(sent).is_some() && sent.to == 1.into() { Transit::Lost } else { Transit::Arrives }
-        });
+        drop_acks_to(sim, 1);
         let ticket = sim.write_sequenced(1, number(1, 0), "add one".to_owned()).expect("it runs");
-        sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == sim.seen(1).expect("it runs").last))?;
+        sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
         sim.run_for(ms(5))?;
         sim.crash(1);
         sim.intercept_nothing();
-        sim.expect("the client is told", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "the client is told that the outcome is unknown")?;
+        await_outcome(sim, ticket, Outcome::Unknown)?;
         elect(sim, 2)?;
         assert!(sim.try_again(ticket, 3), "3 runs");
-        sim.expect("the client is told", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Applied(&1)), "it was applied")?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["add one"], "it was applied once")?;
+        await_outcome(sim, ticket, Outcome::Applied(&1))?;
+        require_lines(sim, 3, &["add one"], "it was applied once")?;
         sim.require(sim.situations().answered_from_memory == 1, "it was remembered")
     });
 }
@@ -44,9 +37,7 @@ fn command_retried_after_leader_death_applies_once() {
 fn maybe_applied_command_never_fails_as_no_leader() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        sim.intercept(|sent| {
-            if append_reply(sent).is_some() && sent.to == 1.into() { Transit::Lost } else { Transit::Arrives }
-        });
+        drop_acks_to(sim, 1);
         let before = sim.seen(3).map(|seen| seen.last);
         let ticket = sim.write_sequenced(2, number(1, 0), "add one".to_owned()).expect("it runs");
         sim.expect("3 has it", |sim| sim.seen(3).map(|seen| seen.last) > before)?;
@@ -54,29 +45,27 @@ fn maybe_applied_command_never_fails_as_no_leader() {
         sim.crash_in_silence(1);
         // Server 2 sends the command to the next leader, which has stepped down when the command arrives. There is no
         // other leader.
-        sim.intercept(|sent| {
-            let is_command = matches!(&sent.body, Body::Forward(forward) if forward.kind == ForwardKind::Write);
-            if is_command { Transit::Held } else { Transit::Arrives }
-        });
+        intercept_if(
+            sim,
+            Transit::Held,
+            |sent| matches!(&sent.body, Body::Forward(forward) if forward.kind == ForwardKind::Write),
+        );
         elect(sim, 3)?;
         sim.expect("it is sent again", |sim| sim.held().count() == 1)?;
         sim.isolate(3);
         sim.expect("3 steps down", |sim| sim.seen(3).is_some_and(|seen| seen.role != Role::Leader))?;
-        sim.intercept(|sent| {
-            let is_election = matches!(sent.body, Body::Raft(Message::PreVote(_) | Message::RequestVote(_)));
-            if is_election { Transit::Lost } else { Transit::Arrives }
+        intercept_if(sim, Transit::Lost, |sent| {
+            matches!(sent.body, Body::Raft(Message::PreVote(_) | Message::RequestVote(_)))
         });
         sim.heal_network();
         sim.let_go();
-        sim.expect("2 gives up", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "the client is told that the outcome is unknown")?;
+        await_outcome(sim, ticket, Outcome::Unknown)?;
         sim.intercept_nothing();
         sim.start(1);
         sim.start(3);
         sim.await_leader()?;
         write(sim, 3, "add two")?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["add one", "add two"], "it was applied")?;
+        require_lines(sim, 3, &["add one", "add two"], "it was applied")?;
         assert!(sim.try_again(ticket, 2), "2 runs");
         sim.expect("the client is told", |sim| is_applied(sim, ticket))
     });
@@ -87,10 +76,7 @@ fn maybe_applied_command_never_fails_as_no_leader() {
 fn duplicate_after_ack_is_not_applied() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        sim.intercept(|sent| {
-            let is_forward = matches!(sent.body, Body::Forward(_));
-            if is_forward { Transit::Held } else { Transit::Arrives }
-        });
+        intercept_if(sim, Transit::Held, |sent| matches!(sent.body, Body::Forward(_)));
         let ticket = sim.write_sequenced(2, number(1, 0), "add one".to_owned()).expect("it runs");
         sim.expect("it is on its way", |sim| sim.held().count() == 1)?;
         assert!(sim.try_again(ticket, 1), "1 runs");
@@ -101,8 +87,7 @@ fn duplicate_after_ack_is_not_applied() {
         sim.let_go();
         sim.run_for(ms(100))?;
         sim.require(sim.situations().came_when_forgotten == 1, "it has arrived")?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["add one", "add two"], "each was applied once")
+        require_lines(sim, 3, &["add one", "add two"], "each was applied once")
     });
 }
 
@@ -116,14 +101,11 @@ fn retry_after_snapshot_install_applies_once() {
         sim.isolate(3);
         let ticket = sim.write_sequenced(1, number(1, 0), "once".to_owned()).expect("it runs");
         sim.expect("it is answered", |sim| is_applied(sim, ticket))?;
-        for number in 0..30 {
-            write(sim, 1, &format!("line {number}"))?;
-        }
+        write_many(sim, 1, 30)?;
         sim.heal_network();
         sim.expect("3 loads a snapshot", |sim| sim.situations().snapshot_installed > 0)?;
         assert!(sim.try_again(ticket, 3), "3 runs");
-        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Applied(&1)), "it gets the first answer")
+        await_outcome(sim, ticket, Outcome::Applied(&1))
     });
 }
 
@@ -142,10 +124,8 @@ fn session_survives_outage_longer_than_lifetime() {
         sim.heal_network();
         let leader = sim.await_leader()?;
         let second = sim.write_sequenced(leader, number(2, 0), "two".to_owned()).expect("it runs");
-        sim.expect("the client is told", |sim| sim.is_done(second))?;
-        sim.require(sim.outcome(second) == Some(Outcome::Applied(&2)), "its session is remembered")?;
+        await_outcome(sim, second, Outcome::Applied(&2))?;
         assert!(sim.try_again(first, leader), "it runs");
-        sim.expect("the client is told", |sim| sim.is_done(first))?;
-        sim.require(sim.outcome(first) == Some(Outcome::Applied(&1)), "its first answer is remembered")
+        await_outcome(sim, first, Outcome::Applied(&1))
     });
 }

@@ -7,9 +7,7 @@ use raft_actor::consensus::Settings;
 use raft_actor::envelope::{Body, Envelope};
 use raft_simulator::{SimCluster, Transit};
 
-use crate::support::{
-    Journal, Script, ScriptResult, all_agree, elect, elect_and_converge, ms, read, run_script_on, settings, write,
-};
+use crate::support::*;
 
 /// Configures servers that often take a snapshot and keep no entries that it covers, so a member that was away needs
 /// one.

@@ -1,14 +1,10 @@
 //! Snapshots: installation, crashes, and members that were away or are new.
 
-use raft_actor::Membership;
 use raft_actor::consensus::{LogIndex, Settings};
 use raft_actor::envelope::{Body, Envelope};
 use raft_simulator::{FaultKind, SimCluster, Transit};
 
-use crate::support::{
-    Journal, Script, ScriptResult, begin_write, elect, elect_and_converge, is_applied, ms, read, run_script_on,
-    settings, write,
-};
+use crate::support::*;
 
 /// Configures servers that often take a snapshot, and keep no entries that it covers.
 fn cluster(founders: u64, joiners: u64) -> SimCluster<Journal> {
@@ -18,10 +14,6 @@ fn cluster(founders: u64, joiners: u64) -> SimCluster<Journal> {
 
 fn is_piece(sent: &Envelope) -> bool {
     matches!(&sent.body, Body::SnapshotChunk(chunk) if !chunk.is_question())
-}
-
-fn write_many(sim: &mut Script, node: u64, count: u64) -> ScriptResult {
-    (0..count).try_for_each(|number| write(sim, node, &format!("line {number}")))
 }
 
 fn applied(sim: &Script, node: u64) -> LogIndex {
@@ -48,8 +40,8 @@ fn snapshot_discards_longer_conflicting_log() {
         sim.run_for(ms(100))?;
         elect(sim, 2)?;
         write_many(sim, 2, 25)?;
-        let end = sim.seen(1).expect("it runs").last;
-        sim.require(end > sim.seen(2).expect("it runs").last, "the log that will be replaced is the longer one")?;
+        let end = state_of(sim, 1).last;
+        sim.require(end > state_of(sim, 2).last, "the log that will be replaced is the longer one")?;
         sim.heal_network();
         catches_up(sim, 1, 2)?;
         sim.require(!lost.iter().any(|ticket| is_applied(sim, *ticket)), "nothing of it was acknowledged")?;
@@ -92,9 +84,7 @@ fn joiner_catches_up_by_snapshot() {
     let report = run_script_on(&cluster(3, 1), |sim| {
         elect_and_converge(sim, 1)?;
         write_many(sim, 1, 35)?;
-        let members = (1..=4_u64)
-            .fold(Membership::of_voters([1, 2, 3, 4]), |members, id| members.address(id, format!("sim:{id}")));
-        sim.change_membership(1, members);
+        sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("4 is a voter", |sim| sim.status(4).is_some_and(|status| status.voters.len() == 4))?;
         catches_up(sim, 4, 1)?;
         let lines = read(sim, 4)?;
@@ -107,19 +97,15 @@ fn joiner_catches_up_by_snapshot() {
 #[test]
 fn wiped_server_catches_up_by_snapshot() {
     let report = run_script_on(&cluster(4, 0), |sim| {
-        let of = |voters: &[u64]| {
-            let members = Membership::of_voters(voters.iter().copied());
-            (1..=4_u64).fold(members, |members, id| members.address(id, format!("sim:{id}")))
-        };
         elect_and_converge(sim, 1)?;
         write_many(sim, 1, 5)?;
         sim.crash(4);
-        sim.change_membership(1, of(&[1, 2, 3]));
+        sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 is removed", |sim| sim.status(1).is_some_and(|status| status.voters.len() == 3))?;
         write_many(sim, 1, 30)?;
         sim.wipe(4);
         sim.start(4);
-        sim.change_membership(1, of(&[1, 2, 3, 4]));
+        sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("4 is back", |sim| sim.status(4).is_some_and(|status| status.voters.len() == 4))?;
         catches_up(sim, 4, 1)
     });
@@ -182,10 +168,10 @@ fn failed_snapshot_transfer_costs_no_term_or_write() {
         elect_and_converge(sim, 1)?;
         sim.isolate(3);
         write_many(sim, 1, 30)?;
-        sim.intercept(|sent| if is_piece(sent) { Transit::Lost } else { Transit::Arrives });
+        intercept_if(sim, Transit::Lost, |sent| is_piece(sent));
         sim.heal_network();
         sim.run_for(ms(1_000))?;
-        let term = sim.seen(1).expect("it runs").term;
+        let term = state_of(sim, 1).term;
         for number in 0..40 {
             write(sim, 1, &format!("meanwhile {number}"))?;
             sim.run_for(ms(500))?;

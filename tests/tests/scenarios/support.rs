@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use raft_actor::consensus::{AppendEntries, AppendEntriesReply, Message, NodeId, RequestVoteReply, Settings};
+use raft_actor::consensus::{
+    AppendEntries, AppendEntriesReply, LogPosition, Message, NodeId, RequestVoteReply, Role, Settings,
+};
 use raft_actor::envelope::{Body, Envelope};
-use raft_actor::{ApplyContext, StateMachine, View};
-use raft_simulator::{ObservedState, Outcome, Report, Sim, SimCluster, Ticket, Violation};
+use raft_actor::{ApplyContext, Membership, StateMachine, View};
+use raft_simulator::{ObservedState, Outcome, Report, Sim, SimCluster, Ticket, Transit, Violation};
 use serde::{Deserialize, Serialize};
 
 /// Remembers every command in the order in which it was applied.
@@ -48,7 +50,7 @@ pub(crate) fn settings() -> Settings {
 
 /// Runs a script with this number of servers, none of which has run yet.
 pub(crate) fn run_script(nodes: u64, script: impl FnOnce(&mut Script) -> ScriptResult + Send) -> Report {
-    run_script_on(&SimCluster::of(nodes).settings(settings()), script)
+    run_script_on(&cluster_of(nodes, 0), script)
 }
 
 pub(crate) fn run_script_on(
@@ -174,4 +176,90 @@ pub(crate) fn vote(envelope: &Envelope) -> Option<&RequestVoteReply> {
         Body::Raft(Message::RequestVoteReply(message)) if message.granted => Some(message),
         _ => None,
     }
+}
+
+/// Configures a cluster with this number of founders, and of servers that wait to be added.
+pub(crate) fn cluster_of(founders: u64, joiners: u64) -> SimCluster<Journal> {
+    SimCluster::of(founders).joiners(joiners).settings(settings())
+}
+
+/// Returns a membership with these voters and the addresses of all servers.
+pub(crate) fn of_voters(voters: &[u64]) -> Membership {
+    let membership = Membership::of_voters(voters.iter().copied());
+    (1..=5_u64).fold(membership, |membership, id| membership.address(id, format!("sim:{id}")))
+}
+
+/// Returns the voters that a server reports.
+pub(crate) fn voters_at(sim: &Script, node: u64) -> Vec<u64> {
+    sim.status(node).map(|status| status.voters.iter().map(|id| id.get()).collect()).unwrap_or_default()
+}
+
+/// Cuts the link between two servers in both directions.
+pub(crate) fn cut_both(sim: &mut Script, a: u64, b: u64) {
+    sim.cut(a, b);
+    sim.cut(b, a);
+}
+
+/// Writes enough that later records also contain the term and the vote of each server.
+pub(crate) fn write_much(sim: &mut Script) -> ScriptResult {
+    for number in 0..20 {
+        write(sim, 1, &format!("line {number} {}", "long ".repeat(200)))?;
+    }
+    sim.run_for(ms(500))
+}
+
+/// Writes "line 0", "line 1" and so on, one after another.
+pub(crate) fn write_many(sim: &mut Script, node: u64, count: u64) -> ScriptResult {
+    (0..count).try_for_each(|number| write(sim, node, &format!("line {number}")))
+}
+
+/// Crashes the process of a server, and starts it again at once.
+pub(crate) fn restart<S: StateMachine>(sim: &mut Sim<S>, node: u64) {
+    sim.crash(node);
+    sim.start(node);
+}
+
+/// Gives `transit` to the messages that are `chosen`. All others arrive.
+pub(crate) fn intercept_if(sim: &mut Script, transit: Transit, mut chosen: impl FnMut(&Envelope) -> bool + 'static) {
+    sim.intercept(move |sent| if chosen(sent) { transit } else { Transit::Arrives });
+}
+
+/// Drops the replies to the AppendEntries of this server.
+pub(crate) fn drop_acks_to(sim: &mut Script, node: u64) {
+    intercept_if(sim, Transit::Lost, move |sent| append_reply(sent).is_some() && sent.to == node.into());
+}
+
+/// Returns whether the message is an AppendEntries with an entry whose position is `wanted`.
+pub(crate) fn carries_entry(envelope: &Envelope, wanted: impl Fn(LogPosition) -> bool) -> bool {
+    append(envelope).is_some_and(|message| message.entries.iter().any(|entry| wanted(entry.position)))
+}
+
+/// Returns the state of a server that runs.
+#[track_caller]
+pub(crate) fn state_of(sim: &Script, node: impl Into<NodeId>) -> ObservedState {
+    sim.seen(node).expect("it runs")
+}
+
+/// Returns whether a server runs and has this role.
+pub(crate) fn has_role(sim: &Script, node: u64, role: Role) -> bool {
+    sim.seen(node).is_some_and(|seen| seen.role == role)
+}
+
+/// Requires that a linearizable read returns exactly these lines.
+pub(crate) fn require_lines(sim: &mut Script, node: u64, wanted: &[&str], claim: &str) -> ScriptResult {
+    let lines = read(sim, node)?;
+    sim.require(lines == wanted, &format!("{claim}: {lines:?}"))
+}
+
+/// Waits for the end of a request, and requires this outcome.
+pub(crate) fn await_outcome(sim: &mut Script, ticket: Ticket, wanted: Outcome<&usize, &Vec<String>>) -> ScriptResult {
+    sim.expect("the request ends", |sim| sim.is_done(ticket))?;
+    let outcome = sim.outcome(ticket);
+    sim.require(outcome.as_ref() == Some(&wanted), &format!("its outcome {outcome:?} is {wanted:?}"))
+}
+
+/// Requires that the reason for the last exit of a server contains all these parts.
+pub(crate) fn require_exit_reason(sim: &Script, node: u64, parts: &[&str], claim: &str) -> ScriptResult {
+    let reason = sim.exit_reason(node).unwrap_or_default();
+    sim.require(parts.iter().all(|part| reason.contains(part)), &format!("{claim}: {reason}"))
 }

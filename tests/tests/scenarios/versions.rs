@@ -1,11 +1,8 @@
 //! Rolling upgrades of a state machine whose builds understand different versions of its commands.
 
 use raft_actor::consensus::Role;
-use raft_simulator::Violation;
 
-use crate::support::{
-    Script, ScriptResult, all_agree, begin_write, elect, elect_and_converge, is_applied, ms, read, run_script, write,
-};
+use crate::support::*;
 
 /// Returns the version that the group uses, if all running members agree on it.
 fn in_use(sim: &Script) -> Option<u32> {
@@ -75,7 +72,8 @@ fn absent_member_holds_version_back() {
 #[test]
 fn downgraded_member_stops_applying_until_upgraded() {
     run_script(3, |sim| {
-        write_under_version_1(sim)?;
+        begin_with_version_1(sim)?;
+        write(sim, 1, "under version 1")?;
         replace(sim, 3, 0)?;
         let cannot_apply = |sim: &Script| sim.status(3).and_then(|status| status.cannot_apply.clone());
         sim.expect("3 says so", |sim| cannot_apply(sim).is_some())?;
@@ -86,18 +84,12 @@ fn downgraded_member_stops_applying_until_upgraded() {
         )?;
         // The log of the downgraded server still counts towards a majority.
         sim.crash(2);
-        sim.expect("1 leads", |sim| sim.seen(1).is_some_and(|seen| seen.role == Role::Leader))?;
+        sim.expect("1 leads", |sim| has_role(sim, 1, Role::Leader))?;
         let ticket = begin_write(sim, 1, "with the log of 3");
         sim.expect("it is acknowledged", |sim| is_applied(sim, ticket))?;
         replace(sim, 3, 1)?;
         sim.start(2);
         all_agree(sim)?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["under version 1", "with the log of 3"], "3 has applied everything")
+        require_lines(sim, 3, &["under version 1", "with the log of 3"], "3 has applied everything")
     });
-}
-
-fn write_under_version_1(sim: &mut Script) -> Result<(), Violation> {
-    begin_with_version_1(sim)?;
-    write(sim, 1, "under version 1")
 }

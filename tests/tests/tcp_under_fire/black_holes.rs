@@ -30,28 +30,23 @@ async fn black_holed_follower_is_harmless_and_catches_up() {
 
 #[tokio::test]
 async fn black_holed_leader_is_replaced_and_acks_nothing() {
-    let cluster = Cluster::start(FAST_ELECTIONS, options()).await;
-    the_leader_is_replaced(&cluster, Flow::Swallow, Flow::Swallow).await;
-    cluster.check().await;
+    the_leader_is_replaced(Flow::Swallow, Flow::Swallow).await;
 }
 
 #[tokio::test]
 async fn leader_unable_to_send_is_replaced() {
-    let cluster = Cluster::start(FAST_ELECTIONS, options()).await;
-    the_leader_is_replaced(&cluster, Flow::Swallow, Flow::Pass).await;
-    cluster.check().await;
+    the_leader_is_replaced(Flow::Swallow, Flow::Pass).await;
 }
 
 /// The leader's messages arrive, but it gets no replies. Without the quorum check, it would lead for ever and commit
 /// nothing.
 #[tokio::test]
 async fn leader_unable_to_receive_is_replaced() {
-    let cluster = Cluster::start(FAST_ELECTIONS, options()).await;
-    the_leader_is_replaced(&cluster, Flow::Pass, Flow::Swallow).await;
-    cluster.check().await;
+    the_leader_is_replaced(Flow::Pass, Flow::Swallow).await;
 }
 
-async fn the_leader_is_replaced(cluster: &Cluster, from_it: Flow, to_it: Flow) {
+async fn the_leader_is_replaced(from_it: Flow, to_it: Flow) {
+    let cluster = Cluster::start(FAST_ELECTIONS, options()).await;
     let TermAndLeader { leader: lost, term } = cluster.leadership().await;
     let others = Cluster::followers(lost);
     cluster.around(lost, from_it, to_it);
@@ -70,6 +65,7 @@ async fn the_leader_is_replaced(cluster: &Cluster, from_it: Flow, to_it: Flow) {
     .await;
     cluster.mesh.heal();
     assert!(cluster.leadership().await.term >= new.term);
+    cluster.check().await;
 }
 
 /// Two of three nodes cannot communicate, but both can communicate with the third. The leader must keep the leadership.
