@@ -4,7 +4,7 @@ use raft_actor::consensus::{
     AppendEntriesReply, AppendOutcome, Effect, Input, Message, PreVote, PreVoteReply, Role, Round, Settings, Term,
 };
 
-use super::world::{ModelDisk, World};
+use super::world::World;
 use super::{at, node, refused};
 use crate::checker::Verdict;
 use crate::checker::member::State;
@@ -120,8 +120,7 @@ fn leader_staying_without_quorum_is_caught() {
 fn vote_of_wiped_server_is_caught_until_removal() {
     let mut world = settled();
     world.crash(3, 0, 0).unwrap();
-    world.checker.wiped(node(3));
-    *world.disk(3) = ModelDisk::default();
+    world.wipe(3);
     world.start(3).unwrap();
     for verdict in world.elects_in_any_way(3) {
         refused(verdict, "the_wiped_do_not_vote");
@@ -139,8 +138,7 @@ fn wiped_learner_may_be_promoted() {
     world.change(1, &[1, 2], &[3]).unwrap();
     world.settle().unwrap();
     world.crash(3, 0, 0).unwrap();
-    world.checker.wiped(node(3));
-    *world.disk(3) = ModelDisk::default();
+    world.wipe(3);
     world.start(3).unwrap();
     world.elects_in_any_way(3).into_iter().for_each(Result::unwrap);
 }

@@ -3,7 +3,7 @@
 use raft_actor::consensus::{DamageId, DirectoryId, Input, LogIndex, Message, NodeId, TimeoutNow};
 use raft_actor::envelope::{Body, Envelope};
 
-use super::world::{ModelDisk, World, envelope};
+use super::world::{World, envelope};
 use super::{node, refused};
 use crate::checker::Verdict;
 
@@ -148,8 +148,7 @@ impl World {
     /// Restarts a server with an empty disk, and lets it enter the term of its leader.
     fn empty(&mut self, n: u64, leader: u64) {
         self.crash(n, usize::MAX, 0).expect("a sound end");
-        self.checker.wiped(node(n));
-        *self.disk(n) = ModelDisk::default();
+        self.wipe(n);
         self.start(n).expect("it has nothing to start with");
         self.deadline(leader).expect("a sound step");
         self.cut = vec![node(n)];

@@ -182,8 +182,7 @@ fn truncating_committed_entries_is_caught() {
 #[test]
 fn diverging_state_machines_are_caught() {
     let applied = |position, command, response, invariant| {
-        let mut world = World::led_by_1();
-        world.write(1, &["a", "b"]);
+        let mut world = World::written(&["a", "b"]);
         let run = world.checker.members.get_mut(&node(3)).unwrap().run.as_mut().unwrap();
         // Pretend that the member was told to apply the entries 3 and 4, and has not done so yet.
         (run.machine_applied, run.apply_ordered) = (LogIndex::new(2), LogIndex::new(4));

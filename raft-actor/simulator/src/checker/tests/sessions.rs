@@ -24,57 +24,48 @@ fn numbered(client: &str, time_ms: u64, flags: u8, sequence: u64, acknowledged: 
     framed.into()
 }
 
-/// A cluster whose state machines apply every committed command, because they ignore sessions.
-struct SessionlessCluster(World);
-
-impl SessionlessCluster {
-    fn new() -> Self {
-        Self(World::led_by_1())
-    }
-
-    fn commits(&mut self, command: Bytes) -> Verdict {
-        let Self(world) = self;
-        let id = ProposalId(world.fresh());
-        world.step(1, Input::Propose { id, commands: vec![command].into() })?;
-        world.work(1)?;
-        world.settle()
+impl World {
+    /// Commits a command. The state machines apply it in any case, because they ignore sessions.
+    fn commit_command(&mut self, command: Bytes) -> Verdict {
+        self.request(1, |id| Input::Propose { id: ProposalId(id), commands: vec![command].into() })?;
+        self.settle()
     }
 }
 
 #[test]
 fn duplicate_command_applied_twice_is_caught() {
-    let mut cluster = SessionlessCluster::new();
-    cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
-    cluster.commits(numbered("till-8", 5, MAY_OPEN, 1, 0)).unwrap();
-    cluster.commits(numbered("till-7", 6, 0, 2, 0)).unwrap();
-    refused(cluster.commits(numbered("till-7", 7, MAY_OPEN, 1, 0)), "once_in_a_session");
+    let mut cluster = World::led_by_1();
+    cluster.commit_command(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
+    cluster.commit_command(numbered("till-8", 5, MAY_OPEN, 1, 0)).unwrap();
+    cluster.commit_command(numbered("till-7", 6, 0, 2, 0)).unwrap();
+    refused(cluster.commit_command(numbered("till-7", 7, MAY_OPEN, 1, 0)), "once_in_a_session");
 }
 
 #[test]
 fn acked_command_is_still_a_duplicate() {
-    let mut cluster = SessionlessCluster::new();
-    cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
-    cluster.commits(numbered("till-7", 6, 0, 2, 1)).unwrap();
-    refused(cluster.commits(numbered("till-7", 7, MAY_OPEN, 1, 0)), "forgotten_is_not_applied");
+    let mut cluster = World::led_by_1();
+    cluster.commit_command(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
+    cluster.commit_command(numbered("till-7", 6, 0, 2, 1)).unwrap();
+    refused(cluster.commit_command(numbered("till-7", 7, MAY_OPEN, 1, 0)), "forgotten_is_not_applied");
 }
 
 #[test]
 fn expired_session_is_not_renewed() {
-    let mut cluster = SessionlessCluster::new();
-    cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
-    cluster.commits(numbered("till-7", 105, 0, 2, 0)).unwrap();
+    let mut cluster = World::led_by_1();
+    cluster.commit_command(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
+    cluster.commit_command(numbered("till-7", 105, 0, 2, 0)).unwrap();
     // Log time never decreases, whatever time a leader puts into a command.
-    cluster.commits(numbered("till-7", 7, 0, 3, 0)).unwrap();
-    refused(cluster.commits(numbered("till-7", 206, 0, 4, 0)), "forgotten_is_not_applied");
+    cluster.commit_command(numbered("till-7", 7, 0, 3, 0)).unwrap();
+    refused(cluster.commit_command(numbered("till-7", 206, 0, 4, 0)), "forgotten_is_not_applied");
 }
 
 #[test]
 fn false_session_expiry_is_caught() {
-    let mut cluster = SessionlessCluster::new();
-    cluster.commits(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
-    refused(cluster.0.checker.told_expired("till-7", 1), "who_is_forgotten_was_silent");
-    assert!(cluster.commits(numbered("till-8", 5, 0, 7, 0)).is_err(), "it is unknown, but was applied");
-    cluster.0.checker.told_expired("till-8", 7).unwrap();
+    let mut cluster = World::led_by_1();
+    cluster.commit_command(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
+    refused(cluster.checker.told_expired("till-7", 1), "who_is_forgotten_was_silent");
+    assert!(cluster.commit_command(numbered("till-8", 5, 0, 7, 0)).is_err(), "it is unknown, but was applied");
+    cluster.checker.told_expired("till-8", 7).unwrap();
 }
 
 /// The command may have been applied before its client's session was evicted. The leader must keep members from
@@ -82,14 +73,14 @@ fn false_session_expiry_is_caught() {
 #[test]
 fn evicted_client_reopening_too_early_is_caught() {
     let evicted = || {
-        let mut cluster = SessionlessCluster::new();
-        cluster.commits(numbered("small", 5, MAY_OPEN, 1, 0)).unwrap();
-        cluster.commits(numbered("large", 6, MAY_OPEN, 1, 0)).unwrap();
-        let index = cluster.0.checker.committed().index;
-        cluster.0.checker.answered(index, || 65 << 20);
+        let mut cluster = World::led_by_1();
+        cluster.commit_command(numbered("small", 5, MAY_OPEN, 1, 0)).unwrap();
+        cluster.commit_command(numbered("large", 6, MAY_OPEN, 1, 0)).unwrap();
+        let index = cluster.checker.committed().index;
+        cluster.checker.answered(index, || 65 << 20);
         cluster
     };
-    refused(evicted().commits(numbered("small", 7, MAY_OPEN, 1, 0)), "evicted_does_not_begin_again");
-    refused(evicted().commits(numbered("small", 7, 0, 1, 0)), "forgotten_is_not_applied");
-    evicted().commits(numbered("small", 7 + u64::from(LIFETIME_MS), MAY_OPEN, 1, 0)).unwrap();
+    refused(evicted().commit_command(numbered("small", 7, MAY_OPEN, 1, 0)), "evicted_does_not_begin_again");
+    refused(evicted().commit_command(numbered("small", 7, 0, 1, 0)), "forgotten_is_not_applied");
+    evicted().commit_command(numbered("small", 7 + u64::from(LIFETIME_MS), MAY_OPEN, 1, 0)).unwrap();
 }

@@ -149,8 +149,7 @@ fn loading_older_snapshot_is_caught() {
 /// A state machine knows only its last command. Later entries without a command do not change the state.
 #[test]
 fn state_age_ignores_entries_without_commands() {
-    let mut world = World::led_by_1();
-    world.write(1, &["the last command"]);
+    let mut world = World::written(&["the last command"]);
     let last_command = world.disk(1).last().index;
     world.change(1, &[1, 2], &[]).unwrap();
     world.settle().unwrap();

@@ -18,8 +18,7 @@ impl World {
 
 /// Returns a cluster of three servers, of which the last has destroyed the group.
 fn destroyed() -> World {
-    let mut world = World::led_by_1();
-    world.write(1, &["a", "b"]);
+    let mut world = World::written(&["a", "b"]);
     world.checker.destroys(node(3));
     world.write_tombstone(3).expect("it was told to");
     world
@@ -57,8 +56,7 @@ fn revival_of_destroyed_group_is_caught() {
     // A server with an empty disk has forgotten the destruction. The application must remember it, and not start the
     // group there again.
     let mut world = destroyed();
-    world.checker.wiped(node(3));
-    *world.disk(3) = Default::default();
+    world.wipe(3);
     world.look(3).expect("it was wiped");
     refused(world.start(3), "destroyed_for_good");
 }

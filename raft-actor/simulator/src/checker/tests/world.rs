@@ -259,6 +259,12 @@ impl World {
         self.look(n)
     }
 
+    /// Empties the disk of a server, and tells the checker.
+    pub(super) fn wipe(&mut self, n: u64) {
+        self.checker.wiped(node(n));
+        *self.disk(n) = ModelDisk::default();
+    }
+
     /// Takes one step of the core, and carries out the effects that need no disk, stream or state machine.
     pub(super) fn step(&mut self, n: u64, input: Input) -> Verdict {
         self.steps += 1;
@@ -425,23 +431,24 @@ impl World {
         self.next_id
     }
 
-    pub(super) fn propose(&mut self, n: u64, commands: &[&str]) -> Verdict {
-        let id = ProposalId(self.fresh());
-        let commands = commands.iter().map(|command| Bytes::copy_from_slice(command.as_bytes())).collect();
-        self.step(n, Input::Propose { id, commands })?;
+    /// Gives a server a request with a new id, and lets it work.
+    pub(super) fn request(&mut self, n: u64, input: impl FnOnce(u64) -> Input) -> Verdict {
+        let id = self.fresh();
+        self.step(n, input(id))?;
         self.work(n)
+    }
+
+    pub(super) fn propose(&mut self, n: u64, commands: &[&str]) -> Verdict {
+        let commands = commands.iter().map(|command| Bytes::copy_from_slice(command.as_bytes())).collect();
+        self.request(n, |id| Input::Propose { id: ProposalId(id), commands })
     }
 
     pub(super) fn read(&mut self, n: u64) -> Verdict {
-        let id = ReadId(self.fresh());
-        self.step(n, Input::Read { id })?;
-        self.work(n)
+        self.request(n, |id| Input::Read { id: ReadId(id) })
     }
 
     pub(super) fn read_by_lease(&mut self, n: u64) -> Verdict {
-        let id = ReadId(self.fresh());
-        self.step(n, Input::ReadByLease { id })?;
-        self.work(n)
+        self.request(n, |id| Input::ReadByLease { id: ReadId(id) })
     }
 
     pub(super) fn change(&mut self, n: u64, voters: &[u64], learners: &[u64]) -> Verdict {
@@ -451,14 +458,10 @@ impl World {
             addresses: voters.iter().chain(learners).map(|n| (node(*n), format!("n{n}"))).collect(),
             ..Membership::default()
         };
-        let id = ProposalId(self.fresh());
-        self.step(n, Input::ChangeMembership { id, membership })?;
-        self.work(n)
+        self.request(n, |id| Input::ChangeMembership { id: ProposalId(id), membership })
     }
 
     pub(super) fn transfer(&mut self, n: u64, to: u64) -> Verdict {
-        let id = ProposalId(self.fresh());
-        self.step(n, Input::TransferLeadership { id, to: Some(node(to)) })?;
-        self.work(n)
+        self.request(n, |id| Input::TransferLeadership { id: ProposalId(id), to: Some(node(to)) })
     }
 }
