@@ -6,7 +6,7 @@ use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 
 use super::ClusterRecords;
 use super::disks::Disks;
-use super::member::{Run, State};
+use super::member::{Run, State, Step};
 use super::verdict::{Verdict, ensure};
 
 /// A committed entry.
@@ -70,14 +70,8 @@ impl CommittedLog {
 impl ClusterRecords {
     /// Checks that committed entries are the same on all members, never change, and are durable on a majority when they
     /// are committed.
-    pub(super) fn check_commit(
-        &mut self,
-        id: NodeId,
-        run: &Run,
-        before: &State,
-        after: &State,
-        disks: &dyn Disks,
-    ) -> Verdict {
+    pub(super) fn check_commit(&mut self, step: Step<'_>, run: &Run, disks: &dyn Disks) -> Verdict {
+        let Step { id, before, after } = step;
         if after.commit == before.commit {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use raft_actor::consensus::{Effect, LogPosition, Message, NodeId, Raft, Role, Te
 
 use super::ClusterRecords;
 use super::disks::Disks;
-use super::member::{InputSummary, Run, State};
+use super::member::{InputSummary, Run, State, Step};
 use super::verdict::{Verdict, ensure};
 
 /// The leaders, votes and vote requests that the checker has seen so far.
@@ -61,7 +61,8 @@ impl ElectionRecords {
 impl ClusterRecords {
     /// Checks that a vote goes only to a candidate that has requested it and whose log is at least as up-to-date
     /// (§5.4.1).
-    pub(super) fn check_vote(&mut self, id: NodeId, run: &mut Run, before: &State, after: &State) -> Verdict {
+    pub(super) fn check_vote(&mut self, step: Step<'_>, run: &mut Run) -> Verdict {
+        let Step { id, before, after } = step;
         if after.role == Role::Candidate && after.vote == Some(id) && after.term > before.term {
             run.campaign = Some((after.term, after.last));
         }
@@ -89,14 +90,13 @@ impl ClusterRecords {
     /// `owes` says whether the disk had unconfirmed writes before this step. No vote is demanded then, because a server
     /// with a stuck disk must not vote.
     pub(super) fn check_vote_is_given(
-        id: NodeId,
-        before: &State,
-        after: &State,
+        step: Step<'_>,
         cause: InputSummary,
         owes: bool,
         raft: &Raft,
         effects: &[Effect],
     ) -> Verdict {
+        let Step { id, before, after } = step;
         if owes || !raft.has_suffrage() || raft.log().configuration().voter_sets().all(BTreeSet::is_empty) {
             return Ok(());
         }
@@ -158,15 +158,8 @@ impl ClusterRecords {
     }
 
     /// Checks Election Safety and Leader Completeness (§5.2, §5.4).
-    pub(super) fn check_leader(
-        &mut self,
-        id: NodeId,
-        run: &mut Run,
-        before: &State,
-        after: &State,
-        raft: &Raft,
-        disks: &dyn Disks,
-    ) -> Verdict {
+    pub(super) fn check_leader(&mut self, step: Step<'_>, run: &mut Run, raft: &Raft, disks: &dyn Disks) -> Verdict {
+        let Step { id, before, after } = step;
         let term = after.term;
         if run.leads_in == Some(term) {
             return Ok(());

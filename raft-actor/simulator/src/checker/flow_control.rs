@@ -3,7 +3,7 @@
 use raft_actor::consensus::{LogIndex, NodeId, ReplicationOrder};
 
 use super::ClusterRecords;
-use super::member::{Run, SentBatch, State};
+use super::member::{Run, SentBatch, Step};
 use super::verdict::{Verdict, ensure};
 
 impl Run {
@@ -20,14 +20,8 @@ impl Run {
 impl ClusterRecords {
     /// Checks that a leader stops accepting commands while nothing is committed. Otherwise its log would grow without
     /// limit.
-    pub(super) fn check_proposal(
-        &self,
-        id: NodeId,
-        run: &Run,
-        before: &State,
-        after: &State,
-        commands: usize,
-    ) -> Verdict {
+    pub(super) fn check_proposal(&self, step: Step<'_>, run: &Run, commands: usize) -> Verdict {
+        let Step { id, before, after } = step;
         if after.last == before.last || !before.leads() || commands == 0 {
             return Ok(());
         }

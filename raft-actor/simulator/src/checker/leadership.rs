@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use raft_actor::consensus::{Effect, Input, Message, NodeId, Raft, Role, Term, Time};
 
 use super::ClusterRecords;
-use super::member::{InputSummary, Run, State};
+use super::member::{InputSummary, Run, State, Step};
 use super::verdict::{Verdict, ensure};
 
 /// The data of one server for the checks of its leadership. Times are by its own clock, unless stated otherwise.
@@ -58,17 +58,15 @@ impl ClusterRecords {
 
     /// Checks the role of a server after a step. `waits_since` is when it ordered the oldest write that its disk has
     /// not confirmed.
-    #[expect(clippy::too_many_arguments, reason = "it looks at everything")]
     pub(super) fn check_leadership(
         &mut self,
-        id: NodeId,
+        step: Step<'_>,
         run: &mut Run,
-        before: &State,
-        after: &State,
         waits_since: Option<Time>,
         raft: &Raft,
         effects: &[Effect],
     ) -> Verdict {
+        let Step { id, before, after } = step;
         let elects = helps_to_elect(run.cause, before, after, effects);
         self.check_disk_answers(id, run, after, waits_since, elects)?;
         ensure!(
@@ -81,9 +79,9 @@ impl ClusterRecords {
             after.role,
             run.cause
         );
-        self.check_non_member(id, run, before, after)?;
-        self.check_quiescence(id, run, before, after, raft)?;
-        self.check_contact(id, run, before, after, raft)
+        self.check_non_member(step, run)?;
+        self.check_quiescence(step, run, raft)?;
+        self.check_contact(step, run, raft)
     }
 
     /// Checks that a server with a stuck disk neither leads nor helps to elect a leader.
@@ -135,7 +133,8 @@ impl ClusterRecords {
 
     /// Checks that replies from servers outside the latest configuration have no effect, and above all do not raise the
     /// term (dissertation 4.2.3).
-    fn check_non_member(&self, id: NodeId, run: &Run, before: &State, after: &State) -> Verdict {
+    fn check_non_member(&self, step: Step<'_>, run: &Run) -> Verdict {
+        let Step { id, before, after } = step;
         let Some((from, term)) = run.leadership.answer.filter(|_| after.term != before.term) else { return Ok(()) };
         let all = run.log.configurations().iter().rev();
         let in_force = all.copied().find(|at| at.index == before.configured_at);
@@ -153,7 +152,8 @@ impl ClusterRecords {
 
     /// Checks that a leader becomes quiescent only when all other members do. A member that is awake expects
     /// heartbeats.
-    fn check_quiescence(&mut self, id: NodeId, run: &mut Run, before: &State, after: &State, raft: &Raft) -> Verdict {
+    fn check_quiescence(&mut self, step: Step<'_>, run: &mut Run, raft: &Raft) -> Verdict {
+        let Step { id, before, after } = step;
         if !still_leads(before, after) || before.last != after.last {
             run.leadership.grew_at = self.now;
         }
@@ -182,7 +182,8 @@ impl ClusterRecords {
 
     /// Checks that a leader steps down when it has not heard from a quorum for a minimum election timeout, because it
     /// may have been replaced (dissertation 6.2).
-    fn check_contact(&self, id: NodeId, run: &mut Run, before: &State, after: &State, raft: &Raft) -> Verdict {
+    fn check_contact(&self, step: Step<'_>, run: &mut Run, raft: &Raft) -> Verdict {
+        let Step { id, before, after } = step;
         let now = run.leadership.now;
         let did_without = std::mem::replace(&mut run.leadership.rests, raft.is_quiescent());
         if !still_leads(before, after) {

@@ -11,7 +11,7 @@ use raft_actor::consensus::{Effect, LeaseReads, LogPosition, NodeId, Time};
 use super::ClusterRecords;
 use super::disks::{Disks, holds};
 use super::leadership::helps_to_elect;
-use super::member::{InputSummary, Run, State};
+use super::member::{InputSummary, Run, State, Step};
 use super::verdict::{Verdict, ensure};
 
 /// When each member last promised to help no other leader to be elected. It renews this promise whenever it hears from
@@ -38,15 +38,8 @@ impl ClusterRecords {
 
     /// Checks that a member keeps its promise: it helps no candidate, unless the leader itself has requested the
     /// election.
-    pub(super) fn check_promise(
-        &self,
-        id: NodeId,
-        run: &Run,
-        before: &State,
-        after: &State,
-        cause: InputSummary,
-        effects: &[Effect],
-    ) -> Verdict {
+    pub(super) fn check_promise(&self, step: Step<'_>, run: &Run, cause: InputSummary, effects: &[Effect]) -> Verdict {
+        let Step { id, before, after } = step;
         let is_wanted = matches!(cause, InputSummary::VoteAsked { is_handed_over: true, .. });
         if !helps_to_elect(cause, before, after, effects) || is_wanted || self.told.contains(before.term, id) {
             return Ok(());

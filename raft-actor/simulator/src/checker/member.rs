@@ -110,6 +110,20 @@ pub(super) struct SentBatch {
     pub(super) bytes: u64,
 }
 
+/// One step of a member: its state before and after it has processed an input.
+#[derive(Clone, Copy)]
+pub(super) struct Step<'a> {
+    pub(super) id: NodeId,
+    pub(super) before: &'a State,
+    pub(super) after: &'a State,
+}
+
+impl<'a> Step<'a> {
+    pub(super) fn new(id: NodeId, before: &'a State, after: &'a State) -> Self {
+        Self { id, before, after }
+    }
+}
+
 /// The parts of a member's state that are cheap to read at every step.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct State {

@@ -3,7 +3,7 @@
 use raft_actor::consensus::{Configuration, LogIndex, LogPosition, NodeId, Raft};
 
 use super::ClusterRecords;
-use super::member::{Run, State};
+use super::member::{Run, State, Step};
 use super::verdict::{Verdict, ensure};
 
 impl ClusterRecords {
@@ -28,14 +28,8 @@ impl ClusterRecords {
 
     /// Checks that a server uses the latest configuration in its log (§6). A leader that is not a voter in it must step
     /// down once it is committed.
-    pub(super) fn check_configuration(
-        &mut self,
-        id: NodeId,
-        run: &mut Run,
-        before: &State,
-        after: &State,
-        raft: &Raft,
-    ) -> Verdict {
+    pub(super) fn check_configuration(&mut self, step: Step<'_>, run: &mut Run, raft: &Raft) -> Verdict {
+        let Step { id, before, after } = step;
         let latest = run.log.configurations().last().copied();
         let index = latest.map_or(LogIndex::ZERO, |at| at.index);
         ensure!(
@@ -55,7 +49,7 @@ impl ClusterRecords {
                 "n{id} uses another configuration than that at {index}"
             );
             if after.leads() && before.leads() && before.term == after.term {
-                self.check_change(id, run, before, after)?;
+                self.check_change(step, run)?;
                 self.check_peers(id, run, raft)?;
             }
         }
@@ -100,7 +94,8 @@ impl ClusterRecords {
 
     /// Checks that a leader appends a configuration only after it has committed the previous one and an entry of its
     /// own term, and that their majorities overlap.
-    pub(super) fn check_change(&self, id: NodeId, run: &Run, before: &State, after: &State) -> Verdict {
+    pub(super) fn check_change(&self, step: Step<'_>, run: &Run) -> Verdict {
+        let Step { id, before, after } = step;
         let all = run.log.configurations();
         let new_from = all.partition_point(|at| at.index <= before.last.index);
         for place in new_from..all.len() {

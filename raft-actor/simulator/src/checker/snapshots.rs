@@ -5,7 +5,7 @@ use raft_actor::envelope::SnapshotChunk;
 
 use super::ClusterRecords;
 use super::disks::{Disks, Durable};
-use super::member::{MemberRecord, Run, State};
+use super::member::{MemberRecord, Run, State, Step};
 use super::shape::LogShape;
 use super::verdict::{Verdict, ensure};
 
@@ -22,14 +22,8 @@ impl ClusterRecords {
     }
 
     /// Checks that a member's newest snapshot is durable, was committed and fits its log.
-    pub(super) fn check_snapshot(
-        &mut self,
-        id: NodeId,
-        before: &State,
-        after: &State,
-        is_installed: bool,
-        disks: &dyn Disks,
-    ) -> Verdict {
+    pub(super) fn check_snapshot(&mut self, step: Step<'_>, is_installed: bool, disks: &dyn Disks) -> Verdict {
+        let Step { id, before, after } = step;
         let (old, new) = (before.snapshot, after.snapshot);
         if old == new {
             return Ok(());
@@ -288,7 +282,8 @@ impl ClusterRecords {
 }
 
 /// Checks that a leader sends a snapshot only in its own term, and only one that it has.
-pub(super) fn check_snapshot_order(id: NodeId, before: &State, after: &State, order: &SnapshotOrder) -> Verdict {
+pub(super) fn check_snapshot_order(step: Step<'_>, order: &SnapshotOrder) -> Verdict {
+    let Step { id, before, after } = step;
     let leads = after.leads() || (before.leads() && before.term == after.term);
     let is_own = leads && order.term == after.term && order.position.index <= after.snapshot.index;
     ensure!("orders_are_in_the_log", id, is_own, "n{id} orders {order:?}, but its state is {after:?}");

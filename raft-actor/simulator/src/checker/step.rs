@@ -4,7 +4,7 @@ use raft_actor::consensus::{Effect, LogIndex, LogPosition, NodeId, Raft, Replica
 
 use super::ClusterRecords;
 use super::disks::Disks;
-use super::member::{InputSummary, MemberRecord, Run, State};
+use super::member::{InputSummary, MemberRecord, Run, State, Step};
 use super::snapshots::check_snapshot_order;
 use super::verdict::{Verdict, ensure};
 
@@ -24,31 +24,32 @@ impl ClusterRecords {
         };
         let (before, cause, owes) = (run.facts, run.cause, !member.writes.is_empty());
         let after = State::of(raft);
+        let step = Step::new(id, &before, &after);
         if let InputSummary::Persisted(seq) = cause {
             self.check_persisted(id, member, seq, disks)?;
         }
-        self.take_writes(id, member, &before, &after, effects, disks)?;
+        self.take_writes(step, member, effects, disks)?;
         let Some(run) = &mut member.run else { return Ok(()) };
-        check_progress(id, run, &before, &after)?;
+        check_progress(step, run)?;
         let is_installed = matches!(cause, InputSummary::Installed(_));
-        self.check_snapshot(id, &before, &after, is_installed, disks)?;
-        check_durable(id, run, &before, &after, disks)?;
-        self.check_vote(id, run, &before, &after)?;
-        self.check_promise(id, run, &before, &after, cause, effects)?;
-        Self::check_vote_is_given(id, &before, &after, cause, owes, raft, effects)?;
-        self.check_cause(id, run, &before, &after, cause)?;
+        self.check_snapshot(step, is_installed, disks)?;
+        check_durable(step, run, disks)?;
+        self.check_vote(step, run)?;
+        self.check_promise(step, run, cause, effects)?;
+        Self::check_vote_is_given(step, cause, owes, raft, effects)?;
+        self.check_cause(step, run, cause)?;
         if after.leads() {
-            self.check_leader(id, run, &before, &after, raft, disks)?;
+            self.check_leader(step, run, raft, disks)?;
             self.reset_new_peers(run, &before, &after);
         }
         let waits_since = member.writes.front().map(|write| write.ordered_at);
-        self.check_leadership(id, run, &before, &after, waits_since, raft, effects)?;
+        self.check_leadership(step, run, waits_since, raft, effects)?;
         for effect in effects {
-            self.check_effect(id, run, &before, &after, effect, disks)?;
+            self.check_effect(step, run, effect, disks)?;
         }
-        self.check_hands_over_only(id, run, &before, &after)?;
-        self.check_configuration(id, run, &before, &after, raft)?;
-        self.check_commit(id, run, &before, &after, disks)?;
+        self.check_hands_over_only(step, run)?;
+        self.check_configuration(step, run, raft)?;
+        self.check_commit(step, run, disks)?;
         self.situations.step(run, &member.writes, &before, &after, cause, raft);
         if !after.leads() {
             run.windows.clear();
@@ -59,22 +60,15 @@ impl ClusterRecords {
         Ok(())
     }
 
-    fn check_effect(
-        &mut self,
-        id: NodeId,
-        run: &mut Run,
-        before: &State,
-        after: &State,
-        effect: &Effect,
-        disks: &dyn Disks,
-    ) -> Verdict {
+    fn check_effect(&mut self, step: Step<'_>, run: &mut Run, effect: &Effect, disks: &dyn Disks) -> Verdict {
+        let Step { id, before, after } = step;
         match effect {
             Effect::Halt { violation } => {
                 ensure!("halted", id, false, "n{id} has stopped because of a violation: {violation}");
                 Ok(())
             }
             Effect::Replicate(order) => {
-                check_order(id, run, before, after, order)?;
+                check_order(step, run, order)?;
                 self.check_window(id, run, order)
             }
             Effect::Apply { through } => {
@@ -136,7 +130,7 @@ impl ClusterRecords {
             }
             Effect::Transfer { id: transfer, outcome } => self.check_transfer_answer(id, run, *transfer, outcome),
             Effect::InstallSnapshot(snapshot) => self.check_installation(id, run, after, snapshot, disks),
-            Effect::SendSnapshot(order) => check_snapshot_order(id, before, after, order),
+            Effect::SendSnapshot(order) => check_snapshot_order(step, order),
             // These effects are checked elsewhere: when the message is sent, or when the core gets the result as an
             // input.
             Effect::Persist { .. }
@@ -149,14 +143,8 @@ impl ClusterRecords {
     }
 
     /// Checks the consequences of the input that caused this step.
-    fn check_cause(
-        &mut self,
-        id: NodeId,
-        run: &mut Run,
-        before: &State,
-        after: &State,
-        cause: InputSummary,
-    ) -> Verdict {
+    fn check_cause(&mut self, step: Step<'_>, run: &mut Run, cause: InputSummary) -> Verdict {
+        let Step { id, after, .. } = step;
         match cause {
             InputSummary::Read(read) | InputSummary::ReadByLease(read) => {
                 run.reads.insert(read, self.commits.last().index);
@@ -167,7 +155,7 @@ impl ClusterRecords {
                 Ok(())
             }
             InputSummary::Applied(index) => self.check_applied_report(id, run, index),
-            InputSummary::Proposal { commands } => self.check_proposal(id, run, before, after, commands),
+            InputSummary::Proposal { commands } => self.check_proposal(step, run, commands),
             InputSummary::Matched { peer, durable } => {
                 run.acknowledged(peer, durable);
                 Ok(())
@@ -194,7 +182,8 @@ impl ClusterRecords {
 
 /// Checks that a member's term, commit index and applied index never decrease, and that its indexes are in the right
 /// order.
-fn check_progress(id: NodeId, run: &Run, before: &State, after: &State) -> Verdict {
+fn check_progress(step: Step<'_>, run: &Run) -> Verdict {
+    let Step { id, before, after } = step;
     ensure!("term_never_falls", id, after.term >= before.term, "the term of n{id} decreases: {before:?} to {after:?}");
     let is_same_term = after.term == before.term;
     let is_vote_kept = !is_same_term || before.vote.is_none() || before.vote == after.vote;
@@ -230,7 +219,8 @@ fn check_progress(id: NodeId, run: &Run, before: &State, after: &State) -> Verdi
 }
 
 /// Checks that the entries that a member considers durable are on its disk.
-fn check_durable(id: NodeId, run: &Run, before: &State, after: &State, disks: &dyn Disks) -> Verdict {
+fn check_durable(step: Step<'_>, run: &Run, disks: &dyn Disks) -> Verdict {
+    let Step { id, before, after } = step;
     // When a snapshot has just replaced the log, no entry of the new log is durable yet.
     if after.durable == before.durable || after.durable < after.base.index {
         return Ok(());
@@ -249,7 +239,8 @@ fn check_durable(id: NodeId, run: &Run, before: &State, after: &State, disks: &d
 }
 
 /// Checks that an order to replicate entries to a peer names only entries that are in the log.
-fn check_order(id: NodeId, run: &Run, before: &State, after: &State, order: &ReplicationOrder) -> Verdict {
+fn check_order(step: Step<'_>, run: &Run, order: &ReplicationOrder) -> Verdict {
+    let Step { id, before, after } = step;
     let is_there = run.log.contains(order.prev) && run.log.contains(order.through);
     let is_some = order.prev.index < order.through.index;
     ensure!(

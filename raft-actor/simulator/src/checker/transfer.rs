@@ -8,7 +8,7 @@ use raft_actor::consensus::{
 
 use super::ClusterRecords;
 use super::disks::Disks;
-use super::member::{MemberRecord, Run, State};
+use super::member::{MemberRecord, Run, Step};
 use super::verdict::{Verdict, ensure};
 
 /// The members that were told to campaign, with the term of the leader.
@@ -108,7 +108,8 @@ impl ClusterRecords {
     }
 
     /// Checks that a leader appends nothing while it transfers the leadership.
-    pub(super) fn check_hands_over_only(&self, id: NodeId, run: &Run, before: &State, after: &State) -> Verdict {
+    pub(super) fn check_hands_over_only(&self, step: Step<'_>, run: &Run) -> Verdict {
+        let Step { id, before, after } = step;
         let leads_on = before.leads() && after.leads() && before.term == after.term;
         let is_quiet = run.handing_over.is_empty() || !leads_on || before.last == after.last;
         let open = &run.handing_over;

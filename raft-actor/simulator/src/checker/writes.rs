@@ -6,27 +6,26 @@ use raft_actor::consensus::{
 
 use super::ClusterRecords;
 use super::disks::{Disks, Durable};
-use super::member::{MemberRecord, PendingWrite, State};
+use super::member::{MemberRecord, PendingWrite, Step};
 use super::verdict::{Verdict, ensure};
 
 impl ClusterRecords {
     /// Applies the writes of a step to the recorded shape of the log.
     pub(super) fn take_writes(
         &mut self,
-        id: NodeId,
+        step: Step<'_>,
         member: &mut MemberRecord,
-        before: &State,
-        after: &State,
         effects: &[Effect],
         disks: &dyn Disks,
     ) -> Verdict {
+        let Step { id, .. } = step;
         let ordered_at = member.run.as_ref().map_or(Time::ZERO, |run| run.leadership.now);
         for effect in effects {
             if let Effect::Persist { seq, hard_state, log } = effect {
                 let is_next = member.writes.back().is_none_or(|last| last.seq < *seq);
                 ensure!("writes_in_order", id, is_next, "n{id} orders {seq} after {:?}", member.writes.back());
                 let (end, removes_from) = match log {
-                    Some(write) => self.take_log_write(id, member, before, after, write, disks)?,
+                    Some(write) => self.take_log_write(step, member, write, disks)?,
                     None => (None, None),
                 };
                 let (seq, hard_state) = (*seq, *hard_state);
@@ -38,13 +37,12 @@ impl ClusterRecords {
 
     fn take_log_write(
         &mut self,
-        id: NodeId,
+        step: Step<'_>,
         member: &mut MemberRecord,
-        before: &State,
-        after: &State,
         write: &LogWrite,
         disks: &dyn Disks,
     ) -> Result<(Option<LogPosition>, Option<LogIndex>), super::Violation> {
+        let Step { id, before, after } = step;
         let leads_on = before.leads() && after.leads() && before.term == after.term;
         let Some(run) = &mut member.run else { return Ok((None, None)) };
         let mut removes_from = None;

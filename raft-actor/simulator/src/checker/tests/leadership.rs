@@ -7,7 +7,7 @@ use raft_actor::consensus::{
 use super::world::World;
 use super::{at, node, refused};
 use crate::checker::Verdict;
-use crate::checker::member::State;
+use crate::checker::member::{State, Step};
 
 const STALL_MS_MAX: u64 = 500;
 
@@ -55,7 +55,7 @@ impl World {
         let (before, mut after) = (run.facts, run.facts);
         change(&mut after);
         let raft = self.servers[&node(n)].raft.as_ref().unwrap();
-        self.checker.known.check_leadership(node(n), run, &before, &after, waits_since, raft, effects)
+        self.checker.known.check_leadership(Step::new(node(n), &before, &after), run, waits_since, raft, effects)
     }
 
     fn gives_its_vote(&mut self, n: u64) -> Verdict {

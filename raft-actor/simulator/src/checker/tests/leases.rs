@@ -7,7 +7,7 @@ use raft_actor::consensus::{Effect, LogIndex, ReadId, Settings, Term};
 use super::world::World;
 use super::{node, refused};
 use crate::checker::Verdict;
-use crate::checker::member::{InputSummary, State};
+use crate::checker::member::{InputSummary, State, Step};
 
 /// Returns a cluster of three servers with lease reads. n1 leads, and all have just heard from it.
 fn settled() -> World {
@@ -39,7 +39,7 @@ impl World {
         let before = self.run(2).facts;
         let after = State { term: before.term.next(), vote: Some(node(3)), ..before };
         let run = self.checker.members[&node(2)].run.as_ref().unwrap();
-        self.checker.known.check_promise(node(2), run, &before, &after, cause, &[])
+        self.checker.known.check_promise(Step::new(node(2), &before, &after), run, cause, &[])
     }
 
     fn asked(&mut self, is_handed_over: bool) -> InputSummary {

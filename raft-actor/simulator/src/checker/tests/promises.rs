@@ -8,6 +8,7 @@ use raft_actor::consensus::{
 use super::world::{World, command, envelope};
 use super::{at, node, refused};
 use crate::checker::Verdict;
+use crate::checker::member::{State, Step};
 
 fn term(n: u64) -> Term {
     Term::new(n)
@@ -200,8 +201,8 @@ fn vote_for_stale_log_is_caught() {
     let mut world = World::led_by_1();
     let run = world.checker.members.get_mut(&node(2)).unwrap().run.as_mut().unwrap();
     let before = run.facts;
-    let after = crate::checker::member::State { term: term(3), vote: Some(node(3)), ..before };
+    let after = State { term: term(3), vote: Some(node(3)), ..before };
     world.checker.known.elections.record_vote_request(node(3), term(3), at(9, 1));
-    let verdict = world.checker.known.check_vote(node(2), run, &before, &after);
+    let verdict = world.checker.known.check_vote(Step::new(node(2), &before, &after), run);
     refused(verdict, "votes_go_to_up_to_date_logs");
 }

@@ -9,7 +9,7 @@ use raft_actor::consensus::{
 
 use super::world::World;
 use super::{at, node, refused};
-use crate::checker::member::{InputSummary, Run, State};
+use crate::checker::member::{InputSummary, Run, State, Step};
 use crate::checker::{Checker, Verdict};
 
 fn index(n: u64) -> LogIndex {
@@ -153,8 +153,8 @@ fn changed_to(new: Configuration, prepare: impl Fn(&mut Checker)) -> Verdict {
     let before = run.facts;
     let after = State { configured_at: index(4), last: at(4, 2), ..before };
     let raft = world.servers[&node(1)].raft.as_ref().unwrap();
-    world.checker.known.check_change(node(1), run, &before, &after)?;
-    world.checker.known.check_configuration(node(1), run, &before, &after, raft)
+    world.checker.known.check_change(Step::new(node(1), &before, &after), run)?;
+    world.checker.known.check_configuration(Step::new(node(1), &before, &after), run, raft)
 }
 
 fn voters(ids: &[u64]) -> Configuration {
@@ -193,7 +193,7 @@ fn removed_leader_staying_leader_is_caught() {
     let (before, mut after) = (run.facts, run.facts);
     after.role = Role::Leader;
     let raft = world.servers[&node(1)].raft.as_ref().unwrap();
-    let verdict = world.checker.known.check_configuration(node(1), run, &before, &after, raft);
+    let verdict = world.checker.known.check_configuration(Step::new(node(1), &before, &after), run, raft);
     refused(verdict, "who_is_removed_leads_no_more");
 }
 

@@ -8,6 +8,7 @@ use raft_actor::consensus::{
 
 use super::world::{World, command};
 use super::{at, node, refused};
+use crate::checker::member::{State, Step};
 
 /// Returns a vote that `from` never sent.
 fn forged_vote(from: u64, term: u64) -> Input {
@@ -92,7 +93,7 @@ fn leader_without_entry_of_own_term_is_caught() {
     let (before, after) = (run.facts, run.facts);
     run.leads_in = None;
     let raft = world.servers[&node(1)].raft.as_ref().unwrap();
-    let verdict = world.checker.known.check_leader(node(1), run, &before, &after, raft, &world.disks);
+    let verdict = world.checker.known.check_leader(Step::new(node(1), &before, &after), run, raft, &world.disks);
     refused(verdict, "leaders_begin_with_an_entry");
 }
 
@@ -154,7 +155,7 @@ fn commit_of_older_term_by_counting_is_caught() {
     run.facts.commit = LogIndex::ZERO;
     let (before, mut after) = (run.facts, run.facts);
     after.commit = LogIndex::new(1);
-    let verdict = world.checker.known.check_commit(node(1), run, &before, &after, &world.disks);
+    let verdict = world.checker.known.check_commit(Step::new(node(1), &before, &after), run, &world.disks);
     refused(verdict, "own_term_commits");
 }
 
@@ -166,8 +167,8 @@ fn conflicting_commit_at_same_index_is_caught() {
     run.log.push(at(2, 1), false);
     let (mut before, after) = (run.facts, run.facts);
     before.commit = LogIndex::new(1);
-    let after = crate::checker::member::State { commit: LogIndex::new(2), ..after };
-    let verdict = world.checker.known.check_commit(node(2), &run, &before, &after, &world.disks);
+    let after = State { commit: LogIndex::new(2), ..after };
+    let verdict = world.checker.known.check_commit(Step::new(node(2), &before, &after), &run, &world.disks);
     refused(verdict, "committed_is_immutable");
 }
 
