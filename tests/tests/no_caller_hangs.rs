@@ -85,6 +85,7 @@ enum NodePart {
     Send,
 }
 
+/// The fault triggers are not part of the replicated state, so a snapshot contains nothing of them.
 #[derive(Clone, Serialize, Deserialize)]
 struct KillableMachine {
     sum: u64,
@@ -92,13 +93,6 @@ struct KillableMachine {
     apply: Option<FaultTrigger>,
     #[serde(skip)]
     query: Option<FaultTrigger>,
-}
-
-// The fault trigger is not part of the replicated state, so a snapshot contains nothing of it.
-impl Serialize for FaultTrigger {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_unit()
-    }
 }
 
 impl StateMachine for KillableMachine {

@@ -18,7 +18,7 @@ use raft_tests::register::{DiskRegister, Get};
 use serde::{Deserialize, Serialize};
 
 use crate::recovered::damage_entry;
-use crate::register_host::{NumberingClient, host, kill, start};
+use crate::register_host::{NumberingClient, host, kill, read_file, start, write_file};
 
 const WAIT_MAX: Duration = Duration::from_secs(60);
 const FILE: &str = "/backups/one";
@@ -67,10 +67,7 @@ async fn back_up(node: &RaftAdmin, disk: &dyn Disk) {
     let mut bytes = Vec::new();
     let mut backup = node.with_timeout(WAIT_MAX).backup().await.expect("no other backup is made");
     backup.read_to_end(&mut bytes).expect("it is readable");
-    disk.create_directory(Path::new("/backups")).expect("there is room");
-    let file = disk.create(Path::new(FILE)).expect("there is room");
-    file.write_at(&bytes, 0).and_then(|()| file.sync_data()).expect("there is room");
-    disk.sync_directory(Path::new("/backups")).expect("there is room");
+    write_file(disk, FILE, &bytes);
 }
 
 /// Restores the backup for node 1.
@@ -153,9 +150,7 @@ async fn concurrent_backup_is_refused_at_once() {
 async fn damaged_snapshot_is_retaken_for_backup() {
     let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
     let raft = start(&disk).await.expect("starts");
-    for _ in 0..5 {
-        till.write(&raft).await.expect("it works");
-    }
+    till.write_many(&raft, 5).await;
     raft.snapshot().await.expect("it works");
     let is_snapshot = |file: &&PathBuf| file.extension().is_some_and(|kind| kind == "snapshot");
     let snapshot = disk.files().iter().find(is_snapshot).cloned().expect("it is durable");
@@ -227,15 +222,13 @@ async fn backup_of_another_application_is_refused() {
 async fn disk_machine_is_restored_with_its_sessions() {
     let (old, new, mut till) = (SimDisk::new(1), SimDisk::new(2), NumberingClient::default());
     let raft = start(&old).await.expect("starts");
-    for _ in 0..30 {
-        till.write(&raft).await.expect("it works");
-    }
+    till.write_many(&raft, 30).await;
     let process = new.process();
     back_up(&raft.admin(), process.as_ref()).await;
     kill(&old, raft).await;
     // The database of the old cluster has applied the same entries. But the members that it knows are the old ones.
     let old = old.process();
-    back_up_again(process.as_ref(), old.as_ref());
+    write_file(old.as_ref(), FILE, &read_file(process.as_ref(), FILE));
     restore(&old, "/restored").expect("the directory is new");
     let error = host(Arc::clone(&old)).data_dir("/restored").start(DiskRegister::open(old)).await;
     let error = error.map(|raft| raft.status()).expect_err("the database is not empty").to_string();
@@ -302,13 +295,4 @@ async fn restored_single_node_refuses_damaged_log() {
             start_new(&disk.process(), Bank::default()).await.map(|raft| raft.status()).expect_err("it is alone");
         assert!(error.to_string().contains("raftctl recover"), "{error}");
     }
-}
-
-/// Copies the backup to another disk.
-fn back_up_again(from: &dyn Disk, to: &dyn Disk) {
-    let file = from.open(Path::new(FILE)).expect("it is there");
-    let mut bytes = vec![0; usize::try_from(file.length().expect("it is there")).expect("it is small")];
-    file.read_at(&mut bytes, 0).expect("it is readable");
-    to.create_directory(Path::new("/backups")).expect("there is room");
-    to.create(Path::new(FILE)).and_then(|file| file.write_at(&bytes, 0)).expect("there is room");
 }

@@ -8,24 +8,17 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::{GroupError, GroupOptions, MachineError, StartError};
 use raft_tests::register::{DiskRegister, Get};
 
-use crate::register_host::{NumberingClient, host, kill, single_host, start};
+use crate::register_host::{NumberingClient, host, kill, read_file, single_host, start, write_file};
 
 const JOURNAL: &str = "/machine/journal";
 
 fn machine_of(disk: &SimDisk) -> Vec<u8> {
-    let file = disk.process().open(Path::new(JOURNAL)).expect("there is one");
-    let mut bytes = vec![0; usize::try_from(file.length().expect("readable")).expect("it is small")];
-    file.read_at(&mut bytes, 0).expect("readable");
-    bytes
+    read_file(disk.process().as_ref(), JOURNAL)
 }
 
 /// Replaces the state machine's file, like an operator who confuses backups.
 fn put_machine(disk: &SimDisk, bytes: &[u8]) {
-    let process = disk.process();
-    process.create_directory(Path::new("/machine")).expect("there is room");
-    let file = process.create(Path::new(JOURNAL)).expect("there is room");
-    file.write_at(bytes, 0).and_then(|()| file.sync_data()).expect("there is room");
-    process.sync_directory(Path::new("/machine")).expect("there is room");
+    write_file(disk.process().as_ref(), JOURNAL, bytes);
 }
 
 async fn run_host(disk: &SimDisk, till: &mut NumberingClient, writes: usize) {

@@ -1,6 +1,7 @@
 //! A host with a register on its disk, and a client that numbers its writes and knows all expected answers.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use raft_actor::log_storage::disk::Disk;
@@ -86,4 +87,21 @@ impl NumberingClient {
             assert_eq!(raft.read(Get(key)).await.expect("it works"), Some(value), "key {key}");
         }
     }
+}
+
+/// Returns the content of a file.
+pub(crate) fn read_file(disk: &dyn Disk, path: &str) -> Vec<u8> {
+    let file = disk.open(Path::new(path)).expect("it is there");
+    let mut bytes = vec![0; usize::try_from(file.length().expect("readable")).expect("it is small")];
+    file.read_at(&mut bytes, 0).expect("readable");
+    bytes
+}
+
+/// Creates or replaces a file, durably.
+pub(crate) fn write_file(disk: &dyn Disk, path: &str, bytes: &[u8]) {
+    let directory = Path::new(path).parent().expect("it is in a directory");
+    disk.create_directory(directory).expect("there is space");
+    let file = disk.create(Path::new(path)).expect("there is space");
+    file.write_at(bytes, 0).and_then(|()| file.sync_data()).expect("there is space");
+    disk.sync_directory(directory).expect("there is space");
 }
