@@ -59,7 +59,7 @@ impl Accounts {
     }
 
     /// Returns the open database transaction, or begins one.
-    fn batch(&mut self) -> Result<&WriteTransaction, Error> {
+    fn open_transaction(&mut self) -> Result<&WriteTransaction, Error> {
         if self.batch.is_none() {
             self.batch = Some(self.database.begin_write()?);
         }
@@ -67,7 +67,7 @@ impl Accounts {
     }
 
     fn deposit(&mut self, Deposit { account, amount }: &Deposit) -> Result<u64, Error> {
-        let mut balances = self.batch()?.open_table(BALANCES)?;
+        let mut balances = self.open_transaction()?.open_table(BALANCES)?;
         let before = balances.get(account.as_str())?.map_or(0, |balance| balance.value());
         let balance = before.saturating_add(*amount);
         balances.insert(account.as_str(), balance)?;
@@ -75,7 +75,7 @@ impl Accounts {
     }
 
     fn write_records(&mut self, records: &Records) -> Result<(), Error> {
-        let mut kept = self.batch()?.open_table(RECORDS)?;
+        let mut kept = self.open_transaction()?.open_table(RECORDS)?;
         for (key, value) in records.iter() {
             match value {
                 Some(value) => kept.insert(key, value)?,
@@ -172,14 +172,14 @@ impl Snapshot for Accounts {
         let mut input = BufReader::new(input);
         // Dropping the transaction undoes everything that was not committed.
         self.batch = None;
-        let batch = self.batch().map_err(io::Error::other)?;
+        let batch = self.open_transaction().map_err(io::Error::other)?;
         batch.delete_table(BALANCES).map_err(io::Error::other)?;
         let mut balances = batch.open_table(BALANCES).map_err(io::Error::other)?;
-        for _ in 0..number(&mut input)? {
-            let (length, mut account) = (number(&mut input)?, Vec::new());
+        for _ in 0..read_u64(&mut input)? {
+            let (length, mut account) = (read_u64(&mut input)?, Vec::new());
             input.by_ref().take(length).read_to_end(&mut account)?;
             let account = String::from_utf8(account).map_err(io::Error::other)?;
-            balances.insert(account.as_str(), number(&mut input)?).map_err(io::Error::other)?;
+            balances.insert(account.as_str(), read_u64(&mut input)?).map_err(io::Error::other)?;
         }
         Ok(())
     }
@@ -190,7 +190,7 @@ fn balance(read: &ReadTransaction, account: &str) -> Result<u64, Error> {
     Ok(balances.get(account)?.map_or(0, |balance| balance.value()))
 }
 
-fn number(input: &mut dyn Read) -> io::Result<u64> {
+fn read_u64(input: &mut dyn Read) -> io::Result<u64> {
     let mut bytes = [0; 8];
     input.read_exact(&mut bytes)?;
     Ok(u64::from_le_bytes(bytes))

@@ -23,8 +23,8 @@ pub struct Readme;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/START.md")]
-struct PageOnStarting;
+struct StartGuideDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/CLIENTS.md")]
-struct PageOnClients;
+struct ClientsGuideDoctests;

@@ -60,7 +60,7 @@ struct LineQueue {
     /// Number of lines that the reader did not get.
     dropped: u64,
     /// How many dropped lines have been reported to the reader so far, in a line of their own.
-    dropped_told: u64,
+    dropped_reported: u64,
     is_closed: bool,
     /// The filter that selects which messages are logged, if this output is the program's log.
     filter: Option<LogFilter>,
@@ -168,7 +168,7 @@ impl Lines {
     fn push(&self, message: Vec<u8>) {
         let mut queue = self.shared.queue();
         if queue.is_closed {
-            queue.dropped += lines_in(&message);
+            queue.dropped += count_lines(&message);
             return;
         }
         queue.bytes += message.len();
@@ -177,7 +177,7 @@ impl Lines {
         while queue.bytes > WAITING_BYTES_MAX && queue.waiting.len() > 1 {
             if let Some(oldest) = queue.waiting.pop_front() {
                 queue.bytes -= oldest.len();
-                queue.dropped += lines_in(&oldest);
+                queue.dropped += count_lines(&oldest);
             }
         }
         drop(queue);
@@ -221,9 +221,9 @@ impl OutputState {
             let is_written = write_all(&mut out, &message).is_ok();
             let mut queue = self.queue();
             queue.is_writing = false;
-            queue.dropped_told += told;
+            queue.dropped_reported += told;
             if !is_written {
-                queue.dropped += lines_in(&message);
+                queue.dropped += count_lines(&message);
             }
             drop(queue);
             self.changed.notify_all();
@@ -238,7 +238,7 @@ impl OutputState {
             if let Some(message) = queue.waiting.pop_front() {
                 queue.bytes -= message.len();
                 queue.is_writing = true;
-                return Some((message, queue.dropped - queue.dropped_told));
+                return Some((message, queue.dropped - queue.dropped_reported));
             }
             if queue.is_closed {
                 return None;
@@ -262,7 +262,7 @@ fn write_all(out: &mut impl Write, mut text: &[u8]) -> io::Result<()> {
     out.flush()
 }
 
-fn lines_in(message: &[u8]) -> u64 {
+fn count_lines(message: &[u8]) -> u64 {
     message.iter().filter(|byte| **byte == b'\n').count() as u64
 }
 

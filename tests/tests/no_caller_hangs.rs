@@ -257,7 +257,7 @@ async fn assert_all_answered(nodes: u64, part: NodePart, kill: FaultKind, calls_
     }
 }
 
-async fn at_many_points(part: NodePart, kill: FaultKind) {
+async fn kill_at_many_points(part: NodePart, kill: FaultKind) {
     for (nodes, calls_before) in [(1, 1), (1, 2), (1, 17), (3, 3), (3, 40)] {
         // A single node sends no messages, so no fault can happen while it sends one.
         if part != NodePart::Send || nodes > 1 {
@@ -271,7 +271,7 @@ macro_rules! nobody_hangs {
         $(
             #[tokio::test]
             async fn $name() {
-                at_many_points(NodePart::$part, FaultKind::$kill).await;
+                kill_at_many_points(NodePart::$part, FaultKind::$kill).await;
             }
         )*
     };

@@ -9,7 +9,7 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::log_storage::sim_disk::DiskFaultCounts;
 
-use super::faults::NetworkNoise;
+use super::faults::NetworkFaultRates;
 use super::time::WorkDuration;
 use super::world::{Node, SYNC, Sim, node_index};
 
@@ -24,11 +24,11 @@ impl<T> Default for ActiveFaults<T> {
 }
 
 impl<T> ActiveFaults<T> {
-    pub(super) fn begins(&mut self, fault: usize, what: T) {
+    pub(super) fn activate(&mut self, fault: usize, what: T) {
         self.0.insert(fault, what);
     }
 
-    pub(super) fn ends(&mut self, fault: usize) {
+    pub(super) fn deactivate(&mut self, fault: usize) {
         self.0.remove(&fault);
     }
 
@@ -48,7 +48,7 @@ pub(super) struct ServerFaults {
     pub(super) apply: ActiveFaults<WorkDuration>,
     /// The clock rates that faults impose, in parts per million of the correct rate.
     pub(super) rate: ActiveFaults<u64>,
-    pub(super) room: ActiveFaults<()>,
+    pub(super) full_disk: ActiveFaults<()>,
     /// The rate of the server's clock while no fault changes it. `None` means the correct rate.
     pub(super) own_rate: Option<u64>,
 }
@@ -59,8 +59,8 @@ impl<S: StateMachine> Node<S> {
     pub(super) fn apply_slowdowns(&self) {
         let worst =
             |paces: &ActiveFaults<WorkDuration>| paces.all().copied().max_by_key(|pace| (pace.max_us, pace.min_us));
-        self.clock.set_sync(worst(&self.broken.sync).unwrap_or(SYNC));
-        self.clock.set_apply(worst(&self.broken.apply).unwrap_or(WorkDuration::INSTANT));
+        self.clock.set_sync_duration(worst(&self.broken.sync).unwrap_or(SYNC));
+        self.clock.set_apply_duration(worst(&self.broken.apply).unwrap_or(WorkDuration::INSTANT));
     }
 
     /// Returns how often the server's disk has reported a failure to a process so far.
@@ -88,8 +88,8 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Combines the effects of all network faults in force.
-    pub(super) fn apply_noise(&mut self) {
-        self.noise = self.noises.all().fold(NetworkNoise::default(), NetworkNoise::with);
+    pub(super) fn apply_network_faults(&mut self) {
+        self.noise = self.noises.all().fold(NetworkFaultRates::default(), NetworkFaultRates::with);
     }
 }
 
@@ -103,11 +103,11 @@ mod tests {
     #[test]
     fn faults_of_one_kind_do_not_end_each_other() {
         let mut sync = ActiveFaults::default();
-        sync.begins(1, WorkDuration::of(Duration::from_millis(9)));
-        sync.begins(2, WorkDuration::of(Duration::from_millis(5)));
-        sync.ends(1);
+        sync.activate(1, WorkDuration::of(Duration::from_millis(9)));
+        sync.activate(2, WorkDuration::of(Duration::from_millis(5)));
+        sync.deactivate(1);
         assert_eq!(sync.all().copied().collect::<Vec<_>>(), [WorkDuration::of(Duration::from_millis(5))]);
-        sync.ends(2);
+        sync.deactivate(2);
         assert!(sync.is_empty(), "{:?}", FaultKind::SlowDisk);
     }
 }

@@ -26,7 +26,7 @@ pub(super) struct BitRot {
 
 impl BitRot {
     /// Forgets the damaged records, because a new process finds them when it opens the log.
-    pub(super) fn process_starts(&mut self) {
+    pub(super) fn on_process_start(&mut self) {
         self.records.clear();
     }
 
@@ -55,19 +55,19 @@ impl<S: StateMachine> Node<S> {
 
     /// Returns whether an injected fault justifies that this server reports this snapshot error. Either the error names
     /// the file with the flipped bit, or the disk has failed since the process started.
-    pub(super) fn may_say_of_snapshot(&self, error: &SnapshotError) -> bool {
+    pub(super) fn may_report_snapshot_damage(&self, error: &SnapshotError) -> bool {
         match error {
-            SnapshotError::Damaged { path, .. } => self.has_flipped(path),
+            SnapshotError::Damaged { path, .. } => self.is_snapshot_flipped(path),
             _ => self.disk_has_failed(),
         }
     }
 
-    fn has_flipped(&self, snapshot: &Path) -> bool {
+    fn is_snapshot_flipped(&self, snapshot: &Path) -> bool {
         self.rot.snapshot.as_ref().is_some_and(|(path, _)| path == snapshot)
     }
 }
 
-fn chosen(records: &[RecordPlace], which: u64) -> Option<(PathBuf, Range<u64>)> {
+fn choose_record(records: &[RecordPlace], which: u64) -> Option<(PathBuf, Range<u64>)> {
     let which = usize::try_from(which % (records.len() as u64).max(1)).unwrap_or_default();
     let RecordPlace { path, offset, length, .. } = records.get(which)?;
     Some((path.clone(), *offset..offset + length))
@@ -78,23 +78,23 @@ impl<S: StateMachine> Sim<S> {
     /// is such a record.
     pub(super) fn flip_a_bit(&mut self, id: NodeId, which: u64, bit: u64) -> bool {
         let records = self.checks.earlier_records(id);
-        let Some((path, record)) = chosen(&records, which) else { return false };
+        let Some((path, record)) = choose_record(&records, which) else { return false };
         self.crash(id);
-        self.checks.damaged(id);
-        let is_flipped = self.flip_at(id, &path, record, bit);
-        self.plan_start(id);
+        self.checks.on_damage(id);
+        let is_flipped = self.flip_bit_in_record(id, &path, record, bit);
+        self.schedule_restart(id);
         is_flipped
     }
 
     /// Flips a bit in a durable entry while the process runs. It is one of the latest `among` entries, except those in
     /// the last batch. The process finds it when it reads the entry or at the next start.
-    pub(super) fn flip_under_a_process(&mut self, id: NodeId, among: usize, which: u64, bit: u64) -> bool {
+    pub(super) fn flip_bit_in_running_log(&mut self, id: NodeId, among: usize, which: u64, bit: u64) -> bool {
         let mut records = self.checks.earlier_records(id);
         records.retain(|record| matches!(record.subject, RecordSubject::Entry(_)));
         let latest = &records[records.len().saturating_sub(among)..];
-        let Some((path, record)) = chosen(latest, which).filter(|_| self.is_up(id)) else { return false };
+        let Some((path, record)) = choose_record(latest, which).filter(|_| self.is_up(id)) else { return false };
         self.checks.on_bit_rot(id);
-        let is_flipped = self.flip_at(id, &path, record.clone(), bit);
+        let is_flipped = self.flip_bit_in_record(id, &path, record.clone(), bit);
         if is_flipped {
             self.tally.rotten_records += 1;
             self.node_mut(id).rot.records.push((path, record));
@@ -103,7 +103,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Flips a bit in the newest snapshot. The server finds it when it sends the snapshot or starts.
-    pub(super) fn flip_in_a_snapshot(&mut self, id: NodeId, bit: u64) -> bool {
+    pub(super) fn flip_bit_in_snapshot(&mut self, id: NodeId, bit: u64) -> bool {
         let Some(path) = self.checks.snapshot_file(id) else { return false };
         let node = self.node_mut(id);
         let size = node.disk.with_durable(&path, <[u8]>::len).unwrap_or_default() as u64;
@@ -111,12 +111,12 @@ impl<S: StateMachine> Sim<S> {
         if is_flipped {
             node.rot.snapshot = Some((path, node.disk.version()));
             self.tally.rotten_snapshots += 1;
-            self.checks.note(Some(id), "has a damaged snapshot", 0);
+            self.checks.trace_event(Some(id), "has a damaged snapshot", 0);
         }
         is_flipped
     }
 
-    fn flip_at(&mut self, id: NodeId, path: &Path, record: Range<u64>, bit: u64) -> bool {
+    fn flip_bit_in_record(&mut self, id: NodeId, path: &Path, record: Range<u64>, bit: u64) -> bool {
         let node = self.node_mut(id);
         let offset = record.start + bit / 8 % (record.end - record.start);
         let is_flipped = node.disk.flip_bit(path, offset, (bit % 8) as u8);
@@ -154,7 +154,7 @@ impl<S: StateMachine> Sim<S> {
         let rotten: Vec<NodeId> = self.nodes.iter().filter(|node| has_rotted(node)).map(|node| node.id).collect();
         for id in &rotten {
             self.crash(*id);
-            self.plan_start(*id);
+            self.schedule_restart(*id);
         }
         // Whether the servers with damaged disks have lost data is known only after they have restarted.
         self.check(limit, "servers with damaged disks notice that when they start", |sim| {

@@ -49,8 +49,8 @@ impl<S: StateMachine> Sim<S> {
     /// Adds clients of the group. Each sends one request at a time.
     pub fn add_clients(&mut self, count: usize) {
         for _ in 0..count {
-            let client = self.clients.add(self.focus);
-            self.may_join_a_session(client);
+            let client = self.clients.add(self.selected);
+            self.maybe_open_session(client);
             let delay = self.chance.between(THINK_TIME_US);
             self.schedule_in(delay, Event::Ask { client });
         }
@@ -65,7 +65,7 @@ impl<S: StateMachine> Sim<S> {
         let asks_again = self.sessions.must_retry(client) || self.repeats.next.contains_key(&client);
         let delay = match () {
             () if asks_again && self.hurries > 0 => RETRY_DELAY_US,
-            () if self.is_hurried() => SHORT_THINK_TIME_US,
+            () if self.is_in_retry_storm() => SHORT_THINK_TIME_US,
             () => THINK_TIME_US,
         };
         let delay = self.chance.between(delay);
@@ -97,7 +97,7 @@ impl<S: StateMachine> Sim<S> {
         }
         if let Some(what) = self.repeats.next.remove(&client) {
             self.tally.count(FaultKind::RetryStorm);
-            self.request_once(client, node, what, None);
+            self.request_in_session(client, node, what, None);
             return;
         }
         let what = self.workload.next(client, &mut self.chance);
@@ -105,7 +105,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns whether clients give up early and ask again at once.
-    fn is_hurried(&self) -> bool {
+    fn is_in_retry_storm(&self) -> bool {
         self.hurries > 0 || self.crowd.is_some()
     }
 
@@ -129,15 +129,15 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn request(&mut self, client: usize, node: NodeId, what: Request<S::Command, S::Query>) -> Option<u64> {
         let now_us = self.now_us();
         let number = match &what {
-            Request::Write(_) if self.handle(node).is_some() => self.sessions.number(client, now_us),
+            Request::Write(_) if self.handle(node).is_some() => self.sessions.next_sequence(client, now_us),
             Request::Write(_) | Request::Read(_) | Request::ReadLease(_) | Request::ReadLocal(_) => None,
         };
-        self.request_once(client, node, what, number)
+        self.request_in_session(client, node, what, number)
     }
 
     /// Sends a client's request to a server like [`request`](Self::request). `number` is the sequence number, if the
     /// client writes in a session.
-    pub(super) fn request_once(
+    pub(super) fn request_in_session(
         &mut self,
         client: usize,
         node: NodeId,
@@ -145,7 +145,7 @@ impl<S: StateMachine> Sim<S> {
         number: Option<SequenceNumber>,
     ) -> Option<u64> {
         drop(self.handle(node)?);
-        let request = self.clients.next_request();
+        let request = self.clients.next_request_id();
         let at_us = self.now_us();
         let group = self.group().id;
         if !self.workload_is_over {
@@ -156,14 +156,14 @@ impl<S: StateMachine> Sim<S> {
             Request::Read(_) | Request::ReadLease(_) => Kind::Read,
             Request::ReadLocal(_) => Kind::LocalRead(node),
         };
-        self.checks.called(group, request, kind);
+        self.checks.on_request(group, request, kind);
         self.group_mut().replay.called(request, &what);
-        self.send_through(client, node, request, what, number);
+        self.send_attempt(client, node, request, what, number);
         Some(request)
     }
 
     /// Sends a request to a server, for the first time or again. Returns whether the server runs.
-    pub(super) fn send_through(
+    pub(super) fn send_attempt(
         &mut self,
         client: usize,
         node: NodeId,
@@ -184,43 +184,43 @@ impl<S: StateMachine> Sim<S> {
             Attempt { request, number, what, asked_us: self.now_us() },
         );
         let deadline_us = u64::try_from(self.setup.request_timeout.as_micros()).unwrap_or(u64::MAX / 4);
-        let patience = if self.is_hurried() { SHORT_TIMEOUT_US } else { deadline_us + TIMEOUT_MARGIN_US };
+        let patience = if self.is_in_retry_storm() { SHORT_TIMEOUT_US } else { deadline_us + TIMEOUT_MARGIN_US };
         self.schedule_in(patience, Event::GiveUp { client, attempt });
         true
     }
 
     /// Makes a client stop waiting for the answer to this attempt of a request. Returns whether it was still waiting.
     pub(super) fn give_up(&mut self, client: usize, attempt: u64) -> bool {
-        let Some((request, node, due)) = self.clients.waits_for(client, attempt) else { return false };
+        let Some((request, node, due)) = self.clients.awaited_attempt(client, attempt) else { return false };
         let asked = self.node(node);
         if asked.is_up() && asked.pauses == 0 && asked.run == due.run && asked.clock.now() > due.at {
             let what = format!("n{node} has not answered request {request}, whose deadline has passed");
-            self.checks.found("every_caller_is_answered", Some(node), what);
+            self.checks.report_violation("every_caller_is_answered", Some(node), what);
         }
         if let Some(returned) = self.clients.give_up(client) {
-            self.on_returned(returned);
+            self.on_request_finished(returned);
         }
         true
     }
 
     /// Processes the answers that have arrived. Returns whether there were any.
-    pub(super) fn take_answers(&mut self) -> bool {
+    pub(super) fn process_answers(&mut self) -> bool {
         let mut any = false;
-        while let Some(returned) = self.clients.next_returned() {
+        while let Some(returned) = self.clients.next_finished_request() {
             any = true;
-            self.with_group(self.clients.group_of(returned.client), |sim| sim.on_returned(returned));
+            self.with_group(self.clients.group_of(returned.client), |sim| sim.on_request_finished(returned));
         }
         any
     }
 
     /// Makes all clients give up their requests, because no server is left that could answer.
-    pub(super) fn forget_requests(&mut self) {
+    pub(super) fn abandon_all_requests(&mut self) {
         for group in 0..self.groups.len() {
             let clients: Vec<usize> = self.clients.of(group).collect();
             for client in clients {
                 self.with_group(group, |sim| {
                     if let Some(returned) = sim.clients.give_up(client) {
-                        sim.on_returned(returned);
+                        sim.on_request_finished(returned);
                     }
                     sim.abandon_retry(client);
                 });
@@ -228,22 +228,22 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    fn on_returned(&mut self, returned: FinishedRequest<S>) {
+    fn on_request_finished(&mut self, returned: FinishedRequest<S>) {
         self.check_latency(&returned);
         let FinishedRequest { client, request, number, node, outcome, is_forgotten, .. } = returned;
         let is_numbered = number.is_some();
         let outcome = match number {
             None => Some(outcome),
-            Some(_) if self.is_scripted(client) => self.tried_by_script(request, outcome),
+            Some(_) if self.is_scripted(client) => self.record_script_attempt(request, outcome),
             Some(number) => self.on_attempt_outcome(client, request, number, outcome, is_forgotten),
         };
         if let Some(outcome) = outcome {
-            self.is_over(client, request, node, is_numbered, outcome);
+            self.finish_request(client, request, node, is_numbered, outcome);
         }
     }
 
     /// Ends a request: either its client knows the outcome, or it will never know the outcome.
-    pub(super) fn is_over(
+    pub(super) fn finish_request(
         &mut self,
         client: usize,
         request: u64,
@@ -273,29 +273,29 @@ impl<S: StateMachine> Sim<S> {
         }
         let is_answered = matches!(shown, Outcome::Applied(_) | Outcome::Answered(_));
         let is_over = is_answered || is_numbered || self.hurries == 0;
-        let again = if is_over { None } else { self.group().replay.asked(request) };
+        let again = if is_over { None } else { self.group().replay.pending_request(request) };
         self.check_answer(request, index, &shown);
         let group = self.group().id;
         let back = Return { request, group, client, node, at_us, index, outcome: shown };
         if !self.workload_is_over
             && let Err(what) = self.workload.returned(&back)
         {
-            self.checks.found("workload", None, what);
+            self.checks.report_violation("workload", None, what);
         }
         match &mut self.scripted {
             Some(scripted) if scripted.clients.contains(&client) => {
                 scripted.answers.insert(request, outcome);
             }
             Some(_) | None => {
-                self.may_repeat(client, again);
-                self.may_quiesce();
+                self.maybe_retry(client, again);
+                self.maybe_idle_group();
                 self.schedule_next_request(client);
             }
         }
     }
 
     /// In a storm of retries, lets a client repeat a request that was not answered.
-    fn may_repeat(&mut self, client: usize, what: Option<Request<S::Command, S::Query>>) {
+    fn maybe_retry(&mut self, client: usize, what: Option<Request<S::Command, S::Query>>) {
         let Some(what) = what else {
             self.repeats.in_vain.remove(&client);
             return;
@@ -316,8 +316,8 @@ impl<S: StateMachine> Sim<S> {
             Outcome::Failed => Fate::Failed,
             Outcome::Unknown => Fate::Unknown,
         };
-        let Group { id, replay, .. } = &mut self.groups[self.focus];
-        self.checks.returned(*id, request, fate);
+        let Group { id, replay, .. } = &mut self.groups[self.selected];
+        self.checks.on_outcome(*id, request, fate);
         self.checks.with_log(*id, |log, words| match told {
             Outcome::Applied(_) => replay.follow(log, words),
             Outcome::Answered(answer) => replay.follow(log, words).and_then(|()| replay.answered(request, at, answer)),

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use raft_actor::consensus::{NodeId, Time};
 use raft_actor::{ReadError, StateMachine, WriteError};
 
-use super::machine::{AtIndex, TaggedCommand};
+use super::machine::{CommandWithRequestId, IndexedValue};
 use super::process::Handle;
 use super::sessions::SequenceNumber;
 
@@ -40,7 +40,7 @@ pub enum Outcome<R, A> {
 
 /// The outcome of a request. An answer comes with the index of the last command in the state that gave it.
 pub(super) type ClientOutcome<S> =
-    Outcome<AtIndex<<S as StateMachine>::Response>, AtIndex<<S as StateMachine>::Answer>>;
+    Outcome<IndexedValue<<S as StateMachine>::Response>, IndexedValue<<S as StateMachine>::Answer>>;
 
 /// The outcome of a request, and whether the servers had forgotten the client's session.
 type AttemptResult<S> = (ClientOutcome<S>, bool);
@@ -147,7 +147,7 @@ impl<S: StateMachine> Clients<S> {
     }
 
     /// Returns the number for the next request.
-    pub(super) fn next_request(&mut self) -> u64 {
+    pub(super) fn next_request_id(&mut self) -> u64 {
         self.last_request += 1;
         self.last_request
     }
@@ -164,24 +164,24 @@ impl<S: StateMachine> Clients<S> {
         let Attempt { request, number, what, asked_us } = attempt;
         let future: RequestFuture<S> = match (what, &number) {
             (Request::Write(command), None) => {
-                let pending = handle.write(TaggedCommand { request, command });
-                Box::pin(async move { pending.await.map_or_else(write_outcome::<S>, applied::<S>) })
+                let pending = handle.write(CommandWithRequestId { request, command });
+                Box::pin(async move { pending.await.map_or_else(write_outcome::<S>, applied_result::<S>) })
             }
             (Request::Write(command), Some(number)) => {
-                let pending = handle.write_sequenced(number.sequence(), TaggedCommand { request, command });
-                Box::pin(async move { pending.await.map_or_else(write_outcome::<S>, applied::<S>) })
+                let pending = handle.write_sequenced(number.sequence(), CommandWithRequestId { request, command });
+                Box::pin(async move { pending.await.map_or_else(write_outcome::<S>, applied_result::<S>) })
             }
             (Request::Read(query), _) => {
                 let pending = handle.read(query);
-                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered::<S>) })
+                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered_result::<S>) })
             }
             (Request::ReadLease(query), _) => {
                 let pending = handle.read_lease(query);
-                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered::<S>) })
+                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered_result::<S>) })
             }
             (Request::ReadLocal(query), _) => {
                 let pending = handle.read_local(query);
-                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered::<S>) })
+                Box::pin(async move { pending.await.map_or_else(read_outcome::<S>, answered_result::<S>) })
             }
         };
         self.last_attempt += 1;
@@ -192,7 +192,7 @@ impl<S: StateMachine> Clients<S> {
     }
 
     /// If the client still waits for this attempt, returns its request, the node that has to answer, and the deadline.
-    pub(super) fn waits_for(&self, client: usize, attempt: u64) -> Option<(u64, NodeId, AnswerDeadline)> {
+    pub(super) fn awaited_attempt(&self, client: usize, attempt: u64) -> Option<(u64, NodeId, AnswerDeadline)> {
         let waiting = self.waiting[client].as_ref().filter(|waiting| waiting.attempt == attempt)?;
         Some((waiting.request, waiting.node, waiting.answer_due))
     }
@@ -224,7 +224,7 @@ impl<S: StateMachine> Clients<S> {
     }
 
     /// Returns a request that has ended, if there is one.
-    pub(super) fn next_returned(&mut self) -> Option<FinishedRequest<S>> {
+    pub(super) fn next_finished_request(&mut self) -> Option<FinishedRequest<S>> {
         loop {
             let client = self.ready.lock().unwrap_or_else(PoisonError::into_inner).pop()?;
             let Some(waiting) = &mut self.waiting[client] else { continue };
@@ -238,11 +238,11 @@ impl<S: StateMachine> Clients<S> {
     }
 }
 
-fn applied<S: StateMachine>(response: AtIndex<S::Response>) -> AttemptResult<S> {
+fn applied_result<S: StateMachine>(response: IndexedValue<S::Response>) -> AttemptResult<S> {
     (Outcome::Applied(response), false)
 }
 
-fn answered<S: StateMachine>(answer: AtIndex<S::Answer>) -> AttemptResult<S> {
+fn answered_result<S: StateMachine>(answer: IndexedValue<S::Answer>) -> AttemptResult<S> {
     (Outcome::Answered(answer), false)
 }
 

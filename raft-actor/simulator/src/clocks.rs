@@ -16,7 +16,7 @@ use super::world::{Sim, node_index};
 
 /// The maximum clock error that lease reads allow within a minimum election timeout: drift and jumps together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct ClockBound {
+pub(super) struct ClockErrorBound {
     /// Maximum error of the clock's rate, in parts per million.
     rate_parts: u64,
     /// How far the clock jumps, at most once in two minimum election timeouts, in microseconds.
@@ -32,7 +32,7 @@ const RATE_UNBOUNDED: std::ops::Range<u64> = 500_000..2_000_000;
 /// Range of clock jumps in runs without a limit on clock errors, in microseconds.
 const JUMP_US_UNBOUNDED: std::ops::Range<u64> = 1_000..10_001_000;
 
-impl ClockBound {
+impl ClockErrorBound {
     /// Chooses at random how much of the allowed error is drift, and how much is left for jumps.
     pub(super) fn draw(drift_percent_max: u8, settings: &Settings, chance: &mut Chance) -> Self {
         let lease_reads = LeaseReads { election_timeout_ms_min: settings.election_timeout_ms_min, drift_percent_max };
@@ -93,7 +93,7 @@ impl<S: StateMachine> Sim<S> {
         };
         let is_right = rate == self.node(victim).broken.own_rate.unwrap_or(CORRECT_RATE);
         self.tally.add(FaultKind::ClockDrift, u64::from(self.is_up(victim) && !is_right));
-        self.node_mut(victim).broken.rate.begins(fault, rate);
+        self.node_mut(victim).broken.rate.activate(fault, rate);
         self.apply_clock_rate(victim);
     }
 }

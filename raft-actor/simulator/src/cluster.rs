@@ -12,7 +12,7 @@ use raft_actor::{Settings, StateMachine};
 use super::chance::Chance;
 use super::checker::{Situations, Violation};
 use super::clients::Request;
-use super::clocks::ClockBound;
+use super::clocks::ClockErrorBound;
 use super::faults::{self, Fault, FaultKind, Faults, Tally};
 use super::lifecycle::{self, LifeEvent};
 use super::listener::{Listener, Notification};
@@ -163,7 +163,7 @@ impl<S: StateMachine + Default> SimCluster<S> {
 impl<S: StateMachine> SimCluster<S> {
     /// Configures clusters of `nodes` servers. `machine` creates the state machine of each.
     pub fn with(nodes: u64, machine: fn() -> S) -> Self {
-        Self::made_by(nodes, MachineFactory::InMemory(machine))
+        Self::with_factory(nodes, MachineFactory::InMemory(machine))
     }
 
     /// Configures clusters of `nodes` servers whose state machines keep their state on the server's simulated disk. The
@@ -174,10 +174,10 @@ impl<S: StateMachine> SimCluster<S> {
     /// The state machine's [`durable_through`](StateMachine::durable_through) must return the index of the last command
     /// that is in the state.
     pub fn on_disk(nodes: u64, machine: fn(Arc<dyn Disk>) -> S) -> Self {
-        Self::made_by(nodes, MachineFactory::OnDisk(machine))
+        Self::with_factory(nodes, MachineFactory::OnDisk(machine))
     }
 
-    fn made_by(nodes: u64, machine: MachineFactory<S>) -> Self {
+    fn with_factory(nodes: u64, machine: MachineFactory<S>) -> Self {
         Self {
             nodes,
             joiners: None,
@@ -317,12 +317,13 @@ impl<S: StateMachine> SimCluster<S> {
 
     fn setup(&self, seed: u64) -> SimSetup<S> {
         let is_drawn = self.settings.is_none();
-        let settings = self.settings.clone().unwrap_or_else(|| draw_settings(&mut Chance::of(seed, 2)));
-        let settings = if self.faults.has_small_disks() { small_disks::scaled(settings) } else { settings };
+        let settings = self.settings.clone().unwrap_or_else(|| random_settings(&mut Chance::of(seed, 2)));
+        let settings =
+            if self.faults.has_small_disks() { small_disks::small_disk_settings(settings) } else { settings };
         let mut chance = Chance::of(seed, 4);
         let drawn = self.settings.is_none().then(|| *chance.pick(&LEASE_DRIFTS_PERCENT)).flatten();
         let lease_drift_percent_max = self.lease_drift_percent_max.or(drawn);
-        let clock_bound = lease_drift_percent_max.map(|percent| ClockBound::draw(percent, &settings, &mut chance));
+        let clock_bound = lease_drift_percent_max.map(|percent| ClockErrorBound::draw(percent, &settings, &mut chance));
         let members_change = self.faults.contains(FaultKind::MembershipChange);
         let clocks_leap = clock_bound.is_none() && self.faults.contains(FaultKind::ClockJump);
         let mut chance = Chance::of(seed, 6);
@@ -362,7 +363,7 @@ impl<S: StateMachine> SimCluster<S> {
     }
 
     /// Returns the events of the cluster's life, if it can have an operator.
-    fn life(&self) -> BTreeSet<LifeEvent> {
+    fn lifecycle_events(&self) -> BTreeSet<LifeEvent> {
         let is_automatic = self.autopilot.adds_nodes || self.autopilot.replaces_after.is_some();
         let has_operator = self.nodes >= 3 && !is_automatic && !self.faults.majority_may_be_lost();
         let concerns_it = |event: &LifeEvent| match event {
@@ -376,7 +377,7 @@ impl<S: StateMachine> SimCluster<S> {
     /// Returns the faults planned for this seed.
     pub fn planned(&self, seed: u64) -> Vec<Fault> {
         let mut planned = faults::plan(seed, &self.faults, micros(self.lasting));
-        planned.extend(lifecycle::plan_lost_disks(seed, &self.life(), micros(self.lasting)));
+        planned.extend(lifecycle::plan_lost_disks(seed, &self.lifecycle_events(), micros(self.lasting)));
         planned.sort_by_key(|fault| fault.at_us);
         if let Some(wanted) = &self.left_out {
             planned.retain(|fault| wanted.contains(&fault.number));
@@ -397,11 +398,11 @@ impl<S: StateMachine> SimCluster<S> {
         let planned = faults.clone();
         let clocks_are_off = self.faults.contains(FaultKind::ClockDrift);
         let loses_its_majority = self.faults.ends_with_a_recovery() && self.groups == 1;
-        let has_small_disks = self.faults.has_small_disks() && self.life().is_empty();
+        let has_small_disks = self.faults.has_small_disks() && self.lifecycle_events().is_empty();
         let [setup, earlier] =
-            [(); 2].map(|()| SimSetup { upgrades: true, ..self.setup(seed) }.with_lifecycle(self.life()));
+            [(); 2].map(|()| SimSetup { upgrades: true, ..self.setup(seed) }.with_lifecycle(self.lifecycle_events()));
         let servers = self.nodes;
-        self.on_a_thread(setup, seed, workload, move |sim| {
+        self.run_on_own_thread(setup, seed, workload, move |sim| {
             sim.found_earlier_cluster(earlier, RECOVERY_MAX)?;
             let small_disks = has_small_disks.then(|| sim.make_disks_small());
             sim.plan_faults(&planned);
@@ -420,7 +421,7 @@ impl<S: StateMachine> SimCluster<S> {
             if loses_its_majority {
                 sim.lose_majority()?;
             }
-            sim.finish_operating(RECOVERY_MAX)?;
+            sim.finish_operator_work(RECOVERY_MAX)?;
             sim.recover(RECOVERY_MAX)?;
             sim.check_old_member_refused(RECOVERY_MAX)
         })
@@ -443,10 +444,10 @@ impl<S: StateMachine> SimCluster<S> {
         S::Query: Default,
     {
         let workload = |_: usize, _: &mut Chance| Request::Read(S::Query::default());
-        self.on_a_thread(self.setup(seed), seed, workload, script)
+        self.run_on_own_thread(self.setup(seed), seed, workload, script)
     }
 
-    fn on_a_thread(
+    fn run_on_own_thread(
         &self,
         setup: SimSetup<S>,
         seed: u64,
@@ -478,32 +479,32 @@ impl<S: StateMachine> SimCluster<S> {
 }
 
 /// Chooses random election timeouts that are short enough for many elections within a minute.
-fn draw_settings(chance: &mut Chance) -> Settings {
+fn random_settings(chance: &mut Chance) -> Settings {
     let election_timeout_ms_min = *chance.pick(&[150, 300, 500, 1000]);
     Settings {
         election_timeout_ms_min,
         heartbeat_ms: election_timeout_ms_min / *chance.pick(&[3, 5, 10]),
         inflight_appends_max: *chance.pick(&[1, 2, 8]),
         append_batch_bytes_max: *chance.pick(&[200, 2_000, 1 << 20]),
-        ..draw_compaction(chance)
+        ..random_compaction(chance)
     }
 }
 
 /// Chooses at random how often snapshots are taken. In about half of the runs, they are so frequent that a member needs
 /// one after a short absence.
-fn draw_compaction(chance: &mut Chance) -> Settings {
+fn random_compaction(chance: &mut Chance) -> Settings {
     Settings {
         snapshot_entries: *chance.pick(&[0, 0, 0, 12, 30, 60]),
         log_tail_entries: *chance.pick(&[0, 4, 20]),
         // With 0 bytes, the log keeps no entries that a snapshot covers, so a member that was away needs the snapshot.
         log_tail_bytes_max: *chance.pick(&[0, Settings::default().log_tail_bytes_max]),
-        ..draw_quiescence(chance)
+        ..random_quiescence(chance)
     }
 }
 
 /// Chooses at random when Raft groups become quiescent. In half of the runs, they do so after a short time without
 /// requests.
-fn draw_quiescence(chance: &mut Chance) -> Settings {
+fn random_quiescence(chance: &mut Chance) -> Settings {
     Settings { rest_after_ms: *chance.pick(&[0, 0, 20, 100]), rest_ms_max: 20_000, ..Settings::default() }
 }
 

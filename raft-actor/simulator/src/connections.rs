@@ -14,38 +14,40 @@ const REFUSED_RETRY_US: u64 = 1_000_000;
 impl<S: StateMachine> Sim<S> {
     /// Begins to connect a node to a peer.
     pub(super) fn connect(&mut self, link: Link) {
-        let Some(station) = self.network.station(link.0).filter(|_| !self.is_second_founder(link.0)) else { return };
+        let Some(station) = self.network.listening_host(link.0).filter(|_| !self.is_second_founder(link.0)) else {
+            return;
+        };
         if self.network.begin_connecting(link) {
-            let (delay, _) = self.travel(link, false);
+            let (delay, _) = self.link_delay(link, false);
             self.schedule_in(delay, Event::Hello { link, run: station.run });
         }
     }
 
-    pub(super) fn introduce(&mut self, link: Link, run: u64) {
-        let Some(sender) = self.network.station(link.0).filter(|station| station.run == run) else { return };
-        let receiver = self.network.station(link.1).filter(|_| self.node(link.1).pauses == 0);
+    pub(super) fn deliver_hello(&mut self, link: Link, run: u64) {
+        let Some(sender) = self.network.listening_host(link.0).filter(|station| station.run == run) else { return };
+        let receiver = self.network.listening_host(link.1).filter(|_| self.node(link.1).pauses == 0);
         let verdict = match receiver {
             Some(receiver) if !self.network.is_cut(link) => {
-                self.has_reached(link);
+                self.on_hello_arrived(link);
                 let credentials = sender.inbound.credentials();
                 receiver.inbound.admit_with(&sender.hello, &credentials).map(|()| Box::new(receiver.hello))
             }
             Some(_) | None => Err(Refusal::Busy),
         };
-        let (delay, _) = self.travel((link.1, link.0), false);
+        let (delay, _) = self.link_delay((link.1, link.0), false);
         self.schedule_in(delay, Event::Admitted { link, run, verdict });
     }
 
-    pub(super) fn admitted(&mut self, link: Link, run: u64, verdict: Result<Box<Hello>, Refusal>) {
-        let Some(sender) = self.network.station(link.0).filter(|station| station.run == run) else { return };
+    pub(super) fn on_handshake_reply(&mut self, link: Link, run: u64, verdict: Result<Box<Hello>, Refusal>) {
+        let Some(sender) = self.network.listening_host(link.0).filter(|station| station.run == run) else { return };
         let back = (link.1, link.0);
-        let is_answered = !self.network.is_cut(back) && self.network.station(link.1).is_some();
-        if !(is_answered && verdict.is_ok()) && self.network.drop_waiting(link) {
+        let is_answered = !self.network.is_cut(back) && self.network.listening_host(link.1).is_some();
+        if !(is_answered && verdict.is_ok()) && self.network.drop_queued_messages(link) {
             sender.inbound.unreachable(link.1);
         }
         match verdict {
             Ok(hello) if is_answered => {
-                self.network.connecting_ended(link, true);
+                self.network.finish_connecting(link, true);
                 sender.inbound.confirmed(&hello);
             }
             Err(refusal) if is_answered && refusal != Refusal::Busy => {

@@ -17,7 +17,7 @@ pub(super) const SNAPSHOT_DIRECTORY: &str = "/data/snapshots";
 /// The first group of a host. Most simulated hosts have no other.
 pub(super) const GROUP: GroupId = GroupId::new(1);
 
-fn snapshots_of(group: GroupId, disk: &SimDisk) -> SnapshotReader {
+fn snapshot_reader(group: GroupId, disk: &SimDisk) -> SnapshotReader {
     SnapshotReader::new(disk.clone(), format!("{SNAPSHOT_DIRECTORY}/{group}"), group)
 }
 
@@ -31,13 +31,13 @@ pub(super) struct DiskReader {
 impl DiskReader {
     fn new(group: GroupId, disk: &SimDisk) -> Self {
         let log = DurableReader::new(disk.clone(), WAL_DIRECTORY);
-        Self { group, log, snapshots: snapshots_of(group, disk) }
+        Self { group, log, snapshots: snapshot_reader(group, disk) }
     }
 
     /// Creates a reader for another Raft group with entries in the same log. It continues where this reader is in the
     /// log.
     fn for_group(&self, group: GroupId) -> Self {
-        Self { group, log: self.log.clone(), snapshots: snapshots_of(group, self.log.disk()) }
+        Self { group, log: self.log.clone(), snapshots: snapshot_reader(group, self.log.disk()) }
     }
 
     /// Reads what has become durable since the last call. Returns whether there was anything new.

@@ -5,7 +5,7 @@ use raft_actor::consensus::{NodeId, Role};
 
 use super::active_faults::{ActiveFaults, ServerFaults};
 use super::chance::Chance;
-use super::faults::{DELAY_US, Fault, FaultKind, NetworkNoise};
+use super::faults::{DELAY_US, Fault, FaultKind, NetworkFaultRates};
 use super::groups::Group;
 use super::network::Link;
 use super::process::Process;
@@ -65,7 +65,7 @@ const ISOLATED_REQUESTS: u32 = 80;
 
 impl FaultUndo {
     /// Returns how long after the beginning of a fault this repair happens. `duration_us` is the planned duration.
-    fn lasts_us(&self, duration_us: u64) -> u64 {
+    fn delay_us(&self, duration_us: u64) -> u64 {
         match self {
             Self::Power(_) => duration_us % POWER_LOSS_DELAY_US,
             Self::Hurry => duration_us.min(HURRY_US_MAX),
@@ -98,7 +98,7 @@ impl<S: StateMachine> Sim<S> {
     /// Begins a fault, and schedules its end if it lasts.
     pub(super) fn begin_fault(&mut self, fault: Fault) {
         if let Some(repair) = self.inject(&fault) {
-            let lasts_us = repair.lasts_us(fault.duration_us);
+            let lasts_us = repair.delay_us(fault.duration_us);
             self.repairs.insert(fault.number, repair);
             self.schedule_in(lasts_us, Event::Mend(fault));
         }
@@ -111,7 +111,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Adds a network fault to the statistics when it drops its first message.
-    pub(super) fn count_cut(&mut self, link: Link) {
+    pub(super) fn count_network_fault(&mut self, link: Link) {
         for repair in self.repairs.values_mut() {
             if let Some(kind) = repair.on_dropped(link) {
                 self.tally.count(kind);
@@ -119,54 +119,54 @@ impl<S: StateMachine> Sim<S> {
         }
     }
 
-    fn disturb_network(&mut self, fault: &Fault, noise: NetworkNoise) -> Option<FaultUndo> {
-        self.noises.begins(fault.number, noise);
-        self.apply_noise();
+    fn disturb_network(&mut self, fault: &Fault, noise: NetworkFaultRates) -> Option<FaultUndo> {
+        self.noises.activate(fault.number, noise);
+        self.apply_network_faults();
         Some(FaultUndo::Noise)
     }
 
-    fn slow_syncs(&mut self, fault: &Fault, id: NodeId, pace: WorkDuration, kind: Option<FaultKind>) -> FaultUndo {
+    fn slow_down_syncs(&mut self, fault: &Fault, id: NodeId, pace: WorkDuration, kind: Option<FaultKind>) -> FaultUndo {
         let node = self.node_mut(id);
-        node.broken.sync.begins(fault.number, pace);
+        node.broken.sync.activate(fault.number, pace);
         node.apply_slowdowns();
-        FaultUndo::Sync(SlowServer { node: id, begun: node.clock.syncs(), kind })
+        FaultUndo::Sync(SlowServer { node: id, begun: node.clock.sync_count(), kind })
     }
 
     /// Returns the server that a fault hits, chosen by a random number. Half of the time it is the leader, because that
     /// does the most harm.
-    fn victim(&self, die: u64) -> NodeId {
+    fn pick_victim(&self, die: u64) -> NodeId {
         let any = NodeId::from(die / 2 % self.nodes.len() as u64 + 1);
         if die.is_multiple_of(2) { self.leader().unwrap_or(any) } else { any }
     }
 
     fn inject(&mut self, fault: &Fault) -> Option<FaultUndo> {
         let [who, how, more] = fault.rng;
-        let victim = self.victim(who);
+        let victim = self.pick_victim(who);
         match fault.kind {
             FaultKind::Loss => self.disturb_network(
                 fault,
-                NetworkNoise { loss: 10_000 + (how % 290_000) as u32, ..NetworkNoise::default() },
+                NetworkFaultRates { loss: 10_000 + (how % 290_000) as u32, ..NetworkFaultRates::default() },
             ),
             FaultKind::Repetition => self.disturb_network(
                 fault,
-                NetworkNoise { repetition: 10_000 + (how % 190_000) as u32, ..NetworkNoise::default() },
+                NetworkFaultRates { repetition: 10_000 + (how % 190_000) as u32, ..NetworkFaultRates::default() },
             ),
             FaultKind::Delay => self.disturb_network(
                 fault,
-                NetworkNoise {
+                NetworkFaultRates {
                     lateness: 1_000 + (how % 50_000) as u32,
                     lateness_in_elections: 100_000 + (how / 50_000 % 400_000) as u32,
                     holding: (how / 20_000_000_000 % 400_000) as u32,
                     late_us_max: 10_000 + more % 2_000_000,
-                    ..NetworkNoise::default()
+                    ..NetworkFaultRates::default()
                 },
             ),
             FaultKind::Reordering => {
                 let delay_us = *DELAY_US.start()..=1_000 + how % 50_000;
-                self.disturb_network(fault, NetworkNoise { delay_us, ..NetworkNoise::default() })
+                self.disturb_network(fault, NetworkFaultRates { delay_us, ..NetworkFaultRates::default() })
             }
             FaultKind::Partition | FaultKind::OneWayPartition | FaultKind::Bridge | FaultKind::LeaderIsolation => {
-                self.cut_some(fault, victim)
+                self.partition_network(fault, victim)
             }
             FaultKind::Crash
             | FaultKind::PowerLoss
@@ -194,7 +194,7 @@ impl<S: StateMachine> Sim<S> {
                 if self.setup.members_change && more & 2 == 2 {
                     // The leader begins a membership change, which is then in progress when the transfer makes the
                     // leader refuse new entries.
-                    self.random_change(victim, how >> 8);
+                    self.request_random_membership(victim, how >> 8);
                 }
                 let to = (!how.is_multiple_of(4)).then(|| NodeId::from(how / 4 % self.nodes.len() as u64 + 1));
                 self.transfer_leadership(if more.is_multiple_of(2) { victim } else { any }, to);
@@ -213,18 +213,18 @@ impl<S: StateMachine> Sim<S> {
                 None
             }
             FaultKind::MembershipChange if self.setup.groups > 1 && more & 4 == 4 => {
-                self.change_groups(victim, how);
+                self.create_or_destroy_group(victim, how);
                 None
             }
             FaultKind::MembershipChange => {
                 let any = NodeId::from(more % self.nodes.len() as u64 + 1);
-                self.random_change(if more.is_multiple_of(2) { victim } else { any }, how);
+                self.request_random_membership(if more.is_multiple_of(2) { victim } else { any }, how);
                 None
             }
         }
     }
 
-    fn cut_some(&mut self, fault: &Fault, victim: NodeId) -> Option<FaultUndo> {
+    fn partition_network(&mut self, fault: &Fault, victim: NodeId) -> Option<FaultUndo> {
         let [_, how, _] = fault.rng;
         let ids = self.ids();
         // Bit i of the random number `how` decides on which side of the partition server i is.
@@ -264,7 +264,7 @@ impl<S: StateMachine> Sim<S> {
     fn stress_isolated_leader(&mut self, fault: &Fault, leader: NodeId, repair: FaultUndo) -> FaultUndo {
         let [_, how, more] = fault.rng;
         if self.setup.members_change && how & 1 == 1 {
-            self.random_change(leader, more);
+            self.request_random_membership(leader, more);
         }
         if how & 4 == 4 {
             self.crowd = Some((leader, ISOLATED_REQUESTS));
@@ -273,7 +273,7 @@ impl<S: StateMachine> Sim<S> {
             return repair;
         }
         let max_us = 200_000 + more % 1_500_000;
-        let slow = self.slow_syncs(fault, leader, WorkDuration { min_us: max_us / 2, max_us }, None);
+        let slow = self.slow_down_syncs(fault, leader, WorkDuration { min_us: max_us / 2, max_us }, None);
         FaultUndo::Both(Box::new((repair, slow)))
     }
 
@@ -290,13 +290,13 @@ impl<S: StateMachine> Sim<S> {
             FaultKind::Crash => {
                 self.tally.count(fault.kind);
                 self.crash(victim);
-                self.plan_start(victim);
+                self.schedule_restart(victim);
                 None
             }
             FaultKind::PowerLoss => {
                 // Slow the disk down, so that the power probably fails in the middle of a sync.
                 let pace = WorkDuration { min_us: POWER_LOSS_DELAY_US / 2, max_us: POWER_LOSS_DELAY_US };
-                self.slow_syncs(fault, victim, pace, None);
+                self.slow_down_syncs(fault, victim, pace, None);
                 Some(FaultUndo::Power(victim))
             }
             FaultKind::RestartStorm => {
@@ -304,7 +304,7 @@ impl<S: StateMachine> Sim<S> {
                     if self.is_up(id) && how >> (id.get() % 64) & 3 != 0 {
                         self.tally.count(fault.kind);
                         self.crash(id);
-                        self.plan_start(id);
+                        self.schedule_restart(id);
                     }
                 }
                 (fault.duration_us > 400_000).then_some(FaultUndo::Restarts)
@@ -316,9 +316,9 @@ impl<S: StateMachine> Sim<S> {
             FaultKind::SlowMachine => {
                 let max_us = 500 + how % 20_000;
                 let node = self.node_mut(victim);
-                node.broken.apply.begins(fault.number, WorkDuration { min_us: max_us / 4, max_us });
+                node.broken.apply.activate(fault.number, WorkDuration { min_us: max_us / 4, max_us });
                 node.apply_slowdowns();
-                let (begun, kind) = (node.clock.applies(), Some(fault.kind));
+                let (begun, kind) = (node.clock.apply_count(), Some(fault.kind));
                 Some(FaultUndo::Apply(SlowServer { node: victim, begun, kind }))
             }
             FaultKind::RetryStorm => {
@@ -342,28 +342,33 @@ impl<S: StateMachine> Sim<S> {
             }
             FaultKind::StalledSync => {
                 let min_us = 1_000_000 + how % 4_000_000;
-                Some(self.slow_syncs(fault, victim, WorkDuration { min_us, max_us: min_us }, Some(fault.kind)))
+                Some(self.slow_down_syncs(fault, victim, WorkDuration { min_us, max_us: min_us }, Some(fault.kind)))
             }
             FaultKind::SlowDisk => {
                 let max_us = 2_000 + how % 100_000;
-                Some(self.slow_syncs(fault, victim, WorkDuration { min_us: max_us / 10, max_us }, Some(fault.kind)))
+                Some(self.slow_down_syncs(
+                    fault,
+                    victim,
+                    WorkDuration { min_us: max_us / 10, max_us },
+                    Some(fault.kind),
+                ))
             }
             FaultKind::FullDisk => {
                 let node = self.node_mut(victim);
-                node.broken.room.begins(fault.number, ());
+                node.broken.full_disk.activate(fault.number, ());
                 node.disk.set_room(Some(how % 3_000));
                 Some(FaultUndo::Room(victim))
             }
             FaultKind::BitFlip if self.may_lose_a_server(victim) => {
-                let is_unbearable = !self.can_lose(victim);
+                let is_unbearable = !self.has_majority_without(victim);
                 // In case 0, the process is killed and finds the damage when it starts again. In the other cases, it
                 // keeps running and may find the damage later.
                 let is_flipped = match how % 4 {
                     0 => self.flip_a_bit(victim, how / 4, more),
-                    1 if self.flip_in_a_snapshot(victim, more) => true,
+                    1 if self.flip_bit_in_snapshot(victim, more) => true,
                     // The latest entries are the most likely ones to be needed by other members.
-                    2 => self.flip_under_a_process(victim, LATEST, how / 4, more),
-                    _ => self.flip_under_a_process(victim, usize::MAX, how / 4, more),
+                    2 => self.flip_bit_in_running_log(victim, LATEST, how / 4, more),
+                    _ => self.flip_bit_in_running_log(victim, usize::MAX, how / 4, more),
                 };
                 if is_flipped {
                     self.tally.unbearable_losses += u64::from(is_unbearable);
@@ -375,9 +380,9 @@ impl<S: StateMachine> Sim<S> {
                 None
             }
             FaultKind::WipedDisk if self.may_lose_a_server(victim) => {
-                self.tally.unbearable_losses += u64::from(!self.can_lose(victim));
+                self.tally.unbearable_losses += u64::from(!self.has_majority_without(victim));
                 self.wipe(victim);
-                self.plan_start(victim);
+                self.schedule_restart(victim);
                 None
             }
             _ => None,
@@ -388,8 +393,8 @@ impl<S: StateMachine> Sim<S> {
         match repair {
             FaultUndo::Links(cut) => cut.links.into_iter().for_each(|link| self.network.heal(link)),
             FaultUndo::Noise => {
-                self.noises.ends(fault);
-                self.apply_noise();
+                self.noises.deactivate(fault);
+                self.apply_network_faults();
             }
             FaultUndo::Resume(id, run) => {
                 if self.node(id).run == run {
@@ -405,38 +410,38 @@ impl<S: StateMachine> Sim<S> {
             }
             FaultUndo::Sync(slow) => {
                 let node = self.node_mut(slow.node);
-                node.broken.sync.ends(fault);
+                node.broken.sync.deactivate(fault);
                 node.apply_slowdowns();
-                let begun = node.clock.syncs();
-                self.count_slow(&slow, begun);
+                let begun = node.clock.sync_count();
+                self.count_slowdown(&slow, begun);
             }
             FaultUndo::Apply(slow) => {
                 let node = self.node_mut(slow.node);
-                node.broken.apply.ends(fault);
+                node.broken.apply.deactivate(fault);
                 node.apply_slowdowns();
-                let begun = node.clock.applies();
-                self.count_slow(&slow, begun);
+                let begun = node.clock.apply_count();
+                self.count_slowdown(&slow, begun);
             }
             FaultUndo::Room(id) => {
                 let node = self.node_mut(id);
-                node.broken.room.ends(fault);
-                if node.broken.room.is_empty() {
+                node.broken.full_disk.deactivate(fault);
+                if node.broken.full_disk.is_empty() {
                     node.disk.set_room(None);
                 }
             }
             FaultUndo::Rate(id) => {
-                self.node_mut(id).broken.rate.ends(fault);
+                self.node_mut(id).broken.rate.deactivate(fault);
                 self.apply_clock_rate(id);
             }
             FaultUndo::Hurry => self.hurries = self.hurries.saturating_sub(1),
             FaultUndo::Power(id) => {
                 let node = self.node_mut(id);
-                node.broken.sync.ends(fault);
+                node.broken.sync.deactivate(fault);
                 node.apply_slowdowns();
                 if self.is_up(id) {
                     self.tally.count(FaultKind::PowerLoss);
                     self.crash_machine(id);
-                    self.plan_start(id);
+                    self.schedule_restart(id);
                 }
             }
             FaultUndo::Restarts => {
@@ -444,7 +449,7 @@ impl<S: StateMachine> Sim<S> {
                     if self.is_up(id) {
                         self.tally.count(FaultKind::RestartStorm);
                         self.crash(id);
-                        self.plan_start(id);
+                        self.schedule_restart(id);
                     }
                 }
             }
@@ -452,7 +457,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Counts a slow disk or state machine as a fault only if it was used meanwhile.
-    fn count_slow(&mut self, slow: &SlowServer, begun: u64) {
+    fn count_slowdown(&mut self, slow: &SlowServer, begun: u64) {
         if let Some(kind) = slow.kind.filter(|_| begun > slow.begun) {
             self.tally.count(kind);
         }
@@ -468,7 +473,7 @@ impl<S: StateMachine> Sim<S> {
         }
         self.network.heal_all();
         self.noises = ActiveFaults::default();
-        self.apply_noise();
+        self.apply_network_faults();
         self.drop_held();
         self.hurries = 0;
         self.crowd = None;
@@ -486,7 +491,7 @@ impl<S: StateMachine> Sim<S> {
 
     fn may_lose_a_server(&self, victim: NodeId) -> bool {
         if !self.setup.majority_may_be_lost {
-            return self.can_lose(victim);
+            return self.has_majority_without(victim);
         }
         // Another server must remember the cluster. Otherwise, the next start would found a new one.
         let knows = |node: &Node<S>| node.id.get() <= self.setup.founders && node.id != victim && node.is_intact();
@@ -494,7 +499,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns whether the other servers would still be a majority without this one.
-    pub(super) fn can_lose(&self, victim: NodeId) -> bool {
+    pub(super) fn has_majority_without(&self, victim: NodeId) -> bool {
         // If the membership changes during the run, a group may have only three voters. If leaders replace voters, their
         // number stays as it is.
         let voters = match self.setup.autopilot.replaces_after {

@@ -151,7 +151,7 @@ impl Faults {
     /// Returns faults that wipe and damage disks until only one founding member has an intact disk. No cluster can
     /// tolerate that: it may stop serving, but must give no wrong answer.
     pub fn lost() -> Self {
-        let kinds = FaultKind::ALL.iter().copied().filter(|kind| kind.costs_a_server());
+        let kinds = FaultKind::ALL.iter().copied().filter(|kind| kind.loses_server_data());
         Self { majority_may_be_lost: true, ..Self::of(kinds) }
     }
 
@@ -242,7 +242,7 @@ impl fmt::Display for Faults {
                 }
                 // The word "lost" already includes the kinds that cost a server its data, so do not list them again.
                 let some = self.kinds().filter(|kind| kind.family() == family);
-                let some = some.filter(|kind| !(self.majority_may_be_lost && kind.costs_a_server()));
+                let some = some.filter(|kind| !(self.majority_may_be_lost && kind.loses_server_data()));
                 words.extend(some.map(FaultKind::name));
             }
         }
@@ -360,7 +360,7 @@ pub(super) fn plan(seed: u64, faults: &Faults, length_us: u64) -> Vec<Fault> {
     let mut chance = Chance::of(seed, 1);
     let mut kinds: Vec<FaultKind> = faults.kinds().collect();
     if faults.majority_may_be_lost {
-        kinds.extend(faults.kinds().filter(|kind| kind.costs_a_server()));
+        kinds.extend(faults.kinds().filter(|kind| kind.loses_server_data()));
     }
     let mut planned = Vec::new();
     if kinds.is_empty() {
@@ -373,7 +373,7 @@ pub(super) fn plan(seed: u64, faults: &Faults, length_us: u64) -> Vec<Fault> {
         let rng = [chance.number(), chance.number(), chance.number()];
         // Rarely plan a fault from which a server cannot recover by itself, because the server is lost for the rest of
         // the run.
-        if kind.costs_a_server() && !faults.majority_may_be_lost && !chance.happens(80_000) {
+        if kind.loses_server_data() && !faults.majority_may_be_lost && !chance.happens(80_000) {
             continue;
         }
         planned.push(Fault { number: planned.len(), kind, at_us, duration_us, rng });
@@ -384,14 +384,14 @@ pub(super) fn plan(seed: u64, faults: &Faults, length_us: u64) -> Vec<Fault> {
 
 impl FaultKind {
     /// Returns whether a server that this fault hits cannot recover by itself.
-    pub(super) const fn costs_a_server(self) -> bool {
+    pub(super) const fn loses_server_data(self) -> bool {
         matches!(self, Self::BitFlip | Self::WipedDisk)
     }
 }
 
 /// How often the network disturbs messages. The probabilities are in parts per million.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct NetworkNoise {
+pub(super) struct NetworkFaultRates {
     pub(super) loss: u32,
     pub(super) repetition: u32,
     pub(super) lateness: u32,
@@ -407,7 +407,7 @@ pub(super) struct NetworkNoise {
 /// How long a message travels on a network without faults, in microseconds.
 pub(super) const DELAY_US: RangeInclusive<u64> = 60..=300;
 
-impl Default for NetworkNoise {
+impl Default for NetworkFaultRates {
     fn default() -> Self {
         Self {
             loss: 0,
@@ -421,7 +421,7 @@ impl Default for NetworkNoise {
     }
 }
 
-impl NetworkNoise {
+impl NetworkFaultRates {
     /// Combines these network disturbances with those of `other`.
     pub(super) fn with(self, other: &Self) -> Self {
         let delay_us_max = *self.delay_us.end().max(other.delay_us.end());

@@ -87,34 +87,34 @@ impl<S: StateMachine> Sim<S> {
     pub fn select_group(&mut self, group: impl Into<GroupId>) {
         let group = group.into();
         let place = self.groups.iter().position(|known| known.id == group);
-        self.focus = place.unwrap_or_else(|| panic!("there is no group {group}"));
+        self.selected = place.unwrap_or_else(|| panic!("there is no group {group}"));
     }
 
     pub(super) fn group(&self) -> &Group<S> {
-        &self.groups[self.focus]
+        &self.groups[self.selected]
     }
 
     pub(super) fn group_mut(&mut self) -> &mut Group<S> {
-        &mut self.groups[self.focus]
+        &mut self.groups[self.selected]
     }
 
     /// Runs `act` while all methods that concern a Raft group refer to the group with this index.
     pub(super) fn with_group<R>(&mut self, group: usize, act: impl FnOnce(&mut Self) -> R) -> R {
-        let before = std::mem::replace(&mut self.focus, group);
+        let before = std::mem::replace(&mut self.selected, group);
         let result = act(self);
-        self.focus = before;
+        self.selected = before;
         result
     }
 
     /// Adds a Raft group to the simulation. The caller has to order the running hosts to create it.
-    pub(super) fn begin_group(&mut self, founders: BTreeSet<NodeId>) -> GroupId {
+    pub(super) fn register_group(&mut self, founders: BTreeSet<NodeId>) -> GroupId {
         let id = GroupId::new(self.groups.len() as u64 + 1);
         self.checks.add_group(id);
         self.groups.push(Group {
             id,
             founders,
             elsewhere: BTreeSet::new(),
-            replay: Replay::made_by(self.setup.machine),
+            replay: Replay::with_factory(self.setup.machine),
             acked_at: BTreeSet::new(),
             is_quiet: false,
             is_silent: false,
@@ -132,7 +132,7 @@ impl<S: StateMachine> Sim<S> {
     ///
     /// The cluster must have several [groups](super::SimCluster::groups).
     pub fn create_group(&mut self, founders: impl IntoIterator<Item = NodeId>) -> GroupId {
-        let id = self.begin_group(founders.into_iter().collect());
+        let id = self.register_group(founders.into_iter().collect());
         self.with_group(self.groups.len() - 1, |sim| {
             for node in sim.ids() {
                 sim.start_serving(node);
@@ -229,7 +229,7 @@ impl<S: StateMachine> Sim<S> {
             .members(founders.iter().map(|id| (*id, format!("sim:{id}"))))
             .session_lifetime(self.setup.session_lifetime)
             .quiesce_after(self.setup.settings.quiesce_after().unwrap_or(Duration::ZERO));
-        let may_found = !self.node(node).is_wiped || self.creates_groups_again(node);
+        let may_found = !self.node(node).is_wiped || self.recreate_groups(node);
         if founders.contains(&node) && may_found { options } else { options.join() }
     }
 
@@ -251,32 +251,32 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Checks the groups that a host reports when it starts.
-    pub(super) fn has_groups(&self, node: NodeId, groups: &[GroupId]) {
+    pub(super) fn check_hosted_groups(&self, node: NodeId, groups: &[GroupId]) {
         for group in &self.groups {
             if group.ends.get(&node) == Some(&DestroyProgress::Done) && groups.contains(&group.id) {
                 let what = format!("n{node} had destroyed group {}, but has it when it starts", group.id);
-                self.checks.found("destroyed_for_good", Some(node), what);
+                self.checks.report_violation("destroyed_for_good", Some(node), what);
             }
         }
     }
 
     /// Handles a group that has stopped while its host runs. If the simulation did not order that, the group is started
     /// again.
-    pub(super) fn group_stopped(&mut self, node: NodeId, group: GroupId, reason: &StopReason) {
+    pub(super) fn on_group_stopped(&mut self, node: NodeId, group: GroupId, reason: &StopReason) {
         self.checks.on_group_stop(group, node);
         self.tally.group_stops += 1;
         let place = super::checks::group_index(group);
         let is_held = self.groups[place].stopped_on == Some(node);
         let may_be = match reason {
             StopReason::Log(error) => self.node(node).may_stop_for_log(error),
-            StopReason::Snapshot(error) => self.node(node).may_say_of_snapshot(error),
+            StopReason::Snapshot(error) => self.node(node).may_report_snapshot_damage(error),
             StopReason::Machine(_) => self.node(node).disk_has_failed(),
             StopReason::ShutDown => true,
             StopReason::Dropped => is_held,
             _ => false,
         };
         if !may_be {
-            self.checks.found("stop", Some(node), format!("group {group} of n{node} stopped: {reason}"));
+            self.checks.report_violation("stop", Some(node), format!("group {group} of n{node} stopped: {reason}"));
         }
         let is_held = is_held && !std::mem::take(&mut self.groups[place].opens_again);
         if !is_held {
@@ -288,18 +288,22 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Handles a group that cannot start. Returns whether the whole server has to restart.
-    pub(super) fn group_fails(&mut self, node: NodeId, group: GroupId, error: &GroupError) -> bool {
+    pub(super) fn on_group_start_failure(&mut self, node: NodeId, group: GroupId, error: &GroupError) -> bool {
         let damaged = self.node(node).disk_is_damaged;
         let may_be = match error {
             // The group has not failed: a task that waits for the end of a group gets this error when the host stops.
             GroupError::HostStopped => return false,
             GroupError::Start(StartError::Log(LogError::Damaged { .. }) | StartError::NobodyToRepair { .. }) => damaged,
-            GroupError::Start(StartError::Snapshot(error)) => self.node(node).may_say_of_snapshot(error),
+            GroupError::Start(StartError::Snapshot(error)) => self.node(node).may_report_snapshot_damage(error),
             GroupError::Start(StartError::Log(_) | StartError::Machine(_)) => self.node(node).disk_has_failed(),
             _ => false,
         };
         if !may_be {
-            self.checks.found("start", Some(node), format!("group {group} of n{node} does not start: {error}"));
+            self.checks.report_violation(
+                "start",
+                Some(node),
+                format!("group {group} of n{node} does not start: {error}"),
+            );
         }
         let is_refused = matches!(
             error,
@@ -314,32 +318,32 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Handles the result of destroying a group. Returns whether the whole server has to restart.
-    pub(super) fn group_destroyed(&mut self, node: NodeId, group: GroupId, result: Result<(), GroupError>) -> bool {
+    pub(super) fn on_group_destroyed(&mut self, node: NodeId, group: GroupId, result: Result<(), GroupError>) -> bool {
         let end = match result {
             // The server may crash after destroying the group and before confirming that. The repeated order then fails
             // with `Destroyed`, which counts as success.
             Ok(()) | Err(GroupError::Destroyed { .. }) => {
-                self.checks.has_destroyed(group, node);
+                self.checks.on_destroyed(group, node);
                 self.tally.groups_destroyed += 1;
                 DestroyProgress::Done
             }
             // The host never had the group.
             Err(GroupError::Unknown { .. }) => DestroyProgress::Forgotten,
-            Err(error) => return self.group_fails(node, group, &error),
+            Err(error) => return self.on_group_start_failure(node, group, &error),
         };
         self.groups[super::checks::group_index(group)].ends.insert(node, end);
         false
     }
 
     /// Checks the attempt to create a destroyed group again, which must fail.
-    pub(super) fn group_revived(&self, node: NodeId, group: GroupId, result: Result<(), GroupError>) {
+    pub(super) fn check_revival_refused(&self, node: NodeId, group: GroupId, result: Result<(), GroupError>) {
         let what = match result {
             Err(GroupError::Destroyed { .. } | GroupError::HostStopped) => return,
             Err(error) => error.to_string(),
             Ok(()) => "it was created again".to_owned(),
         };
         let what = format!("n{node} had destroyed group {group}, and was asked to create it again: {what}");
-        self.checks.found("destroyed_for_good", Some(node), what);
+        self.checks.report_violation("destroyed_for_good", Some(node), what);
     }
 
     /// Records that a server no longer remembers its destroyed groups, because its disk was emptied.
@@ -351,7 +355,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Creates a group, or destroys one on some or all servers.
-    pub(super) fn change_groups(&mut self, victim: NodeId, how: u64) {
+    pub(super) fn create_or_destroy_group(&mut self, victim: NodeId, how: u64) {
         let founders: Vec<NodeId> = self
             .nodes
             .iter()
@@ -365,18 +369,18 @@ impl<S: StateMachine> Sim<S> {
                 self.tally.groups_begun += 1;
                 self.with_group(self.groups.len() - 1, |sim| sim.add_clients(sim.setup.clients));
             }
-            2 if alive > 2 && self.focus > 0 && !self.group().is_over => {
+            2 if alive > 2 && self.selected > 0 && !self.group().is_over => {
                 self.group_mut().is_over = true;
                 self.ids().into_iter().for_each(|node| self.destroy_group(node));
             }
-            _ if self.focus > 0 && self.can_lose(victim) => self.destroy_group(victim),
+            _ if self.selected > 0 && self.has_majority_without(victim) => self.destroy_group(victim),
             _ => {}
         }
     }
 
     /// Lets all clients of a group pause at random. The first group never pauses.
-    pub(super) fn may_quiesce(&mut self) {
-        if self.focus > 0 && self.chance.happens(SLEEP_PARTS) {
+    pub(super) fn maybe_idle_group(&mut self) {
+        if self.selected > 0 && self.chance.happens(SLEEP_PARTS) {
             let until_us = self.now_us() + self.chance.between(SLEEP_US);
             self.group_mut().sleeps_until_us = until_us;
         }

@@ -54,7 +54,7 @@ impl HeldMessages {
 
 impl<S: StateMachine> Sim<S> {
     /// Holds back a message, at random. Returns the message if it is to travel as usual.
-    pub(super) fn hold_back(&mut self, envelope: Box<Envelope>, number: u64) -> Option<Box<Envelope>> {
+    pub(super) fn maybe_hold_message(&mut self, envelope: Box<Envelope>, number: u64) -> Option<Box<Envelope>> {
         let until = match &envelope.body {
             Body::Raft(message @ (Message::RequestVoteReply(_) | Message::TimeoutNow(_))) => {
                 ReleaseTrigger::Campaigns(message.term())
@@ -73,7 +73,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn release_held(&mut self, sent: &Envelope) {
         let Body::Raft(message) = &sent.body else { return };
         for HeldMessage { envelope, number, until: _ } in self.held.take(sent.from, message) {
-            let (delay, _) = self.travel((envelope.from, envelope.to), false);
+            let (delay, _) = self.link_delay((envelope.from, envelope.to), false);
             self.schedule_in(
                 delay,
                 Event::Deliver { envelope, number, why: DeliveryFault { is_late: true, is_again: false } },

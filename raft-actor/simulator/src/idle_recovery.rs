@@ -32,7 +32,7 @@ pub(super) struct Outage {
 
 impl<S: StateMachine> Sim<S> {
     /// In some runs, stops all clients after the faults. In some others, cuts all links for a long time.
-    pub(super) fn may_end_in_silence(&mut self) -> Result<(), Violation> {
+    pub(super) fn maybe_stop_clients(&mut self) -> Result<(), Violation> {
         let mut chance = Chance::of(self.setup.seed, PURPOSE);
         if chance.happens(SILENT_PARTS) {
             self.groups.iter_mut().for_each(|group| group.is_silent = true);
@@ -41,14 +41,14 @@ impl<S: StateMachine> Sim<S> {
         // The only voter of a group goes on leading without its links.
         let needs_others = self.groups.iter().all(|group| group.is_over || self.checks.voters_min(group.id) > 1);
         match self.setup.session_silence_us.filter(|_| needs_others && chance.happens(OUTAGE_PARTS)) {
-            Some(lifetime_us) => self.has_an_outage(Duration::from_micros(lifetime_us * 3 / 2)),
+            Some(lifetime_us) => self.inject_outage(Duration::from_micros(lifetime_us * 3 / 2)),
             None => Ok(()),
         }
     }
 
     /// Cuts all links for this long. No session may expire meanwhile, because its lifetime counts only while there is a
     /// leader.
-    fn has_an_outage(&mut self, duration: Duration) -> Result<(), Violation> {
+    fn inject_outage(&mut self, duration: Duration) -> Result<(), Violation> {
         self.groups.iter_mut().for_each(|group| group.is_silent = true);
         let ids = self.ids();
         let links: Vec<_> = ids.iter().flat_map(|from| ids.iter().map(move |to| (*from, *to))).collect();
@@ -57,13 +57,13 @@ impl<S: StateMachine> Sim<S> {
         self.run_for(duration)?;
         links.into_iter().for_each(|link| self.network.heal(link));
         self.outage = Some(Outage { from_us, to_us: self.now_us() });
-        (0..self.groups.len()).for_each(|group| self.with_group(group, Self::ends_silence));
+        (0..self.groups.len()).for_each(|group| self.with_group(group, Self::resume_clients));
         Ok(())
     }
 
-    fn ends_silence(&mut self) {
+    fn resume_clients(&mut self) {
         self.group_mut().is_silent = false;
-        let clients: Vec<usize> = self.clients.of(self.focus).collect();
+        let clients: Vec<usize> = self.clients.of(self.selected).collect();
         clients.into_iter().for_each(|client| self.schedule_next_request(client));
     }
 
@@ -80,12 +80,12 @@ impl<S: StateMachine> Sim<S> {
             "all members have the same log and state after a crash of their leader, although no client writes",
             |sim| sim.members_agree(),
         )?;
-        self.ends_silence();
+        self.resume_clients();
         Ok(())
     }
 
     /// Waits for slow state machines, which may have many entries to apply before they can answer.
-    pub(super) fn machines_catch_up(&mut self, limit: Duration) -> Result<(), Violation> {
+    pub(super) fn await_machines_caught_up(&mut self, limit: Duration) -> Result<(), Violation> {
         let leader = self.leader().and_then(|leader| self.seen(leader));
         let goal = leader.map(|seen| seen.commit).unwrap_or_default();
         self.check(limit, "every state machine applies the log after the faults", |sim| {

@@ -58,14 +58,14 @@ impl<S: StateMachine> Sim<S> {
     pub fn let_go_if(&mut self, mut wanted: impl FnMut(&Envelope) -> bool) {
         let released: Vec<Envelope> = self.interception.held.extract_if(.., |envelope| wanted(envelope)).collect();
         for envelope in released {
-            self.put_on_the_wire(Box::new(envelope));
+            self.schedule_delivery(Box::new(envelope));
         }
     }
 
     /// Sends the newest of the held messages.
     pub fn let_newest_go(&mut self) {
         if let Some(envelope) = self.interception.held.pop() {
-            self.put_on_the_wire(Box::new(envelope));
+            self.schedule_delivery(Box::new(envelope));
         }
     }
 
@@ -75,7 +75,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Applies the script's rule to a message. Returns the message if it is to arrive.
-    pub(super) fn pass_interception(&mut self, envelope: Box<Envelope>) -> Option<Box<Envelope>> {
+    pub(super) fn apply_intercept_rule(&mut self, envelope: Box<Envelope>) -> Option<Box<Envelope>> {
         let Some(rule) = &mut self.interception.rule else { return Some(envelope) };
         match rule(&envelope) {
             Transit::Arrives => Some(envelope),

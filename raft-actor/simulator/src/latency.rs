@@ -37,7 +37,7 @@ impl<S: StateMachine> Sim<S> {
         let Some(calm) = self.group_mut().calm.take() else { return Ok(()) };
         let (now_us, within_us) = (self.now_us(), self.answered_within_us());
         let sound = self.intact_servers();
-        let waits_long = self.clients.in_progress(self.focus).find(|(_, node, asked_us)| {
+        let waits_long = self.clients.in_progress(self.selected).find(|(_, node, asked_us)| {
             *asked_us >= calm.since_us && now_us - asked_us > within_us && sound.contains(node)
         });
         if let Some((request, node, asked_us)) = waits_long {
@@ -70,7 +70,7 @@ impl<S: StateMachine> Sim<S> {
             let how = if is_answered { "is answered" } else { "fails" };
             let took = Duration::from_micros(took_us);
             let what = format!("request {request} {how} after {took:?} at n{node} although nothing is broken");
-            self.checks.found("answers_promptly", Some(node), what);
+            self.checks.report_violation("answers_promptly", Some(node), what);
         }
     }
 }

@@ -24,7 +24,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn await_first_leader(&mut self, limit: Duration) -> Result<(), Violation> {
         for group in 0..self.groups.len() {
             self.with_group(group, |sim| {
-                sim.check(limit, "all members follow a leader", |sim| sim.leadership().is_some())
+                sim.check(limit, "all members follow a leader", |sim| sim.agreed_leader().is_some())
             })?;
         }
         self.run_for(self.election_timeout_max())?;
@@ -35,17 +35,17 @@ impl<S: StateMachine> Sim<S> {
     /// Checks that heartbeats preserve the leadership: no member campaigns while it hears a leader (§5.2).
     pub(super) fn check_stable_leader(&mut self, limit: Duration) -> Result<(), Violation> {
         let timeout = self.election_timeout_max();
-        let follow = |sim: &mut Self| sim.check(limit, CALM, |sim| sim.leadership().is_some());
+        let follow = |sim: &mut Self| sim.check(limit, CALM, |sim| sim.agreed_leader().is_some());
         follow(self)?;
         // After this time, a leader that has missed some messages knows which members are reachable again.
         self.run_for(timeout)?;
         follow(self)?;
-        self.machines_catch_up(limit)?;
+        self.await_machines_caught_up(limit)?;
         follow(self)?;
-        let leadership = self.leadership();
+        let leadership = self.agreed_leader();
         self.begin_fault_free();
         let peace = timeout * STABLE_TIMEOUTS;
-        if self.run_until(peace, |sim| sim.leadership() != leadership)? {
+        if self.run_until(peace, |sim| sim.agreed_leader() != leadership)? {
             let state: Vec<String> = self.running().iter().map(ToString::to_string).collect();
             let what =
                 format!("the leadership {leadership:?} was disturbed although nothing is broken: {}", state.join("; "));
@@ -58,7 +58,7 @@ impl<S: StateMachine> Sim<S> {
     /// Cuts off a follower for a while. It campaigns in vain, and when it returns, it disturbs no other member and the
     /// term is unchanged (dissertation 9.6).
     fn check_harmless_rejoin(&mut self, limit: Duration) -> Result<(), Violation> {
-        let (Some(before), voters) = (self.leadership(), self.voters()) else { return Ok(()) };
+        let (Some(before), voters) = (self.agreed_leader(), self.voters()) else { return Ok(()) };
         let others: Vec<NodeId> =
             self.intact_servers().into_iter().filter(|id| voters.contains(id) && *id != before.1).collect();
         // Without this follower, the others must still be a majority.
@@ -70,9 +70,9 @@ impl<S: StateMachine> Sim<S> {
         links.into_iter().for_each(|link| self.network.heal(link));
         let goal = self.seen(before.1).map(|seen| seen.commit).unwrap_or_default();
         self.check(limit, CALM, |sim| {
-            sim.leadership().is_some() && sim.seen(lonely).is_some_and(|seen| seen.applied >= goal)
+            sim.agreed_leader().is_some() && sim.seen(lonely).is_some_and(|seen| seen.applied >= goal)
         })?;
-        let after = self.leadership();
+        let after = self.agreed_leader();
         if after != Some(before) {
             let what = format!("n{lonely} was cut off for a while and has returned: {before:?} has become {after:?}");
             return Err(Violation { invariant: "terms_rise_for_a_reason", node: Some(lonely), what });
@@ -133,7 +133,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Returns the term and the leader if all healthy members are in that term, none campaigns, and the leader is not
     /// leaving.
-    fn leadership(&self) -> Option<(Term, NodeId)> {
+    fn agreed_leader(&self) -> Option<(Term, NodeId)> {
         let sound = self.intact_servers();
         let leader = self.leader()?;
         let seen: Vec<_> = self.running().into_iter().filter(|seen| sound.contains(&seen.node)).collect();

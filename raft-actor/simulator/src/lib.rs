@@ -90,4 +90,4 @@ struct SimulationDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/reference/SIMULATOR.md")]
-struct PageOnSimulator;
+struct SimulatorReferenceDoctests;

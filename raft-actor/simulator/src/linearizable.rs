@@ -36,7 +36,7 @@ mod search;
 #[cfg(test)]
 mod tests;
 
-use search::{SearchResult, decide, relevant};
+use search::{SearchResult, find_linearization, relevant_operations};
 
 /// Maximum number of steps per key in [`check`]. They take some seconds in a release build. Normal histories need about
 /// one step per operation.
@@ -137,10 +137,10 @@ pub fn check_within(history: &[Operation], steps_max: u64) -> Result<(), Refused
     }
     for (key, mut operations) in keys {
         operations.sort_by_key(|operation| operation.called_us);
-        match decide(&operations, &mut { steps_max }) {
+        match find_linearization(&operations, &mut { steps_max }) {
             SearchResult::Linearizable => {}
             SearchResult::NotLinearizable => {
-                return Err(Refused::NotLinearizable(explain(key, &operations)));
+                return Err(Refused::NotLinearizable(minimal_counterexample(key, &operations)));
             }
             SearchResult::Undecided => return Err(Refused::Undecided { key, operations: operations.len(), steps_max }),
         }
@@ -149,18 +149,18 @@ pub fn check_within(history: &[Operation], steps_max: u64) -> Result<(), Refused
 }
 
 /// Shortens a history that is not linearizable, as far as it stays not linearizable.
-fn explain(key: Key, operations: &[Operation]) -> Counterexample {
+fn minimal_counterexample(key: Key, operations: &[Operation]) -> Counterexample {
     let mut steps_left = EXPLAIN_STEPS_MAX;
     let mut refused = |fewer: &[Operation]| {
         let mut attempt = steps_left.min(EXPLAIN_STEPS_MAX / 10);
         let before = attempt;
-        let verdict = decide(fewer, &mut attempt);
+        let verdict = find_linearization(fewer, &mut attempt);
         steps_left -= before - attempt;
         verdict == SearchResult::NotLinearizable
     };
     let mut left = shortest_prefix(operations, &mut refused);
-    weaken(&mut left, &mut refused);
-    Counterexample { key, operations: relevant(&left), of: operations.len() }
+    remove_unneeded_answers(&mut left, &mut refused);
+    Counterexample { key, operations: relevant_operations(&left), of: operations.len() }
 }
 
 /// Ends the history at the first answer that no order explains. Every prefix of a linearizable history is linearizable.
@@ -168,13 +168,13 @@ fn shortest_prefix(operations: &[Operation], refused: &mut impl FnMut(&[Operatio
     let done = operations.iter().filter(|operation| matches!(operation.outcome, Outcome::Done(_)));
     let mut returns: Vec<u64> = done.filter_map(|operation| operation.returned_us).collect();
     returns.sort_unstable();
-    let end = returns.partition_point(|end| !refused(&until(operations, *end)));
-    let prefix = returns.get(end).map(|end| until(operations, *end));
+    let end = returns.partition_point(|end| !refused(&history_until(operations, *end)));
+    let prefix = returns.get(end).map(|end| history_until(operations, *end));
     prefix.filter(|prefix| refused(prefix)).unwrap_or_else(|| operations.to_vec())
 }
 
 /// Returns the history as it was known at that time. Operations that had no answer yet are unknown.
-fn until(operations: &[Operation], end_us: u64) -> Vec<Operation> {
+fn history_until(operations: &[Operation], end_us: u64) -> Vec<Operation> {
     let called = operations.iter().filter(|operation| operation.called_us <= end_us);
     called
         .map(|operation| match operation.returned_us {
@@ -186,7 +186,7 @@ fn until(operations: &[Operation], end_us: u64) -> Vec<Operation> {
 
 /// Removes every answer that the contradiction does not need, first many at a time, then one by one. A linearizable
 /// history stays linearizable without an answer, so the rest is a contradiction of its own.
-fn weaken(operations: &mut Vec<Operation>, refused: &mut impl FnMut(&[Operation]) -> bool) {
+fn remove_unneeded_answers(operations: &mut Vec<Operation>, refused: &mut impl FnMut(&[Operation]) -> bool) {
     let mut at_once = operations.len().div_ceil(2);
     while at_once > 0 {
         for start in (0..operations.len()).step_by(at_once) {

@@ -56,8 +56,8 @@ impl<S: StateMachine> Sim<S> {
             return Ok(());
         }
         let mut chance = Chance::of(self.setup.seed, PURPOSE);
-        self.end_history(&mut chance)?;
-        let Some(survivor) = self.recover_any(&mut chance)? else { return Ok(()) };
+        self.crash_all_servers(&mut chance)?;
+        let Some(survivor) = self.recover_any_server(&mut chance)? else { return Ok(()) };
         self.tally.recoveries += 1;
         let others: Vec<NodeId> = self.ids().into_iter().filter(|id| *id != survivor).collect();
         let keeps_its_disk = |id: &&NodeId| self.node(**id).is_intact() && self.checks.is_voter(**id);
@@ -72,12 +72,12 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Crashes all servers, and ends all requests.
-    pub(super) fn end_history(&mut self, chance: &mut Chance) -> Result<(), Violation> {
-        self.dismiss_operator();
+    pub(super) fn crash_all_servers(&mut self, chance: &mut Chance) -> Result<(), Violation> {
+        self.stop_operator();
         for id in self.ids() {
             if chance.happens(POWER_LOSS_PARTS) { self.crash_machine(id) } else { self.crash(id) }
         }
-        self.forget_requests();
+        self.abandon_all_requests();
         self.run_until_idle()?;
         let finished = if self.workload_is_over { Ok(()) } else { self.workload.finished() };
         finished.map_err(|what| Violation { invariant: "workload", node: None, what })?;
@@ -87,12 +87,12 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Tries to recover the servers in random order until one recovery succeeds. Returns that server.
-    pub(super) fn recover_any(&mut self, chance: &mut Chance) -> Result<Option<NodeId>, Violation> {
+    pub(super) fn recover_any_server(&mut self, chance: &mut Chance) -> Result<Option<NodeId>, Violation> {
         let mut left = self.ids();
         while !left.is_empty() {
             let at = usize::try_from(chance.between(0..=left.len() as u64 - 1)).expect("there are few servers");
             let id = left.swap_remove(at);
-            if self.recover_one(id, chance)? {
+            if self.recover_server(id, chance)? {
                 return Ok(Some(id));
             }
         }
@@ -101,7 +101,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Recovers a server as an operator would: repeats the recovery whenever it crashes. Returns whether the server has
     /// enough data to be recovered.
-    fn recover_one(&mut self, id: NodeId, chance: &mut Chance) -> Result<bool, Violation> {
+    fn recover_server(&mut self, id: NodeId, chance: &mut Chance) -> Result<bool, Violation> {
         let node = self.node(id);
         let (disk, is_sound) = (node.disk.clone(), node.is_intact());
         disk.clear_orders();
@@ -138,7 +138,7 @@ impl<S: StateMachine> Sim<S> {
             self.drop_messages_of(id);
             if id != survivor {
                 self.wipe(id);
-                self.let_join(id);
+                self.configure_to_join(id);
             }
             let node = self.node_mut(id);
             (node.is_lost, node.is_wiped, node.has_lost_its_vote, node.disk_is_damaged) = (false, false, false, false);

@@ -11,19 +11,19 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::{ApplyContext, OnDisk, Snapshot, StateMachine, View};
 use serde::{Deserialize, Serialize};
 
-use super::checks::{ClusterChecks, MemberKey};
+use super::checks::{ClusterChecks, GroupMemberKey};
 use super::hash::HashWriter;
 
 /// A command for the user's state machine, with the number of its request.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct TaggedCommand<C> {
+pub(super) struct CommandWithRequestId<C> {
     pub(super) request: u64,
     pub(super) command: C,
 }
 
 /// A response or answer, with the index of the state that it comes from.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct AtIndex<R> {
+pub(super) struct IndexedValue<R> {
     pub(super) index: LogIndex,
     pub(super) value: R,
 }
@@ -72,7 +72,7 @@ const COMPARE_EVERY: u64 = 256;
 /// A wrapper around the user's state machine that reports each applied command to the checks.
 pub(super) struct ObservedMachine<S> {
     machine: S,
-    whose: MemberKey,
+    whose: GroupMemberKey,
     applied: LogIndex,
     checks: ClusterChecks,
     /// Whether equal states have equal snapshots.
@@ -86,7 +86,7 @@ pub(super) struct ObservedMachine<S> {
 impl<S: StateMachine> ObservedMachine<S> {
     /// Wraps a state machine. `run` is how often the server was started. Reads use published views of the state after
     /// every other start, so that both ways of reading are tested, also side by side in one cluster.
-    pub(super) fn new(machine: S, whose: MemberKey, run: u64, checks: ClusterChecks, saves_alike: bool) -> Self {
+    pub(super) fn new(machine: S, whose: GroupMemberKey, run: u64, checks: ClusterChecks, saves_alike: bool) -> Self {
         let has_views = (whose.1.get() + run).is_multiple_of(2);
         let held = machine.durable_through();
         if let Some(held) = held {
@@ -103,49 +103,49 @@ impl<S: StateMachine> ObservedMachine<S> {
 
     /// Reports a hash of the state to the checks, which compare it with the hashes of other members after the same
     /// entry.
-    fn show_state(&self) {
+    fn report_state_hash(&self) {
         if !self.saves_alike {
             return;
         }
-        match fingerprint(&self.machine) {
-            Ok(state) => self.checks.state(self.whose, self.applied, state),
-            Err(error) => self.checks.cannot_save(self.whose.1, &error),
+        match state_hash(&self.machine) {
+            Ok(state) => self.checks.compare_state_hash(self.whose, self.applied, state),
+            Err(error) => self.checks.on_save_error(self.whose.1, &error),
         }
     }
 }
 
 /// Returns a hash of the state. Equal states have equal hashes.
-pub(super) fn fingerprint<S: Snapshot>(machine: &S) -> io::Result<u64> {
+pub(super) fn state_hash<S: Snapshot>(machine: &S) -> io::Result<u64> {
     let mut hasher = HashWriter::default();
     S::save(machine.freeze(), &mut hasher)?;
     Ok(hasher.0.finish())
 }
 
 impl<S: StateMachine> StateMachine for ObservedMachine<S> {
-    type Command = TaggedCommand<S::Command>;
-    type Response = AtIndex<S::Response>;
+    type Command = CommandWithRequestId<S::Command>;
+    type Response = IndexedValue<S::Response>;
     type Query = S::Query;
-    type Answer = AtIndex<S::Answer>;
+    type Answer = IndexedValue<S::Answer>;
 
     fn apply(
         &mut self,
         ctx: &mut ApplyContext<'_>,
-        TaggedCommand { request, command }: Self::Command,
+        CommandWithRequestId { request, command }: Self::Command,
     ) -> Self::Response {
         let value = self.machine.apply(ctx, command);
         let after = std::mem::replace(&mut self.applied, ctx.index());
         let position = LogPosition::new(ctx.term(), ctx.index());
-        self.checks.applied(self.whose, after, (position, ctx.time(), ctx.version()), request, &value);
+        self.checks.on_apply(self.whose, after, (position, ctx.time(), ctx.version()), request, &value);
         if self.checks.compares_every_state(self.whose.0) || self.applied.get().is_multiple_of(COMPARE_EVERY) {
-            self.show_state();
+            self.report_state_hash();
         }
-        let answer = AtIndex { index: ctx.index(), value };
-        self.checks.answered(self.whose.0, ctx.index(), &answer);
+        let answer = IndexedValue { index: ctx.index(), value };
+        self.checks.on_answer(self.whose.0, ctx.index(), &answer);
         answer
     }
 
-    fn query(&self, query: S::Query) -> AtIndex<S::Answer> {
-        AtIndex { index: self.applied, value: self.machine.query(query) }
+    fn query(&self, query: S::Query) -> IndexedValue<S::Answer> {
+        IndexedValue { index: self.applied, value: self.machine.query(query) }
     }
 
     fn frees_space(tagged: &Self::Command) -> bool {
@@ -158,7 +158,7 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
 
     fn view(&self) -> Option<View<Self>> {
         let (index, view) = (self.applied, self.machine.view().filter(|_| self.has_views)?);
-        Some(View::new(move |query| AtIndex { index, value: view.query(query) }))
+        Some(View::new(move |query| IndexedValue { index, value: view.query(query) }))
     }
 
     fn durable_through(&self) -> Option<LogIndex> {
@@ -187,8 +187,8 @@ impl<S: StateMachine> Snapshot for ObservedMachine<S> {
         input.read_exact(&mut applied)?;
         self.machine.load(input)?;
         self.applied = LogIndex::new(u64::from_le_bytes(applied));
-        self.checks.loaded(self.whose, self.applied);
-        self.show_state();
+        self.checks.on_snapshot_loaded(self.whose, self.applied);
+        self.report_state_hash();
         Ok(())
     }
 

@@ -20,11 +20,11 @@ impl<S: StateMachine> Sim<S> {
 
     /// Returns how often this server has synced a file since the beginning, with snapshots.
     pub fn syncs(&self, node: impl Into<NodeId>) -> u64 {
-        self.node(node.into()).clock.syncs()
+        self.node(node.into()).clock.sync_count()
     }
 
     /// Returns how long a message takes on this link in microseconds, and whether it counts as late.
-    pub(super) fn travel(&mut self, link: Link, is_about_an_election: bool) -> (u64, bool) {
+    pub(super) fn link_delay(&mut self, link: Link, is_about_an_election: bool) -> (u64, bool) {
         let (delay, is_late) = self.delay(is_about_an_election);
         (delay + self.distances.get(&link).copied().unwrap_or(0), is_late)
     }

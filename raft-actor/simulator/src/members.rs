@@ -41,8 +41,8 @@ impl PendingChanges {
         Self { pending: Vec::new(), flag: Arc::new(WakeFlag(AtomicBool::new(false))) }
     }
 
-    fn add(&mut self, kind: FaultKind, wish: PendingChange) {
-        self.pending.push((kind, wish));
+    fn add(&mut self, kind: FaultKind, change: PendingChange) {
+        self.pending.push((kind, change));
         self.flag.0.store(true, Ordering::Relaxed);
     }
 
@@ -54,7 +54,7 @@ impl PendingChanges {
         }
         let waker = Waker::from(Arc::clone(&self.flag));
         let mut cx = Context::from_waker(&waker);
-        self.pending.retain_mut(|(kind, wish)| match wish.as_mut().poll(&mut cx) {
+        self.pending.retain_mut(|(kind, change)| match change.as_mut().poll(&mut cx) {
             Poll::Ready(is_fulfilled) => {
                 done.extend(is_fulfilled.then_some(*kind));
                 false
@@ -122,7 +122,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Asks a server for a random membership that can lose one server.
-    pub(super) fn random_change(&mut self, asked: NodeId, how: u64) {
+    pub(super) fn request_random_membership(&mut self, asked: NodeId, how: u64) {
         let sound = self.intact_servers();
         if sound.len() < VOTERS_MIN {
             return;
@@ -133,13 +133,13 @@ impl<S: StateMachine> Sim<S> {
         let mut order: Vec<NodeId> = (0..sound.len()).map(|at| sound[(first + at) % sound.len()]).collect();
         let rest = order.split_off(count.min(order.len()));
         let learners = rest.into_iter().filter(|id| how >> (8 + id.get() % 32) & 1 == 1);
-        let membership = self.membership(order, learners).lease_reads(self.lease_change(how >> 40));
+        let membership = self.membership(order, learners).lease_reads(self.random_lease_change(how >> 40));
         // Half of the changes are forced, because only those begin at a leader that is cut off, and are rolled back.
         self.request_membership(asked, membership, how >> 44 & 1 == 1);
     }
 
     /// Chooses at random whether lease reads are switched on or off, if this cluster uses them.
-    fn lease_change(&self, die: u64) -> LeaseChange {
+    fn random_lease_change(&self, die: u64) -> LeaseChange {
         let Some(drift_percent_max) = self.setup.lease_drift_percent_max else { return LeaseChange::Keep };
         let election_timeout_ms_min = self.setup.settings.election_timeout_ms_min;
         match die % 8 {
@@ -169,7 +169,7 @@ impl<S: StateMachine> Sim<S> {
         let mut asked_at = None;
         self.check(limit, "all servers become members after the faults", |sim| {
             let Some(leader) = sim.leader() else { return false };
-            if sim.voters() == sound && sim.is_settled(leader) {
+            if sim.voters() == sound && sim.is_membership_stable(leader) {
                 return true;
             }
             let now = sim.now();
@@ -183,7 +183,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns whether the leader knows of no change in progress.
-    fn is_settled(&self, leader: NodeId) -> bool {
+    fn is_membership_stable(&self, leader: NodeId) -> bool {
         let Some(status) = self.handle(leader).map(|handle| handle.status()) else { return false };
         // A change may still be in progress although its caller has stopped waiting.
         status.learners.is_empty() && status.changing_to.is_none() && self.changes.pending.is_empty()

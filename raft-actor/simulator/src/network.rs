@@ -24,7 +24,7 @@ pub(super) struct Network {
 
 #[derive(Default)]
 struct NetworkState {
-    stations: BTreeMap<NodeId, ListeningHost>,
+    hosts: BTreeMap<NodeId, ListeningHost>,
     /// Links on which the receiver has accepted the sender, and the sender knows it.
     connected: BTreeSet<Link>,
     /// Links on which the sender tries to connect, or was refused. A refused link stays in this set until one of its
@@ -40,7 +40,7 @@ struct NetworkState {
     newest: BTreeMap<Link, u64>,
     /// Links on which nothing arrives, with the number of faults that cut each.
     cuts: BTreeMap<Link, u32>,
-    outgoing: Vec<Outgoing>,
+    outgoing: Vec<OutgoingPacket>,
 }
 
 /// A host that accepts connections.
@@ -53,7 +53,7 @@ pub(super) struct ListeningHost {
 }
 
 /// What a node sends on the simulated network: a message or a handshake.
-pub(super) enum Outgoing {
+pub(super) enum OutgoingPacket {
     /// An ordinary message to another node.
     Message(Box<Envelope>),
     /// The first message on a connection, with which the sender introduces itself.
@@ -65,13 +65,13 @@ impl Network {
         Self { wire: Arc::default(), checks }
     }
 
-    fn wire(&self) -> MutexGuard<'_, NetworkState> {
+    fn lock_state(&self) -> MutexGuard<'_, NetworkState> {
         // Every critical section leaves the sets consistent, so a poisoned lock is safe to use.
         self.wire.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns a handle to the same network that reports a node's messages to the given safety checker.
-    pub(super) fn seen_by(&self, checks: ClusterChecks) -> Self {
+    pub(super) fn with_checks(&self, checks: ClusterChecks) -> Self {
         Self { wire: Arc::clone(&self.wire), checks }
     }
 
@@ -80,28 +80,28 @@ impl Network {
         SimTransport { network: self.clone(), node, run, piece_bytes_max }
     }
 
-    pub(super) fn station(&self, node: NodeId) -> Option<ListeningHost> {
-        self.wire().stations.get(&node).cloned()
+    pub(super) fn listening_host(&self, node: NodeId) -> Option<ListeningHost> {
+        self.lock_state().hosts.get(&node).cloned()
     }
 
     /// Moves everything that nodes have sent to `taken`, which must be empty.
-    pub(super) fn take_outgoing(&self, taken: &mut Vec<Outgoing>) {
-        std::mem::swap(&mut self.wire().outgoing, taken);
+    pub(super) fn take_outgoing(&self, taken: &mut Vec<OutgoingPacket>) {
+        std::mem::swap(&mut self.lock_state().outgoing, taken);
     }
 
     pub(super) fn is_cut(&self, link: Link) -> bool {
-        let wire = self.wire();
+        let wire = self.lock_state();
         !wire.cuts.is_empty() && wire.cuts.contains_key(&link)
     }
 
     /// Drops everything on this link. If a link was cut several times, it works again after as many calls of
     /// [`heal`](Self::heal).
     pub(super) fn cut(&self, link: Link) {
-        *self.wire().cuts.entry(link).or_default() += 1;
+        *self.lock_state().cuts.entry(link).or_default() += 1;
     }
 
     pub(super) fn heal(&self, link: Link) {
-        let mut wire = self.wire();
+        let mut wire = self.lock_state();
         if let Some(count) = wire.cuts.get_mut(&link) {
             *count -= 1;
             if *count == 0 {
@@ -111,36 +111,36 @@ impl Network {
     }
 
     pub(super) fn heal_all(&self) {
-        self.wire().cuts.clear();
+        self.lock_state().cuts.clear();
     }
 
     /// Makes the sender of this link connect to its receiver once both are running.
-    pub(super) fn request_link(&self, link: Link) {
-        self.wire().outgoing.push(Outgoing::Hello(link));
+    pub(super) fn request_connection(&self, link: Link) {
+        self.lock_state().outgoing.push(OutgoingPacket::Hello(link));
     }
 
     /// Begins to connect. Returns false if the link is connected or another attempt is in progress.
     pub(super) fn begin_connecting(&self, link: Link) -> bool {
-        let mut wire = self.wire();
+        let mut wire = self.lock_state();
         !wire.connected.contains(&link) && wire.connecting.insert(link)
     }
 
-    pub(super) fn connecting_ended(&self, link: Link, is_connected: bool) {
-        let mut wire = self.wire();
+    pub(super) fn finish_connecting(&self, link: Link, is_connected: bool) {
+        let mut wire = self.lock_state();
         wire.connecting.remove(&link);
         if is_connected {
             wire.refused.remove(&link);
             wire.connected.insert(link);
             wire.forgotten.remove(&link);
             let waiting = wire.waiting.remove(&link).unwrap_or_default();
-            wire.outgoing.extend(waiting.into_iter().map(|envelope| Outgoing::Message(Box::new(envelope))));
+            wire.outgoing.extend(waiting.into_iter().map(|envelope| OutgoingPacket::Message(Box::new(envelope))));
         }
     }
 
     /// Drops the messages that wait for this link, because an attempt to connect has failed. Returns whether there were
     /// any.
-    pub(super) fn drop_waiting(&self, link: Link) -> bool {
-        let mut wire = self.wire();
+    pub(super) fn drop_queued_messages(&self, link: Link) -> bool {
+        let mut wire = self.lock_state();
         wire.forgotten.remove(&link);
         wire.waiting.remove(&link).is_some()
     }
@@ -148,18 +148,18 @@ impl Network {
     /// Records that the receiver has refused the sender's connection. The sender tries again only if it is waiting to
     /// join the cluster.
     pub(super) fn refuse(&self, link: Link, refusal: Refusal) {
-        let mut wire = self.wire();
+        let mut wire = self.lock_state();
         wire.connected.remove(&link);
         wire.refused.insert(link, refusal);
     }
 
     pub(super) fn refusal(&self, link: Link) -> Option<Refusal> {
-        self.wire().refused.get(&link).cloned()
+        self.lock_state().refused.get(&link).cloned()
     }
 
     /// Records the arrival of a message. Returns whether a message that was sent later has already arrived.
     pub(super) fn arrives_out_of_order(&self, sent: u64, link: Link) -> bool {
-        let mut wire = self.wire();
+        let mut wire = self.lock_state();
         let newest = wire.newest.entry(link).or_default();
         let is_late = sent < *newest;
         *newest = sent.max(*newest);
@@ -168,12 +168,12 @@ impl Network {
 
     /// Closes the connection on this link, and tells both ends. The sender connects again.
     pub(super) fn reset(&self, link: Link) {
-        let mut wire = self.wire();
+        let mut wire = self.lock_state();
         if !wire.connected.remove(&link) {
             return;
         }
-        wire.outgoing.push(Outgoing::Hello(link));
-        let ends = [link, (link.1, link.0)].map(|(end, other)| (wire.stations.get(&end).cloned(), other));
+        wire.outgoing.push(OutgoingPacket::Hello(link));
+        let ends = [link, (link.1, link.0)].map(|(end, other)| (wire.hosts.get(&end).cloned(), other));
         drop(wire);
         for (station, other) in ends {
             if let Some(station) = station {
@@ -184,15 +184,15 @@ impl Network {
 
     /// Removes a node from the network. If `is_told` is true, the node's connections are reset, so its peers notice at
     /// once.
-    pub(super) fn leave(&self, node: NodeId, is_told: bool) {
-        let mut wire = self.wire();
-        wire.stations.remove(&node);
+    pub(super) fn remove_node(&self, node: NodeId, is_told: bool) {
+        let mut wire = self.lock_state();
+        wire.hosts.remove(&node);
         let is_of = |link: &Link| link.0 == node || link.1 == node;
         let peers: Vec<ListeningHost> = wire
             .connected
             .iter()
             .filter(|link| link.1 == node && is_told)
-            .filter_map(|link| wire.stations.get(&link.0).cloned())
+            .filter_map(|link| wire.hosts.get(&link.0).cloned())
             .collect();
         wire.connected.retain(|link| !is_of(link));
         wire.connecting.retain(|link| !is_of(link));
@@ -216,7 +216,7 @@ pub(super) struct SimTransport {
 impl Transport for SimTransport {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
         let Self { network, node, run, piece_bytes_max: _ } = *self;
-        network.wire().stations.insert(node, ListeningHost { hello, inbound: Arc::clone(&inbound), run });
+        network.lock_state().hosts.insert(node, ListeningHost { hello, inbound: Arc::clone(&inbound), run });
         Ok(Rc::new(SimOutbound { network, node, run, inbound }))
     }
 
@@ -240,23 +240,23 @@ impl Outbound for SimOutbound {
     fn send(&self, envelope: Envelope) -> bool {
         self.network.checks.on_send(&envelope);
         let link = (self.node, envelope.to);
-        let mut wire = self.network.wire();
+        let mut wire = self.network.lock_state();
         if wire.connected.contains(&link) {
-            wire.outgoing.push(Outgoing::Message(Box::new(envelope)));
+            wire.outgoing.push(OutgoingPacket::Message(Box::new(envelope)));
             return true;
         }
         // A host that this node has forgotten can connect again. As with TCP, the first message to that host then opens
         // the connection in this direction. That message and later ones wait until the connection is open.
         if wire.connected.contains(&(link.1, link.0)) && wire.forgotten.remove(&link) {
             wire.waiting.insert(link, Vec::new());
-            wire.outgoing.push(Outgoing::Hello(link));
+            wire.outgoing.push(OutgoingPacket::Hello(link));
         }
         if let Some(waiting) = wire.waiting.get_mut(&link) {
             waiting.push(envelope);
             return true;
         }
         if !wire.connecting.contains(&link) {
-            wire.outgoing.push(Outgoing::Hello(link));
+            wire.outgoing.push(OutgoingPacket::Hello(link));
         }
         drop(wire);
         self.inbound.unreachable(link.1);
@@ -264,13 +264,13 @@ impl Outbound for SimOutbound {
     }
 
     fn set_address(&self, peer: NodeId, _: &str) {
-        let mut wire = self.network.wire();
+        let mut wire = self.network.lock_state();
         wire.forgotten.remove(&(self.node, peer));
-        wire.outgoing.push(Outgoing::Hello((self.node, peer)));
+        wire.outgoing.push(OutgoingPacket::Hello((self.node, peer)));
     }
 
     fn forget(&self, peer: NodeId) {
-        let mut wire = self.network.wire();
+        let mut wire = self.network.lock_state();
         for link in [(self.node, peer), (peer, self.node)] {
             wire.connected.remove(&link);
             wire.connecting.remove(&link);
@@ -282,9 +282,9 @@ impl Outbound for SimOutbound {
 
 impl Drop for SimOutbound {
     fn drop(&mut self) {
-        let mut wire = self.network.wire();
-        if wire.stations.get(&self.node).is_some_and(|station| station.run == self.run) {
-            wire.stations.remove(&self.node);
+        let mut wire = self.network.lock_state();
+        if wire.hosts.get(&self.node).is_some_and(|station| station.run == self.run) {
+            wire.hosts.remove(&self.node);
         }
     }
 }

@@ -139,7 +139,7 @@ impl Oracle {
         let (by, index) = (Some(node), position.index);
         let applied = Applied { request, position, response, after };
         if let Some(known) = self.log.get(&index) {
-            return known.is_retry(node, &applied);
+            return known.check_reapplied(node, &applied);
         }
         let end = self.end();
         let Some(asked) = self.requests.get_mut(&request) else {
@@ -286,13 +286,23 @@ impl Oracle {
             (Fate::Done { index, .. }, Kind::Read) => {
                 let floor = asked.floor;
                 ensure!("linearizable_read", None, index >= floor, "{floor} had been seen when it was called: {who}");
-                ensure!("reads_see_a_state", None, is_a_state(&self.log, index), "no state ends with {index}: {who}");
+                ensure!(
+                    "reads_see_a_state",
+                    None,
+                    is_command_index(&self.log, index),
+                    "no state ends with {index}: {who}"
+                );
                 self.seen = self.seen.max(index);
             }
             (Fate::Done { index, .. }, Kind::LocalRead(node)) => {
                 let (at, floor) = (Some(node), asked.floor);
                 ensure!("local_reads_go_forward", at, index >= floor, "{floor} had been seen there before: {who}");
-                ensure!("reads_see_a_state", at, is_a_state(&self.log, index), "no state ends with {index}: {who}");
+                ensure!(
+                    "reads_see_a_state",
+                    at,
+                    is_command_index(&self.log, index),
+                    "no state ends with {index}: {who}"
+                );
                 let seen = self.seen_locally.entry(node).or_insert(index);
                 *seen = index.max(*seen);
             }
@@ -370,13 +380,13 @@ impl Oracle {
 }
 
 /// Returns whether there is a state whose last command is at `index`. Index 0 means the state before all commands.
-fn is_a_state(log: &BTreeMap<LogIndex, Applied>, index: LogIndex) -> bool {
+fn is_command_index(log: &BTreeMap<LogIndex, Applied>, index: LogIndex) -> bool {
     index == LogIndex::ZERO || log.contains_key(&index)
 }
 
 impl Applied {
     /// Checks that another member, or the same one after a restart, has applied the same command with the same result.
-    fn is_retry(&self, node: NodeId, again: &Self) -> Verdict {
+    fn check_reapplied(&self, node: NodeId, again: &Self) -> Verdict {
         let (by, place) = (Some(node), again.position);
         let (one, other) = (self.request, again.request);
         let same = one == other && self.position == place;

@@ -71,10 +71,10 @@ pub(super) struct Process<S: StateMachine> {
     pub(super) handles: BTreeMap<GroupId, Handle<S>>,
     /// The event stream of each group's member, if the simulation has a listener for events.
     pub(super) events: BTreeMap<GroupId, Events>,
-    orders: Option<Sender<HostCommand<S>>>,
+    commands: Option<Sender<HostCommand<S>>>,
     /// The disk of the server, as this process sees it.
     disk: Arc<dyn Disk>,
-    news: ReportQueue<S>,
+    reports: ReportQueue<S>,
     tasks: LocalSet,
     flag: Arc<WakeFlag>,
     waker: Waker,
@@ -99,49 +99,49 @@ pub(super) struct Livelock;
 impl<S: StateMachine> Process<S> {
     /// Creates a process that will start a host with one group.
     pub(super) fn new(builder: HostBuilder, disk: Arc<dyn Disk>, machine: ObservedMachine<S>) -> Self {
-        let process = Self::of_nothing(disk, None);
-        let news = Rc::clone(&process.news);
+        let process = Self::without_tasks(disk, None);
+        let reports = Rc::clone(&process.reports);
         process.tasks.spawn_local(async move {
             let handle = match builder.start(machine).await {
                 Ok(handle) => handle,
-                Err(error) => return news.borrow_mut().push_back(ProcessReport::Fails(error)),
+                Err(error) => return reports.borrow_mut().push_back(ProcessReport::Fails(error)),
             };
             let end = handle.admin().stopped();
-            news.borrow_mut().extend([ProcessReport::Started(vec![GROUP]), ProcessReport::Runs(GROUP, handle)]);
+            reports.borrow_mut().extend([ProcessReport::Started(vec![GROUP]), ProcessReport::Runs(GROUP, handle)]);
             let reason = end.await;
-            news.borrow_mut().push_back(ProcessReport::Stopped(reason));
+            reports.borrow_mut().push_back(ProcessReport::Stopped(reason));
         });
         process
     }
 
     /// Creates a process that will start a host with several groups, and then carries out its [orders](Self::send_command).
-    pub(super) fn of_groups(builder: HostBuilder, disk: Arc<dyn Disk>) -> Self {
-        let (orders, mut told) = channel(ORDERS_MAX);
-        let process = Self::of_nothing(disk, Some(orders));
-        let news = Rc::clone(&process.news);
+    pub(super) fn with_groups(builder: HostBuilder, disk: Arc<dyn Disk>) -> Self {
+        let (commands, mut told) = channel(ORDERS_MAX);
+        let process = Self::without_tasks(disk, Some(commands));
+        let reports = Rc::clone(&process.reports);
         process.tasks.spawn_local(async move {
             let host = match builder.start_host().await {
                 Ok(host) => host,
-                Err(error) => return news.borrow_mut().push_back(ProcessReport::Fails(error)),
+                Err(error) => return reports.borrow_mut().push_back(ProcessReport::Fails(error)),
             };
-            news.borrow_mut().push_back(ProcessReport::Started(host.groups().into_keys().collect()));
-            let (end, of_the_end) = (host.stopped(), Rc::clone(&news));
+            reports.borrow_mut().push_back(ProcessReport::Started(host.groups().into_keys().collect()));
+            let (end, of_the_end) = (host.stopped(), Rc::clone(&reports));
             spawn_local(async move {
                 let reason = end.await;
                 of_the_end.borrow_mut().push_back(ProcessReport::Stopped(reason));
             });
             while let Some(order) = told.recv().await {
-                execute(&host, order, &news).await;
+                execute(&host, order, &reports).await;
             }
         });
         process
     }
 
-    fn of_nothing(disk: Arc<dyn Disk>, orders: Option<Sender<HostCommand<S>>>) -> Self {
+    fn without_tasks(disk: Arc<dyn Disk>, commands: Option<Sender<HostCommand<S>>>) -> Self {
         let flag = Arc::new(WakeFlag(AtomicBool::new(true)));
         let waker = Waker::from(Arc::clone(&flag));
-        let (handles, events, news) = (BTreeMap::new(), BTreeMap::new(), ReportQueue::default());
-        Self { handles, events, orders, disk, news, tasks: LocalSet::new(), flag, waker }
+        let (handles, events, reports) = (BTreeMap::new(), BTreeMap::new(), ReportQueue::default());
+        Self { handles, events, commands, disk, reports, tasks: LocalSet::new(), flag, waker }
     }
 
     pub(super) fn disk(&self) -> &Arc<dyn Disk> {
@@ -150,7 +150,7 @@ impl<S: StateMachine> Process<S> {
 
     /// Adds an order to the queue of a host with several groups. Returns false if the host has a single group.
     pub(super) fn send_command(&self, order: HostCommand<S>) -> bool {
-        self.orders.as_ref().is_some_and(|orders| orders.try_send(order).is_ok())
+        self.commands.as_ref().is_some_and(|commands| commands.try_send(order).is_ok())
     }
 
     /// Returns whether a task can continue.
@@ -188,15 +188,15 @@ impl<S: StateMachine> Process<S> {
 
     /// Removes and returns the oldest report.
     pub(super) fn take_report(&mut self) -> Option<ProcessReport<S>> {
-        self.news.borrow_mut().pop_front()
+        self.reports.borrow_mut().pop_front()
     }
 }
 
-async fn execute<S: StateMachine>(host: &RaftHost, order: HostCommand<S>, news: &ReportQueue<S>) {
+async fn execute<S: StateMachine>(host: &RaftHost, order: HostCommand<S>, reports: &ReportQueue<S>) {
     let new = match order {
         HostCommand::Serve(group, machine, options) => match serve(host, group, *machine, options).await {
             Ok(handle) => {
-                let (end, of_the_end) = (handle.admin().stopped(), Rc::clone(news));
+                let (end, of_the_end) = (handle.admin().stopped(), Rc::clone(reports));
                 spawn_local(async move {
                     let reason = end.await;
                     of_the_end.borrow_mut().push_back(ProcessReport::GroupStopped(group, reason));
@@ -215,7 +215,7 @@ async fn execute<S: StateMachine>(host: &RaftHost, order: HostCommand<S>, news: 
             return;
         }
     };
-    news.borrow_mut().push_back(new);
+    reports.borrow_mut().push_back(new);
 }
 
 async fn serve<S: StateMachine>(

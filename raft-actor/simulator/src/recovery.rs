@@ -27,7 +27,7 @@ impl<S: StateMachine> Sim<S> {
         if self.setup.majority_may_be_lost {
             return self.record_availability();
         }
-        self.may_end_in_silence()?;
+        self.maybe_stop_clients()?;
         for group in 0..self.groups.len() {
             if !self.groups[group].is_over {
                 self.with_group(group, |sim| sim.recover_group(limit))?;
@@ -42,7 +42,7 @@ impl<S: StateMachine> Sim<S> {
             // the run.
             return Ok(());
         }
-        self.let_syncs_end()?;
+        self.await_pending_syncs()?;
         self.check_rot_is_detected(limit)?;
         self.check(limit, "a server leads after the faults", |sim| {
             sim.leader().is_some_and(|leader| sim.may_lead(leader))
@@ -71,10 +71,10 @@ impl<S: StateMachine> Sim<S> {
         })?;
         self.quiet_clients();
         self.check(limit, "every request ends after the faults", |sim| {
-            let mut clients = sim.clients.of(sim.focus);
+            let mut clients = sim.clients.of(sim.selected);
             clients.all(|client| sim.clients.is_idle(client) && !sim.sessions.must_retry(client))
         })?;
-        self.may_stay_idle(limit)?;
+        self.maybe_run_long_idle(limit)?;
         self.check_quiescent_failover(limit)?;
         self.check(limit, "all servers agree after the faults", |sim| {
             let seen: Vec<_> = sim.running().into_iter().filter(|seen| sound.contains(&seen.node)).collect();
@@ -86,12 +86,12 @@ impl<S: StateMachine> Sim<S> {
     }
 
     fn stop_clients(&self) -> bool {
-        self.group().is_quiet || self.clients.of(self.focus).next().is_none()
+        self.group().is_quiet || self.clients.of(self.selected).next().is_none()
     }
 
     /// Waits for stalled syncs, which continue after their disk was repaired. Until they end, these servers cannot
     /// work, and the others may be too few.
-    fn let_syncs_end(&mut self) -> Result<(), Violation> {
+    fn await_pending_syncs(&mut self) -> Result<(), Violation> {
         let longest = self.nodes.iter().map(|node| node.clock.sync_time_left()).max();
         self.run_for(longest.unwrap_or_default())
     }
@@ -154,7 +154,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn report(&self) -> Report {
         let mut tally = self.tally.clone();
         self.count_disk_faults(&mut tally);
-        tally.add(FaultKind::MembershipChange, self.checks.replaced());
+        tally.add(FaultKind::MembershipChange, self.checks.replaced_voters());
         Report {
             seed: self.setup.seed,
             lasted: self.now(),

@@ -14,25 +14,25 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
 /// Checks membership changes, as long as leaders make all of them automatically.
 #[derive(Debug, Default)]
-pub(super) struct ReplacementCheck {
+pub(super) struct VoterReplacementCheck {
     is_watched: bool,
     /// The term and the arrival time of the last AppendEntries reply, for each pair of sender and receiver.
     answers: BTreeMap<(NodeId, NodeId), (Term, Time)>,
     replaced: u64,
 }
 
-impl ReplacementCheck {
+impl VoterReplacementCheck {
     /// Switches the check on or off. It may be on only while leaders make all membership changes automatically.
-    pub(super) fn watch(&mut self, is_watched: bool) {
+    pub(super) fn set_enabled(&mut self, is_watched: bool) {
         self.is_watched = is_watched;
     }
 
     /// Returns how many voters were replaced.
-    pub(super) fn replaced(&self) -> u64 {
+    pub(super) fn replaced_count(&self) -> u64 {
         self.replaced
     }
 
-    pub(super) fn arrives(&mut self, envelope: &Envelope, now: Time) {
+    pub(super) fn on_arrival(&mut self, envelope: &Envelope, now: Time) {
         if self.is_watched
             && let Body::Raft(Message::AppendEntriesReply(reply)) = &envelope.body
         {
@@ -42,7 +42,7 @@ impl ReplacementCheck {
 
     /// Checks a step of the leader. If the step begins a membership change, the change must remove neither the leader
     /// nor a voter that has replied recently.
-    pub(super) fn after(&mut self, leader: NodeId, raft: &Raft, effects: &[Effect], now: Time) -> Verdict {
+    pub(super) fn check_leader_step(&mut self, leader: NodeId, raft: &Raft, effects: &[Effect], now: Time) -> Verdict {
         let begins = |effect: &Effect| matches!(effect, Effect::MembershipChange { outcome: Ok(_), .. });
         if !self.is_watched || !effects.iter().any(begins) {
             return Ok(());

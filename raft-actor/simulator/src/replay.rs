@@ -15,7 +15,7 @@ use super::checker::{Verdict, Violation};
 use super::checks::StateHashes;
 use super::clients::Request;
 use super::hash::hash_of;
-use super::machine::{MachineFactory, fingerprint};
+use super::machine::{MachineFactory, state_hash};
 use super::oracle::{Applied, Oracle};
 use super::responses::{ADVICE, RecentResponses, format_encoded, format_value};
 
@@ -51,10 +51,10 @@ impl<S: StateMachine> Replay<S> {
     /// Creates a replay on state machines that `fresh` returns. If a new state machine already has a state, for example
     /// from a disk, the log cannot be applied from the beginning, and nothing is checked.
     pub fn new(fresh: fn() -> S) -> Self {
-        Self::made_by(MachineFactory::InMemory(fresh))
+        Self::with_factory(MachineFactory::InMemory(fresh))
     }
 
-    pub(super) fn made_by(fresh: MachineFactory<S>) -> Self {
+    pub(super) fn with_factory(fresh: MachineFactory<S>) -> Self {
         let machine = fresh.fresh();
         let is_possible = machine.durable_through().is_none_or(|index| index == LogIndex::ZERO);
         let (asked, late) = (BTreeMap::new(), BTreeMap::new());
@@ -84,7 +84,7 @@ impl<S: StateMachine> Replay<S> {
     }
 
     /// Returns the content of a request, to repeat it. Returns `None` if the request has ended.
-    pub(super) fn asked(&self, request: u64) -> Option<Request<S::Command, S::Query>> {
+    pub(super) fn pending_request(&self, request: u64) -> Option<Request<S::Command, S::Query>> {
         match self.asked.get(&request)? {
             Request::Write(command) => decode(command).map(Request::Write),
             Request::Read(query) => decode(query).map(Request::Read),
@@ -108,7 +108,7 @@ impl<S: StateMachine> Replay<S> {
             if hash_of(&response) != applied.response {
                 let Applied { request, position, .. } = applied;
                 let command = self.asked.get(request).map(|asked| format_encoded(bytes_of(asked))).unwrap_or_default();
-                let (first, second) = (words.first(position.index), format_value(&response));
+                let (first, second) = (words.describe_first(position.index), format_value(&response));
                 let what = format!(
                     "{first} to {command}, request {request} at {position}, but a new state machine responds {second} \
                      after the same commands: {ADVICE}"
@@ -154,13 +154,13 @@ impl<S: StateMachine> Replay<S> {
             return Ok(());
         }
         let mut machine = self.fresh.fresh();
-        self.compare_at(LogIndex::ZERO, &machine)?;
+        self.compare_answers_at(LogIndex::ZERO, &machine)?;
         for applied in oracle.commands_after(LogIndex::ZERO).take_while(|applied| applied.position.index <= last) {
             let index = applied.position.index;
             if apply_next(&mut machine, &self.asked, applied, oracle).is_none() {
                 return Ok(());
             }
-            self.compare_at(index, &machine)?;
+            self.compare_answers_at(index, &machine)?;
             if let Some((node, state)) = states.get(&index) {
                 compare_state(&machine, index, *node, *state)?;
             }
@@ -168,7 +168,7 @@ impl<S: StateMachine> Replay<S> {
         Ok(())
     }
 
-    fn compare_at(&self, index: LogIndex, machine: &S) -> Verdict {
+    fn compare_answers_at(&self, index: LogIndex, machine: &S) -> Verdict {
         self.late.get(&index).into_iter().flatten().try_for_each(|answered| answered.compare(machine, index))
     }
 }
@@ -176,7 +176,7 @@ impl<S: StateMachine> Replay<S> {
 /// Compares the state that `node` had after the entry at `index` with the state of the replay's state machine.
 fn compare_state<S: StateMachine>(machine: &S, index: LogIndex, node: NodeId, seen: u64) -> Verdict {
     // Ignore a state that cannot be saved, because that error was already reported when a server had this state.
-    let is_other = fingerprint(machine).is_ok_and(|state| state != seen);
+    let is_other = state_hash(machine).is_ok_and(|state| state != seen);
     if !is_other {
         return Ok(());
     }

@@ -45,18 +45,23 @@ impl RecentResponses {
     }
 
     /// If the violation is that two members responded differently to one entry, adds both responses to its message.
-    pub(super) fn explain(&self, violation: Violation, position: LogPosition, response: &impl Serialize) -> Violation {
+    pub(super) fn add_responses_to(
+        &self,
+        violation: Violation,
+        position: LogPosition,
+        response: &impl Serialize,
+    ) -> Violation {
         let Some(node) = violation.node.filter(|_| violation.invariant == "same_response_everywhere") else {
             return violation;
         };
-        let (first, second) = (self.first(position.index), format_value(response));
+        let (first, second) = (self.describe_first(position.index), format_value(response));
         let what =
             format!("{first} and n{node} responded {second} to the same entry {position}, in the same state: {ADVICE}");
         Violation { what, ..violation }
     }
 
     /// Describes the first response to the entry at `index`, if it is still remembered.
-    pub(super) fn first(&self, index: LogIndex) -> String {
+    pub(super) fn describe_first(&self, index: LogIndex) -> String {
         match self.said.get(&index) {
             Some((node, response)) => format!("n{node} responded {}", format_encoded(response)),
             None => "the first server gave another response".to_owned(),
@@ -71,16 +76,16 @@ pub(super) fn format_value(value: &impl Serialize) -> String {
 
 /// Formats an encoded value similar to JSON.
 pub(super) fn format_encoded(encoded: &[u8]) -> String {
-    let Ok(Readable(text)) = rmp_serde::from_slice(encoded) else { return format!("{} bytes", encoded.len()) };
+    let Ok(FormattedValue(text)) = rmp_serde::from_slice(encoded) else { return format!("{} bytes", encoded.len()) };
     match text.char_indices().nth(SHOWN_CHARS_MAX) {
         Some((end, _)) => format!("{} ...", &text[..end]),
         None => text,
     }
 }
 
-struct Readable(String);
+struct FormattedValue(String);
 
-impl<'de> Deserialize<'de> for Readable {
+impl<'de> Deserialize<'de> for FormattedValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(ValueVisitor)
     }
@@ -90,56 +95,56 @@ impl<'de> Deserialize<'de> for Readable {
 struct ValueVisitor;
 
 impl<'de> Visitor<'de> for ValueVisitor {
-    type Value = Readable;
+    type Value = FormattedValue;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("anything")
     }
 
-    fn visit_bool<E>(self, value: bool) -> Result<Readable, E> {
-        Ok(Readable(value.to_string()))
+    fn visit_bool<E>(self, value: bool) -> Result<FormattedValue, E> {
+        Ok(FormattedValue(value.to_string()))
     }
 
-    fn visit_i64<E>(self, value: i64) -> Result<Readable, E> {
-        Ok(Readable(value.to_string()))
+    fn visit_i64<E>(self, value: i64) -> Result<FormattedValue, E> {
+        Ok(FormattedValue(value.to_string()))
     }
 
-    fn visit_u64<E>(self, value: u64) -> Result<Readable, E> {
-        Ok(Readable(value.to_string()))
+    fn visit_u64<E>(self, value: u64) -> Result<FormattedValue, E> {
+        Ok(FormattedValue(value.to_string()))
     }
 
-    fn visit_f64<E>(self, value: f64) -> Result<Readable, E> {
-        Ok(Readable(value.to_string()))
+    fn visit_f64<E>(self, value: f64) -> Result<FormattedValue, E> {
+        Ok(FormattedValue(value.to_string()))
     }
 
-    fn visit_str<E>(self, value: &str) -> Result<Readable, E> {
-        Ok(Readable(format!("{value:?}")))
+    fn visit_str<E>(self, value: &str) -> Result<FormattedValue, E> {
+        Ok(FormattedValue(format!("{value:?}")))
     }
 
-    fn visit_bytes<E>(self, value: &[u8]) -> Result<Readable, E> {
-        Ok(Readable(format!("{} bytes", value.len())))
+    fn visit_bytes<E>(self, value: &[u8]) -> Result<FormattedValue, E> {
+        Ok(FormattedValue(format!("{} bytes", value.len())))
     }
 
-    fn visit_unit<E>(self) -> Result<Readable, E> {
-        Ok(Readable("null".to_owned()))
+    fn visit_unit<E>(self) -> Result<FormattedValue, E> {
+        Ok(FormattedValue("null".to_owned()))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Readable, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<FormattedValue, A::Error> {
         let mut text = "[".to_owned();
-        while let Some(Readable(item)) = items.next_element()? {
+        while let Some(FormattedValue(item)) = items.next_element()? {
             let comma = if text.len() > 1 { ", " } else { "" };
             let _ = write!(text, "{comma}{item}");
         }
-        Ok(Readable(text + "]"))
+        Ok(FormattedValue(text + "]"))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Readable, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<FormattedValue, A::Error> {
         let mut text = "{".to_owned();
-        while let Some((Readable(key), Readable(value))) = entries.next_entry()? {
+        while let Some((FormattedValue(key), FormattedValue(value))) = entries.next_entry()? {
             let comma = if text.len() > 1 { ", " } else { "" };
             let _ = write!(text, "{comma}{key}: {value}");
         }
-        Ok(Readable(text + "}"))
+        Ok(FormattedValue(text + "}"))
     }
 }
 
@@ -177,7 +182,7 @@ mod tests {
         let index = LogIndex::new(7);
         words.record(1.into(), index, || rmp_serde::to_vec_named(&5).ok());
         words.record(2.into(), index, || panic!("the second response is not encoded"));
-        assert_eq!(words.first(index), "n1 responded 5");
+        assert_eq!(words.describe_first(index), "n1 responded 5");
         (8..10_000).for_each(|at| words.record(1.into(), LogIndex::new(at), || Some(vec![0])));
         assert_eq!(words.said.len(), RESPONSES_MAX);
     }

@@ -8,7 +8,7 @@ use rand::rngs::ChaCha8Rng;
 
 /// A queue of events. Events at the same microsecond come out in random order.
 #[derive(Debug)]
-pub(super) struct Schedule<E> {
+pub(super) struct EventQueue<E> {
     heap: BinaryHeap<ScheduledEvent<E>>,
     count: u64,
 }
@@ -48,7 +48,7 @@ impl<E> PartialEq for ScheduledEvent<E> {
 
 impl<E> Eq for ScheduledEvent<E> {}
 
-impl<E> Schedule<E> {
+impl<E> EventQueue<E> {
     pub(super) fn new() -> Self {
         Self { heap: BinaryHeap::new(), count: 0 }
     }
@@ -59,7 +59,7 @@ impl<E> Schedule<E> {
     }
 
     /// Returns the time of the next event.
-    pub(super) fn next_at(&self) -> Option<u64> {
+    pub(super) fn next_event_time(&self) -> Option<u64> {
         self.heap.peek().map(|planned| planned.at_us)
     }
 

@@ -34,12 +34,12 @@ pub(super) struct ScriptClient<S: StateMachine> {
 impl<S: StateMachine> Sim<S> {
     /// Sends a request to a server. Returns `None` if no process runs there.
     pub fn send(&mut self, node: impl Into<NodeId>, what: Request<S::Command, S::Query>) -> Option<Ticket> {
-        let client = self.scripted_client();
+        let client = self.add_script_client();
         self.request(client, node.into(), what).map(|request| Ticket { request })
     }
 
-    fn scripted_client(&mut self) -> usize {
-        let client = self.clients.add(self.focus);
+    fn add_script_client(&mut self) -> usize {
+        let client = self.clients.add(self.selected);
         let nothing = || ScriptClient { clients: Vec::new(), answers: BTreeMap::new(), numbers: BTreeMap::new() };
         self.scripted.get_or_insert_with(nothing).clients.push(client);
         client
@@ -52,9 +52,9 @@ impl<S: StateMachine> Sim<S> {
         sequence: Sequence<'_>,
         command: S::Command,
     ) -> Option<Ticket> {
-        let client = self.scripted_client();
+        let client = self.add_script_client();
         let number = SequenceNumber::of(sequence, self.now_us());
-        let request = self.request_once(client, node.into(), Request::Write(command), Some(number.clone()))?;
+        let request = self.request_in_session(client, node.into(), Request::Write(command), Some(number.clone()))?;
         self.scripted.as_mut()?.numbers.insert(request, (client, number));
         Some(Ticket { request })
     }
@@ -62,11 +62,11 @@ impl<S: StateMachine> Sim<S> {
     /// Sends a [command of a session](Self::write_sequenced) to this server again, under the same sequence number. The
     /// outcome of the previous attempt is discarded. Returns whether the server is running.
     pub fn try_again(&mut self, ticket: Ticket, node: impl Into<NodeId>) -> bool {
-        let Some(what) = self.group().replay.asked(ticket.request) else { return false };
+        let Some(what) = self.group().replay.pending_request(ticket.request) else { return false };
         let Some(scripted) = &mut self.scripted else { return false };
         let Some((client, number)) = scripted.numbers.get(&ticket.request).cloned() else { return false };
         scripted.answers.remove(&ticket.request);
-        self.send_through(client, node.into(), ticket.request, what, Some(number))
+        self.send_attempt(client, node.into(), ticket.request, what, Some(number))
     }
 
     /// Returns whether a client belongs to the script.
@@ -76,7 +76,11 @@ impl<S: StateMachine> Sim<S> {
 
     /// Records the outcome of an attempt to send a numbered command. Only an answer ends the command. After any other
     /// outcome, the script can send it again.
-    pub(super) fn tried_by_script(&mut self, request: u64, outcome: ClientOutcome<S>) -> Option<ClientOutcome<S>> {
+    pub(super) fn record_script_attempt(
+        &mut self,
+        request: u64,
+        outcome: ClientOutcome<S>,
+    ) -> Option<ClientOutcome<S>> {
         if matches!(outcome, Outcome::Applied(_)) {
             return Some(outcome);
         }

@@ -14,7 +14,7 @@ impl<S: StateMachine> Sim<S> {
     /// Sets how long each sync of this server's disk takes from now on. It does not affect the current one.
     pub fn slow_disk(&mut self, node: impl Into<NodeId>, sync: Duration) {
         self.tally.count(FaultKind::SlowDisk);
-        self.node(node.into()).clock.set_sync(WorkDuration::of(sync));
+        self.node(node.into()).clock.set_sync_duration(WorkDuration::of(sync));
     }
 
     /// Kills the process after this many more changes to its disk, in the middle of its work.
@@ -43,7 +43,7 @@ impl<S: StateMachine> Sim<S> {
         let node = self.node(node.into());
         node.disk.set_room(None);
         node.disk.clear_orders();
-        node.clock.set_sync(SYNC);
+        node.clock.set_sync_duration(SYNC);
     }
 
     /// Kills the process, then flips a bit in a durable log record. Records of the last batch are spared, because
@@ -61,13 +61,13 @@ impl<S: StateMachine> Sim<S> {
     /// batch. The process finds the damage when it reads the entry, or at the next start. Returns whether there is such
     /// an entry.
     pub fn rot_disk(&mut self, node: impl Into<NodeId>, among: usize) -> bool {
-        self.flip_under_a_process(node.into(), among, 0, 0)
+        self.flip_bit_in_running_log(node.into(), among, 0, 0)
     }
 
     /// Flips a bit in the newest snapshot of a server, whether or not a process runs. Returns whether it has a
     /// snapshot.
     pub fn rot_snapshot(&mut self, node: impl Into<NodeId>) -> bool {
-        self.flip_in_a_snapshot(node.into(), 4_321)
+        self.flip_bit_in_snapshot(node.into(), 4_321)
     }
 
     /// Crashes the machine like [`crash_machine`](Self::crash_machine), but `keep` decides what remains of the unsynced
@@ -75,7 +75,7 @@ impl<S: StateMachine> Sim<S> {
     pub fn crash_machine_keeping(&mut self, node: impl Into<NodeId>, keep: Keep) {
         let id = node.into();
         self.node(id).disk.crash_machine_keeping(keep);
-        self.checks.note(Some(id), "loses its power", 0);
+        self.checks.trace_event(Some(id), "loses its power", 0);
         self.end_process(id, false);
     }
 
@@ -95,6 +95,6 @@ impl<S: StateMachine> Sim<S> {
     /// Sets how long this server's state machine takes for each command from now on.
     pub fn slow_machine(&mut self, node: impl Into<NodeId>, apply: Duration) {
         self.tally.count(FaultKind::SlowMachine);
-        self.node(node.into()).clock.set_apply(WorkDuration::of(apply));
+        self.node(node.into()).clock.set_apply_duration(WorkDuration::of(apply));
     }
 }

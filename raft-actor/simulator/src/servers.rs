@@ -63,7 +63,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Returns why this server's process last ended by itself or refused to start.
     pub fn exit_reason(&self, node: impl Into<NodeId>) -> Option<&str> {
-        self.node(node.into()).last_words.as_deref()
+        self.node(node.into()).exit_reason.as_deref()
     }
 
     /// Starts a server's process, if it does not run.
@@ -85,7 +85,7 @@ impl<S: StateMachine> Sim<S> {
         let node = &mut self.nodes[node_index(id)];
         node.run += 1;
         node.failures_before = node.disk_failures();
-        node.rot.process_starts();
+        node.rot.on_process_start();
         let (run, disk) = (node.run, node.disk.process());
         checks.on_start(id, run);
         let maker = self.setup.machine;
@@ -100,7 +100,7 @@ impl<S: StateMachine> Sim<S> {
         let builder = RaftHost::builder()
             .node(id)
             .cluster(cluster)
-            .transport(self.network.seen_by(checks.clone()).transport(id, node.run, self.setup.piece_bytes_max))
+            .transport(self.network.with_checks(checks.clone()).transport(id, node.run, self.setup.piece_bytes_max))
             .peers(peers)
             .disk(Arc::clone(&disk))
             .data_dir(DATA_DIRECTORY)
@@ -118,7 +118,7 @@ impl<S: StateMachine> Sim<S> {
         let builder = if joins { builder.join() } else { builder };
         node.process = Some(match machine {
             Some(machine) => Process::new(builder, disk, machine),
-            None => Process::of_groups(builder, disk),
+            None => Process::with_groups(builder, disk),
         });
         if self.setup.groups > 1 {
             self.send_groups_to_host(id);
@@ -126,8 +126,8 @@ impl<S: StateMachine> Sim<S> {
         // The connections of an earlier run are closed. Connect this server to all others, and all others to this one.
         for other in self.ids() {
             if other != id {
-                self.network.request_link((id, other));
-                self.network.request_link((other, id));
+                self.network.request_connection((id, other));
+                self.network.request_connection((other, id));
             }
         }
     }
@@ -172,7 +172,7 @@ impl<S: StateMachine> Sim<S> {
     pub fn crash_machine(&mut self, node: impl Into<NodeId>) {
         let id = node.into();
         self.node(id).disk.crash_machine();
-        self.checks.note(Some(id), "loses its power", 0);
+        self.checks.trace_event(Some(id), "loses its power", 0);
         self.end_process(id, false);
     }
 
@@ -185,7 +185,7 @@ impl<S: StateMachine> Sim<S> {
         node.has_lost_its_vote |= had_vote;
         self.end_process(id, true);
         self.node(id).disk.wipe();
-        self.checks.wiped(id);
+        self.checks.on_wipe(id);
         self.forget_tombstones(id);
         self.drop_messages_of(id);
     }
@@ -216,7 +216,7 @@ impl<S: StateMachine> Sim<S> {
     /// does has an effect.
     pub(super) fn end_process(&mut self, id: NodeId, peers_are_told: bool) {
         self.forward_exit(id);
-        self.network.leave(id, peers_are_told);
+        self.network.remove_node(id, peers_are_told);
         self.checks.on_crash(id);
         let node = &mut self.nodes[node_index(id)];
         let process = node.process.take();
@@ -239,7 +239,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Schedules a restart of the server after a random delay.
-    pub(super) fn plan_start(&mut self, id: NodeId) {
+    pub(super) fn schedule_restart(&mut self, id: NodeId) {
         if self.node(id).start_is_planned || self.node(id).is_lost {
             return;
         }
@@ -259,32 +259,32 @@ impl<S: StateMachine> Sim<S> {
         let node = &mut self.nodes[at];
         let id = node.id;
         if node.process.is_some() && node.disk.has_died_of_order() {
-            node.last_words = Some("it died in the middle of a change to its disk".to_owned());
+            node.exit_reason = Some("it died in the middle of a change to its disk".to_owned());
             self.tally.count(FaultKind::Crash);
-            return self.start_process(id);
+            return self.restart_failed_process(id);
         }
         // After its peers have restored what it had lost, the disk counts as healthy.
         node.disk_is_damaged = node.disk_is_damaged && (node.rot.is_in_log() || !self.checks.is_intact(id));
         self.check_snapshot_rot(id);
-        while let Some(news) = self.nodes[at].process.as_mut().and_then(Process::take_report) {
-            if self.is_foreign(id) { self.on_foreign_report(id, news) } else { self.on_report(id, news) }
+        while let Some(report) = self.nodes[at].process.as_mut().and_then(Process::take_report) {
+            if self.is_foreign(id) { self.on_foreign_report(id, report) } else { self.on_report(id, report) }
         }
     }
 
     /// Ends a process that cannot continue, and schedules its restart.
-    fn start_process(&mut self, id: NodeId) {
+    fn restart_failed_process(&mut self, id: NodeId) {
         self.end_process(id, true);
-        self.plan_start(id);
+        self.schedule_restart(id);
     }
 
-    fn on_report(&mut self, id: NodeId, news: ProcessReport<S>) {
-        match news {
-            ProcessReport::Started(groups) => self.has_groups(id, &groups),
+    fn on_report(&mut self, id: NodeId, report: ProcessReport<S>) {
+        match report {
+            ProcessReport::Started(groups) => self.check_hosted_groups(id, &groups),
             ProcessReport::Fails(error) => {
                 self.on_start_failure(id, &error);
-                self.start_process(id);
+                self.restart_failed_process(id);
             }
-            ProcessReport::Stopped(reason) => self.has_stopped(id, &reason),
+            ProcessReport::Stopped(reason) => self.on_stopped(id, &reason),
             ProcessReport::Runs(group, handle) => {
                 if let Some(process) = &mut self.node_mut(id).process {
                     process.handles.insert(group, handle);
@@ -295,22 +295,22 @@ impl<S: StateMachine> Sim<S> {
                 if let Some(process) = &mut self.node_mut(id).process {
                     process.handles.remove(&group);
                 }
-                self.group_stopped(id, group, &reason);
+                self.on_group_stopped(id, group, &reason);
             }
             ProcessReport::GroupFails(group, error) => {
-                if self.group_fails(id, group, &error) {
-                    self.node_mut(id).last_words = Some(error.to_string());
+                if self.on_group_start_failure(id, group, &error) {
+                    self.node_mut(id).exit_reason = Some(error.to_string());
                     self.node(id).disk.kill_process();
-                    self.start_process(id);
+                    self.restart_failed_process(id);
                 }
             }
             ProcessReport::Destroyed(group, result) => {
-                if self.group_destroyed(id, group, result) {
+                if self.on_group_destroyed(id, group, result) {
                     self.node(id).disk.kill_process();
-                    self.start_process(id);
+                    self.restart_failed_process(id);
                 }
             }
-            ProcessReport::Revived(group, result) => self.group_revived(id, group, result),
+            ProcessReport::Revived(group, result) => self.check_revival_refused(id, group, result),
         }
     }
 
@@ -324,22 +324,22 @@ impl<S: StateMachine> Sim<S> {
         );
         let may_be = match &error {
             StartError::Log(LogError::Damaged { .. }) | StartError::NobodyToRepair { .. } => node.disk_is_damaged,
-            StartError::Snapshot(error) => node.may_say_of_snapshot(error),
+            StartError::Snapshot(error) => node.may_report_snapshot_damage(error),
             StartError::Log(_) | StartError::Machine(_) => node.disk_has_failed(),
             _ => false,
         };
         if !may_be {
-            self.checks.found("start", Some(id), format!("n{id} does not start: {error}"));
+            self.checks.report_violation("start", Some(id), format!("n{id} does not start: {error}"));
         }
         node.is_lost |= is_refused && may_be;
-        node.last_words = Some(error.to_string());
+        node.exit_reason = Some(error.to_string());
     }
 
-    fn has_stopped(&mut self, id: NodeId, reason: &StopReason) {
+    fn on_stopped(&mut self, id: NodeId, reason: &StopReason) {
         let node = &mut self.nodes[node_index(id)];
         let may_be = match &reason {
             StopReason::Log(error) => node.may_stop_for_log(error),
-            StopReason::Snapshot(error) => node.may_say_of_snapshot(error),
+            StopReason::Snapshot(error) => node.may_report_snapshot_damage(error),
             StopReason::Machine(_) => node.disk_has_failed(),
             StopReason::ShutDown => true,
             _ => false,
@@ -347,12 +347,12 @@ impl<S: StateMachine> Sim<S> {
         let is_for_rot = matches!(&reason, StopReason::Log(error) if matches!(**error, LogError::Damaged { .. }));
         self.tally.stops_for_rot += u64::from(is_for_rot);
         if !may_be {
-            self.checks.found("stop", Some(id), format!("n{id} stopped: {reason}"));
+            self.checks.report_violation("stop", Some(id), format!("n{id} stopped: {reason}"));
         }
         self.tally.stops += 1;
         self.tally.add(FaultKind::CleanShutdown, u64::from(matches!(reason, StopReason::ShutDown)));
-        node.last_words = Some(reason.to_string());
+        node.exit_reason = Some(reason.to_string());
         node.disk.kill_process();
-        self.start_process(id);
+        self.restart_failed_process(id);
     }
 }

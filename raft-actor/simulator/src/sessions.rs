@@ -102,7 +102,7 @@ impl Sessions {
     }
 
     /// Returns the sequence number for a new write, or `None` if the client writes without a session.
-    pub(super) fn number(&mut self, client: usize, now_us: u64) -> Option<SequenceNumber> {
+    pub(super) fn next_sequence(&mut self, client: usize, now_us: u64) -> Option<SequenceNumber> {
         let at = *self.of.get(&client)?;
         let session = self.list.get_mut(at).filter(|session| session.silent_until_us <= now_us)?;
         let (client, sequence) = (Arc::clone(&session.name), session.next);
@@ -141,7 +141,7 @@ impl Sessions {
     }
 
     /// Returns the request that a client should repeat now, if any.
-    fn take_due(&mut self, client: usize, now_us: u64, is_awake: bool) -> Option<(u64, SequenceNumber)> {
+    fn take_due_retry(&mut self, client: usize, now_us: u64, is_awake: bool) -> Option<(u64, SequenceNumber)> {
         let (_, number) = self.again.get(&client)?;
         let is_silent = |at: usize| self.list.get(at).is_some_and(|session| session.silent_until_us > now_us);
         if !is_awake && number.session.is_some_and(is_silent) {
@@ -157,14 +157,14 @@ impl Sessions {
     }
 
     /// Records that the client no longer waits for an answer to the write with this sequence number.
-    fn is_over(&mut self, number: &SequenceNumber) {
+    fn on_write_ended(&mut self, number: &SequenceNumber) {
         if let Some(session) = self.session_of(number) {
             session.outstanding.remove(&number.sequence);
         }
     }
 
-    fn is_answered(&mut self, number: &SequenceNumber, now_us: u64) {
-        self.is_over(number);
+    fn on_write_answered(&mut self, number: &SequenceNumber, now_us: u64) {
+        self.on_write_ended(number);
         if let Some(session) = self.session_of(number) {
             session.open_since_us.get_or_insert(now_us);
             session.used_us = now_us;
@@ -172,7 +172,7 @@ impl Sessions {
     }
 
     /// Replaces the session to which this sequence number belongs with a new one.
-    fn begin_another(&mut self, number: &SequenceNumber) {
+    fn replace_session(&mut self, number: &SequenceNumber) {
         if let Some(session) = self.session_of(number) {
             let (group, clients, place) = (session.group, session.clients, number.session.unwrap_or_default());
             *session = Session { clients, ..Session::new(group, place, session.before + 1) };
@@ -205,7 +205,7 @@ impl Session {
 
 impl<S: StateMachine> Sim<S> {
     /// Lets some of the clients write in sessions, as the seed decides.
-    pub(super) fn may_join_a_session(&mut self, client: usize) {
+    pub(super) fn maybe_open_session(&mut self, client: usize) {
         if self.chance.happens(self.setup.session_parts) {
             self.sessions.join(client, self.clients.group_of(client), &mut self.chance);
         }
@@ -214,27 +214,27 @@ impl<S: StateMachine> Sim<S> {
     /// Repeats a client's unanswered request through this server. Returns whether there was one.
     pub(super) fn retry(&mut self, client: usize, node: NodeId) -> bool {
         let (now_us, is_awake) = (self.now_us(), self.group().is_quiet);
-        let Some((request, number)) = self.sessions.take_due(client, now_us, is_awake) else { return false };
-        let Some(what) = self.group().replay.asked(request) else { return false };
+        let Some((request, number)) = self.sessions.take_due_retry(client, now_us, is_awake) else { return false };
+        let Some(what) = self.group().replay.pending_request(request) else { return false };
         if !number.may_have_happened {
-            self.checks.has_failed_so_far(self.group().id, request);
+            self.checks.check_not_applied(self.group().id, request);
         }
         if self.hurries > 0 {
             self.tally.count(FaultKind::RetryStorm);
         }
-        self.send_through(client, node, request, what, Some(number));
+        self.send_attempt(client, node, request, what, Some(number));
         true
     }
 
     /// Makes a client give up its unanswered request.
     pub(super) fn abandon_retry(&mut self, client: usize) {
         let Some((request, number)) = self.sessions.again.remove(&client) else { return };
-        self.sessions.is_over(&number);
+        self.sessions.on_write_ended(&number);
         if self.sessions.session_of(&number).is_some_and(|session| session.open_since_us.is_none()) {
-            self.sessions.begin_another(&number);
+            self.sessions.replace_session(&number);
         }
         let outcome = if number.may_have_happened { Outcome::Unknown } else { Outcome::Failed };
-        self.is_over(client, request, NodeId::from(1), true, outcome);
+        self.finish_request(client, request, NodeId::from(1), true, outcome);
     }
 
     /// Handles the outcome of an attempt to write in a session. Returns `None` if the client will repeat it.
@@ -251,24 +251,24 @@ impl<S: StateMachine> Sim<S> {
         if is_forgotten {
             self.checks.check_expired(self.group().id, &number.client, number.sequence);
             self.check_outage(&number);
-            self.sessions.is_over(&number);
-            self.sessions.begin_another(&number);
+            self.sessions.on_write_ended(&number);
+            self.sessions.replace_session(&number);
             return Some(Outcome::Unknown);
         }
         if matches!(outcome, Outcome::Applied(_)) {
-            self.sessions.is_answered(&number, now_us);
-            self.may_fall_silent(&number);
+            self.sessions.on_write_answered(&number, now_us);
+            self.maybe_pause_clients(&number);
             return Some(outcome);
         }
         let opens_too_late = self.sessions.opens_too_late(&number, now_us);
         if opens_too_late || self.group().is_silent || (!self.group().is_quiet && self.chance.happens(GIVE_UP_PARTS)) {
-            self.sessions.is_over(&number);
+            self.sessions.on_write_ended(&number);
             if opens_too_late {
-                self.sessions.begin_another(&number);
+                self.sessions.replace_session(&number);
             }
             return Some(if number.may_have_happened { Outcome::Unknown } else { Outcome::Failed });
         }
-        self.may_fall_silent(&number);
+        self.maybe_pause_clients(&number);
         self.sessions.again.insert(client, (request, number));
         self.schedule_next_request(client);
         None
@@ -289,12 +289,12 @@ impl<S: StateMachine> Sim<S> {
                 "session {} was forgotten after {silent_us} us under leaders, but its lifetime is {lifetime_us} us",
                 number.client
             );
-            self.checks.found("outages_do_not_count", None, what);
+            self.checks.report_violation("outages_do_not_count", None, what);
         }
     }
 
     /// Sometimes makes the clients of a session pause, in runs that are long enough for sessions to expire.
-    fn may_fall_silent(&mut self, number: &SequenceNumber) {
+    fn maybe_pause_clients(&mut self, number: &SequenceNumber) {
         let (now_us, Some(lifetime_us)) = (self.now_us(), self.setup.session_silence_us) else { return };
         if !self.chance.happens(SILENCE_PARTS) {
             return;

@@ -31,13 +31,13 @@ pub(super) struct SmallDisks(Vec<(NodeId, u64)>);
 
 /// Returns the settings for a run with small disks. Only a lack of space causes snapshots, and the entries in flight are
 /// as few, compared with a segment, as with the default settings.
-pub(super) fn scaled(settings: Settings) -> Settings {
+pub(super) fn small_disk_settings(settings: Settings) -> Settings {
     let append_batch_bytes_max = settings.append_batch_bytes_max.min(SEGMENT_BYTES / 32);
     Settings { snapshot_entries: 0, append_batch_bytes_max, inflight_bytes_max: SEGMENT_BYTES / 8, ..settings }
 }
 
 /// Returns the total size of the durable files for which `counts` holds.
-fn bytes_of(disk: &SimDisk, counts: impl Fn(&PathBuf) -> bool) -> u64 {
+fn durable_bytes(disk: &SimDisk, counts: impl Fn(&PathBuf) -> bool) -> u64 {
     let files = disk.files().into_iter().filter(counts);
     files.filter_map(|path| disk.with_durable(&path, <[u8]>::len)).sum::<usize>() as u64
 }
@@ -58,8 +58,8 @@ impl<S: StateMachine> Sim<S> {
     /// grow, takes away nearly all free space, and checks the same. The disks are large afterwards.
     pub(super) fn check_space_is_freed(&mut self, small: &SmallDisks, limit: Duration) -> Result<(), Violation> {
         self.heal_all();
-        self.has_space_again(&small.0, limit)?;
-        self.enlarge(small);
+        self.await_free_space(&small.0, limit)?;
+        self.enlarge_disks(small);
         // A state machine on disk stops its server when it finds no space at all.
         if matches!(self.setup.machine, MachineFactory::OnDisk(_)) {
             return Ok(());
@@ -77,18 +77,18 @@ impl<S: StateMachine> Sim<S> {
         }
         filled.iter().for_each(|(id, bytes)| self.size_disk(*id, Some(*bytes)));
         self.situations.disk_filled_under_load += filled.len() as u64;
-        self.situations.full_disk_freed += self.has_space_again(&filled, limit)?;
-        self.enlarge(small);
+        self.situations.full_disk_freed += self.await_free_space(&filled, limit)?;
+        self.enlarge_disks(small);
         Ok(())
     }
 
-    fn enlarge(&mut self, small: &SmallDisks) {
+    fn enlarge_disks(&mut self, small: &SmallDisks) {
         small.0.iter().for_each(|(id, _)| self.size_disk(*id, Some(LARGE_BYTES)));
     }
 
     /// Checks that each of these disks gets a free segment beside its reserve, unless its state is too large for that,
     /// and that a write succeeds then. Returns the number of disks that did.
-    fn has_space_again(&mut self, disks: &[(NodeId, u64)], limit: Duration) -> Result<u64, Violation> {
+    fn await_free_space(&mut self, disks: &[(NodeId, u64)], limit: Duration) -> Result<u64, Violation> {
         let mut freed = 0;
         for &(id, size_bytes) in disks {
             let is_free = |sim: &Self| {
@@ -99,7 +99,7 @@ impl<S: StateMachine> Sim<S> {
                 disk.bytes() + SEGMENT_BYTES <= size_bytes && has_reserve
             };
             let is_excused = |sim: &Self| {
-                let state_bytes = bytes_of(&sim.node(id).disk, |path| !path.starts_with(WAL_DIRECTORY));
+                let state_bytes = durable_bytes(&sim.node(id).disk, |path| !path.starts_with(WAL_DIRECTORY));
                 !sim.node(id).is_intact() || state_bytes > STATE_BYTES_MAX
             };
             self.check(limit, &format!("n{id} frees its full disk"), |sim| is_free(sim) || is_excused(sim))?;

@@ -13,11 +13,11 @@ use rand::{RngExt, SeedableRng};
 
 /// The virtual time: microseconds since the simulation began.
 #[derive(Debug, Clone, Default)]
-pub(super) struct WorldTime(Arc<AtomicU64>, Arc<Mutex<ClockLead>>);
+pub(super) struct VirtualTime(Arc<AtomicU64>, Arc<Mutex<MaxClockGain>>);
 
 /// How far a clock would be ahead of the virtual time if it always ran as fast as the fastest one, and made all jumps.
 #[derive(Debug, Default)]
-struct ClockLead {
+struct MaxClockGain {
     /// The gain in microseconds at the virtual time `at`.
     us: u64,
     at: u64,
@@ -25,7 +25,7 @@ struct ClockLead {
     rates: Vec<u64>,
 }
 
-impl WorldTime {
+impl VirtualTime {
     pub(super) fn now(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -35,7 +35,7 @@ impl WorldTime {
     }
 
     /// Returns the gain of the clocks until now.
-    fn gain(&self) -> MutexGuard<'_, ClockLead> {
+    fn gain(&self) -> MutexGuard<'_, MaxClockGain> {
         let (mut gain, now) = (self.1.lock().unwrap_or_else(PoisonError::into_inner), self.now());
         let excess = gain.rates.iter().max().map_or(0, |rate| rate - CORRECT_RATE);
         gain.us += (now.saturating_sub(gain.at) * excess).div_ceil(CORRECT_RATE);
@@ -50,7 +50,7 @@ pub(super) const CORRECT_RATE: u64 = 1_000_000;
 /// The clock of a server, which also decides how long its disk and its state machine take.
 #[derive(Debug)]
 pub(super) struct NodeClock {
-    world: WorldTime,
+    world: VirtualTime,
     /// Whether syncing and applying take no time, whatever durations are set.
     takes_no_time: bool,
     state: Mutex<ClockState>,
@@ -105,7 +105,7 @@ impl WorkDuration {
 
 impl NodeClock {
     /// Creates a correct clock for a server. `sync` is the range of durations of the server's disk syncs.
-    pub(super) fn new(world: WorldTime, seed: u64, sync: WorkDuration) -> Self {
+    pub(super) fn new(world: VirtualTime, seed: u64, sync: WorkDuration) -> Self {
         let state = ClockState {
             // Clocks of different machines show unrelated times.
             local_base: 1 + seed % 1_000_000,
@@ -124,7 +124,7 @@ impl NodeClock {
     }
 
     /// Returns the clock of a server on which syncing and applying take no time.
-    pub(super) fn in_no_time(self) -> Self {
+    pub(super) fn with_instant_work(self) -> Self {
         Self { takes_no_time: true, ..self }
     }
 
@@ -165,27 +165,27 @@ impl NodeClock {
     }
 
     /// Sets the duration of syncs from now on.
-    pub(super) fn set_sync(&self, pace: WorkDuration) {
+    pub(super) fn set_sync_duration(&self, pace: WorkDuration) {
         self.state().sync = pace;
     }
 
     /// Sets the duration of applying one entry from now on.
-    pub(super) fn set_apply(&self, pace: WorkDuration) {
+    pub(super) fn set_apply_duration(&self, pace: WorkDuration) {
         self.state().apply = pace;
     }
 
     /// Returns how many syncs were started so far.
-    pub(super) fn syncs(&self) -> u64 {
+    pub(super) fn sync_count(&self) -> u64 {
         self.state().syncs
     }
 
     /// Returns how often commands were applied or a snapshot was loaded so far.
-    pub(super) fn applies(&self) -> u64 {
+    pub(super) fn apply_count(&self) -> u64 {
         self.state().applies
     }
 
     /// Returns the virtual time at which the first timer expires.
-    pub(super) fn next_alarm(&self) -> Option<u64> {
+    pub(super) fn next_timer(&self) -> Option<u64> {
         let state = self.state();
         let ((local, _), _) = state.sleepers.first_key_value()?;
         let ahead = local.as_micros().saturating_sub(state.local_base);
@@ -193,7 +193,7 @@ impl NodeClock {
     }
 
     /// Wakes all tasks whose timers have expired.
-    pub(super) fn wake_due(&self) {
+    pub(super) fn wake_due_timers(&self) {
         let mut state = self.state();
         let now = Time::from_micros(state.at(self.world.now()));
         let later = state.sleepers.split_off(&(now, u64::MAX));
@@ -269,8 +269,8 @@ impl TimeSource for NodeClock {
 mod tests {
     use super::*;
 
-    fn clock() -> (WorldTime, NodeClock) {
-        let world = WorldTime::default();
+    fn clock() -> (VirtualTime, NodeClock) {
+        let world = VirtualTime::default();
         (world.clone(), NodeClock::new(world, 7, WorkDuration::INSTANT))
     }
 
@@ -280,10 +280,10 @@ mod tests {
         let start = clock.now();
         clock.set_rate(2_000_000);
         clock.wake_at(start.after(Duration::from_millis(10)), Waker::noop());
-        assert_eq!(clock.next_alarm(), Some(5_000));
+        assert_eq!(clock.next_timer(), Some(5_000));
         world.set(5_000);
-        clock.wake_due();
-        assert_eq!(clock.next_alarm(), None);
+        clock.wake_due_timers();
+        assert_eq!(clock.next_timer(), None);
     }
 
     #[test]
@@ -292,7 +292,7 @@ mod tests {
         clock.wake_at(clock.now().after(Duration::from_secs(10)), Waker::noop());
         world.set(1_000);
         clock.jump(Duration::from_secs(60));
-        assert!(clock.next_alarm().is_some_and(|at| at <= 1_000));
+        assert!(clock.next_timer().is_some_and(|at| at <= 1_000));
     }
 
     #[test]

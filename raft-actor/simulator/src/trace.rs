@@ -124,7 +124,7 @@ impl Trace {
 
     /// Returns the lines of the latest events, oldest first.
     pub fn latest(&self) -> impl Iterator<Item = String> {
-        self.kept.iter().filter_map(|(at, group, event)| line_of(*at, *group, event))
+        self.kept.iter().filter_map(|(at, group, event)| format_event(*at, *group, event))
     }
 
     /// Records a step of a member; see [`Event::Effect`] and [`Event::Commits`].
@@ -134,7 +134,7 @@ impl Trace {
             match effect {
                 // These effects become messages, which are recorded separately.
                 Effect::Send { .. } | Effect::Replicate(_) => continue,
-                Effect::Apply { .. } => self.commits(at, after, from.take()),
+                Effect::Apply { .. } => self.record_commits(at, after, from.take()),
                 Effect::Persist { .. }
                 | Effect::TakeSnapshot
                 | Effect::SendSnapshot(_)
@@ -148,24 +148,24 @@ impl Trace {
                 | Effect::RoleChanged { .. }
                 | Effect::Halt { .. } => {}
             }
-            self.count(at);
+            self.count_event(at);
             digest::hash_effect(&mut self.hash, &after, effect);
-            self.keep(at, || Event::Effect { before, after, effect: effect.clone() });
+            self.keep_event(at, || Event::Effect { before, after, effect: effect.clone() });
         }
-        self.commits(at, after, from);
+        self.record_commits(at, after, from);
     }
 
-    fn commits(&mut self, at: Time, after: Moment, from: Option<LogIndex>) {
+    fn record_commits(&mut self, at: Time, after: Moment, from: Option<LogIndex>) {
         if let Some(from) = from {
-            self.count(at);
+            self.count_event(at);
             digest::hash_numbers(&mut self.hash, [after.id.get(), from.get(), after.commit.get()]);
-            self.keep(at, || Event::Commits { after, from });
+            self.keep_event(at, || Event::Commits { after, from });
         }
     }
 
     /// Records that a message was sent, has arrived or was lost.
     pub fn travels(&mut self, at: Time, how: Travel, envelope: &Envelope) {
-        self.count(at);
+        self.count_event(at);
         let how_number = match how {
             Travel::Leaves => 1,
             Travel::Arrives => 2,
@@ -173,38 +173,38 @@ impl Trace {
         };
         digest::hash_numbers(&mut self.hash, [how_number, envelope.from.get(), envelope.to.get()]);
         digest::hash_body(&mut self.hash, &envelope.body);
-        self.keep(at, || Event::Travels { how, envelope: envelope.clone() });
+        self.keep_event(at, || Event::Travels { how, envelope: envelope.clone() });
     }
 
     /// Records that a state machine has applied a command. `response` is a hash of the response.
     pub fn applies(&mut self, at: Time, node: NodeId, position: LogPosition, response: u64) {
-        self.count(at);
+        self.count_event(at);
         self.hash.write_u64(node.get());
         digest::hash_position(&mut self.hash, position);
         self.hash.write_u64(response);
-        self.keep(at, || Event::Applies { node, position, response });
+        self.keep_event(at, || Event::Applies { node, position, response });
     }
 
     /// Records any other event; see [`Event::Note`].
     pub fn note(&mut self, at: Time, node: Option<NodeId>, what: &'static str, number: u64) {
-        self.count(at);
+        self.count_event(at);
         self.hash.write(what.as_bytes());
         digest::hash_numbers(&mut self.hash, [node.map_or(0, NodeId::get), number]);
-        self.keep(at, || Event::Note { node, what, number });
+        self.keep_event(at, || Event::Note { node, what, number });
     }
 
-    fn count(&mut self, at: Time) {
+    fn count_event(&mut self, at: Time) {
         self.events += 1;
         self.hash.write_u64(at.as_micros());
     }
 
-    fn keep(&mut self, at: Time, event: impl FnOnce() -> Event) {
+    fn keep_event(&mut self, at: Time, event: impl FnOnce() -> Event) {
         if self.kept_max == 0 && self.out.is_none() {
             return;
         }
         let event = event();
         if let Some(out) = &mut self.out
-            && let Some(line) = line_of(at, self.group, &event)
+            && let Some(line) = format_event(at, self.group, &event)
         {
             let _ = writeln!(out, "{line}");
         }
@@ -217,7 +217,7 @@ impl Trace {
     }
 }
 
-fn line_of(at: Time, group: GroupId, event: &Event) -> Option<String> {
+fn format_event(at: Time, group: GroupId, event: &Event) -> Option<String> {
     let line = line(at, event)?;
     Some(if group.get() > 1 { format!("{line} (group {group})") } else { line })
 }
@@ -235,7 +235,7 @@ pub fn line(at: Time, event: &Event) -> Option<String> {
                 Travel::Arrives => "=>",
                 Travel::IsLost => "-x",
             };
-            format!("n{from}{} {arrow} n{to} {}", term_of(body), body_line(body))
+            format!("n{from}{} {arrow} n{to} {}", term_of(body), format_body(body))
         }
         Event::Note { node: Some(node), what, number: 0 } => format!("n{node} {what}"),
         Event::Note { node: Some(node), what, number } => format!("n{node} {what} {number}"),
@@ -254,7 +254,7 @@ fn term_of(body: &Body) -> String {
     }
 }
 
-fn body_line(body: &Body) -> String {
+fn format_body(body: &Body) -> String {
     match body {
         Body::Raft(message) => notation::message(message.term(), message),
         Body::Forward(forward) => {

@@ -18,9 +18,9 @@ use super::checker::{Situations, Violation};
 use super::checks::ClusterChecks;
 use super::client_behaviour::RetryStorm;
 use super::clients::Clients;
-use super::clocks::ClockBound;
+use super::clocks::ClockErrorBound;
 use super::fault_injection::FaultUndo;
-use super::faults::{Fault, FaultKind, NetworkNoise, Tally};
+use super::faults::{Fault, FaultKind, NetworkFaultRates, Tally};
 use super::groups::Group;
 use super::held_messages::HeldMessages;
 use super::idle_recovery::Outage;
@@ -30,12 +30,12 @@ use super::listener::Listener;
 use super::lost_majority::RecoveredCluster;
 use super::machine::MachineFactory;
 use super::members::PendingChanges;
-use super::network::{Link, Network, Outgoing};
+use super::network::{Link, Network, OutgoingPacket};
 use super::process::Process;
-use super::schedule::Schedule;
+use super::schedule::EventQueue;
 use super::script::ScriptClient;
 use super::sessions::Sessions;
-use super::time::{NodeClock, WorkDuration, WorldTime};
+use super::time::{NodeClock, VirtualTime, WorkDuration};
 use super::workload::Workload;
 
 /// Duration of a sync on a healthy disk, in microseconds.
@@ -47,8 +47,8 @@ pub(super) const SYNC: WorkDuration = WorkDuration { min_us: 80, max_us: 400 };
 /// calls them at random. The checks run all the time.
 pub struct Sim<S: StateMachine> {
     pub(super) setup: SimSetup<S>,
-    pub(super) time: WorldTime,
-    pub(super) schedule: Schedule<Event>,
+    pub(super) time: VirtualTime,
+    pub(super) schedule: EventQueue<Event>,
     /// The random number generator for the network, the order of simultaneous events, and restarts.
     pub(super) chance: Chance,
     pub(super) network: Network,
@@ -61,10 +61,10 @@ pub struct Sim<S: StateMachine> {
     /// All groups that were ever created. The first one has the id 1.
     pub(super) groups: Vec<Group<S>>,
     /// The index of the Raft group to which methods like `leader` and `write` refer.
-    pub(super) focus: usize,
-    pub(super) noises: ActiveFaults<NetworkNoise>,
+    pub(super) selected: usize,
+    pub(super) noises: ActiveFaults<NetworkFaultRates>,
     /// The combined effect of all network faults in force.
-    pub(super) noise: NetworkNoise,
+    pub(super) noise: NetworkFaultRates,
     /// How much longer messages take between servers that are far apart, in microseconds.
     pub(super) distances: BTreeMap<Link, u64>,
     pub(super) held: HeldMessages,
@@ -86,7 +86,7 @@ pub struct Sim<S: StateMachine> {
     pub(super) scripted: Option<ScriptClient<S>>,
     pub(super) changes: PendingChanges,
     pub(super) interception: Interception,
-    outgoing: Vec<Outgoing>,
+    outgoing: Vec<OutgoingPacket>,
     /// Number of messages sent.
     sent: u64,
     /// Number of snapshots that hosts have started to send.
@@ -121,7 +121,7 @@ pub(super) struct SimSetup<S> {
     /// The maximum clock drift for lease reads, if the cluster is founded with them.
     pub(super) lease_drift_percent_max: Option<u8>,
     /// The limit on clock errors, if lease reads rely on clocks.
-    pub(super) clock_bound: Option<ClockBound>,
+    pub(super) clock_bound: Option<ClockErrorBound>,
     /// How much of the log a server keeps in memory.
     pub(super) log_cache_bytes: u64,
     /// Maximum size of the messages that carry snapshots.
@@ -179,7 +179,7 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) disk_is_damaged: bool,
     pub(super) rot: BitRot,
     /// Why this server's process last ended by itself.
-    pub(super) last_words: Option<String>,
+    pub(super) exit_reason: Option<String>,
     /// The earliest time for the next jump of this server's clock, if clock errors are limited.
     pub(super) leaps_again_us: u64,
     /// The time for which the next check of this server's timers is scheduled. `None` if there is none.
@@ -220,8 +220,8 @@ impl<S: StateMachine> Sim<S> {
         let checks = ClusterChecks::default();
         let mut sim = Self {
             chance: Chance::of(setup.seed, 0),
-            time: WorldTime::default(),
-            schedule: Schedule::new(),
+            time: VirtualTime::default(),
+            schedule: EventQueue::new(),
             network: Network::new(checks.clone()),
             checks,
             nodes: Vec::new(),
@@ -230,9 +230,9 @@ impl<S: StateMachine> Sim<S> {
             repeats: RetryStorm::new(),
             workload,
             groups: Vec::new(),
-            focus: 0,
+            selected: 0,
             noises: ActiveFaults::default(),
-            noise: NetworkNoise::default(),
+            noise: NetworkFaultRates::default(),
             distances: BTreeMap::new(),
             held: HeldMessages::default(),
             tally: Tally::default(),
@@ -258,7 +258,7 @@ impl<S: StateMachine> Sim<S> {
         };
         sim.checks.check_replacements(sim.setup.autopilot.replaces_after.is_some());
         for _ in 0..sim.setup.groups {
-            sim.begin_group((1..=sim.setup.founders).map(NodeId::from).collect());
+            sim.register_group((1..=sim.setup.founders).map(NodeId::from).collect());
         }
         for _ in 0..sim.setup.founders + sim.setup.joiners {
             sim.add_node();
@@ -273,7 +273,7 @@ impl<S: StateMachine> Sim<S> {
         let seed = self.chance.number();
         let (mut clock, mut disk) = (NodeClock::new(self.time.clone(), seed, SYNC), SimDisk::new(seed));
         if self.setup.work_takes_no_time {
-            (clock, disk) = (clock.in_no_time(), disk.in_no_time());
+            (clock, disk) = (clock.with_instant_work(), disk.in_no_time());
         }
         let clock = Arc::new(clock);
         self.checks.on_join(id, &disk);
@@ -294,7 +294,7 @@ impl<S: StateMachine> Sim<S> {
             is_leaving: false,
             disk_is_damaged: false,
             rot: BitRot::default(),
-            last_words: None,
+            exit_reason: None,
             leaps_again_us: 0,
             armed_at: None,
         });
@@ -332,7 +332,7 @@ impl<S: StateMachine> Sim<S> {
     pub fn run_for(&mut self, duration: Duration) -> Result<(), Violation> {
         let end = self.now_us() + u64::try_from(duration.as_micros()).unwrap_or(u64::MAX / 2);
         self.run_until_idle()?;
-        while self.schedule.next_at().is_some_and(|at| at <= end) {
+        while self.schedule.next_event_time().is_some_and(|at| at <= end) {
             self.process_event()?;
         }
         self.time.set(end);
@@ -347,7 +347,7 @@ impl<S: StateMachine> Sim<S> {
         let end = self.now_us() + u64::try_from(limit.as_micros()).unwrap_or(u64::MAX / 2);
         self.run_until_idle()?;
         while !wanted(self) {
-            if self.schedule.next_at().is_none_or(|at| at > end) {
+            if self.schedule.next_event_time().is_none_or(|at| at > end) {
                 self.time.set(end);
                 return Ok(false);
             }
@@ -368,8 +368,8 @@ impl<S: StateMachine> Sim<S> {
     fn handle_event(&mut self, event: Event) {
         match event {
             Event::Deliver { envelope, number, why } => self.deliver(*envelope, number, why),
-            Event::Hello { link, run } => self.introduce(link, run),
-            Event::Admitted { link, run, verdict } => self.admitted(link, run, verdict),
+            Event::Hello { link, run } => self.deliver_hello(link, run),
+            Event::Admitted { link, run, verdict } => self.on_handshake_reply(link, run, verdict),
             Event::Alarm { node } => {
                 if !self.fire_timers(node) {
                     return;
@@ -389,13 +389,13 @@ impl<S: StateMachine> Sim<S> {
                 }
             }
             Event::Break(fault) => {
-                self.checks.note(None, fault.kind.name(), fault.number as u64);
+                self.checks.trace_event(None, fault.kind.name(), fault.number as u64);
                 // Faults select servers by their role in a group, so choose the group first.
                 let group = (fault.rng[0] >> 48) as usize % self.groups.len();
                 self.with_group(group, |sim| sim.begin_fault(fault));
             }
             Event::Mend(fault) => {
-                self.checks.note(None, "mended", fault.number as u64);
+                self.checks.trace_event(None, "mended", fault.number as u64);
                 self.end_fault(fault);
             }
         }
@@ -412,9 +412,9 @@ impl<S: StateMachine> Sim<S> {
                     self.run_node(at);
                 }
             }
-            is_quiet &= !self.take_answers();
+            is_quiet &= !self.process_answers();
             self.poll_changes();
-            self.send_out();
+            self.send_outgoing();
             if let Some(violation) = self.checks.violation() {
                 return Err(violation);
             }
@@ -428,7 +428,11 @@ impl<S: StateMachine> Sim<S> {
         let node = &mut self.nodes[at];
         let Some(process) = &mut node.process else { return };
         if process.run().is_err() {
-            self.checks.found("rest", Some(node.id), format!("the tasks of n{} never finish their work", node.id));
+            self.checks.report_violation(
+                "rest",
+                Some(node.id),
+                format!("the tasks of n{} never finish their work", node.id),
+            );
         }
         self.forward_events(at);
         self.handle_reports(at);
@@ -439,7 +443,7 @@ impl<S: StateMachine> Sim<S> {
     pub(super) fn schedule_timer(&mut self, at: usize) {
         let now = self.now_us();
         let node = &mut self.nodes[at];
-        let Some(next) = node.clock.next_alarm().map(|next| next.max(now)) else { return };
+        let Some(next) = node.clock.next_timer().map(|next| next.max(now)) else { return };
         if node.armed_at.is_none_or(|armed| next < armed || armed < now) {
             node.armed_at = Some(next);
             let id = node.id;
@@ -454,19 +458,19 @@ impl<S: StateMachine> Sim<S> {
             return false;
         }
         self.nodes[at].armed_at = None;
-        self.nodes[at].clock.wake_due();
+        self.nodes[at].clock.wake_due_timers();
         self.schedule_timer(at);
         true
     }
 
     /// Passes the messages that the nodes have sent on to the simulated network.
-    fn send_out(&mut self) {
+    fn send_outgoing(&mut self) {
         let mut outgoing = std::mem::take(&mut self.outgoing);
         self.network.take_outgoing(&mut outgoing);
         for sent in outgoing.drain(..) {
             match sent {
-                Outgoing::Message(envelope) => self.transmit(envelope),
-                Outgoing::Hello(link) => self.connect(link),
+                OutgoingPacket::Message(envelope) => self.transmit(envelope),
+                OutgoingPacket::Hello(link) => self.connect(link),
             }
         }
         self.outgoing = outgoing;
@@ -475,17 +479,17 @@ impl<S: StateMachine> Sim<S> {
     fn transmit(&mut self, envelope: Box<Envelope>) {
         if self.network.is_cut((envelope.from, envelope.to)) {
             self.tally.messages_cut += 1;
-            self.count_cut((envelope.from, envelope.to));
+            self.count_network_fault((envelope.from, envelope.to));
             self.checks.on_drop(&envelope);
             return;
         }
         self.snapshots_sent += u64::from(matches!(&envelope.body, Body::SnapshotChunk(chunk) if chunk.is_question()));
-        if let Some(envelope) = self.pass_interception(envelope) {
-            self.put_on_the_wire(envelope);
+        if let Some(envelope) = self.apply_intercept_rule(envelope) {
+            self.schedule_delivery(envelope);
         }
     }
 
-    pub(super) fn put_on_the_wire(&mut self, envelope: Box<Envelope>) {
+    pub(super) fn schedule_delivery(&mut self, envelope: Box<Envelope>) {
         self.sent += 1;
         let (number, link) = (self.sent, (envelope.from, envelope.to));
         if self.chance.happens(self.noise.loss) {
@@ -494,13 +498,13 @@ impl<S: StateMachine> Sim<S> {
             return;
         }
         if self.chance.happens(self.noise.repetition) {
-            let (delay, is_late) = self.travel(link, is_about_an_election(&envelope));
+            let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
             let why = DeliveryFault { is_late, is_again: true };
             self.schedule_in(delay, Event::Deliver { envelope: envelope.clone(), number, why });
         }
         self.release_held(&envelope);
-        let Some(envelope) = self.hold_back(envelope, number) else { return };
-        let (delay, is_late) = self.travel(link, is_about_an_election(&envelope));
+        let Some(envelope) = self.maybe_hold_message(envelope, number) else { return };
+        let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
         self.schedule_in(delay, Event::Deliver { envelope, number, why: DeliveryFault { is_late, is_again: false } });
     }
 
@@ -516,9 +520,9 @@ impl<S: StateMachine> Sim<S> {
 
     fn deliver(&mut self, envelope: Envelope, number: u64, why: DeliveryFault) {
         let link = (envelope.from, envelope.to);
-        let Some(station) = self.network.station(link.1) else { return };
+        let Some(station) = self.network.listening_host(link.1) else { return };
         self.checks.on_arrival(&envelope);
-        self.may_cross(&envelope);
+        self.record_foreign_message(&envelope);
         self.tally.add(FaultKind::Delay, u64::from(why.is_late));
         self.tally.add(FaultKind::Repetition, u64::from(why.is_again));
         if self.network.arrives_out_of_order(number, link) {

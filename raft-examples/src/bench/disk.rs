@@ -47,7 +47,7 @@ impl DiskLatencies {
 
     /// Returns the time of a remote client's write without Raft: a round trip to the leader, one to a follower, and a
     /// majority of synced appends.
-    pub(super) fn floor_us(&self) -> f64 {
+    pub(super) fn min_write_latency_us(&self) -> f64 {
         2.0 * self.round_trip_us + self.quorum_append_us
     }
 }
@@ -60,16 +60,16 @@ fn round_trip_us() -> io::Result<f64> {
     there.set_nodelay(true)?;
     let mut message = [0; RECORD_BYTES];
     thread::spawn(move || while there.read_exact(&mut message).and_then(|()| there.write_all(&message)).is_ok() {});
-    repeated_us(|| here.write_all(&message).and_then(|()| here.read_exact(&mut message)))
+    typical_duration_us(|| here.write_all(&message).and_then(|()| here.read_exact(&mut message)))
 }
 
 fn synced_append_us(directory: &Path) -> io::Result<f64> {
     let mut appender = Appender::new(directory, RECORD_BYTES)?;
-    repeated_us(|| appender.append())
+    typical_duration_us(|| appender.append())
 }
 
 /// Returns how long `work` usually takes.
-fn repeated_us(mut work: impl FnMut() -> io::Result<()>) -> io::Result<f64> {
+fn typical_duration_us(mut work: impl FnMut() -> io::Result<()>) -> io::Result<f64> {
     let mut times = Vec::new();
     for _ in 0..APPENDS {
         let begun = Instant::now();

@@ -36,9 +36,9 @@ pub(super) async fn measure(options: &RaftBench, times: u32, report: &Report) ->
     }
     let settings = options.settings(FAST_TIMING);
     let mut outages = if options.threads() == Threads::Processes {
-        of_processes(options, times, report).await?
+        measure_processes(options, times, report).await?
     } else {
-        of_nodes(options, times, report).await?
+        measure_local_nodes(options, times, report).await?
     };
     outages.sort_unstable();
     let milliseconds = |outage: &Duration| rounded(outage.as_secs_f64() * 1000.0, 10.0);
@@ -57,11 +57,11 @@ pub(super) async fn measure(options: &RaftBench, times: u32, report: &Report) ->
 }
 
 /// Measures nodes in this process.
-async fn of_nodes(options: &RaftBench, times: u32, report: &Report) -> Result<Vec<Duration>, BenchError> {
+async fn measure_local_nodes(options: &RaftBench, times: u32, report: &Report) -> Result<Vec<Duration>, BenchError> {
     let mut outages = Vec::new();
     let mut cluster = Cluster::start(options, FAST_TIMING).await?;
     for kill in 1..=times {
-        report.progress(&format!("failover {kill} of {times}"));
+        report.show_progress(&format!("failover {kill} of {times}"));
         let leader = cluster.leader().await?;
         write(&cluster, leader).await?;
         cluster.wait_until_applied().await;
@@ -80,12 +80,12 @@ async fn of_nodes(options: &RaftBench, times: u32, report: &Report) -> Result<Ve
 
 /// Measures nodes that are processes, with a client of the cluster. An outage lasts from the SIGKILL of the leader to
 /// the next answer that the client gets.
-async fn of_processes(options: &RaftBench, times: u32, report: &Report) -> Result<Vec<Duration>, BenchError> {
+async fn measure_processes(options: &RaftBench, times: u32, report: &Report) -> Result<Vec<Duration>, BenchError> {
     let mut outages = Vec::new();
     let mut processes = ProcessCluster::start(options, FAST_TIMING).await?;
     let client = processes.client().await?;
     for kill in 1..=times {
-        report.progress(&format!("failover {kill} of {times}"));
+        report.show_progress(&format!("failover {kill} of {times}"));
         try_write(&client).await?;
         processes.wait_until_applied().await?;
         let leader = processes.leader().await?;

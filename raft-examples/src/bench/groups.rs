@@ -51,22 +51,22 @@ struct Hosts {
 
 /// Creates the groups, measures them while they are idle, and then lets clients write to all of them.
 pub(super) async fn run(options: &RaftBench, groups: u64, report: &mut Report) -> Result<(), BenchError> {
-    report.progress(&format!("creating {groups} groups"));
+    report.show_progress(&format!("creating {groups} groups"));
     let mut hosts = Hosts::start(options).await?;
     let (before, begun) = (resource_usage::resident_bytes(), Instant::now());
     for group in 1..=groups {
         hosts.create(group, options).await?;
     }
-    hosts.elect().await?;
+    hosts.await_leaders().await?;
     let created_s = begun.elapsed().as_secs_f64();
-    report.progress("waiting until all rest");
+    report.show_progress("waiting until all rest");
     tokio::time::sleep(QUIESCE_TIMEOUT).await;
     let members = groups * options.nodes();
     let bytes_per_group_and_node = resource_usage::resident_bytes().saturating_sub(before) / members;
     let (cpu, watched) = (resource_usage::cpu_seconds(), Instant::now());
     tokio::time::sleep(IDLE).await;
     let idle_cpu = (resource_usage::cpu_seconds() - cpu) / watched.elapsed().as_secs_f64();
-    report.idle(&IdleRow {
+    report.print_idle(&IdleRow {
         system: "raft-actor",
         store: options.store,
         transport: options.transport,
@@ -79,9 +79,9 @@ pub(super) async fn run(options: &RaftBench, groups: u64, report: &mut Report) -
     for clients in &options.clients {
         let mut runs = Vec::new();
         for run in 1..=options.repeat {
-            report.progress(&format!("{clients} clients, run {run} of {}", options.repeat));
+            report.show_progress(&format!("{clients} clients, run {run} of {}", options.repeat));
             let memory = resource_usage::MemoryUsage::watch();
-            let leaders = hosts.elect().await?;
+            let leaders = hosts.await_leaders().await?;
             let log = leaders[0].log_counts();
             let log_of = leaders[0].clone();
             let before = hosts.leader_contacts();
@@ -98,7 +98,7 @@ pub(super) async fn run(options: &RaftBench, groups: u64, report: &mut Report) -
             );
             runs.push(row.with_heartbeats(heartbeats).with_log(log, log_of.log_counts()));
         }
-        report.row(&Row::median_of(runs));
+        report.print_row(&Row::median_of(runs));
     }
     drop(hosts.groups);
     join_all(hosts.hosts.iter().map(RaftHost::shutdown)).await;
@@ -162,7 +162,7 @@ impl Hosts {
     }
 
     /// Waits until each group has a leader, and returns the leaders' handles.
-    async fn elect(&self) -> Result<Vec<RaftHandle<WriteCounter>>, BenchError> {
+    async fn await_leaders(&self) -> Result<Vec<RaftHandle<WriteCounter>>, BenchError> {
         let mut leaders = Vec::new();
         for members in &self.groups {
             let mut watch = members[0].watch();

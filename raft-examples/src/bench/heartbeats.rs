@@ -69,14 +69,14 @@ impl HeartbeatGaps {
 mod tests {
     use super::*;
 
-    fn seen(term: u64, longest_silence_ms: u64) -> LeaderContact {
+    fn leader_contact(term: u64, longest_silence_ms: u64) -> LeaderContact {
         LeaderContact { term, longest_silence_ms }
     }
 
     #[test]
     fn only_events_during_the_run_count() {
-        let before = [vec![seen(1, 0), seen(1, 900), seen(1, 10)]];
-        let after = [vec![seen(1, 0), seen(1, 900), seen(1, 110)]];
+        let before = [vec![leader_contact(1, 0), leader_contact(1, 900), leader_contact(1, 10)]];
+        let after = [vec![leader_contact(1, 0), leader_contact(1, 900), leader_contact(1, 110)]];
         let heartbeats = HeartbeatGaps::between(&before, &after, 1000);
         assert_eq!((heartbeats.longest_silence_ms, heartbeats.elections), (110, 0));
         assert!(!heartbeats.is_irregular());
@@ -85,12 +85,13 @@ mod tests {
     /// A silence is long from half an election timeout on.
     #[test]
     fn election_or_long_silence_is_irregular() {
-        let calm = [vec![seen(1, 0)], vec![seen(4, 0)]];
-        let elected = HeartbeatGaps::between(&calm, &[vec![seen(1, 0)], vec![seen(6, 0)]], 1000);
+        let calm = [vec![leader_contact(1, 0)], vec![leader_contact(4, 0)]];
+        let elected = HeartbeatGaps::between(&calm, &[vec![leader_contact(1, 0)], vec![leader_contact(6, 0)]], 1000);
         assert_eq!(elected.elections, 2);
         assert!(elected.is_irregular());
         for (silence_ms, irregular) in [(500, false), (501, true)] {
-            let heartbeats = HeartbeatGaps::between(&calm, &[vec![seen(1, silence_ms)], vec![seen(4, 0)]], 1000);
+            let heartbeats =
+                HeartbeatGaps::between(&calm, &[vec![leader_contact(1, silence_ms)], vec![leader_contact(4, 0)]], 1000);
             assert_eq!(heartbeats.is_irregular(), irregular, "{silence_ms} ms");
         }
         assert!(elected.merge(HeartbeatGaps::between(&calm, &calm, 1000)).is_irregular(), "of several runs");

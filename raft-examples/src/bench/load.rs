@@ -172,7 +172,7 @@ pub(super) async fn run<T: Target>(
     let cpu_at_begin = cpu_at_begin.await.map_err(io::Error::other)?;
     watcher.abort();
     let mut notes = notes.borrow_mut();
-    notes.merge_cut();
+    notes.merge_interval();
     if notes.latencies_ns.is_empty() {
         return Err(BenchError::NothingDone { clients, seconds: options.seconds, last: notes.last_error.clone() });
     }

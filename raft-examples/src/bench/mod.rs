@@ -242,7 +242,7 @@ pub async fn run(mut options: RaftBench) -> Result<(), BenchError> {
 async fn measure_all(options: RaftBench, report: &mut Report) -> Result<(), BenchError> {
     if let Some(kills) = options.failover {
         let row = failover::measure(&options, kills, report).await?;
-        report.failover(&row);
+        report.print_failover(&row);
         return Ok(());
     }
     if let Some(groups) = options.groups {
@@ -274,11 +274,11 @@ async fn measure_row(
 ) -> Result<f64, BenchError> {
     let mut runs = Vec::new();
     for run in 1..=options.repeat {
-        report.progress(&format!("{clients} clients, run {run} of {}", options.repeat));
+        report.show_progress(&format!("{clients} clients, run {run} of {}", options.repeat));
         runs.push(measure(options, clients, through).await?);
     }
     let row = Row::median_of(runs);
-    report.row(&row);
+    report.print_row(&row);
     Ok(row.ops_per_s)
 }
 

@@ -26,7 +26,7 @@ impl Report {
     }
 
     /// Shows what the benchmark is doing now. On a terminal, the next output replaces this line.
-    pub(super) fn progress(&self, text: &str) {
+    pub(super) fn show_progress(&self, text: &str) {
         if stderr().is_terminal() {
             eprint!("\r\x1b[K{text} ...");
             let _ = stderr().flush();
@@ -47,13 +47,13 @@ impl Report {
         Err(BenchError::Irregular { rows: self.irregular.len(), silence_ms, elections })
     }
 
-    pub(super) fn row(&mut self, row: &Row) {
+    pub(super) fn print_row(&mut self, row: &Row) {
         self.irregular.extend(row.heartbeats.filter(|heartbeats| heartbeats.is_irregular()));
-        row.in_parts().for_each(|part| self.line(&part));
-        self.line(row);
+        row.interval_rows().for_each(|part| self.print_line(&part));
+        self.print_line(row);
     }
 
-    fn line(&mut self, row: &Row) {
+    fn print_line(&mut self, row: &Row) {
         clear_progress();
         if self.json {
             return print_json(row);
@@ -103,7 +103,7 @@ impl Report {
         }
     }
 
-    pub(super) fn ratio(&self, row: &RatioRow) {
+    pub(super) fn print_ratio(&self, row: &RatioRow) {
         clear_progress();
         if self.json {
             return print_json(row);
@@ -115,7 +115,7 @@ impl Report {
         );
     }
 
-    pub(super) fn idle(&self, row: &IdleRow) {
+    pub(super) fn print_idle(&self, row: &IdleRow) {
         clear_progress();
         if self.json {
             return print_json(row);
@@ -132,7 +132,7 @@ impl Report {
         );
     }
 
-    pub(super) fn failover(&self, row: &FailoverRow) {
+    pub(super) fn print_failover(&self, row: &FailoverRow) {
         clear_progress();
         if self.json {
             return print_json(row);
@@ -151,7 +151,7 @@ impl Report {
         );
     }
 
-    pub(super) fn append(&mut self, row: &AppendRow) {
+    pub(super) fn print_append(&mut self, row: &AppendRow) {
         clear_progress();
         if self.json {
             return print_json(row);
@@ -176,7 +176,7 @@ impl Report {
         );
     }
 
-    pub(super) fn open(&self, row: &OpenRow) {
+    pub(super) fn print_open(&self, row: &OpenRow) {
         clear_progress();
         if self.json {
             return print_json(row);

@@ -8,7 +8,7 @@ fn peak_rss_bytes() -> u64 {
 }
 
 fn peak_rss_bytes_of(id: &str) -> Option<u64> {
-    peak_in(&fs::read_to_string(format!("/proc/{id}/status")).ok()?)
+    parse_peak_rss(&fs::read_to_string(format!("/proc/{id}/status")).ok()?)
 }
 
 /// Measures the processor time and memory of a run: those of this process, and of the nodes if they are processes.
@@ -46,7 +46,7 @@ pub(super) fn resident_bytes() -> u64 {
 
 fn resident_bytes_of(id: &str) -> u64 {
     let status = fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();
-    kib_in(&status, "VmRSS:").unwrap_or(0)
+    parse_kib(&status, "VmRSS:").unwrap_or(0)
 }
 
 /// The memory of this process during a run. It includes memory that the allocator has kept from earlier runs.
@@ -73,12 +73,12 @@ impl MemoryUsage {
     }
 }
 
-fn peak_in(status: &str) -> Option<u64> {
-    kib_in(status, "VmHWM:")
+fn parse_peak_rss(status: &str) -> Option<u64> {
+    parse_kib(status, "VmHWM:")
 }
 
 /// Finds the line that begins with `name` in a status file of `/proc`. Returns its value in bytes.
-fn kib_in(status: &str, name: &str) -> Option<u64> {
+fn parse_kib(status: &str, name: &str) -> Option<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix(name))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     Some(kib * 1024)
@@ -92,7 +92,7 @@ pub(super) fn cpu_seconds() -> f64 {
 /// Returns the processor time of another process in seconds.
 fn cpu_seconds_of(id: &str) -> f64 {
     let stat = fs::read_to_string(format!("/proc/{id}/stat")).unwrap_or_default();
-    cpu_ticks_in(&stat).map_or(0.0, |ticks| ticks as f64 / TICKS_PER_SECOND)
+    parse_cpu_ticks(&stat).map_or(0.0, |ticks| ticks as f64 / TICKS_PER_SECOND)
 }
 
 /// Returns the processor time of the calling thread in seconds, or zero if the system does not report it.
@@ -107,7 +107,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Adds the user and system time, which are the fields 14 and 15. They are counted after the process name, because that
 /// may contain any character.
-fn cpu_ticks_in(stat: &str) -> Option<u64> {
+fn parse_cpu_ticks(stat: &str) -> Option<u64> {
     let (_, after_name) = stat.rsplit_once(')')?;
     let mut fields = after_name.split_whitespace().skip(11);
     let user: u64 = fields.next()?.parse().ok()?;
@@ -121,14 +121,14 @@ mod tests {
 
     #[test]
     fn peak_memory_is_read_in_kib() {
-        assert_eq!(peak_in("VmPeak:\t  900 kB\nVmHWM:\t  12 kB\nVmRSS:\t 11 kB\n"), Some(12 * 1024));
-        assert_eq!(peak_in(""), None);
+        assert_eq!(parse_peak_rss("VmPeak:\t  900 kB\nVmHWM:\t  12 kB\nVmRSS:\t 11 kB\n"), Some(12 * 1024));
+        assert_eq!(parse_peak_rss(""), None);
     }
 
     #[test]
     fn cpu_time_is_parsed_after_any_process_name() {
         let stat = "7 (a ) b) S 1 7 7 0 -1 4194304 100 0 0 0 250 50 0 0 20 0 1 0 100 0 0";
-        assert_eq!(cpu_ticks_in(stat), Some(300));
-        assert_eq!(cpu_ticks_in(""), None);
+        assert_eq!(parse_cpu_ticks(stat), Some(300));
+        assert_eq!(parse_cpu_ticks(""), None);
     }
 }

@@ -32,7 +32,7 @@ impl MeasuredSystem {
 
 /// One of the choices of threads and connections with which a system was measured, and the results of its median run.
 #[derive(Debug, Clone, Copy, Serialize)]
-pub(super) struct TriedSetup {
+pub(super) struct TriedPlacement {
     pub(super) threads: Threads,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) workers: Option<usize>,
@@ -114,7 +114,7 @@ pub(super) struct Row {
     /// All choices of threads and connections with which the system was measured, if there were several. This row shows
     /// the best one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) tried: Vec<TriedSetup>,
+    pub(super) tried: Vec<TriedPlacement>,
     /// How long durable writes take without Raft; see [`DiskLatencies`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) synced_append_us: Option<f64>,
@@ -122,7 +122,7 @@ pub(super) struct Row {
     pub(super) quorum_append_us: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     quorum_append_us_max: Option<f64>,
-    /// The time of a write without Raft, if the nodes are processes; see [`DiskLatencies::floor_us`].
+    /// The time of a write without Raft, if the nodes are processes; see [`DiskLatencies::min_write_latency_us`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) floor_us: Option<f64>,
     /// The median latency divided by the time of a synced append.
@@ -182,7 +182,9 @@ impl Row {
             synced_append_us: disk.map(|disk| rounded(disk.synced_append_us, 10.0)),
             quorum_append_us: disk.map(|disk| rounded(disk.quorum_append_us, 10.0)),
             quorum_append_us_max: disk.map(|disk| rounded(disk.quorum_append_us_max, 10.0)),
-            floor_us: disk.filter(|_| system.threads == Threads::Processes).map(|disk| rounded(disk.floor_us(), 10.0)),
+            floor_us: disk
+                .filter(|_| system.threads == Threads::Processes)
+                .map(|disk| rounded(disk.min_write_latency_us(), 10.0)),
             p50_in_synced_appends: disk.map(|disk| rounded(p50_us / disk.synced_append_us, 100.0)),
         }
     }
@@ -199,7 +201,7 @@ impl Row {
     }
 
     /// Returns the rows for the parts of this run.
-    pub(super) fn in_parts(&self) -> impl Iterator<Item = Self> {
+    pub(super) fn interval_rows(&self) -> impl Iterator<Item = Self> {
         self.parts.iter().map(|part| Self {
             ops_per_s: part.ops_per_s,
             ops_per_s_min: part.ops_per_s,

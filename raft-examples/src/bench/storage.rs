@@ -75,31 +75,31 @@ struct Timings {
 pub(super) fn run(options: &StorageBench, report: &mut Report) -> Result<(), BenchError> {
     let parent = options.data_dir.clone().unwrap_or_else(std::env::temp_dir);
     for batch in &options.batch {
-        report.progress(&format!("batches of {batch}"));
+        report.show_progress(&format!("batches of {batch}"));
         let directory = tempfile::Builder::new().prefix("raft-bench-").tempdir_in(&parent)?;
-        report.append(&append(directory.path(), options, *batch)?);
+        report.print_append(&measure_append(directory.path(), options, *batch)?);
     }
-    report.progress(&format!("opening {} entries", options.entries));
+    report.show_progress(&format!("opening {} entries", options.entries));
     let directory = tempfile::Builder::new().prefix("raft-bench-").tempdir_in(&parent)?;
-    report.open(&open(directory.path(), options)?);
+    report.print_open(&measure_open(directory.path(), options)?);
     Ok(())
 }
 
-fn append(directory: &Path, options: &StorageBench, batch: u64) -> Result<AppendRow, BenchError> {
+fn measure_append(directory: &Path, options: &StorageBench, batch: u64) -> Result<AppendRow, BenchError> {
     let mut log = Wal::open(directory.join("wal"), WalOptions::default())?;
     let mut source = EntryGenerator::new(options.payload);
     let mut bare = Appender::new(directory, source.record_bytes(batch))?;
-    let (mut logged, mut appended) = (Timings::nothing(), Timings::nothing());
+    let (mut logged, mut appended) = (Timings::empty(), Timings::empty());
     let mut batches = 0;
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_secs(options.seconds) {
         let mut writes: Vec<GroupWrite> = (0..BATCHES_IN_TURN).map(|_| source.next(batch)).collect();
         writes.extend(source.purge_behind(options.keep));
-        logged.take(writes, |write| {
+        logged.measure_each(writes, |write| {
             log.write(&[write])?;
             log.sync()
         })?;
-        appended.take(0..BATCHES_IN_TURN, |_| bare.append())?;
+        appended.measure_each(0..BATCHES_IN_TURN, |_| bare.append())?;
         batches += BATCHES_IN_TURN;
     }
     let entries = (batches * batch) as f64;
@@ -118,7 +118,7 @@ fn append(directory: &Path, options: &StorageBench, batch: u64) -> Result<Append
     })
 }
 
-fn open(directory: &Path, options: &StorageBench) -> Result<OpenRow, BenchError> {
+fn measure_open(directory: &Path, options: &StorageBench) -> Result<OpenRow, BenchError> {
     let mut log = Wal::open(directory, WalOptions::default())?;
     let mut source = EntryGenerator::new(options.payload);
     while source.last < options.entries {
@@ -182,13 +182,13 @@ impl EntryGenerator {
 }
 
 impl Timings {
-    fn nothing() -> Self {
+    fn empty() -> Self {
         let latencies_ns = Histogram::new_with_bounds(1, 60_000_000_000, 3).expect("bounds and precision are valid");
         Self { latencies_ns, elapsed: Duration::ZERO, cpu_seconds: 0.0 }
     }
 
     /// Calls `work` with each item, and records the time that each call takes.
-    fn take<T, E>(
+    fn measure_each<T, E>(
         &mut self,
         items: impl IntoIterator<Item = T>,
         mut work: impl FnMut(T) -> Result<(), E>,
@@ -241,7 +241,7 @@ mod tests {
     #[test]
     fn appended_entries_survive_reopen() {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let row = open(directory.path(), &options(directory.path())).expect("the directory takes files");
+        let row = measure_open(directory.path(), &options(directory.path())).expect("the directory takes files");
         assert!(row.disk_bytes >= 1000 * 72, "{row:?}");
     }
 }

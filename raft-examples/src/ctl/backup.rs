@@ -10,9 +10,9 @@ use clap::Args;
 use raft_actor::backup::BackupWriter;
 use serde_json::json;
 
-use super::backup_file::{failed, is_dash};
+use super::backup_file::{failed, is_stdio_name};
 use super::node::NodeClient;
-use super::progress::{ProgressLine, size};
+use super::progress::{ProgressLine, format_size};
 use super::unfinished_file::UnfinishedFile;
 use super::{Failure, Printer};
 
@@ -40,7 +40,7 @@ const PIECE_BYTES: usize = 256 << 10;
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn backup(node: &NodeClient, out: Printer, options: &Backup) -> Result<(), Failure> {
-    if is_dash(&options.file) {
+    if is_stdio_name(&options.file) {
         return to_standard_output(node);
     }
     let mut partial = options.file.clone().into_os_string();
@@ -49,16 +49,16 @@ pub(super) fn backup(node: &NodeClient, out: Printer, options: &Backup) -> Resul
     let (mut writer, _unfinished) = UnfinishedFile::create(partial.into(), || {
         if options.force { BackupWriter::replace(&options.file) } else { BackupWriter::create(&options.file) }
     })?;
-    receive(node, !out.json, |piece| Ok(writer.append(piece)?))?;
+    download_backup(node, !out.json, |piece| Ok(writer.append(piece)?))?;
     let info = writer.finish()?;
     let (file, cluster, index) = (options.file.display(), &info.cluster, info.position.index.get());
     let sentence = || {
-        let size = size(info.size_bytes);
+        let size = format_size(info.size_bytes);
         format!("{file} has the state of cluster {cluster:?} after entry {index} ({size}, checked)")
     };
     let object = json!({ "file": options.file, "cluster": cluster, "index": index,
         "term": info.position.term.get(), "bytes": info.size_bytes });
-    out.say(sentence, [object])
+    out.print(sentence, [object])
 }
 
 /// Writes the backup to a pipe as it arrives, and nothing else. The node has checked it, and its length is checked here.
@@ -69,12 +69,12 @@ fn to_standard_output(node: &NodeClient) -> Result<(), Failure> {
     if stdout.is_terminal() {
         return Err(failed()(io::Error::other("it is a terminal; name a file, or add a pipe")));
     }
-    receive(node, true, |piece| stdout.write_all(piece).map_err(failed()))?;
+    download_backup(node, true, |piece| stdout.write_all(piece).map_err(failed()))?;
     stdout.flush().map_err(failed())
 }
 
 /// Asks a node for a backup, and passes each piece of it to `take`.
-fn receive(
+fn download_backup(
     node: &NodeClient,
     shows_progress: bool,
     mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
@@ -87,7 +87,7 @@ fn receive(
         let piece = piece.map_err(broke)?;
         take(&piece)?;
         saved += piece.len() as u64;
-        progress.reached(saved);
+        progress.update(saved);
     }
     if saved == size_bytes { Ok(()) } else { Err(broke(ErrorKind::UnexpectedEof.into())) }
 }

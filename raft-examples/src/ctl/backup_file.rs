@@ -11,14 +11,14 @@ use super::unfinished_file::UnfinishedFile;
 use super::{Failure, Printer};
 
 /// Returns whether this name stands for standard input or output.
-pub(super) fn is_dash(path: &Path) -> bool {
+pub(super) fn is_stdio_name(path: &Path) -> bool {
     path.as_os_str() == "-"
 }
 
 /// Opens a backup, and checks all of it. A pipe can be read only once, so its content is first copied to the directory
 /// `scratch`. The copy has no name any more when this returns.
 pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<BackupFile, Failure> {
-    let mut pipe: Box<dyn Read> = if is_dash(path) {
+    let mut pipe: Box<dyn Read> = if is_stdio_name(path) {
         Box::new(io::stdin())
     } else if path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir()) {
         Box::new(File::open(path).map_err(failed("open", path))?)
@@ -40,7 +40,7 @@ pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<BackupFi
 
 fn open_file(path: &Path, out: Printer) -> Result<BackupFile, Failure> {
     let progress = ProgressLine::new("read", path.metadata().map_or(0, |found| found.len()), !out.json);
-    Ok(BackupFile::open_with(path, move |position| progress.reached(position))?)
+    Ok(BackupFile::open_with(path, move |position| progress.update(position))?)
 }
 
 /// Returns a function that adds the attempted operation and the path to an error of the operating system.

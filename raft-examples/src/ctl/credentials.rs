@@ -42,7 +42,7 @@ impl Credentials {
         Ok(Self {
             token,
             #[cfg(feature = "tls")]
-            tls: tls(options)?,
+            tls: tls_config(options)?,
         })
     }
 
@@ -65,7 +65,7 @@ impl Credentials {
 }
 
 #[cfg(feature = "tls")]
-fn tls(options: &RaftCtl) -> Result<Option<ureq::tls::TlsConfig>, Failure> {
+fn tls_config(options: &RaftCtl) -> Result<Option<ureq::tls::TlsConfig>, Failure> {
     use std::path::PathBuf;
 
     use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};

@@ -24,7 +24,7 @@ pub(super) fn run(options: &RaftCtl) -> Result<(), Failure> {
     for other in founded["joining"].as_array().into_iter().flatten() {
         let Some((id, address)) = other["node_id"].as_u64().zip(other["address"].as_str()) else { continue };
         let peer = Peer { id, address: address.to_owned() };
-        if let Err(failure) = super::change(&node, false, |status| members::with(status, &peer, false)) {
+        if let Err(failure) = super::change(&node, false, |status| members::add_request(status, &peer, false)) {
             let address = if address.is_empty() { "HOST:PORT" } else { address };
             left_out.push(format!("Node {id} was not added: {failure}. To try again: raftctl add {id}={address}"));
         }
@@ -36,8 +36,8 @@ pub(super) fn run(options: &RaftCtl) -> Result<(), Failure> {
     let status = node.latest_status()?;
     let (cluster, voters) = (&status["cluster"], &status["voters"]);
     let text = || {
-        let voters = show::ids(voters).unwrap_or_default();
+        let voters = show::format_ids(voters).unwrap_or_default();
         format!("node {founder} has founded cluster {cluster}; voters {voters}. Further nodes join with raftctl add")
     };
-    Printer { json: options.json }.say(text, [json!({ "node_id": founder, "cluster": cluster, "voters": voters })])
+    Printer { json: options.json }.print(text, [json!({ "node_id": founder, "cluster": cluster, "voters": voters })])
 }

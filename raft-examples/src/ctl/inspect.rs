@@ -7,7 +7,7 @@ use raft_actor::backup::BackupInfo;
 use raft_actor::recovery::{GroupFound, IdentityFound, Inspection, SegmentFound, inspect};
 use serde_json::json;
 
-use super::progress::size;
+use super::progress::format_size;
 use super::{Failure, Printer, backup_file, show};
 
 /// Options of `raftctl inspect`.
@@ -26,16 +26,16 @@ pub struct Inspecting {
 
 pub(super) fn run(options: &Inspecting, out: Printer) -> Result<(), Failure> {
     let path = options.data_dir.as_deref().or(options.dir.as_deref()).unwrap_or(Path::new("."));
-    let is_file = backup_file::is_dash(path) || path.metadata().is_ok_and(|found| !found.is_dir());
+    let is_file = backup_file::is_stdio_name(path) || path.metadata().is_ok_and(|found| !found.is_dir());
     if is_file {
-        return backup(path, backup_file::open(path, &std::env::temp_dir(), out)?.info(), out);
+        return describe_backup(path, backup_file::open(path, &std::env::temp_dir(), out)?.info(), out);
     }
     let found = inspect(path)?;
-    out.say(|| text(&found), [json!(found)])
+    out.print(|| text(&found), [json!(found)])
 }
 
 /// Describes a backup that was checked.
-fn backup(path: &Path, info: &BackupInfo, out: Printer) -> Result<(), Failure> {
+fn describe_backup(path: &Path, info: &BackupInfo, out: Printer) -> Result<(), Failure> {
     let BackupInfo { cluster, group, position, configuration, written_by, size_bytes, .. } = info;
     let text = || {
         format!(
@@ -44,14 +44,14 @@ fn backup(path: &Path, info: &BackupInfo, out: Printer) -> Result<(), Failure> {
             path.display(),
             position.index,
             position.term,
-            size(*size_bytes),
-            show::list(&configuration.voters),
+            format_size(*size_bytes),
+            show::format_id_set(&configuration.voters),
         )
     };
     let object = json!({ "file": path, "cluster": cluster, "group": group, "index": position.index,
         "term": position.term, "bytes": size_bytes, "voters": configuration.voters, "learners": configuration.learners,
         "addresses": configuration.addresses, "written_by": written_by });
-    out.say(text, [object])
+    out.print(text, [object])
 }
 
 /// The explanation for a log that ends in the middle of its work.
@@ -71,25 +71,26 @@ fn text(found: &Inspection) -> String {
     if found.in_use {
         return format!("{owner}\nA process uses it. Ask that node with `raftctl status`, or stop it first.");
     }
-    let mut parts = vec![owner, groups(&found.groups), segments(found)];
+    let mut parts = vec![owner, format_groups(&found.groups), format_segments(found)];
     let has_lost = |group: &GroupFound| group.awaits_repair || group.may_have_lost_more || !group.lost.is_empty();
     let is_intact = found.damage.is_empty() && !found.groups.iter().any(has_lost);
-    parts.push(if is_intact { "Nothing is damaged.".to_owned() } else { damage(found) });
+    parts.push(if is_intact { "Nothing is damaged.".to_owned() } else { format_damage(found) });
     parts.extend(found.ends_abruptly.then(|| ENDS_ABRUPTLY.to_owned()));
     parts.retain(|part| !part.is_empty());
     parts.join("\n\n")
 }
 
-fn groups(groups: &[GroupFound]) -> String {
-    let mut table = show::listing(["GROUP", "TERM", "VOTE", "VOTERS", "LEARNERS", "LAST ENTRY", "IN LOG", "SNAPSHOT"]);
+fn format_groups(groups: &[GroupFound]) -> String {
+    let mut table =
+        show::table_with_header(["GROUP", "TERM", "VOTE", "VOTERS", "LEARNERS", "LAST ENTRY", "IN LOG", "SNAPSHOT"]);
     for group in groups {
         if group.is_destroyed {
             table.add_row([group.group.to_string(), "destroyed".to_owned()]);
             continue;
         }
-        let mut voters = show::list(&group.voters);
+        let mut voters = show::format_id_set(&group.voters);
         if !group.voters_outgoing.is_empty() {
-            voters.push_str(&format!(" (changing from {})", show::list(&group.voters_outgoing)));
+            voters.push_str(&format!(" (changing from {})", show::format_id_set(&group.voters_outgoing)));
         }
         let snapshot = group.snapshots.iter().find(|snapshot| snapshot.is_intact);
         table.add_row([
@@ -97,7 +98,7 @@ fn groups(groups: &[GroupFound]) -> String {
             group.term.to_string(),
             group.vote.map_or("-".to_owned(), |vote| vote.to_string()),
             voters,
-            show::list(&group.learners),
+            show::format_id_set(&group.learners),
             format!("{} of term {}", group.last_log_index, group.last_log_term),
             format!("from {}", group.first_log_index),
             snapshot.map_or("-".to_owned(), |snapshot| format!("through {}", snapshot.last_index)),
@@ -106,8 +107,8 @@ fn groups(groups: &[GroupFound]) -> String {
     if table.is_empty() { String::new() } else { table.trim_fmt() }
 }
 
-fn segments(found: &Inspection) -> String {
-    let mut table = show::listing(["FILE", "BYTES", "USED", "ENTRIES"]);
+fn format_segments(found: &Inspection) -> String {
+    let mut table = show::table_with_header(["FILE", "BYTES", "USED", "ENTRIES"]);
     for SegmentFound { file, bytes, used_bytes, entries, .. } in &found.segments {
         let name = file.strip_prefix(&found.path).unwrap_or(file).display().to_string();
         let mut ranges: Vec<String> = entries
@@ -130,7 +131,7 @@ fn segments(found: &Inspection) -> String {
 /// Maximum number of groups whose entries are listed for one file. `--json` has all of them.
 const RANGES_MAX: usize = 4;
 
-fn damage(found: &Inspection) -> String {
+fn format_damage(found: &Inspection) -> String {
     let places =
         found.damage.iter().map(|place| format!("{}, byte {}: {}", place.file.display(), place.byte, place.what));
     let lost = found.groups.iter().flat_map(|group| group.lost.iter().map(move |range| (group.group, *range)));

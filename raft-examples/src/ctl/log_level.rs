@@ -28,10 +28,10 @@ pub(super) fn log_level(node: &NodeClient, out: Printer, options: &LogLevel) -> 
             node.post_text(&format!("/raft/log-level{time}"), level)?
         }
     };
-    out.say(|| sentence(&answer), [answer.clone()])
+    out.print(|| format_level(&answer), [answer.clone()])
 }
 
-fn sentence(answer: &Value) -> String {
+fn format_level(answer: &Value) -> String {
     let text = |field: &str| answer[field].as_str().unwrap_or_default().to_owned();
     match answer["left_ms"].as_u64() {
         None => format!("the node logs {}", text("level")),

@@ -47,12 +47,12 @@ impl MajorityOptions {
 /// Asks whether node `id` can be stopped. With `--json`, a refusal is printed as an object, too.
 pub(super) fn can_stop(node: &NodeClient, out: Printer, id: u64) -> Result<(), Failure> {
     match node.get(&format!("/raft/can-stop?id={id}&{}", node.leader_timeout_ms())) {
-        Ok(answer) => out.say(|| format!("node {id} can be stopped: the others keep a majority"), [answer]),
+        Ok(answer) => out.print(|| format!("node {id} can be stopped: the others keep a majority"), [answer]),
         Err(Failure::Refused { error, detail }) => {
             if out.json {
                 // Ignore a closed output, because the exit code has to report the refusal in any case.
                 let _ =
-                    out.say(String::new, [json!({ "id": id, "can_stop": false, "error": error, "detail": detail })]);
+                    out.print(String::new, [json!({ "id": id, "can_stop": false, "error": error, "detail": detail })]);
             }
             Err(Failure::Refused { error, detail })
         }

@@ -70,8 +70,8 @@ impl JoiningMember {
 }
 
 /// Returns the nodes that wait to be added. A node that belongs to no cluster itself cannot add any.
-pub(super) fn waiting(status: &Value) -> Vec<JoiningMember> {
-    let belongs = !present(status).0.is_empty();
+pub(super) fn joining_nodes(status: &Value) -> Vec<JoiningMember> {
+    let belongs = !target_membership(status).0.is_empty();
     let nodes = status["joining"].as_array().filter(|_| belongs).into_iter().flatten();
     let newcomer = |node: &Value| {
         let address = node["address"].as_str().unwrap_or_default().to_owned();
@@ -84,7 +84,7 @@ pub(super) fn waiting(status: &Value) -> Vec<JoiningMember> {
 
 /// Returns whether member `id` is gone, and a node with the same id but another disk waits to be added.
 pub(super) fn has_other_disk(status: &Value, id: u64) -> bool {
-    waiting(status).iter().any(|newcomer| newcomer.id == id && newcomer.has_other_disk)
+    joining_nodes(status).iter().any(|newcomer| newcomer.id == id && newcomer.has_other_disk)
 }
 
 /// Returns all members in a status.
@@ -115,8 +115,8 @@ pub(super) fn list(status: &Value) -> Vec<Member> {
 }
 
 /// Returns the body of `POST /raft/membership` that adds a member.
-pub(super) fn with(status: &Value, peer: &Peer, as_learner: bool) -> Result<Value, Failure> {
-    let (mut voters, mut learners) = present(status);
+pub(super) fn add_request(status: &Value, peer: &Peer, as_learner: bool) -> Result<Value, Failure> {
+    let (mut voters, mut learners) = target_membership(status);
     let seen = json!({ "voters": voters, "learners": learners });
     if voters.is_empty() {
         return Err(Failure::KnowsNobody(format!("node {}", status["node_id"])));
@@ -134,7 +134,7 @@ pub(super) fn with(status: &Value, peer: &Peer, as_learner: bool) -> Result<Valu
 /// Returns another member that has the same address.
 fn member_at_address(status: &Value, peer: &Peer) -> Option<u64> {
     let place: NodeAddress = peer.address.parse().ok()?;
-    let (voters, learners) = present(status);
+    let (voters, learners) = target_membership(status);
     let is_there = |id: &u64| {
         let address = status["addresses"][id.to_string()].as_str();
         address.is_some_and(|address| address.parse().as_ref() == Ok(&place))
@@ -160,8 +160,8 @@ pub(super) fn is_in_contact(status: &Value, id: u64, within: Duration) -> Option
 }
 
 /// Returns the body of `POST /raft/membership` that removes a member.
-pub(super) fn without(status: &Value, id: u64) -> Result<Value, Failure> {
-    let (mut voters, mut learners) = present(status);
+pub(super) fn remove_request(status: &Value, id: u64) -> Result<Value, Failure> {
+    let (mut voters, mut learners) = target_membership(status);
     let seen = json!({ "voters": voters, "learners": learners });
     if !voters.remove(&id) && !learners.remove(&id) {
         return Err(Failure::NoMember { id });
@@ -174,7 +174,7 @@ pub(super) fn without(status: &Value, id: u64) -> Result<Value, Failure> {
 
 /// Returns the present membership, or the next one if a change is in progress. So a new change does not undo the one in
 /// progress.
-fn present(status: &Value) -> (BTreeSet<u64>, BTreeSet<u64>) {
+fn target_membership(status: &Value) -> (BTreeSet<u64>, BTreeSet<u64>) {
     let next = &status["changing_to"];
     let now = if next.is_null() { status } else { next };
     (ids(&now["voters"]), ids(&now["learners"]))
@@ -196,7 +196,7 @@ mod tests {
         })
     }
 
-    fn changing() -> Value {
+    fn changing_status() -> Value {
         let mut status = status();
         status["changing_to"] = json!({ "voters": [1, 2, 4], "learners": [] });
         status
@@ -208,20 +208,20 @@ mod tests {
 
     #[test]
     fn add_keeps_current_and_pending_members() {
-        let more = with(&status(), &peer("5=b:5"), false).expect("one more");
+        let more = add_request(&status(), &peer("5=b:5"), false).expect("one more");
         let seen = json!({ "voters": [1, 2, 3], "learners": [4] });
         let wanted = json!({ "voters": [1, 2, 3, 5], "learners": [4], "peers": { "5": "b:5" }, "instead_of": seen });
         assert_eq!(more, wanted);
-        let more = with(&changing(), &peer("5=b:5"), true).expect("one more");
+        let more = add_request(&changing_status(), &peer("5=b:5"), true).expect("one more");
         assert_eq!((&more["voters"], &more["learners"]), (&json!([1, 2, 4]), &json!([5])));
         assert_eq!(more["instead_of"], json!({ "voters": [1, 2, 4], "learners": [] }));
     }
 
     #[test]
     fn add_promotes_learner_or_demotes_voter() {
-        let promoted = with(&status(), &peer("4=a:4"), false).expect("a voter");
+        let promoted = add_request(&status(), &peer("4=a:4"), false).expect("a voter");
         assert_eq!((&promoted["voters"], &promoted["learners"]), (&json!([1, 2, 3, 4]), &json!([])));
-        let demoted = with(&status(), &peer("3=a:3"), true).expect("a learner");
+        let demoted = add_request(&status(), &peer("3=a:3"), true).expect("a learner");
         assert_eq!((&demoted["voters"], &demoted["learners"]), (&json!([1, 2]), &json!([3, 4])));
     }
 
@@ -230,7 +230,7 @@ mod tests {
         assert!(has_member(&status(), &peer("3=a:3"), false) && has_member(&status(), &peer("4=A:4"), true));
         assert!(!has_member(&status(), &peer("3=a:9"), false), "it moves");
         assert!(!has_member(&status(), &peer("3=a:3"), true), "it loses its vote");
-        assert!(!has_member(&changing(), &peer("4=a:4"), false), "it is on its way");
+        assert!(!has_member(&changing_status(), &peer("4=a:4"), false), "it is on its way");
         let second = Duration::from_secs(1);
         assert_eq!((is_in_contact(&status(), 2, second), is_in_contact(&status(), 1, second)), (Some(true), None));
         assert_eq!(is_in_contact(&status(), 2, Duration::ZERO), Some(false));
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn two_members_cannot_share_an_address() {
-        let taken = with(&status(), &peer("5=A:3"), false);
+        let taken = add_request(&status(), &peer("5=A:3"), false);
         assert!(matches!(taken, Err(Failure::AddressInUse { id: 5, other: 3, .. })), "{taken:?}");
     }
 
@@ -250,11 +250,11 @@ mod tests {
         let mut status = status();
         status["joining"] = json!([{ "node_id": 5, "address": "b:5", "is_reached": true, "has_other_disk": false }]);
         let newcomer = JoiningMember { id: 5, address: "b:5".to_owned(), is_reached: true, has_other_disk: false };
-        assert_eq!(waiting(&status), [newcomer]);
+        assert_eq!(joining_nodes(&status), [newcomer]);
         assert!(!has_other_disk(&status, 5));
         status["voters"] = json!([]);
-        assert_eq!(waiting(&status), []);
-        assert_eq!(waiting(&changing()), [], "an older node says nothing of them");
+        assert_eq!(joining_nodes(&status), []);
+        assert_eq!(joining_nodes(&changing_status()), [], "an older node says nothing of them");
     }
 
     /// A node that waits to join knows no members. The request would create a cluster that only consists of the new
@@ -262,18 +262,18 @@ mod tests {
     #[test]
     fn add_is_refused_if_membership_is_unknown() {
         let joining = json!({ "node_id": 4, "voters": [], "learners": [], "changing_to": null });
-        assert!(matches!(with(&joining, &peer("4=a:4"), false), Err(Failure::KnowsNobody(_))));
+        assert!(matches!(add_request(&joining, &peer("4=a:4"), false), Err(Failure::KnowsNobody(_))));
     }
 
     #[test]
     fn remove_refuses_non_member_and_last_voter() {
-        let fewer = without(&status(), 4).expect("a learner");
+        let fewer = remove_request(&status(), 4).expect("a learner");
         assert_eq!((&fewer["voters"], &fewer["learners"]), (&json!([1, 2, 3]), &json!([])));
         assert_eq!(fewer["instead_of"], json!({ "voters": [1, 2, 3], "learners": [4] }));
-        assert_eq!(without(&changing(), 4).expect("a future voter")["voters"], json!([1, 2]));
-        assert!(matches!(without(&status(), 9), Err(Failure::NoMember { id: 9 })));
+        assert_eq!(remove_request(&changing_status(), 4).expect("a future voter")["voters"], json!([1, 2]));
+        assert!(matches!(remove_request(&status(), 9), Err(Failure::NoMember { id: 9 })));
         let alone = json!({ "voters": [1], "learners": [2] });
-        assert!(matches!(without(&alone, 1), Err(Failure::LastVoter { id: 1 })));
+        assert!(matches!(remove_request(&alone, 1), Err(Failure::LastVoter { id: 1 })));
     }
 
     #[test]
@@ -281,7 +281,7 @@ mod tests {
         let becomes =
             |status: &Value| list(status).iter().map(|member| (member.id, member.becomes)).collect::<Vec<_>>();
         assert_eq!(becomes(&status()), [(1, None), (2, None), (3, None), (4, None)]);
-        assert_eq!(becomes(&changing()), [(1, None), (2, None), (3, Some("removed")), (4, Some("voter"))]);
+        assert_eq!(becomes(&changing_status()), [(1, None), (2, None), (3, Some("removed")), (4, Some("voter"))]);
         let lines: Vec<Value> = list(&status()).iter().map(|member| member.json(true)).collect();
         assert_eq!(
             lines[1],

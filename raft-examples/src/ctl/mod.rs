@@ -69,14 +69,14 @@ pub fn run(options: &RaftCtl) -> Result<(), Failure> {
 }
 
 fn run_with(options: &RaftCtl, indexes: &restore::IndexOptions, majority: MajorityOptions) -> Result<(), Failure> {
-    match perform(options, indexes, majority) {
+    match run_command(options, indexes, majority) {
         // The reader has exited, as in `raftctl status | head -1`. The command itself has succeeded.
         Err(Failure::Output(error)) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
         result => result,
     }
 }
 
-fn perform(options: &RaftCtl, indexes: &restore::IndexOptions, majority: MajorityOptions) -> Result<(), Failure> {
+fn run_command(options: &RaftCtl, indexes: &restore::IndexOptions, majority: MajorityOptions) -> Result<(), Failure> {
     let out = Printer { json: options.json };
     if let Command::Token(options) = &options.command {
         return token::create(out, options);
@@ -88,27 +88,32 @@ fn perform(options: &RaftCtl, indexes: &restore::IndexOptions, majority: Majorit
     match &options.command {
         Command::Status => {
             let status = node.status()?;
-            out.say(|| show::status(&status), [status.clone()])
+            out.print(|| show::format_status(&status), [status.clone()])
         }
         Command::Members => {
             let (status, is_latest) = node.latest_status_if_any()?;
-            let (members, waiting) = (members::list(&status), members::waiting(&status));
-            let text = || show::members(&status, &members, is_latest) + &show::waiting(&waiting, node.url());
+            let (members, waiting) = (members::list(&status), members::joining_nodes(&status));
+            let text =
+                || show::format_members(&status, &members, is_latest) + &show::format_joining(&waiting, node.url());
             let objects = members.iter().map(|member| member.json(is_latest));
-            out.say(text, objects.chain(waiting.iter().map(JoiningMember::json)))
+            out.print(text, objects.chain(waiting.iter().map(JoiningMember::json)))
         }
         Command::Add { peer, learner } => add(&node, out, peer, *learner, majority.is_forced),
         Command::Remove { id } => {
-            let (_, answer) = change(&node, majority.is_forced, |status| members::without(status, *id))?;
-            out.say(|| changed(&answer), [answer.clone()])
+            let (_, answer) =
+                change_membership(&node, majority.is_forced, |status| members::remove_request(status, *id))?;
+            out.print(|| format_membership(&answer), [answer.clone()])
         }
         Command::Transfer { id } => {
             let answer = node.post("/raft/transfer", &json!({ "to": id }))?;
-            out.say(|| format!("node {} leads (term {})", answer["leader_id"], answer["term"]), [answer.clone()])
+            out.print(|| format!("node {} leads (term {})", answer["leader_id"], answer["term"]), [answer.clone()])
         }
         Command::Snapshot => {
             let answer = node.post("/raft/snapshot", &Value::Null)?;
-            out.say(|| format!("there is a snapshot of everything through entry {}", answer["index"]), [answer.clone()])
+            out.print(
+                || format!("there is a snapshot of everything through entry {}", answer["index"]),
+                [answer.clone()],
+            )
         }
         Command::Watch { only } => watch::watch(&node, out, only),
         Command::LogLevel(options) => log_level::log_level(&node, out, options),
@@ -125,24 +130,25 @@ fn perform(options: &RaftCtl, indexes: &restore::IndexOptions, majority: Majorit
 /// Adds a node. If the node already is a member, reports that, because people try to add a node again if it does not
 /// work. If the disk of a member was replaced, removes the member first: its number belongs to the old disk.
 fn add(node: &NodeClient, out: Printer, peer: &Peer, learner: bool, is_forced: bool) -> Result<(), Failure> {
-    let contact = contact(node, peer.id)?;
-    if contact == ContactResult::OtherDisk {
-        change(node, is_forced, |status| members::without(status, peer.id))?;
+    let contact = probe_member(node, peer.id)?;
+    if contact == ProbeResult::OtherDisk {
+        change_membership(node, is_forced, |status| members::remove_request(status, peer.id))?;
     }
-    let (before, mut answer) = match change(node, is_forced, |status| members::with(status, peer, learner)) {
-        Err(Failure::Refused { error, detail }) if error == "timeout" => {
-            return Err(Failure::NotAddedYet { id: peer.id, detail });
-        }
-        outcome => outcome?,
-    };
+    let (before, mut answer) =
+        match change_membership(node, is_forced, |status| members::add_request(status, peer, learner)) {
+            Err(Failure::Refused { error, detail }) if error == "timeout" => {
+                return Err(Failure::NotAddedYet { id: peer.id, detail });
+            }
+            outcome => outcome?,
+        };
     let is_new = !members::has_member(&before, peer, learner);
     answer["changed"] = is_new.into();
-    if !is_new && contact == ContactResult::Nothing {
+    if !is_new && contact == ProbeResult::Nothing {
         return Err(Failure::MemberIsSilent { id: peer.id });
     }
     let sentence = || {
         if is_new {
-            return changed(&answer);
+            return format_membership(&answer);
         }
         let Peer { id, address } = peer;
         let role = if learner { "learner" } else { "voter" };
@@ -150,12 +156,12 @@ fn add(node: &NodeClient, out: Printer, peer: &Peer, learner: bool, is_forced: b
             "nothing was changed: node {id} is a {role} at {address} already. If it does not work, its log says why"
         )
     };
-    out.say(sentence, [answer.clone()])
+    out.print(sentence, [answer.clone()])
 }
 
 /// Which node, if any, answers under the id of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ContactResult {
+enum ProbeResult {
     /// The member itself answers, as far as the queried node knows. Also used if there is no such member.
     Member,
     /// A node with the same id but another disk answers, and waits to be added. The member is gone.
@@ -166,25 +172,25 @@ enum ContactResult {
 
 /// Finds out which node answers under the member id `id`. If none does, waits a moment for one. Only the leader knows
 /// whether a member answers.
-fn contact(node: &NodeClient, id: u64) -> Result<ContactResult, Failure> {
+fn probe_member(node: &NodeClient, id: u64) -> Result<ProbeResult, Failure> {
     let begun = Instant::now();
     let timeout = CONTACT_TIMEOUT.min(node.time_left());
     loop {
         let status = node.status()?;
         if members::has_other_disk(&status, id) {
-            return Ok(ContactResult::OtherDisk);
+            return Ok(ProbeResult::OtherDisk);
         }
         match members::is_in_contact(&status, id, begun.elapsed()) {
             Some(false) if begun.elapsed() < timeout => thread::sleep(POLL_INTERVAL),
-            Some(false) => return Ok(ContactResult::Nothing),
-            Some(true) | None => return Ok(ContactResult::Member),
+            Some(false) => return Ok(ProbeResult::Nothing),
+            Some(true) | None => return Ok(ProbeResult::Member),
         }
     }
 }
 
 /// Applies a change to the present membership. If another change is in progress or was made meanwhile, waits and tries
 /// again. Returns the status before the change, and the answer.
-fn change(
+fn change_membership(
     node: &NodeClient,
     is_forced: bool,
     next: impl Fn(&Value) -> Result<Value, Failure>,
@@ -209,8 +215,8 @@ fn change(
     }
 }
 
-fn changed(answer: &Value) -> String {
-    let list = |field: &str| show::ids(&answer[field]).unwrap_or_else(|| "none".to_owned());
+fn format_membership(answer: &Value) -> String {
+    let list = |field: &str| show::format_ids(&answer[field]).unwrap_or_else(|| "none".to_owned());
     format!("voters {}, learners {} (committed as entry {})", list("voters"), list("learners"), answer["index"])
 }
 
@@ -221,7 +227,7 @@ struct Printer {
 }
 
 impl Printer {
-    fn say(self, text: impl FnOnce() -> String, objects: impl IntoIterator<Item = Value>) -> Result<(), Failure> {
+    fn print(self, text: impl FnOnce() -> String, objects: impl IntoIterator<Item = Value>) -> Result<(), Failure> {
         let mut out = io::stdout().lock();
         let lines = || {
             if self.json {

@@ -15,7 +15,7 @@ impl NewClusterPlan<'_> {
     /// Returns the shell commands that start the cluster, with instructions for the operator.
     pub(super) fn commands(&self) -> String {
         let Self { cluster, node, address, data_dir, others } = *self;
-        let (cluster, data_dir, http) = (shell_quote(cluster), shell_quote(data_dir), http_of(address));
+        let (cluster, data_dir, http) = (shell_quote(cluster), shell_quote(data_dir), guess_http_address(address));
         let peers: Vec<String> = [(node, address)].iter().chain(others).map(|(id, at)| format!("{id}={at}")).collect();
         let peers = shell_quote(&peers.join(","));
         // With `--join`, no node founds a cluster if its directory is empty one day.
@@ -26,7 +26,7 @@ impl NewClusterPlan<'_> {
         );
         let example = [(node + 1, "HOST:PORT")];
         for (id, address) in if others.is_empty() { &example } else { others } {
-            let its_http = http_of(address);
+            let its_http = guess_http_address(address);
             text.push_str(&format!(
                 "\n  raft-kv node --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} --http {its_http} --peer {peers}\n  \
                  raftctl --node http://{http} add {id}={address}"
@@ -41,7 +41,7 @@ impl NewClusterPlan<'_> {
 }
 
 /// Guesses where a node serves HTTP. The manual has 8101 for the node that listens on 7101, and so on.
-fn http_of(address: &str) -> String {
+fn guess_http_address(address: &str) -> String {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
     let port = port.parse::<u16>().ok().and_then(|port| port.checked_add(1_000));
     port.map_or_else(|| "HOST:PORT".to_owned(), |port| format!("{host}:{port}"))
@@ -73,6 +73,6 @@ mod tests {
     #[test]
     fn printed_commands_quote_names_and_guess_ports() {
         assert_eq!([shell_quote("shop"), shell_quote("d 1"), shell_quote("it's")], ["shop", "'d 1'", r"'it'\''s'"]);
-        assert_eq!([http_of("[::1]:7102"), http_of("db:65000")], ["[::1]:8102", "HOST:PORT"]);
+        assert_eq!([guess_http_address("[::1]:7102"), guess_http_address("db:65000")], ["[::1]:8102", "HOST:PORT"]);
     }
 }

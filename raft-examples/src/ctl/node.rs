@@ -30,7 +30,7 @@ pub(super) struct NodeClient {
 
 impl NodeClient {
     pub(super) fn new(url: &str, timeout: Duration, reach: Credentials) -> Result<Self, Failure> {
-        let (url, host) = base(url).ok_or_else(|| Failure::BadNode { url: url.to_owned() })?;
+        let (url, host) = parse_base_url(url).ok_or_else(|| Failure::BadNode { url: url.to_owned() })?;
         let mut config = Agent::config_builder().http_status_as_error(false).timeout_connect(Some(CONNECT_TIMEOUT));
         if is_loopback(&host) {
             // With HTTP_PROXY, the request would go to another machine, where the loopback address means that machine.
@@ -41,7 +41,7 @@ impl NodeClient {
     }
 
     /// Returns the token and TLS settings, so that the caller can use them for other nodes of the same cluster.
-    pub(super) fn reach(&self) -> &Credentials {
+    pub(super) fn credentials(&self) -> &Credentials {
         &self.reach
     }
 
@@ -52,19 +52,23 @@ impl NodeClient {
 
     /// Returns the present status of the node, without waiting for other nodes.
     pub(super) fn status(&self) -> Result<Value, Failure> {
-        self.ask(Method::GET, "/raft/status", "")
+        self.request_json(Method::GET, "/raft/status", "")
     }
 
     /// Returns the status of the node after it has applied everything that is committed now.
     pub(super) fn latest_status(&self) -> Result<Value, Failure> {
-        self.ask(Method::GET, &format!("/raft/status?consistency=linearizable&{}", self.timeout_ms()), "")
+        self.request_json(Method::GET, &format!("/raft/status?consistency=linearizable&{}", self.timeout_ms()), "")
     }
 
     /// Returns the node's status after it has applied everything that is committed, and `true`. Without a leader,
     /// returns its present status, which may be old, and `false`.
     pub(super) fn latest_status_if_any(&self) -> Result<(Value, bool), Failure> {
         let timeout_ms = self.time_left().min(LEADER_TIMEOUT).as_millis().max(1);
-        match self.ask(Method::GET, &format!("/raft/status?consistency=linearizable&timeout_ms={timeout_ms}"), "") {
+        match self.request_json(
+            Method::GET,
+            &format!("/raft/status?consistency=linearizable&timeout_ms={timeout_ms}"),
+            "",
+        ) {
             Ok(status) => Ok((status, true)),
             // The request is valid, but the node cannot serve it now. Ask for the present status instead.
             Err(Failure::Refused { error, .. }) if error != "bad_parameter" => Ok((self.status()?, false)),
@@ -74,18 +78,18 @@ impl NodeClient {
 
     /// Sends a `GET` for this path to the node, and returns the JSON response.
     pub(super) fn get(&self, path: &str) -> Result<Value, Failure> {
-        self.ask(Method::GET, path, "")
+        self.request_json(Method::GET, path, "")
     }
 
     /// Sends a `POST` with this text as its body.
     pub(super) fn post_text(&self, path: &str, text: &str) -> Result<Value, Failure> {
-        self.ask(Method::POST, path, text)
+        self.request_json(Method::POST, path, text)
     }
 
     /// Sends a request with this body. Null means no body.
     pub(super) fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        self.ask(Method::POST, &format!("{path}?{}", self.timeout_ms()), &body)
+        self.request_json(Method::POST, &format!("{path}?{}", self.timeout_ms()), &body)
     }
 
     /// Returns the parameter for a question that a leader answers within an election timeout. Without a leader, the
@@ -99,22 +103,22 @@ impl NodeClient {
         format!("timeout_ms={}", self.time_left().as_millis().max(1))
     }
 
-    fn ask(&self, method: Method, path: &str, body: &str) -> Result<Value, Failure> {
-        self.answer(self.send(method, path, body, Some(self.time_left() + ANSWER_MARGIN))?)
+    fn request_json(&self, method: Method, path: &str, body: &str) -> Result<Value, Failure> {
+        self.parse_response(self.send(method, path, body, Some(self.time_left() + ANSWER_MARGIN))?)
     }
 
-    fn answer(&self, mut response: Response<ureq::Body>) -> Result<Value, Failure> {
+    fn parse_response(&self, mut response: Response<ureq::Body>) -> Result<Value, Failure> {
         let status = response.status();
-        let text = response.body_mut().read_to_string().map_err(|error| self.unreachable(error))?;
+        let text = response.body_mut().read_to_string().map_err(|error| self.connection_error(error))?;
         match serde_json::from_str(&text) {
             Ok(answer) if status.is_success() => Ok(answer),
-            Ok(_) | Err(_) => Err(self.refusal(status.as_u16(), text)),
+            Ok(_) | Err(_) => Err(self.error_from_response(status.as_u16(), text)),
         }
     }
 
     /// Converts an HTTP error response into a `Failure`: a node's refusal, or an answer of something that is not a
     /// node.
-    fn refusal(&self, status: u16, text: String) -> Failure {
+    fn error_from_response(&self, status: u16, text: String) -> Failure {
         let answer: Value = serde_json::from_str(&text).unwrap_or_default();
         match (answer["error"].as_str(), answer["detail"].as_str()) {
             (Some(error), Some(detail)) => Failure::Refused { error: error.to_owned(), detail: detail.to_owned() },
@@ -129,12 +133,12 @@ impl NodeClient {
         let request = self.reach.authorize(request).body(());
         let request = request.map_err(|_| Failure::BadNode { url: self.url.clone() })?;
         let request = self.agent.configure_request(request).timeout_recv_response(patience).build();
-        let response = self.agent.run(request).map_err(|error| self.unreachable(error))?;
+        let response = self.agent.run(request).map_err(|error| self.connection_error(error))?;
         let status = response.status();
         if let Some(size_bytes) = response.body().content_length().filter(|_| status.is_success()) {
             return Ok((size_bytes, response.into_body().into_reader()));
         }
-        let answer = self.answer(response)?;
+        let answer = self.parse_response(response)?;
         Err(Failure::NoNode { url: self.url.clone(), status: status.as_u16(), text: answer.to_string() })
     }
 
@@ -151,7 +155,7 @@ impl NodeClient {
         let status = response.status();
         if !status.is_success() {
             let text = response.into_body().read_to_string().unwrap_or_default();
-            return Err(self.refusal(status.as_u16(), text));
+            return Err(self.error_from_response(status.as_u16(), text));
         }
         let lines = BufReader::new(response.into_body().into_reader()).lines().map_while(Result::ok);
         Ok(lines.filter_map(|line| line.strip_prefix("data: ").map(str::to_owned)))
@@ -172,17 +176,17 @@ impl NodeClient {
         let request = self.reach.authorize(request);
         let request = request.body(body.to_owned()).map_err(|_| Failure::BadNode { url: self.url.clone() })?;
         let request = self.agent.configure_request(request).timeout_global(timeout).build();
-        self.agent.run(request).map_err(|error| self.unreachable(error))
+        self.agent.run(request).map_err(|error| self.connection_error(error))
     }
 
-    fn unreachable(&self, error: ureq::Error) -> Failure {
+    fn connection_error(&self, error: ureq::Error) -> Failure {
         Failure::Unreachable { url: self.url.clone(), source: Box::new(error) }
     }
 }
 
 /// Returns the address of a node as `http://HOST:PORT` or `https://HOST:PORT`, and its host. People omit `http://`, or copy a slash at the
 /// end.
-fn base(text: &str) -> Option<(String, String)> {
+fn parse_base_url(text: &str) -> Option<(String, String)> {
     let text = text.trim();
     let url = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
     let uri: Uri = url.trim_end_matches('/').parse().ok()?;
@@ -207,12 +211,16 @@ mod tests {
     #[test]
     fn node_url_accepts_no_scheme_and_trailing_slash() {
         for text in ["http://localhost:8101", "localhost:8101", "http://localhost:8101/", " HTTP://localhost:8101"] {
-            assert_eq!(base(text), Some(("http://localhost:8101".to_owned(), "localhost".to_owned())), "{text}");
+            assert_eq!(
+                parse_base_url(text),
+                Some(("http://localhost:8101".to_owned(), "localhost".to_owned())),
+                "{text}"
+            );
         }
-        assert_eq!(base("[::1]:8101"), Some(("http://[::1]:8101".to_owned(), "::1".to_owned())));
-        assert_eq!(base("https://db-1:8101/"), Some(("https://db-1:8101".to_owned(), "db-1".to_owned())));
+        assert_eq!(parse_base_url("[::1]:8101"), Some(("http://[::1]:8101".to_owned(), "::1".to_owned())));
+        assert_eq!(parse_base_url("https://db-1:8101/"), Some(("https://db-1:8101".to_owned(), "db-1".to_owned())));
         for text in ["ftp://localhost:8101", "http://localhost:8101/raft/status", "", "http://", "a b", "::1:8101"] {
-            assert_eq!(base(text), None, "{text}");
+            assert_eq!(parse_base_url(text), None, "{text}");
         }
     }
 

@@ -25,7 +25,7 @@ impl ProgressLine {
     }
 
     /// Updates the progress line with the number of bytes that have been processed.
-    pub(super) fn reached(&self, bytes: u64) {
+    pub(super) fn update(&self, bytes: u64) {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         if next.is_some_and(|next| next <= now) {
@@ -38,7 +38,7 @@ impl ProgressLine {
     fn line(&self, bytes: u64) -> String {
         let percent = u128::from(bytes) * 100 / u128::from(self.total_bytes.max(1));
         let bar: String = (0..20).map(|at| if at * 5 < percent { '#' } else { '.' }).collect();
-        format!("{bar} {percent:3} %  {} of {} {}", size(bytes), size(self.total_bytes), self.done)
+        format!("{bar} {percent:3} %  {} of {} {}", format_size(bytes), format_size(self.total_bytes), self.done)
     }
 }
 
@@ -51,7 +51,7 @@ impl Drop for ProgressLine {
 }
 
 /// Formats a number of bytes for people.
-pub(super) fn size(bytes: u64) -> String {
+pub(super) fn format_size(bytes: u64) -> String {
     let tenths = |unit: u64| format!("{}.{}", bytes / unit, bytes % unit * 10 / unit);
     match bytes {
         0..1_000 => format!("{bytes} bytes"),
@@ -69,6 +69,9 @@ mod tests {
     fn progress_line_shows_completed_share() {
         let progress = ProgressLine::new("saved", 2_000_000, false);
         assert_eq!(progress.line(500_000), "#####...............  25 %  500.0 kB of 2.0 MB saved");
-        assert_eq!([size(999), size(1_234), size(73_400_000_000)], ["999 bytes", "1.2 kB", "73.4 GB"]);
+        assert_eq!(
+            [format_size(999), format_size(1_234), format_size(73_400_000_000)],
+            ["999 bytes", "1.2 kB", "73.4 GB"]
+        );
     }
 }

@@ -37,7 +37,7 @@ enum RecorderMessage {
 /// Records until the user presses Ctrl-C, or until the file is full. Then prints what the file contains.
 pub(super) fn record(node: NodeClient, out: Printer, options: &Recording) -> Result<(), Failure> {
     let (sender, heard) = sync_channel(WAITING_MAX);
-    let mut nodes = RecordedNodes { known: BTreeSet::new(), sender, options, reach: node.reach().clone() };
+    let mut nodes = RecordedNodes { known: BTreeSet::new(), sender, options, reach: node.credentials().clone() };
     let status = node.status()?;
     nodes.follow(&status, node);
     for url in &options.also {
@@ -45,7 +45,7 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &Recording) -> Res
         let status = node.status()?;
         nodes.follow(&status, node);
     }
-    nodes.find_more(&status);
+    nodes.discover_nodes(&status);
     let file = File::options().write(true).create_new(true).open(&options.file);
     let failed = |source| Failure::Recording { path: options.file.clone(), source };
     let mut tape = RecordingFile { file: BufWriter::new(file.map_err(failed)?), bytes: 0, events: 0 };
@@ -59,10 +59,13 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &Recording) -> Res
     });
     if !out.json {
         let ids = nodes.ids();
-        out.say(|| format!("recording node {ids} to {}; Ctrl-C ends it", options.file.display()), [])?;
+        out.print(|| format!("recording node {ids} to {}; Ctrl-C ends it", options.file.display()), [])?;
         if nodes.known.len() < status["voters"].as_array().map_or(0, Vec::len) {
             let advice = "start the nodes with --http-peer, or name the others with --also URL";
-            out.say(|| format!("node {} does not know where the others serve HTTP: {advice}", status["node_id"]), [])?;
+            out.print(
+                || format!("node {} does not know where the others serve HTTP: {advice}", status["node_id"]),
+                [],
+            )?;
         }
     }
     let is_full = tape.write_events(&heard, &mut nodes, options.max_bytes).map_err(failed)?;
@@ -74,7 +77,7 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &Recording) -> Res
     };
     let object = json!({ "file": options.file, "events": events, "bytes": bytes, "full": is_full,
         "nodes": nodes.known });
-    out.say(sentence, [object])
+    out.print(sentence, [object])
 }
 
 /// The nodes that are being recorded. Each has its own thread.
@@ -87,36 +90,36 @@ struct RecordedNodes<'a> {
 
 impl RecordedNodes<'_> {
     fn ids(&self) -> String {
-        show::ids(&json!(self.known)).unwrap_or_default()
+        show::format_ids(&json!(self.known)).unwrap_or_default()
     }
 
     /// Starts recording the events of the node that reported this status, unless they are recorded already.
     fn follow(&mut self, status: &Value, node: NodeClient) {
         if let Some(id) = status["node_id"].as_u64() {
-            self.begin(id, node);
+            self.start_listener(id, node);
         }
     }
 
     /// Starts recording the events of the nodes whose HTTP addresses this status lists.
-    fn find_more(&mut self, status: &Value) {
+    fn discover_nodes(&mut self, status: &Value) {
         for (id, url) in status["http"].as_object().into_iter().flatten() {
             let node = url.as_str().and_then(|url| NodeClient::new(url, RECONNECT_DELAY, self.reach.clone()).ok());
             if let (Ok(id), Some(node)) = (id.parse(), node) {
-                self.begin(id, node);
+                self.start_listener(id, node);
             }
         }
     }
 
-    fn begin(&mut self, id: u64, node: NodeClient) {
+    fn start_listener(&mut self, id: u64, node: NodeClient) {
         if self.known.insert(id) {
             let (sender, per_second) = (self.sender.clone(), self.options.per_second);
-            thread::spawn(move || listen(id, &node, per_second, &sender));
+            thread::spawn(move || forward_events(id, &node, per_second, &sender));
         }
     }
 }
 
 /// Passes on the events of a node, also after the node restarts. Ends when the thread that writes the file has ended.
-fn listen(id: u64, node: &NodeClient, per_second: Option<u32>, sender: &SyncSender<RecorderMessage>) {
+fn forward_events(id: u64, node: &NodeClient, per_second: Option<u32>, sender: &SyncSender<RecorderMessage>) {
     loop {
         let mut has_begun = false;
         for line in node.event_lines(per_second).into_iter().flatten() {
@@ -179,7 +182,7 @@ impl RecordingFile {
                     line
                 }
                 RecorderMessage::Begins(mut status) => {
-                    nodes.find_more(&status);
+                    nodes.discover_nodes(&status);
                     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                     status["unix_ms"] = u64::try_from(now.as_millis()).unwrap_or(u64::MAX).into();
                     status.to_string()

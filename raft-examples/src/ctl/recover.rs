@@ -45,7 +45,7 @@ pub(super) fn run(options: &Recovering, out: Printer) -> Result<(), Failure> {
         (true, false) => describe_plan(&recovery, path),
         (true, true) => describe_result(&recovery, path, &note),
     };
-    out.say(text, [object])
+    out.print(text, [object])
 }
 
 /// Returns a description of what `raftctl recover` would do.
@@ -54,8 +54,8 @@ fn describe_plan(recovery: &Recovery, path: &Path) -> String {
     let path = shell_quote(&path.to_string_lossy());
     let mut text =
         format!("Node {node_id} can become the only member of cluster {cluster:?}. Nothing was changed yet.\n\n");
-    groups.iter().for_each(|group| text.push_str(&describe_kept(recovery, group)));
-    text.push_str(&damage(recovery));
+    groups.iter().for_each(|group| text.push_str(&describe_group_data(recovery, group)));
+    text.push_str(&describe_damage(recovery));
     text.push_str(&format!(
         "
 Writes that were acknowledged are lost if this node did not have them. Writes that were in progress may have happened.
@@ -70,9 +70,9 @@ To go on: raftctl recover --data-dir {path} --yes"
 }
 
 /// Returns a description of the data that this node has for one Raft group.
-fn describe_kept(recovery: &Recovery, group: &GroupRecovery) -> String {
+fn describe_group_data(recovery: &Recovery, group: &GroupRecovery) -> String {
     let of_group = if recovery.groups.len() == 1 { String::new() } else { format!("Group {}: ", group.group) };
-    let voters = show::list(&group.voters);
+    let voters = show::format_id_set(&group.voters);
     let GroupRecovery { last_log_index, last_log_term, .. } = group;
     let mut text = format!(
         "{of_group}The last entry that it has is {last_log_index} of term {last_log_term}. The voters were {voters}.\n"
@@ -82,11 +82,11 @@ fn describe_kept(recovery: &Recovery, group: &GroupRecovery) -> String {
     } else if !group.voters.contains(&recovery.node_id) {
         text.push_str("It was no member any more, so it may lack much. Prefer a member if one is left.\n");
     }
-    text + &losses(group)
+    text + &describe_losses(group)
 }
 
 /// Returns the lines that name the entries of a group which the node had and which are not kept.
-fn losses(group: &GroupRecovery) -> String {
+fn describe_losses(group: &GroupRecovery) -> String {
     let mut text = String::new();
     if let Some((first, last)) = group.lost {
         text.push_str(&format!(
@@ -103,7 +103,7 @@ fn losses(group: &GroupRecovery) -> String {
 }
 
 /// Returns the lines that name the damaged places.
-fn damage(recovery: &Recovery) -> String {
+fn describe_damage(recovery: &Recovery) -> String {
     let places = recovery.damage.iter().take(PLACES_MAX);
     let places =
         places.map(|place| format!("Damaged: {}, byte {}: {}\n", place.file.display(), place.byte, place.what));
@@ -122,9 +122,9 @@ fn describe_result(recovery: &Recovery, path: &Path, note: &str) -> String {
     for group in groups {
         let of_group = if groups.len() == 1 { String::new() } else { format!(" of group {}", group.group) };
         text.push_str(&format!("It has the log{of_group} through entry {}.\n", group.last_log_index));
-        text.push_str(&losses(group));
+        text.push_str(&describe_losses(group));
     }
-    text.push_str(&damage(recovery));
+    text.push_str(&describe_damage(recovery));
     text.push_str("The indexes of entries that it lacks will be used again. Recover no other node of this cluster.\n");
     text.push_str(note);
     if let Some(copy) = copy {

@@ -36,7 +36,7 @@ pub struct Restore {
     pub cluster: Option<String>,
     /// Address where the node will listen for other nodes (--listen). By default, the one that it had when the backup was
     /// made
-    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
     pub address: Option<String>,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct IndexOptions {
     above: Option<u64>,
 }
 
-fn address(text: &str) -> Result<String, String> {
+fn parse_address(text: &str) -> Result<String, String> {
     let _: NodeAddress = text.trim().parse().map_err(|error: AddressError| error.to_string())?;
     Ok(text.trim().to_owned())
 }
@@ -73,15 +73,15 @@ pub(super) fn restore(out: Printer, options: &Restore, indexes: &IndexOptions) -
         let cluster = if indexes.keep_indexes { cluster } else { cluster.at(SystemTime::now()) };
         Ok((backup.info().clone(), backup::restore(&[backup], &options.data_dir, &cluster)?))
     })?;
-    let others: Vec<(u64, &str)> = others(&info, &restored);
+    let others: Vec<(u64, &str)> = missing_members(&info, &restored);
     let object = json!({ "data_dir": options.data_dir, "cluster": restored.cluster, "node_id": restored.node,
         "address": restored.address, "index": info.position.index, "continues_above": restored.continues_above,
         "others": others.iter().map(|(id, address)| json!({ "id": id, "address": address })).collect::<Vec<_>>() });
-    out.say(|| next_steps(options, &info, &restored, &others, &note), [object])
+    out.print(|| next_steps(options, &info, &restored, &others, &note), [object])
 }
 
 /// Returns the members of the old cluster that the new one does not have yet.
-fn others<'a>(info: &'a BackupInfo, restored: &Restored) -> Vec<(u64, &'a str)> {
+fn missing_members<'a>(info: &'a BackupInfo, restored: &Restored) -> Vec<(u64, &'a str)> {
     let others = info.configuration.addresses.iter().filter(|(id, _)| **id != restored.node);
     others.map(|(id, address)| (id.get(), address.as_str())).collect()
 }

@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::members::{JoiningMember, Member};
 
 /// Formats a status with one line for each field, followed by the leader's view of the other members.
-pub(super) fn status(status: &Value) -> String {
-    let mut table = plain();
+pub(super) fn format_status(status: &Value) -> String {
+    let mut table = borderless_table();
     let mut row = |name: &str, value: String| {
         table.add_row([name, &value]);
     };
@@ -18,7 +18,7 @@ pub(super) fn status(status: &Value) -> String {
     row("role", cell(&status["role"]));
     row("term", cell(&status["term"]));
     row("leader", cell(&status["leader_id"]));
-    if let Some(missing) = ids(&status["waiting_for"]) {
+    if let Some(missing) = format_ids(&status["waiting_for"]) {
         row("waits for", format!("node {missing}: a new cluster begins when all its first members run"));
     }
     if status["voters"].as_array().is_some_and(Vec::is_empty) && status["last_log_index"] == 0 {
@@ -54,16 +54,16 @@ pub(super) fn status(status: &Value) -> String {
     for conflict in status["conflicts"].as_array().into_iter().flatten() {
         row("conflict", cell(&conflict["detail"]));
     }
-    row("voters", ids(&status["voters"]).unwrap_or_else(|| "-".into()));
-    row("learners", ids(&status["learners"]).unwrap_or_else(|| "-".into()));
-    if let Some(voters) = ids(&status["changing_to"]["voters"]) {
-        let learners = ids(&status["changing_to"]["learners"]).map(|learners| format!(", learners {learners}"));
+    row("voters", format_ids(&status["voters"]).unwrap_or_else(|| "-".into()));
+    row("learners", format_ids(&status["learners"]).unwrap_or_else(|| "-".into()));
+    if let Some(voters) = format_ids(&status["changing_to"]["voters"]) {
+        let learners = format_ids(&status["changing_to"]["learners"]).map(|learners| format!(", learners {learners}"));
         row("changing to", format!("voters {voters}{}", learners.unwrap_or_default()));
     }
     let mut text = table.trim_fmt();
     let peers = status["peers"].as_object().into_iter().flatten();
-    let mut table = listing(["PEER", "MATCH", "STATE", "LAST CONTACT"]);
-    table.add_rows(peers.map(|(id, peer)| [vec![id.clone()], progress(peer)].concat()));
+    let mut table = table_with_header(["PEER", "MATCH", "STATE", "LAST CONTACT"]);
+    table.add_rows(peers.map(|(id, peer)| [vec![id.clone()], format_progress(peer)].concat()));
     if !table.is_empty() {
         text.push_str("\n\n");
         text.push_str(&table.trim_fmt());
@@ -72,7 +72,7 @@ pub(super) fn status(status: &Value) -> String {
 }
 
 /// Formats the members with one line for each. `is_latest` says that the status contains everything that was committed.
-pub(super) fn members(status: &Value, members: &[Member], is_latest: bool) -> String {
+pub(super) fn format_members(status: &Value, members: &[Member], is_latest: bool) -> String {
     if members.is_empty() {
         return format!(
             "node {} belongs to no cluster yet; ask a member to add it (raftctl add), or found a new cluster (raftctl init)",
@@ -81,8 +81,8 @@ pub(super) fn members(status: &Value, members: &[Member], is_latest: bool) -> St
     }
     let has_labels = members.iter().any(|member| member.labels.is_object());
     let mut table = match has_labels {
-        true => listing(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT", "LABELS"]),
-        false => listing(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT"]),
+        true => table_with_header(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT", "LABELS"]),
+        false => table_with_header(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT"]),
     };
     for member in members {
         let mut role = member.role().to_owned();
@@ -94,8 +94,8 @@ pub(super) fn members(status: &Value, members: &[Member], is_latest: bool) -> St
             role.push_str(next);
         }
         let address = member.address.clone().unwrap_or_else(|| "-".to_owned());
-        let labels = has_labels.then(|| labels(&member.labels));
-        let columns = [vec![member.id.to_string(), role, address], progress(&member.peer)].concat();
+        let labels = has_labels.then(|| format_labels(&member.labels));
+        let columns = [vec![member.id.to_string(), role, address], format_progress(&member.peer)].concat();
         table.add_row(columns.into_iter().chain(labels));
     }
     let mut text = table.trim_fmt();
@@ -114,14 +114,14 @@ pub(super) fn members(status: &Value, members: &[Member], is_latest: bool) -> St
 }
 
 /// Formats labels as `rack=7 zone=b`.
-fn labels(labels: &Value) -> String {
+fn format_labels(labels: &Value) -> String {
     let labels = labels.as_object().into_iter().flatten();
     let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={}", cell(value))).collect();
     if labels.is_empty() { "-".to_owned() } else { labels.join(" ") }
 }
 
 /// Formats a line for each node that waits to be added, with the command that adds it through the node at `url`.
-pub(super) fn waiting(newcomers: &[JoiningMember], url: &str) -> String {
+pub(super) fn format_joining(newcomers: &[JoiningMember], url: &str) -> String {
     let line = |JoiningMember { id, address, is_reached, has_other_disk }: &JoiningMember| {
         let (address, warning) = match (address.as_str(), is_reached) {
             ("", _) => ("HOST:PORT", "; it does not know where others reach it".to_owned()),
@@ -135,12 +135,12 @@ pub(super) fn waiting(newcomers: &[JoiningMember], url: &str) -> String {
 }
 
 /// Formats numbers as `1, 2, 3`. Returns `None` for an empty list.
-pub(super) fn ids(list: &Value) -> Option<String> {
+pub(super) fn format_ids(list: &Value) -> Option<String> {
     let ids: Vec<String> = list.as_array()?.iter().map(cell).collect();
     (!ids.is_empty()).then(|| ids.join(", "))
 }
 
-fn progress(peer: &Value) -> Vec<String> {
+fn format_progress(peer: &Value) -> Vec<String> {
     let contact = peer["last_contact_ms"].as_u64().map_or("-".to_owned(), |ms| format!("{ms} ms ago"));
     vec![cell(&peer["match_index"]), cell(&peer["state"]), contact]
 }
@@ -153,20 +153,20 @@ fn cell(value: &Value) -> String {
     }
 }
 
-fn plain() -> Table {
+fn borderless_table() -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table
 }
 
 /// Formats ids as `1, 2, 3`, and an empty set as `-`.
-pub(super) fn list(ids: &BTreeSet<NodeId>) -> String {
+pub(super) fn format_id_set(ids: &BTreeSet<NodeId>) -> String {
     let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
     if ids.is_empty() { "-".to_owned() } else { ids.join(", ") }
 }
 
-pub(super) fn listing<const N: usize>(header: [&str; N]) -> Table {
-    let mut table = plain();
+pub(super) fn table_with_header<const N: usize>(header: [&str; N]) -> Table {
+    let mut table = borderless_table();
     table.set_header(header);
     if let Some(column) = header.iter().position(|name| *name == "MATCH").and_then(|at| table.column_mut(at)) {
         column.set_cell_alignment(CellAlignment::Right);

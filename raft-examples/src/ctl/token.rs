@@ -27,7 +27,7 @@ pub(super) fn create(out: Printer, options: &Token) -> Result<(), Failure> {
     let token = add(options)?;
     let Token { role, name, tokens } = options;
     let object = json!({ "token": token, "role": role.to_string(), "name": name, "file": tokens });
-    out.say(|| token.clone(), [object])
+    out.print(|| token.clone(), [object])
 }
 
 /// Makes a token, and adds its hash to the file.

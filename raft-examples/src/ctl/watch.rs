@@ -12,13 +12,13 @@ pub(super) fn watch(node: &NodeClient, out: Printer, only: &[String]) -> Result<
         if !is_wanted {
             continue;
         }
-        out.say(|| line(&event), [event.clone()])?;
+        out.print(|| format_event(&event), [event.clone()])?;
     }
     Err(Failure::StreamEnded { url: node.url().to_owned() })
 }
 
 /// Formats an event like ` 12.345678 n1@3 message_sent from=1 to=2 kind=append_entries term=3 prev=4@2 last=5@3`.
-fn line(event: &Value) -> String {
+fn format_event(event: &Value) -> String {
     let name = event["event"].as_str().unwrap_or("?");
     if name == "status" {
         let Value::Object(fields) = event else { return name.to_owned() };
@@ -59,6 +59,9 @@ mod tests {
     fn event_prints_as_one_readable_line() {
         let event = json!({ "event": "message_sent", "node": 1, "group": 0, "term": 3, "at_us": 12_345_678, "from": 1,
             "to": 2, "message": { "kind": "request_vote", "term": 3, "last": { "term": 2, "index": 4 } } });
-        assert_eq!(line(&event), "   12.345678 n1@3 message_sent from=1 kind=request_vote last=4@2 term=3 to=2",);
+        assert_eq!(
+            format_event(&event),
+            "   12.345678 n1@3 message_sent from=1 kind=request_vote last=4@2 term=3 to=2",
+        );
     }
 }

@@ -15,7 +15,7 @@ const ACTIONS: &str = "raft/chaos";
 pub struct Readers {
     /// Let pages from this origin, such as https://HOST, read the status, the metrics and the events; can be repeated. The
     /// pages of the cluster's own nodes always may
-    #[arg(long = "allow-origin", value_name = "URL", value_parser = origin)]
+    #[arg(long = "allow-origin", value_name = "URL", value_parser = parse_origin)]
     pub allowed_origins: Vec<String>,
 }
 
@@ -39,16 +39,16 @@ impl FromStr for HttpPeer {
         };
         let url = url.trim();
         let url = if url.contains("://") { url.to_owned() } else { format!("http://{url}") };
-        Ok(Self { id, url: checked(&url)? })
+        Ok(Self { id, url: validate_url(&url)? })
     }
 }
 
 /// Parses the origin of a page. A page that was opened from a file has the origin `null`.
-fn origin(text: &str) -> Result<String, String> {
-    if text == "null" { Ok(text.to_owned()) } else { checked(text) }
+fn parse_origin(text: &str) -> Result<String, String> {
+    if text == "null" { Ok(text.to_owned()) } else { validate_url(text) }
 }
 
-fn checked(url: &str) -> Result<String, String> {
+fn validate_url(url: &str) -> Result<String, String> {
     let parsed: Option<Uri> = url.parse().ok();
     let is_good = parsed.is_some_and(|url| ["http", "https"].map(Some).contains(&url.scheme_str()));
     if is_good { Ok(url.to_owned()) } else { Err(format!("{url:?} is not a URL; expected http://HOST:PORT")) }

@@ -57,7 +57,7 @@ impl ConnectionLimiter {
 
 /// Returns whether few file descriptors were left when this request's connection was accepted. Such a connection has to
 /// close after one response.
-pub(super) fn is_marked(request: &ServiceRequest) -> bool {
+pub(super) fn is_over_limit(request: &ServiceRequest) -> bool {
     request.conn_data::<RefusedConnection>().is_some()
 }
 
@@ -66,7 +66,7 @@ pub(super) fn is_marked(request: &ServiceRequest) -> bool {
 pub(super) fn refusal(request: &ServiceRequest) -> Option<HttpResponse> {
     // Serve these paths even now. A supervisor that gets no answer would stop the node, although it only has too many
     // clients.
-    if !is_marked(request) || ALWAYS_ANSWERED.contains(&request.path()) {
+    if !is_over_limit(request) || ALWAYS_ANSWERED.contains(&request.path()) {
         return None;
     }
     Some(HttpResponse::ServiceUnavailable().json(json!({

@@ -42,8 +42,8 @@ pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Optio
     prepare_process();
     let out = Output::stdout();
     let report = Reporter::new(&out, options.json);
-    check_size(&options.data_dir, options.nodes)?;
-    report.say(
+    check_node_count(&options.data_dir, options.nodes)?;
+    report.print(
         &format!(
             "starting a key-value service of {} nodes, with its data in {}",
             options.nodes,
@@ -69,7 +69,8 @@ pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Optio
         let of_seat = network.clone();
         let bind = move || of_seat.listen(raft, "--raft-base");
         let (options, peers) = (options.clone(), peers.clone());
-        let slot = Arc::new(NodeSlot::new(id, true, bind, move || snapshots.apply_to(host(id, &options, &peers))));
+        let slot =
+            Arc::new(NodeSlot::new(id, true, bind, move || snapshots.apply_to(host_builder(id, &options, &peers))));
         ports.push((slot.bind()?, ServedNode { slot, listener, page: page.clone(), https: None, network }, http));
     }
     make_directories(&options.data_dir, options.nodes)?;
@@ -77,16 +78,16 @@ pub(super) async fn run_with(options: Dev, snapshots: SnapshotPolicy, log: Optio
     for (transport, node, http) in ports {
         let id = node.slot.id();
         node.slot.start(transport).await?;
-        report.say(
+        report.print(
             &format!("node {id}: http://{http}"),
             &json!({ "event": "serving", "node_id": id, "http": http.to_string() }),
         );
-        actix_web::rt::spawn(report.clone().leaders(node.slot.watch_node()));
+        actix_web::rt::spawn(report.clone().report_leaders(node.slot.watch_node()));
         nodes.push(node);
     }
     report.hint(&example_commands(&addresses));
     serve(nodes, log, guard).await?;
-    report.say("stopped; the data is kept", &json!({ "event": "stopped" }));
+    report.print("stopped; the data is kept", &json!({ "event": "stopped" }));
     Ok(())
 }
 
@@ -100,7 +101,7 @@ fn example_commands(nodes: &[SocketAddr]) -> String {
 }
 
 /// Returns the settings of a node, except for its transport.
-fn host(id: u64, options: &Dev, peers: &[(u64, String)]) -> HostBuilder {
+fn host_builder(id: u64, options: &Dev, peers: &[(u64, String)]) -> HostBuilder {
     RaftHost::builder()
         .node(id)
         .cluster("dev")
@@ -114,7 +115,7 @@ fn host(id: u64, options: &Dev, peers: &[(u64, String)]) -> HostBuilder {
 
 /// Refuses a directory that contains data of another number of nodes, because the members of a cluster are those of its
 /// first start.
-fn check_size(data_dir: &Path, asked: u16) -> Result<(), Failure> {
+fn check_node_count(data_dir: &Path, asked: u16) -> Result<(), Failure> {
     let fail = |source| Failure::Directory { path: data_dir.to_owned(), source };
     let entries = match fs::read_dir(data_dir) {
         Ok(entries) => entries,

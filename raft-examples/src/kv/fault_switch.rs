@@ -31,7 +31,7 @@ pub(super) struct FaultSwitch {
 impl FaultSwitch {
     /// Returns a transport for the next start of the node. It uses `tcp`, and loses all messages while the node is cut
     /// off.
-    pub(super) fn on(self: &Arc<Self>, tcp: Tcp) -> impl Transport + use<> {
+    pub(super) fn wrap_transport(self: &Arc<Self>, tcp: Tcp) -> impl Transport + use<> {
         SwitchedTransport { tcp, switch: Arc::clone(self) }
     }
 
@@ -46,7 +46,7 @@ impl FaultSwitch {
 
     /// Drops all messages like [`cut`](Self::cut), while the node is being killed. So it cannot tell the others that it
     /// stops.
-    pub(super) fn dies(&self, is_dying: bool) {
+    pub(super) fn cut_for_kill(&self, is_dying: bool) {
         self.is_dying.store(is_dying, Ordering::Relaxed);
     }
 
@@ -69,7 +69,7 @@ impl FaultSwitch {
     }
 
     /// Runs on the node's thread, and blocks that thread while the node is paused, so that nothing on it continues.
-    async fn hang(self: Arc<Self>) {
+    async fn block_while_paused(self: Arc<Self>) {
         loop {
             self.paused.notified().await;
             let still_paused = |is_paused: &mut bool| *is_paused;
@@ -88,7 +88,7 @@ impl Transport for SwitchedTransport {
         let Self { tcp, switch } = *self;
         let inbound = Arc::new(SwitchedInbound { inbound, switch: Arc::clone(&switch) });
         let outbound = Box::new(tcp).start(hello, inbound)?;
-        let hangs = tokio::task::spawn_local(Arc::clone(&switch).hang());
+        let hangs = tokio::task::spawn_local(Arc::clone(&switch).block_while_paused());
         Ok(Rc::new(SwitchedOutbound { outbound, switch, hangs }))
     }
 

@@ -68,7 +68,7 @@ mod present {
             Some(HttpsFiles::Own([certificate, key])) => {
                 let own = Arc::new(HttpsCertificate::open([certificate.clone(), key.clone()])?);
                 actix_web::rt::spawn(Arc::clone(&own).keep_current());
-                let config = ServerConfig::builder_with_provider(Arc::new(provider()));
+                let config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()));
                 let config = config.with_protocol_versions(&[&version::TLS13]).expect("the library has TLS 1.3");
                 Ok(Some(config.with_no_client_auth().with_cert_resolver(own)))
             }
@@ -91,7 +91,7 @@ mod present {
         deprecated,
         reason = "only for its lack of post-quantum algorithms; the alternative takes minutes to build"
     )]
-    fn provider() -> CryptoProvider {
+    fn crypto_provider() -> CryptoProvider {
         ring::default_provider()
     }
 
@@ -118,7 +118,7 @@ mod present {
             };
             let read = |path: &PathBuf| fs::read(path).map_err(|error| failed(format!("{}: {error}", path.display())));
             let files = [read(&paths[0])?, read(&paths[1])?];
-            let certified = certified(&files).map_err(failed)?;
+            let certified = load_certified_key(&files).map_err(failed)?;
             Ok(Self { present: Mutex::new(CurrentCertificate { files, certified }), paths })
         }
 
@@ -139,7 +139,7 @@ mod present {
                 return;
             }
             let path = self.paths[0].display();
-            match certified(&files) {
+            match load_certified_key(&files) {
                 Ok(certified) => {
                     present.certified = certified;
                     tracing::info!("HTTPS uses the new certificate in {path}");
@@ -163,11 +163,11 @@ mod present {
     }
 
     /// Reads a certificate and its key.
-    fn certified([certificate, key]: &[Vec<u8>; 2]) -> Result<Arc<CertifiedKey>, String> {
+    fn load_certified_key([certificate, key]: &[Vec<u8>; 2]) -> Result<Arc<CertifiedKey>, String> {
         let chain: Result<Vec<CertificateDer<'_>>, _> = CertificateDer::pem_slice_iter(certificate).collect();
         let chain = chain.ok().filter(|chain| !chain.is_empty()).ok_or("there is no certificate in PEM format")?;
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| "there is no private key in PEM format")?;
-        CertifiedKey::from_der(chain, key, &provider()).map(Arc::new).map_err(|error| error.to_string())
+        CertifiedKey::from_der(chain, key, &crypto_provider()).map(Arc::new).map_err(|error| error.to_string())
     }
 
     #[cfg(all(test, feature = "bench"))]

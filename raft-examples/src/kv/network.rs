@@ -18,20 +18,20 @@ pub(super) struct TransportStatus(Arc<Mutex<TransportReport>>);
 struct TransportReport {
     counters: Option<Arc<TcpCounters>>,
     /// Returns when the certificate of the node expires.
-    expiry: Option<Expiry>,
+    expiry: Option<CertificateExpiry>,
     /// The certificate of the node. All its servers share this value, so that all of them switch to a renewed
     /// certificate.
     #[cfg(feature = "tls")]
     certificate: Option<raft_transport::tls::Tls>,
 }
 
-type Expiry = Box<dyn Fn() -> SystemTime + Send>;
+type CertificateExpiry = Box<dyn Fn() -> SystemTime + Send>;
 
 impl TransportStatus {
     /// Opens the port for the other nodes.
     pub(super) fn listen(&self, address: SocketAddr, option: &'static str) -> Result<Tcp, Failure> {
         let transport = Tcp::bind(address).map_err(|source| Failure::Port { address, option, source })?;
-        self.reported().counters = Some(transport.counters());
+        self.lock_report().counters = Some(transport.counters());
         Ok(transport)
     }
 
@@ -46,17 +46,17 @@ impl TransportStatus {
             None => transport,
         };
         let (transport, expiry) = self.with_tls(transport, &options.tls)?;
-        self.reported().expiry = expiry;
+        self.lock_report().expiry = expiry;
         Ok(transport)
     }
 
-    fn reported(&self) -> MutexGuard<'_, TransportReport> {
+    fn lock_report(&self) -> MutexGuard<'_, TransportReport> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds the metrics of the transport.
-    pub(super) fn describe(&self, metrics: &mut Metrics) {
-        let reported = self.reported();
+    pub(super) fn add_metrics(&self, metrics: &mut Metrics) {
+        let reported = self.lock_report();
         if let Some(counters) = &reported.counters {
             metrics.gauge(
                 "raft_unencrypted_connections",
@@ -93,7 +93,7 @@ impl TransportStatus {
 
         use super::options::TlsMode;
 
-        let mut reported = self.reported();
+        let mut reported = self.lock_report();
         if reported.certificate.is_none()
             && let Some([ca, certificate, key]) = options.files()?
         {
@@ -107,7 +107,7 @@ impl TransportStatus {
         Ok(reported.certificate.clone())
     }
 
-    fn with_tls(&self, transport: Tcp, options: &Tls) -> Result<(Tcp, Option<Expiry>), Failure> {
+    fn with_tls(&self, transport: Tcp, options: &Tls) -> Result<(Tcp, Option<CertificateExpiry>), Failure> {
         let Some(tls) = self.certificate(options)? else { return Ok((transport, None)) };
         let of_metrics = tls.clone();
         Ok((transport.tls(tls), Some(Box::new(move || of_metrics.expires_at()))))
@@ -116,7 +116,7 @@ impl TransportStatus {
 
 #[cfg(not(feature = "tls"))]
 impl TransportStatus {
-    fn with_tls(&self, transport: Tcp, options: &Tls) -> Result<(Tcp, Option<Expiry>), Failure> {
+    fn with_tls(&self, transport: Tcp, options: &Tls) -> Result<(Tcp, Option<CertificateExpiry>), Failure> {
         if options.files()?.is_some() { Err(Failure::NoTls) } else { Ok((transport, None)) }
     }
 }

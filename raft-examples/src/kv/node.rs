@@ -47,10 +47,10 @@ pub(super) async fn run_with(options: Node, snapshots: SnapshotPolicy, log: Opti
     let tls = if options.tls.tls_cert.is_some() { ", with TLS" } else { "" };
     let scheme = if https.is_some() { "https" } else { "http" };
     let bind = move || of_seat.transport(&of_transport);
-    let slot = NodeSlot::new(id, options.allow_chaos, bind, move || snapshots.apply_to(host(&of_host)));
+    let slot = NodeSlot::new(id, options.allow_chaos, bind, move || snapshots.apply_to(host_builder(&of_host)));
     slot.start(slot.bind()?).await?;
 
-    report.say(
+    report.print(
         &format!("node {id} of cluster {cluster:?} serves {scheme}://{http} (raft on {raft}{tls})"),
         &json!({ "event": "serving", "node_id": id, "http": http.to_string(), "raft": raft.to_string() }),
     );
@@ -65,12 +65,12 @@ pub(super) async fn run_with(options: Node, snapshots: SnapshotPolicy, log: Opti
             "whoever reaches {http} can read and change all data, and remove nodes; --tokens FILE asks for a token"
         );
     }
-    actix_web::rt::spawn(report.leaders(slot.watch_node()));
+    actix_web::rt::spawn(report.report_leaders(slot.watch_node()));
     serve(vec![ServedNode { slot: Arc::new(slot), listener, page, network, https }], log, guard).await
 }
 
 /// Returns the settings of the node, except for its transport.
-fn host(options: &Node) -> HostBuilder {
+fn host_builder(options: &Node) -> HostBuilder {
     let host = RaftHost::builder()
         .node(options.id)
         .cluster(&options.cluster)

@@ -106,7 +106,7 @@ impl NodeSlot {
 
     /// Starts the node again, so that it founds a cluster alone, unless `check` objects. If it cannot start, it has
     /// [stopped](Self::stopped).
-    pub(super) async fn found_if(&self, check: fn(&RaftAdmin) -> Result<(), String>) -> Result<(), String> {
+    pub(super) async fn found_cluster_if(&self, check: fn(&RaftAdmin) -> Result<(), String>) -> Result<(), String> {
         let mut turn = self.turn.lock().await;
         let waiting = self.node().ok_or("this node was stopped")?;
         check(&waiting.admin())?;
@@ -122,7 +122,7 @@ impl NodeSlot {
         let anywhere = tcp.address().parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified());
         self.port_without_host.store(anywhere.map_or(0, |address| address.port()), Ordering::Relaxed);
         let host = match &self.switch {
-            Some(switch) => host.transport(switch.on(tcp)),
+            Some(switch) => host.transport(switch.wrap_transport(tcp)),
             None => host.transport(tcp),
         };
         let raft = host.start(Kv::default()).await.map_err(|source| Failure::Start { id: self.id, source })?;
@@ -184,7 +184,7 @@ impl NodeSlot {
 
     /// Stops, pauses or isolates the node, or undoes that. Does nothing if the operator has not allowed it, or if the
     /// node already is in the requested condition.
-    pub(super) async fn act(&self, act: ChaosAction) -> Result<(), Failure> {
+    pub(super) async fn apply_action(&self, act: ChaosAction) -> Result<(), Failure> {
         let Some(switch) = &self.switch else { return Ok(()) };
         let _turn = self.turn.lock().await;
         match act {
@@ -204,10 +204,10 @@ impl NodeSlot {
 
     async fn kill(&self, switch: &FaultSwitch) {
         if let Some(raft) = self.node.send_replace(None) {
-            switch.dies(true);
+            switch.cut_for_kill(true);
             switch.pause(false);
             raft.shutdown().await;
-            switch.dies(false);
+            switch.cut_for_kill(false);
         }
     }
 

@@ -24,24 +24,24 @@ impl Reporter {
     }
 
     /// Prints `object` if JSON output was selected, and `sentence` otherwise.
-    pub(super) fn say(&self, sentence: &str, object: &Value) {
-        if self.json { self.out.say(object) } else { self.out.say(sentence) }
+    pub(super) fn print(&self, sentence: &str, object: &Value) {
+        if self.json { self.out.print(object) } else { self.out.print(sentence) }
     }
 
     /// Prints a text for people. Programs that read JSON do not get it.
     pub(super) fn hint(&self, text: &str) {
         if !self.json {
-            self.out.say(text);
+            self.out.print(text);
         }
     }
 
     /// Reports each new leader that the node learns of, also after restarts of the node.
-    pub(super) async fn leaders(self, mut runs: watch::Receiver<Option<RaftHandle<Kv>>>) {
+    pub(super) async fn report_leaders(self, mut runs: watch::Receiver<Option<RaftHandle<Kv>>>) {
         loop {
             let status = runs.borrow_and_update().as_ref().map(RaftHandle::watch);
             if let Some(mut status) = status {
-                while let Ok(now) = status.wait_for(|now| leader_of(now) > *self.last()).await {
-                    self.leader(&now);
+                while let Ok(now) = status.wait_for(|now| leader_of(now) > *self.last_leader()).await {
+                    self.report_leader(&now);
                 }
             }
             if runs.changed().await.is_err() {
@@ -50,18 +50,18 @@ impl Reporter {
         }
     }
 
-    fn last(&self) -> MutexGuard<'_, Option<(Term, NodeId)>> {
+    fn last_leader(&self) -> MutexGuard<'_, Option<(Term, NodeId)>> {
         self.leader.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn leader(&self, now: &Status) {
-        let mut last = self.last();
+    fn report_leader(&self, now: &Status) {
+        let mut last = self.last_leader();
         // Another node of this process may have reported the same leader meanwhile.
         let Some((term, node)) = leader_of(now).filter(|_| leader_of(now) > *last) else { return };
         *last = Some((term, node));
         drop(last);
         let object = json!({ "event": "leader", "node_id": node, "term": term });
-        self.say(&format!("node {node} leads (term {term})"), &object);
+        self.print(&format!("node {node} leads (term {term})"), &object);
     }
 }
 

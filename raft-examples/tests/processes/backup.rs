@@ -13,7 +13,7 @@ use crate::process::{Process, spawn};
 use crate::raftctl::{fails, run, succeeds};
 
 /// Returns the command line of an initial member with another data directory. With `joins`, the node joins a cluster.
-fn args_in(cluster: &Cluster, at: usize, data_dir: &Path, joins: bool) -> Vec<String> {
+fn args_with_data_dir(cluster: &Cluster, at: usize, data_dir: &Path, joins: bool) -> Vec<String> {
     let mut args = cluster.args(at);
     let place = args.iter().position(|arg| arg == "--data-dir").expect("each node has one");
     args[place + 1] = data_dir.display().to_string();
@@ -28,7 +28,7 @@ fn args_in(cluster: &Cluster, at: usize, data_dir: &Path, joins: bool) -> Vec<St
 #[test]
 fn backup_under_load_restores_a_new_cluster() {
     let mut cluster = Cluster::start(3);
-    cluster.settled();
+    cluster.await_leader();
     let place = cluster.dir.path().to_owned();
     let (file, new) = (place.join("one.backup"), place.join("new-1"));
     let (file, new) = (file.to_str().expect("text"), new.to_str().expect("text"));
@@ -68,7 +68,7 @@ fn backup_under_load_restores_a_new_cluster() {
     assert!(said.contains(&format!("add 3={}", cluster.raft_address(2))), "{said}");
 
     // The first node starts with its usual options, apart from the directory.
-    cluster.nodes[0] = start_kv(args_in(&cluster, 0, Path::new(new), false), &place.join("new-1.txt"));
+    cluster.nodes[0] = start_kv(args_with_data_dir(&cluster, 0, Path::new(new), false), &place.join("new-1.txt"));
     let first = cluster.clients[0].clone();
     eventually("it leads alone", || (first.status().ok()?["role"] == "leader").then_some(()));
     for number in 0..20 {
@@ -81,7 +81,7 @@ fn backup_under_load_restores_a_new_cluster() {
     cluster.nodes[2].kill();
     for at in [1, 2] {
         let output = place.join(format!("new-{}.txt", at + 1));
-        let args = args_in(&cluster, at, &place.join(format!("new-{}", at + 1)), true);
+        let args = args_with_data_dir(&cluster, at, &place.join(format!("new-{}", at + 1)), true);
         cluster.nodes[at] = start_kv(args, &output);
         succeeds(&["--node", first.base(), "add", &format!("{}={}", at + 1, cluster.raft_address(at))]);
     }
@@ -93,7 +93,7 @@ fn backup_under_load_restores_a_new_cluster() {
 
 /// Runs a line of the shell in `place` that must succeed, and returns its output. `$0` is `raftctl`.
 #[track_caller]
-fn in_shell(place: &Path, line: &str) -> String {
+fn run_in_shell(place: &Path, line: &str) -> String {
     let mut command = Command::new("sh");
     command.args(["-c", line, env!("CARGO_BIN_EXE_raftctl")]).current_dir(place).stdout(Stdio::piped());
     let output = spawn(&mut command).wait_with_output().expect("a child of ours");
@@ -107,9 +107,9 @@ fn piped_backup_verifies_and_restores() {
     let cluster = Cluster::start(1);
     cluster.write_until_accepted("x", "1");
     let (place, node) = (cluster.dir.path(), cluster.clients[0].base());
-    let described = in_shell(place, &format!("$0 --node {node} backup - | tee one | $0 inspect -"));
+    let described = run_in_shell(place, &format!("$0 --node {node} backup - | tee one | $0 inspect -"));
     assert!(described.contains("of cluster \"test\"") && described.contains("Nothing is damaged"), "{described}");
-    let object = |line: &str| serde_json::from_str::<Value>(&in_shell(place, line)).expect("an object");
+    let object = |line: &str| serde_json::from_str::<Value>(&run_in_shell(place, line)).expect("an object");
     let index = object("$0 inspect one --json")["index"].as_u64();
     let above = |line: &str| object(line)["continues_above"].as_u64();
     assert_eq!(above("$0 restore one --data-dir kept --keep-indexes --json"), index);
@@ -118,7 +118,7 @@ fn piped_backup_verifies_and_restores() {
         above("cat one | $0 restore /dev/stdin --data-dir high --above 9000000000000000 --json"),
         Some(9 * 10_u64.pow(15))
     );
-    let cut = in_shell(place, "head -c 300 one > cut; ! $0 inspect cut 2>&1");
+    let cut = run_in_shell(place, "head -c 300 one > cut; ! $0 inspect cut 2>&1");
     assert!(cut.contains("is damaged at byte"), "{cut}");
 }
 
@@ -126,7 +126,7 @@ fn piped_backup_verifies_and_restores() {
 #[test]
 fn failed_backup_is_reported_and_leaves_no_file() {
     let mut cluster = Cluster::start(3);
-    cluster.settled();
+    cluster.await_leader();
     cluster.nodes[1..].iter_mut().for_each(Process::kill);
     let (file, partial) = (cluster.dir.path().join("one"), cluster.dir.path().join("one.partial"));
     let args = ["--node", cluster.clients[0].base(), "backup", file.to_str().expect("text")];
@@ -136,7 +136,7 @@ fn failed_backup_is_reported_and_leaves_no_file() {
     eventually("it has no leader", || cluster.clients[0].status().ok()?["leader_id"].is_null().then_some(()));
     let mut waiting = spawn(Command::new(env!("CARGO_BIN_EXE_raftctl")).args(args));
     eventually("it has begun", || partial.exists().then_some(()));
-    in_shell(cluster.dir.path(), &format!("kill -INT {}", waiting.id()));
+    run_in_shell(cluster.dir.path(), &format!("kill -INT {}", waiting.id()));
     assert_eq!(waiting.wait().expect("a child of ours").code(), Some(130));
     assert!(!partial.exists() && !file.exists());
 }
@@ -152,7 +152,7 @@ fn released_backup_restores_with_sessions() {
     let directory = new.to_str().expect("text");
     succeeds(&["restore", file, "--data-dir", directory, "--cluster", "test", "--address", &address]);
 
-    cluster.nodes[0] = start_kv(args_in(&cluster, 0, &new, false), &output);
+    cluster.nodes[0] = start_kv(args_with_data_dir(&cluster, 0, &new, false), &output);
     let node = &cluster.clients[0];
     eventually("it leads alone", || (node.status().ok()?["role"] == "leader").then_some(()));
     assert_eq!(node.get("colour", 30_000).expect("it leads").text, "red");

@@ -47,10 +47,10 @@ impl Cluster {
 
     /// Like `start`, with additional command-line options for the initial members.
     pub(crate) fn start_with(size: usize, options: &[&str]) -> Self {
-        let mut cluster = Self::planned(size);
+        let mut cluster = Self::without_processes(size);
         cluster.options = options.iter().map(ToString::to_string).collect();
         cluster.spawn_first(size);
-        cluster.has_leader();
+        cluster.await_first_leader();
         cluster
     }
 
@@ -74,30 +74,30 @@ impl Cluster {
 
     /// Like `start`, with a proxy between each pair of nodes. The nodes also survive a full disk.
     pub(crate) fn start_with_proxies(size: usize) -> Self {
-        let mut cluster = Self::planned(size);
+        let mut cluster = Self::without_processes(size);
         let address = |at| cluster.ports.raft(at).parse().expect("an address");
         let targets: Vec<SocketAddr> = (0..size).map(address).collect();
         cluster.mesh = Some(ProxyMesh::start(&targets).expect("ports"));
         cluster.spawn_first(size);
-        cluster.has_leader();
+        cluster.await_first_leader();
         cluster
     }
 
     /// Starts `size` nodes without waiting.
     pub(crate) fn spawn(size: usize) -> Self {
-        let mut cluster = Self::planned(size);
+        let mut cluster = Self::without_processes(size);
         cluster.spawn_first(size);
         cluster
     }
 
     /// Starts all initial members except the last one, which the test can start later with [`Process::restart`].
     pub(crate) fn spawn_without_the_last(size: usize) -> Self {
-        let mut cluster = Self::planned(size);
+        let mut cluster = Self::without_processes(size);
         cluster.spawn_first(size - 1);
         cluster
     }
 
-    fn planned(size: usize) -> Self {
+    fn without_processes(size: usize) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
         let ports = PortBlock::reserve();
         let clients = (0..size).map(|at| ports.client(at)).collect();
@@ -115,7 +115,7 @@ impl Cluster {
         self.nodes[..count].iter_mut().for_each(Process::restart);
     }
 
-    fn has_leader(&mut self) {
+    fn await_first_leader(&mut self) {
         eventually("a leader is elected", || {
             for node in &mut self.nodes {
                 assert!(node.is_running(), "a node did not start:\n{}", node.printed());
@@ -159,7 +159,7 @@ impl Cluster {
     }
 
     /// Waits until all running nodes report the same leader in the same term.
-    pub(crate) fn settled(&mut self) -> usize {
+    pub(crate) fn await_leader(&mut self) -> usize {
         eventually("all nodes agree on a leader", || {
             let mut named = Vec::new();
             for (node, client) in self.nodes.iter_mut().zip(&self.clients) {
@@ -176,7 +176,7 @@ impl Cluster {
 
     /// Stops the clients. Checks that their answers are linearizable, and that all nodes have the same data.
     pub(crate) fn stop_and_check(&mut self, load: Load) {
-        self.settled();
+        self.await_leader();
         println!("{}", load.summary());
         let nodes = &self.clients;
         let record = load.stop(nodes);

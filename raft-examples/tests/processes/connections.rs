@@ -29,7 +29,7 @@ fn limit_open_files(node: &Process) {
 #[test]
 fn node_out_of_descriptors_refuses_new_clients() {
     let mut cluster = Cluster::start(3);
-    let at = cluster.settled();
+    let at = cluster.await_leader();
     limit_open_files(&cluster.nodes[at]);
     let leader = cluster.clients[at].clone();
     assert_eq!(leader.put("x", "before", 5_000).expect("it leads").status, 200);

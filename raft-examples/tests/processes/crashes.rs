@@ -24,7 +24,7 @@ fn kill_9_under_load_loses_no_acked_write() {
     load.progress();
 
     for kill in 1..=leader_kills() {
-        let leader = cluster.settled();
+        let leader = cluster.await_leader();
         cluster.nodes[leader].kill();
         let killed = Instant::now();
         cluster.write_until_accepted(&format!("after-kill-{kill}"), "x");
@@ -33,7 +33,7 @@ fn kill_9_under_load_loses_no_acked_write() {
         cluster.nodes[leader].restart();
     }
 
-    cluster.settled();
+    cluster.await_leader();
     cluster.nodes.iter_mut().for_each(Process::kill);
     let killed = Instant::now();
     cluster.nodes.iter_mut().for_each(Process::restart);
@@ -73,7 +73,7 @@ fn paused_leader_serves_no_stale_read() {
     let mut cluster = Cluster::start(3);
     for round in 1..=3 {
         cluster.write_until_accepted("x", &format!("before {round}"));
-        let paused = cluster.settled();
+        let paused = cluster.await_leader();
         cluster.nodes[paused].pause();
         let others: Vec<Client> = (0..3).filter(|at| *at != paused).map(|at| cluster.clients[at].clone()).collect();
         eventually("the others accept a write", || {
@@ -109,6 +109,6 @@ fn killed_founding_can_be_resumed() {
             node.restart();
         }
         cluster.write_until_accepted("x", "3");
-        cluster.settled();
+        cluster.await_leader();
     }
 }

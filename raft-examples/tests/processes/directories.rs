@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, start_kv};
 use crate::process::PortBlock;
 
 /// Replaces the value of an option.
-fn with(mut args: Vec<String>, option: &str, value: &str) -> Vec<String> {
+fn with_option(mut args: Vec<String>, option: &str, value: &str) -> Vec<String> {
     let at = args.iter().position(|arg| arg == option).expect("the option is there");
     args[at + 1] = value.to_owned();
     args
@@ -16,7 +16,7 @@ fn with(mut args: Vec<String>, option: &str, value: &str) -> Vec<String> {
 
 /// Starts a process that is expected to end by itself. Returns its output.
 #[track_caller]
-fn refused(cluster: &Cluster, args: Vec<String>) -> String {
+fn start_error(cluster: &Cluster, args: Vec<String>) -> String {
     let mut process = start_kv(args, &cluster.dir.path().join("refused.txt"));
     let status = process.exited();
     let printed = process.printed();
@@ -29,7 +29,7 @@ fn refused(cluster: &Cluster, args: Vec<String>) -> String {
 fn wiped_directory_under_known_id_gets_no_vote() {
     let mut cluster = Cluster::start(3);
     cluster.write_until_accepted("x", "3");
-    cluster.settled();
+    cluster.await_leader();
     let (keeper, wiped, other) = (0, 1, 2);
     cluster.nodes[wiped].kill();
     fs::remove_dir_all(cluster.data_dir(wiped)).expect("the directory of the killed node");
@@ -55,8 +55,8 @@ fn wiped_directory_under_known_id_gets_no_vote() {
 fn second_process_on_the_same_directory_is_refused() {
     let mut cluster = Cluster::start(1);
     let ports = PortBlock::reserve();
-    let args = with(cluster.args(0), "--listen", &ports.raft(0));
-    let printed = refused(&cluster, with(args, "--http", &ports.http(0)));
+    let args = with_option(cluster.args(0), "--listen", &ports.raft(0));
+    let printed = start_error(&cluster, with_option(args, "--http", &ports.http(0)));
     assert!(printed.contains("in use by another process"), "{printed}");
     assert!(cluster.nodes[0].is_running());
     cluster.write_until_accepted("x", "3");
@@ -66,11 +66,11 @@ fn second_process_on_the_same_directory_is_refused() {
 fn port_in_use_is_reported_before_any_write() {
     let cluster = Cluster::start(1);
     let ports = PortBlock::reserve();
-    let fresh = with(cluster.args(0), "--data-dir", &cluster.dir.path().join("fresh").display().to_string());
-    let taken_raft = with(fresh.clone(), "--http", &ports.http(0));
-    let taken_http = with(fresh, "--listen", &ports.raft(0));
+    let fresh = with_option(cluster.args(0), "--data-dir", &cluster.dir.path().join("fresh").display().to_string());
+    let taken_raft = with_option(fresh.clone(), "--http", &ports.http(0));
+    let taken_http = with_option(fresh, "--listen", &ports.raft(0));
     for (args, option) in [(taken_raft, "--listen"), (taken_http, "--http")] {
-        let printed = refused(&cluster, args);
+        let printed = start_error(&cluster, args);
         assert!(printed.contains("in use") && printed.contains(option), "{printed}");
     }
     assert!(!cluster.dir.path().join("fresh").exists());
@@ -80,11 +80,11 @@ fn port_in_use_is_reported_before_any_write() {
 fn directory_of_another_node_or_cluster_is_refused() {
     let mut cluster = Cluster::start(1);
     cluster.nodes[0].terminate();
-    let printed = refused(&cluster, with(cluster.args(0), "--cluster", "other"));
+    let printed = start_error(&cluster, with_option(cluster.args(0), "--cluster", "other"));
     assert!(printed.contains("belongs to"), "{printed}");
-    let id = with(cluster.args(0), "--id", "2");
+    let id = with_option(cluster.args(0), "--id", "2");
     let peer = id.iter().find(|arg| arg.starts_with("1=")).expect("a peer").replacen("1=", "2=", 1);
-    let printed = refused(&cluster, with(id, "--peer", &peer));
+    let printed = start_error(&cluster, with_option(id, "--peer", &peer));
     assert!(printed.contains("belongs to"), "{printed}");
 }
 
@@ -94,9 +94,9 @@ fn file_in_place_of_the_directory_is_refused() {
     let file = cluster.dir.path().join("file");
     fs::write(&file, "not a directory").expect("the temporary directory");
     let ports = PortBlock::reserve();
-    let args = with(cluster.args(0), "--data-dir", &file.display().to_string());
-    let args = with(with(args, "--listen", &ports.raft(0)), "--http", &ports.http(0));
-    let printed = refused(&cluster, args);
+    let args = with_option(cluster.args(0), "--data-dir", &file.display().to_string());
+    let args = with_option(with_option(args, "--listen", &ports.raft(0)), "--http", &ports.http(0));
+    let printed = start_error(&cluster, args);
     assert!(printed.contains(&file.display().to_string()), "{printed}");
 }
 
@@ -109,7 +109,7 @@ fn mid_log_damage_is_refused_with_file_and_advice() {
     }
     cluster.nodes[0].terminate();
     let file = flip_a_byte_within(&cluster.data_dir(0), value.as_bytes());
-    let printed = refused(&cluster, cluster.args(0));
+    let printed = start_error(&cluster, cluster.args(0));
     assert!(printed.contains("damaged") && printed.contains(&file), "{printed}");
 }
 

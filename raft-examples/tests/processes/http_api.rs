@@ -16,22 +16,22 @@ fn http_surface_is_as_documented() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
     let (_process, nodes) = dev::start(&dir, &ports, 1);
     let node = &nodes[0];
-    writes_and_reads(node);
-    swaps(node);
-    bad_input(node);
-    repeated_write(node);
-    missing_body(node);
-    status(node);
-    snapshot(node);
-    membership(node);
-    metrics_and_events(node);
-    health(node);
-    load_balancers_ask_with_head(node);
+    check_writes_and_reads(node);
+    check_swaps(node);
+    check_bad_input(node);
+    check_repeated_write(node);
+    check_missing_body(node);
+    check_status(node);
+    check_snapshot(node);
+    check_membership(node);
+    check_metrics_and_events(node);
+    check_health(node);
+    check_head_requests(node);
     let leads = ask(node, "POST", "/raft/transfer", r#"{"to":1}"#);
     assert_eq!((leads.status, &leads.json()["leader_id"]), (200, &json!(1)), "it leads already");
 }
 
-fn snapshot(node: &Client) {
+fn check_snapshot(node: &Client) {
     let taken = ask(node, "POST", "/raft/snapshot", "");
     let through = taken.json()["index"].as_u64();
     assert!(taken.status == 200 && through > Some(1), "{}", taken.text);
@@ -39,7 +39,7 @@ fn snapshot(node: &Client) {
     assert_eq!(ask(node, "GET", "/raft/snapshot", "").status, 405);
 }
 
-fn membership(node: &Client) {
+fn check_membership(node: &Client) {
     let change = |body: Value| ask(node, "POST", "/raft/membership?timeout_ms=300", &body.to_string());
     let unchanged = change(json!({ "voters": [1] }));
     assert_eq!((unchanged.status, &unchanged.json()["voters"]), (200, &json!([1])), "{unchanged:?}");
@@ -57,7 +57,7 @@ fn membership(node: &Client) {
     assert_eq!(ask(node, "GET", "/raft/status", "").json()["changing_to"], Value::Null);
 }
 
-fn metrics_and_events(node: &Client) {
+fn check_metrics_and_events(node: &Client) {
     let metrics = ask(node, "GET", "/raft/metrics", "");
     assert_eq!(metrics.status, 200);
     for line in [
@@ -89,7 +89,7 @@ fn metrics_and_events(node: &Client) {
     }
 }
 
-fn health(node: &Client) {
+fn check_health(node: &Client) {
     for path in ["/health/live", "/health/ready", "/health/ready/", "/health/ready?timeout_ms=20000"] {
         let well = ask(node, "GET", path, "");
         assert_eq!(well.status, 200, "{path}: {well:?}");
@@ -97,7 +97,7 @@ fn health(node: &Client) {
     assert_eq!(ask(node, "GET", "/health/ready?timeout_ms=soon", "").status, 400);
 }
 
-fn load_balancers_ask_with_head(node: &Client) {
+fn check_head_requests(node: &Client) {
     let paths = [
         "/raft/status",
         "/raft/backup",
@@ -114,7 +114,7 @@ fn load_balancers_ask_with_head(node: &Client) {
     }
 }
 
-fn writes_and_reads(node: &Client) {
+fn check_writes_and_reads(node: &Client) {
     let first = ask(node, "PUT", "/kv/x", "a");
     assert_eq!((first.status, first.json()["previous"].clone()), (200, Value::Null));
     let second = ask(node, "PUT", "/kv/x", "b");
@@ -137,7 +137,7 @@ fn writes_and_reads(node: &Client) {
     assert_eq!(ask(node, "GET", "/kv/a%2fb%20%c3%a4", "").text, "slash");
 }
 
-fn swaps(node: &Client) {
+fn check_swaps(node: &Client) {
     assert_eq!(ask(node, "POST", "/kv/c/cas", r#"{"expect":"a","value":"b"}"#).status, 409);
     let founded = ask(node, "POST", "/kv/c/cas", r#"{"expect":null,"value":"a"}"#);
     assert_eq!(founded.status, 200);
@@ -146,7 +146,7 @@ fn swaps(node: &Client) {
     assert_eq!((again.status, again.json()), (409, json!({ "current": "a" })));
 }
 
-fn bad_input(node: &Client) {
+fn check_bad_input(node: &Client) {
     let long_key = format!("/kv/{}", "k".repeat(1025));
     let long_value = "v".repeat((1 << 20) + 1);
     for (method, path, body, status, error) in [
@@ -205,7 +205,7 @@ fn bad_input(node: &Client) {
     assert_eq!(ask(node, "GET", "/kv/large", "").text, largest);
 }
 
-fn repeated_write(node: &Client) {
+fn check_repeated_write(node: &Client) {
     let put = |sequence: &str, value: &[u8]| {
         let headers = [("Raft-Client-Id", "till-7"), ("Raft-Sequence", sequence)];
         node.send_with("PUT", "/kv/till", value, &headers).expect("an answer")
@@ -240,7 +240,7 @@ fn repeated_write(node: &Client) {
     assert_eq!(ask(node, "GET", "/kv/till", "").text, "30");
 }
 
-fn missing_body(node: &Client) {
+fn check_missing_body(node: &Client) {
     let head = "PUT /kv/slow?timeout_ms=200 HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nx";
     let answer = PendingResponse::send(node, head).answer();
     assert!(answer.starts_with("HTTP/1.1 408") && answer.contains("body_too_slow"), "{answer}");
@@ -250,7 +250,7 @@ fn missing_body(node: &Client) {
     assert_eq!(ask(node, "GET", "/kv/slow", "").status, 404);
 }
 
-fn status(node: &Client) {
+fn check_status(node: &Client) {
     let status = node.status().expect("an answer");
     for (field, value) in
         [("node_id", json!(1)), ("role", json!("leader")), ("leader_id", json!(1)), ("voters", json!([1]))]

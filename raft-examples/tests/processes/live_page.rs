@@ -23,7 +23,7 @@ const READ_PICTURE_JS: &str = r#"[...document.querySelectorAll("[data-node]")].m
 })"#;
 
 /// Returns the same values from the status of each node. For a stopped node, it only returns that the node is stopped.
-fn reported(nodes: &[Client]) -> Vec<Value> {
+fn reported_statuses(nodes: &[Client]) -> Vec<Value> {
     let report = |(id, node): (u64, &Client)| {
         let status = node.send("GET", "/raft/status", b"").expect("an answer");
         let status = if status.status == 200 { status.json() } else { return json!({ "node": id, "role": "stopped" }) };
@@ -43,17 +43,17 @@ fn reported(nodes: &[Client]) -> Vec<Value> {
 #[track_caller]
 fn assert_shows(tab: &mut Tab, nodes: &[Client]) {
     eventually("the page draws what the nodes report", || {
-        let before = reported(nodes);
+        let before = reported_statuses(nodes);
         let mut drawn: Vec<Value> = tab.get(READ_PICTURE_JS);
         for server in drawn.iter_mut().filter(|server| server["role"] == "stopped") {
             *server = json!({ "node": server["node"], "role": "stopped" });
         }
-        (drawn == before && reported(nodes) == before).then_some(())
+        (drawn == before && reported_statuses(nodes) == before).then_some(())
     });
 }
 
 /// Clicks on a button of the selected server. The page may replace the button at any time, so this is done in one step.
-fn choose(tab: &mut Tab, label: &str) {
+fn click_server_button(tab: &mut Tab, label: &str) {
     let click = format!(
         "(() => {{ const all = [...document.querySelectorAll('#details button')]; \
          const button = all.find((one) => one.textContent === '{label}'); button?.click(); return Boolean(button); }})()"
@@ -73,13 +73,13 @@ fn live_picture_matches_node_status() {
 
     let leader = nodes[0].status().expect("an answer")["leader_id"].clone();
     tab.click(&format!("[data-node='{leader}'] .disc"));
-    choose(&mut tab, "Stop");
+    click_server_button(&mut tab, "Stop");
     tab.wait_for(&format!("document.querySelector(`[data-node='{leader}']`).dataset.role === 'stopped'"));
     let others: Vec<&Client> = (1..).zip(&nodes).filter(|(id, _)| leader != json!(id)).map(|(_, node)| node).collect();
     eventually("the others serve", || others[0].put("x", "2", 5000).ok().filter(|put| put.status == 200));
     assert_shows(&mut tab, &nodes);
-    choose(&mut tab, "Resume");
-    eventually("it runs", || reported(&nodes).iter().all(|node| node["role"] != "stopped").then_some(()));
+    click_server_button(&mut tab, "Resume");
+    eventually("it runs", || reported_statuses(&nodes).iter().all(|node| node["role"] != "stopped").then_some(()));
     assert_shows(&mut tab, &nodes);
 
     // The button switches to the lab, which simulates five servers, and back to the real cluster.

@@ -7,7 +7,7 @@ use crate::cluster::Cluster;
 fn minority_serves_only_stale_reads_and_status() {
     let mut cluster = Cluster::start(3);
     cluster.write_until_accepted("x", "before");
-    let leader = cluster.settled();
+    let leader = cluster.await_leader();
     // Keep the leader running, because it is the node most likely to serve requests wrongly.
     let survivor = cluster.clients[leader].clone();
     let others: Vec<usize> = (0..3).filter(|at| *at != leader).collect();

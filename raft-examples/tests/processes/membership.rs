@@ -21,7 +21,7 @@ fn write(clients: &[Client], writer: usize, turn: usize, key: &str) {
     });
 }
 
-fn change(node: &Client, wanted: Value) {
+fn change_membership(node: &Client, wanted: Value) {
     let answer = node.send("POST", "/raft/membership?timeout_ms=60000", wanted.to_string().as_bytes());
     let answer = answer.expect("an answer");
     assert_eq!((answer.status, &answer.json()["voters"]), (200, &wanted["voters"]), "{answer:?}");
@@ -43,7 +43,7 @@ fn cluster_adds_pending_nodes_if_allowed() {
 #[test]
 fn moved_members_address_is_recorded_in_log() {
     let mut cluster = Cluster::start(3);
-    let at = (cluster.settled() + 1) % 3;
+    let at = (cluster.await_leader() + 1) % 3;
     let (old, ports) = (cluster.raft_address(at), PortBlock::reserve());
     let args = cluster.args(at).iter().map(|arg| arg.replace(&old, &ports.raft(0))).collect();
     cluster.nodes[at].terminate();
@@ -66,11 +66,11 @@ fn replacing_all_members_fails_no_write() {
     });
     let addresses = cluster.join(3);
     let peers = json!({ "4": addresses[0], "5": addresses[1], "6": addresses[2] });
-    change(&cluster.clients[1], json!({ "voters": [1, 2, 3, 4, 5, 6], "peers": peers }));
+    change_membership(&cluster.clients[1], json!({ "voters": [1, 2, 3, 4, 5, 6], "peers": peers }));
     // Let the clients use the new nodes before the old ones lose their votes. The leader is one of the old ones.
     let new = &cluster.clients[3..];
     load.move_to(new);
-    change(&new[0], json!({ "voters": [4, 5, 6] }));
+    change_membership(&new[0], json!({ "voters": [4, 5, 6] }));
     load.progress();
     (0..3).for_each(|at| cluster.terminate(at));
     load.progress();

@@ -14,15 +14,15 @@ use crate::{dev, raftctl};
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
 
-fn act(node: &Client, act: &str, id: u64) -> Response {
+fn post_chaos(node: &Client, act: &str, id: u64) -> Response {
     let body = json!({ "act": act, "node": id }).to_string();
     node.send_with("POST", "/raft/chaos", body.as_bytes(), &[JSON]).expect("an answer")
 }
 
 /// Stops, pauses or isolates a node, or reverses that, which must succeed. Returns the node's new condition.
 #[track_caller]
-fn done(node: &Client, what: &str, id: u64) -> Value {
-    let answer = act(node, what, id);
+fn apply_chaos(node: &Client, what: &str, id: u64) -> Value {
+    let answer = post_chaos(node, what, id);
     assert_eq!(answer.status, 200, "{what} {id}: {answer:?}");
     answer.json()
 }
@@ -70,7 +70,7 @@ fn page_can_stop_pause_and_isolate_dev_nodes() {
         let node = &nodes[usize::try_from(leader).expect("small") - 1];
         let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
         let term = node.status().expect("an answer")["term"].as_u64().expect("a number");
-        let harmed = done(node, harm, leader);
+        let harmed = apply_chaos(node, harm, leader);
         assert_eq!(harmed["node_id"], json!(leader));
         let next = leader_among(&nodes, &others, term);
         let witness = &nodes[usize::try_from(next).expect("small") - 1];
@@ -81,7 +81,7 @@ fn page_can_stop_pause_and_isolate_dev_nodes() {
             assert_eq!(node.send("GET", "/", b"").expect("an answer").status, 200, "the page starts it again");
         }
         // Ask another node of the same process to repair this one.
-        let repaired = done(witness, repair, leader);
+        let repaired = apply_chaos(witness, repair, leader);
         let expected = json!({ "node_id": leader, "is_running": true, "is_paused": false, "is_isolated": false });
         assert_eq!(repaired, expected);
         eventually("it follows the others", || {
@@ -91,9 +91,9 @@ fn page_can_stop_pause_and_isolate_dev_nodes() {
         eventually("it has what they wrote", || (node.get("x", 5000).ok()?.text == harm).then_some(()));
         leader = leader_among(&nodes, &[1, 2, 3], term);
     }
-    assert_eq!(done(&nodes[0], "restart", 2)["is_running"], json!(true));
+    assert_eq!(apply_chaos(&nodes[0], "restart", 2)["is_running"], json!(true));
     // A node that hangs does not keep the process from ending.
-    done(&nodes[0], "pause", 1);
+    apply_chaos(&nodes[0], "pause", 1);
     assert!(process.terminate().success(), "{}", process.printed());
 }
 
@@ -106,7 +106,7 @@ fn page_is_read_only_without_allow_chaos() {
         node.send("GET", "/raft/chaos", b"").expect("an answer").json(),
         json!({ "allowed": false, "nodes": [] })
     );
-    let refused = act(node, "stop", 1);
+    let refused = post_chaos(node, "stop", 1);
     assert_eq!((refused.status, &refused.json()["error"]), (403, &json!("chaos_not_allowed")));
     assert!(refused.text.contains("--allow-chaos"), "{refused:?}");
 }

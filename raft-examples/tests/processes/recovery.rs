@@ -4,33 +4,33 @@ use serde_json::json;
 
 use crate::client::eventually;
 use crate::cluster::Cluster;
-use crate::raftctl::{done, objects, refused};
+use crate::raftctl::{fails_on, json_output, succeeds_on};
 
 /// New members join, and an old one is refused.
 #[test]
 fn single_survivor_recovers_and_regrows_cluster() {
     let mut cluster = Cluster::start(3);
     cluster.write_until_accepted("x", "before");
-    cluster.settled();
+    cluster.await_leader();
     let (survivor, old) = (0, 1);
     let node = cluster.clients[survivor].clone();
     eventually("the survivor has the write", || {
         node.get_stale("x").is_ok_and(|answer| answer.text == "before").then_some(())
     });
     let data_dir = cluster.data_dir(survivor).display().to_string();
-    let in_use = done(&node, &["inspect", &data_dir]);
+    let in_use = succeeds_on(&node, &["inspect", &data_dir]);
     assert!(in_use.contains("node 1 of cluster test") && in_use.contains("A process uses it"), "{in_use}");
-    assert!(refused(&node, &["recover", "--data-dir", &data_dir]).contains("in use by another process"));
+    assert!(fails_on(&node, &["recover", "--data-dir", &data_dir]).contains("in use by another process"));
     cluster.nodes.iter_mut().for_each(|node| node.kill());
 
-    let found = objects(&node, &["inspect", "--data-dir", &data_dir]).remove(0);
+    let found = json_output(&node, &["inspect", "--data-dir", &data_dir]).remove(0);
     assert_eq!(found["groups"][0]["voters"], json!([1, 2, 3]), "{found}");
     assert_eq!(found["damage"], json!([]), "{found}");
-    let intended = done(&node, &["recover", "--data-dir", &data_dir]);
+    let intended = succeeds_on(&node, &["recover", "--data-dir", &data_dir]);
     assert!(intended.contains("Nothing was changed yet") && intended.contains("--yes"), "{intended}");
-    let recovered = done(&node, &["recover", "--data-dir", &data_dir, "--yes"]);
+    let recovered = succeeds_on(&node, &["recover", "--data-dir", &data_dir, "--yes"]);
     assert!(recovered.contains("before-recovery-1") && recovered.contains("add 2="), "{recovered}");
-    let again = objects(&node, &["recover", "--data-dir", &data_dir, "--yes"]).remove(0);
+    let again = json_output(&node, &["recover", "--data-dir", &data_dir, "--yes"]).remove(0);
     assert_eq!((&again["is_needed"], &again["copy"]), (&json!(false), &json!(null)), "{again}");
 
     cluster.nodes[survivor].restart();
@@ -44,7 +44,7 @@ fn single_survivor_recovers_and_regrows_cluster() {
 
     let addresses = cluster.join(2);
     for (id, address) in [4, 5].iter().zip(&addresses) {
-        done(&node, &["add", &format!("{id}={address}")]);
+        succeeds_on(&node, &["add", &format!("{id}={address}")]);
     }
     let status = node.status().expect("an answer");
     assert_eq!(status["voters"], json!([1, 4, 5]), "{status}");

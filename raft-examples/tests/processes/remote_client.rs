@@ -68,7 +68,7 @@ fn remote_client_counts_exactly_across_leader_kills() {
     };
     for _ in 0..3 {
         progress();
-        let leader = cluster.settled();
+        let leader = cluster.await_leader();
         cluster.nodes[leader].kill();
         progress();
         cluster.nodes[leader].restart();

@@ -52,7 +52,7 @@ fn rolling_restart_under_load_shows_no_failed_write() {
         for at in 0..3 {
             // The leader is restarted as well. In the second round, each node is made the leader before it is
             // restarted.
-            let leader = cluster.settled();
+            let leader = cluster.await_leader();
             if round == 1 && leader != at {
                 let wish = json!({ "to": at + 1 }).to_string();
                 let answer = cluster.clients[(at + 1) % 3].send("POST", "/raft/transfer", wish.as_bytes());

@@ -6,22 +6,22 @@ use std::thread::JoinHandle;
 use crate::client::{Client, eventually};
 
 /// Writes a key, with its name as the value, to one of the nodes. It panics if the write fails.
-type Write = fn(nodes: &[Client], writer: usize, turn: usize, key: &str);
+type WriteFn = fn(nodes: &[Client], writer: usize, turn: usize, key: &str);
 
 /// The running clients.
 pub(crate) struct Writers {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<WritersState>>,
     threads: Vec<JoinHandle<()>>,
 }
 
-struct State {
+struct WritersState {
     /// The nodes to use; `None` stops the clients.
     nodes: Option<Vec<Client>>,
     /// The number of acknowledged writes of each client.
     written: Vec<usize>,
 }
 
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+fn lock(state: &Mutex<WritersState>) -> MutexGuard<'_, WritersState> {
     state.lock().expect("no writer panicked")
 }
 
@@ -30,8 +30,8 @@ fn key(writer: usize, turn: usize) -> String {
 }
 
 impl Writers {
-    pub(crate) fn start(nodes: &[Client], writers: usize, write: Write) -> Self {
-        let state = Arc::new(Mutex::new(State { nodes: Some(nodes.to_vec()), written: vec![0; writers] }));
+    pub(crate) fn start(nodes: &[Client], writers: usize, write: WriteFn) -> Self {
+        let state = Arc::new(Mutex::new(WritersState { nodes: Some(nodes.to_vec()), written: vec![0; writers] }));
         let threads = (0..writers).map(|writer| {
             let state = Arc::clone(&state);
             std::thread::spawn(move || {

@@ -30,7 +30,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<()> {
                 continue;
             }
             let summary = measure(&line, &options.network(), options.seed, options.trials);
-            show(options, &line, &summary, out)?;
+            print_summary(options, &line, &summary, out)?;
             measured.push((line, summary));
         }
     }
@@ -44,7 +44,7 @@ pub fn measure(line: &Experiment, network: &NetworkDelays, seed: u64, trials: u3
     Summary::of((0..trials).map(|number| trial(line, network, first.wrapping_add(u64::from(number)))))
 }
 
-fn show(options: &Options, line: &Experiment, summary: &Summary, out: &mut dyn Write) -> io::Result<()> {
+fn print_summary(options: &Options, line: &Experiment, summary: &Summary, out: &mut dyn Write) -> io::Result<()> {
     let (median, mean, max) = (summary.percentile(50), summary.mean(), summary.percentile(100));
     let (p90, p99) = (summary.percentile(90), summary.percentile(99));
     if options.json {

@@ -100,7 +100,7 @@ impl Cluster {
             rest: false,
             repair: None,
         };
-        let arrival = Time::ZERO.after(self.draw(self.network.request));
+        let arrival = Time::ZERO.after(self.random_delay(self.network.request));
         let raft = Raft::new(Start {
             id,
             settings: self.line.settings(is_preferred),
@@ -117,7 +117,7 @@ impl Cluster {
         self.step(arrival, id, Input::Received { from: LEADER, message: Message::AppendEntries(heartbeat) });
         if self.line.variant.tells() {
             // The end of a connection arrives after everything that was sent over it.
-            let told = crash.after(self.draw(self.network.request)).max(arrival);
+            let told = crash.after(self.random_delay(self.network.request)).max(arrival);
             self.enqueue(told, id, Input::HungUp(LEADER));
         }
     }
@@ -187,7 +187,7 @@ impl Cluster {
             }
         };
         if to != LEADER {
-            let arrival = now.after(self.draw(mean));
+            let arrival = now.after(self.random_delay(mean));
             self.enqueue(arrival, to, Input::Received { from, message });
         }
         None
@@ -198,7 +198,7 @@ impl Cluster {
         self.queued += 1;
     }
 
-    fn draw(&mut self, mean: Duration) -> Duration {
+    fn random_delay(&mut self, mean: Duration) -> Duration {
         mean.mul_f64(self.rng.random_range(0.8..1.2))
     }
 }

@@ -6,7 +6,7 @@ use raft_simulator::history::Key;
 use raft_simulator::linearizable;
 
 use super::client::Client;
-use super::load::{LoadRecord, name};
+use super::load::{LoadRecord, key_name};
 use crate::log_order;
 
 /// Returns everything that is wrong with the answers to the clients. They must be linearizable for each key, and all
@@ -29,7 +29,7 @@ pub fn have_applied_all(nodes: &[Client]) -> bool {
 /// Returns the keys whose values differ between the nodes. All nodes must have applied everything.
 pub fn differing_values(nodes: &[Client], record: &LoadRecord) -> Vec<String> {
     let keys: BTreeSet<Key> = record.operations.iter().map(|operation| operation.key).collect();
-    let differing = keys.into_iter().map(name).filter_map(|key| {
+    let differing = keys.into_iter().map(key_name).filter_map(|key| {
         let value = |node: &Client| {
             node.get_stale(&key).map(|answer| (answer.status == 200).then_some(answer.text).ok_or(answer.status))
         };
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
     use crate::log_order::tests::put;
 
-    fn wrong(history: &History) -> String {
+    fn violations(history: &History) -> String {
         wrong_answers(&LoadRecord { operations: history.operations().to_vec(), errors: Vec::new() }).concat()
     }
 
@@ -57,7 +57,7 @@ mod tests {
         put(&mut history, 1, (10, 20), 7);
         let get = history.called(2, 1, Action::Get, 21);
         history.returned(get, 30, Outcome::Done(Answer::Found(None)));
-        assert!(wrong(&history).contains("is not linearizable"));
+        assert!(violations(&history).contains("is not linearizable"));
     }
 
     #[test]
@@ -65,6 +65,6 @@ mod tests {
         let mut history = History::default();
         put(&mut history, 1, (10, 20), 7);
         put(&mut history, 2, (15, 30), 5);
-        assert_eq!(wrong(&history), "");
+        assert_eq!(violations(&history), "");
     }
 }

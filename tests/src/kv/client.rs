@@ -63,15 +63,15 @@ pub struct Client {
 impl Client {
     /// Returns a client of the node with this URL.
     pub fn new(base: &str) -> Self {
-        Self::with_patience(base, Duration::from_secs(30))
+        Self::with_timeout(base, Duration::from_secs(30))
     }
 
     /// Returns a client of the same node with another timeout, and with connections of its own.
     pub fn impatient(&self, patience: Duration) -> Self {
-        Self::with_patience(&self.base, patience)
+        Self::with_timeout(&self.base, patience)
     }
 
-    fn with_patience(base: &str, patience: Duration) -> Self {
+    fn with_timeout(base: &str, patience: Duration) -> Self {
         let config = Agent::config_builder().timeout_global(Some(patience)).http_status_as_error(false).proxy(None);
         Self { agent: config.build().new_agent(), base: base.to_owned() }
     }

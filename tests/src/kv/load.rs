@@ -51,7 +51,7 @@ struct LoadState {
     stop: AtomicBool,
     first_key: AtomicU64,
     next_value: AtomicU64,
-    book: Mutex<OperationLog>,
+    log: Mutex<OperationLog>,
     /// All times in the history are counted from this moment.
     started: Instant,
 }
@@ -60,7 +60,7 @@ struct LoadState {
 #[derive(Debug, Default)]
 struct OperationLog {
     history: History,
-    lap: IntervalStats,
+    interval: IntervalStats,
     errors: Vec<String>,
 }
 
@@ -91,8 +91,8 @@ pub struct LoadRecord {
 impl Load {
     /// Starts clients that use all nodes.
     pub fn start(nodes: &[Client], plan: LoadPlan) -> Self {
-        let (stop, first_key, book) = Default::default();
-        let shared = Arc::new(LoadState { plan, stop, first_key, next_value: 1.into(), book, started: Instant::now() });
+        let (stop, first_key, log) = Default::default();
+        let shared = Arc::new(LoadState { plan, stop, first_key, next_value: 1.into(), log, started: Instant::now() });
         let threads = (0..plan.clients).map(|number| {
             let worker = Worker::new(number, nodes, &shared);
             thread::spawn(move || worker.run())
@@ -107,12 +107,12 @@ impl Load {
 
     /// Returns what the clients did since the last call.
     pub(crate) fn take_interval(&self) -> IntervalStats {
-        std::mem::take(&mut self.shared.operation_log().lap)
+        std::mem::take(&mut self.shared.operation_log().interval)
     }
 
     /// Returns the number of acknowledged writes in this lap, which is the whole run unless laps are taken.
     pub fn writes(&self) -> u64 {
-        self.shared.operation_log().lap.writes
+        self.shared.operation_log().interval.writes
     }
 
     /// Waits until some more writes have been acknowledged.
@@ -123,10 +123,14 @@ impl Load {
 
     /// Returns a line with the numbers of operations, acknowledged writes and unknown outcomes so far.
     pub fn summary(&self) -> String {
-        let book = self.shared.operation_log();
-        let operations = book.history.operations();
+        let log = self.shared.operation_log();
+        let operations = log.history.operations();
         let unknown = operations.iter().filter(|operation| operation.outcome == Outcome::Unknown).count();
-        format!("{} operations, {} writes acknowledged, {unknown} outcomes unknown", operations.len(), book.lap.writes)
+        format!(
+            "{} operations, {} writes acknowledged, {unknown} outcomes unknown",
+            operations.len(),
+            log.interval.writes
+        )
     }
 
     /// Lets the clients finish their last operations, and then reads every key once more.
@@ -139,17 +143,17 @@ impl Load {
         for key in (0..keys).take_while(|_| self.shared.operation_log().errors.is_empty()) {
             reader.execute(key, Action::Get, true);
         }
-        let mut book = self.shared.operation_log();
+        let mut log = self.shared.operation_log();
         if panicked > 0 {
-            book.errors.push(format!("{panicked} clients panicked"));
+            log.errors.push(format!("{panicked} clients panicked"));
         }
-        LoadRecord { operations: book.history.operations().to_vec(), errors: std::mem::take(&mut book.errors) }
+        LoadRecord { operations: log.history.operations().to_vec(), errors: std::mem::take(&mut log.errors) }
     }
 }
 
 impl LoadState {
     fn operation_log(&self) -> MutexGuard<'_, OperationLog> {
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn now_us(&self) -> u64 {
@@ -191,13 +195,13 @@ impl Worker {
                 self.shared.next_keys();
             }
             let key = self.shared.first_key.load(Ordering::Relaxed) + self.chance.random_range(0..plan.keys);
-            let action = self.action(key);
+            let action = self.random_action(key);
             self.execute(key, action, plan.retries);
             thread::sleep(plan.pause);
         }
     }
 
-    fn action(&mut self, key: Key) -> Action {
+    fn random_action(&mut self, key: Key) -> Action {
         // Each write has its own value, so that a value identifies its write.
         let value = || self.shared.next_value.fetch_add(1, Ordering::Relaxed);
         match self.chance.random_range(0..100) {
@@ -239,15 +243,15 @@ impl Worker {
         };
         let wait = OperationLatency { took: begun.elapsed(), attempts };
         let at_us = self.shared.now_us();
-        let mut book = self.shared.operation_log();
+        let mut log = self.shared.operation_log();
         match outcome {
-            Ok(outcome) => book.history.returned(id, at_us, outcome),
-            Err(error) => book.errors.push(format!("client {}, {action}: {error}: {}", self.number, wait.attempts)),
+            Ok(outcome) => log.history.returned(id, at_us, outcome),
+            Err(error) => log.errors.push(format!("client {}, {action}: {error}: {}", self.number, wait.attempts)),
         }
-        let lap = &mut book.lap;
+        let interval = &mut log.interval;
         let (count, longest) = match is_write {
-            true => (&mut lap.writes, &mut lap.longest_write),
-            false => (&mut lap.reads, &mut lap.longest_read),
+            true => (&mut interval.writes, &mut interval.longest_write),
+            false => (&mut interval.reads, &mut interval.longest_read),
         };
         if let Ok(Outcome::Done(told)) = outcome {
             self.seen.insert(key, value_after(action, told));
@@ -271,13 +275,13 @@ impl Worker {
         let (client, sequence) = (format!("client-{}", self.number), self.sequence.to_string());
         let numbers = [("Raft-Client-Id", client.as_str()), ("Raft-Sequence", sequence.as_str())];
         let headers: &[_] = if self.shared.plan.retries && action != Action::Get { &numbers } else { &[] };
-        let path = format!("/kv/{}{route}?timeout_ms={}", name(key), self.shared.plan.timeout_ms);
+        let path = format!("/kv/{}{route}?timeout_ms={}", key_name(key), self.shared.plan.timeout_ms);
         self.nodes[node].send_with(method, &path, body.as_bytes(), headers)
     }
 }
 
 /// Returns the name of a key on the nodes.
-pub(super) fn name(key: Key) -> String {
+pub(super) fn key_name(key: Key) -> String {
     format!("load-{key}")
 }
 

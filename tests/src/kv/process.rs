@@ -15,13 +15,13 @@ use super::client::{Client, eventually};
 /// that another test only tries.
 static FORK: Mutex<()> = Mutex::new(());
 
-fn no_fork() -> MutexGuard<'static, ()> {
+fn lock_out_forks() -> MutexGuard<'static, ()> {
     FORK.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Starts a process.
 pub fn spawn(command: &mut Command) -> Child {
-    let _one_at_a_time = no_fork();
+    let _one_at_a_time = lock_out_forks();
     command.spawn().expect("the program can be started")
 }
 
@@ -69,7 +69,7 @@ impl Process {
         } else {
             command.stderr(output.try_clone()?).stdout(output);
         }
-        let _one_at_a_time = no_fork();
+        let _one_at_a_time = lock_out_forks();
         self.child = Some(adjust(command.args(&self.args).env("RUST_LOG", "info").stdin(Stdio::null())).spawn()?);
         Ok(())
     }
@@ -184,7 +184,7 @@ impl PortBlock {
     /// Finds a free block.
     pub fn reserve() -> Self {
         eventually("free ports are found", || {
-            let _no_child_inherits_them = no_fork();
+            let _no_child_inherits_them = lock_out_forks();
             let random = RandomState::new().build_hasher().finish() % 1_800;
             let guard = 10_000 + u16::try_from(random).expect("small") * (Self::COUNT + 1);
             let bind = |port| TcpListener::bind(("127.0.0.1", port));

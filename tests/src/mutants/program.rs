@@ -66,17 +66,17 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
         return Ok(ExitCode::SUCCESS);
     }
     let beside = if options.second_opinion { Vec::new() } else { disabled_self_checks(&workspace())? };
-    let mut workshop = WorkspaceCopy::open(&workspace(), options.workshop.clone())?;
+    let mut workspace = WorkspaceCopy::open(&workspace(), options.workspace.clone())?;
     if options.check {
-        let broken = not_compiling(&wanted.iter().collect::<Vec<_>>(), &beside, &mut workshop)?;
+        let broken = compile_errors(&wanted.iter().collect::<Vec<_>>(), &beside, &mut workspace)?;
         broken.iter().try_for_each(|complaint| writeln!(out, "{complaint}"))?;
         writeln!(out, "{} of {} mutations compile", wanted.len() - broken.len(), wanted.len())?;
         return Ok(if broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
-    let hunt = test_mutations(options);
+    let limits = test_mutations(options);
     if !options.skip_baseline {
         eprintln!("building raft-sim without a mutation, and running {BASELINE_SEEDS} seeds");
-        check_baseline(&mut workshop, &hunt, &beside)?;
+        check_baseline(&mut workspace, &limits, &beside)?;
     }
     if !options.json {
         writeln!(out, "{HEAD}")?;
@@ -84,7 +84,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     let begun = Instant::now();
     let mut rows = Vec::new();
     for mutation in wanted {
-        let row = test_mutation(mutation, &beside, &mut workshop, &hunt);
+        let row = test_mutation(mutation, &beside, &mut workspace, &limits);
         if options.json {
             writeln!(out, "{}", row.to_json())?;
         } else {
@@ -94,7 +94,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
         out.flush()?;
         rows.push(row);
     }
-    conclude(options, &rows, begun.elapsed(), out)?;
+    print_summary(options, &rows, begun.elapsed(), out)?;
     Ok(if rows.iter().all(Row::is_caught) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -111,14 +111,14 @@ fn selected_mutations(options: &Options) -> Result<Vec<Mutation>, Error> {
 
 /// Returns a complaint for each mutation that does not compile. Mutations of different lines are checked together, and
 /// a batch that fails is checked again in halves.
-fn not_compiling(all: &[&Mutation], beside: &[Mutation], workshop: &mut WorkspaceCopy) -> Result<Vec<String>, Error> {
+fn compile_errors(all: &[&Mutation], beside: &[Mutation], workspace: &mut WorkspaceCopy) -> Result<Vec<String>, Error> {
     let (mut texts, mut batch, mut later, mut broken) = (BTreeMap::new(), Vec::new(), Vec::new(), Vec::new());
     for mutation in beside {
-        mutation.apply(|file| workshop.original(file), &mut texts)?;
+        mutation.apply(|file| workspace.original(file), &mut texts)?;
     }
     for mutation in all.iter().copied() {
         let mut with_it = texts.clone();
-        match mutation.apply(|file| workshop.original(file), &mut with_it) {
+        match mutation.apply(|file| workspace.original(file), &mut with_it) {
             Ok(()) => {
                 texts = with_it;
                 batch.push(mutation);
@@ -127,8 +127,8 @@ fn not_compiling(all: &[&Mutation], beside: &[Mutation], workshop: &mut Workspac
             Err(_) => later.push(mutation),
         }
     }
-    workshop.change(&texts)?;
-    let halves = match (workshop.check(), &batch[..]) {
+    workspace.change(&texts)?;
+    let halves = match (workspace.check(), &batch[..]) {
         (Ok(()), _) => Vec::new(),
         (Err(WorkspaceCopyError::DoesNotCompile(_)), [_, _, ..]) => batch.chunks(batch.len().div_ceil(2)).collect(),
         (Err(error @ WorkspaceCopyError::DoesNotCompile(_)), [only]) => {
@@ -138,7 +138,7 @@ fn not_compiling(all: &[&Mutation], beside: &[Mutation], workshop: &mut Workspac
         (Err(error), _) => return Err(error.into()),
     };
     for rest in halves.into_iter().chain([&later[..]]).filter(|rest| !rest.is_empty()) {
-        broken.extend(not_compiling(rest, beside, workshop)?);
+        broken.extend(compile_errors(rest, beside, workspace)?);
     }
     Ok(broken)
 }
@@ -151,44 +151,45 @@ fn test_mutations(options: &Options) -> SearchLimits {
     SearchLimits { seeds_max: options.seeds_max, flags, patience: WAIT_MAX }
 }
 
-fn check_baseline(workshop: &mut WorkspaceCopy, hunt: &SearchLimits, beside: &[Mutation]) -> Result<(), Error> {
+fn check_baseline(workspace: &mut WorkspaceCopy, limits: &SearchLimits, beside: &[Mutation]) -> Result<(), Error> {
     let mut texts = BTreeMap::new();
     for mutation in beside {
-        mutation.apply(|file| workshop.original(file), &mut texts)?;
+        mutation.apply(|file| workspace.original(file), &mut texts)?;
     }
-    workshop.change(&texts)?;
-    let program = workshop.build()?;
-    let hunt = SearchLimits { seeds_max: BASELINE_SEEDS, ..hunt.clone() };
-    match hunt.run(&program, &[]) {
+    workspace.change(&texts)?;
+    let program = workspace.build()?;
+    let limits = SearchLimits { seeds_max: BASELINE_SEEDS, ..limits.clone() };
+    match limits.run(&program, &[]) {
         Outcome::Survived { .. } => Ok(()),
         Outcome::Caught { by, what, seeds } => Err(Error::Baseline { by, what, seed: seeds - 1 }),
         Outcome::Failed { reason } => Err(Error::NoBaseline(reason)),
     }
 }
 
-fn test_mutation(mutation: Mutation, beside: &[Mutation], workshop: &mut WorkspaceCopy, hunt: &SearchLimits) -> Row {
+fn test_mutation(mutation: Mutation, beside: &[Mutation], workspace: &mut WorkspaceCopy, limits: &SearchLimits) -> Row {
     let begun = Instant::now();
-    let outcome = outcome(&mutation, beside, workshop, hunt).unwrap_or_else(|reason| Outcome::Failed { reason });
+    let outcome =
+        mutation_outcome(&mutation, beside, workspace, limits).unwrap_or_else(|reason| Outcome::Failed { reason });
     Row { mutation, outcome, took: begun.elapsed() }
 }
 
-fn outcome(
+fn mutation_outcome(
     mutation: &Mutation,
     beside: &[Mutation],
-    workshop: &mut WorkspaceCopy,
-    hunt: &SearchLimits,
+    workspace: &mut WorkspaceCopy,
+    limits: &SearchLimits,
 ) -> Result<Outcome, String> {
     let mut texts = BTreeMap::new();
     for each in beside.iter().chain([mutation]) {
-        each.apply(|file| workshop.original(file), &mut texts)
+        each.apply(|file| workspace.original(file), &mut texts)
             .map_err(|misfit| format!("it does not apply any more: {misfit}"))?;
     }
-    workshop.change(&texts).map_err(|error| error.to_string())?;
-    let program = workshop.build().map_err(|error| error.to_string())?;
-    Ok(hunt.run(&program, &mutation.flags))
+    workspace.change(&texts).map_err(|error| error.to_string())?;
+    let program = workspace.build().map_err(|error| error.to_string())?;
+    Ok(limits.run(&program, &mutation.flags))
 }
 
-fn conclude(options: &Options, rows: &[Row], took: Duration, out: &mut dyn Write) -> io::Result<()> {
+fn print_summary(options: &Options, rows: &[Row], took: Duration, out: &mut dyn Write) -> io::Result<()> {
     let named = |is: fn(&Outcome) -> bool| -> Vec<&str> {
         let rows = rows.iter().filter(|row| is(&row.outcome));
         rows.map(|row| row.mutation.name.as_str()).collect()

@@ -52,7 +52,7 @@ pub enum WorkspaceCopyError {
     DoesNotCompile(String),
 }
 
-fn file(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WorkspaceCopyError {
+fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WorkspaceCopyError {
     let path = path.to_owned();
     move |source| WorkspaceCopyError::File { action, path, source }
 }
@@ -67,21 +67,21 @@ impl WorkspaceCopy {
             Some(place) => (place, None),
             None => {
                 let temporary = tempfile::Builder::new().prefix("raft-mutants-").tempdir();
-                let temporary = temporary.map_err(file("create a directory in", &std::env::temp_dir()))?;
+                let temporary = temporary.map_err(file_error("create a directory in", &std::env::temp_dir()))?;
                 (temporary.path().to_owned(), Some(temporary))
             }
         };
-        fs::create_dir_all(&place).map_err(file("create", &place))?;
+        fs::create_dir_all(&place).map_err(file_error("create", &place))?;
         // Cargo runs in another directory, in which a relative path would be wrong.
-        let place = place.canonicalize().map_err(file("find", &place))?;
+        let place = place.canonicalize().map_err(file_error("find", &place))?;
         let (source, target) = (place.join("source"), place.join("target"));
-        let tracked = tracked(workspace)?;
+        let tracked = tracked_files(workspace)?;
         for name in &tracked {
             let (from, to) = (workspace.join(name), source.join(name));
-            let content = fs::read(&from).map_err(file("read", &from))?;
+            let content = fs::read(&from).map_err(file_error("read", &from))?;
             write_if_changed(&to, &content)?;
         }
-        remove_others(&source, &source, &tracked)?;
+        remove_stale_files(&source, &source, &tracked)?;
         Ok(Self { source, target, originals: BTreeMap::new(), _temporary: temporary })
     }
 
@@ -100,7 +100,7 @@ impl WorkspaceCopy {
     pub fn change(&mut self, texts: &BTreeMap<String, String>) -> Result<(), WorkspaceCopyError> {
         let mut originals = BTreeMap::new();
         for name in texts.keys() {
-            let original = self.original(name).map_err(file("read", &self.source.join(name)))?;
+            let original = self.original(name).map_err(file_error("read", &self.source.join(name)))?;
             originals.insert(name.clone(), original);
         }
         for (name, original) in std::mem::replace(&mut self.originals, originals) {
@@ -154,7 +154,7 @@ impl WorkspaceCopy {
 }
 
 /// Returns the files that Git tracks and that exist.
-fn tracked(workspace: &Path) -> Result<BTreeSet<String>, WorkspaceCopyError> {
+fn tracked_files(workspace: &Path) -> Result<BTreeSet<String>, WorkspaceCopyError> {
     let git = |reason: String| WorkspaceCopyError::Git { workspace: workspace.to_owned(), reason };
     let output = Command::new("git").args(["ls-files", "-z"]).current_dir(workspace).output();
     let output = output.map_err(|error| git(error.to_string()))?;
@@ -173,20 +173,20 @@ fn write_if_changed(path: &Path, content: &[u8]) -> Result<(), WorkspaceCopyErro
         return Ok(());
     }
     if let Some(parent) = path.parent() {
-        fs::create_dir_all(parent).map_err(file("create", parent))?;
+        fs::create_dir_all(parent).map_err(file_error("create", parent))?;
     }
-    fs::write(path, content).map_err(file("write", path))
+    fs::write(path, content).map_err(file_error("write", path))
 }
 
 /// Deletes the files that belong to an earlier copy and not to this one.
-fn remove_others(source: &Path, directory: &Path, tracked: &BTreeSet<String>) -> Result<(), WorkspaceCopyError> {
-    for entry in fs::read_dir(directory).map_err(file("list", directory))? {
-        let path = entry.map_err(file("list", directory))?.path();
+fn remove_stale_files(source: &Path, directory: &Path, tracked: &BTreeSet<String>) -> Result<(), WorkspaceCopyError> {
+    for entry in fs::read_dir(directory).map_err(file_error("list", directory))? {
+        let path = entry.map_err(file_error("list", directory))?.path();
         let name = path.strip_prefix(source).expect("it was found in there").to_string_lossy().replace('\\', "/");
         if path.is_dir() {
-            remove_others(source, &path, tracked)?;
+            remove_stale_files(source, &path, tracked)?;
         } else if !tracked.contains(&name) {
-            fs::remove_file(&path).map_err(file("remove", &path))?;
+            fs::remove_file(&path).map_err(file_error("remove", &path))?;
         }
     }
     Ok(())

@@ -142,17 +142,17 @@ impl Connection {
         reset_on_close(&server);
         drop(client);
         if end == CloseReason::Abandoned {
-            self.until(|orders| orders.resets != self.opened_at.resets).await;
+            self.await_faults(|orders| orders.resets != self.opened_at.resets).await;
         }
     }
 
     async fn ended_by_test(&self) -> CloseReason {
         let RequestedFaults { resets, abandons, .. } = self.opened_at;
-        self.until(|orders| orders.resets != resets || orders.abandons != abandons).await;
+        self.await_faults(|orders| orders.resets != resets || orders.abandons != abandons).await;
         if self.orders.borrow().resets != resets { CloseReason::Requested } else { CloseReason::Abandoned }
     }
 
-    async fn until(&self, wanted: impl Fn(&RequestedFaults) -> bool) {
+    async fn await_faults(&self, wanted: impl Fn(&RequestedFaults) -> bool) {
         let mut orders = self.orders.clone();
         let _orders = orders.wait_for(|orders| wanted(orders)).await.expect("the link owns the sender");
     }
@@ -160,19 +160,19 @@ impl Connection {
     /// Connects to the target as soon as data can get there.
     async fn open(&self, client: &mut TcpStream) -> Result<TcpStream, CloseReason> {
         let (mut reader, _) = client.split();
-        self.first_passes(&mut reader).await?;
+        self.await_first_flow(&mut reader).await?;
         match TcpStream::connect(self.shared.target).await {
             Ok(server) => Ok(server),
             Err(_) => {
                 increment(&self.shared.counts.unreachable);
-                self.passes(Direction::Back).await;
+                self.await_flow(Direction::Back).await;
                 Err(CloseReason::Broken)
             }
         }
     }
 
     /// Waits until data can get to the target. Returns an error if bytes were lost meanwhile.
-    async fn first_passes(&self, reader: &mut ReadHalf<'_>) -> Result<(), CloseReason> {
+    async fn await_first_flow(&self, reader: &mut ReadHalf<'_>) -> Result<(), CloseReason> {
         let mut lost = false;
         let mut orders = self.orders.clone();
         loop {
@@ -188,7 +188,7 @@ impl Connection {
 
     /// Drops all data as long as the test wants that. Returns whether there was any.
     async fn discard(&self, way: Direction, reader: &mut ReadHalf<'_>) -> bool {
-        let over = self.until(|orders| orders.flow(way) != Flow::Swallow);
+        let over = self.await_faults(|orders| orders.flow(way) != Flow::Swallow);
         tokio::pin!(over);
         let mut buffer = vec![0; PIECE_BYTES];
         let mut lost = false;
@@ -212,8 +212,8 @@ impl Connection {
     }
 
     /// Waits until data can pass in this direction.
-    async fn passes(&self, way: Direction) {
-        self.until(|orders| orders.flow(way).passes()).await;
+    async fn await_flow(&self, way: Direction) {
+        self.await_faults(|orders| orders.flow(way).passes()).await;
     }
 
     /// Forwards the bytes of one direction. Returns when that direction was closed in order.
@@ -243,7 +243,7 @@ impl Connection {
                     continue;
                 }
                 Flow::Swallow if self.discard(way, &mut reader).await => {
-                    self.passes(way).await;
+                    self.await_flow(way).await;
                     return Err(CloseReason::Gap);
                 }
                 Flow::Swallow => continue,
@@ -257,7 +257,7 @@ impl Connection {
                 read = reader.read(&mut buffer[..room]) => read,
             };
             let Ok(bytes) = read else {
-                self.passes(way).await;
+                self.await_flow(way).await;
                 return Err(CloseReason::Broken);
             };
             let (bytes, last) = match (bytes, cutter.find(&buffer[..bytes], faults.cut)) {
@@ -274,12 +274,12 @@ impl Connection {
             if is_last {
                 return Ok(());
             }
-            self.count_piece(flow);
+            self.count_chunk(flow);
             tokio::time::sleep(pause).await;
         }
     }
 
-    fn count_piece(&self, flow: Flow) {
+    fn count_chunk(&self, flow: Flow) {
         match flow {
             Flow::Trickle { .. } => increment(&self.shared.counts.trickles),
             Flow::Delay(_) => increment(&self.shared.counts.delays),
@@ -312,7 +312,7 @@ impl Connection {
             if written.is_err() {
                 // The receiver is gone. The sender learns that from a notice in the opposite direction, so wait until
                 // data can pass in that direction.
-                self.passes(way.other()).await;
+                self.await_flow(way.other()).await;
                 return Err(CloseReason::Broken);
             }
             add(way.forwarded_bytes(&self.shared.counts), bytes);
@@ -351,7 +351,7 @@ impl CutFinder {
             self.asked = cut.map(|cut| (cut, frames.complete));
         }
         let since = self.asked.map_or(0, |(_, since)| since);
-        frames.follow(piece, cut, since)
+        frames.advance(piece, cut, since)
     }
 }
 

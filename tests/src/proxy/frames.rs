@@ -17,12 +17,12 @@ pub(super) struct FrameTracker {
 impl FrameTracker {
     /// Advances through `chunk`, the next bytes of the stream, and stops at `cut`, the position of a requested reset.
     /// That position is counted after the first `since` frames. Returns its offset in `chunk`, if it lies there.
-    pub(super) fn follow(&mut self, chunk: &[u8], cut: Option<CutPoint>, since: u64) -> Option<usize> {
+    pub(super) fn advance(&mut self, chunk: &[u8], cut: Option<CutPoint>, since: u64) -> Option<usize> {
         for (at, byte) in chunk.iter().enumerate() {
             if cut.is_some_and(|cut| self.is_at(cut, since)) {
                 return Some(at);
             }
-            self.take(*byte);
+            self.push_byte(*byte);
         }
         None
     }
@@ -41,7 +41,7 @@ impl FrameTracker {
         (self.seen >= prefix_bytes).then(|| u64::from(u32::from_be_bytes(self.prefix)) + prefix_bytes)
     }
 
-    fn take(&mut self, byte: u8) {
+    fn push_byte(&mut self, byte: u8) {
         if let Some(place) = usize::try_from(self.seen).ok().and_then(|seen| self.prefix.get_mut(seen)) {
             *place = byte;
         }
@@ -67,7 +67,7 @@ mod tests {
             for piece in 1..=STREAM.len() {
                 let (mut follower, mut before, mut found) = (FrameTracker::default(), 0, None);
                 for chunk in STREAM.chunks(piece) {
-                    found = follower.follow(chunk, Some(CutPoint { frames, bytes }), 0).map(|at| before + at);
+                    found = follower.advance(chunk, Some(CutPoint { frames, bytes }), 0).map(|at| before + at);
                     if found.is_some() {
                         break;
                     }
@@ -81,8 +81,8 @@ mod tests {
     #[test]
     fn frames_are_counted_from_cut_request() {
         let mut frames = FrameTracker::default();
-        assert_eq!(frames.follow(&STREAM[..7], None, 0), None);
+        assert_eq!(frames.advance(&STREAM[..7], None, 0), None);
         assert_eq!(frames.complete, 1);
-        assert_eq!(frames.follow(&STREAM[7..], Some(CutPoint { frames: 1, bytes: 1 }), 1), Some(5));
+        assert_eq!(frames.advance(&STREAM[7..], Some(CutPoint { frames: 1, bytes: 1 }), 1), Some(5));
     }
 }

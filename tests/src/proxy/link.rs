@@ -97,13 +97,13 @@ struct ReservedPort {
 
 impl ReservedPort {
     fn reserve() -> io::Result<Self> {
-        let guard = bound(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
+        let guard = bind_socket(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
         let address = guard.local_addr()?.as_socket().expect("an IPv4 socket has an address");
         Ok(Self { address, _guard: guard })
     }
 
     fn listen(&self) -> io::Result<Socket> {
-        let socket = bound(self.address)?;
+        let socket = bind_socket(self.address)?;
         // The connections that this socket accepts inherit the size of its buffer.
         socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
         socket.listen(BACKLOG)?;
@@ -112,7 +112,7 @@ impl ReservedPort {
     }
 }
 
-fn bound(address: SocketAddr) -> io::Result<Socket> {
+fn bind_socket(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     // Allow two sockets on the same port: one that only reserves it, and one that listens.
     socket.set_reuse_address(true)?;

@@ -25,15 +25,15 @@ impl TestLink {
     }
 
     fn connect(&self) -> TcpStream {
-        patient(TcpStream::connect(self.link.address()).unwrap())
+        with_read_timeout(TcpStream::connect(self.link.address()).unwrap())
     }
 
-    fn pair(&self) -> (TcpStream, TcpStream) {
+    fn connected_pair(&self) -> (TcpStream, TcpStream) {
         let client = self.connect();
-        (client, patient(self.target.accept().unwrap().0))
+        (client, with_read_timeout(self.target.accept().unwrap().0))
     }
 
-    fn until(&self, what: &str, is_it: impl Fn(LinkCounts) -> bool) {
+    fn await_counts(&self, what: &str, is_it: impl Fn(LinkCounts) -> bool) {
         let give_up = Instant::now() + WAIT_MAX;
         while !is_it(self.link.counts()) {
             assert!(Instant::now() < give_up, "not {what}: {:?}", self.link.counts());
@@ -42,14 +42,14 @@ impl TestLink {
     }
 }
 
-fn patient(stream: TcpStream) -> TcpStream {
+fn with_read_timeout(stream: TcpStream) -> TcpStream {
     stream.set_read_timeout(Some(WAIT_MAX)).unwrap();
     stream
 }
 
 /// Sends data at one end, and checks that it arrives at the other.
 #[track_caller]
-fn arrives(from: &mut TcpStream, to: &mut TcpStream, what: &[u8]) {
+fn assert_arrives(from: &mut TcpStream, to: &mut TcpStream, what: &[u8]) {
     from.write_all(what).unwrap();
     let mut heard = vec![0; what.len()];
     to.read_exact(&mut heard).unwrap();
@@ -57,19 +57,19 @@ fn arrives(from: &mut TcpStream, to: &mut TcpStream, what: &[u8]) {
 }
 
 #[track_caller]
-fn is_reset(stream: &mut TcpStream) {
+fn assert_reset(stream: &mut TcpStream) {
     assert_eq!(stream.read(&mut [0]).unwrap_err().kind(), ErrorKind::ConnectionReset);
 }
 
 #[test]
 fn healthy_link_carries_bytes_and_eof_both_ways() {
     let line = TestLink::new();
-    let (mut client, mut server) = line.pair();
-    arrives(&mut client, &mut server, b"there");
-    arrives(&mut server, &mut client, b"back!");
+    let (mut client, mut server) = line.connected_pair();
+    assert_arrives(&mut client, &mut server, b"there");
+    assert_arrives(&mut server, &mut client, b"back!");
     client.shutdown(std::net::Shutdown::Write).unwrap();
     assert_eq!(server.read(&mut [0]).unwrap(), 0);
-    arrives(&mut server, &mut client, b"still open this way");
+    assert_arrives(&mut server, &mut client, b"still open this way");
     drop(server);
     assert_eq!(client.read(&mut [0]).unwrap(), 0);
     let counts = line.link.counts();
@@ -79,31 +79,31 @@ fn healthy_link_carries_bytes_and_eof_both_ways() {
 #[test]
 fn black_hole_drops_bytes_then_breaks_connection() {
     let line = TestLink::new();
-    let (mut client, mut server) = line.pair();
-    arrives(&mut client, &mut server, b"before");
+    let (mut client, mut server) = line.connected_pair();
+    assert_arrives(&mut client, &mut server, b"before");
     line.link.set(LinkFaults::black_hole());
     client.write_all(b"lost").unwrap();
     let mut stranger = line.connect();
     stranger.write_all(b"lost too").unwrap();
-    line.until("swallowed", |counts| counts.swallowed_there_bytes == 12);
+    line.await_counts("swallowed", |counts| counts.swallowed_there_bytes == 12);
     line.target.set_nonblocking(true).unwrap();
     assert_eq!(line.target.accept().unwrap_err().kind(), ErrorKind::WouldBlock, "no connection got through");
     line.link.set(LinkFaults::default());
-    is_reset(&mut client);
-    is_reset(&mut server);
-    is_reset(&mut stranger);
+    assert_reset(&mut client);
+    assert_reset(&mut server);
+    assert_reset(&mut stranger);
     assert_eq!(line.link.counts().broken, 2);
 }
 
 #[test]
 fn one_way_link_carries_one_way_and_hides_eof() {
     let line = TestLink::new();
-    let (mut client, mut server) = line.pair();
+    let (mut client, mut server) = line.connected_pair();
     line.link.set(LinkFaults { back: Flow::Swallow, ..LinkFaults::default() });
     server.write_all(b"lost").unwrap();
-    arrives(&mut client, &mut server, b"there");
+    assert_arrives(&mut client, &mut server, b"there");
     drop(server);
-    line.until("swallowed", |counts| counts.swallowed_back_bytes == 4);
+    line.await_counts("swallowed", |counts| counts.swallowed_back_bytes == 4);
     client.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
     let heard = client.read(&mut [0]).unwrap_err().kind();
     assert!(matches!(heard, ErrorKind::WouldBlock | ErrorKind::TimedOut), "{heard:?}");
@@ -112,13 +112,13 @@ fn one_way_link_carries_one_way_and_hides_eof() {
 #[test]
 fn held_bytes_arrive_when_link_resumes() {
     let line = TestLink::new();
-    let (mut client, mut server) = line.pair();
+    let (mut client, mut server) = line.connected_pair();
     line.link.set(LinkFaults::both(Flow::Hold));
     client.write_all(b"late").unwrap();
-    line.until("held", |counts| counts.held == 1);
+    line.await_counts("held", |counts| counts.held == 1);
     assert_eq!(line.link.counts().there_bytes, 0);
     line.link.set(LinkFaults::default());
-    arrives(&mut client, &mut server, b"");
+    assert_arrives(&mut client, &mut server, b"");
     let mut heard = [0; 4];
     server.read_exact(&mut heard).unwrap();
     assert_eq!(&heard, b"late");
@@ -128,32 +128,32 @@ fn held_bytes_arrive_when_link_resumes() {
 #[test]
 fn reset_reaches_both_ends() {
     let line = TestLink::new();
-    let (mut client, mut server) = line.pair();
-    arrives(&mut client, &mut server, b"x");
+    let (mut client, mut server) = line.connected_pair();
+    assert_arrives(&mut client, &mut server, b"x");
     line.link.reset();
-    is_reset(&mut client);
-    is_reset(&mut server);
-    let (mut client, mut server) = line.pair();
-    arrives(&mut client, &mut server, b"a new one works");
+    assert_reset(&mut client);
+    assert_reset(&mut server);
+    let (mut client, mut server) = line.connected_pair();
+    assert_arrives(&mut client, &mut server, b"a new one works");
     assert_eq!(line.link.counts().resets, 1);
 }
 
 #[test]
 fn half_open_end_sees_nothing_until_reset() {
     let line = TestLink::new();
-    let (mut client, mut server) = line.pair();
-    arrives(&mut client, &mut server, b"x");
+    let (mut client, mut server) = line.connected_pair();
+    assert_arrives(&mut client, &mut server, b"x");
     line.link.abandon();
-    is_reset(&mut client);
+    assert_reset(&mut client);
     server.write_all(b"into nothing").unwrap();
     server.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
     let heard = server.read(&mut [0]).unwrap_err().kind();
     assert!(matches!(heard, ErrorKind::WouldBlock | ErrorKind::TimedOut), "{heard:?}");
-    let (mut client, mut other) = line.pair();
-    arrives(&mut client, &mut other, b"a new one works");
+    let (mut client, mut other) = line.connected_pair();
+    assert_arrives(&mut client, &mut other, b"a new one works");
     line.link.reset();
-    is_reset(&mut patient(server));
-    is_reset(&mut client);
+    assert_reset(&mut with_read_timeout(server));
+    assert_reset(&mut client);
     let counts = line.link.counts();
     assert_eq!((counts.abandoned, counts.resets), (1, 1), "{counts:?}");
 }
@@ -162,26 +162,26 @@ fn half_open_end_sees_nothing_until_reset() {
 fn cut_falls_into_requested_frame() {
     let line = TestLink::new();
     line.link.set(LinkFaults::cut(1, 6));
-    let (mut client, mut server) = line.pair();
+    let (mut client, mut server) = line.connected_pair();
     client.write_all(&[0, 0, 0, 1, 1, 0, 0, 0, 4, 2, 2, 2, 2]).unwrap();
-    is_reset(&mut client);
+    assert_reset(&mut client);
     let mut heard = [0; 11];
     server.read_exact(&mut heard).unwrap();
     assert_eq!(heard, [0, 0, 0, 1, 1, 0, 0, 0, 4, 2, 2]);
-    is_reset(&mut server);
+    assert_reset(&mut server);
     assert_eq!(line.link.counts().cuts, 1);
 }
 
 #[test]
 fn refusing_port_accepts_again_later() {
     let line = TestLink::new();
-    let (mut client, mut server) = line.pair();
+    let (mut client, mut server) = line.connected_pair();
     for round in 1..=3 {
         line.link.set(LinkFaults { refuse: true, ..LinkFaults::default() });
-        line.until("deaf", |counts| counts.deaf == round);
+        line.await_counts("deaf", |counts| counts.deaf == round);
         let refused = TcpStream::connect(line.link.address()).unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
-        arrives(&mut client, &mut server, b"open connections stay");
+        assert_arrives(&mut client, &mut server, b"open connections stay");
         line.link.set(LinkFaults::default());
         let give_up = Instant::now() + WAIT_MAX;
         while TcpStream::connect(line.link.address()).is_err() {
@@ -194,16 +194,16 @@ fn refusing_port_accepts_again_later() {
 #[test]
 fn slow_and_delayed_links_lose_nothing() {
     let line = TestLink::new();
-    let (mut client, mut server) = line.pair();
+    let (mut client, mut server) = line.connected_pair();
     let text: Vec<u8> = (0..200).collect();
     line.link.set(LinkFaults::both(Flow::Trickle { bytes: 3, pause: Duration::from_millis(1) }));
-    arrives(&mut client, &mut server, &text);
+    assert_arrives(&mut client, &mut server, &text);
     let delay = Duration::from_millis(30);
     line.link.set(LinkFaults::both(Flow::Delay(delay)));
     // A round trip ensures that the new behaviour is in effect.
-    arrives(&mut server, &mut client, &text);
+    assert_arrives(&mut server, &mut client, &text);
     let sent = Instant::now();
-    arrives(&mut client, &mut server, &text);
+    assert_arrives(&mut client, &mut server, &text);
     assert!(sent.elapsed() >= delay, "the delay may take longer, but not less");
     let counts = line.link.counts();
     assert!(counts.trickles >= 66 && counts.delays >= 1, "{counts:?}");
@@ -214,8 +214,8 @@ fn connection_to_missing_target_is_reset() {
     let proxies = ProxyRuntime::start().unwrap();
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let link = proxies.link(nobody).unwrap();
-    let mut client = patient(TcpStream::connect(link.address()).unwrap());
-    is_reset(&mut client);
+    let mut client = with_read_timeout(TcpStream::connect(link.address()).unwrap());
+    assert_reset(&mut client);
     assert_eq!(link.counts().unreachable, 1);
 }
 
@@ -225,9 +225,9 @@ fn mesh_has_a_link_for_every_ordered_pair() {
     let targets: Vec<SocketAddr> = listeners.iter().map(|listener| listener.local_addr().unwrap()).collect();
     let mesh = ProxyMesh::start(&targets).unwrap();
     assert_eq!(mesh.links().count(), 6);
-    let mut from_0 = patient(TcpStream::connect(mesh.link(0, 2).address()).unwrap());
+    let mut from_0 = with_read_timeout(TcpStream::connect(mesh.link(0, 2).address()).unwrap());
     let mut at_2 = listeners[2].accept().unwrap().0;
-    arrives(&mut from_0, &mut at_2, b"x");
+    assert_arrives(&mut from_0, &mut at_2, b"x");
     mesh.set(|from, _| if from == 0 { LinkFaults::black_hole() } else { LinkFaults::default() });
     from_0.write_all(b"y").unwrap();
     let give_up = Instant::now() + WAIT_MAX;
@@ -236,5 +236,5 @@ fn mesh_has_a_link_for_every_ordered_pair() {
         std::thread::yield_now();
     }
     mesh.heal();
-    is_reset(&mut from_0);
+    assert_reset(&mut from_0);
 }

@@ -79,7 +79,7 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
     // A panic counts as a violation, and does not end the other runs.
     let simulate = || {
         let mut report = cluster.run(run.seed, clients)?;
-        if autopilot::is_chosen(run) {
+        if autopilot::runs_for_seed(run) {
             report.situations.add(&autopilot::run(run.seed, traced)?.situations);
         }
         Ok::<_, Box<Failure>>(report)
@@ -93,13 +93,13 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
         }
         Err(panic) => {
             let (at, trace) = (Duration::ZERO, Vec::new());
-            let failed = RunFailure { invariant: "panic".to_owned(), what: message(&*panic), at, trace };
+            let failed = RunFailure { invariant: "panic".to_owned(), what: panic_message(&*panic), at, trace };
             attempt(None, Some(Box::new(failed)))
         }
     }
 }
 
-fn message(panic: &(dyn Any + Send)) -> String {
+fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
     format!("the simulator panicked: {}", text.unwrap_or("without a message"))

@@ -32,7 +32,7 @@ const VOTERS_MAX: usize = 7;
 
 /// Returns whether this run is followed by one without an operator. That needs wiped disks and changes of the members
 /// among its faults.
-pub(super) fn is_chosen(run: &RunConfig) -> bool {
+pub(super) fn runs_for_seed(run: &RunConfig) -> bool {
     let has_faults = run.faults.contains(FaultKind::WipedDisk) && run.faults.contains(FaultKind::MembershipChange);
     has_faults && Chance::new(run.seed ^ u64::from_be_bytes(*b"operator")).happens(CHOSEN_PARTS)
 }
@@ -50,10 +50,10 @@ pub(super) fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
     };
     let cluster = SimCluster::<Counter>::of(1).joiners(SERVERS - 1).settings(settings);
     let cluster = cluster.add_nodes(true).replace_after(REPLACED_AFTER);
-    let mut counts = Counts::default();
+    let mut counts = FaultCounts::default();
     let mut report = if traced { cluster.traced() } else { cluster }.direct(seed, |sim| {
         let voters = (1..=*chance.pick(&[3, 3, 4, 5])).map(NodeId::from).collect();
-        AutopilotRun { sim, chance, voters, learners: BTreeSet::new(), counts: &mut counts }.live()
+        MemberReplacementTest { sim, chance, voters, learners: BTreeSet::new(), counts: &mut counts }.run_all_faults()
     })?;
     report.situations.automatic_replacements_in_a_row += u64::from(counts.replaced > 1);
     report.situations.leader_changed_in_automatic_change += counts.leaders_changed;
@@ -62,43 +62,43 @@ pub(super) fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
 }
 
 #[derive(Default)]
-struct Counts {
+struct FaultCounts {
     replaced: u64,
     leaders_changed: u64,
     risky_requests: u64,
 }
 
 /// A cluster, and the members that it should have.
-struct AutopilotRun<'a> {
+struct MemberReplacementTest<'a> {
     sim: &'a mut Sim<Counter>,
     chance: Chance,
     voters: BTreeSet<NodeId>,
     learners: BTreeSet<NodeId>,
-    counts: &'a mut Counts,
+    counts: &'a mut FaultCounts,
 }
 
-type CheckedRun = Result<(), Violation>;
+type CheckResult = Result<(), Violation>;
 
-impl AutopilotRun<'_> {
-    fn live(mut self) -> CheckedRun {
+impl MemberReplacementTest<'_> {
+    fn run_all_faults(mut self) -> CheckResult {
         self.sim.ids().into_iter().filter(|id| !self.voters.contains(id)).for_each(|id| self.sim.crash(id));
         self.check_members_converge("the cluster has grown")?;
         for _ in 0..LOSSES {
             match self.chance.between(0..=7) {
-                0 | 1 => self.loses_a_voter()?,
-                2 if self.voters.len() < VOTERS_MAX => self.misses_a_voter()?,
+                0 | 1 => self.lose_voter()?,
+                2 if self.voters.len() < VOTERS_MAX => self.lose_voter_briefly()?,
                 3 if self.voters.len() % 2 == 1 => self.request_impossible_change()?,
-                4 if self.voters.len() > 3 => self.loses_the_disk_of_a_learner()?,
+                4 if self.voters.len() > 3 => self.wipe_learner_disk()?,
                 _ => {
                     let voter = self.any_voter();
-                    self.loses_a_disk(voter)?;
+                    self.wipe_voter_disk(voter)?;
                 }
             }
         }
         Ok(())
     }
 
-    fn loses_a_disk(&mut self, id: NodeId) -> CheckedRun {
+    fn wipe_voter_disk(&mut self, id: NodeId) -> CheckResult {
         self.sim.wipe(id);
         self.sim.run_for(Duration::from_millis(self.chance.between(0..=3_000)))?;
         self.sim.start(id);
@@ -106,28 +106,28 @@ impl AutopilotRun<'_> {
         if self.voters.contains(&id) {
             self.sim.run_until(ENDS_WITHIN, |sim| sim.leader().is_some() && !sim.voters().contains(&id))?;
         }
-        self.disturb()?;
+        self.inject_short_faults()?;
         self.check_members_converge(&format!("n{id} has a new disk"))
     }
 
-    fn loses_the_disk_of_a_learner(&mut self) -> CheckedRun {
+    fn wipe_learner_disk(&mut self) -> CheckResult {
         let id = self.any_voter();
         self.voters.remove(&id);
         self.learners.insert(id);
         let leader = self.sim.await_leader()?;
         self.sim.change_membership(leader, Membership::of_voters(self.voters.clone()).learners(self.learners.clone()));
         self.check_members_converge(&format!("n{id} was made a learner"))?;
-        self.loses_a_disk(id)
+        self.wipe_voter_disk(id)
     }
 
     /// A voter dies for good, and a spare waits. Sometimes a server that answers but never catches up was there first.
-    fn loses_a_voter(&mut self) -> CheckedRun {
-        let (dead, spares) = (self.any_voter(), self.spares());
+    fn lose_voter(&mut self) -> CheckResult {
+        let (dead, spares) = (self.any_voter(), self.spare_servers());
         let [stuck, spare, ..] = spares[..] else { return Ok(()) };
         let has_stuck = self.chance.happens(500_000) && self.voters.len() < VOTERS_MAX - 1;
         if has_stuck {
             self.start_without_progress(stuck);
-            self.awaits_a_change()?;
+            self.await_membership_change()?;
         }
         self.sim.crash_in_silence(dead);
         self.voters.remove(&dead);
@@ -135,9 +135,9 @@ impl AutopilotRun<'_> {
         self.sim.run_for(Duration::from_secs(4))?;
         self.sim.start(spare);
         self.counts.replaced += 1;
-        self.awaits_a_change()?;
-        self.disturb()?;
-        self.ends(&format!("n{spare} waits, and n{dead} is dead"), |sim| !sim.voters().contains(&dead))?;
+        self.await_membership_change()?;
+        self.inject_short_faults()?;
+        self.await_condition(&format!("n{spare} waits, and n{dead} is dead"), |sim| !sim.voters().contains(&dead))?;
         self.sim.intercept_nothing();
         if has_stuck {
             self.restart_sometimes(stuck)?;
@@ -147,15 +147,15 @@ impl AutopilotRun<'_> {
     }
 
     /// A voter returns while a spare catches up to replace it. Then the spare is only added.
-    fn misses_a_voter(&mut self) -> CheckedRun {
-        let (away, Some(spare)) = (self.any_voter(), self.spares().pop()) else { return Ok(()) };
+    fn lose_voter_briefly(&mut self) -> CheckResult {
+        let (away, Some(spare)) = (self.any_voter(), self.spare_servers().pop()) else { return Ok(()) };
         self.sim.crash_in_silence(away);
         self.sim.run_for(Duration::from_secs(4))?;
         self.start_without_progress(spare);
-        self.awaits_a_change()?;
+        self.await_membership_change()?;
         self.sim.start(away);
-        self.disturb()?;
-        self.ends(&format!("n{away} is back"), |sim| {
+        self.inject_short_faults()?;
+        self.await_condition(&format!("n{away} is back"), |sim| {
             let leader = sim.leader().and_then(|leader| sim.status(leader));
             let contact = leader.as_ref().map(|leader| leader.peers.get(&away).map(|peer| peer.last_contact));
             contact.is_some_and(|contact| contact.is_none_or(|contact| contact.is_some()))
@@ -166,7 +166,7 @@ impl AutopilotRun<'_> {
     }
 
     /// As many voters die as the group can bear. A moment later, an operator removes a healthy one.
-    fn request_impossible_change(&mut self) -> CheckedRun {
+    fn request_impossible_change(&mut self) -> CheckResult {
         let mut running: Vec<NodeId> = self.voters.iter().copied().collect();
         running.rotate_left(usize::try_from(self.chance.number() % self.voters.len() as u64).unwrap_or(0));
         let dead = running.split_off(running.len() / 2 + 1);
@@ -177,7 +177,7 @@ impl AutopilotRun<'_> {
         self.sim.change_membership(asked, Membership::of_voters(voters).learners(self.learners.clone()));
         self.counts.risky_requests += 1;
         self.sim.run_for(Duration::from_secs(7))?;
-        if !self.accepts_a_write(&running)? {
+        if !self.check_write_accepted(&running)? {
             let what = format!("{running:?} run, but take no write after n{asked} was asked to remove n{removed}");
             return Err(Violation { invariant: "majority_remains", node: Some(asked), what });
         }
@@ -201,13 +201,13 @@ impl AutopilotRun<'_> {
         self.sim.start(id);
     }
 
-    fn awaits_a_change(&mut self) -> CheckedRun {
-        self.ends("a server waits", |sim| {
+    fn await_membership_change(&mut self) -> CheckResult {
+        self.await_condition("a server waits", |sim| {
             sim.leader().and_then(|leader| sim.status(leader)).is_some_and(|leader| leader.changing_to.is_some())
         })
     }
 
-    fn restart_sometimes(&mut self, id: NodeId) -> CheckedRun {
+    fn restart_sometimes(&mut self, id: NodeId) -> CheckResult {
         if self.chance.happens(500_000) {
             self.sim.crash(id);
             self.sim.run_for(Duration::from_millis(self.chance.between(0..=500)))?;
@@ -217,7 +217,7 @@ impl AutopilotRun<'_> {
     }
 
     /// Lets a few short faults hit the leader, while a client writes.
-    fn disturb(&mut self) -> CheckedRun {
+    fn inject_short_faults(&mut self) -> CheckResult {
         let before = self.sim.leader();
         for _ in 0..self.chance.between(0..=3) {
             let leader = self.sim.await_leader()?;
@@ -237,7 +237,7 @@ impl AutopilotRun<'_> {
     }
 
     /// Checks that the members become those that the cluster should have, and that all of them get the log.
-    fn check_members_converge(&mut self, after: &str) -> CheckedRun {
+    fn check_members_converge(&mut self, after: &str) -> CheckResult {
         let (voters, learners) = (self.voters.clone(), self.learners.clone());
         let is_settled = |sim: &mut Sim<Counter>| {
             let Some(leader) = sim.leader().and_then(|leader| sim.status(leader)) else { return false };
@@ -249,16 +249,16 @@ impl AutopilotRun<'_> {
             };
             voters.iter().chain(&learners).all(is_as_wanted)
         };
-        self.ends(after, is_settled)?;
+        self.await_condition(after, is_settled)?;
         let members: Vec<NodeId> = voters.iter().copied().collect();
         for _ in 0..3 {
-            let is_written = self.accepts_a_write(&members)?;
+            let is_written = self.check_write_accepted(&members)?;
             self.sim.require(is_written, "a settled cluster takes writes")?;
         }
-        self.ends(after, is_settled)
+        self.await_condition(after, is_settled)
     }
 
-    fn ends(&mut self, after: &str, mut has_ended: impl FnMut(&mut Sim<Counter>) -> bool) -> CheckedRun {
+    fn await_condition(&mut self, after: &str, mut has_ended: impl FnMut(&mut Sim<Counter>) -> bool) -> CheckResult {
         if self.sim.run_until(ENDS_WITHIN, |sim| sim.leader().is_some() && has_ended(sim))? {
             return Ok(());
         }
@@ -271,7 +271,7 @@ impl AutopilotRun<'_> {
     }
 
     /// Returns whether one of a few writes through these servers is acknowledged.
-    fn accepts_a_write(&mut self, through: &[NodeId]) -> Result<bool, Violation> {
+    fn check_write_accepted(&mut self, through: &[NodeId]) -> Result<bool, Violation> {
         for _ in 0..3 {
             let Some(ticket) = self.sim.write(*self.chance.pick(through), 1) else { continue };
             self.sim.run_until(Duration::from_secs(5), |sim| sim.is_done(ticket))?;
@@ -289,7 +289,7 @@ impl AutopilotRun<'_> {
     }
 
     /// Returns the servers that have never run.
-    fn spares(&self) -> Vec<NodeId> {
+    fn spare_servers(&self) -> Vec<NodeId> {
         let is_empty = |id: &NodeId| self.sim.durable(*id).is_ok_and(|log| log.state(1.into()).last().index.get() == 0);
         self.sim.ids().into_iter().filter(|id| !self.sim.is_up(*id) && is_empty(id)).collect()
     }

@@ -27,7 +27,7 @@ pub struct Options {
     #[arg(long, value_name = "A..B")]
     pub seeds: Option<SeedRange>,
     /// How long faults occur in each run, in virtual time; the recovery comes after that
-    #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
+    #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = parse_seconds)]
     pub virtual_seconds: Duration,
     /// The faults: all, none, or some of net, disk, crash, clock, membership, leadership, or single kinds (any other
     /// word lists them). With lost, more disks are lost than a majority can bear, and the only check is that no answer
@@ -141,7 +141,7 @@ impl FromStr for FaultNumbers {
 /// Maximum duration: one day, which is long enough and causes no overflow.
 const SECONDS_MAX: f64 = 86_400.0;
 
-fn seconds(text: &str) -> Result<Duration, String> {
+fn parse_seconds(text: &str) -> Result<Duration, String> {
     let seconds = text.parse::<f64>().ok().filter(|seconds| (0.0..=SECONDS_MAX).contains(seconds));
     // Round to microseconds, the unit of the simulator, so that the printed value means the same when it is parsed.
     let micros = seconds.map(|seconds| Duration::from_micros((seconds * 1e6).round() as u64));

@@ -41,7 +41,7 @@ pub fn main_with<S: Machine>(options: &Options, out: &mut dyn Write) -> io::Resu
     let seeds = options.range();
     let jobs = options.jobs().min(usize::try_from(seeds.end - seeds.start).unwrap_or(usize::MAX));
     let since = Stopwatch::now();
-    let bar = bar(seeds.end - seeds.start).with_message("0 failed");
+    let bar = progress_bar(seeds.end - seeds.start).with_message("0 failed");
     let mut totals = Totals::default();
     let mut written = Ok(());
     let recording = options.events.as_ref().map(|file| Recording::create(file, &options.run(seeds.start).to_string()));
@@ -50,7 +50,7 @@ pub fn main_with<S: Machine>(options: &Options, out: &mut dyn Write) -> io::Resu
     run_all(seeds.clone(), jobs, make, |attempt| {
         bar.inc(1);
         if written.is_ok() {
-            written = bar.suspend(|| show(options, &attempt, out));
+            written = bar.suspend(|| print_run(options, &attempt, out));
         }
         totals.add(attempt);
         bar.set_message(format!("{} failed", totals.failures.len()));
@@ -59,33 +59,33 @@ pub fn main_with<S: Machine>(options: &Options, out: &mut dyn Write) -> io::Resu
     bar.finish_and_clear();
     written?;
     recording.map_or(Ok(()), |recording| recording.finish())?;
-    let effort = since.effort(jobs);
+    let effort = since.elapsed(jobs);
     if options.shrinks()
         && let Some((run, failed)) = totals.failures.values().next()
     {
-        show_smallest::<S>(options, run, failed, out)?;
+        print_shrunk_run::<S>(options, run, failed, out)?;
     }
     if options.json {
         writeln!(out, "{}", totals.to_json(&effort))?;
     } else {
         totals.show(&effort, out)?;
-        conclude(&totals, seeds.end - seeds.start, out)?;
+        print_summary(&totals, seeds.end - seeds.start, out)?;
     }
     Ok(if totals.failures.is_empty() && totals.undecided == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Returns a progress bar, which is visible only if standard error is a terminal.
-fn bar(length: u64) -> ProgressBar {
+fn progress_bar(length: u64) -> ProgressBar {
     let bar = if length == 1 { ProgressBar::hidden() } else { ProgressBar::new(length) };
-    bar.with_style(style("{bar:30} {pos}/{len} seeds, {msg}, {elapsed} so far, {eta} to go"))
+    bar.with_style(progress_style("{bar:30} {pos}/{len} seeds, {msg}, {elapsed} so far, {eta} to go"))
 }
 
-fn style(template: &str) -> ProgressStyle {
+fn progress_style(template: &str) -> ProgressStyle {
     ProgressStyle::with_template(template).expect("the template is right")
 }
 
 /// Prints the result of a single run as soon as it is known.
-fn show(options: &Options, attempt: &RunResult, out: &mut dyn Write) -> io::Result<()> {
+fn print_run(options: &Options, attempt: &RunResult, out: &mut dyn Write) -> io::Result<()> {
     let Some(failed) = &attempt.failed else { return Ok(()) };
     if options.json {
         return writeln!(out, "{}", json!({ "violation": failure_to_json(&attempt.run, failed) }));
@@ -107,13 +107,14 @@ fn show_last_events(failed: &RunFailure, out: &mut dyn Write) -> io::Result<()> 
 }
 
 /// Looks for a smaller run that fails in the same way, and prints the smallest.
-fn show_smallest<S: Machine>(
+fn print_shrunk_run<S: Machine>(
     options: &Options,
     run: &RunConfig,
     failed: &RunFailure,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let bar = bar(u64::MAX).with_style(style("{spinner} {pos} runs for a smaller one that fails, {elapsed} so far"));
+    let bar = progress_bar(u64::MAX)
+        .with_style(progress_style("{spinner} {pos} runs for a smaller one that fails, {elapsed} so far"));
     let budget = ShrinkLimits { runs: options.shrink_runs_max, jobs: options.jobs() };
     let found = shrink(run.clone(), Box::new(failed.clone()), budget, |run| {
         bar.inc(1);
@@ -141,7 +142,7 @@ fn show_smallest<S: Machine>(
     show_how_to_replay(run, out)
 }
 
-fn conclude(totals: &Totals, wanted: u64, out: &mut dyn Write) -> io::Result<()> {
+fn print_summary(totals: &Totals, wanted: u64, out: &mut dyn Write) -> io::Result<()> {
     let missing: Vec<&str> = totals.faults.iter().filter(|(_, count)| **count == 0).map(|(kind, _)| *kind).collect();
     if !missing.is_empty() {
         writeln!(out, "never happened, so nothing is known of it: {}", missing.join(", "))?;

@@ -95,14 +95,14 @@ impl RunConfig {
         if !chance.happens(ALL_KINDS_PARTS) {
             faults = Faults::of(faults.kinds().filter(|_| chance.happens(EACH_KIND_PARTS)));
         }
-        let (on_disk, groups, lasting) = (false, groups_of(seed), Duration::from_secs(60));
+        let (on_disk, groups, lasting) = (false, group_count_for(seed), Duration::from_secs(60));
         if Chance::new(seed ^ u64::from_be_bytes(*b"recovery")).happens(RECOVERY_PARTS) {
             faults = faults.then_recovery();
         }
         if Chance::new(seed ^ u64::from_be_bytes(*b"small   ")).happens(SMALL_DISKS_PARTS) {
             faults = faults.on_small_disks();
         }
-        let faults = if faults.has_small_disks() { faults } else { with_life(faults, seed, groups) };
+        let faults = if faults.has_small_disks() { faults } else { with_lifecycle(faults, seed, groups) };
         let no_time = Chance::new(seed ^ u64::from_be_bytes(*b"no time ")).happens(NO_TIME_PARTS);
         // All groups together have a few more clients than a single group would have.
         let clients = if groups > 1 { clients.div_ceil(2) } else { clients };
@@ -141,7 +141,7 @@ impl RunConfig {
 }
 
 /// Adds the events in the life of the cluster that the seed determines.
-fn with_life(faults: Faults, seed: u64, groups: u64) -> Faults {
+fn with_lifecycle(faults: Faults, seed: u64, groups: u64) -> Faults {
     let mut chance = Chance::new(seed ^ u64::from_be_bytes(*b"its life"));
     let drawn = LIFE_PARTS.into_iter().filter(|(_, parts)| chance.happens(*parts)).map(|(event, _)| event);
     let faults = drawn.filter(|event| groups > 1 || *event != LifeEvent::DifferentHosts).fold(faults, Faults::with);
@@ -150,7 +150,7 @@ fn with_life(faults: Faults, seed: u64, groups: u64) -> Faults {
 }
 
 /// Returns the number of groups that the seed determines, mostly one.
-fn groups_of(seed: u64) -> u64 {
+fn group_count_for(seed: u64) -> u64 {
     let mut chance = Chance::new(seed ^ u64::from_be_bytes(*b"groups  "));
     if chance.happens(SEVERAL_GROUPS_PARTS) { chance.between(2..=4) } else { 1 }
 }

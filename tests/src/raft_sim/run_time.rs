@@ -25,7 +25,7 @@ impl Stopwatch {
         Self { begun: Instant::now(), cpu: cpu_time() }
     }
 
-    pub(super) fn effort(&self, jobs: usize) -> RunTime {
+    pub(super) fn elapsed(&self, jobs: usize) -> RunTime {
         let cpu = self.cpu.zip(cpu_time()).map(|(before, after)| after.saturating_sub(before));
         RunTime { took: self.begun.elapsed(), cpu, jobs }
     }

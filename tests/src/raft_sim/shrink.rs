@@ -40,16 +40,16 @@ pub fn shrink(
     budget: ShrinkLimits,
     attempt: impl Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync,
 ) -> SmallestRun {
-    let all = cost(&run) * budget.runs;
+    let all = virtual_time_cost(&run) * budget.runs;
     let jobs = budget.jobs.max(1);
     let best = SmallestRun { run, failed, attempts: 0 };
     let mut search = Shrinker { best, spent: Duration::ZERO, may_spend: all / 4, jobs, attempt };
-    search.smaller();
+    search.shrink_fully();
     if search.best.run.planned().len() > FEW_FAULTS {
-        search.another_seed(all / 8);
+        search.try_other_seeds(all / 8);
     }
     search.may_spend = all;
-    search.smaller();
+    search.shrink_fully();
     search.best
 }
 
@@ -68,34 +68,34 @@ struct Shrinker<A> {
 }
 
 /// Returns the cost of a run in virtual time, including the recovery.
-fn cost(run: &RunConfig) -> Duration {
+fn virtual_time_cost(run: &RunConfig) -> Duration {
     run.lasting + Duration::from_secs(2)
 }
 
 impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
-    fn is_over(&self) -> bool {
+    fn is_exhausted(&self) -> bool {
         self.spent >= self.may_spend
     }
 
     /// Returns whether one of these runs violates the same invariant. The first such run becomes the smallest known
     /// one, and is shortened to end at its failure.
     fn any_fails(&mut self, runs: impl IntoIterator<Item = RunConfig>) -> bool {
-        if !self.finds(runs) {
+        if !self.adopt_first_failing(runs) {
             return false;
         }
         self.end_at_the_failure();
         true
     }
 
-    fn finds(&mut self, runs: impl IntoIterator<Item = RunConfig>) -> bool {
+    fn adopt_first_failing(&mut self, runs: impl IntoIterator<Item = RunConfig>) -> bool {
         let mut runs = runs.into_iter();
         loop {
             let some: Vec<RunConfig> = runs.by_ref().take(self.jobs).collect();
-            if some.is_empty() || self.is_over() {
+            if some.is_empty() || self.is_exhausted() {
                 return false;
             }
             self.best.attempts += some.len() as u64;
-            self.spent += some.iter().map(cost).sum::<Duration>();
+            self.spent += some.iter().map(virtual_time_cost).sum::<Duration>();
             let failed = run_all(&some, &self.attempt);
             let is_it = |failed: &RunFailure| failed.is_like(&self.best.failed);
             let found = some
@@ -110,16 +110,16 @@ impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
     }
 
     /// Makes the failing run smaller in every available way, until none helps any more.
-    fn smaller(&mut self) {
+    fn shrink_fully(&mut self) {
         self.end_at_the_failure();
         loop {
             let before = self.best.run.clone();
-            self.shorter();
+            self.shorten_faults();
             self.fewer_faults();
             self.fewer_clients();
             self.fewer_servers();
             self.fewer_groups();
-            if self.best.run == before || self.is_over() {
+            if self.best.run == before || self.is_exhausted() {
                 return;
             }
         }
@@ -131,12 +131,12 @@ impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
         let lasting = self.best.failed.at + Duration::from_micros(1);
         // If the simulator has panicked, the time of the failure is unknown.
         if self.best.failed.at > Duration::ZERO && lasting < self.best.run.lasting {
-            self.finds([RunConfig { lasting, ..self.best.run.clone() }]);
+            self.adopt_first_failing([RunConfig { lasting, ..self.best.run.clone() }]);
         }
     }
 
     /// Ends the faults earlier. If the failure came only after the faults, fewer of them may be sufficient.
-    fn shorter(&mut self) {
+    fn shorten_faults(&mut self) {
         let run = self.best.run.clone();
         let sooner = |parts| RunConfig { lasting: whole_micros(run.lasting * parts / 8), ..run.clone() };
         self.any_fails([0, 1, 2, 4, 6, 7].map(sooner));
@@ -146,15 +146,15 @@ impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
     /// Hildebrandt.
     fn fewer_faults(&mut self) {
         let mut left = self.faults();
-        if left.is_empty() || self.any_fails([self.with_only(Vec::new())]) {
+        if left.is_empty() || self.any_fails([self.with_only_faults(Vec::new())]) {
             return;
         }
         let mut pieces = 2;
-        while left.len() >= 2 && !self.is_over() {
+        while left.len() >= 2 && !self.is_exhausted() {
             let size = left.len().div_ceil(pieces);
             let without = |start: usize| [&left[..start], &left[(start + size).min(left.len())..]].concat();
             let smaller: Vec<RunConfig> =
-                (0..left.len()).step_by(size).map(|start| self.with_only(without(start))).collect();
+                (0..left.len()).step_by(size).map(|start| self.with_only_faults(without(start))).collect();
             if self.any_fails(smaller) {
                 pieces = (pieces - 1).max(2);
                 left = self.faults();
@@ -171,7 +171,7 @@ impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
         self.best.run.planned().iter().map(|fault| fault.number).collect()
     }
 
-    fn with_only(&self, faults: Vec<usize>) -> RunConfig {
+    fn with_only_faults(&self, faults: Vec<usize>) -> RunConfig {
         RunConfig { only_faults: Some(faults), ..self.best.run.clone() }
     }
 
@@ -193,7 +193,7 @@ impl<A: Fn(&RunConfig) -> Option<Box<RunFailure>> + Sync> Shrinker<A> {
 
     /// Looks for a short run of another seed that fails in the same way. Tries several durations, and may use `spend`
     /// of virtual time for each.
-    fn another_seed(&mut self, spend: Duration) {
+    fn try_other_seeds(&mut self, spend: Duration) {
         let run = RunConfig { only_faults: None, ..self.best.run.clone() };
         for lasting in SHORT_RUNS.map(Duration::from_secs) {
             if lasting * 2 > run.lasting {

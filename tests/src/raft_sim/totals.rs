@@ -110,13 +110,13 @@ impl Totals {
             "seconds": effort.took.as_secs_f64(),
             "jobs": effort.jobs,
             "cpu_seconds": effort.cpu.map(|cpu| cpu.as_secs_f64()),
-            "events_per_second_and_core": self.per_core(effort),
+            "events_per_second_and_core": self.seeds_per_core(effort),
             "hash": format!("{:016x}", self.hash),
             "violations": violations,
         })
     }
 
-    fn per_core(&self, effort: &RunTime) -> u64 {
+    fn seeds_per_core(&self, effort: &RunTime) -> u64 {
         (self.events as f64 / effort.core_seconds()) as u64
     }
 
@@ -128,7 +128,7 @@ impl Totals {
         let (virtual_seconds, seconds) = (self.lasted.as_secs_f64(), effort.took.as_secs_f64());
         let seeds = if self.seeds == 1 { "1 seed".to_owned() } else { format!("{} seeds", self.seeds) };
         writeln!(out, "{seeds}, {virtual_seconds:.0} virtual seconds in {seconds:.1} s")?;
-        writeln!(out, "  events     {}, {} per second and core", self.events, self.per_core(effort))?;
+        writeln!(out, "  events     {}, {} per second and core", self.events, self.seeds_per_core(effort))?;
         writeln!(out, "  steps      {}", self.steps)?;
         let per_second = self.acked_writes as f64 / virtual_seconds.max(1e-9);
         let Self { acked_writes, answered_reads, keys, operations, undecided, tally, .. } = self;

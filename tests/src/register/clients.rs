@@ -24,7 +24,7 @@ use super::{Command, Get, Key, Response, Value};
 #[derive(Debug)]
 pub struct RegisterClients {
     /// For each Raft group, the requests of its clients and their outcomes.
-    judged: BTreeMap<GroupId, KeyHistories>,
+    histories: BTreeMap<GroupId, KeyHistories>,
     counts: Arc<CheckCounts>,
     /// The time of the latest event, in microseconds.
     now_us: u64,
@@ -45,12 +45,12 @@ impl RegisterClients {
     /// Creates the clients, and the counters of their checks.
     pub fn new() -> (Self, Arc<CheckCounts>) {
         let counts = Arc::new(CheckCounts::default());
-        let (judged, told) = (BTreeMap::new(), Arc::clone(&counts));
-        (Self { judged, counts, now_us: 0, made_for: Vec::new(), believed: Vec::new() }, told)
+        let (histories, told) = (BTreeMap::new(), Arc::clone(&counts));
+        (Self { histories, counts, now_us: 0, made_for: Vec::new(), believed: Vec::new() }, told)
     }
 
     fn of(&mut self, group: GroupId) -> &mut KeyHistories {
-        self.judged.entry(group).or_insert_with(|| KeyHistories::new(Arc::clone(&self.counts)))
+        self.histories.entry(group).or_insert_with(|| KeyHistories::new(Arc::clone(&self.counts)))
     }
 
     fn new_value(&mut self, key: Key) -> Value {
@@ -60,7 +60,7 @@ impl RegisterClients {
 
     /// Returns the value to expect in a compare-and-swap. It is mostly the one that the client saw last, so that most
     /// operations can succeed.
-    fn expected(&self, client: usize, key: Key) -> Option<Value> {
+    fn expected_value(&self, client: usize, key: Key) -> Option<Value> {
         let (of, value) = self.believed.get(client).copied().flatten()?;
         value.filter(|_| of == key)
     }
@@ -85,7 +85,7 @@ impl RegisterClients {
                 if let Some((known, _)) = self.believed.get(client).copied().flatten() {
                     key = if KeyHistories::is_in_use(known, self.now_us) { known } else { key };
                 }
-                let expect = self.expected(client, key);
+                let expect = self.expected_value(client, key);
                 Request::Write(Command::Cas { key, expect, value: self.new_value(key) })
             }
             65..=74 => Request::Write(Command::Delete { key }),
@@ -96,7 +96,7 @@ impl RegisterClients {
     }
 
     /// Checks the answer to a local read. It may be an old value of the key, but not one that was never written to it.
-    fn check_stale(&self, key: Key, value: Option<Value>) -> Result<(), String> {
+    fn check_stale_read(&self, key: Key, value: Option<Value>) -> Result<(), String> {
         let Some(value) = value else { return Ok(()) };
         let place = usize::try_from(value).ok().and_then(|value| value.checked_sub(1));
         if place.and_then(|place| self.made_for.get(place)) == Some(&key) {
@@ -119,17 +119,17 @@ where
         let (key, action) = match call.what {
             Request::Write(command) => (command.key(), action_of(command)),
             Request::Read(Get(key)) | Request::ReadLease(Get(key)) => (*key, Action::Get),
-            Request::ReadLocal(Get(key)) => return self.of(call.group).called_stale(call.request, *key),
+            Request::ReadLocal(Get(key)) => return self.of(call.group).record_stale_read(call.request, *key),
         };
-        self.of(call.group).called(call.request, call.client, key, action, call.at_us);
+        self.of(call.group).record_call(call.request, call.client, key, action, call.at_us);
     }
 
     fn returned(&mut self, returned: &Return<'_, S>) -> Result<(), String> {
         self.now_us = returned.at_us;
         let client = returned.client;
-        if let Some(key) = self.of(returned.group).returned_stale(returned.request) {
+        if let Some(key) = self.of(returned.group).take_stale_read(returned.request) {
             return match returned.outcome {
-                Outcome::Answered(value) => self.check_stale(key, *value),
+                Outcome::Answered(value) => self.check_stale_read(key, *value),
                 Outcome::Applied(_) | Outcome::Failed | Outcome::Unknown => Ok(()),
             };
         }
@@ -143,7 +143,7 @@ where
             Outcome::Failed => Ended::Failed,
             Outcome::Unknown => Ended::Unknown,
         };
-        let (key, action) = self.of(returned.group).returned(returned.request, returned.at_us, ended);
+        let (key, action) = self.of(returned.group).record_outcome(returned.request, returned.at_us, ended);
         match (ended, action) {
             (Ended::Done(Answer::Found(value) | Answer::Mismatch { current: value }), _) => {
                 self.note_value(client, key, value);
@@ -158,7 +158,7 @@ where
     }
 
     fn finished(&mut self) -> Result<(), String> {
-        self.judged.values_mut().try_for_each(KeyHistories::check_remaining_keys)
+        self.histories.values_mut().try_for_each(KeyHistories::check_remaining_keys)
     }
 }
 

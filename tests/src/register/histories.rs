@@ -76,23 +76,23 @@ impl KeyHistories {
     }
 
     /// Records a request that belongs to a history.
-    pub(super) fn called(&mut self, request: u64, client: usize, key: Key, action: Action, at_us: u64) {
+    pub(super) fn record_call(&mut self, request: u64, client: usize, key: Key, action: Action, at_us: u64) {
         let id = self.keys.entry(key).or_default().called(client as u64, key, action, at_us);
         self.under_way.insert(request, (key, action, id));
     }
 
     /// Records a local read, whose answer may be old.
-    pub(super) fn called_stale(&mut self, request: u64, key: Key) {
+    pub(super) fn record_stale_read(&mut self, request: u64, key: Key) {
         self.stale.insert(request, key);
     }
 
     /// If the request was a local read, removes it and returns its key.
-    pub(super) fn returned_stale(&mut self, request: u64) -> Option<Key> {
+    pub(super) fn take_stale_read(&mut self, request: u64) -> Option<Key> {
         self.stale.remove(&request)
     }
 
     /// Records the outcome of a request. Returns its key and operation.
-    pub(super) fn returned(&mut self, request: u64, at_us: u64, outcome: Outcome) -> (Key, Action) {
+    pub(super) fn record_outcome(&mut self, request: u64, at_us: u64, outcome: Outcome) -> (Key, Action) {
         let (key, action, id) = self.under_way.remove(&request).expect("a request is sent before it ends");
         self.keys.get_mut(&key).expect("it exists while requests are in progress").returned(id, at_us, outcome);
         (key, action)

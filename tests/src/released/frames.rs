@@ -24,7 +24,7 @@ const FRAME_BYTES_MAX: u32 = 1 << 20;
 /// Returns a message of each kind and form that hosts send. The names never change.
 pub fn messages() -> Vec<(String, Envelope)> {
     let raft = raft_messages().into_iter().map(|(name, message)| (name.to_owned(), Body::Raft(message)));
-    let bodies = raft.chain(forwards()).chain(replies()).chain(snapshots());
+    let bodies = raft.chain(forward_messages()).chain(reply_messages()).chain(snapshot_messages());
     let envelope = |body| Envelope { from: NodeId::from(1), to: NodeId::from(300), group: GroupId::from(70_000), body };
     bodies.map(|(name, body)| (name, envelope(body))).collect()
 }
@@ -117,7 +117,7 @@ fn entries() -> Vec<Entry> {
     positions.into_iter().zip(payloads).map(|(position, payload)| Entry { position, payload }).collect()
 }
 
-fn forwards() -> Vec<(String, Body)> {
+fn forward_messages() -> Vec<(String, Body)> {
     let kinds = [
         ForwardKind::Write,
         ForwardKind::Read,
@@ -136,7 +136,7 @@ fn forwards() -> Vec<(String, Body)> {
     kinds.map(|kind| (format!("Forward.{kind:?}"), forward(kind))).into()
 }
 
-fn replies() -> Vec<(String, Body)> {
+fn reply_messages() -> Vec<(String, Body)> {
     let outcomes = vec![
         Ok(b"an answer".to_vec().into()),
         Err(ForwardError::NotLeader { leader: Some(NodeId::from(3)) }),
@@ -155,7 +155,7 @@ fn replies() -> Vec<(String, Body)> {
     ]
 }
 
-fn snapshots() -> Vec<(String, Body)> {
+fn snapshot_messages() -> Vec<(String, Body)> {
     let id = SnapshotId { position: at(6, 41), size_bytes: 5_000, checksum: 0xdead_beef };
     let (term, round) = (Term::new(7), Round::new(900));
     let chunk = |offset, bytes: &[u8]| {

@@ -19,11 +19,11 @@ const BACKUP_FILE: &str = "/released.backup";
 
 pub(super) async fn write_founded() -> (Disks, BTreeMap<u64, ClientView>) {
     let (mut disks, mut told) = (Disks::from([(1, SimDisk::new(1))]), ClientView::default());
-    let mut members = grow(&mut disks, &mut told).await;
+    let mut members = add_voters(&mut disks, &mut told).await;
     members.add_voter(6).await;
     members.remove_voter(6).await;
     disks.insert(6, members.add_voter(6).await);
-    end(members, &mut told).await;
+    finish_cluster(members, &mut told).await;
     (disks, BTreeMap::from([(GROUP, told)]))
 }
 
@@ -33,7 +33,7 @@ pub(super) async fn write_restored() -> (Disks, BTreeMap<u64, ClientView>) {
     let mut bytes = Vec::new();
     { backup }.read_to_end(&mut bytes).expect("it can be read");
     // The old cluster goes on, so its members have entries that the new one lacks.
-    end(members, &mut in_backup.clone()).await;
+    finish_cluster(members, &mut in_backup.clone()).await;
     let mut writer = BackupWriter::create_on(old[&3].process(), Path::new(BACKUP_FILE), false).expect("it is new");
     writer.append(&bytes).expect("there is space");
     writer.finish().expect("it is complete");
@@ -44,7 +44,7 @@ pub(super) async fn write_restored() -> (Disks, BTreeMap<u64, ClientView>) {
 pub(super) async fn write_recovered() -> (Disks, BTreeMap<u64, ClientView>) {
     let (old, members, mut told) = old_cluster().await;
     members.nodes[&1].with_timeout(WAIT_MAX).snapshot().await.expect("there is space");
-    end(members, &mut told).await;
+    finish_cluster(members, &mut told).await;
     recover_on(&old[&1].process(), DATA, 1).expect("it is intact");
     let (disks, told) = begin_new_cluster(old[&1].clone(), &old, told).await;
     (disks, BTreeMap::from([(GROUP, told)]))
@@ -71,21 +71,21 @@ async fn old_cluster() -> (Disks, RunningHosts, ClientView) {
 /// Grows a cluster from the disk of node 1. Returns its disks, and that of node 3 of the old cluster.
 async fn begin_new_cluster(first: SimDisk, old: &Disks, mut told: ClientView) -> (Disks, ClientView) {
     let mut disks = Disks::from([(1, first)]);
-    let members = grow(&mut disks, &mut told).await;
-    end(members, &mut told).await;
+    let members = add_voters(&mut disks, &mut told).await;
+    finish_cluster(members, &mut told).await;
     disks.insert(3, old[&3].clone());
     (disks, told)
 }
 
-async fn grow(disks: &mut Disks, told: &mut ClientView) -> RunningHosts {
+async fn add_voters(disks: &mut Disks, told: &mut ClientView) -> RunningHosts {
     let mut members = RunningHosts::start_grown(disks).await;
     told.write(&members.nodes[&1], 10).await;
     disks.insert(5, members.add_voter(5).await);
     members
 }
 
-async fn end(members: RunningHosts, told: &mut ClientView) {
+async fn finish_cluster(members: RunningHosts, told: &mut ClientView) {
     told.write(&members.nodes[&1], 10).await;
-    members.agree().await;
+    members.await_equal_logs().await;
     members.stop().await;
 }

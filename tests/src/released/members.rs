@@ -92,7 +92,7 @@ impl RunningHosts {
     }
 
     /// Waits until all hosts have the same log.
-    pub(super) async fn agree(&self) {
+    pub(super) async fn await_equal_logs(&self) {
         let last = self.nodes.values().map(|raft| raft.status().last_log_index).max();
         for raft in self.nodes.values() {
             let agrees = raft.watch().wait_for(|status| Some(status.last_applied) >= last).await;
@@ -125,14 +125,14 @@ pub(super) async fn write() -> (Disks, BTreeMap<u64, ClientView>) {
     let membership = Membership::of_voters(FOUNDERS).learners([LEARNER]).address(LEARNER, "local:4");
     raft.change_membership(membership).await.expect("the learner is added");
     told.write(raft, 30).await;
-    members.agree().await;
+    members.await_equal_logs().await;
     for raft in members.nodes.values() {
         raft.with_timeout(WAIT_MAX).snapshot().await.expect("there is something to take a snapshot of");
     }
     let membership = Membership::of_voters(FOUNDERS).learners([LEARNER]).lease_reads(LeaseChange::Off);
     raft.change_membership(membership).await.expect("lease reads are switched off");
     told.write(raft, 30).await;
-    members.agree().await;
+    members.await_equal_logs().await;
     members.stop().await;
     (disks, BTreeMap::from([(GROUP, told)]))
 }

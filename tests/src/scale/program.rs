@@ -17,10 +17,10 @@ pub fn main(options: &Options, out: &mut dyn Write) -> io::Result<()> {
         Topic::Regions(regions) => ("regions", show_regions::show(regions, options, out)?),
         Topic::Groups(groups) => ("groups", show_groups::show(groups, options, out)?),
     };
-    options.plot.as_deref().map_or(Ok(()), |directory| store(directory, name, &figure))
+    options.plot.as_deref().map_or(Ok(()), |directory| save_figure(directory, name, &figure))
 }
 
-fn store(directory: &Path, name: &str, figure: &Figure) -> io::Result<()> {
+fn save_figure(directory: &Path, name: &str, figure: &Figure) -> io::Result<()> {
     let svg = figure.draw()?;
     fs::create_dir_all(directory)?;
     fs::write(directory.join(format!("scale-{name}.svg")), svg)

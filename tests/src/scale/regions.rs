@@ -28,11 +28,11 @@ pub fn simulate(deployment: &Deployment<'_>, seed: u64) -> Result<Vec<[f64; 4]>,
     let cluster = SimCluster::<Counter>::of(members.len() as u64).settings(Settings::default()).lease_reads(10);
     let mut measured = Vec::new();
     cluster.direct(seed, |sim| {
-        lead(sim, deployment)?;
+        place_leader(sim, deployment)?;
         for node in sim.ids() {
             let mut took = [0.0; 4];
             for (operation, ms) in Operation::ALL.into_iter().zip(&mut took) {
-                let samples = (0..SAMPLES).map(|_| time(sim, node.get(), operation));
+                let samples = (0..SAMPLES).map(|_| request_latency_ms(sim, node.get(), operation));
                 let mut samples = samples.collect::<Result<Vec<f64>, Violation>>()?;
                 samples.sort_by(f64::total_cmp);
                 *ms = samples[SAMPLES / 2];
@@ -46,7 +46,7 @@ pub fn simulate(deployment: &Deployment<'_>, seed: u64) -> Result<Vec<[f64; 4]>,
 
 /// Sets the network delays between the members according to their locations, and transfers the leadership to the wanted
 /// member.
-fn lead(sim: &mut Sim<Counter>, deployment: &Deployment<'_>) -> Result<(), Violation> {
+fn place_leader(sim: &mut Sim<Counter>, deployment: &Deployment<'_>) -> Result<(), Violation> {
     let Deployment { trips, members, leader } = deployment;
     let nodes = sim.ids();
     for (one, at) in nodes.iter().zip(members) {
@@ -68,7 +68,7 @@ fn lead(sim: &mut Sim<Counter>, deployment: &Deployment<'_>) -> Result<(), Viola
 }
 
 /// Sends a request to a member. Returns how long it takes in milliseconds.
-fn time(sim: &mut Sim<Counter>, node: u64, operation: Operation) -> Result<f64, Violation> {
+fn request_latency_ms(sim: &mut Sim<Counter>, node: u64, operation: Operation) -> Result<f64, Violation> {
     sim.run_for(PAUSE)?;
     let begun = sim.now();
     let request = match operation {

@@ -47,7 +47,7 @@ pub(super) fn show(groups: &GroupsOptions, options: &Options, out: &mut dyn Writ
     for (hosts, groups) in SIMULATED {
         let fleet = Fleet { hosts, groups, members: hosts, busy: groups, writes_per_s };
         let measured = measure(&fleet, options.seed).map_err(|failure| io::Error::other(failure.to_string()))?;
-        compare(&fleet, &measured, options, out)?;
+        print_comparison(&fleet, &measured, options, out)?;
         if hosts == 3 {
             dots.push((groups as f64, measured.messages_per_s / 3.0));
         }
@@ -92,7 +92,7 @@ fn print(fleet: &Fleet, options: &Options, out: &mut dyn Write) -> io::Result<()
     writeln!(out, "{row}")
 }
 
-fn compare(fleet: &Fleet, measured: &MeasuredRates, options: &Options, out: &mut dyn Write) -> io::Result<()> {
+fn print_comparison(fleet: &Fleet, measured: &MeasuredRates, options: &Options, out: &mut dyn Write) -> io::Result<()> {
     let idle = Fleet { busy: 0, ..*fleet };
     let pairs = [
         (idle.messages_per_s(), measured.idle_messages_per_s),

@@ -55,7 +55,7 @@ pub(super) fn show(regions: &RegionsOptions, options: &Options, out: &mut dyn Wr
             table.print(out)?
         }
         writes.push(table.curve());
-        lease_reads.extend(table.dots(Operation::LeaseRead));
+        lease_reads.extend(table.simulated_points(Operation::LeaseRead));
     }
     let end = writes.iter().flat_map(|curve| &curve.line).map(|(x, _)| *x).fold(0.0, f64::max);
     writes.push(Curve { label: "lease reads".to_owned(), line: vec![(0.0, 0.0), (end, end)], dots: lease_reads });
@@ -86,12 +86,12 @@ impl LatencyTable<'_> {
     }
 
     /// Returns the same deployment with each of its members as the leader.
-    fn leaders(&self) -> impl Iterator<Item = Deployment<'_>> {
+    fn leader_placements(&self) -> impl Iterator<Item = Deployment<'_>> {
         self.deployment.members.iter().map(move |leader| Deployment { leader: *leader, ..self.deployment.clone() })
     }
 
     /// Returns the simulated times of a client, if there is a member at its place.
-    fn simulated(&self, client: usize) -> Option<&[f64; 4]> {
+    fn simulated_latency(&self, client: usize) -> Option<&[f64; 4]> {
         let member = self.deployment.members.iter().position(|member| *member == client)?;
         self.simulated.get(member)
     }
@@ -99,7 +99,7 @@ impl LatencyTable<'_> {
     fn print(&self, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "{} members: {}", self.deployment.members.len(), self.member_names().join(", "))?;
         writeln!(out, "\n{:<14}{:>12}{:>14}{:>16}", "leader in", "majority", "mean write", "longest write")?;
-        for at in self.leaders() {
+        for at in self.leader_placements() {
             let (majority, mean) = (at.majority_ms(), at.mean_write_ms(self.clients));
             let longest = at.longest_write_ms(self.clients);
             writeln!(out, "{:<14}{majority:>9.0} ms{mean:>11.0} ms{longest:>13.0} ms", self.name(at.leader))?;
@@ -111,7 +111,7 @@ impl LatencyTable<'_> {
             write!(out, "{:<14}", self.name(*client))?;
             for (at, operation) in Operation::ALL.into_iter().enumerate() {
                 let formula = self.deployment.takes_ms(operation, *client);
-                let cell = match self.simulated(*client) {
+                let cell = match self.simulated_latency(*client) {
                     Some(simulated) => format!("{formula:.0} ({:.0})", simulated[at]),
                     None => format!("{formula:.0}"),
                 };
@@ -124,7 +124,7 @@ impl LatencyTable<'_> {
 
     fn print_json(&self, out: &mut dyn Write) -> io::Result<()> {
         let members = self.member_names();
-        for at in self.leaders() {
+        for at in self.leader_placements() {
             let row = json!({
                 "members": members,
                 "leader": self.name(at.leader),
@@ -142,7 +142,7 @@ impl LatencyTable<'_> {
                     "client": self.name(*client),
                     "operation": operation.name(),
                     "formula_ms": self.deployment.takes_ms(operation, *client),
-                    "simulated_ms": self.simulated(*client).map(|simulated| simulated[at]),
+                    "simulated_ms": self.simulated_latency(*client).map(|simulated| simulated[at]),
                 });
                 writeln!(out, "{row}")?;
             }
@@ -158,13 +158,13 @@ impl LatencyTable<'_> {
         Curve {
             label: format!("writes and reads, members in {}", self.member_names().join(", ")),
             line: vec![(0.0, majority), (end, end + majority)],
-            dots: self.dots(Operation::Write),
+            dots: self.simulated_points(Operation::Write),
         }
     }
 
     /// Returns a point for each member: its round trip to the leader, and the simulated time of the operation at that
     /// member.
-    fn dots(&self, operation: Operation) -> Vec<(f64, f64)> {
+    fn simulated_points(&self, operation: Operation) -> Vec<(f64, f64)> {
         let at = Operation::ALL.iter().position(|known| *known == operation).unwrap_or_default();
         let members = self.deployment.members.iter().zip(self.simulated);
         members.map(|(member, ms)| (self.deployment.trips.between(*member, self.deployment.leader), ms[at])).collect()

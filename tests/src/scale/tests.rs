@@ -14,7 +14,7 @@ c,40,30,,200
 d,200,200,200,
 ";
 
-fn trips() -> RoundTrips {
+fn round_trips() -> RoundTrips {
     RoundTrips::parse(TABLE).expect("it is valid")
 }
 
@@ -46,7 +46,7 @@ fn invalid_table_is_refused_with_the_line() {
 
 #[test]
 fn write_latency_is_client_trip_plus_quorum_trip() {
-    let trips = trips();
+    let trips = round_trips();
     let members = vec![0, 1, 2];
     let deployment = Deployment { trips: &trips, members: members.clone(), leader: 0 };
     assert_eq!(deployment.majority_ms(), 11.0, "to b and back; both directions were measured");
@@ -62,7 +62,7 @@ fn write_latency_is_client_trip_plus_quorum_trip() {
 
 #[test]
 fn latency_of_distant_members_matches_formula() {
-    let trips = trips();
+    let trips = round_trips();
     let deployment = Deployment { trips: &trips, members: vec![0, 1, 3], leader: 1 };
     let simulated = simulate(&deployment, 1).unwrap_or_else(|failure| panic!("{failure}"));
     for (member, took) in deployment.members.iter().zip(simulated) {

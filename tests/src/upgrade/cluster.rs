@@ -104,12 +104,12 @@ impl Cluster {
         what: &str,
         mut found: impl FnMut(&Self) -> Option<T>,
     ) -> Result<T, ClusterError> {
-        let result = poll(|| found(self).map(Ok).or_else(|| self.ended().map(Err)));
+        let result = poll(|| found(self).map(Ok).or_else(|| self.check_none_exited().map(Err)));
         result.unwrap_or_else(|| Err(ClusterError::Late { what: what.to_owned() }))
     }
 
     /// Returns an error if a node has ended by itself.
-    fn ended(&mut self) -> Option<ClusterError> {
+    fn check_none_exited(&mut self) -> Option<ClusterError> {
         (1..).zip(&mut self.nodes).find_map(|(node, (process, build))| {
             process.has_exited().map(|_| ClusterError::Ended {
                 node,

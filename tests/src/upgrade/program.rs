@@ -44,7 +44,7 @@ struct UpgradeStep {
     stopping: Duration,
     /// How long the node took from its start until it had caught up.
     returning: Duration,
-    lap: IntervalStats,
+    interval: IntervalStats,
 }
 
 /// Carries out the command line. The results go to `out`, the progress to standard error.
@@ -80,8 +80,8 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
                 let (leader, _) = cluster.wait_for("there is a leader", Cluster::leader)?;
                 let next = left.iter().position(|node| (*node == leader) == leader_first).unwrap_or(0);
                 let node = left.remove(next);
-                let step = replace(&mut cluster, &load, node, node == leader, (before, after), options)?;
-                show(options, &step, out)?;
+                let step = upgrade_node(&mut cluster, &load, node, node == leader, (before, after), options)?;
+                print_step(options, &step, out)?;
                 steps.push(step);
             }
         }
@@ -90,13 +90,15 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     let mut wrong = checks::wrong_answers(&record);
     cluster.wait_for("all nodes have applied everything", |_| checks::have_applied_all(&nodes).then_some(()))?;
     wrong.extend(checks::differing_values(&nodes, &record));
-    wrong.extend(steps.iter().filter(|step| step.lap.longest_write.took > options.write_wait_max()).map(too_long));
-    conclude(options, &steps, (&from, &to), &wrong, out)?;
+    wrong.extend(
+        steps.iter().filter(|step| step.interval.longest_write.took > options.write_wait_max()).map(describe_slow_step),
+    );
+    print_summary(options, &steps, (&from, &to), &wrong, out)?;
     Ok(if wrong.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Stops a node and starts it again with another build. Ends when it has caught up and clients have gone on writing.
-fn replace(
+fn upgrade_node(
     cluster: &mut Cluster,
     load: &Load,
     node: usize,
@@ -117,23 +119,23 @@ fn replace(
     let target = load.writes() + WRITES_BETWEEN;
     cluster.wait_for("writes are acknowledged", |_| (load.writes() >= target).then_some(()))?;
     let (from, to) = (before.name.clone(), after.name.clone());
-    Ok(UpgradeStep { node: node + 1, from, to, led, stopping, returning, lap: load.take_interval() })
+    Ok(UpgradeStep { node: node + 1, from, to, led, stopping, returning, interval: load.take_interval() })
 }
 
-fn too_long(step: &UpgradeStep) -> String {
-    let wait = &step.lap.longest_write;
+fn describe_slow_step(step: &UpgradeStep) -> String {
+    let wait = &step.interval.longest_write;
     let UpgradeStep { node, to, .. } = step;
     format!("while node {node} changed to {to}, a write took {} ms: {}", wait.took.as_millis(), wait.attempts)
 }
 
-fn show(options: &Options, step: &UpgradeStep, out: &mut dyn Write) -> io::Result<()> {
-    let UpgradeStep { node, from, to, led, stopping, returning, lap } = step;
-    let (write, read) = (&lap.longest_write, &lap.longest_read);
+fn print_step(options: &Options, step: &UpgradeStep, out: &mut dyn Write) -> io::Result<()> {
+    let UpgradeStep { node, from, to, led, stopping, returning, interval } = step;
+    let (write, read) = (&interval.longest_write, &interval.longest_read);
     if options.json {
         let row = json!({
             "node": node, "from": from, "to": to, "led": led,
             "stopping_ms": ms(*stopping), "returning_ms": ms(*returning),
-            "writes": lap.writes, "reads": lap.reads,
+            "writes": interval.writes, "reads": interval.reads,
             "longest_write_ms": ms(write.took), "longest_read_ms": ms(read.took),
         });
         return writeln!(out, "{row}");
@@ -145,23 +147,23 @@ fn show(options: &Options, step: &UpgradeStep, out: &mut dyn Write) -> io::Resul
          reads, the longest took {} ms",
         ms(*stopping),
         ms(*returning),
-        lap.writes,
+        interval.writes,
         ms(write.took),
-        lap.reads,
+        interval.reads,
         ms(read.took)
     )
 }
 
-fn conclude(
+fn print_summary(
     options: &Options,
     steps: &[UpgradeStep],
     (from, to): (&Build, &Build),
     wrong: &[String],
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let longest = steps.iter().map(|step| &step.lap.longest_write).max();
+    let longest = steps.iter().map(|step| &step.interval.longest_write).max();
     let longest_ms = longest.map_or(0, |wait| ms(wait.took));
-    let (writes, reads) = steps.iter().fold((0, 0), |(w, r), step| (w + step.lap.writes, r + step.lap.reads));
+    let (writes, reads) = steps.iter().fold((0, 0), |(w, r), step| (w + step.interval.writes, r + step.interval.reads));
     if options.json {
         let summary = json!({
             "from": from.name, "to": to.name, "steps": steps.len(), "writes": writes, "reads": reads,

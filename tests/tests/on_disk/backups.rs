@@ -18,7 +18,7 @@ use raft_tests::register::{DiskRegister, Get};
 use serde::{Deserialize, Serialize};
 
 use crate::recovered::damage_entry;
-use crate::register_host::{NumberingClient, host, kill, read_file, start, write_file};
+use crate::register_host::{SessionClient, kill, read_file, snapshotting_host, start, write_file};
 
 const WAIT_MAX: Duration = Duration::from_secs(60);
 const FILE: &str = "/backups/one";
@@ -148,9 +148,9 @@ async fn concurrent_backup_is_refused_at_once() {
 /// If nothing is written, the newest snapshot may be old, and its file may have been damaged since.
 #[actix_rt::test]
 async fn damaged_snapshot_is_retaken_for_backup() {
-    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
+    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
     let raft = start(&disk).await.expect("starts");
-    till.write_many(&raft, 5).await;
+    client.write_many(&raft, 5).await;
     raft.snapshot().await.expect("it works");
     let is_snapshot = |file: &&PathBuf| file.extension().is_some_and(|kind| kind == "snapshot");
     let snapshot = disk.files().iter().find(is_snapshot).cloned().expect("it is durable");
@@ -220,9 +220,9 @@ async fn backup_of_another_application_is_refused() {
 /// The sessions of clients are part of the backup, so each repeated write gets its first response.
 #[actix_rt::test]
 async fn disk_machine_is_restored_with_its_sessions() {
-    let (old, new, mut till) = (SimDisk::new(1), SimDisk::new(2), NumberingClient::default());
+    let (old, new, mut client) = (SimDisk::new(1), SimDisk::new(2), SessionClient::default());
     let raft = start(&old).await.expect("starts");
-    till.write_many(&raft, 30).await;
+    client.write_many(&raft, 30).await;
     let process = new.process();
     back_up(&raft.admin(), process.as_ref()).await;
     kill(&old, raft).await;
@@ -230,14 +230,17 @@ async fn disk_machine_is_restored_with_its_sessions() {
     let old = old.process();
     write_file(old.as_ref(), FILE, &read_file(process.as_ref(), FILE));
     restore(&old, "/restored").expect("the directory is new");
-    let error = host(Arc::clone(&old)).data_dir("/restored").start(DiskRegister::open(old)).await;
+    let error = snapshotting_host(Arc::clone(&old)).data_dir("/restored").start(DiskRegister::open(old)).await;
     let error = error.map(|raft| raft.status()).expect_err("the database is not empty").to_string();
     assert!(error.contains("was restored from another time"), "{error}");
 
     restore(&process, "/data").expect("the directory is new");
-    let raft = host(Arc::clone(&process)).start(DiskRegister::open(process)).await.expect("its database is new, too");
-    till.check(&raft).await;
-    till.write(&raft).await.expect("it goes on");
+    let raft = snapshotting_host(Arc::clone(&process))
+        .start(DiskRegister::open(process))
+        .await
+        .expect("its database is new, too");
+    client.check(&raft).await;
+    client.write(&raft).await.expect("it goes on");
     kill(&new, raft).await;
 }
 
@@ -245,11 +248,11 @@ async fn disk_machine_is_restored_with_its_sessions() {
 #[actix_rt::test]
 async fn restore_never_lowers_indexes_or_terms() {
     let (older, newer) = (SimDisk::new(1).process(), SimDisk::new(2).process());
-    let (first, mut till) = (SimDisk::new(3), NumberingClient::default());
+    let (first, mut client) = (SimDisk::new(3), SessionClient::default());
     let raft = start(&first).await.expect("starts");
-    till.write(&raft).await.expect("it works");
+    client.write(&raft).await.expect("it works");
     back_up(&raft.admin(), older.as_ref()).await;
-    till.write(&raft).await.expect("it works");
+    client.write(&raft).await.expect("it works");
     let mut highest = raft.status();
     kill(&first, raft).await;
     let restore = |from: &Arc<dyn Disk>, to: &SimDisk, cluster: NewCluster| {

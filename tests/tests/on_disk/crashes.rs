@@ -2,7 +2,7 @@
 
 use raft_actor::log_storage::sim_disk::{Keep, SimDisk};
 
-use crate::register_host::{NumberingClient, kill, start};
+use crate::register_host::{SessionClient, kill, start};
 
 const WRITES: usize = 16;
 /// Which unsynced data survives each simulated power loss. With `None`, only the process dies.
@@ -10,11 +10,11 @@ const CRASH_MODES: [Option<Keep>; 4] =
     [None, Some(Keep::Nothing), Some(Keep::Bits(0b1010_1010_0110_1001)), Some(Keep::Bits(0x5555_3333_0f0f_00ff))];
 
 /// Runs a process that writes until something fails or it has written enough. Returns whether nothing has failed.
-async fn run_host(disk: &SimDisk, till: &mut NumberingClient) -> bool {
+async fn run_host(disk: &SimDisk, client: &mut SessionClient) -> bool {
     let Ok(raft) = start(disk).await else { return false };
     let mut is_well = true;
     for write in 0..WRITES {
-        is_well = is_well && till.write(&raft).await.is_ok();
+        is_well = is_well && client.write(&raft).await.is_ok();
         // Wait for one snapshot, so that faults also strike while it is written, however busy the computer is.
         is_well = is_well && (write != WRITES / 2 || raft.snapshot().await.is_ok());
     }
@@ -25,17 +25,17 @@ async fn run_host(disk: &SimDisk, till: &mut NumberingClient) -> bool {
 /// Runs three processes on one disk, one after the other. The first one meets no fault. `strikes` causes a fault in the
 /// second one. The third one checks that nothing is lost. Returns whether the second one ended without a fault.
 async fn assert_survives(seed: u64, keep: Option<Keep>, strikes: impl Fn(&SimDisk)) -> bool {
-    let (disk, mut till) = (SimDisk::new(seed), NumberingClient::default());
-    assert!(run_host(&disk, &mut till).await, "there is no fault yet");
+    let (disk, mut client) = (SimDisk::new(seed), SessionClient::default());
+    assert!(run_host(&disk, &mut client).await, "there is no fault yet");
     strikes(&disk);
-    let is_unhurt = run_host(&disk, &mut till).await;
+    let is_unhurt = run_host(&disk, &mut client).await;
     disk.clear_orders();
     disk.set_room(None);
     if let Some(keep) = keep {
         disk.crash_machine_keeping(keep);
     }
     let raft = start(&disk).await.expect("it opens its data");
-    till.check(&raft).await;
+    client.check(&raft).await;
     kill(&disk, raft).await;
     is_unhurt
 }

@@ -8,39 +8,39 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::{GroupError, GroupOptions, MachineError, StartError};
 use raft_tests::register::{DiskRegister, Get};
 
-use crate::register_host::{NumberingClient, host, kill, read_file, single_host, start, write_file};
+use crate::register_host::{SessionClient, kill, read_file, single_host, snapshotting_host, start, write_file};
 
 const JOURNAL: &str = "/machine/journal";
 
-fn machine_of(disk: &SimDisk) -> Vec<u8> {
+fn read_machine_file(disk: &SimDisk) -> Vec<u8> {
     read_file(disk.process().as_ref(), JOURNAL)
 }
 
 /// Replaces the state machine's file, like an operator who confuses backups.
-fn put_machine(disk: &SimDisk, bytes: &[u8]) {
+fn replace_machine_file(disk: &SimDisk, bytes: &[u8]) {
     write_file(disk.process().as_ref(), JOURNAL, bytes);
 }
 
-async fn run_host(disk: &SimDisk, till: &mut NumberingClient, writes: usize) {
+async fn run_host(disk: &SimDisk, client: &mut SessionClient, writes: usize) {
     let raft = start(disk).await.expect("starts");
     raft.read(Get(0)).await.expect("it leads");
-    till.write_many(&raft, writes).await;
+    client.write_many(&raft, writes).await;
     kill(disk, raft).await;
 }
 
 /// Takes a snapshot, and waits until the log on the disk is purged through it. A node that is killed may not have
 /// finished the snapshots that it began by itself.
-async fn purge_log(disk: &SimDisk, till: &mut NumberingClient) {
+async fn purge_log(disk: &SimDisk, client: &mut SessionClient) {
     let raft = start(disk).await.expect("starts");
     raft.read(Get(0)).await.expect("it leads");
     let through = raft.snapshot().await.expect("there is room");
     raft.watch().wait_for(|status| status.first_log_index > through).await.expect("it runs");
     // The sync of this write also makes the purge durable.
-    till.write(&raft).await.expect("it works");
+    client.write(&raft).await.expect("it works");
     kill(disk, raft).await;
 }
 
-async fn refusal(disk: &SimDisk) -> StartError {
+async fn start_error(disk: &SimDisk) -> StartError {
     match start(disk).await {
         Ok(raft) => panic!("it starts: {:?}", raft.status()),
         Err(error) => error,
@@ -49,65 +49,65 @@ async fn refusal(disk: &SimDisk) -> StartError {
 
 #[actix_rt::test]
 async fn machine_ahead_of_log_is_refused_with_advice() {
-    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
-    run_host(&disk, &mut till, 3).await;
+    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    run_host(&disk, &mut client, 3).await;
     let backup = disk.fork();
-    run_host(&disk, &mut till, 3).await;
-    put_machine(&backup, &machine_of(&disk));
-    let error = refusal(&backup).await;
+    run_host(&disk, &mut client, 3).await;
+    replace_machine_file(&backup, &read_machine_file(&disk));
+    let error = start_error(&backup).await;
     assert!(matches!(error, StartError::MachineMismatch { .. }), "{error}");
     assert!(error.to_string().contains("with both empty and add it again"), "{error}");
 }
 
 #[actix_rt::test]
 async fn machine_behind_log_loads_snapshot() {
-    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
-    run_host(&disk, &mut till, 3).await;
-    let backup = machine_of(&disk);
-    run_host(&disk, &mut till, 40).await;
-    purge_log(&disk, &mut till).await;
-    put_machine(&disk, &backup);
+    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    run_host(&disk, &mut client, 3).await;
+    let backup = read_machine_file(&disk);
+    run_host(&disk, &mut client, 40).await;
+    purge_log(&disk, &mut client).await;
+    replace_machine_file(&disk, &backup);
     let raft = start(&disk).await.expect("the snapshot covers the purged entries");
     assert!(raft.status().first_log_index.get() > 20);
-    till.check(&raft).await;
+    client.check(&raft).await;
     kill(&disk, raft).await;
     // Start again with the same snapshot and a state machine that has lost everything.
-    put_machine(&disk, &[]);
+    replace_machine_file(&disk, &[]);
     let raft = start(&disk).await.expect("the same snapshot is enough");
-    till.check(&raft).await;
+    client.check(&raft).await;
     kill(&disk, raft).await;
 }
 
 #[actix_rt::test]
 async fn machine_behind_log_without_snapshot_is_refused() {
-    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
-    run_host(&disk, &mut till, 3).await;
-    let backup = machine_of(&disk);
-    run_host(&disk, &mut till, 40).await;
-    purge_log(&disk, &mut till).await;
-    put_machine(&disk, &backup);
+    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    run_host(&disk, &mut client, 3).await;
+    let backup = read_machine_file(&disk);
+    run_host(&disk, &mut client, 40).await;
+    purge_log(&disk, &mut client).await;
+    replace_machine_file(&disk, &backup);
     let process = disk.process();
     let directory = Path::new("/data/snapshots/1");
     for name in process.list(directory).expect("it is there") {
         process.remove(&directory.join(name)).expect("it is there");
     }
     process.sync_directory(directory).expect("it works");
-    let error = refusal(&disk).await;
+    let error = start_error(&disk).await;
     assert!(matches!(error, StartError::SnapshotMissing { .. }), "{error}");
     assert!(error.to_string().contains("put the snapshot back"), "{error}");
 }
 
 #[actix_rt::test]
 async fn machine_of_another_history_is_refused_by_name() {
-    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
-    run_host(&disk, &mut till, 3).await;
+    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    run_host(&disk, &mut client, 3).await;
     // Create a different log. Each start leads to an election, so its entries have other terms at the same indexes.
-    let (other, mut another) = (SimDisk::new(2), NumberingClient::default());
+    let (other, mut another) = (SimDisk::new(2), SessionClient::default());
     run_host(&other, &mut another, 0).await;
     run_host(&other, &mut another, 0).await;
     run_host(&other, &mut another, 2).await;
-    put_machine(&other, &machine_of(&disk));
-    let error = refusal(&other).await;
+    replace_machine_file(&other, &read_machine_file(&disk));
+    let error = start_error(&other).await;
     assert!(matches!(error, StartError::MachineDiverges { .. }), "{error}");
     assert!(error.to_string().contains("belongs to another cluster or was restored from another time"), "{error}");
 }
@@ -117,30 +117,30 @@ async fn machine_of_another_group_is_refused_by_name() {
     let disk = SimDisk::new(1);
     let process = disk.process();
     let host = single_host(Arc::clone(&process)).start_host().await.expect("starts");
-    let mut till = NumberingClient::default();
+    let mut client = SessionClient::default();
     let open = || DiskRegister::open(Arc::clone(&process));
     let raft = host.create_group(7, open(), GroupOptions::default()).await.expect("it is new");
-    till.write(&raft).await.expect("it works");
+    client.write(&raft).await.expect("it works");
     raft.shutdown().await;
     let error = host.create_group(8, open(), GroupOptions::default()).await.expect_err("it is the machine of group 7");
     let GroupError::Start(StartError::Machine(MachineError::OtherGroup { .. })) = &error else { panic!("{error}") };
     let raft = host.open_group(7, open(), GroupOptions::default()).await.expect("it is its own");
-    till.check(&raft).await;
+    client.check(&raft).await;
     drop(raft);
     host.shutdown().await;
 }
 
 #[actix_rt::test]
 async fn unreadable_machine_is_refused_with_disk_error() {
-    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
-    run_host(&disk, &mut till, 3).await;
+    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
+    run_host(&disk, &mut client, 3).await;
     let process = disk.process();
     // The state machine is the next to read the disk, so its read fails.
     disk.fail_next_read();
     let machine = DiskRegister::open(Arc::clone(&process));
-    let error = host(process).start(machine).await.map(|raft| raft.status()).expect_err("it has no state");
+    let error = snapshotting_host(process).start(machine).await.map(|raft| raft.status()).expect_err("it has no state");
     assert!(matches!(error, StartError::Machine(MachineError::Failed { .. })), "{error}");
     let raft = start(&disk).await.expect("only that read fails");
-    till.check(&raft).await;
+    client.check(&raft).await;
     kill(&disk, raft).await;
 }

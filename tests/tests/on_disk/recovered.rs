@@ -9,12 +9,12 @@ use raft_actor::recovery::{inspect_on, recover_on};
 use raft_actor::{LogIndex, RaftHandle};
 use raft_tests::register::{DiskRegister, Get};
 
-use crate::register_host::{NumberingClient, host, kill};
+use crate::register_host::{SessionClient, kill, snapshotting_host};
 
 /// Starts a node that never takes a snapshot, so that its log has all entries.
 async fn start(disk: &SimDisk) -> Result<RaftHandle<DiskRegister>, raft_actor::StartError> {
     let process = disk.process();
-    host(Arc::clone(&process)).snapshot_every(1_000_000).start(DiskRegister::open(process)).await
+    snapshotting_host(Arc::clone(&process)).snapshot_every(1_000_000).start(DiskRegister::open(process)).await
 }
 
 /// Flips a bit in an entry that contains this text, after `skipped` others.
@@ -34,10 +34,10 @@ pub(crate) fn damage_entry(disk: &SimDisk, text: &[u8], skipped: usize) -> PathB
 
 #[actix_rt::test]
 async fn disk_machine_keeps_entries_lost_from_log() {
-    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
+    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
     let raft = start(&disk).await.expect("starts");
     raft.read(Get(0)).await.expect("it leads");
-    till.write_many(&raft, 20).await;
+    client.write_many(&raft, 20).await;
     raft.shutdown().await;
     damage_entry(&disk, &b"x".repeat(40), 0);
     let Err(refused) = start(&disk).await else { panic!("it is damaged, and there is no other voter") };
@@ -55,8 +55,8 @@ async fn disk_machine_keeps_entries_lost_from_log() {
     }
     for _ in 0..2 {
         let raft = start(&disk).await.expect("the state machine has everything");
-        till.check(&raft).await;
-        till.write(&raft).await.expect("it works");
+        client.check(&raft).await;
+        client.write(&raft).await.expect("it works");
         kill(&disk, raft).await;
     }
 }
@@ -66,16 +66,16 @@ async fn disk_machine_keeps_entries_lost_from_log() {
 #[actix_rt::test]
 async fn log_continues_after_recovered_state() {
     for writes in 1..4 {
-        let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
+        let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
         let raft = start(&disk).await.expect("starts");
         raft.read(Get(0)).await.expect("it leads");
-        till.write_many(&raft, writes).await;
+        client.write_many(&raft, writes).await;
         raft.shutdown().await;
         damage_entry(&disk, &b"x".repeat(40), writes - 1);
         let recovery = recover_on(&disk.process(), "/data", 5).expect("it can be recovered");
         assert!(recovery.groups[0].lost.is_some(), "{recovery:?}");
         let raft = start(&disk).await.expect("the state machine has everything");
-        till.check(&raft).await;
+        client.check(&raft).await;
         let status = raft.status();
         assert!(status.first_log_index > status.snapshot_index && status.snapshot_index > LogIndex::ZERO, "{status:?}");
         raft.shutdown().await;

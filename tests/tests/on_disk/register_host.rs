@@ -24,13 +24,13 @@ pub(crate) fn single_host(process: Arc<dyn Disk>) -> HostBuilder {
 }
 
 /// Configures a host that is a cluster of its own and often takes a snapshot.
-pub(crate) fn host(process: Arc<dyn Disk>) -> HostBuilder {
+pub(crate) fn snapshotting_host(process: Arc<dyn Disk>) -> HostBuilder {
     single_host(process).snapshot_every(7).log_tail(0)
 }
 
 pub(crate) async fn start(disk: &SimDisk) -> Result<Handle, StartError> {
     let process = disk.process();
-    host(Arc::clone(&process)).start(DiskRegister::open(process)).await
+    snapshotting_host(Arc::clone(&process)).start(DiskRegister::open(process)).await
 }
 
 /// Kills the process. Nothing that it still does reaches the disk.
@@ -43,12 +43,12 @@ pub(crate) async fn kill(disk: &SimDisk, raft: Handle) {
 
 /// A client. It numbers its writes from 1.
 #[derive(Default)]
-pub(crate) struct NumberingClient {
+pub(crate) struct SessionClient {
     /// The key of each write, and the response if there was one.
     asked: Vec<(Key, Option<Response>)>,
 }
 
-impl NumberingClient {
+impl SessionClient {
     fn command(&self, number: usize) -> Command {
         Command::Put { key: self.asked[number].0, value: number as Value + 1, filler: "x".repeat(40) }
     }
@@ -57,7 +57,7 @@ impl NumberingClient {
     pub(crate) async fn write(&mut self, raft: &Handle) -> Result<(), WriteError> {
         let number = self.asked.len();
         self.asked.push((number as Key % 5, None));
-        self.ask(raft, number).await
+        self.send_write(raft, number).await
     }
 
     /// Sends this number of new writes, which must succeed.
@@ -67,8 +67,8 @@ impl NumberingClient {
         }
     }
 
-    async fn ask(&mut self, raft: &Handle, number: usize) -> Result<(), WriteError> {
-        let answer = raft.write_once("till", number as u64 + 1, self.command(number)).await?;
+    async fn send_write(&mut self, raft: &Handle, number: usize) -> Result<(), WriteError> {
+        let answer = raft.write_once("client", number as u64 + 1, self.command(number)).await?;
         let first = self.asked[number].1.get_or_insert(answer);
         assert_eq!(*first, answer, "write {number} got another answer before");
         Ok(())
@@ -78,7 +78,7 @@ impl NumberingClient {
     pub(crate) async fn check(&mut self, raft: &Handle) {
         let mut values = BTreeMap::new();
         for number in 0..self.asked.len() {
-            self.ask(raft, number).await.expect("it works");
+            self.send_write(raft, number).await.expect("it works");
             let (key, answer) = self.asked[number];
             let previous = values.insert(key, number as Value + 1);
             assert_eq!(answer, Some(Response::Changed { previous }), "write {number}");

@@ -8,13 +8,13 @@ use raft_actor::transport::LocalNetwork;
 use raft_actor::{LogIndex, Settings, StartError, StateMachine};
 use raft_tests::register::{Command, DiskRegister};
 
-use crate::register_host::{Handle, NumberingClient, host, kill, start};
+use crate::register_host::{Handle, SessionClient, kill, snapshotting_host, start};
 
 #[actix_rt::test]
 async fn log_is_purged_only_up_to_durable_state() {
-    let (disk, mut till) = (SimDisk::new(1), NumberingClient::default());
+    let (disk, mut client) = (SimDisk::new(1), SessionClient::default());
     let raft = start(&disk).await.expect("starts");
-    till.write_many(&raft, 50).await;
+    client.write_many(&raft, 50).await;
     let covered = raft.snapshot().await.expect("it works");
     assert!(raft.status().first_log_index > LogIndex::new(40), "it was purged: {:?}", raft.status());
     kill(&disk, raft).await;
@@ -23,7 +23,7 @@ async fn log_is_purged_only_up_to_durable_state() {
     let held = held.durable_through().expect("it is on disk");
     assert!(held >= covered.prev(), "it holds {held}, but the log may begin after {covered}");
     let raft = start(&disk).await.expect("starts");
-    till.check(&raft).await;
+    client.check(&raft).await;
     kill(&disk, raft).await;
 }
 
@@ -32,7 +32,7 @@ async fn start_in(network: &LocalNetwork, node: u64, disk: &SimDisk) -> Result<H
     let process = disk.process();
     let peers = (1..=3).map(|id| (id, format!("local:{id}")));
     let settings = Settings { log_tail_bytes_max: 0, ..Settings::default() };
-    let builder = host(Arc::clone(&process)).node(node).peers(peers).transport(network.transport(node));
+    let builder = snapshotting_host(Arc::clone(&process)).node(node).peers(peers).transport(network.transport(node));
     let raft = builder.settings(settings).start(DiskRegister::open(process)).await?;
     Ok(raft.with_timeout(Duration::from_secs(60)))
 }
@@ -41,16 +41,16 @@ async fn start_in(network: &LocalNetwork, node: u64, disk: &SimDisk) -> Result<H
 async fn returning_member_stores_snapshot_in_machine() {
     let network = LocalNetwork::default();
     let disks = [1, 2, 3].map(SimDisk::new);
-    let mut till = NumberingClient::default();
+    let mut client = SessionClient::default();
     let mut nodes = Vec::new();
     for (node, disk) in (1..).zip(&disks) {
         nodes.push(start_in(&network, node, disk).await.expect("starts"));
     }
-    till.write_many(&nodes[0], 10).await;
+    client.write_many(&nodes[0], 10).await;
     let away = nodes.pop().expect("three");
     let before = away.status().last_applied;
     kill(&disks[2], away).await;
-    till.write_many(&nodes[0], 40).await;
+    client.write_many(&nodes[0], 40).await;
     for raft in &nodes {
         raft.snapshot().await.expect("there is space");
         raft.watch().wait_for(|status| status.first_log_index > before.next()).await.expect("it runs");
@@ -76,7 +76,7 @@ async fn returning_member_stores_snapshot_in_machine() {
     disks[2].clear_orders();
     assert!(back.status().snapshot_index > before, "it has installed one: {:?}", back.status());
     assert!(deaths > 0, "it never died");
-    till.write(&back).await.expect("all run");
+    client.write(&back).await.expect("all run");
     for (raft, disk) in nodes.into_iter().chain([back]).zip(&disks) {
         kill(disk, raft).await;
         disk.crash_machine_keeping(Keep::Nothing);
@@ -85,7 +85,7 @@ async fn returning_member_stores_snapshot_in_machine() {
     for (node, disk) in (1..).zip(&disks) {
         nodes.push(start_in(&network, node, disk).await.expect("starts"));
     }
-    till.check(&nodes[2]).await;
+    client.check(&nodes[2]).await;
     let filler = String::new();
     nodes[2].write(Command::Put { key: 9, value: 9, filler }).await.expect("all run");
     for (raft, disk) in nodes.into_iter().zip(&disks) {

@@ -31,7 +31,7 @@ impl StateMachine for ForgetfulMachine {
 }
 
 /// Returns the output of the program, and whether all checks passed.
-fn program(arguments: &[&str]) -> (String, bool) {
+fn run_raft_sim(arguments: &[&str]) -> (String, bool) {
     let arguments = ["raft-sim"].iter().chain(arguments);
     let options = <Options as clap::Parser>::try_parse_from(arguments).unwrap_or_else(|error| panic!("{error}"));
     let mut out = Vec::new();
@@ -41,7 +41,7 @@ fn program(arguments: &[&str]) -> (String, bool) {
 
 #[test]
 fn forgetful_machine_is_caught_shrunk_and_replayed() {
-    let (text, is_well) = program(&["--seeds", "1..21", "--virtual-seconds", "20", "--faults", "crash,net"]);
+    let (text, is_well) = run_raft_sim(&["--seeds", "1..21", "--virtual-seconds", "20", "--faults", "crash,net"]);
     assert!(!is_well, "{text}");
     assert!(text.contains(" fails: workload at ") && text.contains("is not linearizable"), "{text}");
     let smallest = text.split("the smallest run of ").nth(1).expect("it was looked for");
@@ -54,7 +54,7 @@ fn forgetful_machine_is_caught_shrunk_and_replayed() {
     let replay = smallest.split("replay it with: raft-sim ").nth(1).expect("it says how");
     let replay: Vec<&str> =
         replay.lines().next().expect("a line").split(' ').filter(|word| *word != "--trace").collect();
-    let (again, is_well) = program(&replay);
+    let (again, is_well) = run_raft_sim(&replay);
     assert!(!is_well, "{again}");
     let claim = smallest.lines().find(|line| line.contains("workload at ")).expect("what does not hold");
     assert!(again.contains(claim), "the same at the same time: {claim}\n{again}");
@@ -63,7 +63,8 @@ fn forgetful_machine_is_caught_shrunk_and_replayed() {
 #[test]
 fn failures_are_printed_as_json() {
     let arguments = ["--seeds", "1..21", "--virtual-seconds", "20", "--faults", "crash,net", "--json"];
-    let (text, is_well) = program(&[&arguments[..], &["--failures-max", "1", "--no-shrink", "--jobs", "1"]].concat());
+    let (text, is_well) =
+        run_raft_sim(&[&arguments[..], &["--failures-max", "1", "--no-shrink", "--jobs", "1"]].concat());
     assert!(!is_well, "{text}");
     let lines: Vec<serde_json::Value> =
         text.lines().map(|line| serde_json::from_str(line).expect("an object in each line")).collect();
@@ -82,6 +83,6 @@ fn failures_are_printed_as_json() {
 
 #[test]
 fn unplanned_fault_cannot_be_selected() {
-    let (text, is_well) = program(&["--seed", "1", "--only-faults", "0,99999"]);
+    let (text, is_well) = run_raft_sim(&["--seed", "1", "--only-faults", "0,99999"]);
     assert!(!is_well && text.starts_with("there is no fault 99999: "), "{text}");
 }

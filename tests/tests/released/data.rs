@@ -12,7 +12,7 @@ use raft_tests::released::{
 };
 
 /// Returns the directories of all builds whose data is kept.
-fn builds() -> Vec<PathBuf> {
+fn fixture_dirs() -> Vec<PathBuf> {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
     let mut builds: Vec<_> = fs::read_dir(released).expect("it is there").map(|entry| entry.unwrap().path()).collect();
     builds.sort();
@@ -22,7 +22,7 @@ fn builds() -> Vec<PathBuf> {
 
 /// Returns the files of this name, of all builds that have written one.
 pub(crate) fn files(name: &str) -> Vec<PathBuf> {
-    let files: Vec<_> = builds().iter().map(|build| build.join(name)).filter(|file| file.exists()).collect();
+    let files: Vec<_> = fixture_dirs().iter().map(|build| build.join(name)).filter(|file| file.exists()).collect();
     assert!(!files.is_empty(), "no build has written {name}");
     files
 }
@@ -44,10 +44,10 @@ fn check_contents(disks: &Disks, expected: &Expected) {
     }
 }
 
-async fn go_on(scenario: Scenario, mut disks: Disks, mut expected: Expected) {
+async fn continue_cluster(scenario: Scenario, mut disks: Disks, mut expected: Expected) {
     check_contents(&disks, &expected);
     if scenario == Scenario::Groups {
-        return groups_go_on(&disks, &mut expected).await;
+        return continue_groups(&disks, &mut expected).await;
     }
     let told = expected.told.get_mut(&1).expect("the only group");
     let old_disk = if scenario == Scenario::Members { None } else { disks.remove(&3) };
@@ -61,7 +61,7 @@ async fn go_on(scenario: Scenario, mut disks: Disks, mut expected: Expected) {
             Some(disk) => Some(members.start_old_member(3, disk).await),
             None => None,
         };
-        check_and_ask_again(&members, told).await;
+        check_and_repeat_writes(&members, told).await;
         disks.insert(new_voter, members.add_voter(new_voter).await);
         told.write(&members.nodes[&new_voter], 20).await;
         if let Some(old_member) = old_member {
@@ -72,7 +72,7 @@ async fn go_on(scenario: Scenario, mut disks: Disks, mut expected: Expected) {
     }
 }
 
-async fn check_and_ask_again(members: &RunningHosts, told: &ClientView) {
+async fn check_and_repeat_writes(members: &RunningHosts, told: &ClientView) {
     for raft in members.nodes.values() {
         told.check(raft).await;
     }
@@ -82,13 +82,13 @@ async fn check_and_ask_again(members: &RunningHosts, told: &ClientView) {
     }
 }
 
-async fn released_data_goes_on(scenario: Scenario) {
+async fn assert_fixture_resumes(scenario: Scenario) {
     for (disks, expected) in read(scenario) {
-        go_on(scenario, disks, expected).await;
+        continue_cluster(scenario, disks, expected).await;
     }
 }
 
-async fn groups_go_on(disks: &Disks, expected: &mut Expected) {
+async fn continue_groups(disks: &Disks, expected: &mut Expected) {
     for _ in 0..2 {
         let groups = RunningGroups::start(disks).await;
         let told = expected.told.get_mut(&1).expect("the group in memory");
@@ -107,28 +107,28 @@ async fn groups_go_on(disks: &Disks, expected: &mut Expected) {
 
 #[actix_rt::test]
 async fn released_cluster_keeps_log_members_and_sessions() {
-    released_data_goes_on(Scenario::Members).await;
+    assert_fixture_resumes(Scenario::Members).await;
 }
 
 /// Groups of a released build continue after a kill, with state machines in memory and on disk.
 #[actix_rt::test]
 async fn released_groups_resume_after_kill() {
-    released_data_goes_on(Scenario::Groups).await;
+    assert_fixture_resumes(Scenario::Groups).await;
 }
 
 #[actix_rt::test]
 async fn released_grown_cluster_survives_replaced_disk() {
-    released_data_goes_on(Scenario::Grown).await;
+    assert_fixture_resumes(Scenario::Grown).await;
 }
 
 #[actix_rt::test]
 async fn released_restored_cluster_runs_beside_old_member() {
-    released_data_goes_on(Scenario::Restored).await;
+    assert_fixture_resumes(Scenario::Restored).await;
 }
 
 #[actix_rt::test]
 async fn released_recovered_cluster_runs_beside_old_member() {
-    released_data_goes_on(Scenario::Recovered).await;
+    assert_fixture_resumes(Scenario::Recovered).await;
 }
 
 #[actix_rt::test]
@@ -137,7 +137,7 @@ async fn released_backup_restores_values_and_sessions() {
         let members = RunningHosts::start_grown(&Disks::from([(1, restore_backup(&disks[&3]))])).await;
         let told = expected.told.get_mut(&IN_BACKUP).expect("the content of the backup");
         told.members = serde_json::json!({ "voters": [1], "learners": [] });
-        check_and_ask_again(&members, told).await;
+        check_and_repeat_writes(&members, told).await;
         told.write(&members.nodes[&1], 20).await;
         members.stop().await;
     }
@@ -163,6 +163,6 @@ fn fixtures_cover_every_snapshot_and_record_version() {
 async fn current_data_can_be_packed_as_fixture() {
     for scenario in Scenario::ALL {
         let (disks, expected) = scenario.write().await;
-        go_on(scenario, unpack(&pack(&disks)), expected).await;
+        continue_cluster(scenario, unpack(&pack(&disks)), expected).await;
     }
 }

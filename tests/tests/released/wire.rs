@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::data::files;
 
 /// Returns the name and the frame of each message that earlier builds have recorded.
-fn recorded() -> Vec<(String, String)> {
+fn recorded_frames() -> Vec<(String, String)> {
     let files = files("frames.txt").into_iter().map(|file| fs::read_to_string(file).expect("it is there"));
     let mut recorded = Vec::new();
     for file in files {
@@ -27,7 +27,7 @@ fn recorded() -> Vec<(String, String)> {
 #[test]
 fn frames_of_a_released_build_are_understood() {
     let messages = messages();
-    for (name, digits) in recorded() {
+    for (name, digits) in recorded_frames() {
         let (_, message) = messages.iter().find(|(known, _)| *known == name).expect("names never change");
         assert_eq!(decode(&frame_bytes(&digits)).expect(&name), *message, "{name}");
     }
@@ -37,7 +37,7 @@ fn frames_of_a_released_build_are_understood() {
 #[test]
 fn released_messages_keep_their_bytes() {
     let messages = messages();
-    for (name, digits) in recorded() {
+    for (name, digits) in recorded_frames() {
         let (_, message) = messages.iter().find(|(known, _)| *known == name).expect("names never change");
         assert_eq!(frame_digits(message), digits, "{name}");
     }

@@ -14,7 +14,7 @@ fn single_node_cluster_adds_pending_servers() {
         sim.await_leader()?;
         write(sim, 1, "alone")?;
         sim.expect("all are voters", |sim| voters(sim) == [1, 2, 3])?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.crash_in_silence(1);
         write(sim, 2, "without the founder")?;
         require_lines(sim, 3, &["alone", "without the founder"], "nothing is lost")
@@ -25,7 +25,7 @@ fn single_node_cluster_adds_pending_servers() {
 fn removed_running_server_is_not_readded() {
     run_script_on(&cluster_of(3, 1).add_nodes(true), |sim| {
         sim.expect("server 4 is a voter", |sim| voters(sim) == [1, 2, 3, 4])?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.change_membership(1, raft_actor::Membership::of_voters([1, 2, 3]));
         sim.expect("it is removed", |sim| voters(sim) == [1, 2, 3])?;
         sim.run_for(ms(20_000))?;
@@ -46,7 +46,7 @@ fn member_with_replaced_disk_rejoins_automatically() {
         sim.start(4);
         sim.expect("the old disk is removed", |sim| voters(sim) == [1, 2, 3])?;
         sim.expect("the new disk has a vote", |sim| voters(sim) == [1, 2, 3, 4])?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.crash_in_silence(1);
         write(sim, 2, "with the new disk, or there is no majority")
     });
@@ -63,12 +63,12 @@ fn pending_server_replaces_dead_voter() {
         sim.run_for(ms(20_000))?;
         sim.require(voters(sim) == [1, 2, 3], "it may come back")?;
         sim.expect("server 4 takes its place", |sim| voters(sim) == [1, 2, 4])?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.crash_in_silence(1);
         write(sim, 2, "with the new voter, or there is no majority")?;
         sim.run_for(ms(30_000))?;
         sim.expect("server 5 takes the next place", |sim| voters(sim) == [2, 4, 5])?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.start(3);
         sim.expect("server 3 learns that it was replaced", |sim| sim.status(3).is_some_and(|status| status.was_removed))
     });

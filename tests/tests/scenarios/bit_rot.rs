@@ -9,7 +9,7 @@ use raft_simulator::SimCluster;
 use crate::support::*;
 
 /// Configures a cluster whose servers keep so little in memory that they read most entries from disk.
-fn cluster(founders: u64) -> SimCluster<Journal> {
+fn uncached_cluster(founders: u64) -> SimCluster<Journal> {
     SimCluster::of(founders).settings(Settings { log_tail_bytes_max: 0, ..settings() })
 }
 
@@ -19,19 +19,19 @@ fn with_snapshots(founders: u64) -> SimCluster<Journal> {
     SimCluster::of(founders).settings(settings)
 }
 
-fn has_all_of(sim: &Script, node: u64, other: u64) -> bool {
+fn has_caught_up(sim: &Script, node: u64, other: u64) -> bool {
     sim.seen(node).map(|seen| seen.applied) >= sim.seen(other).map(|seen| seen.applied)
 }
 
 /// The server never reads the damaged record, so it continues. Its next process finds the damage.
 #[test]
 fn bit_rot_is_found_at_restart_and_repaired() {
-    run_script_on(&cluster(3), |sim| {
+    run_script_on(&uncached_cluster(3), |sim| {
         elect_and_converge(sim, 1)?;
-        write_much(sim)?;
+        write_long_lines(sim)?;
         assert!(sim.rot_disk(3, 15), "a bit flips");
         write(sim, 1, "with 3")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.require(sim.is_up(3) && sim.situations().damage_repaired == 0, "it has not noticed")?;
         restart(sim, 3);
         sim.expect("it is repaired", |sim| sim.situations().damage_repaired == 1)?;
@@ -44,15 +44,15 @@ fn bit_rot_is_found_at_restart_and_repaired() {
 /// of another group as an error of the server.
 #[test]
 fn new_group_is_not_blamed_for_earlier_bit_rot() {
-    run_script_on(&cluster(3).groups(2), |sim| {
+    run_script_on(&uncached_cluster(3).groups(2), |sim| {
         elect_and_converge(sim, 1)?;
-        write_much(sim)?;
+        write_long_lines(sim)?;
         assert!(sim.rot_disk(1, 15), "a bit flips");
         let group = sim.create_group(sim.ids());
         sim.select_group(group);
         sim.await_leader()?;
         write(sim, 1, "in the new group")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         restart(sim, 1);
         sim.expect("it is repaired", |sim| sim.situations().damage_repaired == 2)?;
         write(sim, 1, "in a group that needed no repair")?;
@@ -65,10 +65,10 @@ fn new_group_is_not_blamed_for_earlier_bit_rot() {
 /// the damage and what to do, and stops. Another server takes over, and repairs it when it restarts.
 #[test]
 fn leader_with_unreadable_log_is_replaced() {
-    run_script_on(&cluster(3), |sim| {
+    run_script_on(&uncached_cluster(3), |sim| {
         elect_and_converge(sim, 1)?;
         sim.isolate(3);
-        write_much(sim)?;
+        write_long_lines(sim)?;
         restart(sim, 1);
         elect(sim, 1)?;
         let term = state_of(sim, 1).term;
@@ -82,9 +82,9 @@ fn leader_with_unreadable_log_is_replaced() {
             sim.leader()
                 .is_some_and(|leader| leader != 1.into() && sim.seen(leader).is_some_and(|seen| seen.term > term))
         })?;
-        sim.expect("3 has all", |sim| has_all_of(sim, 3, 2))?;
+        sim.expect("3 has all", |sim| has_caught_up(sim, 3, 2))?;
         sim.expect("1 is repaired", |sim| sim.situations().damage_repaired == 1)?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         for node in [1, 3] {
             let lines = read(sim, node)?;
             sim.require(lines.len() == 20, &format!("{node} has all lines"))?;
@@ -96,12 +96,12 @@ fn leader_with_unreadable_log_is_replaced() {
 /// A single voter has no other member that could repair it or take over. Its message must say so.
 #[test]
 fn sole_voter_with_damage_advises_backup() {
-    run_script_on(&cluster(1).joiners(1), |sim| {
+    run_script_on(&uncached_cluster(1).joiners(1), |sim| {
         sim.await_leader()?;
-        write_much(sim)?;
+        write_long_lines(sim)?;
         restart(sim, 1);
         sim.await_leader()?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         assert!(sim.rot_disk(1, 15), "a bit flips");
         write(sim, 1, "which nobody has to read")?;
         sim.change_membership(1, Membership::of_voters([1]).learners([2]).address(2, "sim:2"));
@@ -135,14 +135,14 @@ fn corrupt_snapshot_is_retaken_instead_of_sent() {
                 write(sim, 1, "one more")?;
             }
             sim.heal_network();
-            sim.expect("3 has all", |sim| has_all_of(sim, 3, 1))?;
+            sim.expect("3 has all", |sim| has_caught_up(sim, 3, 1))?;
             sim.require(sim.leader() == Some(1.into()), "the leader keeps the leadership")?;
             let lines = read(sim, 3)?;
             sim.require(lines.len() == 35 + usize::from(writes_more), "3 has all lines")?;
             // The new snapshot has replaced the damaged one on the disk, so the server can start with it.
             restart(sim, 1);
             sim.expect("it runs again", |sim| sim.seen(1).is_some() && sim.leader().is_some())?;
-            all_agree(sim)
+            await_converged(sim)
         });
         assert_eq!((report.tally.rotten_snapshots, report.tally.snapshots_replaced), (1, 1));
         assert!(report.situations.snapshot_installed >= 1, "{:?}", report.situations);
@@ -158,10 +158,10 @@ fn corrupt_snapshot_is_retaken_when_space_returns() {
         sim.fill_disk(1, 100);
         sim.heal_network();
         sim.run_for(Duration::from_secs(3))?;
-        sim.require(sim.is_up(1) && !has_all_of(sim, 3, 1), "there is no space for another snapshot")?;
+        sim.require(sim.is_up(1) && !has_caught_up(sim, 3, 1), "there is no space for another snapshot")?;
         sim.heal_disk(1);
-        sim.expect("3 has all", |sim| has_all_of(sim, 3, 1))?;
-        all_agree(sim)
+        sim.expect("3 has all", |sim| has_caught_up(sim, 3, 1))?;
+        await_converged(sim)
     });
 }
 
@@ -172,7 +172,7 @@ fn corrupt_snapshot_is_refused_at_start_with_advice() {
     run_script_on(&with_snapshots(3), |sim| {
         elect_and_converge(sim, 1)?;
         write_many(sim, 1, 15)?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.run_for(ms(500))?;
         assert!(sim.rot_snapshot(3), "a bit flips");
         write(sim, 1, "with 3")?;

@@ -27,7 +27,7 @@ fn deposed_leader_acks_write_that_survived() {
         sim.heal_network();
         sim.expect("its client is told", |sim| sim.is_done(ticket))?;
         sim.require(is_applied(sim, ticket), "the client is told that it was applied")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         require_lines(sim, 1, &["of the first leader"], "it was applied once")
     });
 }
@@ -49,7 +49,7 @@ fn overwritten_writes_are_never_acked() {
         sim.expect("all requests end", |sim| lost.iter().all(|ticket| sim.is_done(*ticket)))?;
         let is_honest = |outcome| matches!(outcome, Some(Outcome::Failed | Outcome::Unknown));
         sim.require(lost.iter().all(|ticket| is_honest(sim.outcome(*ticket))), "none is reported as applied")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         let lines = read(sim, 1)?;
         sim.require(lines.len() == 5 && lines.iter().all(|line| line.starts_with("kept")), "none of them was applied")
     });
@@ -84,7 +84,7 @@ fn duplicated_forward_is_applied_once() {
         sim.require(sim.held().count() == 1, "it was forwarded once")?;
         sim.let_go();
         sim.run_for(ms(100))?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         require_lines(sim, 3, &["through 2"], "it is applied once")
     });
 }
@@ -139,7 +139,7 @@ fn forwarded_and_applied_unanswered(sim: &mut Script) -> Result<Ticket, Violatio
     let ticket = begin_write(sim, 2, "through 2");
     sim.run_for(ms(20))?;
     sim.intercept_nothing();
-    all_agree(sim)?;
+    await_converged(sim)?;
     sim.require(sim.held().count() == 1 && !sim.is_done(ticket), "it is applied, and no client is told")?;
     Ok(ticket)
 }
@@ -150,7 +150,7 @@ fn forwarded_and_applied_unanswered(sim: &mut Script) -> Result<Ticket, Violatio
 fn forward_with_lost_reply_is_unknown() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        intercept_if(sim, Transit::Lost, |sent| is_on(sent, 1, 2) && matches!(sent.body, Body::ForwardReply(_)));
+        intercept_if(sim, Transit::Lost, |sent| is_from_to(sent, 1, 2) && matches!(sent.body, Body::ForwardReply(_)));
         let ticket = begin_write(sim, 2, "through 2");
         await_outcome(sim, ticket, Outcome::Unknown)?;
         sim.intercept_nothing();

@@ -72,7 +72,7 @@ fn recovery_waits_for_server_shutting_down() {
 fn disk_full_mid_record_loses_only_that_record() {
     run_script(1, |sim| {
         sim.await_leader()?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         write(sim, 1, "before")?;
         let on_disk = sim.durable(1).expect("the log is intact").state(1.into()).last();
         sim.fill_disk(1, 700);
@@ -134,7 +134,7 @@ fn leader_on_full_disk_hands_over_and_no_write_fails() {
         let behind = sim.status(1).expect("it runs").last_log_index;
         sim.require(behind < sim.status(2).expect("it runs").last_log_index, "1 stores no commands")?;
         sim.size_disk(1, Some(4 << 20));
-        all_agree(sim)
+        await_converged(sim)
     });
 }
 
@@ -144,7 +144,7 @@ fn leader_on_full_disk_hands_over_and_no_write_fails() {
 fn torn_tail_is_cut_and_server_continues() {
     run_script(1, |sim| {
         sim.await_leader()?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         write(sim, 1, "before")?;
         for (round, bits) in [0b1011, 0b1110, 0b0001, 0b0101_0101].into_iter().enumerate() {
             sim.slow_disk(1, ms(100));
@@ -192,7 +192,7 @@ fn server_with_possibly_lost_vote_refuses_to_start() {
 fn damaged_follower_is_repaired_automatically() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        write_much(sim)?;
+        write_long_lines(sim)?;
         assert!(sim.damage_disk(3), "a bit flips");
         write(sim, 1, "without 3")?;
         sim.expect("it is repaired", |sim| sim.situations().damage_repaired == 1)?;
@@ -212,7 +212,7 @@ fn damaged_follower_is_repaired_automatically() {
 fn damaged_leader_is_repaired_by_successor() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        write_much(sim)?;
+        write_long_lines(sim)?;
         assert!(sim.damage_disk(1), "a bit flips");
         let leader = sim.await_leader()?;
         sim.require(leader != NodeId::from(1), "another server leads")?;
@@ -228,7 +228,7 @@ fn damaged_leader_is_repaired_by_successor() {
 fn damaged_server_does_not_vote_until_repaired() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        write_much(sim)?;
+        write_long_lines(sim)?;
         sim.isolate(2);
         write(sim, 1, "on 1 and 3")?;
         assert!(sim.damage_disk(3), "a bit flips");

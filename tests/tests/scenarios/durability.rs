@@ -8,7 +8,7 @@ use raft_simulator::{Keep, Outcome, Transit};
 use crate::support::*;
 
 /// Returns the last entry that would remain on this server after a power loss. Its log begins with entry 1.
-fn on_disk(sim: &Script, id: u64) -> LogIndex {
+fn last_durable_index(sim: &Script, id: u64) -> LogIndex {
     LogIndex::new(durable_terms(sim, id).len() as u64)
 }
 
@@ -17,7 +17,7 @@ fn on_disk(sim: &Script, id: u64) -> LogIndex {
 fn single_server_acks_survive_power_loss() {
     run_script(1, |sim| {
         sim.await_leader()?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         write(sim, 1, "acknowledged")?;
         sim.crash_machine_keeping(1, Keep::Nothing);
         sim.start(1);
@@ -46,11 +46,11 @@ fn follower_acks_survive_power_loss() {
         sim.slow_disk(2, ms(150));
         let ticket = begin_write(sim, 1, "on two disks");
         sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last > before))?;
-        sim.require(on_disk(sim, 2) == before, "it is not on its disk")?;
+        sim.require(last_durable_index(sim, 2) == before, "it is not on its disk")?;
         sim.run_for(ms(100))?;
         sim.require(!sim.is_done(ticket), "it is not acknowledged during the sync of 2")?;
         sim.expect("it is acknowledged", |sim| is_applied(sim, ticket))?;
-        sim.require(on_disk(sim, 2) > before, "by then it is on 2's disk")?;
+        sim.require(last_durable_index(sim, 2) > before, "by then it is on 2's disk")?;
 
         // The leader crashes and does not return, so only the copy on server 2 remains.
         sim.crash_machine_keeping(2, Keep::Nothing);
@@ -80,21 +80,21 @@ fn sync_of_overwritten_entries_confirms_no_others() {
         // Server 1 votes for server 2 while its first sync is in progress, so the vote waits for a second sync. During
         // the second sync, the entries arrive that replace the first leader's entry.
         sim.heal_network();
-        sim.intercept(|sent| match append(sent) {
-            Some(_) if is_on(sent, 2, 1) => Transit::Held,
-            Some(_) if is_on(sent, 1, 2) || is_on(sent, 1, 3) => Transit::Lost,
+        sim.intercept(|sent| match as_append(sent) {
+            Some(_) if is_from_to(sent, 2, 1) => Transit::Held,
+            Some(_) if is_from_to(sent, 1, 2) || is_from_to(sent, 1, 3) => Transit::Lost,
             _ => Transit::Arrives,
         });
         elect(sim, 2)?;
         let term = state_of(sim, 2).term;
         sim.expect("1 knows the term", |sim| sim.seen(1).is_some_and(|seen| seen.term == term))?;
-        sim.expect("the second sync is in progress", |sim| on_disk(sim, 1) == line)?;
+        sim.expect("the second sync is in progress", |sim| last_durable_index(sim, 1) == line)?;
         sim.require(durable_terms(sim, 1).last() < Some(&term.get()), "the first sync has written the line")?;
-        intercept_if(sim, Transit::Copied, |sent| is_on(sent, 1, 2) && append_reply(sent).is_some());
+        intercept_if(sim, Transit::Copied, |sent| is_from_to(sent, 1, 2) && as_append_reply(sent).is_some());
         sim.let_go();
 
         let acknowledges = |sim: &Script| {
-            sim.held().filter_map(append_reply).any(|reply| {
+            sim.held().filter_map(as_append_reply).any(|reply| {
                 reply.term == term && matches!(reply.outcome, AppendOutcome::Matched { durable } if durable > before)
             })
         };
@@ -116,13 +116,13 @@ fn restarted_server_syncs_page_cache_before_acking() {
         sim.slow_disk(2, Duration::from_secs(60));
         let ticket = begin_write(sim, 1, "in 2's page cache");
         sim.run_for(ms(5))?;
-        sim.require(on_disk(sim, 2) == before, "it is not on its disk")?;
+        sim.require(last_durable_index(sim, 2) == before, "it is not on its disk")?;
         sim.crash(2);
         sim.heal_disk(2);
         sim.start(2);
         sim.expect("it is acknowledged", |sim| is_applied(sim, ticket))?;
         sim.crash_machine_keeping(2, Keep::Nothing);
-        sim.require(on_disk(sim, 2) > before, "2 had it on its disk")
+        sim.require(last_durable_index(sim, 2) > before, "2 had it on its disk")
     });
 }
 
@@ -131,7 +131,7 @@ fn restarted_server_syncs_page_cache_before_acking() {
 fn failed_sync_stops_server_without_ack() {
     run_script(1, |sim| {
         sim.await_leader()?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         write(sim, 1, "before")?;
         sim.fail_next_sync(1);
         let ticket = begin_write(sim, 1, "not on the disk");
@@ -164,7 +164,7 @@ fn leader_with_failed_sync_is_replaced_without_loss() {
         sim.await_leader()?;
         write(sim, 2, "after")?;
         sim.expect("1 is back", |sim| sim.is_up(1) && sim.seen(1).is_some())?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         let lines = read(sim, 1)?;
         sim.require(lines.first().is_some_and(|line| line == "before"), "nothing acknowledged is lost")?;
         sim.require(lines.last().is_some_and(|line| line == "after"), "the last acknowledged line is there")?;

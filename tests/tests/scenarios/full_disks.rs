@@ -52,7 +52,11 @@ impl StateMachine for TextMachine {
 type Script = Sim<TextMachine>;
 
 /// Runs a script on servers whose disks have these sizes, in segments. It begins when each group has a leader.
-fn play(segments: &[u64], groups: u64, script: impl FnOnce(&mut Script) -> ScriptResult + Send) -> Report {
+fn run_on_sized_disks(
+    segments: &[u64],
+    groups: u64,
+    script: impl FnOnce(&mut Script) -> ScriptResult + Send,
+) -> Report {
     let cluster = SimCluster::<TextMachine>::of(segments.len() as u64).groups(groups).settings(settings());
     let played = cluster.direct(7, |sim| {
         (1..).zip(segments).for_each(|(node, count): (u64, _)| sim.size_disk(node, Some(count * SEGMENT)));
@@ -62,13 +66,13 @@ fn play(segments: &[u64], groups: u64, script: impl FnOnce(&mut Script) -> Scrip
     played.unwrap_or_else(|failure| panic!("{failure}"))
 }
 
-fn thousand() -> String {
+fn kilobyte_text() -> String {
     "x".repeat(1_000)
 }
 
 /// Returns whether a write at this server is acknowledged. Pauses after it, as long as a fast disk takes for as large a
 /// part of a real segment.
-fn is_written(sim: &mut Script, node: u64, edit: Edit) -> Result<bool, Violation> {
+fn try_write(sim: &mut Script, node: u64, edit: Edit) -> Result<bool, Violation> {
     let ticket = sim.write(node, edit).expect("the server runs");
     sim.expect("the request ends", |sim| sim.is_done(ticket))?;
     sim.require(sim.outcome(ticket) != Some(Outcome::Unknown), "its outcome is known")?;
@@ -78,7 +82,7 @@ fn is_written(sim: &mut Script, node: u64, edit: Edit) -> Result<bool, Violation
 
 fn overwrite(sim: &mut Script, times: u32) -> ScriptResult {
     (0..times).try_for_each(|number| {
-        let is_written = is_written(sim, 1, Edit::Set(thousand()))?;
+        let is_written = try_write(sim, 1, Edit::Set(kilobyte_text()))?;
         sim.require(is_written, &format!("write {number} succeeds"))
     })
 }
@@ -91,7 +95,7 @@ fn has_space(sim: &Script, node: u64, room: DiskSpace) -> bool {
 #[test]
 fn overwriting_one_value_never_fills_disk() {
     for segments in [&[6][..], &[6, 6, 6], &[1_000, 4, 5]] {
-        play(segments, 1, |sim| {
+        run_on_sized_disks(segments, 1, |sim| {
             overwrite(sim, 1_000)?;
             sim.run_for(Duration::from_secs(3))?;
             let taken = sim.situations().snapshot_taken;
@@ -108,22 +112,22 @@ fn overwriting_one_value_never_fills_disk() {
 
 #[test]
 fn large_disk_causes_no_snapshot() {
-    assert_eq!(play(&[100], 1, |sim| overwrite(sim, 1_000)).situations.snapshot_taken, 0);
+    assert_eq!(run_on_sized_disks(&[100], 1, |sim| overwrite(sim, 1_000)).situations.snapshot_taken, 0);
 }
 
 /// The few entries of the idle groups are in the oldest segment, and are not worth a snapshot.
 #[test]
 fn idle_groups_keep_no_space_from_a_busy_one() {
-    play(&[5, 5, 5], 3, |sim| overwrite(sim, 1_000));
+    run_on_sized_disks(&[5, 5, 5], 3, |sim| overwrite(sim, 1_000));
 }
 
 #[test]
 fn groups_sharing_full_disk_free_it_together() {
-    play(&[4], 20, |sim| {
+    run_on_sized_disks(&[4], 20, |sim| {
         (0..1_000).try_for_each(|number: u64| {
             sim.select_group(number % 20 + 1);
             sim.run_for(Duration::from_millis(20))?;
-            let is_written = is_written(sim, 1, Edit::Set("x".repeat(300)))?;
+            let is_written = try_write(sim, 1, Edit::Set("x".repeat(300)))?;
             sim.require(is_written, &format!("write {number} succeeds"))
         })
     });
@@ -133,7 +137,7 @@ fn groups_sharing_full_disk_free_it_together() {
 #[test]
 fn externally_filled_disk_is_freed_by_snapshot() {
     for restarts in [false, true] {
-        play(&[1_000, 1_000, 1_000], 1, |sim| {
+        run_on_sized_disks(&[1_000, 1_000, 1_000], 1, |sim| {
             overwrite(sim, 300)?;
             for node in 1..=3 {
                 let used = sim.durable(node).expect("the log is intact").disk().bytes();
@@ -151,17 +155,17 @@ fn externally_filled_disk_is_freed_by_snapshot() {
 
 #[test]
 fn state_that_has_outgrown_its_disks_can_be_deleted() {
-    play(&[8, 8, 8], 1, |sim| {
+    run_on_sized_disks(&[8, 8, 8], 1, |sim| {
         // A snapshot that hardly fits lets writes fail while it is written, so go on after a pause.
-        while is_written(sim, 1, Edit::Add(thousand()))? {
-            while is_written(sim, 1, Edit::Add(thousand()))? {}
+        while try_write(sim, 1, Edit::Add(kilobyte_text()))? {
+            while try_write(sim, 1, Edit::Add(kilobyte_text()))? {}
             sim.run_for(Duration::from_secs(3))?;
         }
         let failed_writes = |sim: &Script| (1..=3).map(|node| sim.happened_to_disk(node).full_writes).sum::<u64>();
         sim.require(failed_writes(sim) == 0, "no snapshot has taken the last free space")?;
-        let is_added = is_written(sim, 1, Edit::Add(thousand()))?;
+        let is_added = try_write(sim, 1, Edit::Add(kilobyte_text()))?;
         sim.require(!is_added && (1..=3).all(|node| has_space(sim, node, DiskSpace::Low)), "no snapshot helps")?;
-        let is_cleared = is_written(sim, 2, Edit::Clear)?;
+        let is_cleared = try_write(sim, 2, Edit::Clear)?;
         sim.require(is_cleared, "a command that frees space is taken")?;
         sim.run_for(Duration::from_secs(610))?;
         sim.require((1..=3).all(|node| has_space(sim, node, DiskSpace::Enough)), "all have space")?;
@@ -172,11 +176,11 @@ fn state_that_has_outgrown_its_disks_can_be_deleted() {
 /// The leader has space, so only its followers can tell it to stop taking commands.
 #[test]
 fn full_follower_disks_block_writes_but_not_reads() {
-    play(&[1_000, 1_000, 1_000], 1, |sim| {
+    run_on_sized_disks(&[1_000, 1_000, 1_000], 1, |sim| {
         let leader = sim.await_leader()?.get();
         (1..=3).filter(|node| *node != leader).for_each(|node| sim.size_disk(node, Some(0)));
         let mut written = 0;
-        while is_written(sim, leader, Edit::Add(thousand()))? {
+        while try_write(sim, leader, Edit::Add(kilobyte_text()))? {
             written += 1_000;
         }
         sim.require((1..=3).all(|node| sim.is_up(node)), "no server has stopped")?;

@@ -12,7 +12,7 @@ const FIRST: GroupId = GroupId::new(1);
 const SECOND: GroupId = GroupId::new(2);
 
 /// Runs a script on three hosts with two groups, which become quiescent soon and purge their logs early.
-fn play_groups(script: impl FnOnce(&mut Script) -> ScriptResult + Send) {
+fn run_with_two_groups(script: impl FnOnce(&mut Script) -> ScriptResult + Send) {
     let settings = raft_actor::Settings {
         rest_after_ms: 100,
         snapshot_entries: 5,
@@ -34,7 +34,7 @@ fn leader_and_other(sim: &mut Script) -> Result<(u64, NodeId), raft_simulator::V
 /// When a group gives up sending a snapshot, that must not make the peer unreachable for the other groups of the host.
 #[test]
 fn send_failure_in_one_group_wakes_no_other() {
-    play_groups(|sim| {
+    run_with_two_groups(|sim| {
         sim.select_group(SECOND);
         let (leader, other) = leader_and_other(sim)?;
         intercept_if(sim, Transit::Lost, move |envelope| envelope.group == SECOND && envelope.to == other);
@@ -44,13 +44,13 @@ fn send_failure_in_one_group_wakes_no_other() {
         let spoken = Rc::new(Cell::new((0, 0)));
         let seen = Rc::clone(&spoken);
         sim.select_group(FIRST);
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.intercept(move |envelope| {
             let (first, second) = seen.get();
             let is_to_other = envelope.group == SECOND && envelope.to == other;
             seen.set((first + u32::from(envelope.group == FIRST), second + u32::from(is_to_other)));
             // The follower gets heartbeats, but none of the data that it needs.
-            let has_nothing = append(envelope).is_some_and(|append| append.entries.is_empty());
+            let has_nothing = as_append(envelope).is_some_and(|append| append.entries.is_empty());
             if is_to_other && !has_nothing { Transit::Lost } else { Transit::Arrives }
         });
         sim.run_for(ms(2_000))?;
@@ -64,7 +64,7 @@ fn send_failure_in_one_group_wakes_no_other() {
 
 #[test]
 fn late_messages_and_restart_revive_no_group() {
-    play_groups(|sim| {
+    run_with_two_groups(|sim| {
         sim.select_group(SECOND);
         let (leader, other) = leader_and_other(sim)?;
         intercept_if(sim, Transit::Copied, |envelope| envelope.group == SECOND);
@@ -86,7 +86,7 @@ fn late_messages_and_restart_revive_no_group() {
 
 #[test]
 fn group_created_at_run_time_affects_no_other() {
-    play_groups(|sim| {
+    run_with_two_groups(|sim| {
         let leader = sim.await_leader()?.get();
         write(sim, leader, "before")?;
         let before = sim.seen(leader).map(|seen| seen.last);
@@ -101,7 +101,7 @@ fn group_created_at_run_time_affects_no_other() {
 
 #[test]
 fn quiescent_group_fails_over_on_live_host() {
-    play_groups(|sim| {
+    run_with_two_groups(|sim| {
         let leader = sim.await_leader()?;
         sim.run_for(ms(3_000))?;
         sim.stop_group(leader);

@@ -12,10 +12,10 @@ fn with_leases() -> SimCluster<Journal> {
 }
 
 /// Waits until there is a leader and all members are up-to-date, without changing any clock.
-fn begin(sim: &mut Script) -> Result<u64, Violation> {
+fn await_stable_leader(sim: &mut Script) -> Result<u64, Violation> {
     let leader = sim.await_leader()?.get();
     write(sim, leader, "old")?;
-    all_agree(sim)?;
+    await_converged(sim)?;
     Ok(leader)
 }
 
@@ -27,10 +27,10 @@ fn read_lease(sim: &mut Script, node: u64) -> Ticket {
 fn is_answered_at_once(sim: &mut Script, node: u64) -> Result<bool, Violation> {
     let ticket = read_lease(sim, node);
     sim.run_for(ms(1))?;
-    Ok(answer(sim, ticket).is_some())
+    Ok(read_result(sim, ticket).is_some())
 }
 
-fn others(leader: u64) -> [u64; 2] {
+fn followers_of(leader: u64) -> [u64; 2] {
     [leader % 3 + 1, (leader + 1) % 3 + 1]
 }
 
@@ -39,7 +39,7 @@ fn others(leader: u64) -> [u64; 2] {
 #[test]
 fn isolated_leader_reads_only_during_lease() {
     run_script_on(&with_leases(), |sim| {
-        let leader = begin(sim)?;
+        let leader = await_stable_leader(sim)?;
         sim.run_for(ms(100))?;
         sim.isolate(leader);
         // The leader last renewed its lease at most 50 ms before it was cut off.
@@ -50,11 +50,11 @@ fn isolated_leader_reads_only_during_lease() {
         let ticket = read_lease(sim, leader);
         sim.run_for(ms(1))?;
         sim.require(!sim.is_done(ticket), "it contacts the others")?;
-        let [one, _] = others(leader);
+        let [one, _] = followers_of(leader);
         sim.expect("another server leads", |sim| sim.leader().is_some_and(|now| now.get() != leader))?;
         write(sim, one, "new")?;
         sim.expect("the read ends", |sim| sim.is_done(ticket))?;
-        sim.require(answer(sim, ticket).is_none(), "the read has no answer")
+        sim.require(read_result(sim, ticket).is_none(), "the read has no answer")
     });
 }
 
@@ -62,20 +62,20 @@ fn isolated_leader_reads_only_during_lease() {
 #[test]
 fn paused_leader_does_not_use_expired_lease() {
     run_script_on(&with_leases(), |sim| {
-        let leader = begin(sim)?;
+        let leader = await_stable_leader(sim)?;
         sim.pause(leader);
         // This read waits in the queue of the paused leader, which processes it first when it continues.
         let mut tickets = vec![read_lease(sim, leader)];
         sim.expect("another server leads", |sim| {
             sim.running().iter().any(|seen| seen.node.get() != leader && seen.role == Role::Leader)
         })?;
-        let [one, _] = others(leader);
+        let [one, _] = followers_of(leader);
         write(sim, one, "new")?;
         tickets.push(read_lease(sim, leader));
         sim.resume(leader);
         tickets.push(read_lease(sim, leader));
         sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_done(*ticket)))?;
-        let is_fresh = |ticket: &Ticket| answer(sim, *ticket).is_none_or(|lines| lines == ["old", "new"]);
+        let is_fresh = |ticket: &Ticket| read_result(sim, *ticket).is_none_or(|lines| lines == ["old", "new"]);
         sim.require(tickets[1..].iter().all(is_fresh), "no answer is older than the read")
     });
 }
@@ -87,7 +87,7 @@ fn view_serves_lease_reads_only_during_lease() {
     run_script_on(&with_leases(), |sim| {
         // The simulator lets a server publish read views only after every other start. Server 1 does so after its
         // first.
-        let leader = begin(sim)?;
+        let leader = await_stable_leader(sim)?;
         if leader != 1 {
             assert!(sim.transfer_leadership(leader, Some(1.into())), "it runs");
             sim.expect("n1 leads", |sim| sim.leader() == Some(1.into()))?;
@@ -110,8 +110,8 @@ fn view_serves_lease_reads_only_during_lease() {
 #[test]
 fn restarted_server_does_not_break_lease() {
     run_script_on(&with_leases(), |sim| {
-        let leader = begin(sim)?;
-        let [bound, cut_off] = others(leader);
+        let leader = await_stable_leader(sim)?;
+        let [bound, cut_off] = followers_of(leader);
         cut_both(sim, leader, cut_off);
         // The server that does not hear the leader has enough time to campaign, and is refused.
         sim.run_for(TIMEOUT * 3)?;
@@ -139,8 +139,8 @@ fn is_timeout_now(sent: &Envelope) -> bool {
 #[test]
 fn late_timeout_now_does_not_break_lease() {
     run_script_on(&with_leases(), |sim| {
-        let leader = begin(sim)?;
-        let [target, _] = others(leader);
+        let leader = await_stable_leader(sim)?;
+        let [target, _] = followers_of(leader);
         intercept_if(sim, Transit::Held, |sent| is_timeout_now(sent));
         assert!(sim.transfer_leadership(leader, Some(target.into())), "it runs");
         sim.run_for(TIMEOUT + ms(50))?;
@@ -148,7 +148,7 @@ fn late_timeout_now_does_not_break_lease() {
         write(sim, leader, "the leader accepts commands again")?;
         // From here on, the leader receives no messages, so it does not notice the election of another server.
         intercept_if(sim, Transit::Lost, move |sent| {
-            is_on(sent, target, leader) || is_on(sent, others(leader)[1], leader)
+            is_from_to(sent, target, leader) || is_from_to(sent, followers_of(leader)[1], leader)
         });
         sim.let_go();
         sim.expect("the target leads", |sim| has_role(sim, target, Role::Leader))?;
@@ -166,7 +166,7 @@ fn excess_clock_drift_breaks_lease_and_is_caught() {
     let script = |sim: &mut Script| -> ScriptResult {
         elect_and_converge(sim, 1)?;
         write(sim, 1, "old")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.run_for(TIMEOUT * 2)?;
         sim.isolate(1);
         for id in [2, 3] {
@@ -191,7 +191,7 @@ fn lease_reads_can_be_enabled_at_run_time() {
     use raft_actor::{LeaseChange, LeaseReads, Membership};
     run_script(3, |sim| {
         elect(sim, 1)?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         let asks = |sim: &mut Script| -> Result<bool, Violation> {
             sim.isolate(1);
             let is_answered = is_answered_at_once(sim, 1)?;

@@ -37,7 +37,7 @@ fn log_time(sim: &mut Sim<LogTimeMachine>) -> Result<Duration, Violation> {
 
 /// Requires that log time loses at most `loss_max` of 170 idle seconds and of `script`, with and without quiescence.
 /// The simulator itself checks that it gains nothing.
-fn loses_at_most(nodes: u64, loss_max: Duration, script: fn(&mut Sim<LogTimeMachine>) -> ScriptResult) {
+fn assert_log_time_loss(nodes: u64, loss_max: Duration, script: fn(&mut Sim<LogTimeMachine>) -> ScriptResult) {
     for rest_after_ms in [0, 100] {
         let cluster = SimCluster::<LogTimeMachine>::of(nodes).settings(Settings { rest_after_ms, ..settings() });
         let played = cluster.direct(7, |sim| {
@@ -58,7 +58,7 @@ fn restart_all(sim: &mut Sim<LogTimeMachine>) {
 
 #[test]
 fn rolling_restart_keeps_the_idle_time() {
-    loses_at_most(3, ms(3_000), |sim| {
+    assert_log_time_loss(3, ms(3_000), |sim| {
         sim.ids().into_iter().try_for_each(|id| {
             sim.crash(id);
             sim.start(id);
@@ -69,7 +69,7 @@ fn rolling_restart_keeps_the_idle_time() {
 
 #[test]
 fn restart_of_all_members_keeps_recorded_idle_time() {
-    loses_at_most(3, ms(60_000), |sim| {
+    assert_log_time_loss(3, ms(60_000), |sim| {
         restart_all(sim);
         Ok(())
     });
@@ -77,7 +77,7 @@ fn restart_of_all_members_keeps_recorded_idle_time() {
 
 #[test]
 fn single_member_records_idle_time_when_it_shuts_down() {
-    loses_at_most(1, ms(2_000), |sim| {
+    assert_log_time_loss(1, ms(2_000), |sim| {
         sim.shut_down(1);
         sim.expect("it has stopped", |sim| !sim.is_up(1))
     });
@@ -86,7 +86,7 @@ fn single_member_records_idle_time_when_it_shuts_down() {
 /// The follower has counted the whole idle time, and the last leader only the recorded part.
 #[test]
 fn log_time_does_not_jump_after_slow_leader_dies() {
-    loses_at_most(3, ms(60_000), |sim| {
+    assert_log_time_loss(3, ms(60_000), |sim| {
         let leader = sim.await_leader()?;
         let (follower, restarted) = (leader.get() % 3 + 1, [leader.get(), (leader.get() + 1) % 3 + 1]);
         sim.isolate(follower);

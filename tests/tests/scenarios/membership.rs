@@ -43,7 +43,7 @@ fn new_leader_commits_own_entry_before_any_change() {
 fn configuration_takes_effect_on_append() {
     run_script_on(&cluster_of(1, 1), |sim| {
         sim.await_leader()?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         // Server 2 catches up as a learner, and does not receive the configuration that makes it a voter.
         sim.change_membership(1, of_voters(&[1]).learners([2]));
         sim.expect("2 learns", |sim| sim.seen(2).is_some_and(|seen| seen.applied == state_of(sim, 1).applied))?;
@@ -79,7 +79,7 @@ fn overwritten_configuration_stays_gone_on_restart() {
         sim.expect("it is no longer in force", |sim| {
             sim.status(1).is_some_and(|status| status.learners.is_empty() && voters_at(sim, 1) == [1, 2, 3])
         })?;
-        all_agree_of(sim, &[1, 2, 3])?;
+        await_converged_on(sim, &[1, 2, 3])?;
         sim.crash_machine(1);
         sim.start(1);
         sim.expect("1 is back", |sim| sim.status(1).is_some_and(|status| !status.voters.is_empty()))?;
@@ -121,7 +121,7 @@ fn server_believing_itself_learner_still_votes() {
         sim.expect("4 learns", |sim| {
             sim.seen(4).is_some_and(|seen| seen.role == Role::Learner && seen.last.get() >= 3)
         })?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         // Let the learner's acknowledgement reach the leader, so that the promotion takes no further entry.
         sim.run_for(ms(100))?;
         let learned = state_of(sim, 4).last;
@@ -130,18 +130,21 @@ fn server_believing_itself_learner_still_votes() {
         });
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("it is a voter", |sim| [1, 2, 3].into_iter().all(|id| voters_at(sim, id) == [1, 2, 3, 4]))?;
-        all_agree_of(sim, &[1, 2, 3])?;
+        await_converged_on(sim, &[1, 2, 3])?;
         sim.require(state_of(sim, 4).role == Role::Learner, "4 does not know that it is a voter")?;
 
         // A majority needs three of the four voters.
         sim.crash(1);
-        sim.intercept(move |sent| match append(sent) {
+        sim.intercept(move |sent| match as_append(sent) {
             Some(message) if sent.to == 4.into() && !message.entries.is_empty() => Transit::Held,
-            _ if vote(sent).is_some() && sent.from == 4.into() => Transit::Copied,
+            _ if as_granted_vote(sent).is_some() && sent.from == 4.into() => Transit::Copied,
             _ => Transit::Arrives,
         });
         let leader = sim.await_leader()?;
-        sim.require(sim.held().any(|sent| vote(sent).is_some() && sent.to == leader), "it voted for the leader")?;
+        sim.require(
+            sim.held().any(|sent| as_granted_vote(sent).is_some() && sent.to == leader),
+            "it voted for the leader",
+        )?;
         sim.require(state_of(sim, 4).role == Role::Learner, "4 considers itself a learner")?;
         sim.intercept_nothing();
         write(sim, 2, "with the vote of 4")
@@ -189,7 +192,7 @@ fn competing_membership_changes_converge_on_one() {
         sim.run_for(TIMEOUT * 10)?;
         sim.require([2, 3, 5].into_iter().all(|id| voters_at(sim, id) == [2, 3, 5]), "it stays in force")?;
         sim.require(sim.leader().is_some_and(|leader| [2, 3, 5].contains(&leader.get())), "one of its voters leads")?;
-        let from_first = |sent: &raft_actor::envelope::Envelope| is_on(sent, 1, 4) && append(sent).is_some();
+        let from_first = |sent: &raft_actor::envelope::Envelope| is_from_to(sent, 1, 4) && as_append(sent).is_some();
         intercept_if(sim, Transit::Copied, move |sent| from_first(sent));
         sim.run_for(TIMEOUT * 10)?;
         sim.require(sim.held().next().is_none(), "1 has no followers")?;
@@ -197,7 +200,7 @@ fn competing_membership_changes_converge_on_one() {
     });
 }
 
-fn all_agree_of(sim: &mut Script, ids: &[u64]) -> ScriptResult {
+fn await_converged_on(sim: &mut Script, ids: &[u64]) -> ScriptResult {
     sim.expect("they have applied the whole log", |sim| {
         let seen: Vec<_> = ids.iter().filter_map(|id| sim.seen(*id)).collect();
         seen.len() == ids.len()
@@ -219,7 +222,7 @@ fn server_that_was_added_again_is_known_by_its_disk() {
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("4 is back", |sim| (1..=4).all(|id| voters_at(sim, id) == [1, 2, 3, 4]))?;
         write(sim, 4, "through 4")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.wipe(4);
         sim.start(4);
         sim.run_for(Duration::from_secs(2))?;
@@ -248,7 +251,7 @@ fn crash_while_recording_peer_is_recoverable() {
         sim.heal_network();
         sim.expect("it dies when it first writes something", |sim| !sim.is_up(3))?;
         sim.expect("it is started again", |sim| sim.is_up(3))?;
-        all_agree(sim)
+        await_converged(sim)
     });
 }
 
@@ -262,7 +265,7 @@ fn joiner_wiped_before_being_added_may_lead() {
         elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("4 is a voter", |sim| voters_at(sim, 1) == [1, 2, 3, 4] && voters_at(sim, 4) == [1, 2, 3, 4])?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.transfer_leadership(1, Some(4.into()));
         sim.expect("4 leads", |sim| sim.leader() == Some(4.into()))?;
         sim.quiet_clients();
@@ -285,14 +288,14 @@ fn change_repeated_after_restart_is_made_once() {
         sim.expect("4 is a learner", |sim| learners_are(sim, &[4]))?;
         sim.require(sim.held().count() == 1, "the change was forwarded once")?;
         sim.intercept_nothing();
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 was removed", |sim| learners_are(sim, &[]))?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.crash_in_silence(1);
         sim.start(1);
         elect(sim, 1)?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.let_go();
         sim.run_for(ms(500))?;
         sim.require(learners_are(sim, &[]), "4 is not added again")

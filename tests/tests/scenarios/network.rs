@@ -23,7 +23,7 @@ fn black_holed_link_does_not_delay_others() {
         sim.require([1, 2].into_iter().all(|id| sim.seen(id).is_some_and(|seen| seen.term == term)), "no election")?;
         sim.require(sim.leader() == Some(1.into()), "1 still leads")?;
         sim.heal_network();
-        all_agree(sim)?;
+        await_converged(sim)?;
         let lines = read(sim, 3)?;
         sim.require(lines.len() == 50, "3 catches up when the link is back")
     });
@@ -61,7 +61,7 @@ fn late_messages_of_old_leader_change_nothing() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         intercept_if(sim, Transit::Held, |sent| {
-            is_on(sent, 1, 3) && (append(sent).is_some() || append_reply(sent).is_some())
+            is_from_to(sent, 1, 3) && (as_append(sent).is_some() || as_append_reply(sent).is_some())
         });
         begin_write(sim, 1, "of the past");
         sim.run_for(ms(100))?;
@@ -69,7 +69,7 @@ fn late_messages_of_old_leader_change_nothing() {
         sim.intercept_nothing();
         sim.await_leader()?;
         write(sim, 2, "of the present")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         let before = state_of(sim, 3);
         sim.require(sim.held().next().is_some(), "something is late")?;
         sim.let_go();

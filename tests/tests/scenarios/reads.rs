@@ -10,7 +10,7 @@ fn new_leader_serves_no_read_before_no_op_commits() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         // Servers 2 and 3 have the entry, but only server 1 knows that it is committed.
-        intercept_if(sim, Transit::Lost, |sent| append(sent).is_some_and(|message| message.entries.is_empty()));
+        intercept_if(sim, Transit::Lost, |sent| as_append(sent).is_some_and(|message| message.entries.is_empty()));
         write(sim, 1, "acknowledged by 1")?;
         sim.crash(1);
         sim.require(sim.seen(2).is_some_and(|seen| seen.commit < seen.last), "2 does not know that it is committed")?;
@@ -27,7 +27,7 @@ fn new_leader_serves_no_read_before_no_op_commits() {
         sim.intercept_nothing();
         sim.let_go();
         sim.expect("it answers then", |sim| sim.is_done(ticket))?;
-        let lines = answer(sim, ticket);
+        let lines = read_result(sim, ticket);
         sim.require(lines.as_deref() == Some(&["acknowledged by 1".to_owned()]), "2 knows the line")
     });
 }
@@ -38,7 +38,7 @@ fn paused_leader_answers_no_read_locally() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         write(sim, 1, "old")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         // One read arrives before the pause, one during the pause, and one when the leader continues.
         let mut tickets = vec![sim.read(1, ()).expect("it runs")];
         sim.pause(1);
@@ -49,7 +49,7 @@ fn paused_leader_answers_no_read_locally() {
         tickets.push(sim.read(1, ()).expect("it runs"));
         sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_done(*ticket)))?;
         for ticket in &tickets[1..] {
-            let lines = answer(sim, *ticket);
+            let lines = read_result(sim, *ticket);
             sim.require(
                 lines.is_none_or(|lines| lines == ["old", "new"]),
                 "no read misses a line that was acknowledged before it",
@@ -75,6 +75,6 @@ fn isolated_leader_answers_no_linearizable_read() {
         elect(sim, 2)?;
         write(sim, 2, "new")?;
         sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_done(*ticket)))?;
-        sim.require(tickets.iter().all(|ticket| answer(sim, *ticket).is_none()), "none gets an answer")
+        sim.require(tickets.iter().all(|ticket| read_result(sim, *ticket).is_none()), "none gets an answer")
     });
 }

@@ -7,11 +7,11 @@ use raft_simulator::Transit;
 
 use crate::support::*;
 
-fn last(sim: &Script, node: u64) -> LogIndex {
+fn last_index(sim: &Script, node: u64) -> LogIndex {
     sim.seen(node).map(|seen| seen.last).unwrap_or_default()
 }
 
-fn commit(sim: &Script, node: u64) -> LogIndex {
+fn commit_index(sim: &Script, node: u64) -> LogIndex {
     sim.seen(node).map(|seen| seen.commit).unwrap_or_default()
 }
 
@@ -21,15 +21,15 @@ fn remove_the_only_follower(sim: &mut Script) -> ScriptResult {
     elect_and_converge(sim, 1)?;
     sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
     sim.expect("4 learns", |sim| sim.status(1).is_some_and(|status| status.learners.len() == 1))?;
-    all_agree(sim)?;
+    await_converged(sim)?;
     for other in [2, 3] {
         cut_both(sim, 1, other);
     }
-    let before = last(sim, 1);
+    let before = last_index(sim, 1);
     sim.change_membership(1, of_voters(&[1, 2, 3]));
-    sim.expect("4 has the configuration without it", |sim| last(sim, 4) > before)?;
+    sim.expect("4 has the configuration without it", |sim| last_index(sim, 4) > before)?;
     sim.require(sim.status(1).is_some_and(|status| status.learners.is_empty()), "1 has removed it")?;
-    sim.require(commit(sim, 1) == before, "which is not committed")
+    sim.require(commit_index(sim, 1) == before, "which is not committed")
 }
 
 /// A removed server still follows the leader that sends to it, but it does not count towards a quorum (dissertation
@@ -53,8 +53,8 @@ fn removed_members_term_deposes_no_leader() {
     run_script_on(&cluster_of(3, 1), |sim| {
         remove_the_only_follower(sim)?;
         let term = state_of(sim, 1).term;
-        sim.intercept(move |sent| match append_reply(sent) {
-            Some(reply) if is_on(sent, 4, 1) && reply.term > term => Transit::Copied,
+        sim.intercept(move |sent| match as_append_reply(sent) {
+            Some(reply) if is_from_to(sent, 4, 1) && reply.term > term => Transit::Copied,
             _ => Transit::Arrives,
         });
         sim.jump_clock(3, TIMEOUT);
@@ -72,15 +72,15 @@ fn lost_removal_notice_is_resent() {
     run_script_on(&cluster_of(4, 0), |sim| {
         elect_and_converge(sim, 1)?;
         // The removal appends two entries: the joint configuration, and then the configuration without server 4.
-        let removed_by = last(sim, 1).plus(2);
+        let removed_by = last_index(sim, 1).plus(2);
         let is_lost = Cell::new(false);
         intercept_if(sim, Transit::Lost, move |sent| {
-            is_on(sent, 1, 4)
-                && append(sent).is_some_and(|notice| notice.commit >= removed_by)
+            is_from_to(sent, 1, 4)
+                && as_append(sent).is_some_and(|notice| notice.commit >= removed_by)
                 && !is_lost.replace(true)
         });
         sim.change_membership(1, of_voters(&[1, 2, 3]));
-        sim.expect("4 knows that it was removed", |sim| commit(sim, 4) >= removed_by)?;
+        sim.expect("4 knows that it was removed", |sim| commit_index(sim, 4) >= removed_by)?;
         sim.require(has_role(sim, 4, Role::Learner), "it is no longer a voter")
     });
 }
@@ -90,18 +90,18 @@ fn lost_removal_notice_is_resent() {
 fn next_leader_sends_removal_notice() {
     run_script_on(&cluster_of(5, 0), |sim| {
         elect_and_converge(sim, 1)?;
-        let removed_by = last(sim, 1).plus(2);
+        let removed_by = last_index(sim, 1).plus(2);
         intercept_if(sim, Transit::Lost, move |sent| {
-            !is_on(sent, 1, 2) && carries_entry(sent, |at| at.index >= removed_by)
+            !is_from_to(sent, 1, 2) && carries_entry(sent, |at| at.index >= removed_by)
         });
         sim.change_membership(1, of_voters(&[1, 2, 3]));
-        sim.expect("2 has the configuration without 4 and 5", |sim| last(sim, 2) >= removed_by)?;
+        sim.expect("2 has the configuration without 4 and 5", |sim| last_index(sim, 2) >= removed_by)?;
         sim.crash(1);
         sim.intercept_nothing();
-        sim.require([4, 5].into_iter().all(|id| last(sim, id) < removed_by), "they do not have it")?;
+        sim.require([4, 5].into_iter().all(|id| last_index(sim, id) < removed_by), "they do not have it")?;
         elect(sim, 2)?;
         sim.expect("4 and 5 know that they were removed", |sim| {
-            [4, 5].into_iter().all(|id| commit(sim, id) >= removed_by)
+            [4, 5].into_iter().all(|id| commit_index(sim, id) >= removed_by)
         })
     });
 }
@@ -112,9 +112,9 @@ fn next_leader_sends_removal_notice() {
 fn write_that_a_removed_server_forwards_is_answered() {
     run_script_on(&cluster_of(4, 0), |sim| {
         elect_and_converge(sim, 1)?;
-        let removed_by = last(sim, 1).plus(2);
+        let removed_by = last_index(sim, 1).plus(2);
         sim.change_membership(1, of_voters(&[1, 2, 3]));
-        sim.expect("4 knows that it was removed", |sim| commit(sim, 4) >= removed_by)?;
+        sim.expect("4 knows that it was removed", |sim| commit_index(sim, 4) >= removed_by)?;
         sim.run_for(TIMEOUT * 3)?;
         // The first write fails because there is no connection to the leader, and causes 4 to connect.
         begin_write(sim, 4, "too early");

@@ -8,7 +8,7 @@ use raft_simulator::{Chance, Faults, Report, Request, SimCluster};
 
 use crate::support::Journal;
 
-fn ask(_: usize, chance: &mut Chance) -> Request<String, ()> {
+fn random_request(_: usize, chance: &mut Chance) -> Request<String, ()> {
     match chance.between(0..=3) {
         0 => Request::Read(()),
         line => Request::Write(line.to_string()),
@@ -17,7 +17,7 @@ fn ask(_: usize, chance: &mut Chance) -> Request<String, ()> {
 
 fn run(seed: u64) -> Report {
     let cluster = SimCluster::<Journal>::of(3).faults(Faults::all()).lasting(Duration::from_secs(5));
-    cluster.run(seed, ask).unwrap_or_else(|failure| panic!("{failure}"))
+    cluster.run(seed, random_request).unwrap_or_else(|failure| panic!("{failure}"))
 }
 
 #[test]

@@ -6,7 +6,7 @@ use raft_simulator::SimCluster;
 
 use crate::support::*;
 
-fn is_wiped(sim: &Script, from: u64, to: u64) -> bool {
+fn is_refused_as_wiped(sim: &Script, from: u64, to: u64) -> bool {
     sim.refusal(from, to).is_some_and(|why| why.to_string().contains("wiped"))
 }
 
@@ -40,7 +40,7 @@ fn new_leader_does_not_count_replaced_disk() {
         sim.start(3);
         sim.require(has_role(sim, 2, Role::Leader), "2 has not noticed")?;
         let ticket = begin_write(sim, 2, "on 2 and the empty disk");
-        sim.expect("2 refuses 3", |sim| is_wiped(sim, 3, 2))?;
+        sim.expect("2 refuses 3", |sim| is_refused_as_wiped(sim, 3, 2))?;
         sim.expect("2 is alone", |sim| sim.seen(2).is_some_and(|seen| seen.role != Role::Leader))?;
         sim.require(!is_applied(sim, ticket), "nothing was acknowledged")?;
 
@@ -55,7 +55,7 @@ fn new_leader_does_not_count_replaced_disk() {
         let leader = sim.await_leader()?.get();
         sim.change_membership(leader, of_voters(&[1, 2, 3]));
         sim.expect("3 is back", |sim| (1..=3).all(|id| voters_at(sim, id) == [1, 2, 3]))?;
-        all_agree(sim)
+        await_converged(sim)
     });
 }
 
@@ -79,11 +79,11 @@ fn wiped_joiner_votes_with_disk_that_caught_up() {
         sim.start(4);
         sim.heal_network();
         sim.expect("4 gets its vote", |sim| (1..=4).all(|id| voters_at(sim, id) == [1, 2, 3, 4]))?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.crash_in_silence(1);
         write(sim, 3, "with 4, or there is no majority")?;
         sim.start(1);
-        all_agree(sim)?;
+        await_converged(sim)?;
         // Servers 1 and 3 have met the first disk of server 4, but that no longer matters.
         sim.crash_in_silence(2);
         elect(sim, 4)?;
@@ -92,7 +92,7 @@ fn wiped_joiner_votes_with_disk_that_caught_up() {
         sim.start(4);
         sim.start(2);
         sim.await_leader()?;
-        sim.expect("all know the disk that counts", |sim| (1..=3).all(|id| is_wiped(sim, 4, id)))
+        sim.expect("all know the disk that counts", |sim| (1..=3).all(|id| is_refused_as_wiped(sim, 4, id)))
     });
 }
 
@@ -103,14 +103,14 @@ fn transfer_to_wiped_server_keeps_the_leader() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         write(sim, 1, "which 3 has on its disk")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         let term = state_of(sim, 1).term;
         sim.wipe(3);
         sim.start(3);
         sim.expect("3 hears the leader", |sim| {
             sim.durable(3).is_ok_and(|log| log.state(1.into()).hard_state().term == term)
         })?;
-        sim.expect("the leader refuses 3", |sim| is_wiped(sim, 3, 1))?;
+        sim.expect("the leader refuses 3", |sim| is_refused_as_wiped(sim, 3, 1))?;
         assert!(sim.transfer_leadership(1, Some(3.into())), "1 runs");
         sim.expect("the transfer is over", |sim| sim.situations().transfer_timed_out == 1)?;
         sim.require(sim.situations().told_to_campaign > 0, "3 was told")?;
@@ -127,7 +127,7 @@ fn wiped_learner_is_promoted_with_its_new_disk() {
         elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("4 is a learner", |sim| voters_at(sim, 4) == [1, 2, 3])?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         // Let the learner's acknowledgement reach the leader.
         sim.run_for(ms(100))?;
         sim.wipe(4);

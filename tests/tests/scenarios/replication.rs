@@ -27,7 +27,7 @@ fn older_term_entry_on_majority_can_be_overwritten() {
         // server.
         sim.crash_in_silence(1);
         sim.heal_network();
-        intercept_if(sim, Transit::Lost, |sent| append(sent).is_some_and(|message| !message.entries.is_empty()));
+        intercept_if(sim, Transit::Lost, |sent| as_append(sent).is_some_and(|message| !message.entries.is_empty()));
         sim.isolate(2);
         elect(sim, 5)?;
         sim.run_for(ms(5))?;
@@ -55,7 +55,7 @@ fn older_term_entry_on_majority_can_be_overwritten() {
         sim.start(5);
         sim.expect("S5 runs", |sim| sim.seen(5).is_some())?;
         elect(sim, 5)?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         let overwritten = |id| durable_terms(sim, id).get(old.get() as usize - 1) >= Some(&overwriting_term.get());
         sim.require([2, 3, 4, 5].into_iter().all(overwritten), "the old entry is overwritten everywhere")?;
         sim.require(!is_applied(sim, lost), "no client was told that it was applied")?;
@@ -69,14 +69,17 @@ fn older_term_entry_on_majority_can_be_overwritten() {
 fn late_duplicate_append_truncates_nothing() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        intercept_if(sim, Transit::Copied, |sent| append(sent).is_some() && is_on(sent, 1, 2));
+        intercept_if(sim, Transit::Copied, |sent| as_append(sent).is_some() && is_from_to(sent, 1, 2));
         write(sim, 1, "first")?;
         sim.intercept_nothing();
         write(sim, 1, "second")?;
         write(sim, 1, "third")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         let (before, terms) = (state_of(sim, 2), durable_terms(sim, 2));
-        sim.require(sim.held().any(|late| !append(late).expect("only such").entries.is_empty()), "the first is held")?;
+        sim.require(
+            sim.held().any(|late| !as_append(late).expect("only such").entries.is_empty()),
+            "the first is held",
+        )?;
 
         // Server 2 restarts and receives nothing from other servers, so it knows neither what is committed nor what it
         // has acknowledged.
@@ -98,7 +101,7 @@ fn reordered_acks_commit_monotonically() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         sim.isolate(3);
-        intercept_if(sim, Transit::Held, |sent| append_reply(sent).is_some());
+        intercept_if(sim, Transit::Held, |sent| as_append_reply(sent).is_some());
         let before = state_of(sim, 1).commit;
         let tickets: Vec<_> = (0..4)
             .map(|number| {
@@ -111,7 +114,7 @@ fn reordered_acks_commit_monotonically() {
         let mut commit = before;
         while sim.held().next().is_some() {
             sim.let_newest_go();
-            intercept_if(sim, Transit::Lost, |sent| append_reply(sent).is_some());
+            intercept_if(sim, Transit::Lost, |sent| as_append_reply(sent).is_some());
             sim.run_for(ms(1))?;
             let now = state_of(sim, 1).commit;
             sim.require(now >= commit, "the commit index never decreases")?;
@@ -132,7 +135,7 @@ fn later_entries_are_never_sent_under_older_term() {
         let first_term = state_of(sim, 1).term;
         // When server 1 is paused, one message is on its way to server 3, and three more entries wait behind it.
         sim.cut(1, 2);
-        intercept_if(sim, Transit::Held, |sent| is_on(sent, 3, 1));
+        intercept_if(sim, Transit::Held, |sent| is_from_to(sent, 3, 1));
         for number in 0..4 {
             begin_write(sim, 1, &format!("of the first leader {number}"));
             sim.run_for(ms(3))?;
@@ -142,7 +145,7 @@ fn later_entries_are_never_sent_under_older_term() {
         // message of the new leader.
         sim.let_go();
         sim.run_for(ms(3))?;
-        intercept_if(sim, Transit::Copied, |sent| append(sent).is_some());
+        intercept_if(sim, Transit::Copied, |sent| as_append(sent).is_some());
         sim.jump_clock(2, TIMEOUT);
         sim.jump_clock(3, TIMEOUT * 2);
         sim.expect("3 leads", |sim| sim.leader() == Some(3.into()))?;
@@ -151,8 +154,8 @@ fn later_entries_are_never_sent_under_older_term() {
         }
         sim.resume(1);
         sim.expect("1 follows", |sim| has_role(sim, 1, Role::Follower))?;
-        all_agree(sim)?;
-        let sent: Vec<_> = sim.held().filter_map(append).collect();
+        await_converged(sim)?;
+        let sent: Vec<_> = sim.held().filter_map(as_append).collect();
         sim.require(sent.iter().any(|message| message.term > first_term), "3 led in a later term")?;
         let fits = |message: &AppendEntries| message.entries.iter().all(|entry| entry.position.term <= message.term);
         sim.require(sent.into_iter().all(fits), "no message contains an entry of a later term than its own")
@@ -166,15 +169,15 @@ fn paused_follower_costs_at_most_one_window() {
     run_script_on(&SimCluster::of(3).settings(narrow), |sim| {
         elect_and_converge(sim, 1)?;
         sim.pause(3);
-        intercept_if(sim, Transit::Copied, |sent| is_on(sent, 1, 3));
+        intercept_if(sim, Transit::Copied, |sent| is_from_to(sent, 1, 3));
         for number in 0..200 {
             write(sim, 1, &format!("{number} {}", "x".repeat(500)))?;
         }
-        let with_entries = sim.held().filter(|sent| append(sent).is_some_and(|m| !m.entries.is_empty())).count();
+        let with_entries = sim.held().filter(|sent| as_append(sent).is_some_and(|m| !m.entries.is_empty())).count();
         sim.require((1..=4).contains(&with_entries), "the paused follower gets no more than the window allows")?;
         sim.intercept_nothing();
         sim.resume(3);
-        all_agree(sim)
+        await_converged(sim)
     });
 }
 
@@ -185,7 +188,7 @@ fn stalled_leader_bounds_uncommitted_entries() {
     run_script_on(&SimCluster::of(3).settings(tight), |sim| {
         elect_and_converge(sim, 1)?;
         let before = state_of(sim, 1).last;
-        intercept_if(sim, Transit::Lost, |sent| append(sent).is_some_and(|message| !message.entries.is_empty()));
+        intercept_if(sim, Transit::Lost, |sent| as_append(sent).is_some_and(|message| !message.entries.is_empty()));
         let tickets: Vec<_> = (0..100)
             .map(|_| {
                 let ticket = begin_write(sim, 1, &"x".repeat(1_000));

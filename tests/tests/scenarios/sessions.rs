@@ -7,7 +7,7 @@ use raft_simulator::{Outcome, SimCluster, Transit};
 
 use crate::support::*;
 
-fn number(sequence: u64, acknowledged: u64) -> Sequence<'static> {
+fn sequence_number(sequence: u64, acknowledged: u64) -> Sequence<'static> {
     Sequence { client: "till-7", sequence, acknowledged, may_open: sequence == 1 }
 }
 
@@ -17,7 +17,7 @@ fn command_retried_after_leader_death_applies_once() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         drop_acks_to(sim, 1);
-        let ticket = sim.write_sequenced(1, number(1, 0), "add one".to_owned()).expect("it runs");
+        let ticket = sim.write_sequenced(1, sequence_number(1, 0), "add one".to_owned()).expect("it runs");
         sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
         sim.run_for(ms(5))?;
         sim.crash(1);
@@ -39,7 +39,7 @@ fn maybe_applied_command_never_fails_as_no_leader() {
         elect_and_converge(sim, 1)?;
         drop_acks_to(sim, 1);
         let before = sim.seen(3).map(|seen| seen.last);
-        let ticket = sim.write_sequenced(2, number(1, 0), "add one".to_owned()).expect("it runs");
+        let ticket = sim.write_sequenced(2, sequence_number(1, 0), "add one".to_owned()).expect("it runs");
         sim.expect("3 has it", |sim| sim.seen(3).map(|seen| seen.last) > before)?;
         sim.run_for(ms(5))?;
         sim.crash_in_silence(1);
@@ -77,11 +77,11 @@ fn duplicate_after_ack_is_not_applied() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         intercept_if(sim, Transit::Held, |sent| matches!(sent.body, Body::Forward(_)));
-        let ticket = sim.write_sequenced(2, number(1, 0), "add one".to_owned()).expect("it runs");
+        let ticket = sim.write_sequenced(2, sequence_number(1, 0), "add one".to_owned()).expect("it runs");
         sim.expect("it is on its way", |sim| sim.held().count() == 1)?;
         assert!(sim.try_again(ticket, 1), "1 runs");
         sim.expect("it is answered", |sim| is_applied(sim, ticket))?;
-        let next = sim.write_sequenced(1, number(2, 1), "add two".to_owned()).expect("it runs");
+        let next = sim.write_sequenced(1, sequence_number(2, 1), "add two".to_owned()).expect("it runs");
         sim.expect("it is answered", |sim| is_applied(sim, next))?;
         sim.intercept_nothing();
         sim.let_go();
@@ -99,7 +99,7 @@ fn retry_after_snapshot_install_applies_once() {
     run_script_on(&SimCluster::of(3).settings(settings), |sim| {
         elect_and_converge(sim, 1)?;
         sim.isolate(3);
-        let ticket = sim.write_sequenced(1, number(1, 0), "once".to_owned()).expect("it runs");
+        let ticket = sim.write_sequenced(1, sequence_number(1, 0), "once".to_owned()).expect("it runs");
         sim.expect("it is answered", |sim| is_applied(sim, ticket))?;
         write_many(sim, 1, 30)?;
         sim.heal_network();
@@ -116,14 +116,14 @@ fn session_survives_outage_longer_than_lifetime() {
     let cluster = SimCluster::of(3).settings(settings()).session_lifetime(lifetime);
     run_script_on(&cluster, |sim| {
         elect_and_converge(sim, 1)?;
-        let first = sim.write_sequenced(1, number(1, 0), "one".to_owned()).expect("it runs");
+        let first = sim.write_sequenced(1, sequence_number(1, 0), "one".to_owned()).expect("it runs");
         sim.expect("it is answered", |sim| is_applied(sim, first))?;
         // Cut off all servers from each other, so that there is no leader. Their clocks continue.
         (1..=3_u64).for_each(|id| sim.isolate(id));
         sim.run_for(lifetime * 10)?;
         sim.heal_network();
         let leader = sim.await_leader()?;
-        let second = sim.write_sequenced(leader, number(2, 0), "two".to_owned()).expect("it runs");
+        let second = sim.write_sequenced(leader, sequence_number(2, 0), "two".to_owned()).expect("it runs");
         await_outcome(sim, second, Outcome::Applied(&2))?;
         assert!(sim.try_again(first, leader), "it runs");
         await_outcome(sim, first, Outcome::Applied(&1))

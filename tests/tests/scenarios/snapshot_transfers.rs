@@ -11,25 +11,25 @@ use crate::support::*;
 
 /// Configures servers that often take a snapshot and keep no entries that it covers, so a member that was away needs
 /// one.
-fn purging() -> SimCluster<Journal> {
+fn purging_cluster() -> SimCluster<Journal> {
     let settings = Settings { snapshot_entries: 20, log_tail_entries: 0, ..settings() };
     SimCluster::of(3).settings(settings)
 }
 
 /// Returns a long line, so that a snapshot of a few lines needs several chunks.
-fn line(number: usize) -> String {
+fn long_line(number: usize) -> String {
     format!("{number} {}", "x".repeat(20_000))
 }
 
 /// Makes S1 the leader and cuts off S3, until S1 has purged the entries that S3 needs. Returns the number of lines.
-fn leave_behind(sim: &mut Script) -> Result<usize, raft_simulator::Violation> {
+fn make_follower_lag(sim: &mut Script) -> Result<usize, raft_simulator::Violation> {
     elect_and_converge(sim, 1)?;
     sim.isolate(3);
     // After this time, the leader no longer keeps entries for S3.
     sim.run_for(ms(1_000))?;
     let lines = 60;
     for number in 0..lines {
-        write(sim, 1, &line(number))?;
+        write(sim, 1, &long_line(number))?;
     }
     sim.expect("the leader has purged", |sim| sim.status(1).is_some_and(|status| status.first_log_index.get() > 20))?;
     Ok(lines)
@@ -43,7 +43,7 @@ fn chunk_bytes(sent: &Envelope) -> usize {
 }
 
 /// Lets S3 return, and waits until half of the snapshot was sent.
-fn send_half(sim: &mut Script) -> ScriptResult {
+fn send_half_snapshot(sim: &mut Script) -> ScriptResult {
     let sent = Rc::new(Cell::new(0));
     let counted = Rc::clone(&sent);
     sim.intercept(move |envelope| {
@@ -59,20 +59,20 @@ fn is_snapshot_message(sent: &Envelope) -> bool {
 }
 
 /// Checks that S3 has all lines, from the log or from the snapshot.
-fn has_all(sim: &mut Script, lines: usize) -> ScriptResult {
+fn require_all_lines(sim: &mut Script, lines: usize) -> ScriptResult {
     sim.heal_network();
-    all_agree(sim)?;
+    await_converged(sim)?;
     let read = read(sim, 3)?;
     sim.require(
-        read.len() == lines && read.iter().enumerate().all(|(at, found)| *found == line(at)),
+        read.len() == lines && read.iter().enumerate().all(|(at, found)| *found == long_line(at)),
         "S3 has all lines",
     )
 }
 
 #[test]
 fn follower_gets_snapshot_over_bad_network() {
-    run_script_on(&purging(), |sim| {
-        let lines = leave_behind(sim)?;
+    run_script_on(&purging_cluster(), |sim| {
+        let lines = make_follower_lag(sim)?;
         let mut turn = 0;
         sim.intercept(move |sent| {
             if !is_snapshot_message(sent) {
@@ -92,30 +92,30 @@ fn follower_gets_snapshot_over_bad_network() {
             sim.let_go_if(is_snapshot_message);
         }
         sim.intercept_nothing();
-        has_all(sim, lines)
+        require_all_lines(sim, lines)
     });
 }
 
 #[test]
 fn crashed_follower_resumes_snapshot_transfer() {
-    run_script_on(&purging(), |sim| {
-        let lines = leave_behind(sim)?;
-        send_half(sim)?;
+    run_script_on(&purging_cluster(), |sim| {
+        let lines = make_follower_lag(sim)?;
+        send_half_snapshot(sim)?;
         sim.crash(3);
         sim.run_for(ms(500))?;
         sim.start(3);
-        has_all(sim, lines)
+        require_all_lines(sim, lines)
     });
 }
 
 #[test]
 fn new_leader_resumes_snapshot_transfer() {
-    run_script_on(&purging(), |sim| {
-        let lines = leave_behind(sim)?;
-        send_half(sim)?;
+    run_script_on(&purging_cluster(), |sim| {
+        let lines = make_follower_lag(sim)?;
+        send_half_snapshot(sim)?;
         sim.crash(1);
         elect(sim, 2)?;
         sim.start(1);
-        has_all(sim, lines)
+        require_all_lines(sim, lines)
     });
 }

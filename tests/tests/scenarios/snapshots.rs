@@ -12,18 +12,18 @@ fn cluster(founders: u64, joiners: u64) -> SimCluster<Journal> {
     SimCluster::of(founders).joiners(joiners).settings(settings)
 }
 
-fn is_piece(sent: &Envelope) -> bool {
+fn is_snapshot_chunk(sent: &Envelope) -> bool {
     matches!(&sent.body, Body::SnapshotChunk(chunk) if !chunk.is_question())
 }
 
-fn applied(sim: &Script, node: u64) -> LogIndex {
+fn applied_index(sim: &Script, node: u64) -> LogIndex {
     sim.seen(node).map(|seen| seen.applied).unwrap_or_default()
 }
 
-fn catches_up(sim: &mut Script, node: u64, with: u64) -> ScriptResult {
+fn await_catch_up(sim: &mut Script, node: u64, with: u64) -> ScriptResult {
     sim.expect(&format!("n{node} catches up"), |sim| {
-        let goal = applied(sim, with);
-        goal > LogIndex::ZERO && applied(sim, node) == goal
+        let goal = applied_index(sim, with);
+        goal > LogIndex::ZERO && applied_index(sim, node) == goal
     })
 }
 
@@ -43,7 +43,7 @@ fn snapshot_discards_longer_conflicting_log() {
         let end = state_of(sim, 1).last;
         sim.require(end > state_of(sim, 2).last, "the log that will be replaced is the longer one")?;
         sim.heal_network();
-        catches_up(sim, 1, 2)?;
+        await_catch_up(sim, 1, 2)?;
         sim.require(!lost.iter().any(|ticket| is_applied(sim, *ticket)), "nothing of it was acknowledged")?;
         let lines = read(sim, 1)?;
         sim.require(!lines.iter().any(|line| line.starts_with("lost")), "none of its lines is left")
@@ -86,7 +86,7 @@ fn joiner_catches_up_by_snapshot() {
         write_many(sim, 1, 35)?;
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("4 is a voter", |sim| sim.status(4).is_some_and(|status| status.voters.len() == 4))?;
-        catches_up(sim, 4, 1)?;
+        await_catch_up(sim, 4, 1)?;
         let lines = read(sim, 4)?;
         sim.require(lines.len() == 35, "it has all lines")
     });
@@ -107,7 +107,7 @@ fn wiped_server_catches_up_by_snapshot() {
         sim.start(4);
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("4 is back", |sim| sim.status(4).is_some_and(|status| status.voters.len() == 4))?;
-        catches_up(sim, 4, 1)
+        await_catch_up(sim, 4, 1)
     });
     assert!(report.situations.snapshot_installed >= 1, "{:?}", report.situations);
 }
@@ -121,11 +121,11 @@ fn snapshot_transfer_survives_lost_chunks() {
         write_many(sim, 1, 30)?;
         let mut count = 0;
         sim.intercept(move |sent| {
-            count += u64::from(is_piece(sent));
-            if is_piece(sent) && count < 6 { Transit::Lost } else { Transit::Arrives }
+            count += u64::from(is_snapshot_chunk(sent));
+            if is_snapshot_chunk(sent) && count < 6 { Transit::Lost } else { Transit::Arrives }
         });
         sim.heal_network();
-        catches_up(sim, 3, 1)?;
+        await_catch_up(sim, 3, 1)?;
         write(sim, 3, "and serves")
     });
     assert!(report.situations.snapshot_installed >= 1, "{:?}", report.situations);
@@ -151,7 +151,7 @@ fn crash_during_snapshot_install_is_recoverable() {
             }
             sim.heal_disk(3);
             sim.start(3);
-            catches_up(sim, 3, 1)?;
+            await_catch_up(sim, 3, 1)?;
             let lines = read(sim, 3)?;
             sim.require(lines.len() == 30 && lines[29] == "line 29", "it has all lines")
         });
@@ -168,7 +168,7 @@ fn failed_snapshot_transfer_costs_no_term_or_write() {
         elect_and_converge(sim, 1)?;
         sim.isolate(3);
         write_many(sim, 1, 30)?;
-        intercept_if(sim, Transit::Lost, |sent| is_piece(sent));
+        intercept_if(sim, Transit::Lost, |sent| is_snapshot_chunk(sent));
         sim.heal_network();
         sim.run_for(ms(1_000))?;
         let term = state_of(sim, 1).term;
@@ -178,8 +178,8 @@ fn failed_snapshot_transfer_costs_no_term_or_write() {
         }
         let is_quiet = sim.running().len() == 3 && sim.running().iter().all(|seen| seen.term == term);
         sim.require(is_quiet && sim.leader() == Some(1.into()), "there was no election")?;
-        sim.require(applied(sim, 3) < applied(sim, 1), "3 has not got it yet")?;
+        sim.require(applied_index(sim, 3) < applied_index(sim, 1), "3 has not got it yet")?;
         sim.intercept(|_| Transit::Arrives);
-        catches_up(sim, 3, 1)
+        await_catch_up(sim, 3, 1)
     });
 }

@@ -89,11 +89,11 @@ pub(crate) fn elect(sim: &mut Script, id: u64) -> ScriptResult {
 /// Makes `id` the leader, and waits until all running members are up-to-date.
 pub(crate) fn elect_and_converge(sim: &mut Script, id: u64) -> ScriptResult {
     elect(sim, id)?;
-    all_agree(sim)
+    await_converged(sim)
 }
 
 /// Waits until all running members have applied the whole log.
-pub(crate) fn all_agree(sim: &mut Script) -> ScriptResult {
+pub(crate) fn await_converged(sim: &mut Script) -> ScriptResult {
     sim.expect("all members have applied the whole log", |sim| {
         let Some(leader) = sim.leader().and_then(|leader| sim.status(leader)) else { return false };
         let is_member =
@@ -130,11 +130,11 @@ pub(crate) fn read(sim: &mut Script, node: u64) -> Result<Vec<String>, Violation
             false
         }
     })?;
-    Ok(answer(sim, ticket.expect("it was answered")).expect("it was answered"))
+    Ok(read_result(sim, ticket.expect("it was answered")).expect("it was answered"))
 }
 
 /// Returns the answer to a read.
-pub(crate) fn answer(sim: &Script, ticket: Ticket) -> Option<Vec<String>> {
+pub(crate) fn read_result(sim: &Script, ticket: Ticket) -> Option<Vec<String>> {
     match sim.outcome(ticket) {
         Some(Outcome::Answered(lines)) => Some(lines.clone()),
         _ => None,
@@ -147,18 +147,18 @@ pub(crate) fn durable_terms(sim: &Script, node: u64) -> Vec<u64> {
     disk.state(1.into()).entries().map(|record| record.position.term.get()).collect()
 }
 
-pub(crate) fn is_on(envelope: &Envelope, from: u64, to: u64) -> bool {
+pub(crate) fn is_from_to(envelope: &Envelope, from: u64, to: u64) -> bool {
     (envelope.from, envelope.to) == (NodeId::from(from), NodeId::from(to))
 }
 
-pub(crate) fn append(envelope: &Envelope) -> Option<&AppendEntries> {
+pub(crate) fn as_append(envelope: &Envelope) -> Option<&AppendEntries> {
     match &envelope.body {
         Body::Raft(Message::AppendEntries(message)) => Some(message),
         _ => None,
     }
 }
 
-pub(crate) fn append_reply(envelope: &Envelope) -> Option<&AppendEntriesReply> {
+pub(crate) fn as_append_reply(envelope: &Envelope) -> Option<&AppendEntriesReply> {
     match &envelope.body {
         Body::Raft(Message::AppendEntriesReply(message)) => Some(message),
         _ => None,
@@ -166,12 +166,12 @@ pub(crate) fn append_reply(envelope: &Envelope) -> Option<&AppendEntriesReply> {
 }
 
 /// Returns whether the message is a vote request.
-pub(crate) fn is_request(envelope: &Envelope) -> bool {
+pub(crate) fn is_vote_request(envelope: &Envelope) -> bool {
     matches!(envelope.body, Body::Raft(Message::RequestVote(_)))
 }
 
 /// Returns the reply if it grants a vote.
-pub(crate) fn vote(envelope: &Envelope) -> Option<&RequestVoteReply> {
+pub(crate) fn as_granted_vote(envelope: &Envelope) -> Option<&RequestVoteReply> {
     match &envelope.body {
         Body::Raft(Message::RequestVoteReply(message)) if message.granted => Some(message),
         _ => None,
@@ -201,7 +201,7 @@ pub(crate) fn cut_both(sim: &mut Script, a: u64, b: u64) {
 }
 
 /// Writes enough that later records also contain the term and the vote of each server.
-pub(crate) fn write_much(sim: &mut Script) -> ScriptResult {
+pub(crate) fn write_long_lines(sim: &mut Script) -> ScriptResult {
     for number in 0..20 {
         write(sim, 1, &format!("line {number} {}", "long ".repeat(200)))?;
     }
@@ -226,12 +226,12 @@ pub(crate) fn intercept_if(sim: &mut Script, transit: Transit, mut chosen: impl 
 
 /// Drops the replies to the AppendEntries of this server.
 pub(crate) fn drop_acks_to(sim: &mut Script, node: u64) {
-    intercept_if(sim, Transit::Lost, move |sent| append_reply(sent).is_some() && sent.to == node.into());
+    intercept_if(sim, Transit::Lost, move |sent| as_append_reply(sent).is_some() && sent.to == node.into());
 }
 
 /// Returns whether the message is an AppendEntries with an entry whose position is `wanted`.
 pub(crate) fn carries_entry(envelope: &Envelope, wanted: impl Fn(LogPosition) -> bool) -> bool {
-    append(envelope).is_some_and(|message| message.entries.iter().any(|entry| wanted(entry.position)))
+    as_append(envelope).is_some_and(|message| message.entries.iter().any(|entry| wanted(entry.position)))
 }
 
 /// Returns the state of a server that runs.

@@ -8,55 +8,55 @@ use crate::cluster::{Cluster, FAST_ELECTIONS, SLOW_ELECTIONS, TermAndLeader, eve
 #[tokio::test]
 async fn black_holed_follower_is_harmless_and_catches_up() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let [lost, friend] = Cluster::followers(reign.leader);
-    cluster.around(lost, Flow::Swallow, Flow::Swallow);
+    cluster.set_flows_of(lost, Flow::Swallow, Flow::Swallow);
     for at in [reign.leader, friend] {
-        cluster.commits(at, 100, 1000).await;
+        cluster.commit_lines(at, 100, 1000).await;
     }
     // The node that is cut off campaigns without success, because the others hear their leader.
     eventually("the lost node gives up its leader", async || {
         cluster.nodes[lost].status().leader_id.is_none().then_some(())
     })
     .await;
-    cluster.commits(friend, 20, 100).await;
+    cluster.commit_lines(friend, 20, 100).await;
     cluster.assert_still_leads(reign);
     assert!(cluster.mesh.counts().swallowed_there_bytes > 0);
     cluster.mesh.heal();
-    eventually("it follows again", async || (cluster.leadership().await == reign).then_some(())).await;
+    eventually("it follows again", async || (cluster.await_leader().await == reign).then_some(())).await;
     cluster.assert_still_leads(reign);
     cluster.check().await;
 }
 
 #[tokio::test]
 async fn black_holed_leader_is_replaced_and_acks_nothing() {
-    the_leader_is_replaced(Flow::Swallow, Flow::Swallow).await;
+    assert_leader_replaced(Flow::Swallow, Flow::Swallow).await;
 }
 
 #[tokio::test]
 async fn leader_unable_to_send_is_replaced() {
-    the_leader_is_replaced(Flow::Swallow, Flow::Pass).await;
+    assert_leader_replaced(Flow::Swallow, Flow::Pass).await;
 }
 
 /// The leader's messages arrive, but it gets no replies. Without the quorum check, it would lead for ever and commit
 /// nothing.
 #[tokio::test]
 async fn leader_unable_to_receive_is_replaced() {
-    the_leader_is_replaced(Flow::Pass, Flow::Swallow).await;
+    assert_leader_replaced(Flow::Pass, Flow::Swallow).await;
 }
 
-async fn the_leader_is_replaced(from_it: Flow, to_it: Flow) {
+async fn assert_leader_replaced(from_it: Flow, to_it: Flow) {
     let cluster = Cluster::start(FAST_ELECTIONS, options()).await;
-    let TermAndLeader { leader: lost, term } = cluster.leadership().await;
+    let TermAndLeader { leader: lost, term } = cluster.await_leader().await;
     let others = Cluster::followers(lost);
-    cluster.around(lost, from_it, to_it);
+    cluster.set_flows_of(lost, from_it, to_it);
     let new = eventually("the others elect another", async || {
-        let reign = cluster.leadership_among(&others).await;
+        let reign = cluster.await_leader_among(&others).await;
         (reign.term > term).then_some(reign)
     })
     .await;
     for at in others {
-        cluster.commits(at, 50, 100).await;
+        cluster.commit_lines(at, 50, 100).await;
     }
     assert!(!cluster.write(lost, 100).await, "a node that is cut off acknowledged a write");
     eventually("the lost one steps down", async || {
@@ -64,7 +64,7 @@ async fn the_leader_is_replaced(from_it: Flow, to_it: Flow) {
     })
     .await;
     cluster.mesh.heal();
-    assert!(cluster.leadership().await.term >= new.term);
+    assert!(cluster.await_leader().await.term >= new.term);
     cluster.check().await;
 }
 
@@ -72,7 +72,7 @@ async fn the_leader_is_replaced(from_it: Flow, to_it: Flow) {
 #[tokio::test]
 async fn black_hole_between_two_deposes_no_leader() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let [lost, bridge] = Cluster::followers(reign.leader);
     for (from, to) in [(reign.leader, lost), (lost, reign.leader)] {
         cluster.mesh.link(from, to).set(LinkFaults::black_hole());
@@ -81,7 +81,7 @@ async fn black_hole_between_two_deposes_no_leader() {
         cluster.nodes[lost].status().leader_id.is_none().then_some(())
     })
     .await;
-    cluster.commits(bridge, 50, 100).await;
+    cluster.commit_lines(bridge, 50, 100).await;
     cluster.assert_still_leads(reign);
     cluster.check().await;
 }
@@ -89,7 +89,7 @@ async fn black_hole_between_two_deposes_no_leader() {
 #[tokio::test]
 async fn refusing_port_costs_only_connection_attempts() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let [refusing, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, refusing);
     let leader = &cluster.nodes[reign.leader];
@@ -100,9 +100,9 @@ async fn refusing_port_costs_only_connection_attempts() {
         eventually("the port refuses connections", async || (line.counts().deaf == 1).then_some(())).await;
     }
     line.reset();
-    cluster.commits(friend, 50, 100).await;
-    cluster.counted(reign.leader, Count::ConnectFailed, failed, 20).await;
-    cluster.counted(reign.leader, Count::DroppedUnconnected, unsent, 1).await;
+    cluster.commit_lines(friend, 50, 100).await;
+    cluster.await_count(reign.leader, Count::ConnectFailed, failed, 20).await;
+    cluster.await_count(reign.leader, Count::DroppedUnconnected, unsent, 1).await;
     cluster.assert_still_leads(reign);
     cluster.check().await;
 }

@@ -12,7 +12,7 @@ use raft_transport::{Count, Tcp, TcpCounters, TcpOptions};
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 
-use crate::ledger::{KnownWrites, Ledger, LedgerLine};
+use crate::ledger::{LedgerLine, LineCounter, WriteOutcomes};
 
 /// How long a test waits for an expected event. Only a failing test waits that long.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -56,12 +56,12 @@ pub(crate) fn options() -> TcpOptions {
 pub(crate) struct Cluster {
     pub(crate) mesh: ProxyMesh,
     pub(crate) nodes: Vec<Node>,
-    known: Mutex<KnownWrites>,
+    known: Mutex<WriteOutcomes>,
     _dir: TempDir,
 }
 
 pub(crate) struct Node {
-    pub(crate) raft: RaftHandle<Ledger>,
+    pub(crate) raft: RaftHandle<LineCounter>,
     pub(crate) counters: Arc<TcpCounters>,
 }
 
@@ -86,11 +86,15 @@ pub(crate) struct TermAndLeader {
 impl Cluster {
     /// Starts three durable nodes, and waits until they have a leader and all connections are open.
     pub(crate) async fn start(settings: Settings, options: TcpOptions) -> Self {
-        Self::found(settings, options, None).await
+        Self::start_nodes(settings, options, None).await
     }
 
     /// Starts the nodes with lease reads if the maximum clock drift is given.
-    pub(crate) async fn found(settings: Settings, options: TcpOptions, lease_drift_percent_max: Option<u8>) -> Self {
+    pub(crate) async fn start_nodes(
+        settings: Settings,
+        options: TcpOptions,
+        lease_drift_percent_max: Option<u8>,
+    ) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
         let transports: Vec<Tcp> = (0..3).map(|_| Tcp::bind("127.0.0.1:0").expect("a port")).collect();
         let targets: Vec<_> = transports.iter().map(Tcp::local_addr).collect();
@@ -113,29 +117,29 @@ impl Cluster {
                 .transport(tcp.options(options.clone()))
                 .peers(peers)
                 .settings(settings.clone());
-            let raft = host.start(Ledger::default()).await.expect("starts");
+            let raft = host.start(LineCounter::default()).await.expect("starts");
             nodes.push(Node { raft: raft.with_timeout(CLIENT_TIMEOUT), counters });
         }
         let cluster = Self { mesh, nodes, known: Mutex::default(), _dir: dir };
-        cluster.leadership().await;
-        cluster.connected().await;
+        cluster.await_leader().await;
+        cluster.await_connected().await;
         cluster
     }
 
     /// Waits until all nodes agree on the leader.
-    pub(crate) async fn leadership(&self) -> TermAndLeader {
-        eventually("all nodes agree on a leader", async || self.agreed(&[0, 1, 2])).await
+    pub(crate) async fn await_leader(&self) -> TermAndLeader {
+        eventually("all nodes agree on a leader", async || self.agreed_leader(&[0, 1, 2])).await
     }
 
     /// Waits until these nodes agree on one of them as leader.
-    pub(crate) async fn leadership_among(&self, nodes: &[usize]) -> TermAndLeader {
+    pub(crate) async fn await_leader_among(&self, nodes: &[usize]) -> TermAndLeader {
         eventually("some nodes agree on one of them", async || {
-            self.agreed(nodes).filter(|reign| nodes.contains(&reign.leader))
+            self.agreed_leader(nodes).filter(|reign| nodes.contains(&reign.leader))
         })
         .await
     }
 
-    fn agreed(&self, nodes: &[usize]) -> Option<TermAndLeader> {
+    fn agreed_leader(&self, nodes: &[usize]) -> Option<TermAndLeader> {
         let mut reigns = nodes.iter().map(|at| {
             let status = self.nodes[*at].status();
             Some(TermAndLeader { leader: index_of(status.leader_id?.get()), term: status.term.get() })
@@ -161,7 +165,7 @@ impl Cluster {
     }
 
     /// Sets the behaviour of all links from and to `node`. The other links work.
-    pub(crate) fn around(&self, node: usize, from_it: Flow, to_it: Flow) {
+    pub(crate) fn set_flows_of(&self, node: usize, from_it: Flow, to_it: Flow) {
         self.mesh.set(|from, to| match (from == node, to == node) {
             // Nodes reply over connections of their own. So the direction `back`, towards the node that connected, only
             // carries the notice that the connection has ended.
@@ -175,12 +179,12 @@ impl Cluster {
     pub(crate) async fn write(&self, at: usize, bytes: usize) -> bool {
         let number = self.known.lock().await.next();
         let outcome = self.nodes[at].raft.write(LedgerLine { number, padding: "x".repeat(bytes) }).await;
-        self.known.lock().await.note(number, &outcome);
+        self.known.lock().await.record_outcome(number, &outcome);
         outcome.is_ok()
     }
 
     /// Writes lines of text, each `bytes` long, on node `at` until this number of them was acknowledged.
-    pub(crate) async fn commits(&self, at: usize, lines: usize, bytes: usize) {
+    pub(crate) async fn commit_lines(&self, at: usize, lines: usize, bytes: usize) {
         let give_up = Instant::now() + WAIT_MAX;
         let mut acknowledged = 0;
         while acknowledged < lines {
@@ -206,13 +210,13 @@ impl Cluster {
     }
 
     /// Waits until another line is acknowledged.
-    pub(crate) async fn acknowledged_more(&self) {
+    pub(crate) async fn await_next_ack(&self) {
         let before = self.acknowledged().await;
         eventually("a line is acknowledged", async || (self.acknowledged().await > before).then_some(())).await;
     }
 
     /// Waits until every node is connected to all others.
-    pub(crate) async fn connected(&self) {
+    pub(crate) async fn await_connected(&self) {
         eventually("all connections are open", async || {
             let up = |node: &Node| node.count(Count::Connected) - node.count(Count::Disconnected);
             self.nodes.iter().all(|node| up(node) == 2).then_some(())
@@ -221,7 +225,7 @@ impl Cluster {
     }
 
     /// Waits until the counter `count` of node `at` has grown from `before` by at least `more`.
-    pub(crate) async fn counted(&self, at: usize, count: Count, before: u64, more: u64) {
+    pub(crate) async fn await_count(&self, at: usize, count: Count, before: u64, more: u64) {
         let node = &self.nodes[at];
         let claim = format!("{count:?} of node {at} grows from {before} by {more}");
         eventually(&claim, async || (node.count(count) >= before + more).then_some(())).await;
@@ -235,10 +239,10 @@ impl Cluster {
     /// Ends all faults. Then every node must catch up, commit writes, and have all acknowledged lines.
     pub(crate) async fn check(self) {
         self.mesh.heal();
-        self.connected().await;
-        self.leadership().await;
+        self.await_connected().await;
+        self.await_leader().await;
         for at in 0..3 {
-            self.commits(at, 1, 10).await;
+            self.commit_lines(at, 1, 10).await;
         }
         let mut states = Vec::new();
         for node in &self.nodes {

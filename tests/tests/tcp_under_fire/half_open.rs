@@ -10,14 +10,14 @@ use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
 #[tokio::test]
 async fn leader_serves_and_heals_half_open_connection() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let [cut_off, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, cut_off);
     let before = cluster.nodes[reign.leader].count(Count::Disconnected);
     line.set(LinkFaults { there: Flow::Swallow, ..LinkFaults::default() });
 
     for at in [reign.leader, friend] {
-        cluster.commits(at, 100, 1000).await;
+        cluster.commit_lines(at, 100, 1000).await;
     }
     eventually("the link drops data", async || (line.counts().swallowed_there_bytes > 0).then_some(())).await;
     cluster.assert_still_leads(reign);
@@ -27,7 +27,7 @@ async fn leader_serves_and_heals_half_open_connection() {
 
     // TCP never fills a gap, so the connection breaks now. The leader notices that and opens a new one.
     line.set(LinkFaults::default());
-    cluster.counted(reign.leader, Count::Disconnected, before, 1).await;
+    cluster.await_count(reign.leader, Count::Disconnected, before, 1).await;
     cluster.assert_still_leads(reign);
     cluster.check().await;
 }
@@ -36,7 +36,7 @@ async fn leader_serves_and_heals_half_open_connection() {
 #[tokio::test]
 async fn handshake_with_lost_reply_is_retried() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let [deaf_to, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, deaf_to);
     let failed = cluster.nodes[reign.leader].count(Count::ConnectFailed);
@@ -46,9 +46,9 @@ async fn handshake_with_lost_reply_is_retried() {
 
     // The peer accepts each new connection and closes the previous one. The leader never gets an answer, so its
     // attempts fail.
-    cluster.counted(reign.leader, Count::ConnectFailed, failed, 3).await;
-    cluster.counted(deaf_to, Count::Admitted, admitted, 3).await;
-    cluster.commits(friend, 50, 100).await;
+    cluster.await_count(reign.leader, Count::ConnectFailed, failed, 3).await;
+    cluster.await_count(deaf_to, Count::Admitted, admitted, 3).await;
+    cluster.commit_lines(friend, 50, 100).await;
     cluster.assert_still_leads(reign);
     line.set(LinkFaults::default());
     cluster.check().await;
@@ -59,14 +59,14 @@ async fn handshake_with_lost_reply_is_retried() {
 #[tokio::test]
 async fn new_connection_replaces_half_open_one() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let [follower, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, follower);
     let replaced = cluster.nodes[follower].count(Count::ClosedReplaced);
     // Only the leader learns that the connection is broken, and opens a new one. Then the follower closes the old one.
     line.abandon();
-    cluster.counted(follower, Count::ClosedReplaced, replaced, 1).await;
-    cluster.commits(friend, 50, 100).await;
+    cluster.await_count(follower, Count::ClosedReplaced, replaced, 1).await;
+    cluster.commit_lines(friend, 50, 100).await;
     cluster.assert_still_leads(reign);
     line.reset();
     cluster.check().await;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// A state machine that counts how often each command, a numbered line of text, was applied.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Ledger(BTreeMap<u64, u32>);
+pub(crate) struct LineCounter(BTreeMap<u64, u32>);
 
 /// A command of the ledger: one line of text.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -18,7 +18,7 @@ pub(crate) struct LedgerLine {
     pub(crate) padding: String,
 }
 
-impl StateMachine for Ledger {
+impl StateMachine for LineCounter {
     type Command = LedgerLine;
     type Response = ();
     type Query = ();
@@ -35,13 +35,13 @@ impl StateMachine for Ledger {
 
 /// The writes of the clients: whether they were acknowledged, or their outcome is unknown.
 #[derive(Debug, Default)]
-pub(crate) struct KnownWrites {
+pub(crate) struct WriteOutcomes {
     next: u64,
     acknowledged: BTreeSet<u64>,
     unknown: BTreeSet<u64>,
 }
 
-impl KnownWrites {
+impl WriteOutcomes {
     /// Returns a new number, which identifies the next line of text.
     pub(crate) fn next(&mut self) -> u64 {
         self.next += 1;
@@ -49,7 +49,7 @@ impl KnownWrites {
     }
 
     /// Records an outcome.
-    pub(crate) fn note(&mut self, line: u64, outcome: &Result<(), WriteError>) {
+    pub(crate) fn record_outcome(&mut self, line: u64, outcome: &Result<(), WriteError>) {
         match outcome {
             Ok(()) => drop(self.acknowledged.insert(line)),
             Err(error) if error.maybe_applied() => drop(self.unknown.insert(line)),

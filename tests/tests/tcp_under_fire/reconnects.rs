@@ -17,7 +17,7 @@ const TURNS_BETWEEN_COMMITS: usize = 30;
 async fn thousands_of_reconnects_leak_nothing() {
     let quick = TcpOptions { reconnect_delay_max: Duration::from_millis(2), ..options() };
     let cluster = Cluster::start(SLOW_ELECTIONS, quick).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let descriptors_before = open_descriptors();
     let connected_before = cluster.sum(Count::Connected);
     let stop = AtomicBool::new(false);
@@ -35,10 +35,10 @@ async fn thousands_of_reconnects_leak_nothing() {
             if turn % TURNS_BETWEEN_COMMITS == 0 {
                 // If no message ever got through, an election would be necessary, however busy the machine is. So wait
                 // for an acknowledged write from time to time.
-                cluster.acknowledged_more().await;
+                cluster.await_next_ack().await;
             }
         }
-        cluster.connected().await;
+        cluster.await_connected().await;
         stop.store(true, Ordering::Relaxed);
     };
     tokio::join!(fire, cluster.load(100, &stop));
@@ -62,8 +62,8 @@ async fn thousands_of_reconnects_leak_nothing() {
 /// on their waiting.
 #[tokio::test]
 async fn storm_of_refused_attempts_ends_when_ports_are_back() {
-    let cluster = Cluster::found(SLOW_ELECTIONS, options(), Some(10)).await;
-    let reign = cluster.leadership().await;
+    let cluster = Cluster::start_nodes(SLOW_ELECTIONS, options(), Some(10)).await;
+    let reign = cluster.await_leader().await;
     for round in 1..=5 {
         let failed = cluster.sum(Count::ConnectFailed);
         cluster.mesh.set(|_, _| LinkFaults { refuse: true, ..LinkFaults::default() });
@@ -71,8 +71,8 @@ async fn storm_of_refused_attempts_ends_when_ports_are_back() {
         cluster.mesh.links().for_each(|(_, _, link)| link.reset());
         eventually("everybody tries", async || (cluster.sum(Count::ConnectFailed) >= failed + 30).then_some(())).await;
         cluster.mesh.heal();
-        cluster.connected().await;
-        cluster.commits(0, 5, 100).await;
+        cluster.await_connected().await;
+        cluster.commit_lines(0, 5, 100).await;
     }
     cluster.assert_still_leads(reign);
     cluster.check().await;

@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, SLOW_ELECTIONS, eventually, options};
 #[tokio::test]
 async fn connections_cut_mid_frame_lose_nothing() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let stop = AtomicBool::new(false);
     let fire = async {
         for round in 0..12_u64 {
@@ -36,7 +36,7 @@ async fn connections_cut_mid_frame_lose_nothing() {
 #[tokio::test]
 async fn cut_handshakes_are_counted_and_retried() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let [cut_off, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, cut_off);
     let failed = cluster.nodes[reign.leader].count(Count::ConnectFailed);
@@ -44,9 +44,9 @@ async fn cut_handshakes_are_counted_and_retried() {
         let cut_off_before = cluster.nodes[cut_off].count(Count::HandshakeCutOff);
         line.set(LinkFaults::cut(0, bytes));
         line.reset();
-        cluster.counted(cut_off, Count::HandshakeCutOff, cut_off_before, 2).await;
+        cluster.await_count(cut_off, Count::HandshakeCutOff, cut_off_before, 2).await;
     }
-    cluster.commits(friend, 20, 100).await;
+    cluster.commit_lines(friend, 20, 100).await;
     assert!(cluster.nodes[reign.leader].count(Count::ConnectFailed) >= failed + 10);
     cluster.assert_still_leads(reign);
     cluster.check().await;
@@ -55,7 +55,7 @@ async fn cut_handshakes_are_counted_and_retried() {
 #[tokio::test]
 async fn repeated_resets_of_all_links_cause_no_election() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let stop = AtomicBool::new(false);
     let fire = async {
         for round in 1..=30 {
@@ -63,8 +63,8 @@ async fn repeated_resets_of_all_links_cause_no_election() {
             cluster.mesh.links().for_each(|(_, _, line)| line.reset());
             let claim = format!("all nodes notice it, round {round}");
             eventually(&claim, async || (cluster.sum(Count::Disconnected) >= disconnected + 6).then_some(())).await;
-            cluster.connected().await;
-            cluster.acknowledged_more().await;
+            cluster.await_connected().await;
+            cluster.await_next_ack().await;
         }
         stop.store(true, Ordering::Relaxed);
     };

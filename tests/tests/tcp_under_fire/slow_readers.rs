@@ -19,7 +19,7 @@ const OVERHEAD_BYTES: u64 = 128 << 10;
 #[tokio::test]
 async fn slow_reader_costs_only_one_window_of_memory() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let [slow, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, slow);
     line.set(LinkFaults {
@@ -27,7 +27,7 @@ async fn slow_reader_costs_only_one_window_of_memory() {
         ..LinkFaults::default()
     });
 
-    cluster.commits(friend, LINES, LINE_BYTES).await;
+    cluster.commit_lines(friend, LINES, LINE_BYTES).await;
     eventually("the slow one reads slowly", async || (line.counts().trickles >= 20).then_some(())).await;
     cluster.assert_still_leads(reign);
     let leader = &cluster.nodes[reign.leader];
@@ -47,13 +47,13 @@ async fn full_queue_drops_and_reports_messages() {
     let queue_bytes_max = 128 << 10;
     let large_window = Settings { inflight_appends_max: 1_000, inflight_bytes_max: 64 << 20, ..SLOW_ELECTIONS };
     let cluster = Cluster::start(large_window, TcpOptions { queue_bytes_max, ..options() }).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let [stuck, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, stuck);
     line.set(LinkFaults { there: Flow::Hold, ..LinkFaults::default() });
     let leader = &cluster.nodes[reign.leader];
     while leader.count(Count::DroppedQueueFull) == 0 {
-        cluster.commits(friend, 16, LINE_BYTES).await;
+        cluster.commit_lines(friend, 16, LINE_BYTES).await;
     }
     cluster.assert_still_leads(reign);
     let peak = leader.counters.queue_bytes_peak();
@@ -66,13 +66,13 @@ async fn full_queue_drops_and_reports_messages() {
 async fn non_reading_follower_is_dropped_and_retried() {
     let stall_timeout = Duration::from_millis(500);
     let cluster = Cluster::start(SLOW_ELECTIONS, TcpOptions { stall_timeout, ..options() }).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     let [stuck, friend] = Cluster::followers(reign.leader);
     let line = cluster.mesh.link(reign.leader, stuck);
     let before = cluster.nodes[reign.leader].count(Count::Disconnected);
     line.set(LinkFaults { there: Flow::Hold, ..LinkFaults::default() });
     while cluster.nodes[reign.leader].count(Count::Disconnected) == before {
-        cluster.commits(friend, 16, LINE_BYTES).await;
+        cluster.commit_lines(friend, 16, LINE_BYTES).await;
     }
     assert!(line.counts().held >= 1);
     cluster.assert_still_leads(reign);
@@ -84,10 +84,10 @@ async fn non_reading_follower_is_dropped_and_retried() {
 #[tokio::test]
 async fn high_latency_breaks_no_connection() {
     let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
-    let reign = cluster.leadership().await;
+    let reign = cluster.await_leader().await;
     cluster.mesh.set(|_, _| LinkFaults::both(Flow::Delay(Duration::from_millis(40))));
     for at in 0..3 {
-        cluster.commits(at, 64, 1000).await;
+        cluster.commit_lines(at, 64, 1000).await;
     }
     assert!(cluster.mesh.counts().delays > 0);
     cluster.assert_still_leads(reign);

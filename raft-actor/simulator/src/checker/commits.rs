@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 
-use super::ClusterRecords;
+use super::ClusterHistory;
 use super::disks::Disks;
-use super::member::{Run, State, Step};
+use super::member::{CoreState, ProcessRecord, Step};
 use super::verdict::{Verdict, ensure};
 
 /// A committed entry.
@@ -48,7 +48,7 @@ impl CommittedLog {
     }
 
     /// Removes the first committed entry that is not in `kept`, and all later ones.
-    pub(super) fn keep_only(&mut self, kept: &BTreeSet<LogPosition>) {
+    pub(super) fn truncate_to_kept(&mut self, kept: &BTreeSet<LogPosition>) {
         let count = self.list.iter().take_while(|commit| kept.contains(&commit.position)).count();
         self.list.truncate(count);
     }
@@ -67,10 +67,10 @@ impl CommittedLog {
     }
 }
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Checks that committed entries are the same on all members, never change, and are durable on a majority when they
     /// are committed.
-    pub(super) fn check_commit(&mut self, step: Step<'_>, run: &Run, disks: &dyn Disks) -> Verdict {
+    pub(super) fn check_commit(&mut self, step: Step<'_>, run: &ProcessRecord, disks: &dyn Disks) -> Verdict {
         let Step { id, before, after } = step;
         if after.commit == before.commit {
             return Ok(());
@@ -101,12 +101,12 @@ impl ClusterRecords {
         let keeps = known == LogPosition::ZERO || run.log.contains(known) || known.index < run.log.base().index;
         ensure!("committed_is_immutable", id, keeps, "n{id} commits {newest} and lacks the committed {known}");
         self.check_quorum(id, run, before, led, newest, disks)?;
-        self.situations.commits_counted(run, &self.written, known, newest);
+        self.situations.on_commit(run, &self.written, known, newest);
         for index in known.index.next().get()..=after.commit.get() {
             let position = run.log.position_at(LogIndex::new(index)).unwrap_or(newest);
             self.commits.push(CommitRecord { position, in_term: after.term });
         }
-        self.sessions.follow(&self.commits);
+        self.sessions.process_commits(&self.commits);
         Ok(())
     }
 
@@ -115,8 +115,8 @@ impl ClusterRecords {
     fn check_quorum(
         &self,
         id: NodeId,
-        run: &Run,
-        before: &State,
+        run: &ProcessRecord,
+        before: &CoreState,
         led: bool,
         newest: LogPosition,
         disks: &dyn Disks,
@@ -134,7 +134,7 @@ impl ClusterRecords {
             );
         }
         let held = |voter| self.wiped.get(&voter).is_some_and(|image| image.holds(newest));
-        self.check_grants((id, run), counted, "commits", |voter| {
+        self.check_voting_rights((id, run), counted, "commits", |voter| {
             (self.counts_for_commit(voter, newest, disks), held(voter))
         })
     }

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor::consensus::{Effect, LogPosition, Message, NodeId, Raft, Role, Term};
 
-use super::ClusterRecords;
+use super::ClusterHistory;
 use super::disks::Disks;
-use super::member::{InputSummary, Run, State, Step};
+use super::member::{CoreState, InputSummary, ProcessRecord, Step};
 use super::verdict::{Verdict, ensure};
 
 /// The leaders, votes and vote requests that the checker has seen so far.
@@ -32,7 +32,7 @@ impl ElectionRecords {
     }
 
     /// Returns the latest term that had a leader, and the leader.
-    pub(super) fn latest(&self) -> Option<(Term, NodeId)> {
+    pub(super) fn latest_leader(&self) -> Option<(Term, NodeId)> {
         self.leaders.last_key_value().map(|(term, leader)| (*term, *leader))
     }
 
@@ -53,15 +53,15 @@ impl ElectionRecords {
     }
 
     /// Forgets the votes of a server whose disk was wiped.
-    pub(super) fn forget(&mut self, voter: NodeId) {
+    pub(super) fn forget_votes(&mut self, voter: NodeId) {
         self.lost_votes.extend(self.votes.extract_if(.., |(_, of), _| *of == voter));
     }
 }
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Checks that a vote goes only to a candidate that has requested it and whose log is at least as up-to-date
     /// (§5.4.1).
-    pub(super) fn check_vote(&mut self, step: Step<'_>, run: &mut Run) -> Verdict {
+    pub(super) fn check_vote(&mut self, step: Step<'_>, run: &mut ProcessRecord) -> Verdict {
         let Step { id, before, after } = step;
         if after.role == Role::Candidate && after.vote == Some(id) && after.term > before.term {
             run.campaign = Some((after.term, after.last));
@@ -158,7 +158,13 @@ impl ClusterRecords {
     }
 
     /// Checks Election Safety and Leader Completeness (§5.2, §5.4).
-    pub(super) fn check_leader(&mut self, step: Step<'_>, run: &mut Run, raft: &Raft, disks: &dyn Disks) -> Verdict {
+    pub(super) fn check_leader(
+        &mut self,
+        step: Step<'_>,
+        run: &mut ProcessRecord,
+        raft: &Raft,
+        disks: &dyn Disks,
+    ) -> Verdict {
         let Step { id, before, after } = step;
         let term = after.term;
         if run.leads_in == Some(term) {
@@ -169,7 +175,7 @@ impl ClusterRecords {
         let first = *self.elections.leaders.entry(term).or_insert(id);
         ensure!("election_safety", id, first == id, "n{first} and n{id} both lead term {term}");
         self.check_elected(id, run, after, disks)?;
-        self.check_peers(id, run, raft)?;
+        self.check_replication_peers(id, run, raft)?;
         let committed = self.commits.last_before(term);
         let has_all = committed.index < run.log.base().index || run.log.contains(committed);
         ensure!("leader_completeness", id, has_all, "leader n{id}@{term} lacks the committed {committed} (§5.4.3)");
@@ -184,7 +190,7 @@ impl ClusterRecords {
     }
 
     /// Checks that a majority of durable votes has elected this leader.
-    fn check_elected(&self, id: NodeId, run: &Run, after: &State, disks: &dyn Disks) -> Verdict {
+    fn check_elected(&self, id: NodeId, run: &ProcessRecord, after: &CoreState, disks: &dyn Disks) -> Verdict {
         let term = after.term;
         let own = disks.disk(id).is_some_and(|disk| {
             let held = disk.hard_state();
@@ -208,6 +214,6 @@ impl ClusterRecords {
         }
         let may_lead = self.active_configurations(run, after.commit).any(|configuration| configuration.is_voter(id));
         ensure!("elected_by_a_majority", id, may_lead, "n{id} leads term {term}, but is a voter in no configuration");
-        self.check_grants((id, run), in_force, "is elected", |voter| (voted(voter), had_voted(voter)))
+        self.check_voting_rights((id, run), in_force, "is elected", |voter| (voted(voter), had_voted(voter)))
     }
 }

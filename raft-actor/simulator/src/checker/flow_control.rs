@@ -2,11 +2,11 @@
 
 use raft_actor::consensus::{LogIndex, NodeId, ReplicationOrder};
 
-use super::ClusterRecords;
-use super::member::{Run, SentBatch, Step};
+use super::ClusterHistory;
+use super::member::{ProcessRecord, SentBatch, Step};
 use super::verdict::{Verdict, ensure};
 
-impl Run {
+impl ProcessRecord {
     /// Records that a peer has acknowledged all entries through `durable`.
     pub(super) fn acknowledged(&mut self, peer: NodeId, durable: LogIndex) {
         if let Some(window) = self.windows.get_mut(&peer) {
@@ -17,10 +17,10 @@ impl Run {
     }
 }
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Checks that a leader stops accepting commands while nothing is committed. Otherwise its log would grow without
     /// limit.
-    pub(super) fn check_proposal(&self, step: Step<'_>, run: &Run, commands: usize) -> Verdict {
+    pub(super) fn check_proposal(&self, step: Step<'_>, run: &ProcessRecord, commands: usize) -> Verdict {
         let Step { id, before, after } = step;
         if after.last == before.last || !before.leads() || commands == 0 {
             return Ok(());
@@ -38,7 +38,7 @@ impl ClusterRecords {
     }
 
     /// Checks that the unacknowledged entries for a peer do not exceed the limits.
-    pub(super) fn check_window(&self, id: NodeId, run: &mut Run, order: &ReplicationOrder) -> Verdict {
+    pub(super) fn check_window(&self, id: NodeId, run: &mut ProcessRecord, order: &ReplicationOrder) -> Verdict {
         let bytes_before = self.written.bytes_through(order.prev);
         let bytes = self.written.bytes_through(order.through).saturating_sub(bytes_before);
         let is_single = order.through.index == order.prev.index.next();

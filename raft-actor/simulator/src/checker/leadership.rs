@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 
 use raft_actor::consensus::{Effect, Input, Message, NodeId, Raft, Role, Term, Time};
 
-use super::ClusterRecords;
-use super::member::{InputSummary, Run, State, Step};
+use super::ClusterHistory;
+use super::member::{CoreState, InputSummary, ProcessRecord, Step};
 use super::verdict::{Verdict, ensure};
 
 /// The data of one server for the checks of its leadership. Times are by its own clock, unless stated otherwise.
 #[derive(Debug, Default)]
-pub(super) struct LeadershipRecord {
+pub(super) struct LeaderContactTimes {
     /// The time of the current step.
     pub(super) now: Time,
     /// The sender and the term of the reply that the current step processes. `None` if it processes another input.
@@ -27,14 +27,14 @@ pub(super) struct LeadershipRecord {
     /// When the server's log last grew, in true time.
     grew_at: Time,
     /// Whether the server was quiescent after its latest step.
-    pub(super) rests: bool,
+    pub(super) was_quiescent: bool,
 }
 
-impl LeadershipRecord {
+impl LeaderContactTimes {
     /// Records the time at which a step begins, and the sender and term of its input if that is a reply.
     pub(super) fn record_input(&mut self, input: &Input, now: Time) {
         self.now = now;
-        self.answer = answer(input);
+        self.answer = reply_sender_and_term(input);
     }
 
     fn last_contact(&self, member: NodeId) -> Time {
@@ -46,7 +46,7 @@ impl LeadershipRecord {
 /// it may become quiescent in its old term after the others have become quiescent in a later one.
 pub(super) type QuiescenceTimes = BTreeMap<(NodeId, Term), Time>;
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Records that a server with a wiped disk has forgotten its votes and entries. That matters only if it was once a
     /// voter (`had_suffrage`), because a learner's votes and entries never counted.
     pub(super) fn record_wipe(&mut self, id: NodeId, had_suffrage: bool) {
@@ -61,18 +61,18 @@ impl ClusterRecords {
     pub(super) fn check_leadership(
         &mut self,
         step: Step<'_>,
-        run: &mut Run,
+        run: &mut ProcessRecord,
         waits_since: Option<Time>,
         raft: &Raft,
         effects: &[Effect],
     ) -> Verdict {
         let Step { id, before, after } = step;
-        let elects = helps_to_elect(run.cause, before, after, effects);
-        self.check_disk_answers(id, run, after, waits_since, elects)?;
+        let elects = votes_or_campaigns(run.cause, before, after, effects);
+        self.check_stuck_disk(id, run, after, waits_since, elects)?;
         ensure!(
             "the_wiped_do_not_vote",
             id,
-            !elects || self.remembers(id) || self.is_before_its_promotion(id, run, after),
+            !elects || self.has_all_durable_state(id) || self.is_before_its_promotion(id, run, after),
             "n{id}@{} has an empty disk and was not added again, but votes for {:?} as a {:?}; its input is {:?}",
             after.term,
             after.vote,
@@ -81,15 +81,15 @@ impl ClusterRecords {
         );
         self.check_non_member(step, run)?;
         self.check_quiescence(step, run, raft)?;
-        self.check_contact(step, run, raft)
+        self.check_quorum_contact(step, run, raft)
     }
 
     /// Checks that a server with a stuck disk neither leads nor helps to elect a leader.
-    fn check_disk_answers(
+    fn check_stuck_disk(
         &self,
         id: NodeId,
-        run: &Run,
-        after: &State,
+        run: &ProcessRecord,
+        after: &CoreState,
         waits_since: Option<Time>,
         elects: bool,
     ) -> Verdict {
@@ -117,7 +117,7 @@ impl ClusterRecords {
     /// Returns whether this server's disk still holds all votes and acknowledgements on which the cluster relies. After
     /// a wipe it does not, until a later committed configuration removes the server's vote. To become a voter again,
     /// the server must first receive the whole log.
-    pub(super) fn remembers(&self, id: NodeId) -> bool {
+    pub(super) fn has_all_durable_state(&self, id: NodeId) -> bool {
         let Some(counted_at) = self.forgetful.get(&id) else { return true };
         let later = self.written.configurations().rev().take_while(|at| at > counted_at);
         later.filter(|at| self.commits.contains(*at)).any(|at| !self.written.configuration(Some(at)).is_voter(id))
@@ -126,14 +126,14 @@ impl ClusterRecords {
     /// Returns whether a server's log ends before the configuration that made it a voter. A new disk with such a log looks
     /// like a learner that has missed its promotion, which has to vote. `only_granted_disks_count` checks that no
     /// candidate counts this vote.
-    fn is_before_its_promotion(&self, id: NodeId, run: &Run, facts: &State) -> bool {
-        let latest = run.log.configurations().iter().rev().find(|at| at.index == facts.configured_at);
+    fn is_before_its_promotion(&self, id: NodeId, run: &ProcessRecord, state: &CoreState) -> bool {
+        let latest = run.log.configurations().iter().rev().find(|at| at.index == state.configured_at);
         latest.is_some_and(|at| !self.written.configuration(Some(*at)).is_voter(id))
     }
 
     /// Checks that replies from servers outside the latest configuration have no effect, and above all do not raise the
     /// term (dissertation 4.2.3).
-    fn check_non_member(&self, step: Step<'_>, run: &Run) -> Verdict {
+    fn check_non_member(&self, step: Step<'_>, run: &ProcessRecord) -> Verdict {
         let Step { id, before, after } = step;
         let Some((from, term)) = run.leadership.answer.filter(|_| after.term != before.term) else { return Ok(()) };
         let all = run.log.configurations().iter().rev();
@@ -152,23 +152,23 @@ impl ClusterRecords {
 
     /// Checks that a leader becomes quiescent only when all other members do. A member that is awake expects
     /// heartbeats.
-    fn check_quiescence(&mut self, step: Step<'_>, run: &mut Run, raft: &Raft) -> Verdict {
+    fn check_quiescence(&mut self, step: Step<'_>, run: &mut ProcessRecord, raft: &Raft) -> Verdict {
         let Step { id, before, after } = step;
         if !still_leads(before, after) || before.last != after.last {
             run.leadership.grew_at = self.now;
         }
         if raft.is_quiescent() {
-            self.rests.insert((id, after.term), self.now);
+            self.quiescent_at.insert((id, after.term), self.now);
         }
         if !raft.is_quiescent() || !after.leads() {
             return Ok(());
         }
         let configuration = self.written.configuration(run.log.configurations().last().copied());
-        let rests = |other: &NodeId| {
-            let rest = self.rests.get(&(*other, after.term));
+        let is_quiescent = |other: &NodeId| {
+            let rest = self.quiescent_at.get(&(*other, after.term));
             *other == id || rest.is_some_and(|at| *at >= run.leadership.grew_at)
         };
-        let awake: Vec<NodeId> = configuration.members().into_iter().filter(|other| !rests(other)).collect();
+        let awake: Vec<NodeId> = configuration.members().into_iter().filter(|other| !is_quiescent(other)).collect();
         ensure!(
             "leaders_rest_last",
             id,
@@ -182,10 +182,10 @@ impl ClusterRecords {
 
     /// Checks that a leader steps down when it has not heard from a quorum for a minimum election timeout, because it
     /// may have been replaced (dissertation 6.2).
-    fn check_contact(&self, step: Step<'_>, run: &mut Run, raft: &Raft) -> Verdict {
+    fn check_quorum_contact(&self, step: Step<'_>, run: &mut ProcessRecord, raft: &Raft) -> Verdict {
         let Step { id, before, after } = step;
         let now = run.leadership.now;
-        let did_without = std::mem::replace(&mut run.leadership.rests, raft.is_quiescent());
+        let did_without = std::mem::replace(&mut run.leadership.was_quiescent, raft.is_quiescent());
         if !still_leads(before, after) {
             run.leadership.heard.clear();
         }
@@ -224,12 +224,12 @@ impl ClusterRecords {
     }
 }
 
-fn still_leads(before: &State, after: &State) -> bool {
+fn still_leads(before: &CoreState, after: &CoreState) -> bool {
     before.leads() && after.leads() && before.term == after.term
 }
 
 /// Returns the sender and the term of a reply.
-fn answer(input: &Input) -> Option<(NodeId, Term)> {
+fn reply_sender_and_term(input: &Input) -> Option<(NodeId, Term)> {
     let Input::Received { from, message } = input else { return None };
     match message {
         Message::PreVoteReply(_) | Message::RequestVoteReply(_) | Message::AppendEntriesReply(_) => {
@@ -244,7 +244,12 @@ fn answer(input: &Input) -> Option<(NodeId, Term)> {
 }
 
 /// Returns whether a step helps to elect a leader, by a vote, a pre-vote or a campaign.
-pub(super) fn helps_to_elect(cause: InputSummary, before: &State, after: &State, effects: &[Effect]) -> bool {
+pub(super) fn votes_or_campaigns(
+    cause: InputSummary,
+    before: &CoreState,
+    after: &CoreState,
+    effects: &[Effect],
+) -> bool {
     let votes = after.vote.is_some() && (after.vote != before.vote || after.term != before.term);
     let campaigns = after.role == Role::Candidate && (before.role != Role::Candidate || after.term > before.term);
     let is_granted =

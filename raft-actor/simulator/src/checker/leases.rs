@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use raft_actor::consensus::{Effect, LeaseReads, LogPosition, NodeId, Time};
 
-use super::ClusterRecords;
+use super::ClusterHistory;
 use super::disks::{Disks, holds};
-use super::leadership::helps_to_elect;
-use super::member::{InputSummary, Run, State, Step};
+use super::leadership::votes_or_campaigns;
+use super::member::{CoreState, InputSummary, ProcessRecord, Step};
 use super::verdict::{Verdict, ensure};
 
 /// When each member last promised to help no other leader to be elected. It renews this promise whenever it hears from
@@ -25,23 +25,29 @@ fn promise_duration(lease_reads: LeaseReads) -> Duration {
     lease_reads.promise().saturating_sub(off)
 }
 
-impl ClusterRecords {
-    fn lease_reads(&self, run: &Run) -> Option<(LogPosition, LeaseReads)> {
+impl ClusterHistory {
+    fn lease_reads(&self, run: &ProcessRecord) -> Option<(LogPosition, LeaseReads)> {
         let configured_at = run.log.configurations().last().copied()?;
         Some((configured_at, self.written.configuration(Some(configured_at)).lease_reads?))
     }
 
     /// Records a promise: a member has heard from a leader, or has started and may have heard from one just before.
-    pub(super) fn record_promise(&mut self, id: NodeId) {
+    pub(super) fn record_lease_promise(&mut self, id: NodeId) {
         self.promises.insert(id, self.now);
     }
 
     /// Checks that a member keeps its promise: it helps no candidate, unless the leader itself has requested the
     /// election.
-    pub(super) fn check_promise(&self, step: Step<'_>, run: &Run, cause: InputSummary, effects: &[Effect]) -> Verdict {
+    pub(super) fn check_lease_promise(
+        &self,
+        step: Step<'_>,
+        run: &ProcessRecord,
+        cause: InputSummary,
+        effects: &[Effect],
+    ) -> Verdict {
         let Step { id, before, after } = step;
         let is_wanted = matches!(cause, InputSummary::VoteAsked { is_handed_over: true, .. });
-        if !helps_to_elect(cause, before, after, effects) || is_wanted || self.told.contains(before.term, id) {
+        if !votes_or_campaigns(cause, before, after, effects) || is_wanted || self.told.contains(before.term, id) {
             return Ok(());
         }
         let (Some((_, lease_reads)), Some(given_at)) = (self.lease_reads(run), self.promises.get(&id)) else {
@@ -62,8 +68,14 @@ impl ClusterRecords {
 
     /// Checks that a lease excludes other leaders, so no later term can have committed anything. The lease must rest on
     /// the promises of a majority that knows about leases, and the leader must not have told a member to campaign.
-    pub(super) fn check_served_by_lease(&mut self, id: NodeId, run: &Run, after: &State, disks: &dyn Disks) -> Verdict {
-        let latest = self.elections.latest();
+    pub(super) fn check_served_by_lease(
+        &mut self,
+        id: NodeId,
+        run: &ProcessRecord,
+        after: &CoreState,
+        disks: &dyn Disks,
+    ) -> Verdict {
+        let latest = self.elections.latest_leader();
         let is_latest = latest.is_some_and(|(term, _)| term <= after.term);
         ensure!(
             "leases_exclude_other_leaders",
@@ -72,7 +84,7 @@ impl ClusterRecords {
             "n{id}@{} answers a read by its lease, but {latest:?} was elected since",
             after.term
         );
-        let has_told = self.told.anybody_in(after.term);
+        let has_told = self.told.has_target_in(after.term);
         ensure!(
             "who_hands_over_has_no_lease",
             id,

@@ -30,14 +30,14 @@ pub(super) struct WrittenEntries {
     nobody: Configuration,
 }
 
-fn place(index: LogIndex) -> Option<usize> {
+fn slot_of_index(index: LogIndex) -> Option<usize> {
     usize::try_from(index.get().checked_sub(1)?).ok()
 }
 
 impl WrittenEntries {
     /// Returns the properties of the entry at this position.
     pub(super) fn get(&self, position: LogPosition) -> Option<&EntryRecord> {
-        match self.first.get(place(position.index)?)? {
+        match self.first.get(slot_of_index(position.index)?)? {
             Some((first, known)) if *first == position => Some(known),
             Some(_) | None => self.others.get(&position),
         }
@@ -65,12 +65,12 @@ impl WrittenEntries {
 
     /// Records that a log of `node` has this entry after `prev`. Term and index must identify one entry, and because of
     /// `prev` also the whole log up to it.
-    pub(super) fn remember(&mut self, node: NodeId, entry: &Entry, prev: LogPosition) -> Verdict {
-        self.remember_stored(node, &Stored::of(entry.position, &entry.payload), entry.size_bytes(), prev)
+    pub(super) fn record_entry(&mut self, node: NodeId, entry: &Entry, prev: LogPosition) -> Verdict {
+        self.record_stored_entry(node, &Stored::of(entry.position, &entry.payload), entry.size_bytes(), prev)
     }
 
-    /// Records an entry that was on a disk before the first check, like [`WrittenEntries::remember`] does for new ones.
-    pub(super) fn remember_stored(
+    /// Records an entry that was on a disk before the first check, like [`WrittenEntries::record_entry`] does for new ones.
+    pub(super) fn record_stored_entry(
         &mut self,
         node: NodeId,
         entry: &Stored<'_>,
@@ -81,7 +81,7 @@ impl WrittenEntries {
         let follows = position.index == prev.index.next() && position.term >= prev.term;
         ensure!("log_matching", node, follows, "n{node} writes {position} after {prev}");
         if let Some(known) = self.get(position) {
-            return self.compare(node, entry, prev, known);
+            return self.check_same_entry(node, entry, prev, known);
         }
         let sum_bytes = self.bytes_through(prev).saturating_add(u64::from(size_bytes));
         self.insert(position, EntryRecord { kind, content, prev, sum_bytes });
@@ -97,7 +97,7 @@ impl WrittenEntries {
             ensure!("log_matching", node, false, "the disk of n{node} holds {entry:?}, which no member has written");
             return Ok(());
         };
-        self.compare(node, entry, prev, known)
+        self.check_same_entry(node, entry, prev, known)
     }
 
     /// Forgets all entries outside the log that ends with `last`. Returns the entries of that log, or `None` if one of
@@ -117,7 +117,7 @@ impl WrittenEntries {
         Some(kept.into_keys().collect())
     }
 
-    fn compare(&self, node: NodeId, entry: &Stored<'_>, prev: LogPosition, known: &EntryRecord) -> Verdict {
+    fn check_same_entry(&self, node: NodeId, entry: &Stored<'_>, prev: LogPosition, known: &EntryRecord) -> Verdict {
         let Stored { position, kind, content, configuration } = *entry;
         let is_same = known.kind == kind
             && known.content == content
@@ -135,7 +135,7 @@ impl WrittenEntries {
     }
 
     fn insert(&mut self, position: LogPosition, known: EntryRecord) {
-        let Some(place) = place(position.index) else { return };
+        let Some(place) = slot_of_index(position.index) else { return };
         if self.first.len() <= place {
             self.first.resize(place + 1, None);
         }

@@ -2,8 +2,8 @@
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId};
 
-use super::ClusterRecords;
-use super::member::Run;
+use super::ClusterHistory;
+use super::member::ProcessRecord;
 use super::verdict::{Verdict, ensure};
 use crate::durable::PayloadKind;
 
@@ -15,12 +15,12 @@ pub(super) struct AppliedResult {
     response: u64,
 }
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Checks State Machine Safety: all members apply the same commands in the same order, with the same results.
     pub(super) fn check_applied(
         &mut self,
         id: NodeId,
-        run: &mut Run,
+        run: &mut ProcessRecord,
         position: LogPosition,
         command: u64,
         response: u64,
@@ -39,8 +39,8 @@ impl ClusterRecords {
         let is_committed = self.commits.contains(position);
         ensure!("state_machine_safety", id, is_committed, "n{id} applies {position}, which is not committed");
         self.sessions.advance_to(index, &mut self.situations.seen);
-        self.check_once(id, position)?;
-        self.check_nothing_between(id, run.machine_applied, index.prev())?;
+        self.check_applied_once(id, position)?;
+        self.check_no_command_skipped(id, run.machine_applied, index.prev())?;
         run.machine_applied = index;
         let new = AppliedResult { position, command, response };
         let Ok(place) = usize::try_from(index.get()) else { return Ok(()) };
@@ -61,18 +61,18 @@ impl ClusterRecords {
     }
 
     /// Checks a state machine's report to its node that it has applied all commands through `index`.
-    pub(super) fn check_applied_report(&mut self, id: NodeId, run: &mut Run, index: LogIndex) -> Verdict {
+    pub(super) fn check_applied_report(&mut self, id: NodeId, run: &mut ProcessRecord, index: LogIndex) -> Verdict {
         if !self.watches_machines {
             return Ok(());
         }
         self.sessions.advance_to(index, &mut self.situations.seen);
-        self.check_nothing_between(id, run.machine_applied.max(run.machine_told), index)?;
-        run.machine_told = run.machine_told.max(index);
+        self.check_no_command_skipped(id, run.machine_applied.max(run.machine_reported), index)?;
+        run.machine_reported = run.machine_reported.max(index);
         Ok(())
     }
 
     /// Checks that `after+1 ..= through` contains no command that state machines have to apply.
-    pub(super) fn check_nothing_between(&self, id: NodeId, after: LogIndex, through: LogIndex) -> Verdict {
+    pub(super) fn check_no_command_skipped(&self, id: NodeId, after: LogIndex, through: LogIndex) -> Verdict {
         for index in after.next().get()..=through.get() {
             let Some(commit) = self.commits.at(LogIndex::new(index)) else { continue };
             let is_command = self.written.get(commit.position).is_some_and(|known| known.kind == PayloadKind::Command);

@@ -7,20 +7,20 @@ use raft_actor::consensus::{
     RequestVote, Role, Term, Time, WriteSeq,
 };
 
-use super::leadership::LeadershipRecord;
+use super::leadership::LeaderContactTimes;
 use super::shape::LogShape;
 use super::tombstones::Tombstone;
-use super::transfer::StaleBeliefs;
+use super::transfer::StaleFollowerProgress;
 
 /// The checker's record of one server, whether it is running or not.
 #[derive(Debug, Default)]
 pub(super) struct MemberRecord {
     /// The content of the server's disk when it was last read.
-    pub(super) durable: DiskImage,
+    pub(super) durable: DurableSummary,
     /// Writes of the server's latest run that may not be durable yet, oldest first.
     pub(super) writes: VecDeque<PendingWrite>,
     /// The server's current run. `None` if its process does not run.
-    pub(super) run: Option<Run>,
+    pub(super) run: Option<ProcessRecord>,
     /// How often the server was started.
     pub(super) runs: u64,
     /// Whether the server's disk was damaged since the last start.
@@ -40,14 +40,14 @@ pub(super) struct MemberRecord {
 
 /// The checker's copy of a disk's content: term and vote, the shape of the log, and the end of the snapshot.
 #[derive(Debug, Default, Clone)]
-pub(super) struct DiskImage {
+pub(super) struct DurableSummary {
     pub(super) hard_state: HardState,
     pub(super) log: LogShape,
     /// The last entry that the newest snapshot on the disk covers.
     pub(super) snapshot: LogPosition,
 }
 
-impl DiskImage {
+impl DurableSummary {
     /// Returns whether this entry is in the log or covered by the snapshot.
     pub(super) fn holds(&self, position: LogPosition) -> bool {
         self.log.contains(position) || position.index < self.snapshot.index || position == self.snapshot
@@ -69,9 +69,9 @@ pub(super) struct PendingWrite {
 
 /// One run of a server, from its start to its end.
 #[derive(Debug)]
-pub(super) struct Run {
+pub(super) struct ProcessRecord {
     /// The state of the server's core after its latest step.
-    pub(super) facts: State,
+    pub(super) state: CoreState,
     /// The input of the core's current step.
     pub(super) cause: InputSummary,
     /// The server's log, including writes that are not durable yet.
@@ -91,13 +91,13 @@ pub(super) struct Run {
     pub(super) reads: BTreeMap<ReadId, LogIndex>,
     /// Unanswered transfers of the leadership.
     pub(super) handing_over: BTreeSet<ProposalId>,
-    pub(super) unheard: StaleBeliefs,
-    pub(super) leadership: LeadershipRecord,
+    pub(super) unheard: StaleFollowerProgress,
+    pub(super) leadership: LeaderContactTimes,
     /// The indexes through which the server's state machine was told to apply entries (`apply_ordered`), has applied
     /// them (`machine_applied`), and has reported them as applied (`machine_told`).
     pub(super) apply_ordered: LogIndex,
     pub(super) machine_applied: LogIndex,
-    pub(super) machine_told: LogIndex,
+    pub(super) machine_reported: LogIndex,
     /// The number of steps that the core has taken, and the step at which its whole log is checked again.
     pub(super) steps: u64,
     pub(super) recheck_at: u64,
@@ -114,19 +114,19 @@ pub(super) struct SentBatch {
 #[derive(Clone, Copy)]
 pub(super) struct Step<'a> {
     pub(super) id: NodeId,
-    pub(super) before: &'a State,
-    pub(super) after: &'a State,
+    pub(super) before: &'a CoreState,
+    pub(super) after: &'a CoreState,
 }
 
 impl<'a> Step<'a> {
-    pub(super) fn new(id: NodeId, before: &'a State, after: &'a State) -> Self {
+    pub(super) fn new(id: NodeId, before: &'a CoreState, after: &'a CoreState) -> Self {
         Self { id, before, after }
     }
 }
 
 /// The parts of a member's state that are cheap to read at every step.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct State {
+pub(super) struct CoreState {
     pub(super) role: Role,
     pub(super) term: Term,
     pub(super) vote: Option<NodeId>,
@@ -141,7 +141,7 @@ pub(super) struct State {
     pub(super) can_apply: bool,
 }
 
-impl State {
+impl CoreState {
     pub(super) fn of(raft: &Raft) -> Self {
         let log = raft.log();
         Self {
@@ -246,11 +246,11 @@ impl InputSummary {
     }
 }
 
-impl Run {
+impl ProcessRecord {
     pub(super) fn new(raft: &Raft, log: LogShape) -> Self {
-        let facts = State::of(raft);
+        let state = CoreState::of(raft);
         Self {
-            facts,
+            state,
             cause: InputSummary::Other,
             read_back: log.last().index,
             log,
@@ -260,11 +260,11 @@ impl Run {
             windows: BTreeMap::new(),
             reads: BTreeMap::new(),
             handing_over: BTreeSet::new(),
-            unheard: StaleBeliefs::default(),
-            leadership: LeadershipRecord::default(),
-            apply_ordered: facts.applied,
-            machine_applied: facts.applied,
-            machine_told: facts.applied,
+            unheard: StaleFollowerProgress::default(),
+            leadership: LeaderContactTimes::default(),
+            apply_ordered: state.applied,
+            machine_applied: state.applied,
+            machine_reported: state.applied,
             steps: 0,
             recheck_at: 0,
         }

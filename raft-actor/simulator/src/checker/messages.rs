@@ -6,12 +6,12 @@ use raft_actor::consensus::{
     AppendEntries, AppendOutcome, HardState, LogIndex, LogPosition, Message, NodeId, RequestVote, Term,
 };
 
-use super::ClusterRecords;
+use super::ClusterHistory;
 use super::disks::Disks;
 use super::member::MemberRecord;
 use super::verdict::{Verdict, ensure};
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Checks that the content of a message is durable, that a server votes once in a term, and that a claimed match is
     /// true.
     pub(super) fn check_outgoing(
@@ -58,7 +58,7 @@ impl ClusterRecords {
             "n{from} sends {message:?}, but its log is damaged and not repaired"
         );
         if let Message::RequestVoteReply(_) | Message::AppendEntriesReply(_) = message {
-            let own = members.get(&from).and_then(|member| member.run.as_ref()).map(|run| run.facts.term);
+            let own = members.get(&from).and_then(|member| member.run.as_ref()).map(|run| run.state.term);
             let is_passed = own.is_some_and(|own| own > term);
             ensure!(
                 "promises_end_with_their_term",
@@ -69,18 +69,18 @@ impl ClusterRecords {
         }
         match message {
             Message::RequestVote(request) => {
-                self.check_disturbs(from, request)?;
-                self.check_request(members, from, request, durable)
+                self.check_transfer_flag(from, request)?;
+                self.check_vote_request(members, from, request, durable)
             }
             Message::TimeoutNow(_) => self.check_timeout_now(members, from, to, term, disks),
             Message::RequestVoteReply(reply) if reply.granted => self.check_sent_vote(from, term, to, durable),
             Message::AppendEntries(append) => self.check_append(members, from, append),
             Message::AppendEntriesReply(reply) => match reply.outcome {
-                AppendOutcome::Matched { durable } => self.check_match(members, from, term, durable, disks),
+                AppendOutcome::Matched { durable } => self.check_acked_index(members, from, term, durable, disks),
                 AppendOutcome::Conflict { .. } | AppendOutcome::Stale => Ok(()),
             },
             Message::PreVote(request) => {
-                self.situations.pre_vote(members, from, request.term);
+                self.situations.on_pre_vote(members, from, request.term);
                 Ok(())
             }
             // No server sends this message: a snapshot travels in chunks, and the receiver creates the message from
@@ -90,7 +90,7 @@ impl ClusterRecords {
         }
     }
 
-    fn check_request(
+    fn check_vote_request(
         &mut self,
         members: &BTreeMap<NodeId, MemberRecord>,
         from: NodeId,
@@ -151,7 +151,7 @@ impl ClusterRecords {
             last = entry.position;
         }
         let run = members.get(&from).and_then(|member| member.run.as_ref());
-        let run = run.filter(|run| run.facts.leads() && run.facts.term == *term);
+        let run = run.filter(|run| run.state.leads() && run.state.term == *term);
         let is_own = run.is_none_or(|run| run.log.contains(last) || last.index < run.log.base().index);
         ensure!(
             "log_matching",
@@ -163,7 +163,7 @@ impl ClusterRecords {
     }
 
     /// Checks a follower's claim that its durable log equals the leader's up to this index.
-    fn check_match(
+    fn check_acked_index(
         &self,
         members: &BTreeMap<NodeId, MemberRecord>,
         from: NodeId,
@@ -198,7 +198,7 @@ impl ClusterRecords {
         );
         let leader = self.elections.leader_of(term);
         let run = leader.and_then(|id| members.get(&id)).and_then(|member| member.run.as_ref());
-        if let (Some(run), Some(here)) = (run.filter(|run| run.facts.leads() && run.facts.term == term), here) {
+        if let (Some(run), Some(here)) = (run.filter(|run| run.state.leads() && run.state.term == term), here) {
             let there = run.log.position_at(claimed);
             let is_same = there == Some(here) || claimed < run.log.base().index;
             ensure!(

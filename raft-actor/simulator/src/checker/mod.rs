@@ -65,9 +65,9 @@ use commits::CommittedLog;
 use elections::ElectionRecords;
 use log_matching::WrittenEntries;
 use machines::AppliedResult;
-use member::{DiskImage, InputSummary, MemberRecord};
+use member::{DurableSummary, InputSummary, MemberRecord};
 use sessions::SessionTable;
-use situations::SituationTracker;
+use situations::RareSituationCounter;
 use step::next_recheck;
 use tombstones::Tombstone;
 use verdict::ensure;
@@ -78,12 +78,12 @@ use verdict::ensure;
 #[derive(Debug, Default)]
 pub struct Checker {
     members: BTreeMap<NodeId, MemberRecord>,
-    known: ClusterRecords,
+    known: ClusterHistory,
 }
 
 /// The checker's records about the cluster as a whole, as opposed to those about single servers.
 #[derive(Debug, Default)]
-struct ClusterRecords {
+struct ClusterHistory {
     now: Time,
     written: WrittenEntries,
     commits: CommittedLog,
@@ -94,22 +94,22 @@ struct ClusterRecords {
     watches_machines: bool,
     limits: Settings,
     /// The contents that wiped disks had before.
-    wiped: BTreeMap<NodeId, DiskImage>,
+    wiped: BTreeMap<NodeId, DurableSummary>,
     /// For each disk whose log is marked as damaged: the content before the damage.
-    lost: BTreeMap<NodeId, DiskImage>,
+    lost: BTreeMap<NodeId, DurableSummary>,
     /// The term and round in which a snapshot was last sent, for each sender and receiver.
     sendings: BTreeMap<(NodeId, NodeId), (Term, Round)>,
-    situations: SituationTracker,
+    situations: RareSituationCounter,
     told: transfer::TransferTargets,
     promises: leases::LeasePromises,
     /// Servers whose disks were wiped after they had been voters. For each of them, the position of the last
     /// configuration in which it was a voter.
     forgetful: BTreeMap<NodeId, LogPosition>,
-    lost_grants: grants::LostGrants,
-    rests: leadership::QuiescenceTimes,
+    lost_grants: grants::LostVotingRights,
+    quiescent_at: leadership::QuiescenceTimes,
     sessions: SessionTable,
     /// The state with which the state machine of a recovered server must start, if its log has lost applied entries.
-    kept_state: Option<new_history::KeptState>,
+    kept_state: Option<new_history::RecoveredMachineState>,
 }
 
 impl Checker {
@@ -141,38 +141,38 @@ impl Checker {
     pub fn crashed(&mut self, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
             let run = member.run.take();
-            member.covered = run.map_or(member.covered, |run| run.facts.snapshot.index);
+            member.covered = run.map_or(member.covered, |run| run.state.snapshot.index);
             (member.held, member.loaded) = (None, None);
         }
     }
 
     /// Records that a server's disk was wiped. Its content and its promises no longer count.
     pub fn wiped(&mut self, node: NodeId) {
-        self.note_unnoticed_loss(node);
+        self.record_undetected_data_loss(node);
         if let Some(member) = self.members.get_mut(&node) {
             let gone = std::mem::take(&mut member.durable);
             let gone = self.known.lost.remove(&node).unwrap_or(gone);
             // A disk that has replaced a lost one and was given no vote has acknowledged nothing that counts.
-            if !member.tombstone.is_closed() && self.known.remembers(node) {
+            if !member.tombstone.is_destroyed() && self.known.has_all_durable_state(node) {
                 self.known.wiped.insert(node, gone);
             }
             member.writes.clear();
             member.covered = LogIndex::ZERO;
-            if member.tombstone.is_closed() {
+            if member.tombstone.is_destroyed() {
                 member.tombstone = Tombstone::Forgotten;
                 return;
             }
-            self.known.elections.forget(node);
+            self.known.elections.forget_votes(node);
             self.known.record_wipe(node, member.had_suffrage);
             if member.had_suffrage {
-                self.known.loses_grants(node);
+                self.known.record_lost_voting_rights(node);
             }
         }
     }
 
     /// Records that a server was ordered to destroy its part of the group.
     pub fn destroys(&mut self, node: NodeId) {
-        self.members.entry(node).or_default().is_to_end();
+        self.members.entry(node).or_default().record_destroy_request();
     }
 
     /// Checks a server's confirmation that it has destroyed its part of the group.
@@ -200,24 +200,24 @@ impl Checker {
     /// damage.
     pub fn damaged(&mut self, node: NodeId) {
         let member = self.members.entry(node).or_default();
-        if member.tombstone.is_closed() {
+        if member.tombstone.is_destroyed() {
             return;
         }
         member.may_have_lost = true;
         // If the disk was damaged before, keep the older content. The server has acknowledged nothing that it stored
         // since then.
         self.known.lost.entry(node).or_insert_with(|| member.durable.clone());
-        self.note_unnoticed_loss(node);
+        self.record_undetected_data_loss(node);
     }
 
     /// Records that the current leaders do not know yet that this disk was wiped or damaged.
-    fn note_unnoticed_loss(&mut self, node: NodeId) {
-        let Some(DiskImage { hard_state, log, .. }) = self.members.get(&node).map(|member| &member.durable) else {
+    fn record_undetected_data_loss(&mut self, node: NodeId) {
+        let Some(DurableSummary { hard_state, log, .. }) = self.members.get(&node).map(|member| &member.durable) else {
             return;
         };
         let held = (hard_state.term, log.last());
         let leading = self.members.values_mut().filter_map(|member| member.run.as_mut());
-        leading.filter(|run| run.facts.leads()).for_each(|run| run.unheard.record_damage(node, held));
+        leading.filter(|run| run.state.leads()).for_each(|run| run.unheard.record_damage(node, held));
     }
 
     /// Returns whether this server runs and its disk reports no damage.
@@ -227,7 +227,7 @@ impl Checker {
 
     /// Returns whether this server runs and is quiescent.
     pub fn is_quiescent(&self, node: NodeId) -> bool {
-        self.members.get(&node).and_then(|member| member.run.as_ref()).is_some_and(|run| run.leadership.rests)
+        self.members.get(&node).and_then(|member| member.run.as_ref()).is_some_and(|run| run.leadership.was_quiescent)
     }
 
     /// Returns whether this server runs.
@@ -258,14 +258,14 @@ impl Checker {
         let Some(run) = &mut member.run else { return Ok(()) };
         if run.inherited.is_some() {
             self.known.situations.look_for_figure_8(run, &self.known.written, disks);
-            if run.facts.commit.next() > run.inherited.map_or(LogIndex::ZERO, |at| at.index.next()) {
+            if run.state.commit.next() > run.inherited.map_or(LogIndex::ZERO, |at| at.index.next()) {
                 run.inherited = None;
             }
         }
         run.steps += 1;
         if run.steps >= run.recheck_at {
             run.recheck_at = next_recheck(run.steps, run.log.last().index);
-            self.known.recheck_run(node, run, raft)?;
+            self.known.recheck_running_log(node, run, raft)?;
             if let Some(disk) = disks.disk(node) {
                 self.known.recheck_disk(node, member, disk)?;
             }
@@ -279,7 +279,7 @@ impl Checker {
     /// If the message relies on state that is not durable, or makes a false claim.
     pub fn leaves(&mut self, envelope: &Envelope, disks: &dyn Disks) -> Verdict {
         let tombstone = self.members.get(&envelope.from).map_or(Tombstone::None, |member| member.tombstone);
-        self.known.check_lives(envelope.from, tombstone, "sends messages")?;
+        self.known.check_not_destroyed(envelope.from, tombstone, "sends messages")?;
         match &envelope.body {
             Body::Raft(message) => self.known.check_outgoing(&self.members, envelope.from, envelope.to, message, disks),
             // Nothing to check: servers forward these requests, and the log shows their effects.
@@ -310,7 +310,7 @@ impl Checker {
     /// Records the answer of the state machine to the command at `index`. `bytes` returns its size, and is called only
     /// if it is needed.
     pub fn answered(&mut self, index: LogIndex, bytes: impl FnOnce() -> u64) {
-        self.known.sessions.answered(index, bytes);
+        self.known.sessions.record_answer(index, bytes);
     }
 
     /// Checks that a session has really expired, after its client got that answer to the command with this sequence

@@ -15,12 +15,12 @@ use super::commits::CommitRecord;
 use super::disks::{Durable, Stored};
 use super::member::MemberRecord;
 use super::verdict::{Verdict, ensure};
-use super::{Checker, ClusterRecords};
+use super::{Checker, ClusterHistory};
 
 /// The state of a recovered server's state machine, which is kept although the log has lost some of the applied
 /// entries.
 #[derive(Debug)]
-pub(super) struct KeptState {
+pub(super) struct RecoveredMachineState {
     /// The server that was recovered.
     node: NodeId,
     /// The committed entries of the old cluster that the recovered state machine has applied.
@@ -79,12 +79,12 @@ impl Checker {
             is_damaged || has_all,
             "the disk of n{node} had a log through {had}, and the recovered one ends with {before}"
         );
-        known.written.remember_stored(node, &entry, 0, before)?;
+        known.written.record_stored_entry(node, &entry, 0, before)?;
         known.kept_state = None;
         if applied > before.index {
-            known.keep_state(node, applied, (before, end))?;
+            known.adopt_machine_state(node, applied, (before, end))?;
         } else {
-            known.commits.keep_only(&kept);
+            known.commits.truncate_to_kept(&kept);
             let committed = known.commits.last().index;
             known.sessions.roll_back_to(committed, &kept, &mut known.situations.seen);
         }
@@ -121,11 +121,11 @@ impl Checker {
             let prev = known.commits.last();
             let position = LogPosition::new(snapshot.term, prev.index.next());
             let payload = if position.index == end.index { &first } else { &Payload::Noop };
-            known.written.remember_stored(node, &Stored::of(position, payload), 0, prev)?;
+            known.written.record_stored_entry(node, &Stored::of(position, payload), 0, prev)?;
             known.commits.push(CommitRecord { position, in_term: snapshot.term });
         }
-        known.sessions.follow(&known.commits);
-        known.kept_state = Some(KeptState { node, entries, snapshot });
+        known.sessions.process_commits(&known.commits);
+        known.kept_state = Some(RecoveredMachineState { node, entries, snapshot });
         self.forget_members();
         Ok(())
     }
@@ -140,7 +140,8 @@ impl Checker {
     /// Forgets all servers, and everything that depends on their votes and terms.
     fn forget_members(&mut self) {
         self.members.values_mut().for_each(|member| *member = MemberRecord::default());
-        let ClusterRecords { elections, wiped, lost, sendings, told, promises, forgetful, rests, .. } = &mut self.known;
+        let ClusterHistory { elections, wiped, lost, sendings, told, promises, forgetful, quiescent_at, .. } =
+            &mut self.known;
         *elections = Default::default();
         wiped.clear();
         lost.clear();
@@ -148,15 +149,20 @@ impl Checker {
         *told = Default::default();
         *promises = Default::default();
         forgetful.clear();
-        rests.clear();
+        quiescent_at.clear();
         self.known.lost_grants.clear();
     }
 }
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Begins a new history from the state machine's state after entry `applied`, because the log has lost some of the
     /// applied entries. The recovered log ends with the entry `before`, followed by the new configuration at `end`.
-    fn keep_state(&mut self, node: NodeId, applied: LogIndex, (before, end): (LogPosition, LogPosition)) -> Verdict {
+    fn adopt_machine_state(
+        &mut self,
+        node: NodeId,
+        applied: LogIndex,
+        (before, end): (LogPosition, LogPosition),
+    ) -> Verdict {
         let committed = self.commits.list().iter().map(|commit| commit.position);
         let entries: BTreeSet<LogPosition> = committed.take_while(|position| position.index <= applied).collect();
         let is_committed = entries.last().is_some_and(|last| last.index == applied);
@@ -176,19 +182,20 @@ impl ClusterRecords {
         let mut prev = end;
         while prev.index < snapshot.index {
             let position = LogPosition::new(end.term, prev.index.next());
-            self.written.remember_stored(node, &Stored::of(position, &Payload::Noop), 0, prev)?;
+            self.written.record_stored_entry(node, &Stored::of(position, &Payload::Noop), 0, prev)?;
             self.commits.push(CommitRecord { position, in_term: end.term });
             prev = position;
         }
-        self.sessions.follow(&self.commits);
+        self.sessions.process_commits(&self.commits);
         self.situations.state_ahead_of_recovered_log += 1;
-        self.kept_state = Some(KeptState { node, entries, snapshot });
+        self.kept_state = Some(RecoveredMachineState { node, entries, snapshot });
         Ok(())
     }
 
     /// Checks that a recovered server starts with a snapshot of the state that its log has lost.
-    pub(super) fn check_kept_state(&mut self, id: NodeId, disk: &dyn Durable) -> Verdict {
-        let Some(KeptState { snapshot: due, .. }) = self.kept_state.take_if(|state| state.node == id) else {
+    pub(super) fn check_recovered_state(&mut self, id: NodeId, disk: &dyn Durable) -> Verdict {
+        let Some(RecoveredMachineState { snapshot: due, .. }) = self.kept_state.take_if(|state| state.node == id)
+        else {
             return Ok(());
         };
         let (snapshot, base) = (disk.snapshot(), disk.base());

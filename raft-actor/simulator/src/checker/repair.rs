@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use raft_actor::consensus::{LogPosition, NodeId};
 
-use super::ClusterRecords;
+use super::ClusterHistory;
 use super::disks::{Disks, Durable, holds};
-use super::member::{DiskImage, MemberRecord, PendingWrite};
+use super::member::{DurableSummary, MemberRecord, PendingWrite};
 use super::verdict::{Verdict, ensure};
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Checks that a log is marked as damaged only after its disk was damaged, and only while its server does not run.
     /// The entries that remain are then checked as if they were newly written.
-    pub(super) fn check_cut(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn Durable) -> Verdict {
+    pub(super) fn check_damage_mark(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn Durable) -> Verdict {
         let is_expected = member.may_have_lost && member.run.is_none();
         let mark = disk.hard_state().damage;
         ensure!(
@@ -60,7 +60,8 @@ impl ClusterRecords {
     /// members, and one of those holds the entry.
     pub(super) fn counts_for_commit(&self, id: NodeId, position: LogPosition, disks: &dyn Disks) -> bool {
         let is_marked = disks.disk(id).is_some_and(|disk| disk.hard_state().damage.is_some());
-        let held = |images: &BTreeMap<NodeId, DiskImage>| images.get(&id).is_some_and(|image| image.holds(position));
+        let held =
+            |images: &BTreeMap<NodeId, DurableSummary>| images.get(&id).is_some_and(|image| image.holds(position));
         if is_marked { held(&self.lost) } else { holds(disks, id, position) || held(&self.wiped) }
     }
 }

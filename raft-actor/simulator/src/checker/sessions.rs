@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor::consensus::{Entry, LogIndex, LogPosition, NodeId, Payload, Term};
 
-use super::ClusterRecords;
+use super::ClusterHistory;
 use super::commits::CommittedLog;
 use super::situations::Situations;
 use super::verdict::{Verdict, ensure};
@@ -136,7 +136,7 @@ impl SessionModel {
 
 impl SessionTable {
     /// Records an entry in a member's log.
-    pub(super) fn written(&mut self, entry: &Entry) {
+    pub(super) fn record_entry(&mut self, entry: &Entry) {
         let Payload::Command(command) = &entry.payload else { return };
         let LogPosition { term, index } = entry.position;
         if command.first() == Some(&VERSION) {
@@ -154,7 +154,7 @@ impl SessionTable {
     }
 
     /// Processes newly committed entries.
-    pub(super) fn follow(&mut self, commits: &CommittedLog) {
+    pub(super) fn process_commits(&mut self, commits: &CommittedLog) {
         while let Some(commit) = commits.at(self.through.next()) {
             let LogPosition { term, index } = commit.position;
             self.through = index;
@@ -201,7 +201,7 @@ impl SessionTable {
         while let Some(next) = self.committed.first_entry().filter(|next| *next.key() <= through) {
             let (index, numbered) = next.remove_entry();
             self.unanswered = None;
-            let due = self.enter(&numbered);
+            let due = self.expected_outcome(&numbered);
             situations.answered_from_memory += u64::from(due == ExpectedOutcome::Remembered);
             if due == ExpectedOutcome::Forgotten {
                 situations.came_when_forgotten += 1;
@@ -213,17 +213,17 @@ impl SessionTable {
         }
     }
 
-    fn enter(&mut self, numbered: &SessionHeader) -> ExpectedOutcome {
+    fn expected_outcome(&mut self, numbered: &SessionHeader) -> ExpectedOutcome {
         let SessionHeader { time_ms, lifetime_ms, flags, sequence, acknowledged, ref client } = *numbered;
         self.time_ms = self.time_ms.max(time_ms);
         while self.ends.first().is_some_and(|(ends_ms, _)| *ends_ms < self.time_ms) {
-            self.forget_first();
+            self.forget_oldest_session();
         }
         let mut begins_again = false;
         if flags & MAY_OPEN != 0 && !self.clients.contains_key(client) {
             begins_again = self.evicted.get(client).is_some_and(|ends_ms| *ends_ms >= self.time_ms);
             while self.clients.len() >= CLIENTS_MAX {
-                self.evict_first();
+                self.evict_oldest_session();
             }
             self.clients.insert(client.clone(), SessionModel::default());
         }
@@ -246,7 +246,7 @@ impl SessionTable {
     }
 
     /// Records the answer of the first state machine to the command at `index`. `bytes` returns its size.
-    pub(super) fn answered(&mut self, index: LogIndex, bytes: impl FnOnce() -> u64) {
+    pub(super) fn record_answer(&mut self, index: LogIndex, bytes: impl FnOnce() -> u64) {
         let Some((_, client, sequence)) = self.unanswered.take_if(|(at, ..)| *at == index) else { return };
         let Some(known) = self.clients.get_mut(&client) else { return };
         let bytes = bytes() + ANSWER_BYTES;
@@ -257,18 +257,18 @@ impl SessionTable {
             self.bytes -= known.forget_through(oldest);
         }
         while self.bytes > BYTES_MAX && self.clients.len() > 1 {
-            self.evict_first();
+            self.evict_oldest_session();
         }
     }
 
-    fn evict_first(&mut self) {
+    fn evict_oldest_session(&mut self) {
         if let Some((ends_ms, client)) = self.ends.first() {
             self.evicted.insert(client.clone(), *ends_ms);
-            self.forget_first();
+            self.forget_oldest_session();
         }
     }
 
-    fn forget_first(&mut self) {
+    fn forget_oldest_session(&mut self) {
         let known = self.ends.pop_first().and_then(|(_, client)| self.clients.remove(&client));
         self.bytes -= known.map_or(0, |known| known.answered.values().sum());
     }
@@ -284,9 +284,9 @@ impl SessionTable {
     }
 }
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Checks that a state machine may apply the command at `position`.
-    pub(super) fn check_once(&self, id: NodeId, position: LogPosition) -> Verdict {
+    pub(super) fn check_applied_once(&self, id: NodeId, position: LogPosition) -> Verdict {
         let due = self.sessions.due.get(&position.index);
         let is_again = due == Some(&ExpectedOutcome::Remembered);
         ensure!(

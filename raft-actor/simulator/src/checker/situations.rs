@@ -9,7 +9,7 @@ use raft_actor::state_machine::SnapshotId;
 
 use super::disks::{Disks, holds};
 use super::log_matching::WrittenEntries;
-use super::member::{InputSummary, MemberRecord, PendingWrite, Run, State};
+use super::member::{CoreState, InputSummary, MemberRecord, PendingWrite, ProcessRecord};
 use super::shape::LogShape;
 
 macro_rules! situations {
@@ -146,7 +146,7 @@ situations! {
 
 /// The counts of rare situations, and the state that the checker needs to detect them.
 #[derive(Debug, Default)]
-pub(super) struct SituationTracker {
+pub(super) struct RareSituationCounter {
     pub(super) seen: Situations,
     /// Entries of older terms that were on a majority without being committed, as seen by a later leader.
     figure_8: BTreeSet<LogPosition>,
@@ -157,7 +157,7 @@ pub(super) struct SituationTracker {
     contested_terms: BTreeSet<Term>,
 }
 
-impl std::ops::Deref for SituationTracker {
+impl std::ops::Deref for RareSituationCounter {
     type Target = Situations;
 
     fn deref(&self) -> &Situations {
@@ -165,15 +165,15 @@ impl std::ops::Deref for SituationTracker {
     }
 }
 
-impl std::ops::DerefMut for SituationTracker {
+impl std::ops::DerefMut for RareSituationCounter {
     fn deref_mut(&mut self) -> &mut Situations {
         &mut self.seen
     }
 }
 
-impl SituationTracker {
+impl RareSituationCounter {
     /// Records that a member has ordered the removal of the entries from `first` on.
-    pub(super) fn entries_removed(&mut self, log: &LogShape, first: LogIndex, before: &State) {
+    pub(super) fn on_entries_removed(&mut self, log: &LogShape, first: LogIndex, before: &CoreState) {
         self.seen.suffix_truncated += u64::from(before.role != Role::Leader);
         let is_removed = |at: &LogPosition| at.index >= first && log.contains(*at);
         if let Some(at) = self.figure_8.iter().copied().find(is_removed) {
@@ -183,7 +183,7 @@ impl SituationTracker {
     }
 
     /// Checks whether the entries that a new leader has inherited are on a majority before it commits one of its own.
-    pub(super) fn look_for_figure_8(&mut self, run: &Run, written: &WrittenEntries, disks: &dyn Disks) {
+    pub(super) fn look_for_figure_8(&mut self, run: &ProcessRecord, written: &WrittenEntries, disks: &dyn Disks) {
         let Some(inherited) = run.inherited.filter(|at| !self.figure_8.contains(at)) else { return };
         let own = run.log.position_at(inherited.index.next()).unwrap_or(inherited);
         let configuration = written.configuration(run.log.configurations().last().copied());
@@ -198,9 +198,9 @@ impl SituationTracker {
 
     /// Counts the rare situations that occur when a leader commits the entries after `known`, up to and including
     /// `newest`.
-    pub(super) fn commits_counted(
+    pub(super) fn on_commit(
         &mut self,
-        run: &Run,
+        run: &ProcessRecord,
         written: &WrittenEntries,
         known: LogPosition,
         newest: LogPosition,
@@ -220,7 +220,7 @@ impl SituationTracker {
     }
 
     /// Records that a sender has sent a part of a snapshot, or has asked how much of it has arrived.
-    pub(super) fn chunk(&mut self, link: (NodeId, NodeId), chunk: &SnapshotChunk) {
+    pub(super) fn on_snapshot_chunk(&mut self, link: (NodeId, NodeId), chunk: &SnapshotChunk) {
         if chunk.is_question() {
             self.asked_for.insert(link, chunk.id);
         } else if self.asked_for.remove(&link) == Some(chunk.id) {
@@ -229,13 +229,13 @@ impl SituationTracker {
     }
 
     /// Records a server's request for pre-votes for `term`.
-    pub(super) fn pre_vote(&mut self, members: &BTreeMap<NodeId, MemberRecord>, from: NodeId, term: Term) {
+    pub(super) fn on_pre_vote(&mut self, members: &BTreeMap<NodeId, MemberRecord>, from: NodeId, term: Term) {
         let other = *self.pre_votes.entry(term).or_insert(from);
         if other == from {
             return;
         }
         let run = members.get(&other).and_then(|member| member.run.as_ref());
-        let asks_too = run.is_some_and(|run| run.facts.role == Role::Candidate && run.facts.term < term);
+        let asks_too = run.is_some_and(|run| run.state.role == Role::Candidate && run.state.term < term);
         if asks_too && self.contested_terms.insert(term) {
             self.seen.contested_pre_vote += 1;
         }
@@ -243,12 +243,12 @@ impl SituationTracker {
     }
 
     /// Records a step of a member.
-    pub(super) fn step(
+    pub(super) fn on_step(
         &mut self,
-        run: &Run,
+        run: &ProcessRecord,
         writes: &VecDeque<PendingWrite>,
-        before: &State,
-        after: &State,
+        before: &CoreState,
+        after: &CoreState,
         cause: InputSummary,
         raft: &Raft,
     ) {

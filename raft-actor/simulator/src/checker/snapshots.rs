@@ -3,18 +3,18 @@
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, SnapshotMeta, SnapshotOrder};
 use raft_actor::envelope::SnapshotChunk;
 
-use super::ClusterRecords;
+use super::ClusterHistory;
 use super::disks::{Disks, Durable};
-use super::member::{MemberRecord, Run, State, Step};
+use super::member::{CoreState, MemberRecord, ProcessRecord, Step};
 use super::shape::LogShape;
 use super::verdict::{Verdict, ensure};
 
 /// Returns the last entry that the newest durable snapshot of a server covers.
-fn covered(disks: &dyn Disks, node: NodeId) -> LogPosition {
+fn snapshot_position(disks: &dyn Disks, node: NodeId) -> LogPosition {
     disks.disk(node).map_or(LogPosition::ZERO, |disk| disk.snapshot())
 }
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Returns the committed configurations through `index`, which a snapshot contains.
     pub(super) fn configurations_through(&self, index: LogIndex) -> Vec<LogPosition> {
         let all = self.written.configurations();
@@ -35,7 +35,7 @@ impl ClusterRecords {
             new.index > old.index,
             "the snapshot of n{id} goes back from {old} to {new}"
         );
-        let stored = covered(disks, id);
+        let stored = snapshot_position(disks, id);
         let is_durable = new.index <= stored.index;
         ensure!(
             "snapshot_is_durable",
@@ -55,7 +55,7 @@ impl ClusterRecords {
 
     /// Checks that only entries in a durable snapshot are purged.
     pub(super) fn check_purge(&self, id: NodeId, through: LogIndex, disks: &dyn Disks) -> Verdict {
-        let covered = covered(disks, id);
+        let covered = snapshot_position(disks, id);
         let is_covered = through <= covered.index;
         ensure!(
             "purged_is_covered",
@@ -67,8 +67,8 @@ impl ClusterRecords {
     }
 
     /// Checks that a log is replaced only by a durable snapshot, and only if they conflict (Figure 13, rules 6 and 7).
-    pub(super) fn check_reset(&self, id: NodeId, log: &LogShape, to: LogPosition, disks: &dyn Disks) -> Verdict {
-        let stored = covered(disks, id);
+    pub(super) fn check_log_reset(&self, id: NodeId, log: &LogShape, to: LogPosition, disks: &dyn Disks) -> Verdict {
+        let stored = snapshot_position(disks, id);
         ensure!(
             "purged_is_covered",
             id,
@@ -77,11 +77,11 @@ impl ClusterRecords {
         );
         let says_the_same = log.contains(to);
         ensure!("committed_is_immutable", id, !says_the_same, "n{id} replaces its log, although it contains {to}");
-        self.check_given_up(id, log, to)
+        self.check_discarded_entries(id, log, to)
     }
 
     /// Checks that no committed entry is lost when a snapshot through `to` replaces the log.
-    pub(super) fn check_given_up(&self, id: NodeId, log: &LogShape, to: LogPosition) -> Verdict {
+    pub(super) fn check_discarded_entries(&self, id: NodeId, log: &LogShape, to: LogPosition) -> Verdict {
         let is_committed = self.commits.contains(to);
         ensure!("state_machine_safety", id, is_committed, "n{id} begins its log after {to}, which was never committed");
         let end = log.last().index.min(self.commits.last().index);
@@ -131,8 +131,8 @@ impl ClusterRecords {
     pub(super) fn check_installation(
         &self,
         id: NodeId,
-        run: &Run,
-        after: &State,
+        run: &ProcessRecord,
+        after: &CoreState,
         snapshot: &SnapshotMeta,
         disks: &dyn Disks,
     ) -> Verdict {
@@ -178,7 +178,7 @@ impl ClusterRecords {
         };
         // The last command may be the same, because other entries do not change the state.
         let is_newer =
-            index >= run.machine_applied || self.check_nothing_between(id, index, run.machine_applied).is_ok();
+            index >= run.machine_applied || self.check_no_command_skipped(id, index, run.machine_applied).is_ok();
         ensure!(
             "installed_is_newer",
             id,
@@ -192,9 +192,9 @@ impl ClusterRecords {
 
     /// Checks that a state machine that keeps its state on disk has applied all commands that may have been purged from
     /// the log.
-    pub(super) fn check_held_at_start(&self, id: NodeId, held: Option<LogIndex>, covered: LogIndex) -> Verdict {
+    pub(super) fn check_machine_at_start(&self, id: NodeId, held: Option<LogIndex>, covered: LogIndex) -> Verdict {
         let Some(held) = held else { return Ok(()) };
-        let is_kept = self.check_nothing_between(id, held, covered).is_ok();
+        let is_kept = self.check_no_command_skipped(id, held, covered).is_ok();
         ensure!(
             "purged_is_covered",
             id,
@@ -206,28 +206,28 @@ impl ClusterRecords {
 
     /// Checks that a state machine starts with all commands before the next entry, whether its state comes from a
     /// snapshot or from its own files.
-    pub(super) fn check_loaded_at_start(&self, id: NodeId, loaded: Option<LogIndex>, facts: &State) -> Verdict {
+    pub(super) fn check_loaded_at_start(&self, id: NodeId, loaded: Option<LogIndex>, state: &CoreState) -> Verdict {
         let Some(loaded) = loaded else { return Ok(()) };
-        let applied = facts.applied;
+        let applied = state.applied;
         ensure!(
             "applied_in_order",
             id,
             loaded <= applied,
             "n{id} holds the state after {loaded}, but is to continue after {applied}"
         );
-        self.check_nothing_between(id, loaded, applied)
+        self.check_no_command_skipped(id, loaded, applied)
     }
 
     /// Checks that the state machine lacks no command when the core is told that a snapshot is loaded.
-    pub(super) fn check_installed(&mut self, id: NodeId, run: &mut Run, position: LogPosition) -> Verdict {
+    pub(super) fn check_installed(&mut self, id: NodeId, run: &mut ProcessRecord, position: LogPosition) -> Verdict {
         self.situations.snapshot_installed += 1;
         // If the log already continues after the end of the snapshot, the snapshot does not replace it.
         self.situations.appends_overtook_snapshot += u64::from(run.log.last().index > position.index);
         if self.watches_machines {
-            self.check_nothing_between(id, run.machine_applied, position.index)?;
+            self.check_no_command_skipped(id, run.machine_applied, position.index)?;
         }
         run.machine_applied = run.machine_applied.max(position.index);
-        run.machine_told = run.machine_told.max(position.index);
+        run.machine_reported = run.machine_reported.max(position.index);
         run.apply_ordered = run.apply_ordered.max(position.index);
         Ok(())
     }
@@ -249,7 +249,7 @@ impl ClusterRecords {
             "n{from} sends a snapshot in term {}, which it does not lead",
             chunk.term
         );
-        let stored = covered(disks, from);
+        let stored = snapshot_position(disks, from);
         let is_durable = self.commits.contains(position) && position.index <= stored.index;
         ensure!(
             "snapshot_is_durable",
@@ -257,13 +257,19 @@ impl ClusterRecords {
             is_durable,
             "n{from} sends a snapshot through {position}, but its disk has one through {stored}"
         );
-        self.situations.chunk((from, to), chunk);
-        self.check_begins_to_send(from, to, chunk, disks)
+        self.situations.on_snapshot_chunk((from, to), chunk);
+        self.check_snapshot_send_start(from, to, chunk, disks)
     }
 
     /// Checks that a snapshot is intact when a server begins to send it. If it is damaged later, the receiver will
     /// notice.
-    fn check_begins_to_send(&mut self, from: NodeId, to: NodeId, chunk: &SnapshotChunk, disks: &dyn Disks) -> Verdict {
+    fn check_snapshot_send_start(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        chunk: &SnapshotChunk,
+        disks: &dyn Disks,
+    ) -> Verdict {
         let sending = (chunk.term, chunk.round);
         if chunk.is_question() || self.sendings.insert((from, to), sending) == Some(sending) {
             return Ok(());

@@ -2,13 +2,13 @@
 
 use raft_actor::consensus::{Effect, LogIndex, LogPosition, NodeId, Raft, ReplicationOrder, Role};
 
-use super::ClusterRecords;
+use super::ClusterHistory;
 use super::disks::Disks;
-use super::member::{InputSummary, MemberRecord, Run, State, Step};
+use super::member::{CoreState, InputSummary, MemberRecord, ProcessRecord, Step};
 use super::snapshots::check_snapshot_order;
 use super::verdict::{Verdict, ensure};
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Checks one step of a member, from `before` to the current state of `raft`.
     pub(super) fn check_step(
         &mut self,
@@ -22,22 +22,22 @@ impl ClusterRecords {
             ensure!("starts_with_what_is_durable", id, false, "n{id} takes a step, but was not started");
             return Ok(());
         };
-        let (before, cause, owes) = (run.facts, run.cause, !member.writes.is_empty());
-        let after = State::of(raft);
+        let (before, cause, owes) = (run.state, run.cause, !member.writes.is_empty());
+        let after = CoreState::of(raft);
         let step = Step::new(id, &before, &after);
         if let InputSummary::Persisted(seq) = cause {
             self.check_persisted(id, member, seq, disks)?;
         }
-        self.take_writes(step, member, effects, disks)?;
+        self.record_writes(step, member, effects, disks)?;
         let Some(run) = &mut member.run else { return Ok(()) };
-        check_progress(step, run)?;
+        check_monotonic_state(step, run)?;
         let is_installed = matches!(cause, InputSummary::Installed(_));
         self.check_snapshot(step, is_installed, disks)?;
-        check_durable(step, run, disks)?;
+        check_durable_index(step, run, disks)?;
         self.check_vote(step, run)?;
-        self.check_promise(step, run, cause, effects)?;
+        self.check_lease_promise(step, run, cause, effects)?;
         Self::check_vote_is_given(step, cause, owes, raft, effects)?;
-        self.check_cause(step, run, cause)?;
+        self.check_input(step, run, cause)?;
         if after.leads() {
             self.check_leader(step, run, raft, disks)?;
             self.reset_new_peers(run, &before, &after);
@@ -47,20 +47,20 @@ impl ClusterRecords {
         for effect in effects {
             self.check_effect(step, run, effect, disks)?;
         }
-        self.check_hands_over_only(step, run)?;
+        self.check_no_commands_during_transfer(step, run)?;
         self.check_configuration(step, run, raft)?;
         self.check_commit(step, run, disks)?;
-        self.situations.step(run, &member.writes, &before, &after, cause, raft);
+        self.situations.on_step(run, &member.writes, &before, &after, cause, raft);
         if !after.leads() {
             run.windows.clear();
             run.inherited = None;
         }
-        run.facts = after;
+        run.state = after;
         run.cause = InputSummary::Other;
         Ok(())
     }
 
-    fn check_effect(&mut self, step: Step<'_>, run: &mut Run, effect: &Effect, disks: &dyn Disks) -> Verdict {
+    fn check_effect(&mut self, step: Step<'_>, run: &mut ProcessRecord, effect: &Effect, disks: &dyn Disks) -> Verdict {
         let Step { id, before, after } = step;
         match effect {
             Effect::Halt { violation } => {
@@ -68,7 +68,7 @@ impl ClusterRecords {
                 Ok(())
             }
             Effect::Replicate(order) => {
-                check_order(step, run, order)?;
+                check_replication_order(step, run, order)?;
                 self.check_window(id, run, order)
             }
             Effect::Apply { through } => {
@@ -143,7 +143,7 @@ impl ClusterRecords {
     }
 
     /// Checks the consequences of the input that caused this step.
-    fn check_cause(&mut self, step: Step<'_>, run: &mut Run, cause: InputSummary) -> Verdict {
+    fn check_input(&mut self, step: Step<'_>, run: &mut ProcessRecord, cause: InputSummary) -> Verdict {
         let Step { id, after, .. } = step;
         match cause {
             InputSummary::Read(read) | InputSummary::ReadByLease(read) => {
@@ -167,7 +167,7 @@ impl ClusterRecords {
             InputSummary::Installed(position) => self.check_installed(id, run, position),
             InputSummary::Heard { term } => {
                 if after.term == term {
-                    self.record_promise(id);
+                    self.record_lease_promise(id);
                 }
                 Ok(())
             }
@@ -182,7 +182,7 @@ impl ClusterRecords {
 
 /// Checks that a member's term, commit index and applied index never decrease, and that its indexes are in the right
 /// order.
-fn check_progress(step: Step<'_>, run: &Run) -> Verdict {
+fn check_monotonic_state(step: Step<'_>, run: &ProcessRecord) -> Verdict {
     let Step { id, before, after } = step;
     ensure!("term_never_falls", id, after.term >= before.term, "the term of n{id} decreases: {before:?} to {after:?}");
     let is_same_term = after.term == before.term;
@@ -219,7 +219,7 @@ fn check_progress(step: Step<'_>, run: &Run) -> Verdict {
 }
 
 /// Checks that the entries that a member considers durable are on its disk.
-fn check_durable(step: Step<'_>, run: &Run, disks: &dyn Disks) -> Verdict {
+fn check_durable_index(step: Step<'_>, run: &ProcessRecord, disks: &dyn Disks) -> Verdict {
     let Step { id, before, after } = step;
     // When a snapshot has just replaced the log, no entry of the new log is durable yet.
     if after.durable == before.durable || after.durable < after.base.index {
@@ -239,7 +239,7 @@ fn check_durable(step: Step<'_>, run: &Run, disks: &dyn Disks) -> Verdict {
 }
 
 /// Checks that an order to replicate entries to a peer names only entries that are in the log.
-fn check_order(step: Step<'_>, run: &Run, order: &ReplicationOrder) -> Verdict {
+fn check_replication_order(step: Step<'_>, run: &ProcessRecord, order: &ReplicationOrder) -> Verdict {
     let Step { id, before, after } = step;
     let is_there = run.log.contains(order.prev) && run.log.contains(order.through);
     let is_some = order.prev.index < order.through.index;

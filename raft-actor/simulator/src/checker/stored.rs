@@ -2,13 +2,13 @@
 
 use raft_actor::consensus::{HardState, LogIndex, LogPosition, NodeId, Raft};
 
-use super::ClusterRecords;
+use super::ClusterHistory;
 use super::disks::Durable;
-use super::member::{DiskImage, MemberRecord, Run, State};
+use super::member::{CoreState, DurableSummary, MemberRecord, ProcessRecord};
 use super::step::next_recheck;
 use super::verdict::{Verdict, ensure};
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Checks a disk after a sync or a crash. Term and vote must not go back, entries may be removed only as ordered,
     /// and every entry must have been written by a member.
     pub(super) fn check_disk(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn Durable) -> Verdict {
@@ -19,7 +19,7 @@ impl ClusterRecords {
         self.check_stored_vote(id, before, after)?;
         let is_cut = before.damage != after.damage && after.damage.is_some();
         if is_cut {
-            self.check_cut(id, member, disk)?;
+            self.check_damage_mark(id, member, disk)?;
         }
         member.durable.hard_state = after;
         self.check_stored_snapshot(id, member.durable.snapshot, disk)?;
@@ -27,7 +27,7 @@ impl ClusterRecords {
         let (base, last) = (disk.base(), disk.last());
         let log = &mut member.durable.log;
         if base.index > log.last().index || (base != log.base() && !log.contains(base)) {
-            self.check_given_up(id, log, base)?;
+            self.check_discarded_entries(id, log, base)?;
             log.reset(base, self.configurations_through(base.index));
             // The process ended after the snapshot was durable, but before the log was reset. The next start has reset
             // it.
@@ -103,52 +103,52 @@ impl ClusterRecords {
         disk: &dyn Durable,
     ) -> Verdict {
         if self.commits.last() == LogPosition::ZERO && member.runs == 0 {
-            self.adopt(id, member, disk)?;
+            self.adopt_initial_entries(id, member, disk)?;
         }
         self.check_disk(id, member, disk)?;
-        self.check_kept_state(id, disk)?;
-        self.check_lives(id, member.tombstone, "runs again")?;
+        self.check_recovered_state(id, disk)?;
+        self.check_not_destroyed(id, member.tombstone, "runs again")?;
         member.may_have_lost = false;
         if disk.hard_state().damage.is_none() {
             self.lost.remove(&id);
         }
         // The server has started from its disk, so earlier writes that are not durable now were lost.
         member.writes.clear();
-        let DiskImage { hard_state, log, snapshot } = &member.durable;
-        let facts = State::of(raft);
-        let held = HardState { term: facts.term, vote: facts.vote, damage: facts.damage };
+        let DurableSummary { hard_state, log, snapshot } = &member.durable;
+        let state = CoreState::of(raft);
+        let held = HardState { term: state.term, vote: state.vote, damage: state.damage };
         ensure!(
             "starts_with_what_is_durable",
             id,
             held == *hard_state,
             "n{id} starts with {held:?}, but has stored {hard_state:?}"
         );
-        let is_whole = facts.last == log.last() && facts.base == log.base() && facts.durable == facts.last.index;
+        let is_whole = state.last == log.last() && state.base == log.base() && state.durable == state.last.index;
         ensure!(
             "starts_with_what_is_durable",
             id,
             is_whole,
-            "n{id} starts with {facts:?}, but its disk holds {} to {}",
+            "n{id} starts with {state:?}, but its disk holds {} to {}",
             log.base(),
             log.last()
         );
-        let is_covered = facts.snapshot == *snapshot;
+        let is_covered = state.snapshot == *snapshot;
         ensure!(
             "starts_with_what_is_durable",
             id,
             is_covered,
             "n{id} starts with a snapshot through {}, but its disk has one through {snapshot}",
-            facts.snapshot
+            state.snapshot
         );
-        self.check_held_at_start(id, member.held.take(), member.covered)?;
-        self.check_loaded_at_start(id, member.loaded.take(), &facts)?;
-        ensure!("election_safety", id, !facts.leads(), "n{id} leads from its start on (§5.2)");
-        let is_committed = facts.commit <= self.commits.last().index;
-        ensure!("committed_is_immutable", id, is_committed, "n{id} starts with {} committed", facts.commit);
+        self.check_machine_at_start(id, member.held.take(), member.covered)?;
+        self.check_loaded_at_start(id, member.loaded.take(), &state)?;
+        ensure!("election_safety", id, !state.leads(), "n{id} leads from its start on (§5.2)");
+        let is_committed = state.commit <= self.commits.last().index;
+        ensure!("committed_is_immutable", id, is_committed, "n{id} starts with {} committed", state.commit);
         self.limits = raft.settings().clone();
-        self.record_promise(id);
-        let mut run = Run::new(raft, log.clone());
-        run.recheck_at = next_recheck(0, facts.last.index);
+        self.record_lease_promise(id);
+        let mut run = ProcessRecord::new(raft, log.clone());
+        run.recheck_at = next_recheck(0, state.last.index);
         member.run = Some(run);
         member.runs += 1;
         Ok(())
@@ -156,11 +156,11 @@ impl ClusterRecords {
 
     /// Records the entries that are on a disk before the first event as valid, because the cluster was founded with
     /// them.
-    fn adopt(&mut self, id: NodeId, member: &MemberRecord, disk: &dyn Durable) -> Verdict {
+    fn adopt_initial_entries(&mut self, id: NodeId, member: &MemberRecord, disk: &dyn Durable) -> Verdict {
         let mut prev = member.durable.log.last();
         for index in prev.index.next().get()..=disk.last().index.get() {
             let Some(entry) = disk.entry(LogIndex::new(index)) else { return Ok(()) };
-            self.written.remember_stored(id, &entry, 0, prev)?;
+            self.written.record_stored_entry(id, &entry, 0, prev)?;
             prev = entry.position;
         }
         Ok(())
@@ -168,11 +168,11 @@ impl ClusterRecords {
 
     /// Checks the whole content of a disk again, not only its latest changes.
     pub(super) fn recheck_disk(&self, id: NodeId, member: &MemberRecord, disk: &dyn Durable) -> Verdict {
-        if member.tombstone.is_closed() {
+        if member.tombstone.is_destroyed() {
             // The group is destroyed. Its tombstone is checked whenever the disk changes.
             return Ok(());
         }
-        let DiskImage { hard_state, log, snapshot } = &member.durable;
+        let DurableSummary { hard_state, log, snapshot } = &member.durable;
         let is_known = *hard_state == disk.hard_state() && *snapshot == disk.snapshot();
         let is_known = is_known && log.base() == disk.base() && log.last() == disk.last();
         ensure!(
@@ -195,12 +195,12 @@ impl ClusterRecords {
     }
 
     /// Checks the whole log of a running member again, not only its latest changes.
-    pub(super) fn recheck_run(&self, id: NodeId, run: &Run, raft: &Raft) -> Verdict {
+    pub(super) fn recheck_running_log(&self, id: NodeId, run: &ProcessRecord, raft: &Raft) -> Verdict {
         let mut at = run.log.last();
         while at.index > run.log.base().index {
             let is_there = raft.log().contains(at) && run.log.contains(at);
             ensure!("log_matching", id, is_there, "the log of n{id} ends at {} and lacks {at}", run.log.last());
-            if at.index <= run.facts.commit {
+            if at.index <= run.state.commit {
                 let commit = self.commits.at(at.index).map(|commit| commit.position);
                 ensure!(
                     "committed_is_immutable",

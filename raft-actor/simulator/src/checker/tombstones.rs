@@ -5,7 +5,7 @@ use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 use super::disks::Durable;
 use super::member::MemberRecord;
 use super::verdict::{Verdict, ensure};
-use super::{ClusterRecords, Violation};
+use super::{ClusterHistory, Violation};
 
 /// The base of a log whose Raft group was destroyed. It has the maximum term and index, which no other log reaches.
 const TOMBSTONE: LogPosition = LogPosition::new(Term::new(u64::MAX), LogIndex::new(u64::MAX));
@@ -26,7 +26,7 @@ pub(super) enum Tombstone {
 
 impl Tombstone {
     /// Returns whether the server has left the group for ever.
-    pub(super) fn is_closed(self) -> bool {
+    pub(super) fn is_destroyed(self) -> bool {
         match self {
             Self::None | Self::Ordered => false,
             Self::Closed | Self::Forgotten => true,
@@ -36,14 +36,14 @@ impl Tombstone {
 
 impl MemberRecord {
     /// Records the order to destroy this member's part of the group.
-    pub(super) fn is_to_end(&mut self) {
+    pub(super) fn record_destroy_request(&mut self) {
         if self.tombstone == Tombstone::None {
             self.tombstone = Tombstone::Ordered;
         }
     }
 }
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Returns whether the group is destroyed on this disk. Checks that this was ordered, and that it is never undone.
     pub(super) fn check_tombstone(
         &mut self,
@@ -84,8 +84,8 @@ impl ClusterRecords {
     }
 
     /// Checks that a server does nothing in a Raft group after it has destroyed its part of that group.
-    pub(super) fn check_lives(&self, id: NodeId, tombstone: Tombstone, does: &str) -> Verdict {
-        ensure!("destroyed_for_good", id, !tombstone.is_closed(), "n{id} has destroyed the group, but {does}");
+    pub(super) fn check_not_destroyed(&self, id: NodeId, tombstone: Tombstone, does: &str) -> Verdict {
+        ensure!("destroyed_for_good", id, !tombstone.is_destroyed(), "n{id} has destroyed the group, but {does}");
         Ok(())
     }
 }

@@ -6,9 +6,9 @@ use raft_actor::consensus::{
     DirectoryId, Input, LogPosition, Message, NodeId, ProposalId, RequestVote, Term, TransferOutcome,
 };
 
-use super::ClusterRecords;
+use super::ClusterHistory;
 use super::disks::Disks;
-use super::member::{MemberRecord, Run, Step};
+use super::member::{MemberRecord, ProcessRecord, Step};
 use super::verdict::{Verdict, ensure};
 
 /// The members that were told to campaign, with the term of the leader.
@@ -20,7 +20,7 @@ impl TransferTargets {
         self.0.contains(&(term, member))
     }
 
-    pub(super) fn anybody_in(&self, term: Term) -> bool {
+    pub(super) fn has_target_in(&self, term: Term) -> bool {
         self.0.iter().any(|(told_in, _)| *told_in == term)
     }
 }
@@ -28,7 +28,7 @@ impl TransferTargets {
 /// What leaders still believe about servers whose disks were wiped or damaged. An item stays here until the leader
 /// hears of the wipe or the damage.
 #[derive(Debug, Default)]
-pub(super) struct StaleBeliefs {
+pub(super) struct StaleFollowerProgress {
     /// The term and the last log entry that each server had before its disk was wiped or damaged, as far as a leader
     /// may know.
     were: BTreeMap<NodeId, (Term, LogPosition)>,
@@ -36,7 +36,7 @@ pub(super) struct StaleBeliefs {
     met: BTreeMap<NodeId, DirectoryId>,
 }
 
-impl StaleBeliefs {
+impl StaleFollowerProgress {
     /// Records damage to a disk that had this term and this last entry. If the leader has not heard of earlier damage
     /// to the disk either, it still believes the highest values that it was told.
     pub(super) fn record_damage(&mut self, node: NodeId, held: (Term, LogPosition)) {
@@ -83,12 +83,12 @@ impl StaleBeliefs {
     }
 }
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Checks a member's answer to a transfer request.
     pub(super) fn check_transfer_answer(
         &mut self,
         id: NodeId,
-        run: &mut Run,
+        run: &mut ProcessRecord,
         transfer: ProposalId,
         outcome: &TransferOutcome,
     ) -> Verdict {
@@ -108,7 +108,7 @@ impl ClusterRecords {
     }
 
     /// Checks that a leader appends nothing while it transfers the leadership.
-    pub(super) fn check_hands_over_only(&self, step: Step<'_>, run: &Run) -> Verdict {
+    pub(super) fn check_no_commands_during_transfer(&self, step: Step<'_>, run: &ProcessRecord) -> Verdict {
         let Step { id, before, after } = step;
         let leads_on = before.leads() && after.leads() && before.term == after.term;
         let is_quiet = run.handing_over.is_empty() || !leads_on || before.last == after.last;
@@ -136,10 +136,10 @@ impl ClusterRecords {
         let leads = self.elections.leads(from, term);
         ensure!("leaders_hand_over", from, leads, "n{from} sends TimeoutNow in term {term}, which it does not lead");
         let run = members.get(&from).and_then(|member| member.run.as_ref());
-        let run = run.filter(|run| run.facts.leads() && run.facts.term == term);
+        let run = run.filter(|run| run.state.leads() && run.state.term == term);
         let Some(run) = run else { return Ok(()) };
         // A leader whose state machine cannot apply entries gives up the leadership without a request.
-        let is_wanted = !run.handing_over.is_empty() || !run.facts.can_apply;
+        let is_wanted = !run.handing_over.is_empty() || !run.state.can_apply;
         ensure!("leaders_hand_over", from, is_wanted, "n{from}@{term} tells n{to} to campaign without a request");
         let configuration = self.written.configuration(run.log.configurations().last().copied());
         let is_voter = configuration.voters.contains(&to);
@@ -170,7 +170,7 @@ impl ClusterRecords {
     }
 
     /// Checks that a candidate claims permission to replace a living leader only if that leader gave it.
-    pub(super) fn check_disturbs(&self, candidate: NodeId, request: &RequestVote) -> Verdict {
+    pub(super) fn check_transfer_flag(&self, candidate: NodeId, request: &RequestVote) -> Verdict {
         let before = Term::new(request.term.get().saturating_sub(1));
         let may = !request.leadership_transfer || self.told.contains(before, candidate);
         ensure!(

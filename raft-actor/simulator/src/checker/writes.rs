@@ -4,14 +4,14 @@ use raft_actor::consensus::{
     Effect, Entries, HardState, LogIndex, LogPosition, LogWrite, NodeId, Term, Time, WriteSeq,
 };
 
-use super::ClusterRecords;
+use super::ClusterHistory;
 use super::disks::{Disks, Durable};
 use super::member::{MemberRecord, PendingWrite, Step};
 use super::verdict::{Verdict, ensure};
 
-impl ClusterRecords {
+impl ClusterHistory {
     /// Applies the writes of a step to the recorded shape of the log.
-    pub(super) fn take_writes(
+    pub(super) fn record_writes(
         &mut self,
         step: Step<'_>,
         member: &mut MemberRecord,
@@ -25,7 +25,7 @@ impl ClusterRecords {
                 let is_next = member.writes.back().is_none_or(|last| last.seq < *seq);
                 ensure!("writes_in_order", id, is_next, "n{id} orders {seq} after {:?}", member.writes.back());
                 let (end, removes_from) = match log {
-                    Some(write) => self.take_log_write(step, member, write, disks)?,
+                    Some(write) => self.record_log_write(step, member, write, disks)?,
                     None => (None, None),
                 };
                 let (seq, hard_state) = (*seq, *hard_state);
@@ -35,7 +35,7 @@ impl ClusterRecords {
         Ok(())
     }
 
-    fn take_log_write(
+    fn record_log_write(
         &mut self,
         step: Step<'_>,
         member: &mut MemberRecord,
@@ -47,7 +47,7 @@ impl ClusterRecords {
         let Some(run) = &mut member.run else { return Ok((None, None)) };
         let mut removes_from = None;
         match write {
-            LogWrite::Append(entries) => self.take_entries(id, member, entries)?,
+            LogWrite::Append(entries) => self.record_entries(id, member, entries)?,
             LogWrite::Replace(entries) => {
                 ensure!("leader_append_only", id, !leads_on, "leader n{id} replaces entries of its own log");
                 if let Some(first) = entries.first_index().filter(|first| *first <= run.log.last().index) {
@@ -59,17 +59,17 @@ impl ClusterRecords {
                         "n{id} replaces {first}, but {} is committed",
                         before.commit
                     );
-                    self.check_removal(id, &run.log, after.term, first, entries)?;
-                    self.situations.entries_removed(&run.log, first, before);
+                    self.check_truncation(id, &run.log, after.term, first, entries)?;
+                    self.situations.on_entries_removed(&run.log, first, before);
                     let rolled_back = run.log.truncate_after(first.prev());
                     self.situations.configuration_rolled_back += u64::from(rolled_back > 0);
                     removes_from = Some(first);
                 }
-                self.take_entries(id, member, entries)?;
+                self.record_entries(id, member, entries)?;
             }
             LogWrite::Reset { to } => {
                 ensure!("leader_append_only", id, !leads_on, "leader n{id} drops its own log");
-                self.check_reset(id, &run.log, *to, disks)?;
+                self.check_log_reset(id, &run.log, *to, disks)?;
                 let conflicts = run.log.last().index >= to.index;
                 self.situations.snapshot_over_conflict += u64::from(conflicts);
                 run.log.reset(*to, self.configurations_through(to.index));
@@ -83,12 +83,12 @@ impl ClusterRecords {
         Ok((member.run.as_ref().map(|run| run.log.last()), removes_from))
     }
 
-    fn take_entries(&mut self, id: NodeId, member: &mut MemberRecord, entries: &Entries) -> Verdict {
+    fn record_entries(&mut self, id: NodeId, member: &mut MemberRecord, entries: &Entries) -> Verdict {
         let Some(run) = &mut member.run else { return Ok(()) };
         ensure!("log_matching", id, !entries.is_empty(), "n{id} orders an empty write");
         for entry in entries.iter() {
-            self.written.remember(id, &entry, run.log.last())?;
-            self.sessions.written(&entry);
+            self.written.record_entry(id, &entry, run.log.last())?;
+            self.sessions.record_entry(&entry);
             let is_configuration = self.written.has_configuration_at(entry.position);
             run.log.push(entry.position, is_configuration);
         }
@@ -96,7 +96,7 @@ impl ClusterRecords {
     }
 
     /// Checks that no committed entry is removed.
-    fn check_removal(
+    fn check_truncation(
         &self,
         id: NodeId,
         log: &super::shape::LogShape,

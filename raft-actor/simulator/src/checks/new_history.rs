@@ -3,7 +3,7 @@
 use raft_actor::consensus::{GroupId, LogIndex, LogPosition, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
 
-use super::{ClusterChecks, DiskReaders, unreadable};
+use super::{ClusterChecks, DiskReaders, unreadable_log_violation};
 use crate::checker::Durable as _;
 use crate::groups::GROUPS_MAX;
 use crate::lost_majority::RecoverySource;
@@ -12,7 +12,7 @@ impl ClusterChecks {
     /// Creates a checker that ignores all violations. It observes a server that belongs to another history.
     pub(crate) fn ignoring_violations() -> Self {
         let checks = Self::default();
-        checks.describe_state().is_deaf = true;
+        checks.lock_state().ignores_violations = true;
         (1..=GROUPS_MAX as u64).for_each(|group| checks.add_group(GroupId::new(group)));
         checks
     }
@@ -27,12 +27,12 @@ impl ClusterChecks {
         is_damaged: bool,
         applied: LogIndex,
     ) -> LogIndex {
-        self.note(Some(node), "was recovered", 0);
-        let state = &mut *self.describe_state();
+        self.trace_event(Some(node), "was recovered", 0);
+        let state = &mut *self.lock_state();
         let case = state.of(GroupId::new(1));
         case.disks = DiskReaders::default();
         disks.for_each(|(id, disk)| case.disks.add(id, disk));
-        let read = case.disks.follow(node).map(|_| ()).map_err(|damage| unreadable(node, &damage));
+        let read = case.disks.follow(node).map(|_| ()).map_err(|damage| unreadable_log_violation(node, &damage));
         let verdict = read.and_then(|()| match (case.disks.reader(node), source) {
             (Some(disk), RecoverySource::OwnDisk) => {
                 case.checker.begins_anew_with_state(node, disk, is_damaged, applied)
@@ -47,14 +47,14 @@ impl ClusterChecks {
         case.seen.clear();
         case.machines.clear();
         case.states.split_off(&end.next());
-        case.words.roll_back_to(end);
+        case.responses.roll_back_to(end);
         state.record_result(verdict);
         end
     }
 
     /// Returns whether the log of the first group on this server's disk contains or has contained an entry.
     pub(crate) fn has_log(&self, node: NodeId) -> bool {
-        let state = &mut *self.describe_state();
+        let state = &mut *self.lock_state();
         state.of(GroupId::new(1)).disks.reader(node).is_some_and(|disk| disk.last() != LogPosition::ZERO)
     }
 }

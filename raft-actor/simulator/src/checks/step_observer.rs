@@ -7,7 +7,7 @@ use raft_actor::consensus::notation::Moment;
 use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft, Role};
 use raft_actor::observer::Observer;
 
-use super::{ClusterChecks, ObservedState, unreadable};
+use super::{ClusterChecks, ObservedState, unreadable_log_violation};
 use crate::time::NodeClock;
 
 impl ClusterChecks {
@@ -25,10 +25,10 @@ struct StepObserver {
 
 impl Observer for StepObserver {
     fn before(&self, group: GroupId, raft: &Raft, input: &Input) {
-        let state = &mut *self.checks.describe_state();
+        let state = &mut *self.checks.lock_state();
         let case = state.of(group);
         let looked = case.disks.reread(self.node);
-        state.record_result(looked.map_err(|damage| unreadable(self.node, &damage)));
+        state.record_result(looked.map_err(|damage| unreadable_log_violation(self.node, &damage)));
         state.follow(group, self.node);
         let case = state.of(group);
         if !case.checker.is_running(self.node)
@@ -42,11 +42,11 @@ impl Observer for StepObserver {
     }
 
     fn after(&self, group: GroupId, raft: &Raft, effects: &[Effect]) {
-        let state = &mut *self.checks.describe_state();
+        let state = &mut *self.checks.lock_state();
         let case = state.of(group);
         let verdict = case.checker.after(self.node, raft, effects, &case.disks);
         state.record_result(verdict);
-        let verdict = state.replacing.after(self.node, raft, effects, state.now);
+        let verdict = state.replacing.check_leader_step(self.node, raft, effects, state.now);
         state.record_result(verdict);
         let after = Moment::from(raft);
         if let Some(before) = state.before.take() {
@@ -59,7 +59,7 @@ impl Observer for StepObserver {
         if let Some(before) =
             case.seen.insert(self.node, seen).filter(|before| role == Role::Leader && before.last < last)
         {
-            case.oracle.stamps.appended(before.last, raft.log().last(), self.clock.fastest());
+            case.oracle.stamps.record_append(before.last, raft.log().last(), self.clock.fastest());
         }
         state.steps += 1;
     }

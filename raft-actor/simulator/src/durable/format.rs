@@ -135,7 +135,7 @@ pub(super) fn record_at(bytes: &[u8], offset: usize, epoch: u32) -> Option<RawRe
 }
 
 /// Returns whether a header of batch `batch` or a later one exists at or after `from`.
-pub(super) fn holds_batch(bytes: &[u8], from: usize, epoch: u32, batch: u32) -> bool {
+pub(super) fn contains_batch(bytes: &[u8], from: usize, epoch: u32, batch: u32) -> bool {
     let mut places = (from.next_multiple_of(8)..bytes.len()).step_by(8);
     places.any(|place| header_at(bytes, place, epoch).is_some_and(|header| u32_at(header, 16) >= batch))
 }

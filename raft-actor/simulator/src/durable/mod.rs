@@ -33,7 +33,7 @@ pub use self::segment::{RecordPlace, RecordSubject};
 pub use self::snapshots::{DurableSnapshot, SnapshotReader};
 pub use self::state::{DurableState, PayloadKind, Record, payload_hash};
 
-use self::segment::{FormatError, GroupStates, SegmentCursor, number_of};
+use self::segment::{FormatError, GroupStates, SegmentCursor, segment_number};
 
 /// The error for durable bytes that contradict `docs/internals/DISK_FORMAT.md`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,7 +47,7 @@ pub struct Damage {
     pub what: &'static str,
 }
 
-fn damage(path: &Path, (offset, what): FormatError) -> Damage {
+fn damage_error(path: &Path, (offset, what): FormatError) -> Damage {
     Damage { path: path.to_owned(), offset: offset as u64, what }
 }
 
@@ -123,7 +123,7 @@ impl DurableReader {
             return Ok(false);
         }
         let before = active.end;
-        self.read_more()?;
+        self.read_last_segment()?;
         Ok(self.segments.back().is_some_and(|active| active.end > before))
     }
 
@@ -138,15 +138,17 @@ impl DurableReader {
         let mut found = self.list();
         self.skip_damaged_segments(&mut found);
         if !found.is_empty() && !self.add_segments(&mut found)? {
-            return Err(self.broken_link(found.front().expect("the segment that does not follow is still there")));
+            return Err(self.segment_gap_error(found.front().expect("the segment that does not follow is still there")));
         }
         if let Some(last) = self.segments.back() {
-            let checked = self.disk.with_durable(&last.path, |bytes| last.check_last(bytes));
-            checked.unwrap_or(Ok(())).map_err(|fault| damage(&last.path, fault))?;
+            let checked = self.disk.with_durable(&last.path, |bytes| last.check_can_be_last(bytes));
+            checked.unwrap_or(Ok(())).map_err(|fault| damage_error(&last.path, fault))?;
         }
-        match self.groups.values().find_map(DurableState::missing) {
+        match self.groups.values().find_map(DurableState::first_missing_entry) {
             None => Ok(()),
-            Some(_) => Err(damage(&self.directory, (0, "entries are missing to which the oldest segment refers"))),
+            Some(_) => {
+                Err(damage_error(&self.directory, (0, "entries are missing to which the oldest segment refers")))
+            }
         }
     }
 
@@ -165,7 +167,11 @@ impl DurableReader {
                 .iter()
                 .zip(&recovered.groups)
                 .all(|(ours, theirs)| ours.0 == theirs.0 && ours.1.is_same(theirs.1));
-        if is_same { Ok(()) } else { Err(damage(&self.directory, (0, "durable data has changed without a sync"))) }
+        if is_same {
+            Ok(())
+        } else {
+            Err(damage_error(&self.directory, (0, "durable data has changed without a sync")))
+        }
     }
 
     /// Returns where the durable log entries and hard states (term and vote) are on the disk, except those in the last
@@ -185,7 +191,7 @@ impl DurableReader {
         let last = self.segments.back().map(|segment| (segment.number, segment.batch));
         for segment in &self.segments {
             let is_chosen = |batch| chosen(Some((segment.number, batch)) == last);
-            self.disk.with_durable(&segment.path, |bytes| segment.places(bytes, is_chosen, &mut found));
+            self.disk.with_durable(&segment.path, |bytes| segment.record_locations(bytes, is_chosen, &mut found));
         }
         found
     }
@@ -194,14 +200,14 @@ impl DurableReader {
     fn list(&self) -> VecDeque<PathBuf> {
         // The numbers in the names have ten digits, so the alphabetical order is the numerical one.
         let mut found = self.disk.files();
-        found.retain(|path| path.parent() == Some(&self.directory) && number_of(path).is_some());
+        found.retain(|path| path.parent() == Some(&self.directory) && segment_number(path).is_some());
         found.into()
     }
 
     /// Removes the segments before one that begins a new log, because they no longer count.
     fn skip_damaged_segments(&self, found: &mut VecDeque<PathBuf>) {
         let begins = |path: &PathBuf| {
-            let link = self.disk.with_durable(path, |bytes| segment::link(path, bytes));
+            let link = self.disk.with_durable(path, |bytes| segment::link_to_previous(path, bytes));
             matches!(link, Some(Ok(link)) if link.previous_end.is_none())
         };
         if let Some(at) = found.iter().rposition(begins) {
@@ -226,8 +232,8 @@ impl DurableReader {
             return Ok(false);
         }
         for retired in self.segments.drain(..retired) {
-            if self.groups.values().any(|group| group.first_in(retired.number).is_some()) {
-                return Err(damage(&retired.path, (0, "a segment with needed entries was removed")));
+            if self.groups.values().any(|group| group.first_entry_in(retired.number).is_some()) {
+                return Err(damage_error(&retired.path, (0, "a segment with needed entries was removed")));
             }
         }
         Ok(true)
@@ -238,7 +244,7 @@ impl DurableReader {
     fn add_segments(&mut self, new: &mut VecDeque<PathBuf>) -> Result<bool, Damage> {
         loop {
             let Some(path) = new.front() else {
-                self.read_more()?;
+                self.read_last_segment()?;
                 return Ok(true);
             };
             if !self.read_up_to(path)? {
@@ -248,39 +254,39 @@ impl DurableReader {
             let (groups, is_oldest) = (&mut self.groups, self.segments.is_empty());
             let begun = self.disk.with_durable(&path, |bytes| SegmentCursor::begin(&path, bytes, groups, is_oldest));
             let begun = begun.unwrap_or(Err((0, "the segment vanished while it was read")));
-            self.segments.push_back(begun.map_err(|fault| damage(&path, fault))?);
+            self.segments.push_back(begun.map_err(|fault| damage_error(&path, fault))?);
         }
     }
 
     /// Returns the error for a segment at path `next` that does not continue the last known segment.
-    fn broken_link(&self, next: &Path) -> Damage {
-        let follows = |last: &&SegmentCursor| number_of(next) == Some(last.number + 1);
+    fn segment_gap_error(&self, next: &Path) -> Damage {
+        let follows = |last: &&SegmentCursor| segment_number(next) == Some(last.number + 1);
         match self.segments.back().filter(follows) {
             // A segment is completely durable before the next one begins, so a missing record is damage.
-            Some(last) => damage(&last.path, (last.end, "a record of an earlier batch cannot be read")),
-            None => damage(next, (0, "the segment before is missing")),
+            Some(last) => damage_error(&last.path, (last.end, "a record of an earlier batch cannot be read")),
+            None => damage_error(next, (0, "the segment before is missing")),
         }
     }
 
     /// Reads the last known segment up to the point where the segment at path `next` continues it. Returns `false` if
     /// the last known segment does not end there.
     fn read_up_to(&mut self, next: &Path) -> Result<bool, Damage> {
-        let link = self.disk.with_durable(next, |bytes| segment::link(next, bytes));
+        let link = self.disk.with_durable(next, |bytes| segment::link_to_previous(next, bytes));
         let link = link.unwrap_or(Err((0, "the segment vanished while it was read")));
-        let link = link.map_err(|fault| damage(next, fault))?;
+        let link = link.map_err(|fault| damage_error(next, fault))?;
         let Some(last) = self.segments.back_mut() else { return Ok(true) };
         let limit = link.previous_end.map_or(0, |end| end as usize);
         let (path, groups) = (Arc::clone(&last.path), &mut self.groups);
         let read = self.disk.with_durable(&path, |bytes| last.read(bytes, limit, groups));
-        read.unwrap_or(Ok(())).map_err(|fault| damage(&path, fault))?;
-        Ok(number_of(next) == Some(last.number + 1) && last.leads_to(&link))
+        read.unwrap_or(Ok(())).map_err(|fault| damage_error(&path, fault))?;
+        Ok(segment_number(next) == Some(last.number + 1) && last.is_continued_by(&link))
     }
 
     /// Reads the last known segment to the end of its records.
-    fn read_more(&mut self) -> Result<(), Damage> {
+    fn read_last_segment(&mut self) -> Result<(), Damage> {
         let Some(last) = self.segments.back_mut() else { return Ok(()) };
         let (path, groups) = (Arc::clone(&last.path), &mut self.groups);
         let read = self.disk.with_durable(&path, |bytes| last.read(bytes, usize::MAX, groups));
-        read.unwrap_or(Ok(())).map_err(|fault| damage(&path, fault))
+        read.unwrap_or(Ok(())).map_err(|fault| damage_error(&path, fault))
     }
 }

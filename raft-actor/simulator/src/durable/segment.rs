@@ -15,7 +15,7 @@ pub(super) type GroupStates = BTreeMap<GroupId, DurableState>;
 pub(super) type FormatError = (usize, &'static str);
 
 /// Returns the number in the name of a segment, or `None` for other files.
-pub(super) fn number_of(path: &Path) -> Option<u32> {
+pub(super) fn segment_number(path: &Path) -> Option<u32> {
     let digits = path.file_name()?.to_str()?.strip_prefix("segment-")?.strip_suffix(".wal")?;
     (digits.len() == 10).then(|| digits.parse().ok()).flatten()
 }
@@ -46,7 +46,7 @@ pub struct RecordPlace {
 
 /// Returns the first record of a segment, and the segment's number.
 fn first_record<'a>(path: &Path, bytes: &'a [u8]) -> Result<(RawRecord<'a>, u32), FormatError> {
-    let number = number_of(path).ok_or((0, "the file is not a segment"))?;
+    let number = segment_number(path).ok_or((0, "the file is not a segment"))?;
     let first = record_at(bytes, 0, number).filter(|record| record.kind == RecordKind::Segment && record.batch == 0);
     let first = first.ok_or((0, "the first record is not that of a segment"))?;
     if first.index != u64::from(number) {
@@ -56,7 +56,7 @@ fn first_record<'a>(path: &Path, bytes: &'a [u8]) -> Result<(RawRecord<'a>, u32)
 }
 
 /// Returns how a segment is linked to the previous one.
-pub(super) fn link(path: &Path, bytes: &[u8]) -> Result<SegmentHeader, FormatError> {
+pub(super) fn link_to_previous(path: &Path, bytes: &[u8]) -> Result<SegmentHeader, FormatError> {
     let (first, _) = first_record(path, bytes)?;
     SegmentHeader::decode(first.payload).map_err(|what| (0, what))
 }
@@ -97,7 +97,7 @@ impl SegmentCursor {
             if is_oldest {
                 let state = DurableState::restore(state).map_err(|what| (at, what))?;
                 groups.insert(record.group, state);
-            } else if !groups.get(&record.group).is_some_and(|known| known.is_restated_by(&state)) {
+            } else if !groups.get(&record.group).is_some_and(|known| known.matches_checkpoint(&state)) {
                 return Err((at, "the beginning of the segment describes a group wrongly"));
             }
             restated += 1;
@@ -138,25 +138,25 @@ impl SegmentCursor {
     }
 
     /// Returns whether the log continues in `next` exactly where this segment ends.
-    pub(super) fn leads_to(&self, next: &SegmentHeader) -> bool {
+    pub(super) fn is_continued_by(&self, next: &SegmentHeader) -> bool {
         self.is_complete
             && next.previous_end.is_some_and(|end| end as usize == self.end)
             && next.first_batch == self.beginning.first_batch + u64::from(self.next_batch())
     }
 
     /// Checks that this can be the last segment of an intact log.
-    pub(super) fn check_last(&self, bytes: &[u8]) -> Result<(), FormatError> {
+    pub(super) fn check_can_be_last(&self, bytes: &[u8]) -> Result<(), FormatError> {
         if self.next(bytes).is_some_and(|record| record.kind == RecordKind::Seal) {
             return Err((self.end, "a seal announces another segment, but there is none"));
         }
-        if format::holds_batch(bytes, self.end, self.number, self.next_batch() + 1) {
+        if format::contains_batch(bytes, self.end, self.number, self.next_batch() + 1) {
             return Err((self.end, "a record of an earlier batch cannot be read"));
         }
         Ok(())
     }
 
     /// Collects the locations of the log entries and hard states (term and vote) in the `chosen` batches.
-    pub(super) fn places(&self, bytes: &[u8], chosen: impl Fn(u32) -> bool, found: &mut Vec<RecordPlace>) {
+    pub(super) fn record_locations(&self, bytes: &[u8], chosen: impl Fn(u32) -> bool, found: &mut Vec<RecordPlace>) {
         let mut offset = 0;
         while offset < self.end {
             let Some(record) = record_at(bytes, offset, self.number) else { return };

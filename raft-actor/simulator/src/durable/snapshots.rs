@@ -9,7 +9,7 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use serde::Deserialize;
 
 use super::segment::FormatError;
-use super::{Damage, damage};
+use super::{Damage, damage_error};
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";
 /// The versions of the snapshot format. Version 2 marks snapshots of Raft groups whose commands are versioned.
@@ -103,7 +103,7 @@ impl SnapshotReader {
     pub fn follow(&mut self) -> Result<bool, Damage> {
         let synced = self.disk.synced_since(self.version);
         self.version = synced.version;
-        if !synced.names && !synced.emptied && !synced.files.iter().any(|path| self.is_final_name(path)) {
+        if !synced.names && !synced.emptied && !synced.files.iter().any(|path| self.is_complete_snapshot(path)) {
             return Ok(false);
         }
         let newest = self.newest_name();
@@ -117,7 +117,7 @@ impl SnapshotReader {
             Some(path) => {
                 let read = self.disk.with_durable(&path, |bytes| read(&path, bytes, self.group));
                 let read = read.unwrap_or(Err((0, "the snapshot vanished while it was read")));
-                let snapshot = read.map_err(|fault| damage(&path, fault))?;
+                let snapshot = read.map_err(|fault| damage_error(&path, fault))?;
                 Some((path, snapshot))
             }
             None => None,
@@ -125,20 +125,20 @@ impl SnapshotReader {
         Ok(true)
     }
 
-    fn is_final_name(&self, path: &Path) -> bool {
-        path.parent() == Some(&self.directory) && name_of(path).is_some()
+    fn is_complete_snapshot(&self, path: &Path) -> bool {
+        path.parent() == Some(&self.directory) && parse_snapshot_name(path).is_some()
     }
 
     /// A crash may leave two snapshots. The one with the higher index counts.
     fn newest_name(&self) -> Option<PathBuf> {
         let mut found = self.disk.files();
-        found.retain(|path| self.is_final_name(path));
-        found.into_iter().max_by_key(|path| name_of(path).map(|name| name.position.index))
+        found.retain(|path| self.is_complete_snapshot(path));
+        found.into_iter().max_by_key(|path| parse_snapshot_name(path).map(|name| name.position.index))
     }
 }
 
 /// Parses the name of a complete snapshot. Returns `None` for other files.
-fn name_of(path: &Path) -> Option<SnapshotName> {
+fn parse_snapshot_name(path: &Path) -> Option<SnapshotName> {
     let stem = path.file_name()?.to_str()?.strip_suffix(".snapshot")?;
     let parts: Vec<&str> = stem.split('-').collect();
     let [index, term, size, checksum] = parts[..] else { return None };
@@ -156,7 +156,7 @@ fn u32_at(bytes: &[u8], at: usize) -> Result<u32, FormatError> {
 
 /// Decodes a snapshot, and checks all of its bytes.
 fn read(path: &Path, bytes: &[u8], group: GroupId) -> Result<DurableSnapshot, FormatError> {
-    let name = name_of(path).ok_or((0, "the name of the file is invalid"))?;
+    let name = parse_snapshot_name(path).ok_or((0, "the name of the file is invalid"))?;
     if bytes.len() as u64 != name.size_bytes {
         return Err((bytes.len(), "the snapshot has another length than its name says"));
     }

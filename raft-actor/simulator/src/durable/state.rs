@@ -135,16 +135,16 @@ impl DurableState {
         self.changed_from = Some(self.changed_from.map_or(index, |from| from.min(index)));
     }
 
-    fn place_of(&self, index: LogIndex) -> Option<usize> {
+    fn slot_of_index(&self, index: LogIndex) -> Option<usize> {
         usize::try_from(index.since(self.base.index).checked_sub(1)?).ok()
     }
 
     fn slot(&self, index: LogIndex) -> Option<&EntrySlot> {
-        self.slots.get(self.place_of(index)?)
+        self.slots.get(self.slot_of_index(index)?)
     }
 
     /// Returns the first entry that was in a deleted segment and of which no copy was found.
-    pub(super) fn missing(&self) -> Option<LogPosition> {
+    pub(super) fn first_missing_entry(&self) -> Option<LogPosition> {
         self.slots.iter().find_map(|slot| match slot {
             EntrySlot::Missing(position) => Some(*position),
             EntrySlot::Held(..) => None,
@@ -152,7 +152,7 @@ impl DurableState {
     }
 
     /// Returns the first entry that is stored in `segment`.
-    pub(super) fn first_in(&self, segment: u32) -> Option<LogPosition> {
+    pub(super) fn first_entry_in(&self, segment: u32) -> Option<LogPosition> {
         self.slots.iter().find_map(|slot| match slot {
             EntrySlot::Held(number, record) if *number == segment => Some(record.position),
             EntrySlot::Held(..) | EntrySlot::Missing(_) => None,
@@ -197,7 +197,7 @@ impl DurableState {
 
     /// Records that `segment` contains an unchanged copy of an entry in the log.
     fn relocate(&mut self, record: &Record, segment: u32) -> Result<(), &'static str> {
-        let place = self.place_of(record.position.index);
+        let place = self.slot_of_index(record.position.index);
         let slot =
             place.and_then(|place| self.slots.get_mut(place)).ok_or("an entry was moved that is not in the log")?;
         let is_same = match slot {
@@ -269,7 +269,7 @@ impl DurableState {
     }
 
     /// Returns whether the summary at the beginning of a segment describes exactly this state.
-    pub(super) fn is_restated_by(&self, restated: &GroupCheckpoint) -> bool {
+    pub(super) fn matches_checkpoint(&self, restated: &GroupCheckpoint) -> bool {
         let mut terms = restated.terms.iter();
         let mut term = None;
         // The summary lists only the first entry of each term.

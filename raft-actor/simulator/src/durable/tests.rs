@@ -26,7 +26,7 @@ fn open(disk: &SimDisk) -> Result<Wal, LogError> {
 }
 
 /// Opens the log as it is after a crash that keeps no unsynced data.
-fn recovered(disk: &SimDisk) -> Result<Wal, LogError> {
+fn open_after_crash(disk: &SimDisk) -> Result<Wal, LogError> {
     let fork = disk.fork();
     fork.crash_machine_keeping(Keep::Nothing);
     open(&fork)
@@ -134,7 +134,7 @@ struct Coverage {
 }
 
 /// A log on a simulated disk, and a reader that follows it.
-struct RandomRun {
+struct RandomLogTest {
     rng: StdRng,
     disk: SimDisk,
     wal: Option<Wal>,
@@ -142,7 +142,7 @@ struct RandomRun {
     seen: Coverage,
 }
 
-impl RandomRun {
+impl RandomLogTest {
     fn new(seed: u64) -> Self {
         let disk = SimDisk::new(seed);
         let reader = DurableReader::new(disk.clone(), DIRECTORY);
@@ -192,28 +192,28 @@ impl RandomRun {
     }
 
     fn check_reader(&mut self) {
-        let (oldest, newest) = self.numbers();
+        let (oldest, newest) = self.segment_numbers();
         let changed = self.reader.follow().unwrap();
-        let (oldest_now, newest_now) = self.numbers();
+        let (oldest_now, newest_now) = self.segment_numbers();
         self.seen.retired += u32::from(oldest_now > oldest);
         if changed {
-            let mut wal = recovered(&self.disk).unwrap();
+            let mut wal = open_after_crash(&self.disk).unwrap();
             assert_same(&self.reader, &mut wal);
             if newest_now == newest + 1 {
-                self.check_carried();
+                self.count_rewritten_batches();
             }
         }
         self.reader.check().unwrap();
     }
 
-    fn numbers(&self) -> (u32, u32) {
+    fn segment_numbers(&self) -> (u32, u32) {
         let number = |segment: Option<&SegmentCursor>| segment.map_or(0, |segment| segment.number);
         (number(self.reader.segments.front()), number(self.reader.segments.back()))
     }
 
     /// Counts batches that were written again to a new segment after a crash, and whose old copy is still in the
     /// previous one.
-    fn check_carried(&mut self) {
+    fn count_rewritten_batches(&mut self) {
         let mut older = self.reader.segments.iter().rev();
         let (Some(newest), Some(before)) = (older.next(), older.next()) else { return };
         let is_behind =
@@ -222,7 +222,7 @@ impl RandomRun {
         self.seen.carried_over += u32::from(carried && newest.batch > 0);
     }
 
-    fn count_moved(&mut self) {
+    fn count_relocated_entries(&mut self) {
         for segment in &self.reader.segments {
             let mut at = 0;
             self.disk.with_durable(&segment.path, |bytes| {
@@ -241,7 +241,7 @@ impl RandomRun {
 fn reader_and_log_agree_on_durable_state() {
     let mut all = Coverage::default();
     for seed in 0..10 {
-        let mut run = RandomRun::new(seed);
+        let mut run = RandomLogTest::new(seed);
         for _ in 0..160 {
             match run.step() {
                 Ok(()) => run.check_reader(),
@@ -255,7 +255,7 @@ fn reader_and_log_agree_on_durable_state() {
                 Err(error) => panic!("seed {seed}: {error}"),
             }
         }
-        run.count_moved();
+        run.count_relocated_entries();
         all.moved += run.seen.moved;
         all.retired += run.seen.retired;
         all.carried_over += run.seen.carried_over;
@@ -268,7 +268,7 @@ fn reader_and_log_agree_on_durable_state() {
 }
 
 /// Returns a log with several segments, and its disk.
-fn written(seed: u64) -> (SimDisk, Wal) {
+fn written_log(seed: u64) -> (SimDisk, Wal) {
     let mut rng = StdRng::seed_from_u64(seed);
     let disk = SimDisk::new(seed);
     let mut wal = open(&disk).unwrap();
@@ -282,7 +282,7 @@ fn written(seed: u64) -> (SimDisk, Wal) {
 
 #[test]
 fn reader_and_log_refuse_damage_in_earlier_batch() {
-    let (disk, _wal) = written(3);
+    let (disk, _wal) = written_log(3);
     let mut reader = DurableReader::new(disk.clone(), DIRECTORY);
     reader.reread().unwrap();
     let places = reader.earlier_records();
@@ -301,7 +301,7 @@ fn reader_and_log_refuse_damage_in_earlier_batch() {
 
 #[test]
 fn reader_and_log_treat_last_batch_damage_as_torn() {
-    let (disk, _wal) = written(4);
+    let (disk, _wal) = written_log(4);
     let mut reader = DurableReader::new(disk.clone(), DIRECTORY);
     reader.reread().unwrap();
     let places = reader.last_batch_records();

@@ -27,7 +27,7 @@ const LOSS_MAX: Duration = Duration::from_secs(1);
 
 impl<S: StateMachine> Sim<S> {
     /// In some runs, lets the group be idle while its servers restart. Its clients must be quiet.
-    pub(crate) fn may_stay_idle(&mut self, limit: Duration) -> Result<(), Violation> {
+    pub(crate) fn maybe_run_long_idle(&mut self, limit: Duration) -> Result<(), Violation> {
         let mut chance = Chance::of(self.setup.seed, PURPOSE);
         let has_had_faults = self.tally.faults().next().is_some();
         let is_chosen = chance.happens(IDLE_PARTS) && has_had_faults && self.scripted.is_none();
@@ -39,7 +39,7 @@ impl<S: StateMachine> Sim<S> {
             return Ok(());
         }
         let voters: Vec<NodeId> = self.voters().into_iter().collect();
-        let Some(client) = self.clients.of(self.focus).next().filter(|_| voters.len() >= 3) else { return Ok(()) };
+        let Some(client) = self.clients.of(self.selected).next().filter(|_| voters.len() >= 3) else { return Ok(()) };
         self.await_convergence(limit)?;
         let began = self.now();
         let Some(first) = self.write_first_command(client, "before-idle", false, limit)? else { return Ok(()) };
@@ -48,10 +48,10 @@ impl<S: StateMachine> Sim<S> {
         let mut node = *chance.pick(&voters);
         for _ in 0..chance.between(1..=5) {
             node = *chance.pick(&voters);
-            uncounted += self.disturb(node, chance.between(0..=3), limit)?;
+            uncounted += self.restart_or_transfer(node, chance.between(0..=3), limit)?;
         }
         // The server that was restarted last leads, and dies with the next command.
-        uncounted += self.disturb(node, 3, limit)?;
+        uncounted += self.restart_or_transfer(node, 3, limit)?;
         let passed = self.now() - began;
         let Some(second) = self.write_first_command(client, "after-idle", true, limit)? else { return Ok(()) };
         self.situations.idle_with_restarts += 1;
@@ -64,7 +64,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Restarts a server, or makes it the leader. Returns how much time the group need not count because of that.
-    fn disturb(&mut self, node: NodeId, how: u64, limit: Duration) -> Result<Duration, Violation> {
+    fn restart_or_transfer(&mut self, node: NodeId, how: u64, limit: Duration) -> Result<Duration, Violation> {
         let (began, leader) = (self.now(), self.leader());
         match how {
             0 => self.crash(node),
@@ -108,13 +108,13 @@ impl<S: StateMachine> Sim<S> {
         let Some(write) = requests.find(|what| matches!(what, Request::Write(_))) else { return Ok(None) };
         let Some(leader) = self.leader().and_then(|leader| self.seen(leader)) else { return Ok(None) };
         let sequence = Sequence { client: session, sequence: 1, acknowledged: 0, may_open: true };
-        self.request_once(client, leader.node, write, Some(SequenceNumber::of(sequence, self.now_us())));
+        self.request_in_session(client, leader.node, write, Some(SequenceNumber::of(sequence, self.now_us())));
         if leader_dies {
             let is_replicated =
                 |sim: &mut Self| sim.running().iter().filter(|seen| seen.last > leader.last).count() > 1;
             self.run_until(self.setup.request_timeout, is_replicated)?;
             self.crash(leader.node);
-            self.plan_start(leader.node);
+            self.schedule_restart(leader.node);
         }
         self.check(limit, "a write to an idle group ends", is_over)?;
         self.start(leader.node);

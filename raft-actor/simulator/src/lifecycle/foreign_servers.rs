@@ -92,7 +92,7 @@ impl Observer for IsolationCheck {
             if self.crossings.list().iter().any(is_it) {
                 let node = self.node;
                 let what = format!("n{node} takes a message of n{from}, whose disk is of another cluster: {message:?}");
-                self.checks.found("one_history", Some(node), what);
+                self.checks.report_violation("one_history", Some(node), what);
             }
         }
         self.next.before(group, raft, input);
@@ -170,11 +170,11 @@ impl<S: StateMachine> Sim<S> {
         self.drop_held();
         let is_to_it = |event: &Event| matches!(event, Event::Admitted { link, .. } if link.1 == id);
         self.schedule.retain(|event| !is_to_it(event));
-        self.network.leave(id, true);
+        self.network.remove_node(id, true);
     }
 
     /// Remembers a message that arrives at a host of another history.
-    pub(crate) fn may_cross(&self, envelope: &Envelope) {
+    pub(crate) fn record_foreign_message(&self, envelope: &Envelope) {
         let foreign = &self.life.foreign;
         if matches!(envelope.body, Body::Raft(_)) && foreign.origin(envelope.from) != foreign.origin(envelope.to) {
             let mut crossings = foreign.crossings.list();
@@ -184,7 +184,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Records that the introduction of a host has arrived at another one.
-    pub(crate) fn has_reached(&mut self, (from, to): Link) {
+    pub(crate) fn on_hello_arrived(&mut self, (from, to): Link) {
         let is_old = self.life.foreign.origin(from) == Some(DiskOrigin::BeforeRebirth);
         self.situations.old_member_reached_new_cluster += u64::from(is_old && !self.is_foreign(to));
         if !self.is_second_founder(to) || self.is_foreign(from) {
@@ -211,21 +211,21 @@ impl<S: StateMachine> Sim<S> {
                 *since_us = now_us;
             } else if now_us > *since_us + STOPS_WITHIN_US {
                 let what = format!("n{id} has founded a second cluster, and serves although a member has reached it");
-                self.checks.found("second_founder_stops", Some(*id), what);
+                self.checks.report_violation("second_founder_stops", Some(*id), what);
             }
         }
     }
 
     /// Handles the reports of an outsider's process. It may stop or refuse to start for any reason, but a second founder
     /// that the cluster has stopped must not run again.
-    pub(crate) fn on_foreign_report(&mut self, id: NodeId, news: ProcessReport<S>) {
+    pub(crate) fn on_foreign_report(&mut self, id: NodeId, report: ProcessReport<S>) {
         let has_disk_failed = self.node(id).disk_has_failed();
         let Some(outsider) = self.life.foreign.servers.get_mut(&id) else { return };
-        match news {
+        match report {
             ProcessReport::Runs(group, handle) => {
                 if outsider.has_stopped {
                     let what = format!("n{id} had stopped as the founder of a second cluster, but serves again");
-                    self.checks.found("second_founder_stops", Some(id), what);
+                    self.checks.report_violation("second_founder_stops", Some(id), what);
                 }
                 if let Some(process) = &mut self.node_mut(id).process {
                     process.handles.insert(group, handle);
@@ -252,6 +252,6 @@ impl<S: StateMachine> Sim<S> {
         } else {
             self.crash(id)
         }
-        self.plan_start(id);
+        self.schedule_restart(id);
     }
 }

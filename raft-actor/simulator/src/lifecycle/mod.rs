@@ -169,7 +169,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Changes a server's options, so that it joins the cluster if its disk is empty.
-    pub(crate) fn let_join(&mut self, id: NodeId) {
+    pub(crate) fn configure_to_join(&mut self, id: NodeId) {
         self.life.joiners.insert(id);
     }
 
@@ -206,27 +206,27 @@ impl<S: StateMachine> Sim<S> {
             self.run_for(OPERATOR_INTERVAL.min(end - self.now()))?;
             self.checks.at(self.now_us());
             self.advance_rebuild()?;
-            self.operate();
+            self.poll_operator();
         }
         self.life.rebuild.take_if(|rebuild| !rebuild.has_happened());
         self.run_until_idle()
     }
 
     /// Ends the faults, and checks that each new disk gets its vote in all groups. Then every server hosts every group.
-    pub(crate) fn finish_operating(&mut self, limit: Duration) -> Result<(), Violation> {
+    pub(crate) fn finish_operator_work(&mut self, limit: Duration) -> Result<(), Violation> {
         if !self.has_operator() {
             return Ok(());
         }
         self.end_old_cluster();
         self.heal_all();
-        self.life.operator.hurry();
+        self.life.operator.finish_without_delay();
         let end = self.now() + limit;
-        while let Some(node) = self.life.operator.replaces() {
+        while let Some(node) = self.life.operator.replaced_server() {
             if self.now() >= end {
                 let what = format!("the new disk of n{node} lacks a vote {}s after the faults", limit.as_secs());
                 return Err(Violation { invariant: "liveness", node: Some(node), what });
             }
-            self.operate();
+            self.poll_operator();
             self.run_for(OPERATOR_INTERVAL)?;
         }
         self.host_groups_everywhere();
@@ -234,7 +234,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Stops the operator's work, and takes the disks of other histories out of the servers.
-    pub(crate) fn dismiss_operator(&mut self) {
+    pub(crate) fn stop_operator(&mut self) {
         self.life.operator = Operator::default();
         for id in self.ids() {
             self.remove_foreign_disk(id);
@@ -245,6 +245,6 @@ impl<S: StateMachine> Sim<S> {
     pub(crate) fn has_voters_to_spare(&self) -> bool {
         let mut groups = self.groups.iter().filter(|group| !group.is_over);
         let are_enough = groups.all(|group| self.checks.voters_min(group.id) >= VOTERS_MIN);
-        are_enough && self.life.operator.replaces().is_none() && !self.life.foreign.exist()
+        are_enough && self.life.operator.replaced_server().is_none() && !self.life.foreign.exist()
     }
 }

@@ -48,12 +48,12 @@ enum OperatorChange {
 
 impl Operator {
     /// Returns the server whose disk is being replaced.
-    pub(super) fn replaces(&self) -> Option<NodeId> {
+    pub(super) fn replaced_server(&self) -> Option<NodeId> {
         self.replacement.as_ref().map(|replacement| replacement.node)
     }
 
     /// Ends the growth, and lets nothing of a replacement wait any more.
-    pub(super) fn hurry(&mut self) {
+    pub(super) fn finish_without_delay(&mut self) {
         self.grows.clear();
         if let Some(DiskReplacement { mistake_until_us, due, .. }) = &mut self.replacement {
             *mistake_until_us = mistake_until_us.and(Some(0));
@@ -70,7 +70,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Returns whether this server creates the groups that it has founded, although its disk was replaced.
-    pub(crate) fn creates_groups_again(&self, id: NodeId) -> bool {
+    pub(crate) fn recreate_groups(&self, id: NodeId) -> bool {
         let replacement = self.life.operator.replacement.as_ref();
         replacement.is_some_and(|replacement| replacement.node == id && replacement.creates_groups)
     }
@@ -80,7 +80,7 @@ impl<S: StateMachine> Sim<S> {
         let (founders, _) = self.start_options(victim);
         let is_alone = founders.len() == 1;
         let id = if is_alone && self.life.chance.happens(500_000) { founders[0] } else { victim };
-        if !self.can_lose(id) {
+        if !self.has_majority_without(id) {
             return;
         }
         self.wipe(id);
@@ -95,20 +95,20 @@ impl<S: StateMachine> Sim<S> {
         if let Some(volume) = volume {
             self.insert_foreign_disk(id, DiskOrigin::EarlierFounding, volume);
         } else if !founds {
-            self.let_join(id);
+            self.configure_to_join(id);
         } else if is_alone {
             self.insert_foreign_disk(id, DiskOrigin::SecondFounder, self.node(id).disk.fork());
         }
         let creates_again = !is_mistake && self.setup.groups > 1 && self.life.chance.happens(300_000);
         if creates_again && self.groups.iter().any(|group| group.founders.len() > 1 && group.founders.contains(&id)) {
             self.situations.groups_created_again += 1;
-            self.checks.creates_groups_again(id);
+            self.checks.on_groups_recreated(id);
         }
         // A group with one founder would begin a second time, and no host could know that.
         let creates_groups = founds || (creates_again && !is_alone);
         let from_us = mistake_until_us.filter(|_| founds).unwrap_or(0);
         self.begin_replacement(id, from_us, mistake_until_us, creates_groups);
-        self.plan_start(id);
+        self.schedule_restart(id);
     }
 
     /// Plans the changes that give a server its vote in each of its groups, beginning at `from_us` or later.
@@ -130,11 +130,11 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Looks at the answers, and asks for the next changes.
-    pub(super) fn operate(&mut self) {
+    pub(super) fn poll_operator(&mut self) {
         self.check_second_founders();
-        self.correct_mistake();
+        self.wipe_misstarted_server();
         for group in 0..self.groups.len() {
-            self.with_group(group, Self::operate_group);
+            self.with_group(group, Self::advance_group_change);
         }
         if let Some(done) = self.life.operator.replacement.take_if(|replacement| replacement.due.is_empty()) {
             let node = self.node_mut(done.node);
@@ -144,7 +144,7 @@ impl<S: StateMachine> Sim<S> {
     }
 
     /// Empties the disk of a server that was started in the wrong way, when it is time, and lets it join.
-    fn correct_mistake(&mut self) {
+    fn wipe_misstarted_server(&mut self) {
         let Some(DiskReplacement { node, mistake_until_us: Some(until_us), .. }) = self.life.operator.replacement
         else {
             return;
@@ -156,13 +156,13 @@ impl<S: StateMachine> Sim<S> {
             self.wipe(node);
             self.close_connections_of(node);
         }
-        self.let_join(node);
+        self.configure_to_join(node);
         self.begin_replacement(node, 0, None, false);
-        self.plan_start(node);
+        self.schedule_restart(node);
     }
 
-    fn operate_group(&mut self) {
-        let (place, now_us) = (self.focus, self.now_us());
+    fn advance_group_change(&mut self) {
+        let (place, now_us) = (self.selected, self.now_us());
         if !self.life.operator.asked.contains_key(&place)
             && let Some(change) = self.next_change()
         {
@@ -172,12 +172,12 @@ impl<S: StateMachine> Sim<S> {
         let (change, Poll::Ready(answer)) = (*change, pending.poll(now_us)) else { return };
         self.life.operator.asked.remove(&place);
         if answer.is_some() {
-            self.has_changed(change);
+            self.on_change_done(change);
         }
     }
 
     fn next_change(&mut self) -> Option<OperatorChange> {
-        let (place, now_us) = (self.focus, self.now_us());
+        let (place, now_us) = (self.selected, self.now_us());
         if let Some(DiskReplacement { node, due, .. }) = &mut self.life.operator.replacement {
             if !self.groups[place].runs_on(*node) {
                 due.remove(&place);
@@ -212,22 +212,22 @@ impl<S: StateMachine> Sim<S> {
             self.situations.old_volume_added += 1;
         }
         let pending = OperatorRequest::new(self.now_us(), async move { answer.await.ok().map(drop) });
-        self.life.operator.asked.insert(self.focus, (change, pending));
+        self.life.operator.asked.insert(self.selected, (change, pending));
     }
 
-    fn has_changed(&mut self, change: OperatorChange) {
+    fn on_change_done(&mut self, change: OperatorChange) {
         if let OperatorChange::Add(id) = change
             && self.is_foreign(id)
         {
             let what = format!("n{id} has the disk of another cluster, but was added{}", self.group().group_label());
-            return self.checks.found("one_history", Some(id), what);
+            return self.checks.report_violation("one_history", Some(id), what);
         }
         let Some(DiskReplacement { due, .. }) = &mut self.life.operator.replacement else { return };
         match change {
             OperatorChange::Grow(_) => {}
-            OperatorChange::Remove(id) => drop(due.insert(self.focus, (OperatorChange::Add(id), 0))),
+            OperatorChange::Remove(id) => drop(due.insert(self.selected, (OperatorChange::Add(id), 0))),
             OperatorChange::Add(_) => {
-                due.remove(&self.focus);
+                due.remove(&self.selected);
                 let is_partial = due.values().any(|(change, _)| matches!(change, OperatorChange::Remove(_)));
                 self.situations.new_disk_in_only_some_groups += u64::from(is_partial);
             }

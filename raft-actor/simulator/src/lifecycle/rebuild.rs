@@ -103,7 +103,7 @@ impl<S: StateMachine> Sim<S> {
         let Poll::Ready(answer) = pending.poll(now_us) else {
             return Ok(RebuildStep::BackUp(Some((committed, pending))));
         };
-        let Some(file) = answer.and_then(store) else { return Ok(RebuildStep::BackUp(None)) };
+        let Some(file) = answer.and_then(store_backup) else { return Ok(RebuildStep::BackUp(None)) };
         let end = file.info().position;
         if end.index < committed {
             let what = format!("a backup ends at {end}, but {committed} was applied before it was requested");
@@ -117,14 +117,14 @@ impl<S: StateMachine> Sim<S> {
         let mut chance = Chance::new(self.life.chance.number());
         // An old member that needs others to be elected cannot send its log to the empty disks that join.
         let needs_others = self.checks.voters_min(GROUP) >= VOTERS_MIN;
-        self.end_history(&mut chance)?;
+        self.crash_all_servers(&mut chance)?;
         let ids = self.ids();
         let (first, source) = match backup {
             Some(backup) => (Some(*chance.pick(&ids)), RecoverySource::Backup(backup.info().position)),
-            None => (self.recover_any(&mut chance)?, RecoverySource::OwnDisk),
+            None => (self.recover_any_server(&mut chance)?, RecoverySource::OwnDisk),
         };
         let Some(first) = first else {
-            ids.into_iter().for_each(|id| self.plan_start(id));
+            ids.into_iter().for_each(|id| self.schedule_restart(id));
             return Ok(RebuildStep::Recover);
         };
         let others = ids.iter().copied().filter(|id| *id != first);
@@ -141,7 +141,7 @@ impl<S: StateMachine> Sim<S> {
         empty.into_iter().for_each(|id| self.node_mut(id).is_lost = true);
         self.life.reborn = Some(first);
         self.life.joiners.remove(&first);
-        ids.into_iter().for_each(|id| self.plan_start(id));
+        ids.into_iter().for_each(|id| self.schedule_restart(id));
         Ok(RebuildStep::EndOldCluster(stays))
     }
 
@@ -173,13 +173,13 @@ impl<S: StateMachine> Sim<S> {
         for id in self.ids().into_iter().filter(|id| Some(*id) != stays) {
             self.remove_foreign_disk(id);
             self.node_mut(id).is_lost = false;
-            self.plan_start(id);
+            self.schedule_restart(id);
         }
         self.grow_to(servers);
         if let Some(id) = stays {
             // It may still lead the old cluster, and would then send its log to the empty disks.
             self.crash(id);
-            self.plan_start(id);
+            self.schedule_restart(id);
             let added_us = self.now_us() + self.life.chance.between(WAITS_US);
             let emptied_us = added_us + self.life.chance.between(WAITS_US);
             self.begin_replacement(id, added_us, Some(emptied_us), false);
@@ -188,7 +188,7 @@ impl<S: StateMachine> Sim<S> {
 }
 
 /// Stores a backup in a file. Returns `None` if it cannot be read, or is damaged.
-fn store(mut backup: Backup) -> Option<BackupFile> {
+fn store_backup(mut backup: Backup) -> Option<BackupFile> {
     let (disk, mut bytes) = (SimDisk::new(0).process(), Vec::new());
     backup.read_to_end(&mut bytes).ok()?;
     disk.create_directory(Path::new(BACKUPS)).expect("the disk is empty");

@@ -18,8 +18,8 @@ pub(super) enum SearchResult {
 
 /// Searches for an order of these operations. All of them are on one key, which is absent at first. `steps_left` is
 /// reduced by the steps that the search takes.
-pub(super) fn decide(operations: &[Operation], steps_left: &mut u64) -> SearchResult {
-    match Search::new(operations) {
+pub(super) fn find_linearization(operations: &[Operation], steps_left: &mut u64) -> SearchResult {
+    match LinearizationSearch::new(operations) {
         Some(search) => search.run(steps_left),
         None => SearchResult::NotLinearizable,
     }
@@ -80,7 +80,7 @@ impl UnknownEffect {
         }
     }
 
-    const fn leaves(self) -> Option<Value> {
+    const fn resulting_value(self) -> Option<Value> {
         match self {
             Self::Set(value) => value,
             Self::Swap { value, .. } => Some(value),
@@ -102,7 +102,7 @@ struct UnknownOps {
 ///
 /// All other unknown operations can be left out of an explanation, and so can compare-and-swaps that changed nothing.
 /// The operation after them does not depend on them, because its answer would otherwise reveal it.
-fn wanted(steps: &[AnsweredOp], unknown: &BTreeMap<UnknownEffect, Vec<u64>>) -> BTreeSet<Option<Value>> {
+fn needed_values(steps: &[AnsweredOp], unknown: &BTreeMap<UnknownEffect, Vec<u64>>) -> BTreeSet<Option<Value>> {
     let mut wanted: BTreeSet<Option<Value>> = steps.iter().map(|step| step.requires).collect();
     loop {
         let before = wanted.len();
@@ -123,19 +123,22 @@ fn wanted(steps: &[AnsweredOp], unknown: &BTreeMap<UnknownEffect, Vec<u64>>) -> 
 /// only after trying every order.
 fn has_phantom_value(steps: &[AnsweredOp], unknown: &BTreeMap<UnknownEffect, Vec<u64>>) -> bool {
     let changes = steps.iter().filter(|step| !step.changes_nothing()).map(|step| step.leaves);
-    let written: BTreeSet<Option<Value>> = changes.chain(unknown.keys().map(|effect| effect.leaves())).collect();
+    let written: BTreeSet<Option<Value>> =
+        changes.chain(unknown.keys().map(|effect| effect.resulting_value())).collect();
     steps.iter().any(|step| step.requires.is_some() && !written.contains(&step.requires))
 }
 
 /// Returns the operations that an explanation may need: all with an answer, and the unknown ones whose effect another
 /// operation may need.
-pub(super) fn relevant(operations: &[Operation]) -> Vec<Operation> {
+pub(super) fn relevant_operations(operations: &[Operation]) -> Vec<Operation> {
     let (steps, unknown) = answered_ops(operations);
-    let wanted = wanted(&steps.unwrap_or_default(), &unknown);
+    let wanted = needed_values(&steps.unwrap_or_default(), &unknown);
     let matters = |operation: &&Operation| match operation.outcome {
         Outcome::Done(_) => true,
         Outcome::Failed => false,
-        Outcome::Unknown => UnknownEffect::of(operation.action).is_some_and(|effect| wanted.contains(&effect.leaves())),
+        Outcome::Unknown => {
+            UnknownEffect::of(operation.action).is_some_and(|effect| wanted.contains(&effect.resulting_value()))
+        }
     };
     operations.iter().filter(matters).copied().collect()
 }
@@ -185,7 +188,7 @@ struct BacktrackPoint {
 
 /// A depth-first search over the orders, which never visits the same set of placed operations with the same state twice
 /// (Lowe).
-struct Search {
+struct LinearizationSearch {
     /// The operations with answers, in the order of their calls.
     steps: Vec<AnsweredOp>,
     taken: Vec<bool>,
@@ -207,7 +210,7 @@ struct Search {
     trail: Vec<UndoRecord>,
 }
 
-impl Search {
+impl LinearizationSearch {
     fn new(operations: &[Operation]) -> Option<Self> {
         let (steps, mut unknown) = answered_ops(operations);
         let mut steps = steps?;
@@ -217,8 +220,8 @@ impl Search {
         if by_index.windows(2).any(|pair| steps[pair[0]].index == steps[pair[1]].index) {
             return None; // Two commands have the same position in the log.
         }
-        let wanted = wanted(&steps, &unknown);
-        unknown.retain(|effect, _| wanted.contains(&effect.leaves()));
+        let wanted = needed_values(&steps, &unknown);
+        unknown.retain(|effect, _| wanted.contains(&effect.resulting_value()));
         if has_phantom_value(&steps, &unknown) {
             return None;
         }
@@ -250,7 +253,7 @@ impl Search {
             if self.taken_count == self.steps.len() {
                 return SearchResult::Linearizable;
             }
-            let moves = if seen.insert(self.state_hash()) { self.moves() } else { Vec::new() };
+            let moves = if seen.insert(self.state_hash()) { self.possible_moves() } else { Vec::new() };
             forks.push(BacktrackPoint { trail: self.trail.len(), moves });
             loop {
                 let Some(fork) = forks.last_mut() else { return SearchResult::NotLinearizable };
@@ -280,14 +283,14 @@ impl Search {
                 let step = &self.steps[*at];
                 step.requires == self.value && step.changes_nothing() && self.is_next_in_log(*at)
             };
-            let Some(at) = self.next_steps().find(fits) else { return };
+            let Some(at) = self.next_candidates().find(fits) else { return };
             self.make_move(SearchMove::Take(at));
         }
     }
 
     /// Returns the answered operations that may come next in the linearization: those not placed yet, and called before
     /// any other unplaced one returned.
-    fn next_steps(&self) -> impl Iterator<Item = usize> {
+    fn next_candidates(&self) -> impl Iterator<Item = usize> {
         // Only the return times of earlier operations matter. Every later operation was called later, so it also
         // returned after this one was called.
         let mut earliest_return = u64::MAX;
@@ -305,9 +308,9 @@ impl Search {
     }
 
     /// Returns the moves that the search can try from its current state, the most promising last.
-    fn moves(&self) -> Vec<SearchMove> {
-        let next: Vec<usize> = self.next_steps().filter(|at| self.is_next_in_log(*at)).collect();
-        let now = self.next_steps().map(|at| self.steps[at].returned).min().unwrap_or(u64::MAX);
+    fn possible_moves(&self) -> Vec<SearchMove> {
+        let next: Vec<usize> = self.next_candidates().filter(|at| self.is_next_in_log(*at)).collect();
+        let now = self.next_candidates().map(|at| self.steps[at].returned).min().unwrap_or(u64::MAX);
         let can_happen = |unknown: &UnknownOps| unknown.called.get(unknown.used).is_some_and(|called| *called <= now);
         // The effect of an unknown operation must be needed by an answer that may come next, or by another unknown
         // operation.
@@ -322,7 +325,7 @@ impl Search {
                 UnknownEffect::Set(_) => !self.dangling,
                 UnknownEffect::Swap { expect, .. } => expect == self.value,
             };
-            let leaves = unknown.effect.leaves();
+            let leaves = unknown.effect.resulting_value();
             follows && leaves != self.value && needed.contains(&leaves) && can_happen(unknown)
         };
         let groups = (0..self.unknown.len()).filter(|group| useful(&self.unknown[*group]));
@@ -350,7 +353,7 @@ impl Search {
             SearchMove::Use(group) => {
                 self.placed ^= pair_hash(2 + group as u64, self.unknown[group].used as u64);
                 self.unknown[group].used += 1;
-                self.value = self.unknown[group].effect.leaves();
+                self.value = self.unknown[group].effect.resulting_value();
                 self.dangling = true;
             }
         }
@@ -380,13 +383,13 @@ impl Search {
 
 /// Returns a pseudorandom 128-bit number for this pair. The hash of the search's state is composed of such numbers.
 fn pair_hash(kind: u64, number: u64) -> u128 {
-    let low = mix(mix(kind.wrapping_add(0x9e37_79b9_7f4a_7c15)) ^ number);
-    let high = mix(mix(kind.wrapping_add(0xd1b5_4a32_d192_ed03)).wrapping_add(number));
+    let low = splitmix64(splitmix64(kind.wrapping_add(0x9e37_79b9_7f4a_7c15)) ^ number);
+    let high = splitmix64(splitmix64(kind.wrapping_add(0xd1b5_4a32_d192_ed03)).wrapping_add(number));
     (u128::from(high) << 64) | u128::from(low)
 }
 
 /// The finalizer of SplitMix64 (Steele, Lea, Flood 2014).
-const fn mix(mut z: u64) -> u64 {
+const fn splitmix64(mut z: u64) -> u64 {
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     z ^ (z >> 31)

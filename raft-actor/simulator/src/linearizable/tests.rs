@@ -28,7 +28,7 @@ fn put_at(index: u64, called: u64, returned: u64, value: Value, previous: Option
     operation(index, called, returned, Action::Put(value), Outcome::Done(answer))
 }
 
-fn unknown(client: u64, called: u64, action: Action) -> Operation {
+fn unanswered(client: u64, called: u64, action: Action) -> Operation {
     Operation { client, key: 1, action, called_us: called, returned_us: None, outcome: Outcome::Unknown }
 }
 
@@ -37,7 +37,7 @@ fn cas(expect: Option<Value>, value: Value) -> Action {
 }
 
 #[track_caller]
-fn accepted(history: &[Operation]) {
+fn assert_linearizable(history: &[Operation]) {
     if let Err(refused) = check(history) {
         panic!("refused, but should not have been:\n{refused}");
     }
@@ -45,7 +45,7 @@ fn accepted(history: &[Operation]) {
 
 /// Returns the operations of the counterexample.
 #[track_caller]
-fn refused(history: &[Operation]) -> Vec<Operation> {
+fn counterexample(history: &[Operation]) -> Vec<Operation> {
     match check(history) {
         Err(Refused::NotLinearizable(Counterexample { operations, .. })) => operations,
         other => panic!("{other:?} for\n{history:#?}"),
@@ -54,69 +54,84 @@ fn refused(history: &[Operation]) -> Vec<Operation> {
 
 #[test]
 fn lost_write_is_caught() {
-    refused(&[put(1, 10, 20, 5, None), get(2, 30, 40, None)]);
+    counterexample(&[put(1, 10, 20, 5, None), get(2, 30, 40, None)]);
 }
 
 #[test]
 fn stale_read_is_caught() {
     let history = [put(1, 10, 20, 5, None), put(1, 30, 40, 6, Some(5)), get(2, 50, 60, Some(5))];
-    refused(&history);
+    counterexample(&history);
 }
 
 #[test]
 fn read_that_overlaps_a_write_may_find_either_value() {
-    accepted(&[put(1, 10, 20, 5, None), put(1, 30, 60, 6, Some(5)), get(2, 40, 50, Some(5)), get(3, 40, 50, Some(6))]);
+    assert_linearizable(&[
+        put(1, 10, 20, 5, None),
+        put(1, 30, 60, 6, Some(5)),
+        get(2, 40, 50, Some(5)),
+        get(3, 40, 50, Some(6)),
+    ]);
 }
 
 #[test]
 fn read_going_back_during_write_is_caught() {
-    refused(&[put(1, 10, 100, 5, None), get(2, 20, 30, Some(5)), get(3, 40, 50, None)]);
+    counterexample(&[put(1, 10, 100, 5, None), get(2, 20, 30, Some(5)), get(3, 40, 50, None)]);
 }
 
 #[test]
 fn phantom_value_is_caught() {
     let history = [put(1, 10, 20, 5, None), get(2, 30, 40, Some(99))];
-    assert_eq!(refused(&history), [history[1]]);
+    assert_eq!(counterexample(&history), [history[1]]);
 }
 
 #[test]
 fn value_of_failed_write_is_a_phantom() {
     let failed = operation(1, 10, 20, Action::Put(5), Outcome::Failed);
-    accepted(&[failed, get(2, 30, 40, None)]);
-    refused(&[failed, get(2, 30, 40, Some(5))]);
+    assert_linearizable(&[failed, get(2, 30, 40, None)]);
+    counterexample(&[failed, get(2, 30, 40, Some(5))]);
 }
 
 #[test]
 fn unknown_write_may_happen_late_or_never() {
-    let write = unknown(1, 10, Action::Put(5));
-    accepted(&[write, get(2, 30, 40, None), get(2, 50, 60, Some(5)), put(3, 70, 80, 6, Some(5))]);
-    accepted(&[write, get(2, 30, 40, None), put(3, 70, 80, 6, None)]);
+    let write = unanswered(1, 10, Action::Put(5));
+    assert_linearizable(&[write, get(2, 30, 40, None), get(2, 50, 60, Some(5)), put(3, 70, 80, 6, Some(5))]);
+    assert_linearizable(&[write, get(2, 30, 40, None), put(3, 70, 80, 6, None)]);
     // The outcome of a timeout is as unknown as that of a missing answer.
     let told = operation(1, 10, 20, Action::Put(5), Outcome::Unknown);
-    accepted(&[told, get(2, 30, 40, None), get(2, 50, 60, Some(5))]);
+    assert_linearizable(&[told, get(2, 30, 40, None), get(2, 50, 60, Some(5))]);
 }
 
 #[test]
 fn unknown_write_that_happens_twice_is_caught() {
-    let write = unknown(1, 10, Action::Put(5));
+    let write = unanswered(1, 10, Action::Put(5));
     let history = [write, get(2, 20, 30, Some(5)), put(2, 40, 50, 6, Some(5)), get(2, 60, 70, Some(5))];
-    assert_eq!(refused(&history).len(), 4 - 1, "the first read does not matter");
+    assert_eq!(counterexample(&history).len(), 4 - 1, "the first read does not matter");
 }
 
 #[test]
 fn unknown_write_does_not_happen_before_it_was_called() {
-    refused(&[get(2, 20, 30, Some(5)), unknown(1, 40, Action::Put(5))]);
+    counterexample(&[get(2, 20, 30, Some(5)), unanswered(1, 40, Action::Put(5))]);
 }
 
 #[test]
 fn unknown_swaps_and_deletes_explain_only_own_effects() {
     let first = put(1, 10, 20, 5, None);
-    accepted(&[first, unknown(2, 30, cas(Some(5), 6)), unknown(3, 40, cas(Some(6), 7)), get(1, 50, 60, Some(7))]);
-    refused(&[first, unknown(2, 30, cas(Some(4), 6)), get(1, 50, 60, Some(6))]);
-    accepted(&[first, unknown(2, 30, Action::Delete), unknown(3, 40, cas(None, 7)), get(1, 50, 60, Some(7))]);
-    refused(&[
+    assert_linearizable(&[
         first,
-        unknown(2, 30, Action::Delete),
+        unanswered(2, 30, cas(Some(5), 6)),
+        unanswered(3, 40, cas(Some(6), 7)),
+        get(1, 50, 60, Some(7)),
+    ]);
+    counterexample(&[first, unanswered(2, 30, cas(Some(4), 6)), get(1, 50, 60, Some(6))]);
+    assert_linearizable(&[
+        first,
+        unanswered(2, 30, Action::Delete),
+        unanswered(3, 40, cas(None, 7)),
+        get(1, 50, 60, Some(7)),
+    ]);
+    counterexample(&[
+        first,
+        unanswered(2, 30, Action::Delete),
         get(1, 50, 60, None),
         put(1, 70, 80, 5, None),
         get(1, 90, 95, None),
@@ -126,30 +141,30 @@ fn unknown_swaps_and_deletes_explain_only_own_effects() {
 #[test]
 fn answer_that_no_state_explains_is_caught() {
     let mismatch = Outcome::Done(Answer::Mismatch { current: Some(5) });
-    refused(&[put(1, 10, 20, 5, None), operation(2, 30, 40, cas(Some(5), 6), mismatch)]);
+    counterexample(&[put(1, 10, 20, 5, None), operation(2, 30, 40, cas(Some(5), 6), mismatch)]);
     let changed = Outcome::Done(Answer::Changed { index: None, previous: Some(4) });
-    refused(&[put(1, 10, 20, 4, None), operation(2, 30, 40, cas(Some(5), 6), changed)]);
-    refused(&[operation(2, 30, 40, Action::Get, changed)]);
+    counterexample(&[put(1, 10, 20, 4, None), operation(2, 30, 40, cas(Some(5), 6), changed)]);
+    counterexample(&[operation(2, 30, 40, Action::Get, changed)]);
 }
 
 #[test]
 fn writes_take_effect_in_log_order() {
-    accepted(&[put_at(3, 10, 50, 5, None), put_at(4, 20, 40, 6, Some(5))]);
-    refused(&[put_at(4, 10, 50, 5, None), put_at(3, 20, 40, 6, Some(5))]);
+    assert_linearizable(&[put_at(3, 10, 50, 5, None), put_at(4, 20, 40, 6, Some(5))]);
+    counterexample(&[put_at(4, 10, 50, 5, None), put_at(3, 20, 40, 6, Some(5))]);
     let delete = |at, index| {
         let answer = Answer::Changed { index: Some(index), previous: None };
         operation(index, at, at + 5, Action::Delete, Outcome::Done(answer))
     };
-    accepted(&[delete(10, 3), delete(20, 4)]);
-    refused(&[delete(10, 4), delete(20, 3)]);
-    refused(&[delete(10, 4), delete(20, 4)]);
+    assert_linearizable(&[delete(10, 3), delete(20, 4)]);
+    counterexample(&[delete(10, 4), delete(20, 3)]);
+    counterexample(&[delete(10, 4), delete(20, 4)]);
 }
 
 #[test]
 fn keys_are_checked_independently() {
     let other = Operation { key: 2, ..put(1, 10, 20, 5, None) };
-    accepted(&[other, get(2, 30, 40, None)]);
-    refused(&[other, get(2, 30, 40, Some(5))]);
+    assert_linearizable(&[other, get(2, 30, 40, None)]);
+    counterexample(&[other, get(2, 30, 40, Some(5))]);
 }
 
 #[test]
@@ -159,7 +174,7 @@ fn counterexample_is_minimal_and_readable() {
         history.push(put(at, 100 * at, 100 * at + 50, at, at.checked_sub(1)));
         history.push(get(at, 100 * at + 60, 100 * at + 70, Some(at)));
     }
-    history.push(unknown(30, 15, Action::Put(1_000)));
+    history.push(unanswered(30, 15, Action::Put(1_000)));
     history.push(get(31, 1_965, 1_990, Some(3)));
     history.push(get(32, 2_100, 2_200, Some(19)));
     let text = check(&history).unwrap_err().to_string();
@@ -171,9 +186,9 @@ fn counterexample_is_minimal_and_readable() {
 
 #[test]
 fn overlong_search_is_reported() {
-    let mut history: Vec<Operation> = (0..40).map(|value| unknown(value, value, Action::Put(value))).collect();
+    let mut history: Vec<Operation> = (0..40).map(|value| unanswered(value, value, Action::Put(value))).collect();
     history.extend((0..40).map(|value| get(100, 1_000 + value * 10, 1_001 + value * 10, Some(value))));
-    accepted(&history);
+    assert_linearizable(&history);
     let undecided = check_within(&history, 20).unwrap_err();
     assert_eq!(undecided, Refused::Undecided { key: 1, operations: 80, steps_max: 20 });
 }
@@ -185,7 +200,7 @@ fn prefix_of_linearizable_history_is_accepted() {
         HistoryParameters { operations: 120, ..HistoryParameters::HARD },
     );
     for end in (0..history.last().unwrap().called_us).step_by(97) {
-        accepted(&until(&history, end));
+        assert_linearizable(&history_until(&history, end));
     }
 }
 
@@ -216,7 +231,7 @@ proptest! {
         let Some(second) = pick(first.2, &[first.3], &reads) else { return Ok(()) };
         let Some(third) = pick(second.2, &[], &reads) else { return Ok(()) };
         history[third.0].outcome = Outcome::Done(Answer::Found(first.3));
-        prop_assert_eq!(decide(&history, &mut { STEPS_MAX }), SearchResult::NotLinearizable);
+        prop_assert_eq!(find_linearization(&history, &mut { STEPS_MAX }), SearchResult::NotLinearizable);
     }
 
     #[test]
@@ -231,7 +246,7 @@ proptest! {
             Outcome::Failed | Outcome::Unknown => return Ok(()),
         };
         history[at].outcome = Outcome::Done(answer);
-        prop_assert_eq!(decide(&history, &mut { STEPS_MAX }), SearchResult::NotLinearizable);
+        prop_assert_eq!(find_linearization(&history, &mut { STEPS_MAX }), SearchResult::NotLinearizable);
     }
 
     #[test]
@@ -250,18 +265,18 @@ proptest! {
         history[at] = Operation { action, outcome: Outcome::Done(answer), ..history[at] };
         let end = history.iter().filter_map(|operation| operation.returned_us).max().unwrap();
         history.push(get(99, end + 1, end + 2, Some(u64::MAX - 1)));
-        prop_assert_eq!(decide(&history, &mut { STEPS_MAX }), SearchResult::NotLinearizable);
+        prop_assert_eq!(find_linearization(&history, &mut { STEPS_MAX }), SearchResult::NotLinearizable);
     }
 
     #[test]
     fn search_agrees_with_brute_force(seed: u64) {
         let history = brute_force::small_history(&mut StdRng::seed_from_u64(seed));
-        let expected = brute_force::explains(&history);
-        let verdict = decide(&history, &mut { STEPS_MAX });
+        let expected = brute_force::is_linearizable(&history);
+        let verdict = find_linearization(&history, &mut { STEPS_MAX });
         prop_assert_eq!(verdict == SearchResult::Linearizable, expected, "{:?} of {:#?}", verdict, history);
         if !expected {
             // The counterexample by itself has no explanation either.
-            prop_assert!(!brute_force::explains(&refused(&history)));
+            prop_assert!(!brute_force::is_linearizable(&counterexample(&history)));
         }
     }
 }

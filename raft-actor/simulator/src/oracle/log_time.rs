@@ -31,7 +31,7 @@ struct StampedCommand {
 
 impl LogTimeRecords {
     /// Records that a leader has appended the entries after `before`, through `last`. `now`: the fastest clock's time.
-    pub(crate) fn appended(&mut self, before: LogIndex, last: LogPosition, now: Time) {
+    pub(crate) fn record_append(&mut self, before: LogIndex, last: LogPosition, now: Time) {
         for index in before.next().get()..=last.index.get() {
             self.appended.insert(LogPosition::new(last.term, LogIndex::new(index)), now);
         }

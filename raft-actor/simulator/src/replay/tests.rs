@@ -11,9 +11,9 @@ use crate::{Chance, FaultKind, Faults, SimCluster};
 
 /// A state machine that adds up the numbers in its commands, and responds with the sum.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Sum(u64);
+struct SumMachine(u64);
 
-impl StateMachine for Sum {
+impl StateMachine for SumMachine {
     type Command = u64;
     type Response = u64;
     type Query = u64;
@@ -31,100 +31,100 @@ impl StateMachine for Sum {
 
 struct ScriptedCluster {
     oracle: Oracle,
-    replay: Replay<Sum>,
+    replay: Replay<SumMachine>,
 }
 
 impl ScriptedCluster {
     /// Requests 1, 2 and 3 add 5, 6 and 7 at the indexes 10, 20 and 30. The oracle and the replay get the true results.
     fn new() -> Self {
-        let mut story = Self { oracle: Oracle::default(), replay: Replay::new(Sum::default) };
+        let mut cluster = Self { oracle: Oracle::default(), replay: Replay::new(SumMachine::default) };
         for (request, add, sum) in [(1, 5, 50), (2, 6, 170), (3, 7, 380)] {
-            story.applies(request, add, sum).unwrap();
+            cluster.apply_request(request, add, sum).unwrap();
         }
-        story
+        cluster
     }
 
-    fn calls(&mut self, request: u64, what: Request<u64, u64>) {
+    fn send_request(&mut self, request: u64, what: Request<u64, u64>) {
         let kind = if matches!(what, Request::Write(_)) { Kind::Write } else { Kind::Read };
         self.oracle.called(request, request, kind);
         self.replay.called(request, &what);
     }
 
-    fn applies(&mut self, request: u64, add: u64, response: u64) -> Verdict {
-        self.calls(request, Request::Write(add));
+    fn apply_request(&mut self, request: u64, add: u64, response: u64) -> Verdict {
+        self.send_request(request, Request::Write(add));
         let position = LogPosition::new(Term::new(1), LogIndex::new(10 * request));
         let end = self.oracle.end();
         self.oracle.applied(NodeId::from(1), end, position, request, hash_of(&response)).unwrap();
         self.replay.follow(&self.oracle, &RecentResponses::default())
     }
 
-    fn reads(&mut self, request: u64, times: u64, index: u64, answer: u64) -> Verdict {
-        self.calls(request, Request::ReadLocal(times));
+    fn complete_read(&mut self, request: u64, times: u64, index: u64, answer: u64) -> Verdict {
+        self.send_request(request, Request::ReadLocal(times));
         self.replay.answered(request, LogIndex::new(index), &answer)
     }
 }
 
 #[test]
 fn correct_machine_is_accepted() {
-    let mut story = ScriptedCluster::new();
-    story.reads(10, 2, 30, 760).unwrap();
-    story.reads(11, 3, 10, 150).unwrap();
-    story.reads(12, 1, 0, 0).unwrap();
-    story.replay.finish(&story.oracle, &BTreeMap::new()).unwrap();
+    let mut cluster = ScriptedCluster::new();
+    cluster.complete_read(10, 2, 30, 760).unwrap();
+    cluster.complete_read(11, 3, 10, 150).unwrap();
+    cluster.complete_read(12, 1, 0, 0).unwrap();
+    cluster.replay.finish(&cluster.oracle, &BTreeMap::new()).unwrap();
 }
 
 #[test]
 fn response_that_the_log_does_not_explain_is_caught() {
-    let violation = ScriptedCluster::new().applies(4, 1, 419).unwrap_err();
+    let violation = ScriptedCluster::new().apply_request(4, 1, 419).unwrap_err();
     assert_eq!(violation.invariant, "response_of_a_replay", "{violation}");
     assert!(violation.what.contains("request 4 at 40@1"), "{violation}");
 }
 
 #[test]
 fn answer_from_wrong_state_is_caught() {
-    let mut story = ScriptedCluster::new();
-    assert_eq!(story.reads(10, 1, 30, 170).unwrap_err().invariant, "answer_of_a_replay");
+    let mut cluster = ScriptedCluster::new();
+    assert_eq!(cluster.complete_read(10, 1, 30, 170).unwrap_err().invariant, "answer_of_a_replay");
 }
 
 #[test]
 fn answer_from_past_state_is_checked_at_the_end() {
     for (answer, holds) in [(170, true), (380, false)] {
-        let mut story = ScriptedCluster::new();
-        story.reads(10, 1, 20, answer).unwrap();
-        assert_eq!(story.replay.finish(&story.oracle, &BTreeMap::new()).is_ok(), holds);
+        let mut cluster = ScriptedCluster::new();
+        cluster.complete_read(10, 1, 20, answer).unwrap();
+        assert_eq!(cluster.replay.finish(&cluster.oracle, &BTreeMap::new()).is_ok(), holds);
     }
 }
 
 #[test]
 fn unanswered_command_may_still_be_applied() {
-    let mut story = ScriptedCluster::new();
-    story.calls(4, Request::Write(1));
-    story.oracle.returned(4, 40, Fate::Unknown).unwrap();
-    story.replay.unanswered(4, true);
-    story.calls(5, Request::Read(1));
-    story.replay.unanswered(5, false);
+    let mut cluster = ScriptedCluster::new();
+    cluster.send_request(4, Request::Write(1));
+    cluster.oracle.returned(4, 40, Fate::Unknown).unwrap();
+    cluster.replay.unanswered(4, true);
+    cluster.send_request(5, Request::Read(1));
+    cluster.replay.unanswered(5, false);
     let position = LogPosition::new(Term::new(2), LogIndex::new(50));
-    story.oracle.applied(NodeId::from(2), LogIndex::new(30), position, 4, hash_of(&430_u64)).unwrap();
-    story.replay.follow(&story.oracle, &RecentResponses::default()).unwrap();
-    assert_eq!(story.replay.asked.len(), 4, "the commands of the log, and nothing else");
+    cluster.oracle.applied(NodeId::from(2), LogIndex::new(30), position, 4, hash_of(&430_u64)).unwrap();
+    cluster.replay.follow(&cluster.oracle, &RecentResponses::default()).unwrap();
+    assert_eq!(cluster.replay.asked.len(), 4, "the commands of the log, and nothing else");
 }
 
 #[test]
 fn applied_failed_command_ends_replay_cleanly() {
-    let mut story = ScriptedCluster::new();
-    story.calls(4, Request::Write(1));
+    let mut cluster = ScriptedCluster::new();
+    cluster.send_request(4, Request::Write(1));
     let position = LogPosition::new(Term::new(1), LogIndex::new(40));
-    story.oracle.applied(NodeId::from(1), LogIndex::new(30), position, 4, hash_of(&420_u64)).unwrap();
-    assert_eq!(story.oracle.returned(4, 40, Fate::Failed).unwrap_err().invariant, "failed_is_not_applied");
-    story.replay.unanswered(4, false);
-    story.replay.follow(&story.oracle, &RecentResponses::default()).unwrap();
+    cluster.oracle.applied(NodeId::from(1), LogIndex::new(30), position, 4, hash_of(&420_u64)).unwrap();
+    assert_eq!(cluster.oracle.returned(4, 40, Fate::Failed).unwrap_err().invariant, "failed_is_not_applied");
+    cluster.replay.unanswered(4, false);
+    cluster.replay.follow(&cluster.oracle, &RecentResponses::default()).unwrap();
 }
 
 /// A state machine that claims to keep its state on a disk.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct FakeDurable;
+struct FakeDurableMachine;
 
-impl StateMachine for FakeDurable {
+impl StateMachine for FakeDurableMachine {
     type Command = ();
     type Response = ();
     type Query = ();
@@ -141,7 +141,7 @@ impl StateMachine for FakeDurable {
 
 #[test]
 fn machine_with_initial_state_is_not_replayed() {
-    let mut replay = Replay::new(|| FakeDurable);
+    let mut replay = Replay::new(|| FakeDurableMachine);
     let mut oracle = Oracle::default();
     oracle.called(1, 1, Kind::Write);
     replay.called(1, &Request::Write(()));
@@ -152,13 +152,13 @@ fn machine_with_initial_state_is_not_replayed() {
 
 /// A faulty state machine that gives a wrong answer to every tenth query of a process.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct WrongAnswers {
+struct WrongAnswerMachine {
     sum: u64,
     #[serde(skip)]
     questions: Cell<u64>,
 }
 
-impl StateMachine for WrongAnswers {
+impl StateMachine for WrongAnswerMachine {
     type Command = u64;
     type Response = ();
     type Query = ();
@@ -178,7 +178,7 @@ impl StateMachine for WrongAnswers {
 fn nondeterministic_machine_is_caught() {
     // A restarted process counts from 0 again. The state machine of the replay never restarts.
     let faults = Faults::of([FaultKind::Crash, FaultKind::RestartStorm]);
-    let cluster = SimCluster::<WrongAnswers>::of(3).faults(faults).lasting(Duration::from_secs(20));
+    let cluster = SimCluster::<WrongAnswerMachine>::of(3).faults(faults).lasting(Duration::from_secs(20));
     let ask = |_: usize, chance: &mut Chance| match chance.between(0..=1) {
         0 => Request::Read(()),
         add => Request::Write(add),

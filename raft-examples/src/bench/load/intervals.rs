@@ -54,11 +54,11 @@ impl IntervalRecorder {
     pub(super) async fn run(mut self, every: Duration) {
         for number in 1.. {
             tokio::time::sleep_until((self.begin + number * every).into()).await;
-            self.cut();
+            self.end_interval();
         }
     }
 
-    fn cut(&mut self) {
+    fn end_interval(&mut self) {
         let mut notes = self.notes.borrow_mut();
         let (now, cpu_seconds) = (Instant::now(), self.meter.cpu_seconds());
         let seconds = (now - self.begun).as_secs_f64();
@@ -81,13 +81,13 @@ impl IntervalRecorder {
         };
         (self.begun, self.cpu_seconds, self.errors) = (now, cpu_seconds, notes.errors);
         notes.parts.push(figures);
-        notes.merge_cut();
+        notes.merge_interval();
     }
 }
 
 impl Measurements {
     /// Adds the latencies of the part that has ended to those of the whole run.
-    pub(super) fn merge_cut(&mut self) {
+    pub(super) fn merge_interval(&mut self) {
         let since_cut: &Histogram<u64> = &self.since_cut;
         self.latencies_ns.add(since_cut).expect("both have the same bounds");
         self.since_cut.reset();

@@ -30,13 +30,13 @@ pub(in super::super) struct OpenLoopStats {
 
 /// The times when requests are due.
 #[derive(Clone, Copy)]
-struct Schedule {
+struct RequestSchedule {
     start: Instant,
     end: Instant,
     rate: f64,
 }
 
-impl Schedule {
+impl RequestSchedule {
     fn due(&self, number: u64) -> Instant {
         self.start + Duration::from_secs_f64(number as f64 / self.rate)
     }
@@ -49,7 +49,7 @@ impl Schedule {
 
 /// The state that the clients share with the task that wakes them.
 struct OpenLoopState {
-    schedule: Schedule,
+    schedule: RequestSchedule,
     /// The position in the schedule of the next request to send.
     next: Cell<u64>,
     mix: RefCell<ReadWriteMix>,
@@ -59,7 +59,7 @@ struct OpenLoopState {
     /// Wakes a client that waits until a request is due.
     due: Notify,
     /// Notified when another client begins to wait.
-    rests: Notify,
+    became_idle: Notify,
 }
 
 /// Sends `rate` requests per second with these clients until `end`. Returns when all requests have been answered.
@@ -73,18 +73,18 @@ pub(super) async fn run<T: Target>(
     end: Instant,
 ) -> io::Result<OpenLoopStats> {
     let shared = Rc::new(OpenLoopState {
-        schedule: Schedule { start: Instant::now(), end, rate },
+        schedule: RequestSchedule { start: Instant::now(), end, rate },
         next: Cell::new(0),
         mix: RefCell::new(mix),
         late: Cell::new(0),
         idle: Cell::new(0),
         due: Notify::new(),
-        rests: Notify::new(),
+        became_idle: Notify::new(),
     });
     let alarm = Alarm::new()?;
     let mut tasks = JoinSet::new();
     for client in clients {
-        tasks.spawn_local(take_requests(client, Rc::clone(&shared)));
+        tasks.spawn_local(run_client(client, Rc::clone(&shared)));
     }
     let all = async {
         while let Some(client) = tasks.join_next().await {
@@ -100,7 +100,7 @@ pub(super) async fn run<T: Target>(
 }
 
 /// Runs a client. It sends the requests that are due, one after another, and waits if none is due.
-async fn take_requests<T: Target>(client: Client<T>, shared: Rc<OpenLoopState>) {
+async fn run_client<T: Target>(client: Client<T>, shared: Rc<OpenLoopState>) {
     let (mut now, mut has_waited) = (Instant::now(), false);
     loop {
         shared.skip_warm_up(client.begin, now);
@@ -109,13 +109,13 @@ async fn take_requests<T: Target>(client: Client<T>, shared: Rc<OpenLoopState>) 
         // the measured system did not cause that delay.
         if number >= shared.schedule.count() || (now >= shared.schedule.end && !has_waited) {
             // This client ends. Notify the task that wakes the others, because they may have to end as well.
-            shared.rests.notify_one();
+            shared.became_idle.notify_one();
             return;
         }
         let due = shared.schedule.due(number);
         if due > now {
             shared.idle.set(shared.idle.get() + 1);
-            shared.rests.notify_one();
+            shared.became_idle.notify_one();
             shared.due.notified().await;
             shared.idle.set(shared.idle.get() - 1);
             (now, has_waited) = (Instant::now(), true);
@@ -140,7 +140,7 @@ async fn wake_clients(shared: &OpenLoopState, alarm: &Alarm) -> io::Error {
         if number >= shared.schedule.count() || shared.idle.get() == 0 {
             // There is no client to wake: all are busy, and the next one that gets an answer takes the next request
             // itself.
-            shared.rests.notified().await;
+            shared.became_idle.notified().await;
             continue;
         }
         let now = match alarm.until(shared.schedule.due(number)).await {
@@ -158,7 +158,7 @@ impl OpenLoopState {
     /// Skips requests that were due during the warm-up but not sent, so that they do not delay the measured ones.
     fn skip_warm_up(&self, begin: Instant, now: Instant) {
         if now >= begin && self.schedule.due(self.next.get()) < begin {
-            let begun = Schedule { end: begin, ..self.schedule }.count();
+            let begun = RequestSchedule { end: begin, ..self.schedule }.count();
             self.next.set(self.next.get().max(begun));
         }
     }
@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn open_loop_requests_are_evenly_spaced() {
         let start = Instant::now();
-        let schedule = Schedule { start, end: start + Duration::from_secs(2), rate: 4.0 };
+        let schedule = RequestSchedule { start, end: start + Duration::from_secs(2), rate: 4.0 };
         assert_eq!(schedule.count(), 8);
         assert_eq!(schedule.due(2), start + Duration::from_millis(500));
         assert!(schedule.due(schedule.count()) >= schedule.end);

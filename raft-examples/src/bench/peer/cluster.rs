@@ -82,7 +82,7 @@ struct Cluster {
 
 impl Cluster {
     async fn start(nodes: u64) -> Result<Self, BenchError> {
-        let config = Arc::new(config().validate().map_err(failed)?);
+        let config = Arc::new(config().validate().map_err(openraft_error)?);
         let network = Network::default();
         let mut cluster = Self { network: network.clone(), nodes: Vec::new(), writes: Arc::default() };
         for id in 1..=nodes {
@@ -91,21 +91,21 @@ impl Cluster {
                 cluster.writes = Arc::clone(&machine.writes);
             }
             let (config, log) = (Arc::clone(&config), MemoryLog::default());
-            let node = Raft::new(id, config, network.clone(), log, machine).await.map_err(failed)?;
+            let node = Raft::new(id, config, network.clone(), log, machine).await.map_err(openraft_error)?;
             network.insert(id, node.clone());
             cluster.nodes.push(node);
         }
         let leader = &cluster.nodes[0];
-        leader.initialize((1..=nodes).collect::<BTreeSet<u64>>()).await.map_err(failed)?;
+        leader.initialize((1..=nodes).collect::<BTreeSet<u64>>()).await.map_err(openraft_error)?;
         for node in &cluster.nodes {
             // A node that has applied an entry has a leader. Only the first node has asked for votes, so that is the
             // leader.
             node.wait(Some(ELECTION))
                 .applied_index_at_least(Some(1), "the first entry of a leader")
                 .await
-                .map_err(failed)?;
+                .map_err(openraft_error)?;
         }
-        leader.wait(Some(ELECTION)).current_leader(1, "the first node leads").await.map_err(failed)?;
+        leader.wait(Some(ELECTION)).current_leader(1, "the first node leads").await.map_err(openraft_error)?;
         Ok(cluster)
     }
 
@@ -119,7 +119,7 @@ impl Cluster {
         }
         self.network.close();
         for node in &self.nodes {
-            node.shutdown().await.map_err(failed)?;
+            node.shutdown().await.map_err(openraft_error)?;
         }
         Ok(())
     }
@@ -173,7 +173,7 @@ fn config() -> Config {
     }
 }
 
-fn failed(error: impl std::fmt::Display) -> BenchError {
+fn openraft_error(error: impl std::fmt::Display) -> BenchError {
     BenchError::Peer { peer: Peer::Openraft.name(), reason: error.to_string() }
 }
 

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::options::{Peer, RaftBench, Store, Threads, Through, Transport};
 use super::report::Report;
 use super::resource_usage::MemoryUsage;
-use super::row::{MeasuredSystem, Row, TriedSetup, median, rounded};
+use super::row::{MeasuredSystem, Row, TriedPlacement, median, rounded};
 use super::{BenchError, measure};
 
 #[cfg(feature = "openraft")]
@@ -77,29 +77,29 @@ async fn compare_with_openraft(options: &RaftBench, report: &mut Report) -> Resu
         let mut theirs = vec![Vec::new(); placements.len()];
         for run in 1..=options.repeat {
             let turn = format!("{clients} clients, run {run} of {}", options.repeat);
-            report.progress(&format!("{turn}: raft-actor"));
+            report.show_progress(&format!("{turn}: raft-actor"));
             ours.push(measure(options, *clients, Through::Client).await?);
             for (placement, rows) in placements.iter().zip(&mut theirs) {
-                report.progress(&format!("{turn}: openraft, {placement:?}"));
+                report.show_progress(&format!("{turn}: openraft, {placement:?}"));
                 let memory = MemoryUsage::watch();
                 let result = cluster::run(options, *clients, *placement).await?;
                 rows.push(Row::new(options, placement.system(), *clients, &result, memory.read_peak(), None));
             }
         }
-        let (theirs, tried) = best(theirs);
-        report.row(&Row::median_of(ours.clone()));
+        let (theirs, tried) = best_placement(theirs);
+        report.print_row(&Row::median_of(ours.clone()));
         let mut row = Row::median_of(theirs.clone());
         row.tried = tried;
-        report.row(&row);
-        report.ratio(&RatioRow::of("raft-actor/openraft", &ours, &theirs));
+        report.print_row(&row);
+        report.print_ratio(&RatioRow::of("raft-actor/openraft", &ours, &theirs));
     }
     Ok(())
 }
 
 /// Returns the runs of the placement on threads that had the best median throughput, and the medians of all placements.
-fn best(placements: Vec<Vec<Row>>) -> (Vec<Row>, Vec<TriedSetup>) {
+fn best_placement(placements: Vec<Vec<Row>>) -> (Vec<Row>, Vec<TriedPlacement>) {
     let medians = placements.iter().map(|runs| Row::median_of(runs.clone()));
-    let tried = medians.map(|Row { threads, workers, connections, ops_per_s, cpu_us_per_op, .. }| TriedSetup {
+    let tried = medians.map(|Row { threads, workers, connections, ops_per_s, cpu_us_per_op, .. }| TriedPlacement {
         threads,
         workers,
         connections,

@@ -46,7 +46,7 @@ impl MemoryLog {
 
 impl Log {
     /// Returns the number of entries with an index below `index`.
-    fn before(&self, index: u64) -> usize {
+    fn count_before(&self, index: u64) -> usize {
         let first = self.entries.front().map_or(index, |entry| entry.log_id.index());
         usize::try_from(index.saturating_sub(first)).map_or(self.entries.len(), |count| count.min(self.entries.len()))
     }
@@ -59,13 +59,13 @@ impl RaftLogReader<Types> for MemoryLog {
     ) -> io::Result<Vec<EntryOf<Types>>> {
         let log = self.lock();
         let from = match range.start_bound() {
-            Bound::Included(index) => log.before(*index),
-            Bound::Excluded(index) => log.before(*index + 1),
+            Bound::Included(index) => log.count_before(*index),
+            Bound::Excluded(index) => log.count_before(*index + 1),
             Bound::Unbounded => 0,
         };
         let to = match range.end_bound() {
-            Bound::Included(index) => log.before(*index + 1),
-            Bound::Excluded(index) => log.before(*index),
+            Bound::Included(index) => log.count_before(*index + 1),
+            Bound::Excluded(index) => log.count_before(*index),
             Bound::Unbounded => log.entries.len(),
         };
         Ok(log.entries.range(from..to.max(from)).cloned().collect())
@@ -106,14 +106,14 @@ impl RaftLogStorage<Types> for MemoryLog {
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> io::Result<()> {
         let mut log = self.lock();
-        let kept = last.map_or(0, |last| log.before(last.index() + 1));
+        let kept = last.map_or(0, |last| log.count_before(last.index() + 1));
         log.entries.truncate(kept);
         Ok(())
     }
 
     async fn purge(&mut self, through: LogIdOf<Types>) -> io::Result<()> {
         let mut log = self.lock();
-        let gone = log.before(through.index() + 1);
+        let gone = log.count_before(through.index() + 1);
         log.entries.drain(..gone);
         log.purged = Some(through);
         Ok(())
@@ -209,9 +209,9 @@ mod tests {
 
     use super::*;
 
-    struct Empty;
+    struct EmptyStoreBuilder;
 
-    impl StoreBuilder<Types, MemoryLog, Machine> for Empty {
+    impl StoreBuilder<Types, MemoryLog, Machine> for EmptyStoreBuilder {
         async fn build(&self) -> Result<((), MemoryLog, Machine), StorageError<Types>> {
             Ok(((), MemoryLog::default(), Machine::default()))
         }
@@ -219,6 +219,6 @@ mod tests {
 
     #[tokio::test]
     async fn store_passes_openraft_test_suite() {
-        Suite::test_all(Empty).await.expect("its own tests of stores hold");
+        Suite::test_all(EmptyStoreBuilder).await.expect("its own tests of stores hold");
     }
 }

@@ -28,7 +28,7 @@ fn ratio_row_has_min_median_and_max() {
 fn best_peer_placement_is_chosen_by_median() {
     let lucky_once = rows(&[10.0, 10.0, 1000.0]);
     let good = rows(&[90.0, 100.0, 110.0]);
-    let (chosen, tried) = best(vec![lucky_once, good, rows(&[50.0, 50.0, 50.0])]);
+    let (chosen, tried) = best_placement(vec![lucky_once, good, rows(&[50.0, 50.0, 50.0])]);
     assert_eq!(chosen.iter().map(|row| row.ops_per_s).collect::<Vec<_>>(), [90.0, 100.0, 110.0]);
     assert_eq!(tried.iter().map(|tried| tried.ops_per_s).collect::<Vec<_>>(), [10.0, 100.0, 50.0]);
 }

@@ -62,23 +62,23 @@ struct Chart {
 /// # Errors
 /// If a file cannot be read or has no throughput rows, or if a picture cannot be written.
 pub(super) fn draw(files: &[PathBuf], directory: &Path, x: Axis) -> Result<Vec<PathBuf>, BenchError> {
-    fs::create_dir_all(directory).map_err(|error| no_plot(directory, &error))?;
+    fs::create_dir_all(directory).map_err(|error| plot_error(directory, &error))?;
     let mut pictures = Vec::new();
     for file in files {
-        let text = fs::read_to_string(file).map_err(|error| no_plot(file, &error))?;
-        let chart = Chart::of(&text, x).map_err(|reason| no_plot(file, &reason))?;
+        let text = fs::read_to_string(file).map_err(|error| plot_error(file, &error))?;
+        let chart = Chart::of(&text, x).map_err(|reason| plot_error(file, &reason))?;
         let stem = file.file_stem().unwrap_or(file.as_os_str()).to_string_lossy();
         let (throughput, latency) = (format!("{stem}-throughput.svg"), format!("{stem}-latency.svg"));
-        for (name, svg) in [(throughput, svg::throughput(&chart)?), (latency, svg::latency(&chart)?)] {
+        for (name, svg) in [(throughput, svg::draw_throughput(&chart)?), (latency, svg::draw_latency(&chart)?)] {
             let path = directory.join(name);
-            fs::write(&path, svg).map_err(|error| no_plot(&path, &error))?;
+            fs::write(&path, svg).map_err(|error| plot_error(&path, &error))?;
             pictures.push(path);
         }
     }
     Ok(pictures)
 }
 
-fn no_plot(path: &Path, reason: &impl ToString) -> BenchError {
+fn plot_error(path: &Path, reason: &impl ToString) -> BenchError {
     BenchError::Plot { path: path.to_path_buf(), reason: reason.to_string() }
 }
 

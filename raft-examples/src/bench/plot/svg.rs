@@ -29,25 +29,25 @@ const COLOURS: [RGBColor; 6] = [
 ];
 
 /// Draws the operations per second, with the range of all runs.
-pub(super) fn throughput(chart: &Chart) -> Result<String, BenchError> {
+pub(super) fn draw_throughput(chart: &Chart) -> Result<String, BenchError> {
     let mut lines = Vec::new();
     for (series, colour) in chart.series.iter().zip(COLOURS.into_iter().cycle()) {
         let mut line = Line::new(series.label.clone(), colour, &series.rows, |row| row.ops_per_s);
         line.ranges = series.rows.iter().map(|(x, row)| (*x as f64, row.ops_per_s_min, row.ops_per_s_max)).collect();
         lines.push(line);
     }
-    picture(chart, "Throughput", "operations per second", &lines, &count)
+    render_svg(chart, "Throughput", "operations per second", &lines, &count)
 }
 
 /// Draws the median and the 99th percentile of the latency.
-pub(super) fn latency(chart: &Chart) -> Result<String, BenchError> {
+pub(super) fn draw_latency(chart: &Chart) -> Result<String, BenchError> {
     let mut lines = Vec::new();
     for (series, colour) in chart.series.iter().zip(COLOURS.into_iter().cycle()) {
         lines.push(Line::new(format!("{}: p50", series.label), colour, &series.rows, |row| row.p50_us));
         let p99 = Line::new(format!("{}: p99", series.label), colour, &series.rows, |row| row.p99_us);
         lines.push(Line { dashed: true, ..p99 });
     }
-    picture(chart, "Latency", "time until the answer", &lines, &time)
+    render_svg(chart, "Latency", "time until the answer", &lines, &time)
 }
 
 struct Line {
@@ -68,7 +68,7 @@ impl Line {
 
 /// Draws the lines. An error of the drawing library is a bug in this program, because nothing here depends on the
 /// user's system.
-fn picture(
+fn render_svg(
     chart: &Chart,
     title: &str,
     y_title: &str,
@@ -92,16 +92,16 @@ fn draw(
     let root = SVGBackend::with_string(svg, SIZE).into_drawing_area();
     root.fill(&WHITE)?;
     let mut places =
-        lines.iter().flat_map(|line| line.points.iter().map(|(value, _)| place(x, *value))).collect::<Vec<_>>();
+        lines.iter().flat_map(|line| line.points.iter().map(|(value, _)| axis_position(x, *value))).collect::<Vec<_>>();
     places.sort_by(f64::total_cmp);
     places.dedup();
     let (first, last) = (places.first().copied().unwrap_or(1.0), places.last().copied().unwrap_or(1.0));
-    let room = if is_logarithmic(x) { 1.3 } else { (last / first).powf(0.03).max(place(x, 0.1)) };
+    let room = if is_logarithmic(x) { 1.3 } else { (last / first).powf(0.03).max(axis_position(x, 0.1)) };
     let heights = lines.iter().flat_map(|line| {
         let ranges = line.ranges.iter().flat_map(|(_, from, to)| [*from, *to]);
         line.points.iter().map(|(_, y)| *y).chain(ranges).collect::<Vec<_>>()
     });
-    let y_range = decades(heights);
+    let y_range = decade_range(heights);
     let y_ticks = ticks(&y_range, &[1.0]);
     let y_light = ticks(&y_range, &[2.0, 3.0, 4.0, 5.0, 6.0, 7.0, 8.0, 9.0]);
 
@@ -128,7 +128,7 @@ fn draw(
 
     for line in lines {
         let (style, dashed) = (line.colour.stroke_width(2), line.dashed);
-        let points = line.points.iter().map(|(value, y)| (place(x, *value), *y)).collect::<Vec<_>>();
+        let points = line.points.iter().map(|(value, y)| (axis_position(x, *value), *y)).collect::<Vec<_>>();
         let drawn = if dashed {
             plot.draw_series(DashedLineSeries::new(points.clone(), DASH, DASH, style))?
         } else {
@@ -144,7 +144,7 @@ fn draw(
         });
         plot.draw_series(points.iter().map(|point| Circle::new(*point, 4, line.colour.filled())))?;
         plot.draw_series(line.ranges.iter().map(|(value, from, to)| {
-            let at = place(x, *value);
+            let at = axis_position(x, *value);
             PathElement::new(vec![(at, *from), (at, *to)], line.colour)
         }))?;
     }
@@ -171,11 +171,11 @@ fn is_logarithmic(x: Axis) -> bool {
 
 /// Returns the position of a value. The drawing library takes the logarithm of every position, so this function undoes
 /// that for linear axes.
-fn place(x: Axis, value: f64) -> f64 {
+fn axis_position(x: Axis, value: f64) -> f64 {
     if is_logarithmic(x) { value.max(1.0) } else { 10f64.powf(value / SPREAD) }
 }
 
-/// On a linear axis, the position of a value is a power of ten; see [`place`]. Dividing the value by this number keeps
+/// On a linear axis, the position of a value is a power of ten; see [`axis_position`]. Dividing the value by this number keeps
 /// that power small.
 const SPREAD: f64 = 100.0;
 
@@ -191,7 +191,7 @@ fn x_title(x: Axis) -> &'static str {
 
 /// Returns a range that contains all values and ends at powers of ten. It ignores values that are not positive, because
 /// they have no logarithm.
-fn decades(values: impl Iterator<Item = f64>) -> Range<f64> {
+fn decade_range(values: impl Iterator<Item = f64>) -> Range<f64> {
     let (low, high) = values
         .filter(|value| *value > 0.0)
         .fold((f64::INFINITY, 0.0), |(low, high), value| (value.min(low), value.max(high)));

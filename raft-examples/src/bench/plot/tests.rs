@@ -57,7 +57,7 @@ fn axis_field_does_not_split_series() {
 fn zero_reads_appear_on_the_reads_axis() {
     let rows = [0, 50, 100].map(|reads| line(&serde_json::json!({"reads": reads})));
     let chart = Chart::of(&rows.join("\n"), Axis::Reads).expect("rows of throughput");
-    assert!(svg::throughput(&chart).expect("it can be drawn").contains("\n50\n"));
+    assert!(svg::draw_throughput(&chart).expect("it can be drawn").contains("\n50\n"));
 }
 
 #[test]

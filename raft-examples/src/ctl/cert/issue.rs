@@ -64,14 +64,14 @@ pub(super) fn create(kind: &Kind) -> Result<Vec<IssuedCert>, Failure> {
             hosts.extend(host.iter().cloned());
             let usages = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
             let node = |id: &u64| {
-                let params = holder_params(&CertificateName::node(&terms.cluster, *id), &hosts, &usages)?;
+                let params = leaf_params(&CertificateName::node(&terms.cluster, *id), &hosts, &usages)?;
                 issue(terms, &format!("node-{id}"), params)
             };
             ids.iter().map(node).collect()
         }
         Kind::Client { name, terms } => {
             let usages = [ExtendedKeyUsagePurpose::ClientAuth];
-            let params = holder_params(&CertificateName::client(&terms.cluster, name), &[], &usages)?;
+            let params = leaf_params(&CertificateName::client(&terms.cluster, name), &[], &usages)?;
             Ok(vec![issue(terms, &format!("client-{name}"), params)?])
         }
     }
@@ -79,38 +79,38 @@ pub(super) fn create(kind: &Kind) -> Result<Vec<IssuedCert>, Failure> {
 
 fn create_ca(place: &Place) -> Result<IssuedCert, Failure> {
     let key = new_key()?;
-    let certificate = valid_for(ca(&key), CA_DAYS).self_signed(&key).map_err(unissued)?;
+    let certificate = valid_for(ca_params(&key), CA_DAYS).self_signed(&key).map_err(issue_error)?;
     write(&place.dir, "ca", &certificate.pem(), &key, None)
 }
 
 /// Returns the settings of the CA with this key. Its name depends on the key alone, so the key is enough to issue
 /// certificates.
-fn ca(key: &KeyPair) -> CertificateParams {
+fn ca_params(key: &KeyPair) -> CertificateParams {
     let mut params = CertificateParams::default();
     let id: String = params.key_identifier(key).iter().take(4).map(|byte| format!("{byte:02x}")).collect();
-    params.distinguished_name = named(&format!("raft-actor CA {id}"));
+    params.distinguished_name = distinguished_name(&format!("raft-actor CA {id}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
 }
 
 /// Returns the settings of a certificate for a node or client.
-fn holder_params(
+fn leaf_params(
     name: &CertificateName,
     hosts: &[String],
     usages: &[ExtendedKeyUsagePurpose],
 ) -> Result<CertificateParams, Failure> {
-    let mut params = CertificateParams::new(hosts).map_err(unissued)?;
+    let mut params = CertificateParams::new(hosts).map_err(issue_error)?;
     let name = name.to_string();
-    params.distinguished_name = named(&name);
-    params.subject_alt_names.push(SanType::URI(name.try_into().map_err(unissued)?));
+    params.distinguished_name = distinguished_name(&name);
+    params.subject_alt_names.push(SanType::URI(name.try_into().map_err(issue_error)?));
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = usages.to_vec();
     params.use_authority_key_identifier_extension = true;
     Ok(params)
 }
 
-fn named(name: &str) -> DistinguishedName {
+fn distinguished_name(name: &str) -> DistinguishedName {
     let mut named = DistinguishedName::new();
     named.push(DnType::CommonName, name);
     named
@@ -127,10 +127,10 @@ fn issue(terms: &Terms, file: &str, params: CertificateParams) -> Result<IssuedC
     let dir = &terms.place.dir;
     let (ca_file, ca_key) = (dir.join("ca.pem"), dir.join("ca.key"));
     let ca_pem = fs::read_to_string(&ca_key).map_err(|source| Failure::NoCa { path: ca_key, source })?;
-    let ca_key = KeyPair::from_pem(&ca_pem).map_err(unissued)?;
-    let issuer = Issuer::new(ca(&ca_key), ca_key);
+    let ca_key = KeyPair::from_pem(&ca_pem).map_err(issue_error)?;
+    let issuer = Issuer::new(ca_params(&ca_key), ca_key);
     let key = new_key()?;
-    let certificate = valid_for(params, terms.days).signed_by(&key, &issuer).map_err(unissued)?;
+    let certificate = valid_for(params, terms.days).signed_by(&key, &issuer).map_err(issue_error)?;
     let created = write(terms.out.as_ref().unwrap_or(dir), file, &certificate.pem(), &key, Some(ca_file.clone()))?;
     // Check the new certificate against the CA. This fails if another tool has created the CA, because the CA then has
     // another name than the one derived from its key.
@@ -144,10 +144,10 @@ fn issue(terms: &Terms, file: &str, params: CertificateParams) -> Result<IssuedC
 
 /// Creates a key. Nodes sign and verify with this curve several times faster than with the default one of the library.
 fn new_key() -> Result<KeyPair, Failure> {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(unissued)
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(issue_error)
 }
 
-fn unissued(error: rcgen::Error) -> Failure {
+fn issue_error(error: rcgen::Error) -> Failure {
     Failure::Unissued(error.to_string())
 }
 

@@ -99,7 +99,7 @@ pub(crate) fn create_files(kind: &Kind) -> Result<(), Failure> {
 pub(super) fn create(cert: &Cert, out: Printer) -> Result<(), Failure> {
     let created = issue::create(&cert.kind)?;
     let text = || created.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n");
-    out.say(text, created.iter().map(issue::IssuedCert::json))
+    out.print(text, created.iter().map(issue::IssuedCert::json))
 }
 
 #[cfg(not(feature = "tls"))]

@@ -17,7 +17,7 @@ pub enum Role {
 }
 
 impl Role {
-    fn word(self) -> &'static str {
+    fn keyword(self) -> &'static str {
         match self {
             Self::Read => "read",
             Self::Write => "write",
@@ -28,7 +28,7 @@ impl Role {
 
 impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.word())
+        f.pad(self.keyword())
     }
 }
 
@@ -36,7 +36,7 @@ impl FromStr for Role {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let found = [Self::Read, Self::Write, Self::Administer].into_iter().find(|role| role.word() == text);
+        let found = [Self::Read, Self::Write, Self::Administer].into_iter().find(|role| role.keyword() == text);
         found.ok_or_else(|| format!("{text:?} is not a role; there are read, write and administer"))
     }
 }
@@ -119,7 +119,7 @@ impl FromStr for AccessList {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            let (proof, holder) = entry(line).map_err(|reason| AccessListError { line: at + 1, reason })?;
+            let (proof, holder) = parse_entry(line).map_err(|reason| AccessListError { line: at + 1, reason })?;
             if let Some((_, other)) = entries.iter().find(|(known, _)| *known == proof) {
                 let reason = format!("{} has the same token or certificate as {}", holder.name, other.name);
                 return Err(AccessListError { line: at + 1, reason });
@@ -130,7 +130,7 @@ impl FromStr for AccessList {
     }
 }
 
-fn entry(line: &str) -> Result<(Credential, Holder), String> {
+fn parse_entry(line: &str) -> Result<(Credential, Holder), String> {
     let mut words = line.split_whitespace();
     let role = words.next().unwrap_or_default().parse()?;
     let proof = parse_credential(words.next().unwrap_or_default())?;

@@ -78,7 +78,7 @@ impl Guard {
 
     /// Returns the current access list.
     pub fn list(&self) -> Arc<AccessList> {
-        Arc::clone(&self.present().list)
+        Arc::clone(&self.lock_list().list)
     }
 
     /// Reads the token file again whenever it changes. Run this as long as the node runs.
@@ -94,10 +94,10 @@ impl Guard {
     /// Reads the token file again. If it cannot be used, keeps the old access list and logs a warning.
     fn reload(&self) {
         let read = read(&self.path).and_then(|text| {
-            let is_new = text != self.present().text;
+            let is_new = text != self.lock_list().text;
             Ok(is_new.then_some((parse(&self.path, &text)?, text)))
         });
-        let mut present = self.present();
+        let mut present = self.lock_list();
         match read {
             Ok(None) => present.warning = None,
             Ok(Some((list, text))) => {
@@ -114,7 +114,7 @@ impl Guard {
         }
     }
 
-    fn present(&self) -> MutexGuard<'_, CurrentList> {
+    fn lock_list(&self) -> MutexGuard<'_, CurrentList> {
         self.present.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -156,13 +156,13 @@ mod tests {
 
         write("read old ada");
         guard.reload();
-        assert!(works("old") && guard.present().warning.as_ref().is_some_and(|warning| warning.contains("line 1")));
+        assert!(works("old") && guard.lock_list().warning.as_ref().is_some_and(|warning| warning.contains("line 1")));
         write("");
         guard.reload();
         assert!(works("old"), "an editor may empty the file before it writes the new text");
         write(&AccessList::line(Role::Read, "new", "ada"));
         guard.reload();
-        assert!(works("new") && !works("old") && guard.present().warning.is_none());
+        assert!(works("new") && !works("old") && guard.lock_list().warning.is_none());
         fs::remove_file(&path).expect("it is there");
         guard.reload();
         assert!(works("new"));

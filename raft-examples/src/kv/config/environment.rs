@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use super::known_options::{self, OptionValue, arguments, is_switch};
-use super::{ConfigError, KnownOptions, Origin, SetOption};
+use super::known_options::{self, OptionValue, is_switch, to_arguments};
+use super::{ConfigError, OptionAssignment, OptionCatalog, Origin};
 
 /// The prefix of the environment variables that set options.
 const PREFIX: &str = "RAFT_KV_";
@@ -13,7 +13,7 @@ const PREFIX: &str = "RAFT_KV_";
 /// The configuration that was read from environment variables.
 pub(super) struct EnvConfig {
     /// The options that environment variables set, by option name.
-    pub(super) given: BTreeMap<String, SetOption>,
+    pub(super) given: BTreeMap<String, OptionAssignment>,
     /// The path of the configuration file, and the variable that names it.
     path: Option<(PathBuf, Origin)>,
     /// Variables with the prefix `RAFT_KV_` that match no option. Other programs have some, and Kubernetes sets more
@@ -33,7 +33,7 @@ impl EnvConfig {
 /// If a variable has an invalid value, or its name looks like a misspelled option. Ignoring a misspelled name could
 /// leave a node without a protection that the operator meant to switch on.
 pub(super) fn read(
-    known: &KnownOptions,
+    known: &OptionCatalog,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<EnvConfig, ConfigError> {
     let mut found = EnvConfig { given: BTreeMap::new(), path: None, unknown: Vec::new() };
@@ -45,7 +45,7 @@ pub(super) fn read(
             if known.other_command_with(&name).is_some() {
                 continue;
             }
-            let likely = known.suggestion(&name).filter(|option| is_mistyped(&name, option));
+            let likely = known.closest_option(&name).filter(|option| is_mistyped(&name, option));
             if let Some(option) = likely {
                 let option = variable_of(option);
                 return Err(ConfigError::MistypedVariable { variable: variable.to_owned(), option });
@@ -61,8 +61,9 @@ pub(super) fn read(
             Some("false") if is_switch(option) => OptionValue::Switch(false),
             _ => OptionValue::One(value),
         };
-        let args = arguments(option, value).map_err(|reason| ConfigError::Value { origin: origin.clone(), reason })?;
-        found.given.insert(name, SetOption { args, origin });
+        let args =
+            to_arguments(option, value).map_err(|reason| ConfigError::Value { origin: origin.clone(), reason })?;
+        found.given.insert(name, OptionAssignment { args, origin });
     }
     found.unknown.sort();
     Ok(found)

@@ -9,15 +9,15 @@ use std::path::Path;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
-use super::known_options::{self, OptionValue, arguments};
-use super::{ConfigError, KnownOptions, Origin, SetOption};
+use super::known_options::{self, OptionValue, to_arguments};
+use super::{ConfigError, OptionAssignment, OptionCatalog, Origin};
 
 /// Reads the file that this option or variable names.
 pub(super) fn read(
-    known: &KnownOptions,
+    known: &OptionCatalog,
     path: &Path,
     named_by: &Origin,
-) -> Result<BTreeMap<String, SetOption>, ConfigError> {
+) -> Result<BTreeMap<String, OptionAssignment>, ConfigError> {
     let text = fs::read_to_string(path).map_err(|source| ConfigError::File {
         path: path.to_owned(),
         named_by: named_by.clone(),
@@ -27,7 +27,11 @@ pub(super) fn read(
 }
 
 /// Reads the values in a text that is in the file at `path`.
-pub(super) fn parse(known: &KnownOptions, path: &Path, text: &str) -> Result<BTreeMap<String, SetOption>, ConfigError> {
+pub(super) fn parse(
+    known: &OptionCatalog,
+    path: &Path,
+    text: &str,
+) -> Result<BTreeMap<String, OptionAssignment>, ConfigError> {
     let at = |place: Range<usize>| {
         let line = 1 + text.bytes().take(place.start).filter(|byte| *byte == b'\n').count();
         Origin::File { path: path.to_owned(), line }
@@ -40,18 +44,18 @@ pub(super) fn parse(known: &KnownOptions, path: &Path, text: &str) -> Result<BTr
     for (name, value) in table.into_inner() {
         let (origin, name) = (at(name.span()), name.into_inner().into_owned());
         let option = known.option(&name).filter(|_| name != known_options::CONFIG);
-        let given = option.ok_or_else(|| unknown(known, &name)).and_then(|option| {
+        let given = option.ok_or_else(|| unknown_option_error(known, &name)).and_then(|option| {
             let value = value_of(value.into_inner()).ok_or_else(|| format!("{name} takes no such value"))?;
-            arguments(option, value)
+            to_arguments(option, value)
         });
         let args = given.map_err(|reason| ConfigError::Value { origin: origin.clone(), reason })?;
-        found.insert(name, SetOption { args, origin });
+        found.insert(name, OptionAssignment { args, origin });
     }
     Ok(found)
 }
 
 /// Returns the error for a name that is no option of the command.
-fn unknown(known: &KnownOptions, name: &str) -> String {
+fn unknown_option_error(known: &OptionCatalog, name: &str) -> String {
     let command = known.command();
     if name == known_options::CONFIG {
         return "a file cannot name another one; --config and RAFT_KV_CONFIG do".into();
@@ -59,7 +63,7 @@ fn unknown(known: &KnownOptions, name: &str) -> String {
     if let Some(other) = known.other_command_with(name) {
         return format!("{name} is an option of raft-kv {other}, not of raft-kv {command}");
     }
-    let advice = match known.suggestion(name) {
+    let advice = match known.closest_option(name) {
         Some(option) => format!("did you mean {option}?"),
         None => format!("raft-kv {command} --help lists the names, without their dashes at the front"),
     };
@@ -72,26 +76,26 @@ fn value_of(value: DeValue<'_>) -> Option<OptionValue> {
     match value {
         DeValue::Boolean(value) => Some(OptionValue::Switch(value)),
         DeValue::Array(values) => {
-            values.iter().map(|value| word(value.get_ref())).collect::<Option<_>>().map(OptionValue::Many)
+            values.iter().map(|value| format_argument(value.get_ref())).collect::<Option<_>>().map(OptionValue::Many)
         }
         DeValue::Table(values) => {
             let mut values: Vec<_> = values.into_iter().collect();
             values.sort_by_key(|(name, _)| name.span().start);
             let pair = |(name, value): (Spanned<DeString<'_>>, Spanned<DeValue<'_>>)| {
                 let mut pair = OsString::from(format!("{}=", name.get_ref()));
-                pair.push(word(value.get_ref())?);
+                pair.push(format_argument(value.get_ref())?);
                 Some(pair)
             };
             values.into_iter().map(pair).collect::<Option<_>>().map(OptionValue::Many)
         }
         DeValue::String(_) | DeValue::Integer(_) | DeValue::Float(_) | DeValue::Datetime(_) => {
-            word(&value).map(OptionValue::One)
+            format_argument(&value).map(OptionValue::One)
         }
     }
 }
 
 /// Returns a single value as it would stand on a command line.
-fn word(value: &DeValue<'_>) -> Option<OsString> {
+fn format_argument(value: &DeValue<'_>) -> Option<OsString> {
     match value {
         DeValue::String(text) => Some(text.as_ref().into()),
         DeValue::Integer(number) if number.radix() == 10 => Some(number.as_str().into()),

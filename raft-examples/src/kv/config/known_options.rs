@@ -23,7 +23,7 @@ pub(super) fn without_required() -> Command {
 }
 
 /// The options of the command that runs.
-pub(super) struct KnownOptions {
+pub(super) struct OptionCatalog {
     program: Command,
     name: String,
 }
@@ -41,13 +41,13 @@ pub(super) enum OptionValue {
 
 /// An option with a value from a file or a variable.
 #[derive(Debug)]
-pub(super) struct SetOption {
+pub(super) struct OptionAssignment {
     /// The command-line arguments that give the option the same value. There are none if the option is switched off.
     pub(super) args: Vec<OsString>,
     pub(super) origin: Origin,
 }
 
-impl KnownOptions {
+impl OptionCatalog {
     pub(super) fn new(program: Command, name: &str) -> Self {
         Self { program, name: name.to_owned() }
     }
@@ -73,14 +73,14 @@ impl KnownOptions {
     }
 
     /// Returns the option whose name is most like this one, if any is.
-    pub(super) fn suggestion(&self, name: &str) -> Option<&str> {
+    pub(super) fn closest_option(&self, name: &str) -> Option<&str> {
         let likeness = |option: &str| strsim::jaro_winkler(option, name);
         let names = self.options().filter_map(Arg::get_long).filter(|option| likeness(option) > 0.8);
         names.max_by(|one, other| likeness(one).total_cmp(&likeness(other)))
     }
 
     /// Checks a value by itself, so that the error can say where it comes from.
-    pub(super) fn check(&self, given: &SetOption) -> Result<(), ConfigError> {
+    pub(super) fn validate_value(&self, given: &OptionAssignment) -> Result<(), ConfigError> {
         let args = ["raft-kv", &self.name].map(OsString::from).into_iter().chain(given.args.iter().cloned());
         match self.program.clone().try_get_matches_from(args) {
             Ok(_) => Ok(()),
@@ -107,7 +107,7 @@ pub(super) fn is_switch(option: &Arg) -> bool {
 }
 
 /// Returns the arguments that give an option this value on a command line.
-pub(super) fn arguments(option: &Arg, value: OptionValue) -> Result<Vec<OsString>, String> {
+pub(super) fn to_arguments(option: &Arg, value: OptionValue) -> Result<Vec<OsString>, String> {
     let name = option.get_long().unwrap_or_default();
     let never_has_value = matches!(option.get_action(), ArgAction::SetTrue);
     let with = |value: &OsStr| {

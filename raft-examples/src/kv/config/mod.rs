@@ -33,7 +33,7 @@ mod overview;
 mod tests;
 
 pub use error::ConfigError;
-use known_options::{KnownOptions, SetOption};
+use known_options::{OptionAssignment, OptionCatalog};
 use origin::OptionOrigins;
 pub use origin::{Origin, Setting};
 
@@ -73,7 +73,7 @@ impl Start {
             ConfigError::usage(RaftKv::try_parse_from(&args).err().unwrap_or(error), String::new())
         })?;
         let (command, typed) = all.subcommand().unwrap_or(("dev", &all));
-        let known = KnownOptions::new(lenient, command);
+        let known = OptionCatalog::new(lenient, command);
 
         let variables = environment::read(&known, variables)?;
         let mut origins = OptionOrigins::default();
@@ -87,23 +87,23 @@ impl Start {
             if typed.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine) {
                 origins.insert(name, Origin::CommandLine);
             } else if let Some(given) = variables.given.get(name).or_else(|| file.get(name)) {
-                known.check(given)?;
+                known.validate_value(given)?;
                 args.extend(given.args.iter().cloned());
                 origins.insert(name, given.origin.clone());
             }
         }
-        Self::complete(&args, &known, &origins, variables.unknown)
+        Self::parse_merged(&args, &known, &origins, variables.unknown)
     }
 
     /// Parses the command line after the values from the configuration file and the environment have been added to it.
-    fn complete(
+    fn parse_merged(
         args: &[OsString],
-        known: &KnownOptions,
+        known: &OptionCatalog,
         origins: &OptionOrigins,
         unknown_variables: Vec<String>,
     ) -> Result<Self, ConfigError> {
         let explained = |error: clap::Error| {
-            let origins = origins.named_in(&error.to_string());
+            let origins = origins.describe_origins(&error.to_string());
             ConfigError::usage(error, origins)
         };
         let all = RaftKv::command().try_get_matches_from(args).map_err(explained)?;
@@ -115,7 +115,7 @@ impl Start {
             Command::Node(node) => node.check(),
         };
         checked.map_err(|error| {
-            let origins = origins.named_in(&error.to_string());
+            let origins = origins.describe_origins(&error.to_string());
             ConfigError::Options { error, origins }
         })?;
         Ok(Self { command, settings, unknown_variables })

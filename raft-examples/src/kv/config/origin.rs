@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::ArgMatches;
 
-use super::KnownOptions;
+use super::OptionCatalog;
 
 /// Where the value of an option was set.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl OptionOrigins {
 
     /// Returns a line for each option that this error message names and that was not set on the command line. The line
     /// says where the option was set, so that the user can find its value.
-    pub(super) fn named_in(&self, message: &str) -> String {
+    pub(super) fn describe_origins(&self, message: &str) -> String {
         let is_named = |name: &str| {
             let continues = |next: char| next.is_ascii_alphanumeric() || next == '-';
             message.split(&format!("--{name}")).skip(1).any(|rest| !rest.starts_with(continues))
@@ -70,7 +70,7 @@ impl OptionOrigins {
     }
 
     /// Returns all options with their values.
-    pub(super) fn settings(&self, known: &KnownOptions, matches: &ArgMatches) -> Vec<Setting> {
+    pub(super) fn settings(&self, known: &OptionCatalog, matches: &ArgMatches) -> Vec<Setting> {
         let setting = |option: &clap::Arg| {
             let name = option.get_long().unwrap_or_default().to_owned();
             let values = matches.get_raw(option.get_id().as_str()).into_iter().flatten();

@@ -12,17 +12,17 @@ impl Start {
             Command::Dev(dev) => dev.json,
             Command::Node(node) => node.json,
         };
-        if json { self.objects() } else { self.table() }
+        if json { self.to_json_lines() } else { self.to_table() }
     }
 
-    fn objects(&self) -> String {
+    fn to_json_lines(&self) -> String {
         let object = |Setting { name, values, origin }: &Setting| {
             json!({ "option": name, "values": values, "origin": origin.to_string() }).to_string()
         };
         self.settings.iter().map(object).collect::<Vec<_>>().join("\n")
     }
 
-    fn table(&self) -> String {
+    fn to_table(&self) -> String {
         let mut lines = vec!["This configuration is valid:".to_owned()];
         let values = |setting: &Setting| match setting.values.is_empty() {
             true => "-".to_owned(),

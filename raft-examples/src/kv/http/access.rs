@@ -42,7 +42,7 @@ pub(super) fn refusal(request: &ServiceRequest) -> Option<HttpResponse> {
     let guard = request.app_data::<Option<Arc<Guard>>>()?.as_ref()?;
     let mut answer = match preflight(request) {
         Some(answer) => answer,
-        None => refused(&allow(guard, request).err()?),
+        None => refusal_response(&authorize(guard, request).err()?),
     };
     if let Some(origin) = allowed_origin(request) {
         // Without this CORS header, a page that another node serves could not read the error response.
@@ -52,7 +52,7 @@ pub(super) fn refusal(request: &ServiceRequest) -> Option<HttpResponse> {
     Some(answer)
 }
 
-fn allow(guard: &Guard, request: &ServiceRequest) -> Result<(), Problem> {
+fn authorize(guard: &Guard, request: &ServiceRequest) -> Result<(), Problem> {
     // The router decodes the path before it looks for a route. Other ways to write a path must not need another role.
     let path = request.match_info().as_str();
     let Some(needed) = required_role(request.method(), path) else { return Ok(()) };
@@ -82,7 +82,7 @@ fn token(request: &ServiceRequest) -> Option<&str> {
     Some(if scheme.eq_ignore_ascii_case("bearer") { token.trim() } else { "" })
 }
 
-fn refused(problem: &Problem) -> HttpResponse {
+fn refusal_response(problem: &Problem) -> HttpResponse {
     let mut answer = problem.error_response();
     if answer.status() == actix_web::http::StatusCode::UNAUTHORIZED {
         answer.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"raft-kv\""));

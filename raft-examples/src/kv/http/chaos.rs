@@ -33,25 +33,25 @@ struct ChaosRequest {
 }
 
 /// `GET /raft/chaos`: whether people may stop, pause and cut off nodes here, and the condition of each node.
-pub(super) async fn conditions(http: HttpRequest) -> HttpResponse {
+pub(super) async fn get_conditions(http: HttpRequest) -> HttpResponse {
     let slots = http.app_data::<NodeSlots>().filter(|slots| slots.own.allows_chaos());
     let nodes: Vec<_> = slots.into_iter().flat_map(|slots| &slots.all).map(|slot| slot.condition()).collect();
     HttpResponse::Ok().json(json!({ "allowed": !nodes.is_empty(), "nodes": nodes }))
 }
 
 /// `POST /raft/chaos` `{"act":"stop","node":2}`: 200 with the condition of the node when it is done.
-pub(super) async fn act(http: HttpRequest, body: web::Payload) -> actix_web::Result<HttpResponse> {
+pub(super) async fn post_action(http: HttpRequest, body: web::Payload) -> actix_web::Result<HttpResponse> {
     let slots =
         http.app_data::<NodeSlots>().filter(|slots| slots.own.allows_chaos()).ok_or(Problem::ChaosNotAllowed)?;
     check_sender(&http)?;
     let bad = |detail: String| Problem::BadAct { detail };
-    let body = body::read_short(body, bad).await?;
+    let body = body::read_short_body(body, bad).await?;
     let ChaosRequest { act, node } = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let id = node.unwrap_or(slots.own.id());
     let slot = slots.all.iter().find(|slot| slot.id() == id).cloned();
     let slot = slot.ok_or_else(|| bad(format!("node {id} does not run in this process; ask the node itself")))?;
     // Use a separate task, so that the action is completed even if the browser closes the connection.
-    let done = actix_web::rt::spawn(async move { slot.act(act).await.map(|()| slot.condition()) });
+    let done = actix_web::rt::spawn(async move { slot.apply_action(act).await.map(|()| slot.condition()) });
     match done.await.map_err(actix_web::error::ErrorInternalServerError)? {
         Ok(condition) => Ok(HttpResponse::Ok().json(condition)),
         Err(failure) => Ok(node_stopped(&failure.to_string())),

@@ -27,15 +27,15 @@ pub(super) async fn init(http: HttpRequest) -> actix_web::Result<HttpResponse> {
     let slot = http.app_data::<NodeSlots>().map(|slots| slots.own.clone());
     let slot = slot.ok_or_else(|| Problem::NoSuchRoute { path: http.path().to_owned() })?;
     // Use a separate task, so that the node starts again even if the client closes the connection.
-    let founded = actix_web::rt::spawn(async move { found(&slot).await });
+    let founded = actix_web::rt::spawn(async move { found_cluster(&slot).await });
     let founded = founded.await.map_err(actix_web::error::ErrorInternalServerError)?;
     Ok(HttpResponse::Ok().json(founded.map_err(|detail| Problem::CannotFound { detail })?))
 }
 
-async fn found(slot: &NodeSlot) -> Result<Value, String> {
+async fn found_cluster(slot: &NodeSlot) -> Result<Value, String> {
     let running = || slot.node().map(|node| node.admin()).ok_or_else(|| "this node was stopped".to_owned());
     let waiting = running()?;
-    may_found(&waiting)?;
+    founding_obstacle(&waiting)?;
     if let Some(port) = slot.port_without_host() {
         let id = slot.id();
         return Err(format!(
@@ -51,7 +51,7 @@ async fn found(slot: &NodeSlot) -> Result<Value, String> {
     }
     // The restart forgets them, and they take some seconds to connect again.
     let mut others = waiting.joining();
-    slot.found_if(may_found).await?;
+    slot.found_cluster_if(founding_obstacle).await?;
 
     let founder = running()?;
     let elected = founder.with_timeout(ELECTED_WITHIN).read_barrier().await;
@@ -68,7 +68,7 @@ async fn found(slot: &NodeSlot) -> Result<Value, String> {
 }
 
 /// Returns why a node must not found a cluster, if it knows of one.
-fn may_found(node: &RaftAdmin) -> Result<(), String> {
+fn founding_obstacle(node: &RaftAdmin) -> Result<(), String> {
     let status = node.status();
     let id = status.node_id;
     if !status.voters.is_empty() || status.last_log_index.get() > 0 || status.damaged {

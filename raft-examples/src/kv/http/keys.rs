@@ -23,13 +23,13 @@ enum KeyRoute {
 
 /// Returns whether a request's path is one of the routes for a key. An application may have routes of its own for other
 /// paths below `/kv`.
-pub(super) fn is_known(request: &GuardContext<'_>) -> bool {
+pub(super) fn is_key_route(request: &GuardContext<'_>) -> bool {
     let url = Url::new(request.head().uri.clone());
     url.path().strip_prefix("/kv").and_then(route_of).is_some()
 }
 
 /// Answers a request about a key.
-pub(super) async fn answer(
+pub(super) async fn handle_key_request(
     http: HttpRequest,
     raft: RaftHandle<Kv>,
     body: web::Payload,

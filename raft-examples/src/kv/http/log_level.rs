@@ -21,7 +21,7 @@ struct LogLevelQuery {
 
 /// `GET /raft/log-level`: the present level, and how long it remains.
 pub(super) async fn show(http: HttpRequest) -> Result<HttpResponse, Problem> {
-    Ok(answer(&filter(&http)?.present()))
+    Ok(level_response(&filter(&http)?.present()))
 }
 
 /// `POST /raft/log-level?for=10m` with a body like `info,raft_actor=debug`: changes the level.
@@ -29,11 +29,11 @@ pub(super) async fn change(http: HttpRequest, body: web::Payload) -> Result<Http
     let filter = filter(&http)?;
     let time = time(&http)?;
     let bad = |detail| Problem::BadLogLevel { detail };
-    let level = body::read_short(body, bad).await?;
+    let level = body::read_short_body(body, bad).await?;
     let level = std::str::from_utf8(&level).map_err(|_| bad("the body is not UTF-8".into()))?;
     let level = filter.set(level, time).map_err(|error| bad(error.to_string()))?;
     tracing::info!("logging {}", level.level);
-    Ok(answer(&level))
+    Ok(level_response(&level))
 }
 
 fn filter(http: &HttpRequest) -> Result<LogFilter, Problem> {
@@ -54,7 +54,7 @@ fn time(http: &HttpRequest) -> Result<Option<Duration>, Problem> {
     }
 }
 
-fn answer(LogLevel { level, usual, left }: &LogLevel) -> HttpResponse {
+fn level_response(LogLevel { level, usual, left }: &LogLevel) -> HttpResponse {
     let left_ms = left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
     HttpResponse::Ok().json(json!({ "level": level, "usual": usual, "left_ms": left_ms }))
 }

@@ -20,7 +20,7 @@ pub(super) async fn metrics(http: HttpRequest, raft: RaftHandle<Kv>) -> Metrics 
         );
     }
     if let Some(network) = http.app_data::<TransportStatus>() {
-        network.describe(&mut metrics);
+        network.add_metrics(&mut metrics);
     }
     metrics
 }

@@ -18,7 +18,7 @@ pub(crate) async fn check_request(
     mut request: ServiceRequest,
     next: Next<impl MessageBody + 'static>,
 ) -> Result<ServiceResponse<impl MessageBody>, Error> {
-    let closes = connection_limit::is_marked(&request);
+    let closes = connection_limit::is_over_limit(&request);
     let refusal = connection_limit::refusal(&request)
         .or_else(|| access::refusal(&request))
         .or_else(|| chaos::add_current_node(&mut request));

@@ -48,7 +48,9 @@ pub use request::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 /// Registers the routes. The application's data must contain the node's `RaftHandle<Kv>`.
 pub fn routes(config: &mut web::ServiceConfig) {
     config
-        .service(web::scope("/kv").guard(fn_guard(keys::is_known)).default_service(web::to(keys::answer)))
+        .service(
+            web::scope("/kv").guard(fn_guard(keys::is_key_route)).default_service(web::to(keys::handle_key_request)),
+        )
         // This route replaces the one for the same path in `admin_routes`, because it is registered first.
         .service(
             web::resource(["/raft/metrics", "/raft/metrics/"])
@@ -59,9 +61,9 @@ pub fn routes(config: &mut web::ServiceConfig) {
         .service(web::resource("/").route(page()).default_service(web::to(|| wrong_method("GET, HEAD"))))
         .service(
             web::resource(["/raft/chaos", "/raft/chaos/"])
-                .route(web::get().to(chaos::conditions))
-                .route(web::head().to(chaos::conditions))
-                .route(web::post().to(chaos::act))
+                .route(web::get().to(chaos::get_conditions))
+                .route(web::head().to(chaos::get_conditions))
+                .route(web::post().to(chaos::post_action))
                 .default_service(web::to(|| wrong_method("GET, HEAD, POST"))),
         )
         .service(

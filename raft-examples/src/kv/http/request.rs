@@ -211,7 +211,7 @@ fn key_of(path: &str) -> Result<String, Problem> {
     let mut bytes = encoded.bytes();
     while let Some(byte) = bytes.next() {
         let byte = match byte {
-            b'%' => hex(bytes.next())? << 4 | hex(bytes.next())?,
+            b'%' => parse_hex_digit(bytes.next())? << 4 | parse_hex_digit(bytes.next())?,
             plain => plain,
         };
         decoded.push(byte);
@@ -222,7 +222,7 @@ fn key_of(path: &str) -> Result<String, Problem> {
     String::from_utf8(decoded).map_err(|_| Problem::BadKey)
 }
 
-fn hex(digit: Option<u8>) -> Result<u8, Problem> {
+fn parse_hex_digit(digit: Option<u8>) -> Result<u8, Problem> {
     match digit {
         Some(digit @ b'0'..=b'9') => Ok(digit - b'0'),
         Some(digit @ b'a'..=b'f') => Ok(digit - b'a' + 10),

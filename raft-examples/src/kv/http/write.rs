@@ -19,14 +19,14 @@ pub(super) async fn put(
     let mut request = KeyRequest::of_write(&http)?;
     let value = request.value(body).await?;
     let command = Command::Put { key: request.take_key(), value };
-    Ok(changed(&outcome(&request, &raft, command).await?))
+    Ok(write_response(&execute_write(&request, &raft, command).await?))
 }
 
 /// `DELETE /kv/{key}`. Deleting an absent key succeeds as well.
 pub(super) async fn delete(http: HttpRequest, raft: RaftHandle<Kv>) -> actix_web::Result<HttpResponse> {
     let mut request = KeyRequest::of_write(&http)?;
     let command = Command::Delete { key: request.take_key() };
-    Ok(changed(&outcome(&request, &raft, command).await?))
+    Ok(write_response(&execute_write(&request, &raft, command).await?))
 }
 
 /// `POST /kv/{key}/cas`.
@@ -38,13 +38,13 @@ pub(super) async fn compare_and_swap(
     let mut request = KeyRequest::of_write(&http)?;
     let (expect, value) = request.compare_and_swap(body).await?;
     let command = Command::CompareAndSwap { key: request.take_key(), expect, value };
-    Ok(match outcome(&request, &raft, command).await? {
-        Outcome::Done { index, previous: _ } => json(StatusCode::OK, &SwapResponse { index }),
-        mismatch @ Outcome::Mismatch { .. } => changed(&mismatch),
+    Ok(match execute_write(&request, &raft, command).await? {
+        Outcome::Done { index, previous: _ } => json_response(StatusCode::OK, &SwapResponse { index }),
+        mismatch @ Outcome::Mismatch { .. } => write_response(&mismatch),
     })
 }
 
-async fn outcome(request: &KeyRequest, raft: &RaftHandle<Kv>, command: Command) -> actix_web::Result<Outcome> {
+async fn execute_write(request: &KeyRequest, raft: &RaftHandle<Kv>, command: Command) -> actix_web::Result<Outcome> {
     request.write(raft, command).await.map_err(|error| explained(&raft.admin())(error))
 }
 
@@ -65,16 +65,18 @@ struct MismatchResponse<'a> {
 }
 
 /// Returns the response to a write that was committed and applied.
-fn changed(outcome: &Outcome) -> HttpResponse {
+fn write_response(outcome: &Outcome) -> HttpResponse {
     match outcome {
         Outcome::Done { index, previous } => {
-            json(StatusCode::OK, &WriteResponse { index: *index, previous: previous.as_deref() })
+            json_response(StatusCode::OK, &WriteResponse { index: *index, previous: previous.as_deref() })
         }
-        Outcome::Mismatch { current } => json(StatusCode::CONFLICT, &MismatchResponse { current: current.as_deref() }),
+        Outcome::Mismatch { current } => {
+            json_response(StatusCode::CONFLICT, &MismatchResponse { current: current.as_deref() })
+        }
     }
 }
 
-fn json(status: StatusCode, body: &impl Serialize) -> HttpResponse {
+fn json_response(status: StatusCode, body: &impl Serialize) -> HttpResponse {
     // Set the content type here, because actix-web would otherwise format the same header again for each response.
     let kind = (CONTENT_TYPE, HeaderValue::from_static("application/json"));
     HttpResponse::build(status).insert_header(kind).json(body)
@@ -95,7 +97,7 @@ mod tests {
             (Outcome::Mismatch { current: some("c") }, 409, r#"{"current":"c"}"#),
             (Outcome::Mismatch { current: None }, 409, r#"{"current":null}"#),
         ] {
-            let response = changed(&outcome);
+            let response = write_response(&outcome);
             assert_eq!(response.status().as_u16(), status);
             assert_eq!(response.headers().get(CONTENT_TYPE), Some(&HeaderValue::from_static("application/json")));
             assert_eq!(to_bytes(response.into_body()).await.expect("it is in memory"), text);

@@ -34,21 +34,21 @@ const DOUBLE_FAULTS: u64 = 6;
 /// The faults strike nodes, connections and disks.
 #[test]
 fn history_is_linearizable_under_all_faults() {
-    let seed = setting("RAFT_KV_NEMESIS_SEED").unwrap_or_else(rand::random);
-    let at_least = Duration::from_secs(setting("RAFT_KV_NEMESIS_SECONDS").unwrap_or(0));
+    let seed = env_number("RAFT_KV_NEMESIS_SEED").unwrap_or_else(rand::random);
+    let at_least = Duration::from_secs(env_number("RAFT_KV_NEMESIS_SECONDS").unwrap_or(0));
     println!("RAFT_KV_NEMESIS_SEED={seed}");
     let mut nemesis = Nemesis::start(seed);
     let started = Instant::now();
     let mut rounds = 0;
     while rounds == 0 || started.elapsed() < at_least {
-        nemesis.round();
+        nemesis.run_round();
         rounds += 1;
     }
     println!("{rounds} rounds in {:?}", started.elapsed());
-    nemesis.end();
+    nemesis.check_run();
 }
 
-fn setting(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|value| value.parse().unwrap_or_else(|_| panic!("{name}={value:?} is not a number")))
 }
 
@@ -73,42 +73,42 @@ impl Nemesis {
     }
 
     /// Causes every kind of fault once, and then some combinations. A short test run takes a few of each.
-    fn round(&mut self) {
+    fn run_round(&mut self) {
         let mut faults = Fault::ALL.to_vec();
         faults.shuffle(&mut self.chance);
         faults.truncate(scaled(faults.len() as u64) as usize);
         for fault in faults {
             self.load.next_keys();
             self.inject_fault(fault);
-            self.recovered(&format!("{fault:?}"));
+            self.await_recovery(&format!("{fault:?}"));
         }
         for _ in 0..scaled(DOUBLE_FAULTS) {
             self.load.next_keys();
             let line = self.pick(&Fault::NETWORK_FAULTS);
             let process = self.pick(&Fault::COMBINABLE);
-            self.begin(line);
+            self.begin_network_fault(line);
             // Do not wait for new writes during both faults, because they may leave no majority.
             self.inject_process_fault(process, false);
-            self.random_duration();
-            self.finish(line);
-            self.recovered(&format!("{line:?} and {process:?}"));
+            self.sleep_fault_duration();
+            self.end_network_fault(line);
+            self.await_recovery(&format!("{line:?} and {process:?}"));
         }
     }
 
     /// Causes one fault. A majority of the nodes is left, and must continue to commit writes.
     fn inject_fault(&mut self, fault: Fault) {
         if Fault::NETWORK_FAULTS.contains(&fault) {
-            self.begin(fault);
+            self.begin_network_fault(fault);
             self.load.progress();
-            self.random_duration();
-            self.finish(fault);
+            self.sleep_fault_duration();
+            self.end_network_fault(fault);
         } else {
             self.inject_process_fault(fault, true);
         }
     }
 
     fn inject_process_fault(&mut self, fault: Fault, alone: bool) {
-        let victim = self.victim();
+        let victim = self.pick_victim();
         match fault {
             Fault::Pause => self.pause(victim, alone),
             Fault::Kill => self.kill(victim, alone),
@@ -122,7 +122,7 @@ impl Nemesis {
                 unreachable!("{fault:?} is one of the lines")
             }
         }
-        self.note(fault);
+        self.count_fault(fault);
     }
 
     fn pause(&mut self, victim: usize, alone: bool) {
@@ -132,7 +132,7 @@ impl Nemesis {
         if alone {
             self.load.progress();
         }
-        self.random_duration();
+        self.sleep_fault_duration();
         self.cluster.nodes[victim].resume();
     }
 
@@ -156,7 +156,7 @@ impl Nemesis {
     }
 
     /// Returns the leader, or a random node.
-    fn victim(&mut self) -> usize {
+    fn pick_victim(&mut self) -> usize {
         let anybody = self.chance.random_range(0..NODES);
         if self.chance.random() { self.cluster.leader().unwrap_or(anybody) } else { anybody }
     }
@@ -165,18 +165,18 @@ impl Nemesis {
         faults[self.chance.random_range(0..faults.len())]
     }
 
-    fn note(&mut self, fault: Fault) {
+    fn count_fault(&mut self, fault: Fault) {
         *self.happened.entry(fault).or_default() += 1;
     }
 
     /// Waits for the duration of a fault, from less than an election timeout to several. This is not a wait for an
     /// event.
-    fn random_duration(&mut self) {
+    fn sleep_fault_duration(&mut self) {
         std::thread::sleep(Duration::from_millis(self.chance.random_range(50..1_500)));
     }
 
     /// Waits until all nodes run and the clients are served.
-    fn recovered(&mut self, after: &str) {
+    fn await_recovery(&mut self, after: &str) {
         eventually(&format!("all nodes run after {after}"), || {
             for node in &mut self.cluster.nodes {
                 assert!(node.is_running(), "a node ended by itself after {after}:\n{}", node.printed());
@@ -189,7 +189,7 @@ impl Nemesis {
     }
 
     /// Checks everything that must be true of the whole run.
-    fn end(mut self) {
+    fn check_run(mut self) {
         for fault in Fault::ALL.iter().filter(|_| scaled(100) >= 100) {
             assert!(self.happened.contains_key(fault), "{fault:?} did not happen: {:?}", self.happened);
         }

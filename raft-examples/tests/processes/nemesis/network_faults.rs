@@ -15,22 +15,22 @@ const SOON: Duration = Duration::from_secs(5);
 
 impl Nemesis {
     /// Causes a fault in the connections. Returns when there is evidence that it has affected a message.
-    pub(super) fn begin(&mut self, fault: Fault) {
+    pub(super) fn begin_network_fault(&mut self, fault: Fault) {
         eventually(&format!("there is evidence of {fault:?}"), || {
             let before = self.mesh().counts();
-            self.draw(fault);
+            self.inject_on_random_nodes(fault);
             // If these nodes send no messages, nothing is lost. Then cause the fault between other nodes.
-            let struck = is_soon(|| happened(fault, before, self.mesh().counts()));
+            let struck = holds_soon(|| has_evidence(fault, before, self.mesh().counts()));
             if !struck {
                 self.mesh().heal();
             }
             struck.then_some(())
         });
-        self.note(fault);
+        self.count_fault(fault);
     }
 
     /// Chooses the nodes for the fault, and causes it.
-    fn draw(&mut self, fault: Fault) {
+    fn inject_on_random_nodes(&mut self, fault: Fault) {
         let mut nodes: Vec<usize> = (0..NODES).collect();
         nodes.shuffle(&mut self.chance);
         let leader = self.cluster.leader().unwrap_or(nodes[0]);
@@ -77,7 +77,7 @@ impl Nemesis {
     }
 
     /// Ends a fault of the connections between the nodes.
-    pub(super) fn finish(&mut self, fault: Fault) {
+    pub(super) fn end_network_fault(&mut self, fault: Fault) {
         if fault == Fault::Resets {
             self.mesh().links().for_each(|(_, _, link)| link.reset());
         }
@@ -99,7 +99,7 @@ impl Nemesis {
     }
 }
 
-fn is_soon(mut it: impl FnMut() -> bool) -> bool {
+fn holds_soon(mut it: impl FnMut() -> bool) -> bool {
     let give_up = Instant::now() + SOON;
     while !it() {
         if Instant::now() >= give_up {
@@ -110,7 +110,7 @@ fn is_soon(mut it: impl FnMut() -> bool) -> bool {
     true
 }
 
-fn happened(fault: Fault, before: LinkCounts, now: LinkCounts) -> bool {
+fn has_evidence(fault: Fault, before: LinkCounts, now: LinkCounts) -> bool {
     match fault {
         Fault::Resets => now.cuts >= before.cuts + 10,
         Fault::BadLines => now.delays >= before.delays + 20 && now.trickles >= before.trickles + 20,

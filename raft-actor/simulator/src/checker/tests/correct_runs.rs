@@ -3,7 +3,7 @@
 use raft_actor::consensus::Settings;
 
 use super::node;
-use super::world::World;
+use super::world::ModelCluster;
 use crate::checker::Situations;
 
 /// A generator of small pseudorandom numbers.
@@ -21,7 +21,7 @@ impl TestRng {
     }
 }
 
-fn happen(world: &mut World, rng: &mut TestRng) -> Result<(), crate::checker::Violation> {
+fn run_random_event(world: &mut ModelCluster, rng: &mut TestRng) -> Result<(), crate::checker::Violation> {
     let up = world.ids_up();
     match rng.below(1000) {
         0..600 if !world.network.is_empty() => {
@@ -38,7 +38,7 @@ fn happen(world: &mut World, rng: &mut TestRng) -> Result<(), crate::checker::Vi
         }
         0..700 => {
             let Some(n) = up.iter().copied().min_by_key(|n| world.raft(*n).next_deadline()) else { return Ok(()) };
-            world.deadline(n)
+            world.fire_deadline(n)
         }
         700..900 => {
             let n = if rng.below(5) == 0 { rng.one_of(&up) } else { world.leader() };
@@ -50,7 +50,7 @@ fn happen(world: &mut World, rng: &mut TestRng) -> Result<(), crate::checker::Vi
             }
         }
         900..960 => {
-            world.pass(rng.below(5000));
+            world.advance_time(rng.below(5000));
             Ok(())
         }
         960..968 => {
@@ -109,7 +109,7 @@ fn happen(world: &mut World, rng: &mut TestRng) -> Result<(), crate::checker::Vi
                 2 => &[3, 4, 5],
                 _ => &[1, 2, 4, 5],
             };
-            world.change(leader, voters, &[])
+            world.change_members(leader, voters, &[])
         }
     }
 }
@@ -123,10 +123,10 @@ fn random_faults_are_safe_and_reach_rare_cases() {
     for seed in 1..=SEEDS {
         let mut rng = TestRng(seed);
         let settings = Settings { inflight_appends_max: 3, ..Settings::default() };
-        let new = if seed % 2 == 0 { World::with } else { World::with_leases };
+        let new = if seed % 2 == 0 { ModelCluster::with } else { ModelCluster::with_leases };
         let mut world = new(3, 5, settings);
         for event in 0..10_000 {
-            if let Err(violation) = happen(&mut world, &mut rng) {
+            if let Err(violation) = run_random_event(&mut world, &mut rng) {
                 panic!("seed {seed}, event {event}: {violation}");
             }
         }

@@ -4,164 +4,172 @@ use raft_actor::consensus::{
     AppendEntriesReply, AppendOutcome, Effect, Input, Message, PreVote, PreVoteReply, Role, Round, Settings, Term,
 };
 
-use super::world::World;
-use super::{at, node, refused};
+use super::world::ModelCluster;
+use super::{assert_violation, at, node};
 use crate::checker::Verdict;
-use crate::checker::member::{State, Step};
+use crate::checker::member::{CoreState, Step};
 
 const STALL_MS_MAX: u64 = 500;
 
 /// Returns a cluster of three servers. n1 leads, and all have just heard from each other.
-fn settled() -> World {
+fn stable_cluster() -> ModelCluster {
     let settings = Settings { storage_stall_ms_max: Some(STALL_MS_MAX), rest_after_ms: 10, ..Settings::default() };
-    let mut world = World::with(3, 3, settings);
+    let mut world = ModelCluster::with(3, 3, settings);
     world.elect(1);
     world.write(1, &["a"]);
     world
 }
 
 /// Returns a cluster of three servers, led by n1, in which the disk of server `n` has just stopped answering.
-fn waiting(n: u64) -> World {
-    let mut world = settled();
+fn cluster_with_stuck_disk(n: u64) -> ModelCluster {
+    let mut world = stable_cluster();
     world.held.push(node(n));
     world.write(1, &["b"]);
     world
 }
 
 /// Returns a quiescent group.
-fn quiescent_cluster() -> World {
-    let mut world = settled();
+fn quiescent_cluster() -> ModelCluster {
+    let mut world = stable_cluster();
     while !world.raft(1).is_quiescent() {
         world.tick(1);
     }
     world
 }
 
-impl World {
+impl ModelCluster {
     /// Tells the checker that a server's deadline has come, and that the server has not reacted to it.
-    fn overlooks_a_deadline(&mut self, n: u64) -> Verdict {
+    fn ignore_deadline(&mut self, n: u64) -> Verdict {
         self.checker.at(self.now);
         self.checker.before(node(n), &Input::Deadline, self.now);
         self.idle_step(n, &[])
     }
 
     /// Lets a server process a message, change its state as `change` says, and emit these effects.
-    fn becomes(&mut self, n: u64, input: &Input, effects: &[Effect], change: impl Fn(&mut State)) -> Verdict {
+    fn fake_state_change(
+        &mut self,
+        n: u64,
+        input: &Input,
+        effects: &[Effect],
+        change: impl Fn(&mut CoreState),
+    ) -> Verdict {
         self.checker.at(self.now);
         self.checker.before(node(n), input, self.now);
         let member = self.checker.members.get_mut(&node(n)).unwrap();
         let waits_since = member.writes.front().map(|write| write.ordered_at);
         let run = member.run.as_mut().unwrap();
-        let (before, mut after) = (run.facts, run.facts);
+        let (before, mut after) = (run.state, run.state);
         change(&mut after);
         let raft = self.servers[&node(n)].raft.as_ref().unwrap();
         self.checker.known.check_leadership(Step::new(node(n), &before, &after), run, waits_since, raft, effects)
     }
 
-    fn gives_its_vote(&mut self, n: u64) -> Verdict {
-        self.becomes(n, &Input::Stirred, &[], |after| (after.term, after.vote) = (Term::new(9), Some(node(1))))
+    fn fake_vote(&mut self, n: u64) -> Verdict {
+        self.fake_state_change(n, &Input::Stirred, &[], |after| {
+            (after.term, after.vote) = (Term::new(9), Some(node(1)))
+        })
     }
 
-    fn gives_a_pre_vote(&mut self, n: u64) -> Verdict {
+    fn fake_pre_vote(&mut self, n: u64) -> Verdict {
         let asked = Message::PreVote(PreVote { term: Term::new(9), last: at(9, 8) });
         let granted = Message::PreVoteReply(PreVoteReply { term: Term::new(9), granted: true });
         let input = Input::Received { from: node(1), message: asked };
-        self.becomes(n, &input, &[Effect::Send { to: node(1), message: granted }], |_| {})
+        self.fake_state_change(n, &input, &[Effect::Send { to: node(1), message: granted }], |_| {})
     }
 
-    fn campaigns(&mut self, n: u64) -> Verdict {
-        self.becomes(n, &Input::Deadline, &[], |after| after.role = Role::Candidate)
+    fn fake_campaign(&mut self, n: u64) -> Verdict {
+        self.fake_state_change(n, &Input::Deadline, &[], |after| after.role = Role::Candidate)
     }
 
-    fn elects_in_any_way(&mut self, n: u64) -> [Verdict; 3] {
-        [self.gives_its_vote(n), self.gives_a_pre_vote(n), self.campaigns(n)]
+    fn fake_all_election_acts(&mut self, n: u64) -> [Verdict; 3] {
+        [self.fake_vote(n), self.fake_pre_vote(n), self.fake_campaign(n)]
     }
 }
 
 #[test]
 fn leader_staying_with_stuck_disk_is_caught() {
-    let mut world = waiting(1);
-    world.pass(STALL_MS_MAX * 1_000 - 1);
-    world.overlooks_a_deadline(1).unwrap();
-    world.pass(1);
-    refused(world.overlooks_a_deadline(1), "who_waits_for_its_disk_leads_no_more");
+    let mut world = cluster_with_stuck_disk(1);
+    world.advance_time(STALL_MS_MAX * 1_000 - 1);
+    world.ignore_deadline(1).unwrap();
+    world.advance_time(1);
+    assert_violation(world.ignore_deadline(1), "who_waits_for_its_disk_leads_no_more");
 }
 
 #[test]
 fn vote_with_stuck_disk_is_caught() {
-    let mut world = waiting(2);
-    world.pass(STALL_MS_MAX * 1_000 - 1);
-    world.elects_in_any_way(2).into_iter().for_each(Result::unwrap);
-    world.pass(1);
-    for verdict in world.elects_in_any_way(2) {
-        refused(verdict, "who_waits_for_its_disk_elects_nobody");
+    let mut world = cluster_with_stuck_disk(2);
+    world.advance_time(STALL_MS_MAX * 1_000 - 1);
+    world.fake_all_election_acts(2).into_iter().for_each(Result::unwrap);
+    world.advance_time(1);
+    for verdict in world.fake_all_election_acts(2) {
+        assert_violation(verdict, "who_waits_for_its_disk_elects_nobody");
     }
-    world.elects_in_any_way(3).into_iter().for_each(Result::unwrap);
+    world.fake_all_election_acts(3).into_iter().for_each(Result::unwrap);
 }
 
 #[test]
 fn leader_staying_without_quorum_is_caught() {
-    let mut world = settled();
+    let mut world = stable_cluster();
     let timeout_us = world.settings.election_timeout_ms_min * 1_000;
-    world.pass(timeout_us - 1);
-    world.overlooks_a_deadline(1).unwrap();
+    world.advance_time(timeout_us - 1);
+    world.ignore_deadline(1).unwrap();
     let outcome = AppendOutcome::Matched { durable: at(3, 2).index };
     let reply = |term| AppendEntriesReply { term: Term::new(term), round: Round::new(1), outcome, damage: None };
     let answer = |term| Input::Received { from: node(2), message: Message::AppendEntriesReply(reply(term)) };
-    world.becomes(1, &answer(2), &[], |_| {}).unwrap();
-    world.pass(timeout_us - 1);
-    world.overlooks_a_deadline(1).unwrap();
-    world.becomes(1, &answer(1), &[], |_| {}).unwrap();
-    world.pass(1);
-    refused(world.overlooks_a_deadline(1), "who_lost_its_quorum_leads_no_more");
+    world.fake_state_change(1, &answer(2), &[], |_| {}).unwrap();
+    world.advance_time(timeout_us - 1);
+    world.ignore_deadline(1).unwrap();
+    world.fake_state_change(1, &answer(1), &[], |_| {}).unwrap();
+    world.advance_time(1);
+    assert_violation(world.ignore_deadline(1), "who_lost_its_quorum_leads_no_more");
 }
 
 #[test]
 fn vote_of_wiped_server_is_caught_until_removal() {
-    let mut world = settled();
+    let mut world = stable_cluster();
     world.crash(3, 0, 0).unwrap();
     world.wipe(3);
     world.start(3).unwrap();
-    for verdict in world.elects_in_any_way(3) {
-        refused(verdict, "the_wiped_do_not_vote");
+    for verdict in world.fake_all_election_acts(3) {
+        assert_violation(verdict, "the_wiped_do_not_vote");
     }
     world.cut.push(node(3));
-    world.change(1, &[1, 2], &[]).unwrap();
-    world.settle().unwrap();
-    world.elects_in_any_way(3).into_iter().for_each(Result::unwrap);
+    world.change_members(1, &[1, 2], &[]).unwrap();
+    world.deliver_all().unwrap();
+    world.fake_all_election_acts(3).into_iter().for_each(Result::unwrap);
 }
 
 /// A wiped learner has forgotten votes and entries that never counted, so it may become a voter.
 #[test]
 fn wiped_learner_may_be_promoted() {
-    let mut world = settled();
-    world.change(1, &[1, 2], &[3]).unwrap();
-    world.settle().unwrap();
+    let mut world = stable_cluster();
+    world.change_members(1, &[1, 2], &[3]).unwrap();
+    world.deliver_all().unwrap();
     world.crash(3, 0, 0).unwrap();
     world.wipe(3);
     world.start(3).unwrap();
-    world.elects_in_any_way(3).into_iter().for_each(Result::unwrap);
+    world.fake_all_election_acts(3).into_iter().for_each(Result::unwrap);
 }
 
 #[test]
 fn term_raised_by_non_member_is_caught() {
-    let mut world = settled();
-    let ends = |world: &mut World, from: u64| {
+    let mut world = stable_cluster();
+    let ends = |world: &mut ModelCluster, from: u64| {
         let message = Message::PreVoteReply(PreVoteReply { term: Term::new(9), granted: false });
-        world.becomes(1, &Input::Received { from: node(from), message }, &[], |after| {
+        world.fake_state_change(1, &Input::Received { from: node(from), message }, &[], |after| {
             (after.role, after.term, after.vote) = (Role::Follower, Term::new(9), None);
         })
     };
     ends(&mut world, 2).unwrap();
-    refused(ends(&mut world, 4), "strangers_end_no_term");
+    assert_violation(ends(&mut world, 4), "strangers_end_no_term");
 }
 
 #[test]
 fn leader_quiescing_before_followers_is_caught() {
     let mut world = quiescent_cluster();
     world.idle_step(1, &[]).unwrap();
-    world.checker.known.rests.retain(|(member, _), _| *member != node(3));
-    refused(world.idle_step(1, &[]), "leaders_rest_last");
+    world.checker.known.quiescent_at.retain(|(member, _), _| *member != node(3));
+    assert_violation(world.idle_step(1, &[]), "leaders_rest_last");
 }
 
 /// While a leader is paused, the others may become quiescent in its term, and then in a later one. When it continues,
@@ -171,8 +179,8 @@ fn stale_leader_may_quiesce_in_older_term() {
     let mut world = quiescent_cluster();
     world.cut.push(node(1));
     world.elect(2);
-    world.change(2, &[2, 3], &[]).unwrap();
-    world.settle().unwrap();
+    world.change_members(2, &[2, 3], &[]).unwrap();
+    world.deliver_all().unwrap();
     while !world.raft(2).is_quiescent() {
         world.tick(2);
     }

@@ -28,7 +28,7 @@ pub(super) fn at(index: u64, term: u64) -> LogPosition {
 
 /// Asserts that the verdict reports a violation of this invariant.
 #[track_caller]
-fn refused(verdict: super::Verdict, invariant: &str) {
+fn assert_violation(verdict: super::Verdict, invariant: &str) {
     let violation = verdict.expect_err("this breaks a rule");
     assert_eq!(violation.invariant, invariant, "{violation}");
 }

@@ -3,8 +3,8 @@
 
 use raft_actor::consensus::{Configuration, Entry, LogIndex, LogPosition, LogWrite, Payload, Role, SnapshotMeta, Term};
 
-use super::world::World;
-use super::{at, node, refused};
+use super::world::ModelCluster;
+use super::{assert_violation, at, node};
 use crate::checker::Durable;
 
 /// The term in which the recovered server continues.
@@ -14,8 +14,8 @@ const LEFT: u64 = 5;
 
 /// Returns a cluster that has stopped after some writes, and its last committed entry. The first server's log is cut
 /// short, and ends with the configuration that a recovery appends.
-fn recovered() -> (World, LogPosition) {
-    let mut world = World::led_by_1();
+fn recovered_cluster() -> (ModelCluster, LogPosition) {
+    let mut world = ModelCluster::led_by_1();
     for number in 0..8 {
         world.write(1, &[&format!("command {number}")]);
     }
@@ -32,7 +32,7 @@ fn recovered() -> (World, LogPosition) {
 }
 
 /// Puts a snapshot of the state machine on the disk of the first server, and continues the log after it.
-fn continue_after(world: &mut World, position: LogPosition) {
+fn install_recovery_snapshot(world: &mut ModelCluster, position: LogPosition) {
     let disk = world.disk(1);
     let Some(Entry { position: configured_at, payload: Payload::Configuration(configuration) }) =
         disk.entries.last().cloned()
@@ -45,11 +45,11 @@ fn continue_after(world: &mut World, position: LogPosition) {
 
 #[test]
 fn recovered_state_beyond_log_counts_as_committed() {
-    let (mut world, last) = recovered();
+    let (mut world, last) = recovered_cluster();
     let disk = world.disk(1).clone();
     world.checker.begins_anew_with_state(node(1), &disk, true, last.index).unwrap();
     assert!(world.checker.is_committed(last), "its effect is in the state");
-    continue_after(&mut world, at(last.index.get(), TERM));
+    install_recovery_snapshot(&mut world, at(last.index.get(), TERM));
     world.start(1).unwrap();
     world.elect(1);
     world.propose(1, &["the next command"]).unwrap();
@@ -59,40 +59,40 @@ fn recovered_state_beyond_log_counts_as_committed() {
 
 #[test]
 fn recovery_with_one_lost_entry_skips_its_index() {
-    let (mut world, _) = recovered();
+    let (mut world, _) = recovered_cluster();
     let disk = world.disk(1).clone();
     world.checker.begins_anew_with_state(node(1), &disk, true, LogIndex::new(LEFT + 1)).unwrap();
     assert!(!world.checker.is_committed(at(LEFT + 2, 2)), "the state does not contain this entry");
-    continue_after(&mut world, at(LEFT + 2, TERM));
+    install_recovery_snapshot(&mut world, at(LEFT + 2, TERM));
     world.start(1).unwrap();
 }
 
 #[test]
 fn recovery_allows_only_snapshot_of_full_state() {
     let start = |applied: u64, snapshot: Option<u64>| {
-        let (mut world, _) = recovered();
+        let (mut world, _) = recovered_cluster();
         let disk = world.disk(1).clone();
         world.checker.begins_anew_with_state(node(1), &disk, true, LogIndex::new(applied))?;
         if let Some(snapshot) = snapshot {
-            continue_after(&mut world, at(snapshot, TERM));
+            install_recovery_snapshot(&mut world, at(snapshot, TERM));
         }
         world.start(1)
     };
     start(9, Some(9)).unwrap();
-    refused(start(9, Some(8)), "recovery_keeps_the_state");
-    refused(start(9, Some(10)), "state_machine_safety");
-    refused(start(9, None), "recovery_keeps_the_state");
+    assert_violation(start(9, Some(8)), "recovery_keeps_the_state");
+    assert_violation(start(9, Some(10)), "state_machine_safety");
+    assert_violation(start(9, None), "recovery_keeps_the_state");
     // The log has everything that the state machine has applied, so the recovery adds no snapshot.
     start(LEFT, None).unwrap();
-    refused(start(LEFT, Some(LEFT + 2)), "state_machine_safety");
+    assert_violation(start(LEFT, Some(LEFT + 2)), "state_machine_safety");
     // The state machine claims to have applied entry 100, which was never committed.
-    refused(start(100, Some(100)), "state_machine_safety");
+    assert_violation(start(100, Some(100)), "state_machine_safety");
 }
 
 #[test]
 fn recovery_keeps_all_of_an_intact_log() {
-    let (mut world, last) = recovered();
+    let (mut world, last) = recovered_cluster();
     let disk = world.disk(1).clone();
     assert!(disk.last().index < last.index);
-    refused(world.checker.begins_anew(node(1), &disk, false), "recovery_keeps_the_log");
+    assert_violation(world.checker.begins_anew(node(1), &disk, false), "recovery_keeps_the_log");
 }

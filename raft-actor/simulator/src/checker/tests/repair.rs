@@ -3,39 +3,39 @@
 use raft_actor::consensus::{DamageId, DirectoryId, Input, LogIndex, Message, NodeId, TimeoutNow};
 use raft_actor::envelope::{Body, Envelope};
 
-use super::world::{World, envelope};
-use super::{node, refused};
+use super::world::{ModelCluster, envelope};
+use super::{assert_violation, node};
 use crate::checker::Verdict;
 
-impl World {
+impl ModelCluster {
     /// Removes everything after `kept` from the log of a server that is down, and marks the log as damaged. The checker
     /// is told about the damage.
     pub(super) fn cut_log(&mut self, n: u64, kept: u64) {
         self.checker.damaged(node(n));
-        let number = self.fresh();
+        let number = self.next_id();
         self.disk(n).truncate(LogIndex::new(kept));
         self.disk(n).hard_state.damage = Some(DamageId(number));
     }
 
     /// Stops a server, removes everything after `kept` from its log, and marks the log as damaged.
-    fn lose(&mut self, n: u64, kept: u64) {
+    fn crash_and_lose_log(&mut self, n: u64, kept: u64) {
         self.crash(n, usize::MAX, 0).expect("a sound end");
         self.disk(n).truncate(LogIndex::new(kept));
         self.disk(n).hard_state.damage = Some(DamageId(1));
     }
 
     /// Damages a server's log after `kept`, tells the checker, and starts the server again.
-    fn damage(&mut self, n: u64, kept: u64) -> Verdict {
+    fn restart_with_damage(&mut self, n: u64, kept: u64) -> Verdict {
         self.checker.damaged(node(n));
-        self.lose(n, kept);
+        self.crash_and_lose_log(n, kept);
         self.start(n)
     }
 }
 
 #[test]
 fn damaged_disk_may_lose_and_regain_entries() {
-    let mut world = World::written(&["a", "b"]);
-    world.damage(3, 1).expect("it reports the loss");
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    world.restart_with_damage(3, 1).expect("it reports the loss");
     assert!(!world.checker.is_intact(node(3)));
     for _ in 0..5 {
         world.tick(1);
@@ -47,50 +47,50 @@ fn damaged_disk_may_lose_and_regain_entries() {
 
 #[test]
 fn false_damage_mark_is_caught() {
-    let mut world = World::written(&["a", "b"]);
-    world.lose(3, 1);
-    refused(world.start(3), "what_is_durable_stays");
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    world.crash_and_lose_log(3, 1);
+    assert_violation(world.start(3), "what_is_durable_stays");
     // A log must not be marked as damaged while its server runs, even if the disk was damaged.
-    let mut world = World::written(&["a", "b"]);
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
     world.checker.damaged(node(3));
     world.disk(3).hard_state.damage = Some(DamageId(1));
-    refused(world.look(3), "what_is_durable_stays");
+    assert_violation(world.check_disk(3), "what_is_durable_stays");
 }
 
 #[test]
 fn unreported_loss_on_damaged_disk_is_caught() {
-    let mut world = World::written(&["a", "b"]);
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
     world.checker.damaged(node(3));
-    world.lose(3, 1);
+    world.crash_and_lose_log(3, 1);
     world.disk(3).hard_state.damage = None;
-    refused(world.start(3), "what_is_durable_stays");
+    assert_violation(world.start(3), "what_is_durable_stays");
 }
 
 #[test]
 fn vote_lost_to_damage_is_caught() {
-    let mut world = World::written(&["a", "b"]);
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
     world.checker.damaged(node(3));
-    world.lose(3, 1);
+    world.crash_and_lose_log(3, 1);
     world.disk(3).hard_state.vote = None;
-    refused(world.start(3), "what_is_durable_stays");
+    assert_violation(world.start(3), "what_is_durable_stays");
 }
 
 #[test]
 fn early_end_of_repair_is_caught() {
-    let mut world = World::written(&["a", "b"]);
-    world.damage(3, 1).expect("it reports the loss");
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    world.restart_with_damage(3, 1).expect("it reports the loss");
     world.disk(3).hard_state.damage = None;
-    refused(world.look(3), "the_damaged_become_whole");
+    assert_violation(world.check_disk(3), "the_damaged_become_whole");
 }
 
 /// The process dies after writing the removal of the mark and before syncing it. The next process syncs it when it
 /// opens the log.
 #[test]
 fn written_mark_removal_may_apply_at_reopen() {
-    let mut world = World::written(&["a", "b"]);
-    world.damage(3, 1).expect("it reports the loss");
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    world.restart_with_damage(3, 1).expect("it reports the loss");
     world.held.push(node(3));
-    let removes = |world: &mut World| {
+    let removes = |world: &mut ModelCluster| {
         let mut ordered = world.server(3).pending.iter();
         ordered.any(|(_, hard_state, _)| hard_state.is_some_and(|hard_state| hard_state.damage.is_none()))
     };
@@ -110,29 +110,29 @@ fn written_mark_removal_may_apply_at_reopen() {
 
 #[test]
 fn damage_mark_vanishing_offline_is_caught() {
-    let mut world = World::written(&["a", "b"]);
-    world.damage(3, 1).expect("it reports the loss");
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    world.restart_with_damage(3, 1).expect("it reports the loss");
     world.crash(3, usize::MAX, 0).expect("a sound end");
     let whole = world.disks[&node(1)].entries.clone();
     world.disk(3).entries = whole;
     world.disk(3).hard_state.damage = None;
-    refused(world.look(3), "the_damaged_become_whole");
+    assert_violation(world.check_disk(3), "the_damaged_become_whole");
 }
 
 #[test]
 fn commit_counting_damaged_server_is_caught() {
-    let mut world = World::written(&["a", "b"]);
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
     world.cut = vec![NodeId::from(2)];
-    world.damage(3, 1).expect("it reports the loss");
+    world.restart_with_damage(3, 1).expect("it reports the loss");
     // The leader considers the server repaired, so it counts the entries that the server stores.
     let entries = world.disks[&node(1)].entries.clone();
     world.propose(1, &["c"]).expect("a sound step");
     let last = world.disks[&node(1)].entries.last().expect("it is there").position;
     world.disk(3).entries =
         [entries, vec![world.disks[&node(1)].entries.last().expect("it is there").clone()]].concat();
-    world.look(3).expect("it may store anything");
+    world.check_disk(3).expect("it may store anything");
     let term = world.raft(1).term();
-    let commit = |world: &mut World| {
+    let commit = |world: &mut ModelCluster| {
         use raft_actor::consensus::{AppendEntriesReply, AppendOutcome, Input, Message, Round};
         let outcome = AppendOutcome::Matched { durable: last.index };
         for round in 1..100 {
@@ -141,23 +141,23 @@ fn commit_counting_damaged_server_is_caught() {
         }
         Ok(())
     };
-    refused(commit(&mut world), "commit_is_durable");
+    assert_violation(commit(&mut world), "commit_is_durable");
 }
 
-impl World {
+impl ModelCluster {
     /// Restarts a server with an empty disk, and lets it enter the term of its leader.
-    fn empty(&mut self, n: u64, leader: u64) {
+    fn restart_wiped(&mut self, n: u64, leader: u64) {
         self.crash(n, usize::MAX, 0).expect("a sound end");
         self.wipe(n);
         self.start(n).expect("it has nothing to start with");
-        self.deadline(leader).expect("a sound step");
+        self.fire_deadline(leader).expect("a sound step");
         self.cut = vec![node(n)];
-        self.settle().expect("a sound step");
+        self.deliver_all().expect("a sound step");
         self.cut.clear();
         assert_eq!(self.disks[&node(n)].hard_state.term, self.raft(leader).term());
     }
 
-    fn meets(&mut self, n: u64, peer: u64, directory: u64) -> Verdict {
+    fn report_peer_disk(&mut self, n: u64, peer: u64, directory: u64) -> Verdict {
         self.step(n, Input::Met { peer: node(peer), directory: DirectoryId(directory) })
     }
 }
@@ -166,10 +166,10 @@ impl World {
 /// before its disk was wiped.
 #[test]
 fn transfer_to_wiped_server_is_allowed_if_unaware() {
-    let mut world = World::written(&["a", "b"]);
-    world.meets(1, 3, 30).expect("a sound step");
-    world.empty(3, 1);
-    world.meets(1, 3, 30).expect("it is told so again");
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    world.report_peer_disk(1, 3, 30).expect("a sound step");
+    world.restart_wiped(3, 1);
+    world.report_peer_disk(1, 3, 30).expect("it is told so again");
     world.transfer(1, 3).expect("as far as it knows, 3 has the whole log");
     assert_eq!(world.checker.situations().told_to_campaign, 1);
 }
@@ -177,31 +177,31 @@ fn transfer_to_wiped_server_is_allowed_if_unaware() {
 /// A flipped bit in an entry that a snapshot covers loses nothing, so the server does not report it.
 #[test]
 fn transfer_after_harmless_damage_is_allowed() {
-    let mut world = World::written(&["a", "b"]);
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
     for transfers in 1..=2 {
         world.checker.damaged(node(3));
         world.write(1, &["c"]);
         world.transfer(1, 3).expect("3 has the whole log");
         assert_eq!(world.checker.situations().told_to_campaign, transfers);
-        world.settle().expect("a sound step");
+        world.deliver_all().expect("a sound step");
         world.elect(1);
-        world.settle().expect("a sound step");
+        world.deliver_all().expect("a sound step");
     }
 }
 
 #[test]
 fn leader_ignoring_reported_wipe_is_caught() {
-    let mut world = World::written(&["a", "b"]);
-    world.empty(3, 1);
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    world.restart_wiped(3, 1);
     // The core of n1 never learned the id of the old disk, so it does not notice that the new disk is another one.
-    world.meets(1, 3, 31).expect("a sound step");
-    refused(world.transfer(1, 3), "the_next_leader_has_it_all");
+    world.report_peer_disk(1, 3, 31).expect("a sound step");
+    assert_violation(world.transfer(1, 3), "the_next_leader_has_it_all");
 }
 
 #[test]
 fn unknown_wipe_excuses_no_transfer_in_later_term() {
-    let mut world = World::written(&["a", "b"]);
-    world.empty(3, 1);
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    world.restart_wiped(3, 1);
     world.cut = vec![node(3)];
     world.elect(2);
     world.elect(1);
@@ -210,17 +210,17 @@ fn unknown_wipe_excuses_no_transfer_in_later_term() {
     let term = world.raft(1).term();
     world.disk(3).hard_state.term = term;
     let message = Message::TimeoutNow(TimeoutNow { term });
-    refused(world.checker.leaves(&envelope(1, 3, message), &world.disks), "the_next_leader_has_it_all");
+    assert_violation(world.checker.leaves(&envelope(1, 3, message), &world.disks), "the_next_leader_has_it_all");
 }
 
 #[test]
 fn transfer_is_allowed_until_damage_is_reported() {
-    let mut world = World::written(&["a", "b"]);
-    world.damage(3, 1).expect("it reports the loss");
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    world.restart_with_damage(3, 1).expect("it reports the loss");
     world.transfer(1, 3).expect("as far as it knows, 3 has the whole log");
     assert_eq!(world.checker.situations().told_to_campaign, 1);
-    world.deadline(1).expect("a sound step");
-    let answer = |world: &mut World| world.network.iter().position(|envelope| envelope.from == node(3));
+    world.fire_deadline(1).expect("a sound step");
+    let answer = |world: &mut ModelCluster| world.network.iter().position(|envelope| envelope.from == node(3));
     while answer(&mut world).is_none() {
         let next = world.network.pop_front().expect("3 answers");
         world.deliver(next).expect("a sound step");
@@ -232,5 +232,5 @@ fn transfer_is_allowed_until_damage_is_reported() {
     let answer = world.network.remove(at).expect("just seen");
     let Envelope { from, body: Body::Raft(message), .. } = answer else { panic!("servers send nothing else here") };
     world.step(1, Input::Received { from, message }).expect("a sound step");
-    refused(world.checker.leaves(&told, &world.disks), "the_next_leader_has_it_all");
+    assert_violation(world.checker.leaves(&told, &world.disks), "the_next_leader_has_it_all");
 }

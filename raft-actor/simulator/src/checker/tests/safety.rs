@@ -6,9 +6,9 @@ use raft_actor::consensus::{
     Message, Payload, RequestVoteReply, Role, Round, Term, WriteSeq,
 };
 
-use super::world::{World, command};
-use super::{at, node, refused};
-use crate::checker::member::{State, Step};
+use super::world::{ModelCluster, command};
+use super::{assert_violation, at, node};
+use crate::checker::member::{CoreState, Step};
 
 /// Returns a vote that `from` never sent.
 fn forged_vote(from: u64, term: u64) -> Input {
@@ -28,12 +28,12 @@ fn write(seq: u64, log: LogWrite) -> Effect {
     Effect::Persist { seq: WriteSeq::new(seq), hard_state: None, log: Some(log) }
 }
 
-impl World {
+impl ModelCluster {
     /// Lets a server campaign. All its messages are lost.
     fn campaign(&mut self, n: u64) {
         let term = self.raft(n).term();
         while self.raft(n).term() == term {
-            self.deadline(n).expect("a sound step");
+            self.fire_deadline(n).expect("a sound step");
             // Let all other running servers grant the candidate's pre-vote.
             for other in self.ids_up().into_iter().filter(|other| *other != n) {
                 let reply = raft_actor::consensus::PreVoteReply { term: self.raft(n).term().next(), granted: true };
@@ -42,7 +42,7 @@ impl World {
                     self.step(n, Input::Received { from: node(other), message }).expect("a sound step");
                 }
             }
-            self.work(n).expect("a sound step");
+            self.run_pending_work(n).expect("a sound step");
         }
         self.network.clear();
     }
@@ -50,20 +50,20 @@ impl World {
     /// Writes a vote to a server's disk.
     fn store_vote(&mut self, voter: u64, term: u64, candidate: u64) {
         self.disk(voter).hard_state = HardState { term: Term::new(term), vote: Some(node(candidate)), damage: None };
-        self.look(voter).expect("a sound change");
+        self.check_disk(voter).expect("a sound change");
     }
 }
 
 #[test]
 fn leader_without_a_majority_of_votes_is_caught() {
-    let mut world = World::of(3);
+    let mut world = ModelCluster::of(3);
     world.campaign(1);
-    refused(world.step(1, forged_vote(2, 2)), "elected_by_a_majority");
+    assert_violation(world.step(1, forged_vote(2, 2)), "elected_by_a_majority");
 }
 
 #[test]
 fn two_leaders_of_one_term_are_caught() {
-    let mut world = World::of(5);
+    let mut world = ModelCluster::of(5);
     world.campaign(1);
     world.campaign(2);
     world.store_vote(3, 2, 1);
@@ -72,65 +72,65 @@ fn two_leaders_of_one_term_are_caught() {
     world.step(1, forged_vote(4, 2)).unwrap();
     assert_eq!(world.raft(1).role(), Role::Leader);
     world.step(2, forged_vote(3, 2)).unwrap();
-    refused(world.step(2, forged_vote(4, 2)), "election_safety");
+    assert_violation(world.step(2, forged_vote(4, 2)), "election_safety");
 }
 
 #[test]
 fn leader_lacking_committed_entry_is_caught() {
-    let mut world = World::led_by_1();
+    let mut world = ModelCluster::led_by_1();
     world.cut.push(node(3));
     world.write(1, &["a"]);
     assert_eq!(world.checker.committed(), at(3, 2));
     world.campaign(3);
     world.store_vote(2, 3, 3);
-    refused(world.step(3, forged_vote(2, 3)), "leader_completeness");
+    assert_violation(world.step(3, forged_vote(2, 3)), "leader_completeness");
 }
 
 #[test]
 fn leader_without_entry_of_own_term_is_caught() {
-    let mut world = World::led_by_1();
+    let mut world = ModelCluster::led_by_1();
     let run = world.checker.members.get_mut(&node(1)).unwrap().run.as_mut().unwrap();
-    let (before, after) = (run.facts, run.facts);
+    let (before, after) = (run.state, run.state);
     run.leads_in = None;
     let raft = world.servers[&node(1)].raft.as_ref().unwrap();
     let verdict = world.checker.known.check_leader(Step::new(node(1), &before, &after), run, raft, &world.disks);
-    refused(verdict, "leaders_begin_with_an_entry");
+    assert_violation(verdict, "leaders_begin_with_an_entry");
 }
 
 #[test]
 fn leader_overwriting_own_entries_is_caught() {
-    let mut world = World::led_by_1();
+    let mut world = ModelCluster::led_by_1();
     let entries = Entries::from(vec![command(2, 2, "other")]);
-    refused(world.idle_step(1, &[write(9, LogWrite::Replace(entries))]), "leader_append_only");
+    assert_violation(world.idle_step(1, &[write(9, LogWrite::Replace(entries))]), "leader_append_only");
 }
 
 #[test]
 fn two_entries_with_one_position_are_caught() {
-    let mut world = World::led_by_1();
+    let mut world = ModelCluster::led_by_1();
     world.propose(1, &["a"]).unwrap();
     let entries = Entries::from(vec![command(3, 2, "b")]);
-    refused(world.idle_step(2, &[write(9, LogWrite::Append(entries))]), "log_matching");
+    assert_violation(world.idle_step(2, &[write(9, LogWrite::Append(entries))]), "log_matching");
     // The same entry follows different entries in two logs.
     let noop = |index| Entry { position: at(index, 3), payload: Payload::Noop };
-    let mut world = World::led_by_1();
+    let mut world = ModelCluster::led_by_1();
     world.cut.push(node(3));
     world.write(1, &["a"]);
     world.elect(2);
     assert_eq!(world.raft(2).log().last(), at(4, 3));
     let entries = Entries::from(vec![noop(3), noop(4)]);
-    refused(world.idle_step(3, &[write(9, LogWrite::Append(entries))]), "log_matching");
+    assert_violation(world.idle_step(3, &[write(9, LogWrite::Append(entries))]), "log_matching");
 }
 
 #[test]
 fn commit_without_durable_majority_is_caught() {
-    let mut world = World::led_by_1();
+    let mut world = ModelCluster::led_by_1();
     world.propose(1, &["a"]).unwrap();
-    refused(world.step(1, forged_match(2, 2, 3, 3)), "commit_is_durable");
+    assert_violation(world.step(1, forged_match(2, 2, 3, 3)), "commit_is_durable");
 }
 
 #[test]
 fn follower_committing_first_is_caught() {
-    let mut world = World::led_by_1();
+    let mut world = ModelCluster::led_by_1();
     world.cut.extend([node(1), node(2), node(3)]);
     world.propose(1, &["a"]).unwrap();
     let append = AppendEntries {
@@ -143,51 +143,51 @@ fn follower_committing_first_is_caught() {
         repair: None,
     };
     let input = Input::Received { from: node(1), message: Message::AppendEntries(append) };
-    refused(world.step(2, input), "leaders_commit_first");
+    assert_violation(world.step(2, input), "leaders_commit_first");
 }
 
 #[test]
 fn commit_of_older_term_by_counting_is_caught() {
-    let mut world = World::led_by_1();
+    let mut world = ModelCluster::led_by_1();
     let run = world.checker.members.get_mut(&node(1)).unwrap().run.as_mut().unwrap();
     // Pretend that the server is in the next term.
-    run.facts.term = Term::new(2);
-    run.facts.commit = LogIndex::ZERO;
-    let (before, mut after) = (run.facts, run.facts);
+    run.state.term = Term::new(2);
+    run.state.commit = LogIndex::ZERO;
+    let (before, mut after) = (run.state, run.state);
     after.commit = LogIndex::new(1);
     let verdict = world.checker.known.check_commit(Step::new(node(1), &before, &after), run, &world.disks);
-    refused(verdict, "own_term_commits");
+    assert_violation(verdict, "own_term_commits");
 }
 
 #[test]
 fn conflicting_commit_at_same_index_is_caught() {
-    let mut world = World::led_by_1();
+    let mut world = ModelCluster::led_by_1();
     let mut run = world.checker.members.get_mut(&node(2)).unwrap().run.take().unwrap();
     run.log.truncate_after(LogIndex::new(1));
     run.log.push(at(2, 1), false);
-    let (mut before, after) = (run.facts, run.facts);
+    let (mut before, after) = (run.state, run.state);
     before.commit = LogIndex::new(1);
-    let after = State { commit: LogIndex::new(2), ..after };
+    let after = CoreState { commit: LogIndex::new(2), ..after };
     let verdict = world.checker.known.check_commit(Step::new(node(2), &before, &after), &run, &world.disks);
-    refused(verdict, "committed_is_immutable");
+    assert_violation(verdict, "committed_is_immutable");
 }
 
 #[test]
 fn truncating_committed_entries_is_caught() {
-    let mut world = World::written(&["a"]);
+    let mut world = ModelCluster::with_commits(&["a"]);
     let entries = Entries::from(vec![command(3, 3, "b")]);
-    refused(world.idle_step(2, &[write(9, LogWrite::Replace(entries))]), "committed_is_immutable");
+    assert_violation(world.idle_step(2, &[write(9, LogWrite::Replace(entries))]), "committed_is_immutable");
 }
 
 /// State machines diverge if they see another command, give another response or apply in another order.
 #[test]
 fn diverging_state_machines_are_caught() {
     let applied = |position, command, response, invariant| {
-        let mut world = World::written(&["a", "b"]);
+        let mut world = ModelCluster::with_commits(&["a", "b"]);
         let run = world.checker.members.get_mut(&node(3)).unwrap().run.as_mut().unwrap();
         // Pretend that the member was told to apply the entries 3 and 4, and has not done so yet.
         (run.machine_applied, run.apply_ordered) = (LogIndex::new(2), LogIndex::new(4));
-        refused(world.checker.applied(node(3), position, command, response), invariant);
+        assert_violation(world.checker.applied(node(3), position, command, response), invariant);
     };
     let hash = crate::durable::payload_hash;
     applied(at(3, 2), hash(&Bytes::from("b")), 3, "state_machine_safety");

@@ -3,15 +3,15 @@
 use bytes::Bytes;
 use raft_actor::consensus::{Input, ProposalId};
 
-use super::refused;
-use super::world::World;
+use super::assert_violation;
+use super::world::ModelCluster;
 use crate::checker::Verdict;
 
 const MAY_OPEN: u8 = 1;
 const LIFETIME_MS: u32 = 100;
 
 /// Returns a command of a client with the header that the leader adds.
-fn numbered(client: &str, time_ms: u64, flags: u8, sequence: u64, acknowledged: u64) -> Bytes {
+fn session_command(client: &str, time_ms: u64, flags: u8, sequence: u64, acknowledged: u64) -> Bytes {
     let mut framed = vec![1];
     framed.extend_from_slice(&time_ms.to_le_bytes());
     framed.extend_from_slice(&LIFETIME_MS.to_le_bytes());
@@ -24,47 +24,47 @@ fn numbered(client: &str, time_ms: u64, flags: u8, sequence: u64, acknowledged: 
     framed.into()
 }
 
-impl World {
+impl ModelCluster {
     /// Commits a command. The state machines apply it in any case, because they ignore sessions.
     fn commit_command(&mut self, command: Bytes) -> Verdict {
         self.request(1, |id| Input::Propose { id: ProposalId(id), commands: vec![command].into() })?;
-        self.settle()
+        self.deliver_all()
     }
 }
 
 #[test]
 fn duplicate_command_applied_twice_is_caught() {
-    let mut cluster = World::led_by_1();
-    cluster.commit_command(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
-    cluster.commit_command(numbered("till-8", 5, MAY_OPEN, 1, 0)).unwrap();
-    cluster.commit_command(numbered("till-7", 6, 0, 2, 0)).unwrap();
-    refused(cluster.commit_command(numbered("till-7", 7, MAY_OPEN, 1, 0)), "once_in_a_session");
+    let mut cluster = ModelCluster::led_by_1();
+    cluster.commit_command(session_command("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
+    cluster.commit_command(session_command("till-8", 5, MAY_OPEN, 1, 0)).unwrap();
+    cluster.commit_command(session_command("till-7", 6, 0, 2, 0)).unwrap();
+    assert_violation(cluster.commit_command(session_command("till-7", 7, MAY_OPEN, 1, 0)), "once_in_a_session");
 }
 
 #[test]
 fn acked_command_is_still_a_duplicate() {
-    let mut cluster = World::led_by_1();
-    cluster.commit_command(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
-    cluster.commit_command(numbered("till-7", 6, 0, 2, 1)).unwrap();
-    refused(cluster.commit_command(numbered("till-7", 7, MAY_OPEN, 1, 0)), "forgotten_is_not_applied");
+    let mut cluster = ModelCluster::led_by_1();
+    cluster.commit_command(session_command("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
+    cluster.commit_command(session_command("till-7", 6, 0, 2, 1)).unwrap();
+    assert_violation(cluster.commit_command(session_command("till-7", 7, MAY_OPEN, 1, 0)), "forgotten_is_not_applied");
 }
 
 #[test]
 fn expired_session_is_not_renewed() {
-    let mut cluster = World::led_by_1();
-    cluster.commit_command(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
-    cluster.commit_command(numbered("till-7", 105, 0, 2, 0)).unwrap();
+    let mut cluster = ModelCluster::led_by_1();
+    cluster.commit_command(session_command("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
+    cluster.commit_command(session_command("till-7", 105, 0, 2, 0)).unwrap();
     // Log time never decreases, whatever time a leader puts into a command.
-    cluster.commit_command(numbered("till-7", 7, 0, 3, 0)).unwrap();
-    refused(cluster.commit_command(numbered("till-7", 206, 0, 4, 0)), "forgotten_is_not_applied");
+    cluster.commit_command(session_command("till-7", 7, 0, 3, 0)).unwrap();
+    assert_violation(cluster.commit_command(session_command("till-7", 206, 0, 4, 0)), "forgotten_is_not_applied");
 }
 
 #[test]
 fn false_session_expiry_is_caught() {
-    let mut cluster = World::led_by_1();
-    cluster.commit_command(numbered("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
-    refused(cluster.checker.told_expired("till-7", 1), "who_is_forgotten_was_silent");
-    assert!(cluster.commit_command(numbered("till-8", 5, 0, 7, 0)).is_err(), "it is unknown, but was applied");
+    let mut cluster = ModelCluster::led_by_1();
+    cluster.commit_command(session_command("till-7", 5, MAY_OPEN, 1, 0)).unwrap();
+    assert_violation(cluster.checker.told_expired("till-7", 1), "who_is_forgotten_was_silent");
+    assert!(cluster.commit_command(session_command("till-8", 5, 0, 7, 0)).is_err(), "it is unknown, but was applied");
     cluster.checker.told_expired("till-8", 7).unwrap();
 }
 
@@ -73,14 +73,17 @@ fn false_session_expiry_is_caught() {
 #[test]
 fn evicted_client_reopening_too_early_is_caught() {
     let evicted = || {
-        let mut cluster = World::led_by_1();
-        cluster.commit_command(numbered("small", 5, MAY_OPEN, 1, 0)).unwrap();
-        cluster.commit_command(numbered("large", 6, MAY_OPEN, 1, 0)).unwrap();
+        let mut cluster = ModelCluster::led_by_1();
+        cluster.commit_command(session_command("small", 5, MAY_OPEN, 1, 0)).unwrap();
+        cluster.commit_command(session_command("large", 6, MAY_OPEN, 1, 0)).unwrap();
         let index = cluster.checker.committed().index;
         cluster.checker.answered(index, || 65 << 20);
         cluster
     };
-    refused(evicted().commit_command(numbered("small", 7, MAY_OPEN, 1, 0)), "evicted_does_not_begin_again");
-    refused(evicted().commit_command(numbered("small", 7, 0, 1, 0)), "forgotten_is_not_applied");
-    evicted().commit_command(numbered("small", 7 + u64::from(LIFETIME_MS), MAY_OPEN, 1, 0)).unwrap();
+    assert_violation(
+        evicted().commit_command(session_command("small", 7, MAY_OPEN, 1, 0)),
+        "evicted_does_not_begin_again",
+    );
+    assert_violation(evicted().commit_command(session_command("small", 7, 0, 1, 0)), "forgotten_is_not_applied");
+    evicted().commit_command(session_command("small", 7 + u64::from(LIFETIME_MS), MAY_OPEN, 1, 0)).unwrap();
 }

@@ -2,17 +2,17 @@
 
 use raft_actor::consensus::{Role, Settings};
 
-use super::world::World;
+use super::world::ModelCluster;
 use super::{at, node};
 use crate::checker::Durable;
 
-impl World {
+impl ModelCluster {
     /// Lets a server win an election. Everything that it sends as leader is lost.
-    fn win(&mut self, n: u64) {
+    fn win_election(&mut self, n: u64) {
         while self.raft(n).role() != Role::Leader {
             match self.network.pop_front() {
                 Some(envelope) => self.deliver(envelope).unwrap(),
-                None => self.deadline(n).unwrap(),
+                None => self.fire_deadline(n).unwrap(),
             }
         }
         self.network.clear();
@@ -22,7 +22,7 @@ impl World {
 #[test]
 fn figure_8_situation_is_recognized() {
     let settings = Settings { append_batch_bytes_max: 1, ..Settings::default() };
-    let mut world = World::with(5, 5, settings);
+    let mut world = ModelCluster::with(5, 5, settings);
     // (a) n1 leads and replicates an entry to n2 only.
     world.elect(1);
     world.tick(1);
@@ -31,16 +31,16 @@ fn figure_8_situation_is_recognized() {
     world.crash(1, 9, 0).unwrap();
     // (b) n5 is elected by n3 and n4, and has a different entry at that index.
     world.cut = vec![node(2)];
-    world.win(5);
+    world.win_election(5);
     world.crash(5, 9, 0).unwrap();
     // (c) n1 leads again. Its old entry reaches n3 and is on a majority, but the first entry of its new term is not.
     world.cut = vec![node(4)];
     world.start(1).unwrap();
-    world.win(1);
+    world.win_election(1);
     while world.disk(3).last() != at(3, 2) {
         match world.network.pop_front() {
             Some(envelope) => world.deliver(envelope).unwrap(),
-            None => world.deadline(1).unwrap(),
+            None => world.fire_deadline(1).unwrap(),
         }
     }
     let to_leader: Vec<_> = world.network.drain(..).filter(|envelope| envelope.to == node(1)).collect();
@@ -61,7 +61,7 @@ fn figure_8_situation_is_recognized() {
 
 #[test]
 fn late_confirmation_after_overwrite_is_recognized() {
-    let mut world = World::of(5);
+    let mut world = ModelCluster::of(5);
     world.elect(1);
     world.tick(1);
     world.cut = vec![node(3), node(4), node(5)];

@@ -7,11 +7,11 @@ use raft_actor::consensus::{
 use raft_actor::envelope::{Body, Envelope, SnapshotChunk};
 use raft_actor::state_machine::SnapshotId;
 
-use super::world::World;
-use super::{at, node, refused};
+use super::world::ModelCluster;
+use super::{assert_violation, at, node};
 use crate::checker::{Durable, Verdict};
 
-impl World {
+impl ModelCluster {
     /// Sends a snapshot that the core has ordered, as one message.
     pub(super) fn send_snapshot(&mut self, n: u64, order: &SnapshotOrder) -> Verdict {
         let snapshot = self.disks[&node(n)].snapshot.clone().expect("a leader sends what it has");
@@ -21,7 +21,7 @@ impl World {
     }
 
     /// Returns the metadata of a snapshot that this server would take now.
-    pub(super) fn meta(&self, n: u64, through: LogIndex) -> SnapshotMeta {
+    pub(super) fn snapshot_meta(&self, n: u64, through: LogIndex) -> SnapshotMeta {
         let log = self.raft(n).log();
         let (configured_at, configuration) = log.configuration_entry();
         SnapshotMeta {
@@ -34,21 +34,21 @@ impl World {
     /// Lets server `n` immediately take and install the snapshots that its core has ordered.
     pub(super) fn work_on_snapshots(&mut self, n: u64) -> Verdict {
         if std::mem::take(&mut self.server(n).wants_snapshot) {
-            let meta = self.meta(n, self.servers[&node(n)].applied);
+            let meta = self.snapshot_meta(n, self.servers[&node(n)].applied);
             self.disk(n).snapshot = Some(meta.clone());
-            self.look(n)?;
+            self.check_disk(n)?;
             self.step(n, Input::SnapshotTaken(meta))?;
-            self.work(n)?;
+            self.run_pending_work(n)?;
         }
         if let Some(meta) = self.server(n).to_install.take() {
             let position = meta.position;
             self.disk(n).snapshot = Some(meta);
-            self.look(n)?;
+            self.check_disk(n)?;
             self.checker.loaded(node(n), position.index)?;
             let server = self.server(n);
             (server.apply, server.applied) = (position.index, position.index);
             self.step(n, Input::SnapshotInstalled(position))?;
-            self.work(n)?;
+            self.run_pending_work(n)?;
         }
         Ok(())
     }
@@ -56,9 +56,9 @@ impl World {
 
 /// Returns a cluster of three servers that take a snapshot every five entries. The third has received only the first
 /// few entries.
-fn with_lagging_follower() -> World {
+fn with_lagging_follower() -> ModelCluster {
     let settings = Settings { snapshot_entries: 5, log_tail_entries: 0, log_tail_bytes_max: 0, ..Settings::default() };
-    let mut world = World::with(3, 3, settings);
+    let mut world = ModelCluster::with(3, 3, settings);
     world.elect(1);
     world.tick(1);
     world.cut = vec![node(3)];
@@ -91,10 +91,10 @@ fn server_behind_purge_catches_up_by_snapshot() {
 
 #[test]
 fn non_durable_snapshot_is_caught() {
-    let mut world = World::led_by_1();
+    let mut world = ModelCluster::led_by_1();
     world.tick(1);
-    let meta = world.meta(1, world.raft(1).applied());
-    refused(world.step(1, Input::SnapshotTaken(meta)), "snapshot_is_durable");
+    let meta = world.snapshot_meta(1, world.raft(1).applied());
+    assert_violation(world.step(1, Input::SnapshotTaken(meta)), "snapshot_is_durable");
 }
 
 /// The sender checks its snapshot only before the first part. The receiver detects damage that occurs later.
@@ -113,7 +113,7 @@ fn sending_corrupt_snapshot_is_caught() {
     world.disk(1).snapshot_has_rotted = true;
     world.checker.leaves(&chunk(7, 10), &world.disks).unwrap();
     world.checker.leaves(&chunk(8, 0), &world.disks).unwrap();
-    refused(world.checker.leaves(&chunk(8, 10), &world.disks), "what_has_rotted_stays");
+    assert_violation(world.checker.leaves(&chunk(8, 10), &world.disks), "what_has_rotted_stays");
 }
 
 #[test]
@@ -121,14 +121,14 @@ fn log_starting_above_snapshot_is_caught() {
     let mut world = with_lagging_follower();
     let through = world.disk(2).last().index;
     world.disk(2).apply(None, Some(&LogWrite::Purge { through }));
-    refused(world.look(2), "purged_is_covered");
+    assert_violation(world.check_disk(2), "purged_is_covered");
 }
 
 #[test]
 fn loss_of_durable_snapshot_is_caught() {
     let mut world = with_lagging_follower();
     world.disk(2).snapshot = None;
-    refused(world.look(2), "what_is_durable_stays");
+    assert_violation(world.check_disk(2), "what_is_durable_stays");
 }
 
 #[test]
@@ -136,33 +136,33 @@ fn snapshot_of_uncommitted_entries_is_caught() {
     let mut world = with_lagging_follower();
     let snapshot = world.disk(2).snapshot.as_mut().expect("it has one");
     snapshot.position = at(snapshot.position.index.get() + 9, snapshot.position.term.get());
-    refused(world.look(2), "state_machine_safety");
+    assert_violation(world.check_disk(2), "state_machine_safety");
 }
 
 #[test]
 fn loading_older_snapshot_is_caught() {
     let mut world = with_lagging_follower();
     assert_eq!(world.raft(1).role(), Role::Leader);
-    refused(world.checker.loaded(node(1), LogIndex::new(2)), "installed_is_newer");
+    assert_violation(world.checker.loaded(node(1), LogIndex::new(2)), "installed_is_newer");
 }
 
 /// A state machine knows only its last command. Later entries without a command do not change the state.
 #[test]
 fn state_age_ignores_entries_without_commands() {
-    let mut world = World::written(&["the last command"]);
+    let mut world = ModelCluster::with_commits(&["the last command"]);
     let last_command = world.disk(1).last().index;
-    world.change(1, &[1, 2], &[]).unwrap();
-    world.settle().unwrap();
+    world.change_members(1, &[1, 2], &[]).unwrap();
+    world.deliver_all().unwrap();
     assert!(world.disk(1).last().index > last_command);
     world.checker.loaded(node(1), last_command).unwrap();
-    refused(world.checker.loaded(node(1), last_command.prev()), "installed_is_newer");
+    assert_violation(world.checker.loaded(node(1), last_command.prev()), "installed_is_newer");
 }
 
 #[test]
 fn reapplying_entries_of_snapshot_is_caught() {
     let mut world = with_lagging_follower();
     let applied = world.disk(1).last();
-    refused(world.checker.applied(node(1), applied, 7, 7), "applied_in_order");
+    assert_violation(world.checker.applied(node(1), applied, 7, 7), "applied_in_order");
 }
 
 #[test]
@@ -170,8 +170,8 @@ fn dropping_matching_log_for_snapshot_is_caught() {
     let mut world = with_lagging_follower();
     let to = world.disk(2).snapshot();
     let reset = Effect::Persist { seq: WriteSeq::new(1 << 40), hard_state: None, log: Some(LogWrite::Reset { to }) };
-    let core = world.core(2);
-    refused(world.checker.after(node(2), &core, &[reset], &world.disks), "committed_is_immutable");
+    let core = world.core_from_disk(2);
+    assert_violation(world.checker.after(node(2), &core, &[reset], &world.disks), "committed_is_immutable");
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn disk_machine_behind_purge_is_caught() {
     let covered = world.disk(2).snapshot().index;
     world.crash(2, 9, 0).unwrap();
     world.checker.holds(node(2), covered.prev());
-    refused(world.start(2), "purged_is_covered");
+    assert_violation(world.start(2), "purged_is_covered");
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn reapplying_to_disk_machine_is_caught() {
     let covered = world.disk(2).snapshot().index;
     world.crash(2, 9, 0).unwrap();
     world.checker.holds(node(2), covered.next());
-    refused(world.start(2), "applied_in_order");
+    assert_violation(world.start(2), "applied_in_order");
     world.checker.holds(node(2), covered);
     world.start(2).unwrap();
 }

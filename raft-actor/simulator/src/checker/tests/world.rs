@@ -100,7 +100,7 @@ pub(super) struct Server {
 }
 
 /// The test cluster: its servers, their disks, the network and the checker.
-pub(super) struct World {
+pub(super) struct ModelCluster {
     pub(super) checker: Checker,
     pub(super) servers: BTreeMap<NodeId, Server>,
     pub(super) disks: BTreeMap<NodeId, ModelDisk>,
@@ -124,7 +124,7 @@ pub(super) fn command(index: u64, term: u64, text: &str) -> Entry {
     Entry { position: at(index, term), payload: Payload::Command(Bytes::copy_from_slice(text.as_bytes())) }
 }
 
-impl World {
+impl ModelCluster {
     /// Founds and starts servers 1 to `count`.
     pub(super) fn of(count: u64) -> Self {
         Self::with(count, count, Settings::default())
@@ -138,7 +138,7 @@ impl World {
     }
 
     /// Like [`led_by_1`](Self::led_by_1), after n1 has committed these commands.
-    pub(super) fn written(commands: &[&str]) -> Self {
+    pub(super) fn with_commits(commands: &[&str]) -> Self {
         let mut world = Self::led_by_1();
         world.write(1, commands);
         world
@@ -208,7 +208,7 @@ impl World {
     }
 
     /// Creates a core from the content of the disk, without telling the checker.
-    pub(super) fn core(&self, n: u64) -> Raft {
+    pub(super) fn core_from_disk(&self, n: u64) -> Raft {
         let disk = &self.disks[&node(n)];
         let mut log = match &disk.snapshot {
             Some(snapshot) => Log::new(disk.base, snapshot.configuration.clone()),
@@ -230,7 +230,7 @@ impl World {
     }
 
     pub(super) fn start(&mut self, n: u64) -> Verdict {
-        let raft = self.core(n);
+        let raft = self.core_from_disk(n);
         let disk = self.disks[&node(n)].clone();
         self.checker.started(node(n), &raft, &disk)?;
         let server = self.server(n);
@@ -242,7 +242,7 @@ impl World {
     /// Crashes the process while some writes are pending. The first `whole` writes become durable. Of the next write,
     /// only the first `some` entries do.
     pub(super) fn crash(&mut self, n: u64, whole: usize, some: usize) -> Verdict {
-        self.sync_quietly(n, whole);
+        self.sync_unreported(n, whole);
         let server = self.server(n);
         let torn = server.pending.pop_front();
         *server = Server::default();
@@ -256,7 +256,7 @@ impl World {
             self.disk(n).apply(hard_state, log.as_ref());
         }
         self.checker.crashed(node(n));
-        self.look(n)
+        self.check_disk(n)
     }
 
     /// Empties the disk of a server, and tells the checker.
@@ -315,7 +315,7 @@ impl World {
 
     /// Lets a server send the entries that its core has ordered, sync its disk (unless it is stuck), and run its state
     /// machine.
-    pub(super) fn work(&mut self, n: u64) -> Verdict {
+    pub(super) fn run_pending_work(&mut self, n: u64) -> Verdict {
         while let Some(order) = self.server(n).orders.pop_front() {
             self.replicate(n, &order)?;
         }
@@ -339,7 +339,7 @@ impl World {
         self.send(Envelope { from: node(n), to: peer, group: GroupId::new(1), body: Body::Raft(message) })
     }
 
-    fn sync_quietly(&mut self, n: u64, count: usize) -> Option<WriteSeq> {
+    fn sync_unreported(&mut self, n: u64, count: usize) -> Option<WriteSeq> {
         let mut last = None;
         for _ in 0..count {
             let Some((seq, hard_state, log)) = self.server(n).pending.pop_front() else { break };
@@ -350,8 +350,8 @@ impl World {
     }
 
     pub(super) fn sync(&mut self, n: u64, count: usize) -> Verdict {
-        let Some(seq) = self.sync_quietly(n, count) else { return Ok(()) };
-        self.look(n)?;
+        let Some(seq) = self.sync_unreported(n, count) else { return Ok(()) };
+        self.check_disk(n)?;
         self.step(n, Input::Persisted(seq))
     }
 
@@ -377,11 +377,11 @@ impl World {
             return Ok(());
         }
         self.step(envelope.to.get(), Input::Received { from: envelope.from, message })?;
-        self.work(envelope.to.get())
+        self.run_pending_work(envelope.to.get())
     }
 
     /// Delivers all messages in order until none is left.
-    pub(super) fn settle(&mut self) -> Verdict {
+    pub(super) fn deliver_all(&mut self) -> Verdict {
         while let Some(envelope) = self.network.pop_front() {
             self.deliver(envelope)?;
         }
@@ -389,28 +389,28 @@ impl World {
     }
 
     /// Advances the time to the next deadline of a server.
-    pub(super) fn deadline(&mut self, n: u64) -> Verdict {
+    pub(super) fn fire_deadline(&mut self, n: u64) -> Verdict {
         self.now = self.now.max(self.raft(n).next_deadline());
         self.step(n, Input::Deadline)?;
-        self.work(n)
+        self.run_pending_work(n)
     }
 
     /// Handles the next deadline of a server, and delivers all messages. The checker must accept that.
     pub(super) fn tick(&mut self, n: u64) {
-        self.deadline(n).and_then(|()| self.settle()).expect("a sound step");
+        self.fire_deadline(n).and_then(|()| self.deliver_all()).expect("a sound step");
     }
 
     /// Proposes commands, and delivers all messages. The checker must accept that.
     pub(super) fn write(&mut self, n: u64, commands: &[&str]) {
-        self.propose(n, commands).and_then(|()| self.settle()).expect("a sound step");
+        self.propose(n, commands).and_then(|()| self.deliver_all()).expect("a sound step");
     }
 
     /// Shows the checker the disk of a server.
-    pub(super) fn look(&mut self, n: u64) -> Verdict {
+    pub(super) fn check_disk(&mut self, n: u64) -> Verdict {
         self.checker.durable_changed(node(n), &self.disks[&node(n)])
     }
 
-    pub(super) fn pass(&mut self, micros: u64) {
+    pub(super) fn advance_time(&mut self, micros: u64) {
         self.now = self.now.after(Duration::from_micros(micros));
     }
 
@@ -422,20 +422,20 @@ impl World {
     }
 
     /// Returns the last write that this server has ordered.
-    pub(super) fn last_ordered(&self, n: u64) -> WriteSeq {
+    pub(super) fn last_write_seq(&self, n: u64) -> WriteSeq {
         self.servers[&node(n)].pending.back().expect("something is pending").0
     }
 
-    pub(super) fn fresh(&mut self) -> u64 {
+    pub(super) fn next_id(&mut self) -> u64 {
         self.next_id += 1;
         self.next_id
     }
 
     /// Gives a server a request with a new id, and lets it work.
     pub(super) fn request(&mut self, n: u64, input: impl FnOnce(u64) -> Input) -> Verdict {
-        let id = self.fresh();
+        let id = self.next_id();
         self.step(n, input(id))?;
-        self.work(n)
+        self.run_pending_work(n)
     }
 
     pub(super) fn propose(&mut self, n: u64, commands: &[&str]) -> Verdict {
@@ -451,7 +451,7 @@ impl World {
         self.request(n, |id| Input::ReadByLease { id: ReadId(id) })
     }
 
-    pub(super) fn change(&mut self, n: u64, voters: &[u64], learners: &[u64]) -> Verdict {
+    pub(super) fn change_members(&mut self, n: u64, voters: &[u64], learners: &[u64]) -> Verdict {
         let membership = Membership {
             voters: voters.iter().copied().map(node).collect(),
             learners: learners.iter().copied().map(node).collect(),

@@ -7,7 +7,7 @@ pub(super) fn small_history(rng: &mut StdRng) -> Vec<Operation> {
     let mut index = 0;
     let indexed = rng.random_bool(0.3);
     let mut operations: Vec<Operation> =
-        (0..rng.random_range(1..=6)).map(|client| random(rng, client, &mut index)).collect();
+        (0..rng.random_range(1..=6)).map(|client| random_operation(rng, client, &mut index)).collect();
     for operation in &mut operations {
         if let Outcome::Done(Answer::Changed { index, .. }) = &mut operation.outcome
             && !indexed
@@ -19,7 +19,7 @@ pub(super) fn small_history(rng: &mut StdRng) -> Vec<Operation> {
     operations
 }
 
-fn random(rng: &mut StdRng, client: u64, last_index: &mut u64) -> Operation {
+fn random_operation(rng: &mut StdRng, client: u64, last_index: &mut u64) -> Operation {
     let mut value = || rng.random_range(0..3u64);
     let (a, b, c) = (value(), value(), value());
     let maybe = |value: u64| value.checked_sub(1);
@@ -39,20 +39,20 @@ fn random(rng: &mut StdRng, client: u64, last_index: &mut u64) -> Operation {
     };
     let called = rng.random_range(0..30);
     match rng.random_range(0..10) {
-        0..3 => unknown(client, called, action),
+        0..3 => unanswered(client, called, action),
         3 => operation(client, called, called + 3, action, Outcome::Failed),
         _ => operation(client, called, called + rng.random_range(1..15), action, Outcome::Done(answer)),
     }
 }
 
 /// Returns whether an order of all completed operations and some of the unknown ones explains every answer.
-pub(super) fn explains(history: &[Operation]) -> bool {
+pub(super) fn is_linearizable(history: &[Operation]) -> bool {
     let left: Vec<Operation> =
         history.iter().filter(|operation| operation.outcome != Outcome::Failed).copied().collect();
-    go_on(&left, None, 0)
+    try_all_orders(&left, None, 0)
 }
 
-fn go_on(left: &[Operation], value: Option<Value>, last_index: u64) -> bool {
+fn try_all_orders(left: &[Operation], value: Option<Value>, last_index: u64) -> bool {
     if left.iter().all(|operation| operation.outcome == Outcome::Unknown) {
         return true;
     }
@@ -72,7 +72,7 @@ fn go_on(left: &[Operation], value: Option<Value>, last_index: u64) -> bool {
             (Outcome::Done(given), expected) => (given == expected, last_index),
             (Outcome::Failed | Outcome::Unknown, _) => (true, last_index),
         };
-        !after_another && fits && go_on(&rest, after, index)
+        !after_another && fits && try_all_orders(&rest, after, index)
     })
 }
 

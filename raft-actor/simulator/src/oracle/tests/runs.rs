@@ -31,7 +31,7 @@ pub(super) enum Event {
 }
 
 impl Event {
-    pub(super) fn tell(self, oracle: &mut Oracle) -> Verdict {
+    pub(super) fn report_to(self, oracle: &mut Oracle) -> Verdict {
         match self {
             Self::Called { request, kind } => oracle.called(request, request, kind),
             Self::Started { node } => oracle.started(node),
@@ -44,7 +44,7 @@ impl Event {
     }
 
     /// Returns a copy of the event in which one detail is falsified.
-    pub(super) fn lie(&self, rng: &mut StdRng) -> Option<Self> {
+    pub(super) fn falsified(&self, rng: &mut StdRng) -> Option<Self> {
         match *self {
             Self::Called { .. } | Self::Started { .. } => None,
             Self::Applied { node, after, index, request } => Some(match rng.random_range(0..3) {
@@ -96,7 +96,7 @@ struct Cluster<'a> {
     events: Vec<Event>,
 }
 
-pub(super) fn run(rng: &mut StdRng, steps: usize) -> Vec<Event> {
+pub(super) fn random_events(rng: &mut StdRng, steps: usize) -> Vec<Event> {
     let nodes = [(); 3].map(|()| Node { applied: 0, told: 0 });
     let (log, under_way, events) = (Vec::new(), Vec::new(), Vec::new());
     let mut cluster = Cluster { rng, log, nodes, under_way, told: 0, last_request: 0, events };
@@ -112,7 +112,7 @@ impl Cluster<'_> {
         match self.rng.random_range(0..200) {
             0..40 => self.call(node),
             40..110 => self.apply(node),
-            110..199 => self.go_on(),
+            110..199 => self.advance_request(),
             _ => {
                 // The node restarts. It continues from a snapshot, or from the beginning.
                 let applied = self.nodes[node].applied;
@@ -148,7 +148,7 @@ impl Cluster<'_> {
     }
 
     /// Lets a request enter the log, or answers a client.
-    fn go_on(&mut self) {
+    fn advance_request(&mut self) {
         if self.under_way.is_empty() {
             return;
         }

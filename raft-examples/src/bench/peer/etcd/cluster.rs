@@ -34,7 +34,7 @@ pub(super) fn is_here(options: &RaftBench) -> Result<(), BenchError> {
     let ran = Command::new(&options.etcd).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
     match ran {
         Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(failed(format!("{} --version: {status}", options.etcd.display()))),
+        Ok(status) => Err(etcd_error(format!("{} --version: {status}", options.etcd.display()))),
         Err(source) => Err(BenchError::NoEtcd { program: options.etcd.clone(), source }),
     }
 }
@@ -112,11 +112,11 @@ impl EtcdCluster {
             }
             for member in &mut self.running {
                 if let Some(status) = member.0.try_wait()? {
-                    return Err(failed(format!("a member has ended: {status}")));
+                    return Err(etcd_error(format!("a member has ended: {status}")));
                 }
             }
             if Instant::now() > give_up {
-                return Err(failed(format!("no leader was elected within {} s", ELECTION.as_secs())));
+                return Err(etcd_error(format!("no leader was elected within {} s", ELECTION.as_secs())));
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -136,7 +136,7 @@ fn is_leader(status: &Value) -> bool {
     leader.is_some() && leader == status["header"]["member_id"].as_str()
 }
 
-fn failed(reason: String) -> BenchError {
+fn etcd_error(reason: String) -> BenchError {
     BenchError::Peer { peer: Peer::Etcd.name(), reason }
 }
 

@@ -104,7 +104,9 @@ async fn call(connection: SendRequest<Bytes>, method: &Uri, message: Bytes) -> R
     Ok(match status(&trailers) {
         Some("0") if bytes > 0 => Ok(()),
         Some("0") => Err("an answer without a message".to_owned()),
-        status => Err(format!("gRPC status {}: {}", status.unwrap_or("missing"), text(&trailers, "grpc-message"))),
+        status => {
+            Err(format!("gRPC status {}: {}", status.unwrap_or("missing"), header_text(&trailers, "grpc-message")))
+        }
     })
 }
 
@@ -112,7 +114,7 @@ fn status(headers: &HeaderMap) -> Option<&str> {
     headers.get("grpc-status")?.to_str().ok()
 }
 
-fn text<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
+fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
     headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 

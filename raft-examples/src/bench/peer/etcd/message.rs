@@ -17,7 +17,7 @@ pub(super) fn put(key: &str, value: &[u8]) -> Bytes {
     let mut message = Vec::with_capacity(key.len() + value.len() + 12);
     bytes_field(&mut message, KEY, key.as_bytes());
     bytes_field(&mut message, VALUE, value);
-    framed(&message)
+    grpc_frame(&message)
 }
 
 /// Returns a `RangeRequest`, which reads one key. With `is_stale`, the member answers from what it has applied.
@@ -28,7 +28,7 @@ pub(super) fn range(key: &str, is_stale: bool) -> Bytes {
     if is_stale {
         message.extend([SERIALIZABLE << 3, 1]);
     }
-    framed(&message)
+    grpc_frame(&message)
 }
 
 fn bytes_field(message: &mut Vec<u8>, number: u8, bytes: &[u8]) {
@@ -43,7 +43,7 @@ fn bytes_field(message: &mut Vec<u8>, number: u8, bytes: &[u8]) {
 }
 
 /// Adds the gRPC frame: a flag for "not compressed", and the length.
-fn framed(message: &[u8]) -> Bytes {
+fn grpc_frame(message: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(message.len() + 5);
     frame.put_u8(0);
     frame.put_u32(u32::try_from(message.len()).expect("a payload is far below 4 GiB"));

@@ -6,7 +6,7 @@
 use super::super::options::RaftBench;
 use super::super::report::Report;
 use super::super::row::Row;
-use super::{BenchError, RatioRow, best, measure};
+use super::{BenchError, RatioRow, best_placement, measure};
 
 #[cfg(not(feature = "etcd"))]
 #[path = "absent.rs"]
@@ -37,23 +37,23 @@ pub(super) async fn compare(options: &RaftBench, report: &mut Report) -> Result<
         for run in 1..=options.repeat {
             let turn = format!("{clients} clients, run {run} of {}", options.repeat);
             for (through, rows) in options.through().into_iter().zip(&mut ours) {
-                report.progress(&format!("{turn}: raft-actor through {}", through.name()));
+                report.show_progress(&format!("{turn}: raft-actor through {}", through.name()));
                 rows.push(measure(options, *clients, through).await?);
             }
             for (connections, rows) in connections.iter().zip(&mut theirs) {
-                report.progress(&format!("{turn}: etcd, {connections} connections"));
+                report.show_progress(&format!("{turn}: etcd, {connections} connections"));
                 rows.push(cluster::measure(options, *clients, *connections).await?);
             }
         }
-        let (theirs, tried) = best(theirs);
+        let (theirs, tried) = best_placement(theirs);
         for ours in &ours {
-            report.row(&Row::median_of(ours.clone()));
+            report.print_row(&Row::median_of(ours.clone()));
         }
         let mut row = Row::median_of(theirs.clone());
         row.tried = tried;
-        report.row(&row);
+        report.print_row(&row);
         for ours in &ours {
-            report.ratio(&RatioRow::of("raft-actor/etcd", ours, &theirs));
+            report.print_ratio(&RatioRow::of("raft-actor/etcd", ours, &theirs));
         }
     }
     Ok(())
