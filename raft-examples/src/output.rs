@@ -18,9 +18,9 @@ use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-mod filter;
+mod log_filter;
 
-pub use filter::{LogFilter, LogLevel, LogLevelError};
+pub use log_filter::{LogFilter, LogLevel, LogLevelError};
 
 /// Maximum size of the lines that wait for the reader, in bytes.
 const WAITING_BYTES_MAX: usize = 1 << 20;

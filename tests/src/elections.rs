@@ -3,17 +3,17 @@
 //! It consists of the consensus cores of the servers, a queue of messages, and random numbers from a seed. There are no
 //! disks, threads or sockets, so it measures the rules of the election, not a machine.
 
+mod command;
 mod experiment;
+mod failover_trial;
 mod options;
-mod picture;
-mod program;
+mod plots;
 mod summary;
 #[cfg(test)]
 mod tests;
-mod trial;
 
+pub use command::{main, measure};
 pub use experiment::{Experiment, Graph, Variant};
+pub use failover_trial::{CAP, NetworkDelays, trial};
 pub use options::Options;
-pub use program::{main, measure};
 pub use summary::Summary;
-pub use trial::{CAP, NetworkDelays, trial};

@@ -6,23 +6,23 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `list` | reading the mutations, and applying them to a text |
+//! | `mutation_list` | reading the mutations, and applying them to a text |
 //! | `workspace_copy` | the copy of the workspace, and its builds |
-//! | `search` | running more and more seeds until one fails |
-//! | `options`, `program`, `report` | the command line, the actions and the output of `raft-mutants` |
+//! | `seed_search` | running more and more seeds until one fails |
+//! | `options`, `command`, `report` | the command line, the actions and the output of `raft-mutants` |
 
-mod list;
+mod command;
+mod mutation_list;
 mod options;
-mod program;
 mod report;
-mod search;
+mod seed_search;
 mod workspace_copy;
 
-pub use list::{ListError, Mutation, Replacement, StaleMutation, disabled_self_checks, mutations, parse};
+pub use command::main;
+pub use mutation_list::{ListError, Mutation, Replacement, StaleMutation, disabled_self_checks, mutations, parse};
 pub use options::Options;
-pub use program::main;
 pub use report::Row;
-pub use search::{Outcome, SearchLimits};
+pub use seed_search::{Outcome, SearchLimits};
 pub use workspace_copy::{WorkspaceCopy, WorkspaceCopyError};
 
 use std::path::{Path, PathBuf};

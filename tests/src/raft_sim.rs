@@ -1,22 +1,22 @@
 //! The program `raft-sim`: simulates whole clusters from seeds, one at a time or many in parallel.
 
-mod attempt;
-mod autopilot;
+mod command;
+mod event_recording;
+mod member_replacement;
 mod options;
-mod program;
-mod range;
-mod recording;
-mod run;
-mod run_time;
+mod run_config;
+mod seed_range;
 mod shrink;
-mod totals;
+mod single_run;
+mod statistics;
+mod stopwatch;
 
-pub use attempt::{RunFailure, RunResult, attempt, attempt_recorded};
+pub use command::{main, main_with};
+pub use event_recording::Recording;
 pub use options::{Options, SeedRange};
-pub use program::{main, main_with};
-pub use range::run_all;
-pub use recording::Recording;
-pub use run::{Machine, RunConfig};
-pub use run_time::RunTime;
+pub use run_config::{Machine, RunConfig};
+pub use seed_range::run_all;
 pub use shrink::{ShrinkLimits, SmallestRun, shrink};
-pub use totals::Totals;
+pub use single_run::{RunFailure, RunResult, attempt, attempt_recorded};
+pub use statistics::Totals;
+pub use stopwatch::RunTime;

@@ -7,11 +7,11 @@ use raft_actor::{ApplyContext, StateMachine, View};
 use serde::{Deserialize, Serialize};
 
 mod clients;
-mod histories;
+mod key_histories;
 mod on_disk;
 
 pub use clients::RegisterClients;
-pub use histories::{CheckCounts, KeyHistories};
+pub use key_histories::{CheckCounts, KeyHistories};
 pub use on_disk::DiskRegister;
 
 /// Identifies a key.

@@ -2,15 +2,15 @@
 //!
 //! `raft-released` writes them to `tests/released/BUILD/` with the build that it belongs to. For each [`Scenario`], it
 //! writes the packed disks of the hosts, and a JSON file with their content and the answers to clients. It also writes
-//! one frame for each kind of [`messages`], and the [`greeting`] of a host with labels. The test `released` opens
+//! one frame for each kind of [`messages`], and the [`join_handshake`] of a host with labels. The test `released` opens
 //! copies of all of them with the current build. After a change of a format, add another directory that is written with
 //! the new build. Existing directories never change, so older ones lack the later scenarios.
 //!
 //! | scenario | hosts | special features |
 //! |---|---|---|
-//! | `members` | voters 1 to 3, learner 4 | addresses, lease reads, a snapshot and the log after it; shut down in order |
-//! | `groups` | 1 | a group in memory, one with a state machine on disk, one that was destroyed; the process was killed |
-//! | `grown_clusters` | voters 1, 5 and 6 | node 1 was the only founder; the disk of node 6 was replaced |
+//! | `single_group_fixture` | voters 1 to 3, learner 4 | addresses, lease reads, a snapshot and the log after it; shut down in order |
+//! | `multi_group_fixture` | 1 | a group in memory, one with a state machine on disk, one that was destroyed; the process was killed |
+//! | `grown_cluster_fixtures` | voters 1, 5 and 6 | node 1 was the only founder; the disk of node 6 was replaced |
 //! | `restored` | voters 1 and 5; node 3 of the old cluster | node 1 was restored from the backup that is on the disk of node 3 |
 //! | `recovered` | voters 1 and 5; node 3 of the old cluster | node 1 was recovered |
 use std::collections::BTreeMap;
@@ -19,23 +19,23 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-mod client_view;
-mod contents;
-mod frames;
-mod greeting;
-mod groups;
-mod grown_clusters;
-mod members;
-mod pack;
+mod client_answers;
+mod data_dir_contents;
+mod disk_archive;
+mod grown_cluster_fixtures;
+mod join_handshake;
+mod multi_group_fixture;
+mod sample_messages;
+mod single_group_fixture;
 
-pub use client_view::{AnyRegister, ClientView};
-pub use contents::{contents, is_within};
-pub use frames::{frame_bytes, frame_digits, messages};
-pub use greeting::{LABELS, greeted_host, greeting};
-pub use groups::RunningGroups;
-pub use grown_clusters::{IN_BACKUP, restore_backup};
-pub use members::RunningHosts;
-pub use pack::{pack, unpack};
+pub use client_answers::{AnyRegister, ClientView};
+pub use data_dir_contents::{contents, is_within};
+pub use disk_archive::{pack, unpack};
+pub use grown_cluster_fixtures::{IN_BACKUP, restore_backup};
+pub use join_handshake::{LABELS, greeted_host, greeting};
+pub use multi_group_fixture::RunningGroups;
+pub use sample_messages::{frame_bytes, frame_digits, messages};
+pub use single_group_fixture::RunningHosts;
 
 /// The disk of each host, by its node id.
 pub type Disks = BTreeMap<u64, SimDisk>;
@@ -73,11 +73,11 @@ impl Scenario {
     /// Writes new data with this build. Returns the disks and their expected content.
     pub async fn write(self) -> (Disks, Expected) {
         let (disks, told) = match self {
-            Self::Members => members::write().await,
-            Self::Groups => groups::write().await,
-            Self::Grown => grown_clusters::write_founded().await,
-            Self::Restored => grown_clusters::write_restored().await,
-            Self::Recovered => grown_clusters::write_recovered().await,
+            Self::Members => single_group_fixture::write().await,
+            Self::Groups => multi_group_fixture::write().await,
+            Self::Grown => grown_cluster_fixtures::write_founded().await,
+            Self::Restored => grown_cluster_fixtures::write_restored().await,
+            Self::Recovered => grown_cluster_fixtures::write_recovered().await,
         };
         let contents = disks.iter().map(|(node, disk)| (*node, contents(disk))).collect();
         (disks, Expected { contents, told })

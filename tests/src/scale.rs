@@ -3,20 +3,20 @@
 //! Each figure comes from a formula, and is compared with clusters of production code in simulated time. `docs/operate/SCALE.md`
 //! explains the results.
 
-mod deployment;
-mod groups;
+mod command;
+mod group_cost_model;
+mod group_cost_report;
+mod latency_model;
+mod latency_report;
+mod latency_simulation;
 mod options;
-mod program;
-mod regions;
 mod round_trips;
-mod show_groups;
-mod show_regions;
 #[cfg(test)]
 mod tests;
 
-pub use deployment::{Deployment, Operation};
-pub use groups::{Fleet, MeasuredRates, measure};
+pub use command::main;
+pub use group_cost_model::{Fleet, MeasuredRates, measure};
+pub use latency_model::{Deployment, Operation};
+pub use latency_simulation::simulate;
 pub use options::{GroupsOptions, Options, RegionsOptions, Topic};
-pub use program::main;
-pub use regions::simulate;
 pub use round_trips::RoundTrips;

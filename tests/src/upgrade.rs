@@ -2,15 +2,15 @@
 //!
 //! | to see | read |
 //! |---|---|
-//! | the order in which nodes are replaced, and the results | `program` |
-//! | how a released build is made from Git | `builds` |
+//! | the order in which nodes are replaced, and the results | `command` |
+//! | how a released build is made from Git | `build_binaries` |
 //! | the processes | `cluster` |
 //! | the clients, and what must hold at the end | [`kv`](crate::kv) |
 
-mod builds;
+mod build_binaries;
 mod cluster;
+mod command;
 mod options;
-mod program;
 
+pub use command::{Error, main};
 pub use options::Options;
-pub use program::{Error, main};

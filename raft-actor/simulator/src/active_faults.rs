@@ -9,9 +9,9 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::log_storage::sim_disk::DiskFaultCounts;
 
+use super::event_loop::{Node, SYNC, Sim, node_index};
 use super::faults::NetworkFaultRates;
-use super::time::WorkDuration;
-use super::world::{Node, SYNC, Sim, node_index};
+use super::virtual_time::WorkDuration;
 
 /// The effects of faults in force, by the numbers of the faults.
 #[derive(Debug, Clone)]

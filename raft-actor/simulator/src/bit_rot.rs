@@ -12,7 +12,7 @@ use raft_actor::state_machine::SnapshotError;
 
 use super::checker::Violation;
 use super::durable::{RecordPlace, RecordSubject};
-use super::world::{Node, Sim, node_index};
+use super::event_loop::{Node, Sim, node_index};
 
 /// The bits that were flipped on a server's disk.
 #[derive(Debug, Default)]

@@ -7,14 +7,14 @@ use raft_actor::StateMachine;
 use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::{LogIndex, NodeId};
 
+use super::client_sessions::SequenceNumber;
 use super::clients::{AnswerDeadline, Attempt, ClientOutcome, FinishedRequest, Outcome, Request};
+use super::event_loop::{Event, Sim};
 use super::faults::FaultKind;
-use super::groups::Group;
-use super::hash::hash_of;
+use super::group_lifecycle::Group;
 use super::oracle::{Fate, Kind};
-use super::sessions::SequenceNumber;
+use super::stable_hash::hash_of;
 use super::workload::{Call, Return};
-use super::world::{Event, Sim};
 
 /// Time between an answer and the next request of a client, in microseconds.
 const THINK_TIME_US: std::ops::RangeInclusive<u64> = 15_000..=200_000;

@@ -8,9 +8,9 @@ use std::task::{Context, Poll, Wake, Waker};
 use raft_actor::consensus::{NodeId, Time};
 use raft_actor::{ReadError, StateMachine, WriteError};
 
-use super::machine::{CommandWithRequestId, IndexedValue};
-use super::process::Handle;
-use super::sessions::SequenceNumber;
+use super::client_sessions::SequenceNumber;
+use super::observed_machine::{CommandWithRequestId, IndexedValue};
+use super::server_process::Handle;
 
 /// A request of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,17 +9,17 @@ use std::time::Duration;
 use raft_actor::log_storage::disk::Disk;
 use raft_actor::{Settings, StateMachine};
 
-use super::chance::Chance;
 use super::checker::{Situations, Violation};
 use super::clients::Request;
-use super::clocks::ClockErrorBound;
+use super::clock_faults::ClockErrorBound;
+use super::event_listener::{Listener, Notification};
+use super::event_loop::{AutopilotSetup, Sim, SimSetup};
 use super::faults::{self, Fault, FaultKind, Faults, Tally};
 use super::lifecycle::{self, LifeEvent};
-use super::listener::{Listener, Notification};
-use super::machine::MachineFactory;
+use super::observed_machine::MachineFactory;
+use super::seeded_rng::Chance;
 use super::small_disks;
 use super::workload::Workload;
-use super::world::{AutopilotSetup, Sim, SimSetup};
 
 /// Configures simulated clusters of a state machine. The actors are the same as in production, on a simulated network,
 /// simulated disks and simulated clocks. The same seed gives the same run on every machine.

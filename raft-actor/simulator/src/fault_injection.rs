@@ -4,13 +4,13 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::{NodeId, Role};
 
 use super::active_faults::{ActiveFaults, ServerFaults};
-use super::chance::Chance;
+use super::event_loop::{Event, Node, Sim};
 use super::faults::{DELAY_US, Fault, FaultKind, NetworkFaultRates};
-use super::groups::Group;
+use super::group_lifecycle::Group;
 use super::network::Link;
-use super::process::Process;
-use super::time::WorkDuration;
-use super::world::{Event, Node, Sim};
+use super::seeded_rng::Chance;
+use super::server_process::Process;
+use super::virtual_time::WorkDuration;
 
 /// What to do when a fault ends.
 pub(super) enum FaultUndo {

@@ -5,8 +5,8 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use super::chance::Chance;
 use super::lifecycle::LifeEvent;
+use super::seeded_rng::Chance;
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal in $family:ident,)+) => {
@@ -398,7 +398,7 @@ pub(super) struct NetworkFaultRates {
     /// Probability that a message of an election arrives late. Elections have so few messages that the general
     /// probability, `lateness`, would hardly ever affect one.
     pub(super) lateness_in_elections: u32,
-    /// Probability that a message of an election is [held back](super::held_messages) until that election is over.
+    /// Probability that a message of an election is [held back](super::delayed_election_messages) until that election is over.
     pub(super) holding: u32,
     pub(super) late_us_max: u64,
     pub(super) delay_us: RangeInclusive<u64>,

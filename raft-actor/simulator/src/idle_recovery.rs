@@ -10,9 +10,9 @@ use std::time::Duration;
 use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 
-use super::chance::Chance;
 use super::checker::Violation;
-use super::world::Sim;
+use super::event_loop::Sim;
+use super::seeded_rng::Chance;
 
 /// Fraction of runs without requests after the faults, in parts per million.
 const SILENT_PARTS: u32 = 300_000;

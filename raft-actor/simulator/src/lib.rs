@@ -6,16 +6,16 @@
 //! | to see | read |
 //! |---|---|
 //! | how a run is configured and started | `cluster` |
-//! | how events are processed | `world`, with the queue in `schedule` |
-//! | what a script can do | `script`, `interception`, `scripted_faults`, `servers`, `groups`, `members` |
-//! | what scripts can measure | `measuring` |
-//! | what a server consists of | `process`, `machine`, `disks`, `time`, `network`, `connections` |
-//! | what clients do | `clients`, `client_behaviour`, `sessions`, `workload` |
-//! | which faults there are, and how they are carried out | `faults`, `fault_injection`, `bit_rot`, `held_messages`, `clocks`, `small_disks` |
+//! | how events are processed | `event_loop`, with the queue in `event_queue` |
+//! | what a script can do | `script_requests`, `message_interception`, `scripted_faults`, `server_lifecycle`, `group_lifecycle`, `membership_changes` |
+//! | what scripts can measure | `script_measurements` |
+//! | what a server consists of | `server_process`, `observed_machine`, `disk_readers`, `virtual_time`, `network`, `handshakes` |
+//! | what clients do | `clients`, `client_behaviour`, `client_sessions`, `workload` |
+//! | which faults there are, and how they are carried out | `faults`, `fault_injection`, `bit_rot`, `delayed_election_messages`, `clock_faults`, `small_disks` |
 //! | how an operator grows a cluster, replaces disks and restores backups | `lifecycle` |
 //! | how a server is recovered after the majority was lost | `lost_majority` |
-//! | what must hold after the faults | `recovery`, `idle_recovery`, `leadership`, `latency` |
-//! | what must hold at every event | `checks`, which calls [`checker`], [`oracle`] and [`replay`] |
+//! | what must hold after the faults | `recovery_check`, `idle_recovery`, `leader_stability_check`, `latency_check` |
+//! | what must hold at every event | `invariant_checks`, which calls [`checker`], [`oracle`] and [`replay`] |
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -29,59 +29,59 @@ pub mod trace;
 
 mod active_faults;
 mod bit_rot;
-mod chance;
-mod checks;
 mod client_behaviour;
+mod client_sessions;
 mod clients;
-mod clocks;
+mod clock_faults;
 mod cluster;
-mod connections;
-mod deprecated;
-mod disks;
+mod delayed_election_messages;
+mod deprecated_names;
+mod disk_readers;
+mod event_listener;
+mod event_loop;
+mod event_queue;
 mod fault_injection;
 mod faults;
-mod groups;
-mod hash;
-mod held_messages;
+mod group_lifecycle;
+mod handshakes;
 mod idle_recovery;
-mod interception;
-mod latency;
-mod leadership;
+mod invariant_checks;
+mod latency_check;
+mod leader_stability_check;
 mod lifecycle;
-mod listener;
 mod lost_majority;
-mod machine;
-mod measuring;
-mod members;
+mod membership_changes;
+mod message_interception;
 mod network;
-mod process;
-mod recovery;
-mod replacement;
+mod observed_machine;
+mod recovery_check;
 pub mod responses;
-mod schedule;
-mod script;
+mod script_measurements;
+mod script_requests;
 mod scripted_faults;
-mod servers;
-mod sessions;
+mod seeded_rng;
+mod server_lifecycle;
+mod server_process;
 mod small_disks;
-mod time;
+mod stable_hash;
+mod virtual_time;
+mod voter_replacement_check;
 mod workload;
-mod world;
 
-pub use chance::Chance;
 pub use checker::{Situations, Violation};
-pub use checks::ObservedState;
 pub use clients::{Outcome, Request};
 pub use cluster::{Failure, Report, SimCluster};
-pub use deprecated::*;
+pub use deprecated_names::*;
+pub use event_listener::Notification;
+pub use event_loop::Sim;
 pub use faults::{Fault, FaultFamily, FaultKind, Faults, Tally, UnknownFault};
-pub use interception::Transit;
+pub use invariant_checks::ObservedState;
 pub use lifecycle::LifeEvent;
-pub use listener::Notification;
+pub use message_interception::Transit;
 pub use raft_actor::log_storage::sim_disk::{DiskFaultCounts, Keep};
-pub use script::Ticket;
+pub use script_requests::Ticket;
+pub use seeded_rng::Chance;
 pub use workload::{Call, Return, Workload};
-pub use world::Sim;
 
 /// The examples in `docs/guide/SIMULATION.md`, compiled as doc-tests.
 #[cfg(doctest)]

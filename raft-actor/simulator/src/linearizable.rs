@@ -32,11 +32,11 @@ use thiserror::Error;
 
 use super::history::{Key, Operation, Outcome};
 
-mod search;
+mod order_search;
 #[cfg(test)]
 mod tests;
 
-use search::{SearchResult, find_linearization, relevant_operations};
+use order_search::{SearchResult, find_linearization, relevant_operations};
 
 /// Maximum number of steps per key in [`check`]. They take some seconds in a release build. Normal histories need about
 /// one step per operation.

@@ -13,13 +13,13 @@ use raft_actor::recovery::{RecoveryError, recover_on};
 use raft_actor::transport::Refusal;
 
 use super::bit_rot::BitRot;
-use super::chance::Chance;
 use super::checker::Violation;
-use super::disks::GROUP;
+use super::disk_readers::GROUP;
 use super::durable::applied_on_disk;
+use super::event_loop::{Event, Sim};
 use super::lifecycle::DiskOrigin;
-use super::servers::DATA_DIRECTORY;
-use super::world::{Event, Sim};
+use super::seeded_rng::Chance;
+use super::server_lifecycle::DATA_DIRECTORY;
 
 /// Gives this module its own sequence of random numbers, independent of other modules: see [`Chance::of`].
 const PURPOSE: u64 = 9;

@@ -10,7 +10,7 @@ use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::transport::{Hello, Inbound, Outbound, Refusal, Transport};
 
-use super::checks::ClusterChecks;
+use super::invariant_checks::ClusterChecks;
 
 /// One direction between two nodes: the sender and the receiver.
 pub(super) type Link = (NodeId, NodeId);

@@ -12,12 +12,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::checker::{Verdict, Violation};
-use super::checks::StateHashes;
 use super::clients::Request;
-use super::hash::hash_of;
-use super::machine::{MachineFactory, state_hash};
+use super::invariant_checks::StateHashes;
+use super::observed_machine::{MachineFactory, state_hash};
 use super::oracle::{Applied, Oracle};
 use super::responses::{ADVICE, RecentResponses, format_encoded, format_value};
+use super::stable_hash::hash_of;
 
 #[cfg(test)]
 mod tests;

@@ -6,9 +6,9 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::log_storage::sim_disk::{DiskFaultCounts, Keep};
 
+use super::event_loop::{SYNC, Sim, node_index};
 use super::faults::FaultKind;
-use super::time::WorkDuration;
-use super::world::{SYNC, Sim, node_index};
+use super::virtual_time::WorkDuration;
 
 impl<S: StateMachine> Sim<S> {
     /// Sets how long each sync of this server's disk takes from now on. It does not affect the current one.

@@ -9,12 +9,12 @@ use raft_actor::consensus::{DiskSpace, NodeId};
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::{Settings, StateMachine};
 
-use super::chance::Chance;
 use super::checker::Violation;
-use super::disks::WAL_DIRECTORY;
-use super::machine::MachineFactory;
-use super::servers::SEGMENT_BYTES;
-use super::world::Sim;
+use super::disk_readers::WAL_DIRECTORY;
+use super::event_loop::Sim;
+use super::observed_machine::MachineFactory;
+use super::seeded_rng::Chance;
+use super::server_lifecycle::SEGMENT_BYTES;
 
 /// The size of a disk that no run fills.
 const LARGE_BYTES: u64 = 1 << 30;

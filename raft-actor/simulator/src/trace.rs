@@ -13,9 +13,9 @@ use raft_actor::consensus::notation::{self, Moment};
 use raft_actor::consensus::{Effect, GroupId, LogIndex, LogPosition, NodeId, Time};
 use raft_actor::envelope::{Body, Envelope, SnapshotReply};
 
-use super::hash::StableHasher;
+use super::stable_hash::StableHasher;
 
-mod digest;
+mod event_hash;
 
 /// An event in the trace of a simulation.
 #[derive(Debug, Clone)]
@@ -149,7 +149,7 @@ impl Trace {
                 | Effect::Halt { .. } => {}
             }
             self.count_event(at);
-            digest::hash_effect(&mut self.hash, &after, effect);
+            event_hash::hash_effect(&mut self.hash, &after, effect);
             self.keep_event(at, || Event::Effect { before, after, effect: effect.clone() });
         }
         self.record_commits(at, after, from);
@@ -158,7 +158,7 @@ impl Trace {
     fn record_commits(&mut self, at: Time, after: Moment, from: Option<LogIndex>) {
         if let Some(from) = from {
             self.count_event(at);
-            digest::hash_numbers(&mut self.hash, [after.id.get(), from.get(), after.commit.get()]);
+            event_hash::hash_numbers(&mut self.hash, [after.id.get(), from.get(), after.commit.get()]);
             self.keep_event(at, || Event::Commits { after, from });
         }
     }
@@ -171,8 +171,8 @@ impl Trace {
             Travel::Arrives => 2,
             Travel::IsLost => 3,
         };
-        digest::hash_numbers(&mut self.hash, [how_number, envelope.from.get(), envelope.to.get()]);
-        digest::hash_body(&mut self.hash, &envelope.body);
+        event_hash::hash_numbers(&mut self.hash, [how_number, envelope.from.get(), envelope.to.get()]);
+        event_hash::hash_body(&mut self.hash, &envelope.body);
         self.keep_event(at, || Event::Travels { how, envelope: envelope.clone() });
     }
 
@@ -180,7 +180,7 @@ impl Trace {
     pub fn applies(&mut self, at: Time, node: NodeId, position: LogPosition, response: u64) {
         self.count_event(at);
         self.hash.write_u64(node.get());
-        digest::hash_position(&mut self.hash, position);
+        event_hash::hash_position(&mut self.hash, position);
         self.hash.write_u64(response);
         self.keep_event(at, || Event::Applies { node, position, response });
     }
@@ -189,7 +189,7 @@ impl Trace {
     pub fn note(&mut self, at: Time, node: Option<NodeId>, what: &'static str, number: u64) {
         self.count_event(at);
         self.hash.write(what.as_bytes());
-        digest::hash_numbers(&mut self.hash, [node.map_or(0, NodeId::get), number]);
+        event_hash::hash_numbers(&mut self.hash, [node.map_or(0, NodeId::get), number]);
         self.keep_event(at, || Event::Note { node, what, number });
     }
 

@@ -3,8 +3,8 @@
 use raft_actor::StateMachine;
 use raft_actor::consensus::{GroupId, LogIndex, NodeId};
 
-use super::chance::Chance;
 use super::clients::{Outcome, Request};
+use super::seeded_rng::Chance;
 
 /// Decides what the clients of a simulated cluster request, and sees the answers.
 ///

@@ -11,10 +11,10 @@ use raft_transport::Tcp;
 use tempfile::TempDir;
 
 use super::BenchError;
-use super::heartbeats::LeaderContact;
-use super::machine::WriteCounter;
+use super::heartbeat_gaps::LeaderContact;
 use super::options::{RaftBench, ReadKind, Store, Threads, Timing, Transport};
 use super::slow_transport::SlowTransport;
+use super::write_counter::WriteCounter;
 
 /// Election timeout and heartbeat for measuring throughput. The timeout is long, so that a busy processor alone does
 /// not cause an election.

@@ -6,12 +6,12 @@ use bytes::Bytes;
 
 use super::BenchError;
 use super::cluster::Cluster;
-use super::machine::Payload;
 use super::options::{RaftBench, Store, Threads, Timing};
-use super::processes::ProcessCluster;
+use super::process_cluster::ProcessCluster;
 use super::report::Report;
-use super::row::{FailoverRow, rounded};
-use super::target::Target;
+use super::result_row::{FailoverRow, rounded};
+use super::target_system::Target;
+use super::write_counter::Payload;
 
 /// A short election timeout and heartbeat interval, as for a local network.
 const FAST_TIMING: Timing = Timing { election_timeout_ms: 100, heartbeat_ms: 10 };

@@ -10,12 +10,12 @@ use serde::Serialize;
 use tempfile::TempDir;
 
 use super::cluster::SLOW_TIMING;
-use super::heartbeats::{HeartbeatGaps, LeaderContact};
-use super::machine::WriteCounter;
+use super::heartbeat_gaps::{HeartbeatGaps, LeaderContact};
 use super::options::{RaftBench, Store, Threads, Transport};
 use super::report::Report;
 use super::resource_usage::ResourceMeter;
-use super::row::{MeasuredSystem, Row, rounded};
+use super::result_row::{MeasuredSystem, Row, rounded};
+use super::write_counter::WriteCounter;
 use super::{BenchError, load, resource_usage};
 
 /// How long the idle groups are measured.

@@ -13,14 +13,14 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinSet, spawn_local, yield_now};
 
 use super::BenchError;
-use super::machine::Payload;
 use super::options::{RaftBench, Rate, ReadKind};
 use super::resource_usage::ResourceMeter;
-use super::target::Target;
+use super::target_system::Target;
+use super::write_counter::Payload;
 
-mod alarm;
 mod intervals;
 mod open_loop;
+mod precise_timer;
 
 pub(super) use intervals::{Interval, IntervalResults};
 pub(super) use open_loop::OpenLoopStats;

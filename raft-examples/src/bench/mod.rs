@@ -13,33 +13,33 @@ use raft_actor::{GroupError, StartError, StopReason, TransferError};
 
 mod certificates;
 mod cluster;
-mod disk;
+mod comparison;
+mod disk_latency;
 mod failover;
 mod groups;
-mod heartbeats;
-mod http;
-mod keys;
+mod heartbeat_gaps;
+mod http_client;
+mod key_sequence;
 mod load;
-mod machine;
+mod log_throughput;
 pub mod options;
-mod peer;
 mod plot;
-mod processes;
+mod process_cluster;
 mod report;
 mod resource_usage;
-mod row;
+mod result_row;
 mod slow_transport;
-mod storage;
-mod target;
+mod target_system;
+mod write_counter;
 
 use cluster::{Cluster, SLOW_TIMING};
-use disk::DiskLatencies;
-use heartbeats::HeartbeatGaps;
+use disk_latency::DiskLatencies;
+use heartbeat_gaps::HeartbeatGaps;
 use options::{Command, Peer, RaftBench, Rate, ReadKind, Store, Threads, Through, Transport};
-use processes::ProcessCluster;
+use process_cluster::ProcessCluster;
 use report::Report;
 use resource_usage::{MemoryUsage, ResourceMeter};
-use row::{MeasuredSystem, Row};
+use result_row::{MeasuredSystem, Row};
 
 /// Why a benchmark has no results, or no reliable ones.
 #[derive(Debug, thiserror::Error)]
@@ -202,7 +202,7 @@ pub async fn run(mut options: RaftBench) -> Result<(), BenchError> {
             }
             return Ok(());
         }
-        Some(Command::Storage(storage)) => return storage::run(storage, &mut Report::new(storage.json)),
+        Some(Command::Storage(storage)) => return log_throughput::run(storage, &mut Report::new(storage.json)),
     }
     if options.threads() == Threads::Processes {
         if options.groups.is_some() || options.peer == Some(Peer::Openraft) {
@@ -249,7 +249,7 @@ async fn measure_all(options: RaftBench, report: &mut Report) -> Result<(), Benc
         return groups::run(&options, groups, report).await;
     }
     if let Some(peer) = options.peer {
-        return peer::compare(&options, peer, report).await;
+        return comparison::compare(&options, peer, report).await;
     }
     for clients in &options.clients {
         for through in options.through() {

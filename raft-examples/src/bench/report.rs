@@ -5,11 +5,11 @@ use std::io::{IsTerminal, Write, stderr, stdout};
 use serde::Serialize;
 
 use super::BenchError;
+use super::comparison::RatioRow;
 use super::groups::IdleRow;
-use super::heartbeats::HeartbeatGaps;
-use super::peer::RatioRow;
-use super::row::{FailoverRow, Row};
-use super::storage::{AppendRow, OpenRow};
+use super::heartbeat_gaps::HeartbeatGaps;
+use super::log_throughput::{AppendRow, OpenRow};
+use super::result_row::{FailoverRow, Row};
 
 /// Prints each row at once, because a row takes long to measure.
 #[derive(Debug)]

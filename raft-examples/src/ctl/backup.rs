@@ -11,7 +11,7 @@ use raft_actor::backup::BackupWriter;
 use serde_json::json;
 
 use super::backup_file::{failed, is_stdio_name};
-use super::node::NodeClient;
+use super::node_client::NodeClient;
 use super::progress::{ProgressLine, format_size};
 use super::unfinished_file::UnfinishedFile;
 use super::{Failure, Printer};

@@ -4,7 +4,7 @@
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser};
 
-use super::majority::MajorityOptions;
+use super::can_stop::MajorityOptions;
 use super::restore::IndexOptions;
 use super::{Failure, RaftCtl, init};
 

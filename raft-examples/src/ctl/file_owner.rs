@@ -27,7 +27,7 @@ pub(super) fn keeping_owner<T>(
         (0, _) => false,
         _ => is_data_dir() && data_dir.canonicalize().and_then(|path| change_owner(&path, owner)).is_ok(),
     };
-    let path = super::next_steps::shell_quote(&data_dir.to_string_lossy());
+    let path = super::new_cluster_commands::shell_quote(&data_dir.to_string_lossy());
     let note = format!("The files belong to root. If the node runs as another user: chown -R USER: {path}\n");
     Ok((result?, if given { String::new() } else { note }))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::Value;
 
-use super::node::NodeClient;
+use super::node_client::NodeClient;
 use super::{Failure, Printer};
 
 /// Options of `raftctl log-level`.

@@ -1,17 +1,17 @@
 //! `raftctl`: operates a `raft-kv` cluster through the HTTP interface of any of its nodes.
 //!
 //! - [`options`] defines the command line.
-//! - `node` sends requests to a node and interprets the answers.
+//! - `node_client` sends requests to a node and interprets the answers.
 //! - `log_level` changes what a node logs.
 //! - `init` founds a cluster.
 //! - `token` makes tokens, and `credentials` sends them.
 //! - `members` computes the next membership from the present one.
-//! - `majority` asks whether a node can be stopped.
+//! - `can_stop` asks whether a node can be stopped.
 //! - [`cert`] creates certificates for TLS.
 //! - `backup` and `restore` save the state of a cluster to a file, and begin a new cluster with it.
-//! - `record` saves the events of all nodes to a file.
+//! - `record_events` saves the events of all nodes to a file.
 //! - `inspect` and `recover` work on the data directory of a stopped node.
-//! - `show` and `watch` print results for people. With `--json`, the program prints the node's answers, one object per
+//! - `format_tables` and `watch_events` print results for people. With `--json`, the program prints the node's answers, one object per
 //!   line.
 
 use std::io::{self, ErrorKind, Write};
@@ -22,34 +22,34 @@ use serde_json::{Value, json};
 
 mod backup;
 mod backup_file;
+mod can_stop;
 pub mod cert;
 mod command_line;
 mod credentials;
-mod failure;
+mod errors;
 mod file_owner;
+mod format_tables;
 mod init;
 pub mod inspect;
 pub mod log_level;
-mod majority;
 mod members;
-mod next_steps;
-mod node;
+mod new_cluster_commands;
+mod node_client;
 pub mod options;
 mod progress;
-mod record;
+mod record_events;
 pub mod recover;
 mod restore;
-mod show;
 pub mod token;
 mod unfinished_file;
-mod watch;
+mod watch_events;
 
+use can_stop::MajorityOptions;
 pub use command_line::CommandLine;
 use credentials::Credentials;
-pub use failure::Failure;
-use majority::MajorityOptions;
+pub use errors::Failure;
 use members::JoiningMember;
-use node::NodeClient;
+use node_client::NodeClient;
 use options::Command;
 pub use options::RaftCtl;
 
@@ -83,18 +83,20 @@ fn run_command(options: &RaftCtl, indexes: &restore::IndexOptions, majority: Maj
     }
     let node = NodeClient::new(&options.node, options.timeout, Credentials::of(options)?)?;
     if let Some(id) = majority.can_stop {
-        return majority::can_stop(&node, out, id);
+        return can_stop::can_stop(&node, out, id);
     }
     match &options.command {
         Command::Status => {
             let status = node.status()?;
-            out.print(|| show::format_status(&status), [status.clone()])
+            out.print(|| format_tables::format_status(&status), [status.clone()])
         }
         Command::Members => {
             let (status, is_latest) = node.latest_status_if_any()?;
             let (members, waiting) = (members::list(&status), members::joining_nodes(&status));
-            let text =
-                || show::format_members(&status, &members, is_latest) + &show::format_joining(&waiting, node.url());
+            let text = || {
+                format_tables::format_members(&status, &members, is_latest)
+                    + &format_tables::format_joining(&waiting, node.url())
+            };
             let objects = members.iter().map(|member| member.json(is_latest));
             out.print(text, objects.chain(waiting.iter().map(JoiningMember::json)))
         }
@@ -115,10 +117,10 @@ fn run_command(options: &RaftCtl, indexes: &restore::IndexOptions, majority: Maj
                 [answer.clone()],
             )
         }
-        Command::Watch { only } => watch::watch(&node, out, only),
+        Command::Watch { only } => watch_events::watch(&node, out, only),
         Command::LogLevel(options) => log_level::log_level(&node, out, options),
         Command::Token(_) => unreachable!("it needs no node"),
-        Command::Record(recording) => record::record(node, out, recording),
+        Command::Record(recording) => record_events::record(node, out, recording),
         Command::Cert(cert) => cert::create(cert, out),
         Command::Backup(options) => backup::backup(&node, out, options),
         Command::Restore(options) => restore::restore(out, options, indexes),
@@ -216,7 +218,7 @@ fn change_membership(
 }
 
 fn format_membership(answer: &Value) -> String {
-    let list = |field: &str| show::format_ids(&answer[field]).unwrap_or_else(|| "none".to_owned());
+    let list = |field: &str| format_tables::format_ids(&answer[field]).unwrap_or_else(|| "none".to_owned());
     format!("voters {}, learners {} (committed as entry {})", list("voters"), list("learners"), answer["index"])
 }
 

@@ -10,7 +10,7 @@ use raft_transport::tcp::{AddressError, NodeAddress};
 use serde_json::json;
 
 use super::file_owner::keeping_owner;
-use super::next_steps::{NewClusterPlan, shell_quote};
+use super::new_cluster_commands::{NewClusterPlan, shell_quote};
 use super::{Failure, Printer, backup_file};
 
 const EXAMPLE: &str = "\

@@ -14,7 +14,7 @@ pub(super) type Config = std::convert::Infallible;
 #[cfg(not(feature = "tls"))]
 pub(super) fn config(
     options: &super::options::Node,
-    _: &super::network::TransportStatus,
+    _: &super::raft_transport_setup::TransportStatus,
 ) -> Result<Option<Config>, super::failure::Failure> {
     if options.https.files(&options.tls)?.is_some() { Err(super::failure::Failure::NoTls) } else { Ok(None) }
 }
@@ -51,8 +51,8 @@ mod present {
 
     use crate::kv::failure::Failure;
     use crate::kv::http::access::CertificateNames;
-    use crate::kv::network::TransportStatus;
     use crate::kv::options::{HttpsFiles, Node};
+    use crate::kv::raft_transport_setup::TransportStatus;
 
     /// How often the files are read, to notice when they change.
     const CHECK_EVERY: Duration = Duration::from_secs(30);

@@ -6,7 +6,7 @@
 //!   run them. [`browsers`] has the options for the page at `/`.
 //! - [`access`] knows who may use the HTTP interface.
 //! - `https` has the certificate of the HTTP port.
-//! - `network` opens a node's port for the other nodes.
+//! - `raft_transport_setup` opens a node's port for the other nodes.
 //! - `node_slot` starts and stops a node. `fault_switch` cuts it off or lets it hang, if people may do that.
 
 pub mod access;
@@ -18,11 +18,11 @@ pub mod failure;
 mod fault_switch;
 pub mod http;
 mod https;
-mod network;
 pub mod node;
 mod node_slot;
 pub mod options;
-mod report;
+mod raft_transport_setup;
 pub(crate) mod serve;
-mod snapshots;
+mod snapshot_policy;
 pub mod state_machine;
+mod status_output;

@@ -7,12 +7,12 @@ use serde_json::json;
 
 use super::failure::Failure;
 use super::https;
-use super::network::TransportStatus;
 use super::node_slot::NodeSlot;
 use super::options::{Node, Timing};
-use super::report::Reporter;
+use super::raft_transport_setup::TransportStatus;
 use super::serve::{ServedNode, listen, prepare_process, serve};
-use super::snapshots::SnapshotPolicy;
+use super::snapshot_policy::SnapshotPolicy;
+use super::status_output::Reporter;
 use crate::output::{Lines, Output};
 
 /// Runs one node until the process is asked to stop. Only `snapshot_every` decides when snapshots are taken;

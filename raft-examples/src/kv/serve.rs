@@ -15,8 +15,8 @@ use super::failure::Failure;
 use super::http::current_node::CurrentNode;
 use super::http::{self, chaos};
 use super::https;
-use super::network::TransportStatus;
 use super::node_slot::NodeSlot;
+use super::raft_transport_setup::TransportStatus;
 use crate::output::Lines;
 
 /// A node, and the socket for its HTTP requests.

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::client::{Client, PendingResponse, Response};
-use crate::dev;
+use crate::dev_cluster;
 use crate::process::PortBlock;
 
 fn ask(node: &Client, method: &str, path: &str, body: &str) -> Response {
@@ -14,7 +14,7 @@ fn ask(node: &Client, method: &str, path: &str, body: &str) -> Response {
 #[test]
 fn http_surface_is_as_documented() {
     let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
-    let (_process, nodes) = dev::start(&dir, &ports, 1);
+    let (_process, nodes) = dev_cluster::start(&dir, &ports, 1);
     let node = &nodes[0];
     check_writes_and_reads(node);
     check_swaps(node);

@@ -3,28 +3,27 @@
 //! No test waits for a fixed time. Each polls for what must happen, with a generous deadline, and no assertion depends
 //! on how long something took.
 
+mod access_tokens;
+mod background_writers;
 mod backup;
+mod blocked_output;
 /// A real browser, as the tests of the page use it.
 #[path = "../../../raft-actor/lab/tests/page/browser.rs"]
 mod browser;
 mod cluster;
+mod cluster_founding;
 #[cfg(target_os = "linux")]
-mod connections;
+mod connection_limits;
 mod crashes;
-mod dev;
-mod directories;
+mod data_directories;
+mod dev_cluster;
 mod examples;
-mod founding;
 mod http_api;
-mod live_page;
-mod majority;
+mod majority_loss_recovery;
 mod membership;
 mod nemesis;
-mod output;
-mod packages;
-mod page;
+mod published_packages;
 mod raftctl;
-mod recovery;
 mod released_api;
 mod remote_client;
 mod rolling_restart;
@@ -32,7 +31,8 @@ mod rolling_restart;
 #[path = "../../../raft-actor/lab/tests/page/tab.rs"]
 mod tab;
 mod tls;
-mod tokens;
-mod writers;
+mod web_page;
+mod web_page_in_browser;
+mod without_majority;
 
 use raft_tests::kv::{client, process};

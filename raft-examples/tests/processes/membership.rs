@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
+use crate::background_writers::Writers;
 use crate::client::{Client, eventually};
 use crate::cluster::Cluster;
 use crate::process::PortBlock;
-use crate::writers::Writers;
 
 /// Sends a write to one node after another, as long as it certainly was not applied. Any other failure fails the test.
 fn write(clients: &[Client], writer: usize, turn: usize, key: &str) {

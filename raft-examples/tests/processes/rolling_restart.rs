@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
+use crate::background_writers::Writers;
 use crate::client::{Client, NoResponse, eventually};
 use crate::cluster::Cluster;
-use crate::writers::Writers;
 
 /// Sends a write to one node after another until one accepts it. A node that is stopping refuses the write, or its
 /// socket is closed. The write then goes to the next node with the same number, so that it cannot be applied twice. Any

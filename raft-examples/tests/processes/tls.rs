@@ -7,9 +7,9 @@ use raft_examples::kv::state_machine::{Command as Write, Kv};
 use raft_transport::RemoteClient;
 use raft_transport::tls::Tls;
 
+use crate::background_writers::Writers;
 use crate::cluster::Cluster;
 use crate::rolling_restart::{self, restart};
-use crate::writers::Writers;
 
 /// Runs `raftctl cert` to create certificates, and returns its output.
 fn cert(dir: &Path, args: &str) -> String {

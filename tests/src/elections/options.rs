@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use super::trial::NetworkDelays;
+use super::failover_trial::NetworkDelays;
 
 /// Measures how long five servers have no leader after it crashes, for several ranges of election timeouts: Figure 16
 /// of the Raft paper (§9.3), with the core of raft-actor in simulated time. The same seed gives the same results on

@@ -110,7 +110,7 @@ impl Load {
         std::mem::take(&mut self.shared.operation_log().interval)
     }
 
-    /// Returns the number of acknowledged writes in this lap, which is the whole run unless laps are taken.
+    /// Returns the number of acknowledged writes in this interval, which is the whole run unless intervals are taken.
     pub fn writes(&self) -> u64 {
         self.shared.operation_log().interval.writes
     }

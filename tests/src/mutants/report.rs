@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::list::Mutation;
-use super::search::Outcome;
+use super::mutation_list::Mutation;
+use super::seed_search::Outcome;
 
 /// Maximum length of a violation's description in the table.
 const SHOWN_CHARS: usize = 160;

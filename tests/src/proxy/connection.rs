@@ -11,9 +11,9 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::counts::{AtomicCounts, add, increment};
-use super::frames::FrameTracker;
+use super::frame_boundaries::FrameTracker;
 use super::link::{LinkState, RequestedFaults};
+use super::link_counters::{AtomicCounts, add, increment};
 use super::{CutPoint, Flow, LinkFaults};
 
 /// Maximum number of bytes to read at a time.

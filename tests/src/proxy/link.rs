@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::connection::Connection;
-use super::counts::{AtomicCounts, increment};
+use super::link_counters::{AtomicCounts, increment};
 use super::{LinkCounts, LinkFaults};
 
 /// Maximum number of connections that wait to be accepted. It is larger than any burst of reconnects.

@@ -21,9 +21,9 @@
 //! ([`LinkCounts`]), not when it is requested.
 
 mod connection;
-mod counts;
-mod frames;
+mod frame_boundaries;
 mod link;
+mod link_counters;
 mod mesh;
 
 use std::io;
@@ -34,8 +34,8 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-pub use counts::LinkCounts;
 pub use link::Link;
+pub use link_counters::LinkCounts;
 pub use mesh::ProxyMesh;
 
 /// What happens to the bytes of one direction.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::Parser;
 use raft_simulator::Faults;
 
-use super::run::RunConfig;
+use super::run_config::RunConfig;
 
 /// Simulates whole clusters: the real actors, on a network, disks and clocks that a seed determines, with faults of all
 /// kinds and checks after every event. The same seed gives the same run on every machine.

@@ -7,8 +7,8 @@
 use std::thread;
 use std::time::Duration;
 
-use super::attempt::RunFailure;
-use super::run::RunConfig;
+use super::run_config::RunConfig;
+use super::single_run::RunFailure;
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use raft_actor::consensus::GroupId;
 use raft_simulator::history::{Action, Answer, Outcome as Ended};
 use raft_simulator::{Call, Chance, Outcome, Request, Return, Workload};
 
-use super::histories::{CheckCounts, FOR_EVER, KeyHistories, key_of};
+use super::key_histories::{CheckCounts, FOR_EVER, KeyHistories, key_of};
 use super::{Command, Get, Key, Response, Value};
 
 /// Clients that read, write and compare-and-swap a few keys, and check the answers.

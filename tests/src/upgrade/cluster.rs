@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use serde_json::Value;
 
-use super::builds::Build;
+use super::build_binaries::Build;
 use crate::kv::client::{Client, DEADLINE, poll};
 use crate::kv::process::{PortBlock, Process, node_args};
 

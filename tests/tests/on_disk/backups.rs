@@ -17,7 +17,7 @@ use raft_actor::{ApplyContext, LocalCluster, RaftAdmin, RaftHandle, RaftHost, St
 use raft_tests::register::{DiskRegister, Get};
 use serde::{Deserialize, Serialize};
 
-use crate::recovered::damage_entry;
+use crate::damaged_log_recovery::damage_entry;
 use crate::register_host::{SessionClient, kill, read_file, snapshotting_host, start, write_file};
 
 const WAIT_MAX: Duration = Duration::from_secs(60);

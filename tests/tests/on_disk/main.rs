@@ -2,7 +2,7 @@
 
 mod backups;
 mod crashes;
-mod mismatches;
-mod recovered;
+mod damaged_log_recovery;
+mod machine_log_mismatches;
 mod register_host;
 mod snapshots;

@@ -1,6 +1,6 @@
 //! The program `raft-sim` from its user's point of view, and the seeds that must pass.
 
-mod broken_machine;
+mod buggy_state_machine;
 mod command_line;
-mod lifecycle;
-mod seeds;
+mod operator_seeds;
+mod passing_seeds;

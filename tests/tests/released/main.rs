@@ -1,5 +1,5 @@
 //! Compatibility with released builds: their data, their messages, and programs that use their API.
 
 mod api;
-mod data;
-mod wire;
+mod data_compatibility;
+mod wire_compatibility;

@@ -3,7 +3,9 @@
 
 mod autopilot;
 mod bit_rot;
-mod clients;
+mod client_outcomes;
+mod command_versions;
+mod determinism;
 mod disks;
 mod durability;
 mod elections;
@@ -16,11 +18,9 @@ mod membership;
 mod network;
 mod reads;
 mod removed_members;
-mod repeatability;
 mod replaced_disks;
 mod replication;
 mod sessions;
 mod snapshot_transfers;
 mod snapshots;
 mod support;
-mod versions;

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_actor::consensus::{Effect, LogPosition, Message, NodeId, Raft, Role, Term};
 
 use super::ClusterHistory;
-use super::disks::Disks;
-use super::member::{CoreState, InputSummary, ProcessRecord, Step};
-use super::verdict::{Verdict, ensure};
+use super::disk_interface::Disks;
+use super::member_record::{CoreState, InputSummary, ProcessRecord, Step};
+use super::violation::{Verdict, ensure};
 
 /// The leaders, votes and vote requests that the checker has seen so far.
 #[derive(Debug, Default)]

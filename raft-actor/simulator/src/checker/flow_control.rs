@@ -3,8 +3,8 @@
 use raft_actor::consensus::{LogIndex, NodeId, ReplicationOrder};
 
 use super::ClusterHistory;
-use super::member::{ProcessRecord, SentBatch, Step};
-use super::verdict::{Verdict, ensure};
+use super::member_record::{ProcessRecord, SentBatch, Step};
+use super::violation::{Verdict, ensure};
 
 impl ProcessRecord {
     /// Records that a peer has acknowledged all entries through `durable`.

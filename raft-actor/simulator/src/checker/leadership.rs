@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use raft_actor::consensus::{Effect, Input, Message, NodeId, Raft, Role, Term, Time};
 
 use super::ClusterHistory;
-use super::member::{CoreState, InputSummary, ProcessRecord, Step};
-use super::verdict::{Verdict, ensure};
+use super::member_record::{CoreState, InputSummary, ProcessRecord, Step};
+use super::violation::{Verdict, ensure};
 
 /// The data of one server for the checks of its leadership. Times are by its own clock, unless stated otherwise.
 #[derive(Debug, Default)]

@@ -9,10 +9,10 @@ use std::time::Duration;
 use raft_actor::consensus::{Effect, LeaseReads, LogPosition, NodeId, Time};
 
 use super::ClusterHistory;
-use super::disks::{Disks, holds};
+use super::disk_interface::{Disks, holds};
 use super::leadership::votes_or_campaigns;
-use super::member::{CoreState, InputSummary, ProcessRecord, Step};
-use super::verdict::{Verdict, ensure};
+use super::member_record::{CoreState, InputSummary, ProcessRecord, Step};
+use super::violation::{Verdict, ensure};
 
 /// When each member last promised to help no other leader to be elected. It renews this promise whenever it hears from
 /// a leader, whichever leader that is.

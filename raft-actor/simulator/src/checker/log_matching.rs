@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor::consensus::{Configuration, Entry, LogIndex, LogPosition, NodeId};
 
-use super::disks::Stored;
-use super::verdict::{Verdict, ensure};
+use super::disk_interface::Stored;
+use super::violation::{Verdict, ensure};
 use crate::durable::PayloadKind;
 
 /// The properties of an entry, which are the same in all logs.

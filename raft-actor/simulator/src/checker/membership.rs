@@ -3,8 +3,8 @@
 use raft_actor::consensus::{Configuration, LogIndex, LogPosition, NodeId, Raft};
 
 use super::ClusterHistory;
-use super::member::{CoreState, ProcessRecord, Step};
-use super::verdict::{Verdict, ensure};
+use super::member_record::{CoreState, ProcessRecord, Step};
+use super::violation::{Verdict, ensure};
 
 impl ClusterHistory {
     /// Returns whether this server is a voter in the last committed configuration.

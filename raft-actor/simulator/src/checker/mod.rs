@@ -7,49 +7,49 @@
 //!
 //! | to see | read |
 //! |---|---|
-//! | rules for each step, and for progress that must not be undone | `step`, `writes` |
+//! | rules for each step, and for progress that must not be undone | `step_invariants`, `log_write_durability` |
 //! | Election Safety, Leader Completeness, one vote in a term | `elections` |
-//! | Log Matching | `written`, with `shape` for the log of one server |
-//! | which entries are committed, by which leader, and whether a majority has them | `commits` |
-//! | State Machine Safety | `machines` |
+//! | Log Matching | `written`, with `log_positions` for the log of one server |
+//! | which entries are committed, by which leader, and whether a majority has them | `committed_entries` |
+//! | State Machine Safety | `state_machine_safety` |
 //! | commands of sessions are applied once | `sessions` |
 //! | reads by lease | `leases` |
 //! | which members may lead, be quiescent and vote, considering their disks, quorums and promises | `leadership` |
-//! | what a server may send | `messages` |
-//! | what a disk must keep, what a server starts with, and the complete check | `stored` |
+//! | what a server may send | `outgoing_messages` |
+//! | what a disk must keep, what a server starts with, and the complete check | `durable_state` |
 //! | snapshots: which are valid, what may be purged, what is loaded and sent | `snapshots` |
-//! | what a damaged disk may lose, and when its log counts as repaired | `repair` |
+//! | what a damaged disk may lose, and when its log counts as repaired | `log_repair` |
 //! | the membership | `membership` |
-//! | which disk of a voter counts | `grants` |
+//! | which disk of a voter counts | `replaced_disk_votes` |
 //! | limits of memory | `flow_control` |
-//! | destroyed groups stay destroyed | `tombstones` |
-//! | which rare situations have occurred | `situations` |
-//! | what counts after a node was recovered | `new_history` |
+//! | destroyed groups stay destroyed | `destroyed_groups` |
+//! | which rare situations have occurred | `rare_situations` |
+//! | what counts after a node was recovered | `majority_loss_recovery` |
 
-mod commits;
-mod disks;
+mod committed_entries;
+mod destroyed_groups;
+mod disk_interface;
+mod durable_state;
 mod elections;
 mod flow_control;
-mod grants;
 mod leadership;
+mod leadership_transfer;
 mod leases;
 mod log_matching;
-mod machines;
-mod member;
+mod log_positions;
+mod log_repair;
+mod log_write_durability;
+mod majority_loss_recovery;
+mod member_record;
 mod membership;
-mod messages;
-mod new_history;
-mod repair;
+mod outgoing_messages;
+mod rare_situations;
+mod replaced_disk_votes;
 mod sessions;
-mod shape;
-mod situations;
 mod snapshots;
-mod step;
-mod stored;
-mod tombstones;
-mod transfer;
-mod verdict;
-mod writes;
+mod state_machine_safety;
+mod step_invariants;
+mod violation;
 
 use std::collections::BTreeMap;
 
@@ -57,20 +57,20 @@ use raft_actor::Settings;
 use raft_actor::consensus::{Effect, Input, LogIndex, LogPosition, NodeId, Raft, Round, Term, Time};
 use raft_actor::envelope::{Body, Envelope};
 
-pub use disks::{Disks, Durable, Stored};
-pub use situations::Situations;
-pub use verdict::{Verdict, Violation};
+pub use disk_interface::{Disks, Durable, Stored};
+pub use rare_situations::Situations;
+pub use violation::{Verdict, Violation};
 
-use commits::CommittedLog;
+use committed_entries::CommittedLog;
+use destroyed_groups::Tombstone;
 use elections::ElectionRecords;
 use log_matching::WrittenEntries;
-use machines::AppliedResult;
-use member::{DurableSummary, InputSummary, MemberRecord};
+use member_record::{DurableSummary, InputSummary, MemberRecord};
+use rare_situations::RareSituationCounter;
 use sessions::SessionTable;
-use situations::RareSituationCounter;
-use step::next_recheck;
-use tombstones::Tombstone;
-use verdict::ensure;
+use state_machine_safety::AppliedResult;
+use step_invariants::next_recheck;
+use violation::ensure;
 
 /// Checks one group from its beginning.
 ///
@@ -100,16 +100,16 @@ struct ClusterHistory {
     /// The term and round in which a snapshot was last sent, for each sender and receiver.
     sendings: BTreeMap<(NodeId, NodeId), (Term, Round)>,
     situations: RareSituationCounter,
-    told: transfer::TransferTargets,
+    told: leadership_transfer::TransferTargets,
     promises: leases::LeasePromises,
     /// Servers whose disks were wiped after they had been voters. For each of them, the position of the last
     /// configuration in which it was a voter.
     forgetful: BTreeMap<NodeId, LogPosition>,
-    lost_grants: grants::LostVotingRights,
+    lost_grants: replaced_disk_votes::LostVotingRights,
     quiescent_at: leadership::QuiescenceTimes,
     sessions: SessionTable,
     /// The state with which the state machine of a recovered server must start, if its log has lost applied entries.
-    kept_state: Option<new_history::RecoveredMachineState>,
+    kept_state: Option<majority_loss_recovery::RecoveredMachineState>,
 }
 
 impl Checker {

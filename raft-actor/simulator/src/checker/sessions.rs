@@ -14,9 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_actor::consensus::{Entry, LogIndex, LogPosition, NodeId, Payload, Term};
 
 use super::ClusterHistory;
-use super::commits::CommittedLog;
-use super::situations::Situations;
-use super::verdict::{Verdict, ensure};
+use super::committed_entries::CommittedLog;
+use super::rare_situations::Situations;
+use super::violation::{Verdict, ensure};
 
 /// The first byte of a command that belongs to a session.
 const IN_A_SESSION: u8 = 1;

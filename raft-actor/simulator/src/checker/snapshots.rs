@@ -4,10 +4,10 @@ use raft_actor::consensus::{LogIndex, LogPosition, NodeId, SnapshotMeta, Snapsho
 use raft_actor::envelope::SnapshotChunk;
 
 use super::ClusterHistory;
-use super::disks::{Disks, Durable};
-use super::member::{CoreState, MemberRecord, ProcessRecord, Step};
-use super::shape::LogShape;
-use super::verdict::{Verdict, ensure};
+use super::disk_interface::{Disks, Durable};
+use super::log_positions::LogShape;
+use super::member_record::{CoreState, MemberRecord, ProcessRecord, Step};
+use super::violation::{Verdict, ensure};
 
 /// Returns the last entry that the newest durable snapshot of a server covers.
 fn snapshot_position(disks: &dyn Disks, node: NodeId) -> LogPosition {

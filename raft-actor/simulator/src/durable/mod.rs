@@ -7,11 +7,11 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `format` | bytes and records |
-//! | `machine` | how far a state machine on disk has applied the log |
-//! | `segment` | one file, and its link to the previous one |
+//! | `log_format` | bytes and records |
+//! | `applied_index` | how far a state machine on disk has applied the log |
+//! | `segment_reader` | one file, and its link to the previous one |
 //! | `snapshots` | the snapshots beside the log, also read according to `docs/internals/DISK_FORMAT.md` |
-//! | `state` | the state of one group that results from its records |
+//! | `group_state` | the state of one group that results from its records |
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -20,20 +20,20 @@ use std::sync::Arc;
 use raft_actor::consensus::GroupId;
 use raft_actor::log_storage::sim_disk::SimDisk;
 
-mod format;
-mod machine;
-mod segment;
+mod applied_index;
+mod group_state;
+mod log_format;
+mod segment_reader;
 mod snapshots;
-mod state;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::machine::applied_on_disk;
-pub use self::segment::{RecordPlace, RecordSubject};
+pub(crate) use self::applied_index::applied_on_disk;
+pub use self::group_state::{DurableState, PayloadKind, Record, payload_hash};
+pub use self::segment_reader::{RecordPlace, RecordSubject};
 pub use self::snapshots::{DurableSnapshot, SnapshotReader};
-pub use self::state::{DurableState, PayloadKind, Record, payload_hash};
 
-use self::segment::{FormatError, GroupStates, SegmentCursor, segment_number};
+use self::segment_reader::{FormatError, GroupStates, SegmentCursor, segment_number};
 
 /// The error for durable bytes that contradict `docs/internals/DISK_FORMAT.md`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -207,7 +207,7 @@ impl DurableReader {
     /// Removes the segments before one that begins a new log, because they no longer count.
     fn skip_damaged_segments(&self, found: &mut VecDeque<PathBuf>) {
         let begins = |path: &PathBuf| {
-            let link = self.disk.with_durable(path, |bytes| segment::link_to_previous(path, bytes));
+            let link = self.disk.with_durable(path, |bytes| segment_reader::link_to_previous(path, bytes));
             matches!(link, Some(Ok(link)) if link.previous_end.is_none())
         };
         if let Some(at) = found.iter().rposition(begins) {
@@ -271,7 +271,7 @@ impl DurableReader {
     /// Reads the last known segment up to the point where the segment at path `next` continues it. Returns `false` if
     /// the last known segment does not end there.
     fn read_up_to(&mut self, next: &Path) -> Result<bool, Damage> {
-        let link = self.disk.with_durable(next, |bytes| segment::link_to_previous(next, bytes));
+        let link = self.disk.with_durable(next, |bytes| segment_reader::link_to_previous(next, bytes));
         let link = link.unwrap_or(Err((0, "the segment vanished while it was read")));
         let link = link.map_err(|fault| damage_error(next, fault))?;
         let Some(last) = self.segments.back_mut() else { return Ok(true) };

@@ -8,7 +8,7 @@ use raft_actor::consensus::{Configuration, GroupId, LogIndex, LogPosition, Term}
 use raft_actor::log_storage::sim_disk::SimDisk;
 use serde::Deserialize;
 
-use super::segment::FormatError;
+use super::segment_reader::FormatError;
 use super::{Damage, damage_error};
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";

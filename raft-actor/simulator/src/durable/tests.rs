@@ -12,7 +12,7 @@ use raft_actor::log_storage::contract::Model;
 use raft_actor::log_storage::sim_disk::Keep;
 use raft_actor::log_storage::{GroupWrite, LogError, LogStorage, Wal, WalOptions};
 
-use super::format::record_at;
+use super::log_format::record_at;
 use super::*;
 
 const DIRECTORY: &str = "/data/wal";

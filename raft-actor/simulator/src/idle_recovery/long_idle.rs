@@ -10,11 +10,11 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::remote::Sequence;
 
-use crate::chance::Chance;
 use crate::checker::Violation;
+use crate::client_sessions::SequenceNumber;
 use crate::clients::Request;
-use crate::sessions::SequenceNumber;
-use crate::world::Sim;
+use crate::event_loop::Sim;
+use crate::seeded_rng::Chance;
 
 /// Fraction of the runs with faults that end with an idle time, in parts per million.
 const IDLE_PARTS: u32 = 150_000;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use raft_actor::StateMachine;
 
 use super::LifeEvent;
-use crate::chance::Chance;
 use crate::checker::Violation;
 use crate::clients::Request;
-use crate::world::{Sim, SimSetup};
+use crate::event_loop::{Sim, SimSetup};
+use crate::seeded_rng::Chance;
 
 /// Maximum time for which clients use the earlier cluster before and after all servers are added, in milliseconds.
 const SERVES_MS_MAX: u64 = 3_000;

@@ -4,15 +4,15 @@
 //!
 //! | to see | read |
 //! |---|---|
-//! | how a cluster grows, and how disks are replaced | `operator` |
+//! | how a cluster grows, and how disks are replaced | `simulated_operator` |
 //! | servers of another history, and the checks that they stay out | `foreign` |
 //! | an earlier cluster of the same name, whose volumes return | `earlier_cluster` |
-//! | a restore or a recovery, after which the faults go on | `rebuild` |
+//! | a restore or a recovery, after which the faults go on | `restore_and_recovery` |
 
 mod earlier_cluster;
-mod foreign_servers;
-mod operator;
-mod rebuild;
+mod foreign_cluster_disks;
+mod restore_and_recovery;
+mod simulated_operator;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -24,15 +24,15 @@ use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::log_storage::sim_disk::SimDisk;
 
-use crate::chance::Chance;
 use crate::checker::Violation;
+use crate::event_loop::{Sim, SimSetup};
 use crate::faults::{Fault, FaultKind};
-use crate::world::{Sim, SimSetup};
+use crate::seeded_rng::Chance;
 
-pub(crate) use foreign_servers::DiskOrigin;
-use foreign_servers::ForeignServers;
-use operator::Operator;
-use rebuild::ClusterRebuild;
+pub(crate) use foreign_cluster_disks::DiskOrigin;
+use foreign_cluster_disks::ForeignServers;
+use restore_and_recovery::ClusterRebuild;
+use simulated_operator::Operator;
 
 /// The streams of random numbers for the operator and for the plan of lost disks: see [`Chance::of`].
 const OPERATOR: u64 = 20;

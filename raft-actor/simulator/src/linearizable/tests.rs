@@ -6,9 +6,9 @@ use super::*;
 use crate::history::{Action, Answer, Value};
 
 mod brute_force;
-mod register;
+mod history_generator;
 
-use register::HistoryParameters;
+use history_generator::HistoryParameters;
 
 fn operation(client: u64, called: u64, returned: u64, action: Action, outcome: Outcome) -> Operation {
     Operation { client, key: 1, action, called_us: called, returned_us: Some(returned), outcome }
@@ -195,7 +195,7 @@ fn overlong_search_is_reported() {
 
 #[test]
 fn prefix_of_linearizable_history_is_accepted() {
-    let history = register::history(
+    let history = history_generator::history(
         &mut StdRng::seed_from_u64(7),
         HistoryParameters { operations: 120, ..HistoryParameters::HARD },
     );
@@ -210,14 +210,14 @@ proptest! {
     #[test]
     fn history_of_real_register_is_accepted(seed: u64, hard: bool, unique: bool) {
         let mix = HistoryParameters { values: if unique { None } else { Some(4) }, ..if hard { HistoryParameters::HARD } else { HistoryParameters::EASY } };
-        let history = register::history(&mut StdRng::seed_from_u64(seed), mix);
+        let history = history_generator::history(&mut StdRng::seed_from_u64(seed), mix);
         prop_assert_eq!(check(&history), Ok(()));
     }
 
     #[test]
     fn older_value_read_after_newer_is_caught(seed: u64) {
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut history = register::history(&mut rng, HistoryParameters::HARD);
+        let mut history = history_generator::history(&mut rng, HistoryParameters::HARD);
         let reads = history.iter().enumerate().filter_map(|(at, operation)| match operation.outcome {
             Outcome::Done(Answer::Found(found)) => Some((at, operation.called_us, operation.returned_us?, found)),
             _ => None,
@@ -237,7 +237,7 @@ proptest! {
     #[test]
     fn value_never_written_is_caught(seed: u64) {
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut history = register::history(&mut rng, HistoryParameters::HARD);
+        let mut history = history_generator::history(&mut rng, HistoryParameters::HARD);
         let at = rng.random_range(0..history.len());
         let answer = match history[at].outcome {
             Outcome::Done(Answer::Found(_)) => Answer::Found(Some(u64::MAX)),
@@ -253,7 +253,7 @@ proptest! {
     fn forgotten_acked_write_is_caught(seed: u64) {
         // The register never got the write, but its client was told that it was done.
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut history = register::history(&mut rng, HistoryParameters { unknown_percent: 0, ..HistoryParameters::HARD });
+        let mut history = history_generator::history(&mut rng, HistoryParameters { unknown_percent: 0, ..HistoryParameters::HARD });
         let at = rng.random_range(0..history.len());
         let action = Action::Put(u64::MAX);
         let previous = match history[at].outcome {

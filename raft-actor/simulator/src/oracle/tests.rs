@@ -5,9 +5,9 @@ use rand::rngs::StdRng;
 
 use super::*;
 
-mod runs;
+mod event_generator;
 
-use runs::random_events;
+use event_generator::random_events;
 
 fn at(index: u64) -> LogPosition {
     LogPosition::new(Term::new(1), LogIndex::new(index))

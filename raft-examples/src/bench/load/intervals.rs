@@ -8,7 +8,7 @@ use hdrhistogram::Histogram;
 use serde::Serialize;
 
 use super::super::resource_usage::ResourceMeter;
-use super::super::row::{quantile_us, rounded};
+use super::super::result_row::{quantile_us, rounded};
 use super::Measurements;
 
 /// The end of one part of a run, and the memory at that time. The part's row of results contains these fields.

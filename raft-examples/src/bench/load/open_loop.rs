@@ -13,7 +13,7 @@ use serde::Serialize;
 use tokio::sync::Notify;
 use tokio::task::{JoinSet, yield_now};
 
-use super::alarm::Alarm;
+use super::precise_timer::Alarm;
 use super::{Client, ReadWriteMix, Target};
 
 /// The schedule of an open loop, and how many requests were late or not sent. The row of results contains these fields.

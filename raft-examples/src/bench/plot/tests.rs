@@ -1,4 +1,4 @@
-use super::super::row::row_for_tests;
+use super::super::result_row::row_for_tests;
 use super::*;
 
 /// Returns a row as `--json` prints it, with some fields changed.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use super::known_options::{self, OptionValue, is_switch, to_arguments};
+use super::option_catalog::{self, OptionValue, is_switch, to_arguments};
 use super::{ConfigError, OptionAssignment, OptionCatalog, Origin};
 
 /// The prefix of the environment variables that set options.
@@ -53,7 +53,7 @@ pub(super) fn read(
             found.unknown.push(variable.to_owned());
             continue;
         };
-        if name == known_options::CONFIG {
+        if name == option_catalog::CONFIG {
             found.path = Some((PathBuf::from(&value), origin.clone()));
         }
         let value = match value.to_str().map(str::to_lowercase).as_deref() {

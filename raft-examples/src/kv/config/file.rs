@@ -9,7 +9,7 @@ use std::path::Path;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
-use super::known_options::{self, OptionValue, to_arguments};
+use super::option_catalog::{self, OptionValue, to_arguments};
 use super::{ConfigError, OptionAssignment, OptionCatalog, Origin};
 
 /// Reads the file that this option or variable names.
@@ -43,7 +43,7 @@ pub(super) fn parse(
     let mut found = BTreeMap::new();
     for (name, value) in table.into_inner() {
         let (origin, name) = (at(name.span()), name.into_inner().into_owned());
-        let option = known.option(&name).filter(|_| name != known_options::CONFIG);
+        let option = known.option(&name).filter(|_| name != option_catalog::CONFIG);
         let given = option.ok_or_else(|| unknown_option_error(known, &name)).and_then(|option| {
             let value = value_of(value.into_inner()).ok_or_else(|| format!("{name} takes no such value"))?;
             to_arguments(option, value)
@@ -57,7 +57,7 @@ pub(super) fn parse(
 /// Returns the error for a name that is no option of the command.
 fn unknown_option_error(known: &OptionCatalog, name: &str) -> String {
     let command = known.command();
-    if name == known_options::CONFIG {
+    if name == option_catalog::CONFIG {
         return "a file cannot name another one; --config and RAFT_KV_CONFIG do".into();
     }
     if let Some(other) = known.other_command_with(name) {

@@ -8,8 +8,8 @@
 //! |---|---|
 //! | `known` | the options of the command that runs, and how values become arguments |
 //! | `file`, `variables` | read the values |
-//! | `origin` | where each value comes from, for errors and for `--check` |
-//! | `overview` | what `--check` prints |
+//! | `value_origins` | where each value comes from, for errors and for `--check` |
+//! | `check_output` | what `--check` prints |
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -19,23 +19,23 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 
 use super::failure::Failure;
 use super::options::{Command, RaftKv};
-use super::snapshots::SnapshotPolicy;
+use super::snapshot_policy::SnapshotPolicy;
 use super::{dev, node};
 use crate::output::Lines;
 
+mod check_output;
 mod environment;
 mod error;
 mod file;
-mod known_options;
-mod origin;
-mod overview;
+mod option_catalog;
 #[cfg(test)]
 mod tests;
+mod value_origins;
 
 pub use error::ConfigError;
-use known_options::{OptionAssignment, OptionCatalog};
-use origin::OptionOrigins;
-pub use origin::{Origin, Setting};
+use option_catalog::{OptionAssignment, OptionCatalog};
+use value_origins::OptionOrigins;
+pub use value_origins::{Origin, Setting};
 
 /// A valid configuration.
 #[derive(Debug)]
@@ -66,7 +66,7 @@ impl Start {
         variables: impl IntoIterator<Item = (OsString, OsString)>,
     ) -> Result<Self, ConfigError> {
         let mut args: Vec<OsString> = args.into_iter().collect();
-        let lenient = known_options::without_required();
+        let lenient = option_catalog::without_required();
         let all = lenient.clone().try_get_matches_from(&args).map_err(|error| {
             // Report the error of the parser that still has its required options, because its messages and its help
             // show the complete usage.
@@ -77,7 +77,7 @@ impl Start {
 
         let variables = environment::read(&known, variables)?;
         let mut origins = OptionOrigins::default();
-        let path = match typed.get_one::<PathBuf>(known_options::CONFIG) {
+        let path = match typed.get_one::<PathBuf>(option_catalog::CONFIG) {
             Some(path) => Some((path.clone(), Origin::CommandLine)),
             None => variables.path(),
         };

@@ -5,7 +5,7 @@ use actix_web::HttpRequest;
 use raft_actor::RaftHandle;
 use raft_actor::web::Metrics;
 
-use crate::kv::network::TransportStatus;
+use crate::kv::raft_transport_setup::TransportStatus;
 use crate::kv::state_machine::Kv;
 use crate::output::Lines;
 

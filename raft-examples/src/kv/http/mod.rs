@@ -33,23 +33,25 @@ mod body;
 pub(super) mod chaos;
 pub(super) mod current_node;
 mod init;
-mod keys;
+mod key_routes;
 mod log_level;
 mod metrics;
 pub(super) mod middleware;
-mod problem;
 mod read;
 mod request;
+mod request_errors;
 mod write;
 
-pub use problem::Problem;
 pub use request::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+pub use request_errors::Problem;
 
 /// Registers the routes. The application's data must contain the node's `RaftHandle<Kv>`.
 pub fn routes(config: &mut web::ServiceConfig) {
     config
         .service(
-            web::scope("/kv").guard(fn_guard(keys::is_key_route)).default_service(web::to(keys::handle_key_request)),
+            web::scope("/kv")
+                .guard(fn_guard(key_routes::is_key_route))
+                .default_service(web::to(key_routes::handle_key_request)),
         )
         // This route replaces the one for the same path in `admin_routes`, because it is registered first.
         .service(

@@ -4,24 +4,24 @@ use clap::{Parser, Subcommand};
 
 mod access;
 mod address;
+mod config_source;
 mod dev;
 mod error;
 mod https;
 mod joining;
 mod label;
 mod node;
-mod source;
 mod timing;
 mod tls;
 
 pub use access::Access;
+pub use config_source::Source;
 pub use dev::Dev;
 pub use error::OptionsError;
 pub use https::{Https, HttpsFiles};
 pub use joining::{Joining, Peer};
 pub use label::Label;
 pub use node::Node;
-pub use source::Source;
 pub use timing::Timing;
 pub use tls::{Tls, TlsMode};
 

@@ -7,10 +7,10 @@
 //! The seed chooses the nodes, times and details of the faults. It makes runs differ, but does not make them
 //! repeatable, because the processes and the kernel are real.
 
-mod disk;
+mod disk_faults;
 mod fault;
 mod network_faults;
-mod watch;
+mod status_poller;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ use crate::client::{DEADLINE, eventually};
 use crate::cluster::Cluster;
 use crate::process::Process;
 use fault::Fault;
-use watch::StatusPoller;
+use status_poller::StatusPoller;
 
 const NODES: usize = 5;
 /// Number of combinations of two faults in each round.

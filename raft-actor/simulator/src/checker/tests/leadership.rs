@@ -4,10 +4,10 @@ use raft_actor::consensus::{
     AppendEntriesReply, AppendOutcome, Effect, Input, Message, PreVote, PreVoteReply, Role, Round, Settings, Term,
 };
 
-use super::world::ModelCluster;
+use super::model_cluster::ModelCluster;
 use super::{assert_violation, at, node};
 use crate::checker::Verdict;
-use crate::checker::member::{CoreState, Step};
+use crate::checker::member_record::{CoreState, Step};
 
 const STALL_MS_MAX: u64 = 500;
 

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use raft_actor::consensus::{Effect, LogIndex, ReadId, Settings, Term};
 
-use super::world::ModelCluster;
+use super::model_cluster::ModelCluster;
 use super::{assert_violation, node};
 use crate::checker::Verdict;
-use crate::checker::member::{CoreState, InputSummary, Step};
+use crate::checker::member_record::{CoreState, InputSummary, Step};
 
 /// Returns a cluster of three servers with lease reads. n1 leads, and all have just heard from it.
 fn cluster_with_lease() -> ModelCluster {

@@ -2,19 +2,19 @@
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 
-mod correct_runs;
+mod destroyed_groups;
+mod durable_before_send;
 mod leadership;
 mod leases;
-mod new_history;
-mod promises;
-mod repair;
-mod rules;
-mod safety;
+mod log_repair;
+mod majority_loss_recovery;
+mod model_cluster;
+mod no_false_alarms;
+mod rare_situations;
+mod safety_properties;
 mod sessions;
-mod situations;
 mod snapshots;
-mod tombstones;
-mod world;
+mod step_invariants;
 
 /// Returns the id of server `n`.
 fn node(n: u64) -> NodeId {

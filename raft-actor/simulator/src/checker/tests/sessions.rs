@@ -4,7 +4,7 @@ use bytes::Bytes;
 use raft_actor::consensus::{Input, ProposalId};
 
 use super::assert_violation;
-use super::world::ModelCluster;
+use super::model_cluster::ModelCluster;
 use crate::checker::Verdict;
 
 const MAY_OPEN: u8 = 1;

@@ -7,7 +7,7 @@ use raft_actor::consensus::{
 use raft_actor::envelope::{Body, Envelope, SnapshotChunk};
 use raft_actor::state_machine::SnapshotId;
 
-use super::world::ModelCluster;
+use super::model_cluster::ModelCluster;
 use super::{assert_violation, at, node};
 use crate::checker::{Durable, Verdict};
 

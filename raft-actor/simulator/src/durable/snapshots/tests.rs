@@ -35,7 +35,7 @@ fn snapshot_reader_follows_format_and_detects_flips() {
         }
         let disk = sim.node(1.into()).disk.clone();
         let group = GroupId::new(1);
-        let directory = format!("{}/{group}", crate::disks::SNAPSHOT_DIRECTORY);
+        let directory = format!("{}/{group}", crate::disk_readers::SNAPSHOT_DIRECTORY);
         let mut reader = SnapshotReader::new(disk.clone(), directory, group);
         assert!(reader.follow().unwrap());
         assert!(!reader.follow().unwrap(), "nothing has changed since");

@@ -1,0 +1,91 @@
+//! Checks that a group stays destroyed on a server that has destroyed it.
+
+use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
+
+use super::disk_interface::Durable;
+use super::member_record::MemberRecord;
+use super::violation::{Verdict, ensure};
+use super::{ClusterHistory, Violation};
+
+/// The base of a log whose Raft group was destroyed. It has the maximum term and index, which no other log reaches.
+const TOMBSTONE: LogPosition = LogPosition::new(Term::new(u64::MAX), LogIndex::new(u64::MAX));
+
+/// Progress of a server in destroying its part of a group.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Tombstone {
+    /// The server was not ordered to destroy the group.
+    #[default]
+    None,
+    /// The server was ordered to destroy the group.
+    Ordered,
+    /// The destruction is durable.
+    Closed,
+    /// The destruction was durable, and then the disk was wiped.
+    Forgotten,
+}
+
+impl Tombstone {
+    /// Returns whether the server has left the group for ever.
+    pub(super) fn is_destroyed(self) -> bool {
+        match self {
+            Self::None | Self::Ordered => false,
+            Self::Closed | Self::Forgotten => true,
+        }
+    }
+}
+
+impl MemberRecord {
+    /// Records the order to destroy this member's part of the group.
+    pub(super) fn record_destroy_request(&mut self) {
+        if self.tombstone == Tombstone::None {
+            self.tombstone = Tombstone::Ordered;
+        }
+    }
+}
+
+impl ClusterHistory {
+    /// Returns whether the group is destroyed on this disk. Checks that this was ordered, and that it is never undone.
+    pub(super) fn check_tombstone(
+        &mut self,
+        id: NodeId,
+        member: &mut MemberRecord,
+        disk: &dyn Durable,
+    ) -> Result<bool, Violation> {
+        let is_there = disk.base() == TOMBSTONE;
+        match member.tombstone {
+            Tombstone::None => {
+                ensure!("destroyed_on_order", id, !is_there, "n{id} has destroyed the group without an order");
+                Ok(false)
+            }
+            Tombstone::Ordered if !is_there => Ok(false),
+            Tombstone::Ordered => {
+                // Remember the destroyed entries, because they may have counted for commits. The recorded votes can
+                // stay, because this member will not vote again.
+                let gone = std::mem::take(&mut member.durable);
+                let gone = self.lost.remove(&id).unwrap_or(gone);
+                self.wiped.insert(id, gone);
+                member.writes.clear();
+                member.run = None;
+                member.tombstone = Tombstone::Closed;
+                Ok(true)
+            }
+            Tombstone::Closed => {
+                let (base, last) = (disk.base(), disk.last());
+                ensure!(
+                    "destroyed_for_good",
+                    id,
+                    is_there,
+                    "n{id} had destroyed the group, but holds {base} to {last}"
+                );
+                Ok(true)
+            }
+            Tombstone::Forgotten => Ok(true),
+        }
+    }
+
+    /// Checks that a server does nothing in a Raft group after it has destroyed its part of that group.
+    pub(super) fn check_not_destroyed(&self, id: NodeId, tombstone: Tombstone, does: &str) -> Verdict {
+        ensure!("destroyed_for_good", id, !tombstone.is_destroyed(), "n{id} has destroyed the group, but {does}");
+        Ok(())
+    }
+}

@@ -1,0 +1,67 @@
+//! Checks damaged logs: what they may lose, and when they count as repaired.
+
+use std::collections::BTreeMap;
+
+use raft_actor::consensus::{LogPosition, NodeId};
+
+use super::ClusterHistory;
+use super::disk_interface::{Disks, Durable, holds};
+use super::member_record::{DurableSummary, MemberRecord, PendingWrite};
+use super::violation::{Verdict, ensure};
+
+impl ClusterHistory {
+    /// Checks that a log is marked as damaged only after its disk was damaged, and only while its server does not run.
+    /// The entries that remain are then checked as if they were newly written.
+    pub(super) fn check_damage_mark(&mut self, id: NodeId, member: &mut MemberRecord, disk: &dyn Durable) -> Verdict {
+        let is_expected = member.may_have_lost && member.run.is_none();
+        let mark = disk.hard_state().damage;
+        ensure!(
+            "what_is_durable_stays",
+            id,
+            is_expected,
+            "the disk of n{id} is marked as damaged ({mark:?}), but was not damaged"
+        );
+        let base = disk.base();
+        member.durable.log.reset(base, self.configurations_through(base.index));
+        Ok(())
+    }
+
+    /// Checks that a log stays marked as damaged until it again contains all committed entries that the server may have
+    /// acknowledged.
+    pub(super) fn check_repaired(&mut self, id: NodeId, member: &MemberRecord, disk: &dyn Durable) -> Verdict {
+        let lost = self.lost.remove(&id);
+        let held = |position: &LogPosition| lost.as_ref().is_some_and(|lost| lost.holds(*position));
+        let last = self.commits.list().iter().rev().map(|commit| commit.position).find(held);
+        let last = last.unwrap_or(LogPosition::ZERO);
+        let covered = disk.snapshot();
+        let is_back = disk.position_at(last.index) == Some(last) || last.index < covered.index || last == covered;
+        ensure!(
+            "the_damaged_become_whole",
+            id,
+            is_back,
+            "n{id} reports a complete repair, but lacks {last}, which it once held"
+        );
+        // The write that removes the mark may have been unsynced when its process died. It becomes durable when the
+        // next process opens the log.
+        let is_removed = |write: &PendingWrite| write.hard_state.is_some_and(|hard_state| hard_state.damage.is_none());
+        ensure!(
+            "the_damaged_become_whole",
+            id,
+            member.run.is_some() || member.writes.iter().any(is_removed),
+            "the damage mark of n{id} is gone, but no write has removed it"
+        );
+        self.situations.damage_repaired += 1;
+        Ok(())
+    }
+
+    /// Returns whether a voter counts towards the majority that commits an entry. It counts if it holds the entry. It
+    /// also counts if it held the entry before its disk was wiped or damaged, because it may have acknowledged the
+    /// entry just before. Such a voter does not vote until it is repaired, so a new leader needs the votes of other
+    /// members, and one of those holds the entry.
+    pub(super) fn counts_for_commit(&self, id: NodeId, position: LogPosition, disks: &dyn Disks) -> bool {
+        let is_marked = disks.disk(id).is_some_and(|disk| disk.hard_state().damage.is_some());
+        let held =
+            |images: &BTreeMap<NodeId, DurableSummary>| images.get(&id).is_some_and(|image| image.holds(position));
+        if is_marked { held(&self.lost) } else { holds(disks, id, position) || held(&self.wiped) }
+    }
+}

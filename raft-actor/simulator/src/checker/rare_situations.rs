@@ -1,0 +1,274 @@
+//! Counts rare situations that a good simulation should cover.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Raft, Role, Term};
+
+use raft_actor::envelope::SnapshotChunk;
+use raft_actor::state_machine::SnapshotId;
+
+use super::disk_interface::{Disks, holds};
+use super::log_matching::WrittenEntries;
+use super::log_positions::LogShape;
+use super::member_record::{CoreState, InputSummary, MemberRecord, PendingWrite, ProcessRecord};
+
+macro_rules! situations {
+    ($($(#[doc = $doc:literal])* $name:ident,)*) => {
+        /// How often each situation has occurred.
+        #[derive(Debug, Clone, Default, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub struct Situations {
+            $($(#[doc = $doc])* pub $name: u64,)*
+        }
+
+        impl Situations {
+            /// Returns all situations with their names.
+            pub fn rows(&self) -> impl Iterator<Item = (&'static str, u64)> {
+                [$((stringify!($name), self.$name),)*].into_iter()
+            }
+
+            /// Adds the counts of another run.
+            pub fn add(&mut self, other: &Self) {
+                $(self.$name += other.$name;)*
+            }
+        }
+    };
+}
+
+situations! {
+    /// A leader was elected.
+    leader_elected,
+    /// Leaders replaced several disks or voters in a row, without an operator.
+    automatic_replacements_in_a_row,
+    /// Another member was elected in the middle of an automatic replacement.
+    leader_changed_in_automatic_change,
+    /// An operator asked for a change after which the running voters would be no majority.
+    change_that_needs_a_dead_voter,
+    /// Figure 8: a leader found an entry of an older term on a majority, and committed it only together with an entry
+    /// of its own term.
+    figure_8,
+    /// Figure 8: a leader found an entry of an older term on a majority, and the entry was overwritten.
+    figure_8_overwritten,
+    /// A configuration was removed from a log.
+    configuration_rolled_back,
+    /// A follower removed entries that conflict with its leader's.
+    suffix_truncated,
+    /// The storage confirmed a write after a later one was ordered to overwrite it.
+    late_persisted,
+    /// A snapshot replaced a log that conflicts with it.
+    snapshot_over_conflict,
+    /// A server's own snapshot became durable, and its core was told that.
+    snapshot_taken,
+    /// A snapshot of the leader was installed.
+    snapshot_installed,
+    /// A snapshot of the leader was durable and loaded, but meanwhile the log had received the same entries by
+    /// AppendEntries.
+    appends_overtook_snapshot,
+    /// The transfer of a snapshot continued where it had been interrupted.
+    transfer_resumed,
+    /// A server had stored a snapshot of its leader before a crash, and reset its log at the next start.
+    log_reset_at_start,
+    /// A server with a damaged log was completely repaired.
+    damage_repaired,
+    /// A recovered server kept a state that its damaged log could not rebuild.
+    state_ahead_of_recovered_log,
+    /// A leader stepped down while its storage was working on a write.
+    step_down_with_writes_pending,
+    /// A leader stepped down with entries in its log that were not known to be committed.
+    step_down_with_uncommitted,
+    /// A leader stepped down because its storage was stuck.
+    step_down_by_stuck_disk,
+    /// Two servers requested pre-votes for the same term at the same time.
+    contested_pre_vote,
+    /// Two candidates requested votes in the same term.
+    contested_election,
+    /// An election had no winner.
+    election_without_winner,
+    /// A leader stepped down before it could answer a read.
+    read_over_leader_change,
+    /// A leader answered a read by its lease.
+    read_by_lease,
+    /// A leader committed entries that it had read from its disk at its start.
+    commit_after_restart,
+    /// A leader committed entries of earlier leaders together with its own.
+    inherited_entries_committed,
+    /// A joint configuration was committed.
+    joint_configuration_committed,
+    /// A leader committed a configuration that does not include it.
+    leader_removed,
+    /// A command of a session was repeated after it had been applied.
+    answered_from_memory,
+    /// A command of a session arrived after its session or its sequence number was forgotten.
+    came_when_forgotten,
+    /// A group was idle for long while servers restarted, and then its leader died with the first command of a session.
+    idle_with_restarts,
+    /// The group began to use a later version of its commands.
+    version_raised,
+    /// A voter was told to campaign.
+    told_to_campaign,
+    /// The leadership was transferred as requested.
+    leadership_handed_over,
+    /// A transfer of the leadership timed out.
+    transfer_timed_out,
+    /// A group that one server had begun alone reached its full size.
+    grown_from_one_node,
+    /// A group ran on only some of the servers.
+    group_on_some_hosts,
+    /// An operator replaced a lost disk.
+    disk_replaced,
+    /// A new disk got its vote in one group while another group still had the lost disk as a voter.
+    new_disk_in_only_some_groups,
+    /// A new disk got its vote in all its groups.
+    new_disk_got_its_votes,
+    /// A server with a new disk created its groups again, instead of joining them.
+    groups_created_again,
+    /// The server that had begun a cluster alone was started with an empty disk and its founding options.
+    first_node_founded_again,
+    /// Such a server stopped after a member had reached it.
+    second_founder_stopped,
+    /// A cluster was founded with the name and the options of an earlier one.
+    second_founding,
+    /// An operator asked to add a server with the disk of an earlier cluster.
+    old_volume_added,
+    /// A backup was restored, and the faults went on.
+    restored_amid_faults,
+    /// A server was recovered, and the faults went on.
+    recovered_amid_faults,
+    /// A member from before a restore or recovery introduced itself to a server of the new cluster.
+    old_member_reached_new_cluster,
+    /// A cluster that was restored or recovered lost a disk.
+    disk_lost_after_restore_or_recovery,
+    /// A disk that held a long log became full while clients were writing.
+    disk_filled_under_load,
+    /// A server got the space of a full disk back without an operator.
+    full_disk_freed,
+}
+
+/// The counts of rare situations, and the state that the checker needs to detect them.
+#[derive(Debug, Default)]
+pub(super) struct RareSituationCounter {
+    pub(super) seen: Situations,
+    /// Entries of older terms that were on a majority without being committed, as seen by a later leader.
+    figure_8: BTreeSet<LogPosition>,
+    pre_votes: BTreeMap<Term, NodeId>,
+    /// For each sender and receiver, the snapshot whose transfer progress the sender has asked for. Removed when the
+    /// sender sends the next part.
+    asked_for: BTreeMap<(NodeId, NodeId), SnapshotId>,
+    contested_terms: BTreeSet<Term>,
+}
+
+impl std::ops::Deref for RareSituationCounter {
+    type Target = Situations;
+
+    fn deref(&self) -> &Situations {
+        &self.seen
+    }
+}
+
+impl std::ops::DerefMut for RareSituationCounter {
+    fn deref_mut(&mut self) -> &mut Situations {
+        &mut self.seen
+    }
+}
+
+impl RareSituationCounter {
+    /// Records that a member has ordered the removal of the entries from `first` on.
+    pub(super) fn on_entries_removed(&mut self, log: &LogShape, first: LogIndex, before: &CoreState) {
+        self.seen.suffix_truncated += u64::from(before.role != Role::Leader);
+        let is_removed = |at: &LogPosition| at.index >= first && log.contains(*at);
+        if let Some(at) = self.figure_8.iter().copied().find(is_removed) {
+            self.figure_8.remove(&at);
+            self.seen.figure_8_overwritten += 1;
+        }
+    }
+
+    /// Checks whether the entries that a new leader has inherited are on a majority before it commits one of its own.
+    pub(super) fn look_for_figure_8(&mut self, run: &ProcessRecord, written: &WrittenEntries, disks: &dyn Disks) {
+        let Some(inherited) = run.inherited.filter(|at| !self.figure_8.contains(at)) else { return };
+        let own = run.log.position_at(inherited.index.next()).unwrap_or(inherited);
+        let configuration = written.configuration(run.log.configurations().last().copied());
+        let is_held = |at: LogPosition| {
+            let mut sets = configuration.voter_sets();
+            sets.all(|set| set.iter().filter(|voter| holds(disks, **voter, at)).count() * 2 > set.len())
+        };
+        if is_held(inherited) && !is_held(own) {
+            self.figure_8.insert(inherited);
+        }
+    }
+
+    /// Counts the rare situations that occur when a leader commits the entries after `known`, up to and including
+    /// `newest`.
+    pub(super) fn on_commit(
+        &mut self,
+        run: &ProcessRecord,
+        written: &WrittenEntries,
+        known: LogPosition,
+        newest: LogPosition,
+    ) {
+        let is_new = |index: LogIndex| index > known.index && index <= newest.index;
+        self.seen.commit_after_restart += u64::from(known.index < run.read_back.min(newest.index));
+        let inherits = run.inherited.is_some_and(|at| is_new(at.index));
+        self.seen.inherited_entries_committed += u64::from(inherits);
+        let committed: Vec<_> = self.figure_8.iter().copied().filter(|at| run.log.contains(*at)).collect();
+        for at in committed.into_iter().filter(|at| at.index <= newest.index) {
+            self.figure_8.remove(&at);
+            self.seen.figure_8 += 1;
+        }
+        let configurations = run.log.configurations().iter().filter(|at| is_new(at.index));
+        let joint = configurations.filter(|at| written.configuration(Some(**at)).is_joint()).count();
+        self.seen.joint_configuration_committed += u64::try_from(joint).unwrap_or(0);
+    }
+
+    /// Records that a sender has sent a part of a snapshot, or has asked how much of it has arrived.
+    pub(super) fn on_snapshot_chunk(&mut self, link: (NodeId, NodeId), chunk: &SnapshotChunk) {
+        if chunk.is_question() {
+            self.asked_for.insert(link, chunk.id);
+        } else if self.asked_for.remove(&link) == Some(chunk.id) {
+            self.seen.transfer_resumed += u64::from(chunk.offset > 0);
+        }
+    }
+
+    /// Records a server's request for pre-votes for `term`.
+    pub(super) fn on_pre_vote(&mut self, members: &BTreeMap<NodeId, MemberRecord>, from: NodeId, term: Term) {
+        let other = *self.pre_votes.entry(term).or_insert(from);
+        if other == from {
+            return;
+        }
+        let run = members.get(&other).and_then(|member| member.run.as_ref());
+        let asks_too = run.is_some_and(|run| run.state.role == Role::Candidate && run.state.term < term);
+        if asks_too && self.contested_terms.insert(term) {
+            self.seen.contested_pre_vote += 1;
+        }
+        self.pre_votes.insert(term, from);
+    }
+
+    /// Records a step of a member.
+    pub(super) fn on_step(
+        &mut self,
+        run: &ProcessRecord,
+        writes: &VecDeque<PendingWrite>,
+        before: &CoreState,
+        after: &CoreState,
+        cause: InputSummary,
+        raft: &Raft,
+    ) {
+        let leads_on = before.leads() && after.leads() && before.term == after.term;
+        if after.leads() && !leads_on {
+            self.seen.leader_elected += 1;
+        }
+        if before.role == Role::Candidate && after.role == Role::Candidate && after.term > before.term {
+            let asked = before.vote.is_some() && run.campaign.is_some_and(|(term, _)| term == after.term);
+            self.seen.election_without_winner += u64::from(asked);
+        }
+        if !before.leads() || leads_on {
+            return;
+        }
+        self.seen.step_down_with_writes_pending += u64::from(!writes.is_empty());
+        self.seen.step_down_with_uncommitted += u64::from(before.last.index > before.commit);
+        let waits_since = writes.front().map_or(run.leadership.now, |write| write.ordered_at);
+        let is_stuck = run.leadership.now.since(waits_since) >= raft.settings().storage_stall_max();
+        let is_by_itself = cause == InputSummary::Deadline && after.term == before.term;
+        self.seen.step_down_by_stuck_disk += u64::from(is_by_itself && is_stuck);
+        self.seen.leader_removed += u64::from(after.role == Role::Learner && after.term == before.term);
+    }
+}

@@ -1,0 +1,70 @@
+//! Destroyed groups: a group is destroyed only on order, and for ever.
+
+use raft_actor::consensus::{HardState, LogWrite, Message, RequestVote, Term};
+
+use super::model_cluster::{ModelCluster, envelope};
+use super::{assert_violation, at, node};
+use crate::checker::Verdict;
+
+impl ModelCluster {
+    /// Stops a server, and writes a tombstone to its disk.
+    fn write_tombstone(&mut self, n: u64) -> Verdict {
+        self.crash(n, usize::MAX, 0)?;
+        let hard_state = HardState { term: Term::new(u64::MAX), vote: None, damage: None };
+        self.disk(n).apply(Some(hard_state), Some(&LogWrite::Reset { to: at(u64::MAX, u64::MAX) }));
+        self.check_disk(n)
+    }
+}
+
+/// Returns a cluster of three servers, of which the last has destroyed the group.
+fn with_destroyed_member() -> ModelCluster {
+    let mut world = ModelCluster::with_commits(&["a", "b"]);
+    world.checker.destroys(node(3));
+    world.write_tombstone(3).expect("it was told to");
+    world
+}
+
+#[test]
+fn destroying_a_group_spares_the_others() {
+    let mut world = with_destroyed_member();
+    world.checker.has_destroyed(node(3), &world.disks[&node(3)]).expect("it is durable");
+    assert!(!world.checker.has_part(node(3)) && world.checker.has_part(node(2)));
+    world.write(1, &["c"]);
+}
+
+#[test]
+fn unrequested_group_destruction_is_caught() {
+    let mut world = ModelCluster::led_by_1();
+    assert_violation(world.write_tombstone(3), "destroyed_on_order");
+}
+
+#[test]
+fn group_is_destroyed_only_once_durable() {
+    let mut world = ModelCluster::led_by_1();
+    world.checker.destroys(node(3));
+    assert_violation(world.checker.has_destroyed(node(3), &world.disks[&node(3)]), "destroyed_is_durable");
+}
+
+#[test]
+fn revival_of_destroyed_group_is_caught() {
+    let mut world = with_destroyed_member();
+    assert_violation(world.start(3), "destroyed_for_good");
+    let mut world = with_destroyed_member();
+    let other = world.disks[&node(2)].clone();
+    *world.disk(3) = other;
+    assert_violation(world.check_disk(3), "destroyed_for_good");
+    // A server with an empty disk has forgotten the destruction. The application must remember it, and not start the
+    // group there again.
+    let mut world = with_destroyed_member();
+    world.wipe(3);
+    world.check_disk(3).expect("it was wiped");
+    assert_violation(world.start(3), "destroyed_for_good");
+}
+
+#[test]
+fn message_of_destroyed_group_is_caught() {
+    let mut world = with_destroyed_member();
+    let request = RequestVote { term: Term::new(9), last: at(3, 1), leadership_transfer: false };
+    let sent = envelope(3, 1, Message::RequestVote(request));
+    assert_violation(world.checker.leaves(&sent, &world.disks), "destroyed_for_good");
+}

@@ -1,0 +1,99 @@
+//! Errors of the simulated clocks.
+//!
+//! Raft is safe however wrong the clocks are, so without lease reads there is no limit to their errors. Lease reads
+//! assume a maximum drift, and the simulated clocks keep to it. A run with worse clocks would only show that lease
+//! reads need it.
+
+use std::time::Duration;
+
+use raft_actor::consensus::{LeaseReads, NodeId};
+use raft_actor::{Settings, StateMachine};
+
+use super::event_loop::{Sim, node_index};
+use super::faults::FaultKind;
+use super::seeded_rng::Chance;
+use super::virtual_time::CORRECT_RATE;
+
+/// The maximum clock error that lease reads allow within a minimum election timeout: drift and jumps together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct ClockErrorBound {
+    /// Maximum error of the clock's rate, in parts per million.
+    rate_parts: u64,
+    /// How far the clock jumps, at most once in two minimum election timeouts, in microseconds.
+    jump_us: u64,
+    timeout_us: u64,
+}
+
+/// Probability that a clock has the maximum error of its rate, in parts per million.
+const EXTREME_PARTS: u32 = 700_000;
+
+/// Range of clock rates in runs without a limit on clock errors, in parts per million of the correct rate.
+const RATE_UNBOUNDED: std::ops::Range<u64> = 500_000..2_000_000;
+/// Range of clock jumps in runs without a limit on clock errors, in microseconds.
+const JUMP_US_UNBOUNDED: std::ops::Range<u64> = 1_000..10_001_000;
+
+impl ClockErrorBound {
+    /// Chooses at random how much of the allowed error is drift, and how much is left for jumps.
+    pub(super) fn draw(drift_percent_max: u8, settings: &Settings, chance: &mut Chance) -> Self {
+        let lease_reads = LeaseReads { election_timeout_ms_min: settings.election_timeout_ms_min, drift_percent_max };
+        let timeout_us = lease_reads.election_timeout_ms_min * 1_000;
+        let leaps_percent = *chance.pick(&[0, 0, 50, 100]);
+        let off_us = timeout_us * u64::from(drift_percent_max) / 100;
+        let rate_parts = u64::from(drift_percent_max) * 10_000 * (100 - leaps_percent) / 100;
+        Self { rate_parts, jump_us: off_us * leaps_percent / 100, timeout_us }
+    }
+
+    /// Returns a random rate for a clock, in parts per million of the correct rate.
+    fn rate(&self, chance: &mut Chance) -> u64 {
+        let (slowest, fastest) = (1_000_000 - self.rate_parts, 1_000_000 + self.rate_parts);
+        if chance.happens(EXTREME_PARTS) {
+            *chance.pick(&[slowest, fastest])
+        } else {
+            chance.between(slowest..=fastest)
+        }
+    }
+}
+
+impl<S: StateMachine> Sim<S> {
+    /// Gives each clock a wrong rate from the beginning, if clock errors are limited.
+    pub(super) fn skew_clocks(&mut self) {
+        let Some(bound) = self.setup.clock_bound else { return };
+        let mut chance = Chance::of(self.setup.seed, 5);
+        for node in &mut self.nodes {
+            let rate = bound.rate(&mut chance);
+            node.broken.own_rate = Some(rate);
+            node.clock.set_rate(rate);
+        }
+    }
+
+    /// Makes a clock jump, unless clock errors are limited and it has jumped recently.
+    pub(super) fn inject_clock_jump(&mut self, victim: NodeId, die: u64) {
+        let by_us = match self.setup.clock_bound {
+            None => JUMP_US_UNBOUNDED.start + die % (JUMP_US_UNBOUNDED.end - JUMP_US_UNBOUNDED.start),
+            Some(bound) => {
+                let (now_us, node) = (self.now_us(), self.node_mut(victim));
+                if bound.jump_us == 0 || node.leaps_again_us > now_us {
+                    return;
+                }
+                node.leaps_again_us = now_us + 2 * bound.timeout_us;
+                bound.jump_us - (die % 4) * bound.jump_us / 8
+            }
+        };
+        // A jump counts as a fault only if a process runs that can notice it.
+        self.tally.add(FaultKind::ClockJump, u64::from(self.is_up(victim)));
+        self.node(victim).clock.jump(Duration::from_micros(by_us));
+        self.schedule_timer(node_index(victim));
+    }
+
+    /// Makes a clock run fast or slow until the fault ends.
+    pub(super) fn inject_clock_drift(&mut self, fault: usize, victim: NodeId, die: u64) {
+        let rate = match self.setup.clock_bound {
+            None => RATE_UNBOUNDED.start + die % (RATE_UNBOUNDED.end - RATE_UNBOUNDED.start),
+            Some(bound) => bound.rate(&mut Chance::of(die, 0)),
+        };
+        let is_right = rate == self.node(victim).broken.own_rate.unwrap_or(CORRECT_RATE);
+        self.tally.add(FaultKind::ClockDrift, u64::from(self.is_up(victim) && !is_right));
+        self.node_mut(victim).broken.rate.activate(fault, rate);
+        self.apply_clock_rate(victim);
+    }
+}

@@ -1,0 +1,90 @@
+//! Holds back messages of elections until the election that they belong to is over.
+//!
+//! A message with a random delay arrives at a random time, and a campaign takes only a few milliseconds of a minute. So
+//! this network delivers a late reply exactly when a candidate could mistake it for a reply to its current campaign.
+
+use raft_actor::NodeId;
+use raft_actor::StateMachine;
+use raft_actor::consensus::{Message, Term};
+use raft_actor::envelope::{Body, Envelope};
+
+use super::event_loop::{DeliveryFault, Event, Sim};
+
+/// Maximum number of messages held back at a time. Further ones arrive as usual.
+const HELD_MAX: usize = 32;
+
+/// Messages that are held back until their receivers send certain messages.
+#[derive(Default)]
+pub(super) struct HeldMessages {
+    messages: Vec<HeldMessage>,
+}
+
+struct HeldMessage {
+    envelope: Box<Envelope>,
+    number: u64,
+    until: ReleaseTrigger,
+}
+
+/// The kind of message that a server must send before a held-back message is delivered to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ReleaseTrigger {
+    /// The receiver must send a RequestVote for a later term than this one.
+    Campaigns(Term),
+    /// The receiver must send a reply to an AppendEntries.
+    Follows,
+}
+
+impl ReleaseTrigger {
+    fn is_reached_by(self, message: &Message) -> bool {
+        match (self, message) {
+            (Self::Campaigns(term), Message::RequestVote(_)) => message.term() > term,
+            (Self::Follows, Message::AppendEntriesReply(_)) => true,
+            (Self::Campaigns(_) | Self::Follows, _) => false,
+        }
+    }
+}
+
+impl HeldMessages {
+    /// Removes and returns the held-back messages to `node` that become due because `node` sends `message`.
+    fn take(&mut self, node: NodeId, message: &Message) -> Vec<HeldMessage> {
+        let is_due = |held: &mut HeldMessage| held.envelope.to == node && held.until.is_reached_by(message);
+        self.messages.extract_if(.., is_due).collect()
+    }
+}
+
+impl<S: StateMachine> Sim<S> {
+    /// Holds back a message, at random. Returns the message if it is to travel as usual.
+    pub(super) fn maybe_hold_message(&mut self, envelope: Box<Envelope>, number: u64) -> Option<Box<Envelope>> {
+        let until = match &envelope.body {
+            Body::Raft(message @ (Message::RequestVoteReply(_) | Message::TimeoutNow(_))) => {
+                ReleaseTrigger::Campaigns(message.term())
+            }
+            Body::Raft(Message::PreVoteReply(_)) => ReleaseTrigger::Follows,
+            _ => return Some(envelope),
+        };
+        if !self.chance.happens(self.noise.holding) || self.held.messages.len() == HELD_MAX {
+            return Some(envelope);
+        }
+        self.held.messages.push(HeldMessage { envelope, number, until });
+        None
+    }
+
+    /// Delivers the held-back messages that waited for their receiver to send a message like `sent`.
+    pub(super) fn release_held(&mut self, sent: &Envelope) {
+        let Body::Raft(message) = &sent.body else { return };
+        for HeldMessage { envelope, number, until: _ } in self.held.take(sent.from, message) {
+            let (delay, _) = self.link_delay((envelope.from, envelope.to), false);
+            self.schedule_in(
+                delay,
+                Event::Deliver { envelope, number, why: DeliveryFault { is_late: true, is_again: false } },
+            );
+        }
+    }
+
+    /// Drops the messages that are held back, when the network works again.
+    pub(super) fn drop_held(&mut self) {
+        for held in std::mem::take(&mut self.held).messages {
+            self.checks.on_drop(&held.envelope);
+        }
+    }
+}

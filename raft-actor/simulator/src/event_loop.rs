@@ -1,0 +1,550 @@
+//! The simulated world: servers, network and clients, and the queue of events that drives them in an order that the
+//! seed decides.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_actor::consensus::{Message, NodeId};
+use raft_actor::envelope::{Body, Envelope};
+use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::transport::{Credit, Hello, Refusal};
+use raft_actor::{Settings, StateMachine};
+
+use super::active_faults::{ActiveFaults, ServerFaults};
+use super::bit_rot::BitRot;
+use super::checker::{Situations, Violation};
+use super::client_behaviour::RetryStorm;
+use super::client_sessions::Sessions;
+use super::clients::Clients;
+use super::clock_faults::ClockErrorBound;
+use super::delayed_election_messages::HeldMessages;
+use super::event_listener::Listener;
+use super::event_queue::EventQueue;
+use super::fault_injection::FaultUndo;
+use super::faults::{Fault, FaultKind, NetworkFaultRates, Tally};
+use super::group_lifecycle::Group;
+use super::idle_recovery::Outage;
+use super::invariant_checks::ClusterChecks;
+use super::lifecycle::{LifeEvent, Lifecycle};
+use super::lost_majority::RecoveredCluster;
+use super::membership_changes::PendingChanges;
+use super::message_interception::Interception;
+use super::network::{Link, Network, OutgoingPacket};
+use super::observed_machine::MachineFactory;
+use super::script_requests::ScriptClient;
+use super::seeded_rng::Chance;
+use super::server_process::Process;
+use super::virtual_time::{NodeClock, VirtualTime, WorkDuration};
+use super::workload::Workload;
+
+/// Duration of a sync on a healthy disk, in microseconds.
+pub(super) const SYNC: WorkDuration = WorkDuration { min_us: 80, max_us: 400 };
+
+/// A simulated cluster of servers with their clients, determined by one seed.
+///
+/// Every fault is a method here. Scripts call these methods in any order, and a [storm](super::SimCluster::faults)
+/// calls them at random. The checks run all the time.
+pub struct Sim<S: StateMachine> {
+    pub(super) setup: SimSetup<S>,
+    pub(super) time: VirtualTime,
+    pub(super) schedule: EventQueue<Event>,
+    /// The random number generator for the network, the order of simultaneous events, and restarts.
+    pub(super) chance: Chance,
+    pub(super) network: Network,
+    pub(super) checks: ClusterChecks,
+    pub(super) nodes: Vec<Node<S>>,
+    pub(super) clients: Clients<S>,
+    pub(super) sessions: Sessions,
+    pub(super) repeats: RetryStorm<S>,
+    pub(super) workload: Box<dyn Workload<S>>,
+    /// All groups that were ever created. The first one has the id 1.
+    pub(super) groups: Vec<Group<S>>,
+    /// The index of the Raft group to which methods like `leader` and `write` refer.
+    pub(super) selected: usize,
+    pub(super) noises: ActiveFaults<NetworkFaultRates>,
+    /// The combined effect of all network faults in force.
+    pub(super) noise: NetworkFaultRates,
+    /// How much longer messages take between servers that are far apart, in microseconds.
+    pub(super) distances: BTreeMap<Link, u64>,
+    pub(super) held: HeldMessages,
+    pub(super) tally: Tally,
+    /// The rare situations that the simulation counts itself. The checkers count the others.
+    pub(super) situations: Situations,
+    /// Number of events processed.
+    pub(super) events: u64,
+    /// How to repair each fault that is in force, by the number of the fault.
+    pub(super) repairs: BTreeMap<usize, FaultUndo>,
+    /// Number of retry storms in progress. During one, clients give up early and retry at once.
+    pub(super) hurries: u32,
+    /// The node to which all clients send their requests without pauses, and the number of requests until that ends.
+    pub(super) crowd: Option<(NodeId, u32)>,
+    pub(super) acked_writes: u64,
+    pub(super) answered_reads: u64,
+    pub(super) unanswered: u64,
+    /// The client that scripts use, and the answers it got.
+    pub(super) scripted: Option<ScriptClient<S>>,
+    pub(super) changes: PendingChanges,
+    pub(super) interception: Interception,
+    outgoing: Vec<OutgoingPacket>,
+    /// Number of messages sent.
+    sent: u64,
+    /// Number of snapshots that hosts have started to send.
+    pub(super) snapshots_sent: u64,
+    /// The last time without any leader that the simulation has caused, if there was one.
+    pub(super) outage: Option<Outage>,
+    /// The state of the recovery, once the cluster has lost its majority and was recovered from one server.
+    pub(super) recovered: Option<RecoveredCluster>,
+    pub(super) life: Lifecycle,
+    /// Whether the workload has made its last checks. Its clients may still send requests.
+    pub(super) workload_is_over: bool,
+}
+
+/// The configuration of a simulated cluster.
+pub(super) struct SimSetup<S> {
+    pub(super) seed: u64,
+    /// Number of Raft groups at the beginning. If it is 1, no other group is ever created.
+    pub(super) groups: u64,
+    /// Number of clients for each group that is created later.
+    pub(super) clients: usize,
+    pub(super) founders: u64,
+    /// Number of servers that are not initial members, and wait to be added to the cluster.
+    pub(super) joiners: u64,
+    /// Whether membership changes are planned.
+    pub(super) members_change: bool,
+    /// Whether syncing and applying take no time.
+    pub(super) work_takes_no_time: bool,
+    pub(super) majority_may_be_lost: bool,
+    /// What an operator does with the cluster while faults occur.
+    pub(super) life: BTreeSet<LifeEvent>,
+    pub(super) settings: Settings,
+    /// The maximum clock drift for lease reads, if the cluster is founded with them.
+    pub(super) lease_drift_percent_max: Option<u8>,
+    /// The limit on clock errors, if lease reads rely on clocks.
+    pub(super) clock_bound: Option<ClockErrorBound>,
+    /// How much of the log a server keeps in memory.
+    pub(super) log_cache_bytes: u64,
+    /// Maximum size of the messages that carry snapshots.
+    pub(super) piece_bytes_max: u64,
+    pub(super) machine: MachineFactory<S>,
+    pub(super) saves_alike: bool,
+    pub(super) request_timeout: Duration,
+    /// Probability that a client writes in a session, in parts per million.
+    pub(super) session_parts: u32,
+    pub(super) session_lifetime: Duration,
+    pub(super) autopilot: AutopilotSetup,
+    /// How long a client may pause in its session, in microseconds, so that the session may expire. `None` if sessions
+    /// live too long for that.
+    pub(super) session_silence_us: Option<u64>,
+    /// Whether the first members begin with the previous version of commands, and are upgraded when they restart.
+    pub(super) upgrades: bool,
+    pub(super) listener: Option<Listener>,
+}
+
+/// The membership changes that leaders may make without an operator: adding nodes and replacing absent voters.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct AutopilotSetup {
+    pub(super) adds_nodes: bool,
+    pub(super) replaces_after: Option<Duration>,
+}
+
+/// A server: its disk and clock, and the process that runs on it, if any.
+pub(super) struct Node<S: StateMachine> {
+    pub(super) id: NodeId,
+    pub(super) disk: SimDisk,
+    pub(super) clock: Arc<NodeClock>,
+    pub(super) process: Option<Process<S>>,
+    /// How often this server's process was started.
+    pub(super) run: u64,
+    /// The version of commands that this server's build understands, if the script has chosen one.
+    pub(super) version: Option<u32>,
+    /// Number of faults in force that pause this server's process.
+    pub(super) pauses: u32,
+    pub(super) start_is_planned: bool,
+    /// Whether only an operator could help this server, because its disk was wiped or damaged.
+    pub(super) is_lost: bool,
+    /// Whether the server's disk was emptied, so that the server has forgotten its votes and log entries.
+    pub(super) is_wiped: bool,
+    /// Whether this server was a voter when its disk was emptied. The other members know the old disk, and accept no
+    /// vote from a new one.
+    pub(super) has_lost_its_vote: bool,
+    /// Number of disk failures before this server's process was started. Only a later failure justifies that the
+    /// process stops.
+    pub(super) failures_before: u64,
+    pub(super) broken: ServerFaults,
+    /// Whether the process was told to shut down and still runs.
+    pub(super) is_leaving: bool,
+    /// Whether a bit on its disk was flipped and its peers have not yet restored what it lost. Such a server may refuse
+    /// to start.
+    pub(super) disk_is_damaged: bool,
+    pub(super) rot: BitRot,
+    /// Why this server's process last ended by itself.
+    pub(super) exit_reason: Option<String>,
+    /// The earliest time for the next jump of this server's clock, if clock errors are limited.
+    pub(super) leaps_again_us: u64,
+    /// The time for which the next check of this server's timers is scheduled. `None` if there is none.
+    armed_at: Option<u64>,
+}
+
+/// What the network has done to a message that arrives: delayed or repeated it.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct DeliveryFault {
+    pub(super) is_late: bool,
+    pub(super) is_again: bool,
+}
+
+/// An event that can be scheduled.
+pub(super) enum Event {
+    /// A message arrives.
+    Deliver { envelope: Box<Envelope>, number: u64, why: DeliveryFault },
+    /// A node introduces itself to a peer. `run` says which start of the node this is.
+    Hello { link: Link, run: u64 },
+    /// The peer's answer to the introduction arrives.
+    Admitted { link: Link, run: u64, verdict: Result<Box<Hello>, Refusal> },
+    /// A timer of a node expires.
+    Alarm { node: NodeId },
+    /// A server's process starts.
+    Start { node: NodeId },
+    /// A client sends a request.
+    Ask { client: usize },
+    /// A client stops waiting for an answer.
+    GiveUp { client: usize, attempt: u64 },
+    /// A fault begins.
+    Break(Fault),
+    /// A fault ends.
+    Mend(Fault),
+}
+
+impl<S: StateMachine> Sim<S> {
+    pub(super) fn new(setup: SimSetup<S>, workload: Box<dyn Workload<S>>) -> Self {
+        let checks = ClusterChecks::default();
+        let mut sim = Self {
+            chance: Chance::of(setup.seed, 0),
+            time: VirtualTime::default(),
+            schedule: EventQueue::new(),
+            network: Network::new(checks.clone()),
+            checks,
+            nodes: Vec::new(),
+            clients: Clients::new(),
+            sessions: Sessions::default(),
+            repeats: RetryStorm::new(),
+            workload,
+            groups: Vec::new(),
+            selected: 0,
+            noises: ActiveFaults::default(),
+            noise: NetworkFaultRates::default(),
+            distances: BTreeMap::new(),
+            held: HeldMessages::default(),
+            tally: Tally::default(),
+            situations: Situations::default(),
+            events: 0,
+            repairs: BTreeMap::new(),
+            hurries: 0,
+            crowd: None,
+            acked_writes: 0,
+            answered_reads: 0,
+            unanswered: 0,
+            scripted: None,
+            changes: PendingChanges::new(),
+            interception: Interception::default(),
+            outgoing: Vec::new(),
+            sent: 0,
+            snapshots_sent: 0,
+            outage: None,
+            recovered: None,
+            life: Lifecycle::new(setup.seed),
+            workload_is_over: false,
+            setup,
+        };
+        sim.checks.check_replacements(sim.setup.autopilot.replaces_after.is_some());
+        for _ in 0..sim.setup.groups {
+            sim.register_group((1..=sim.setup.founders).map(NodeId::from).collect());
+        }
+        for _ in 0..sim.setup.founders + sim.setup.joiners {
+            sim.add_node();
+        }
+        sim.place_groups();
+        sim
+    }
+
+    /// Adds a server with an empty disk, without starting it.
+    pub(super) fn add_node(&mut self) -> NodeId {
+        let id = NodeId::from(self.nodes.len() as u64 + 1);
+        let seed = self.chance.number();
+        let (mut clock, mut disk) = (NodeClock::new(self.time.clone(), seed, SYNC), SimDisk::new(seed));
+        if self.setup.work_takes_no_time {
+            (clock, disk) = (clock.with_instant_work(), disk.in_no_time());
+        }
+        let clock = Arc::new(clock);
+        self.checks.on_join(id, &disk);
+        self.nodes.push(Node {
+            id,
+            disk,
+            clock,
+            process: None,
+            run: 0,
+            version: None,
+            pauses: 0,
+            start_is_planned: false,
+            is_lost: false,
+            is_wiped: false,
+            has_lost_its_vote: false,
+            failures_before: 0,
+            broken: ServerFaults::default(),
+            is_leaving: false,
+            disk_is_damaged: false,
+            rot: BitRot::default(),
+            exit_reason: None,
+            leaps_again_us: 0,
+            armed_at: None,
+        });
+        id
+    }
+
+    /// Returns the virtual time since the beginning, in microseconds.
+    pub(super) fn now_us(&self) -> u64 {
+        self.time.now()
+    }
+
+    /// Returns the virtual time since the beginning.
+    pub fn now(&self) -> Duration {
+        Duration::from_micros(self.now_us())
+    }
+
+    /// Schedules an event, `in_us` microseconds from now.
+    pub(super) fn schedule_in(&mut self, in_us: u64, event: Event) {
+        let at = self.now_us() + in_us;
+        self.schedule.add(at, event, self.chance.rng());
+    }
+
+    pub(super) fn node(&self, id: NodeId) -> &Node<S> {
+        &self.nodes[node_index(id)]
+    }
+
+    pub(super) fn node_mut(&mut self, id: NodeId) -> &mut Node<S> {
+        &mut self.nodes[node_index(id)]
+    }
+
+    /// Runs the simulation for this long.
+    ///
+    /// # Errors
+    /// The first violation that a check finds.
+    pub fn run_for(&mut self, duration: Duration) -> Result<(), Violation> {
+        let end = self.now_us() + u64::try_from(duration.as_micros()).unwrap_or(u64::MAX / 2);
+        self.run_until_idle()?;
+        while self.schedule.next_event_time().is_some_and(|at| at <= end) {
+            self.process_event()?;
+        }
+        self.time.set(end);
+        Ok(())
+    }
+
+    /// Runs the simulation until `wanted` holds. Returns whether it did within `limit`.
+    ///
+    /// # Errors
+    /// The first violation that a check finds.
+    pub fn run_until(&mut self, limit: Duration, mut wanted: impl FnMut(&mut Self) -> bool) -> Result<bool, Violation> {
+        let end = self.now_us() + u64::try_from(limit.as_micros()).unwrap_or(u64::MAX / 2);
+        self.run_until_idle()?;
+        while !wanted(self) {
+            if self.schedule.next_event_time().is_none_or(|at| at > end) {
+                self.time.set(end);
+                return Ok(false);
+            }
+            self.process_event()?;
+        }
+        Ok(true)
+    }
+
+    /// Processes one event and all its consequences at the same moment.
+    fn process_event(&mut self) -> Result<(), Violation> {
+        let Some((at, event)) = self.schedule.take() else { return Ok(()) };
+        self.time.set(at);
+        self.checks.at(at);
+        self.handle_event(event);
+        self.run_until_idle()
+    }
+
+    fn handle_event(&mut self, event: Event) {
+        match event {
+            Event::Deliver { envelope, number, why } => self.deliver(*envelope, number, why),
+            Event::Hello { link, run } => self.deliver_hello(link, run),
+            Event::Admitted { link, run, verdict } => self.on_handshake_reply(link, run, verdict),
+            Event::Alarm { node } => {
+                if !self.fire_timers(node) {
+                    return;
+                }
+            }
+            Event::Start { node } => {
+                self.node_mut(node).start_is_planned = false;
+                self.start(node);
+            }
+            Event::Ask { client } => {
+                self.with_group(self.clients.group_of(client), |sim| sim.send_next_request(client))
+            }
+            Event::GiveUp { client, attempt } => {
+                let group = self.clients.group_of(client);
+                if !self.with_group(group, |sim| sim.give_up(client, attempt)) {
+                    return;
+                }
+            }
+            Event::Break(fault) => {
+                self.checks.trace_event(None, fault.kind.name(), fault.number as u64);
+                // Faults select servers by their role in a group, so choose the group first.
+                let group = (fault.rng[0] >> 48) as usize % self.groups.len();
+                self.with_group(group, |sim| sim.begin_fault(fault));
+            }
+            Event::Mend(fault) => {
+                self.checks.trace_event(None, "mended", fault.number as u64);
+                self.end_fault(fault);
+            }
+        }
+        self.events += 1;
+    }
+
+    /// Runs nodes and clients that have work, until none has any left.
+    pub(super) fn run_until_idle(&mut self) -> Result<(), Violation> {
+        loop {
+            let mut is_quiet = true;
+            for at in 0..self.nodes.len() {
+                if self.nodes[at].is_runnable() {
+                    is_quiet = false;
+                    self.run_node(at);
+                }
+            }
+            is_quiet &= !self.process_answers();
+            self.poll_changes();
+            self.send_outgoing();
+            if let Some(violation) = self.checks.violation() {
+                return Err(violation);
+            }
+            if is_quiet {
+                return Ok(());
+            }
+        }
+    }
+
+    fn run_node(&mut self, at: usize) {
+        let node = &mut self.nodes[at];
+        let Some(process) = &mut node.process else { return };
+        if process.run().is_err() {
+            self.checks.report_violation(
+                "rest",
+                Some(node.id),
+                format!("the tasks of n{} never finish their work", node.id),
+            );
+        }
+        self.forward_events(at);
+        self.handle_reports(at);
+        self.schedule_timer(at);
+    }
+
+    /// Schedules an event for the time at which the earliest timer of a node expires.
+    pub(super) fn schedule_timer(&mut self, at: usize) {
+        let now = self.now_us();
+        let node = &mut self.nodes[at];
+        let Some(next) = node.clock.next_timer().map(|next| next.max(now)) else { return };
+        if node.armed_at.is_none_or(|armed| next < armed || armed < now) {
+            node.armed_at = Some(next);
+            let id = node.id;
+            self.schedule.add(next, Event::Alarm { node: id }, self.chance.rng());
+        }
+    }
+
+    /// Wakes the tasks whose timers have expired. Returns false if this alarm is outdated.
+    fn fire_timers(&mut self, id: NodeId) -> bool {
+        let (at, now) = (node_index(id), self.now_us());
+        if self.nodes[at].armed_at != Some(now) {
+            return false;
+        }
+        self.nodes[at].armed_at = None;
+        self.nodes[at].clock.wake_due_timers();
+        self.schedule_timer(at);
+        true
+    }
+
+    /// Passes the messages that the nodes have sent on to the simulated network.
+    fn send_outgoing(&mut self) {
+        let mut outgoing = std::mem::take(&mut self.outgoing);
+        self.network.take_outgoing(&mut outgoing);
+        for sent in outgoing.drain(..) {
+            match sent {
+                OutgoingPacket::Message(envelope) => self.transmit(envelope),
+                OutgoingPacket::Hello(link) => self.connect(link),
+            }
+        }
+        self.outgoing = outgoing;
+    }
+
+    fn transmit(&mut self, envelope: Box<Envelope>) {
+        if self.network.is_cut((envelope.from, envelope.to)) {
+            self.tally.messages_cut += 1;
+            self.count_network_fault((envelope.from, envelope.to));
+            self.checks.on_drop(&envelope);
+            return;
+        }
+        self.snapshots_sent += u64::from(matches!(&envelope.body, Body::SnapshotChunk(chunk) if chunk.is_question()));
+        if let Some(envelope) = self.apply_intercept_rule(envelope) {
+            self.schedule_delivery(envelope);
+        }
+    }
+
+    pub(super) fn schedule_delivery(&mut self, envelope: Box<Envelope>) {
+        self.sent += 1;
+        let (number, link) = (self.sent, (envelope.from, envelope.to));
+        if self.chance.happens(self.noise.loss) {
+            self.tally.count(FaultKind::Loss);
+            self.checks.on_drop(&envelope);
+            return;
+        }
+        if self.chance.happens(self.noise.repetition) {
+            let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
+            let why = DeliveryFault { is_late, is_again: true };
+            self.schedule_in(delay, Event::Deliver { envelope: envelope.clone(), number, why });
+        }
+        self.release_held(&envelope);
+        let Some(envelope) = self.maybe_hold_message(envelope, number) else { return };
+        let (delay, is_late) = self.link_delay(link, is_about_an_election(&envelope));
+        self.schedule_in(delay, Event::Deliver { envelope, number, why: DeliveryFault { is_late, is_again: false } });
+    }
+
+    /// Returns the delay of a message, and whether it counts as late.
+    pub(super) fn delay(&mut self, is_about_an_election: bool) -> (u64, bool) {
+        let noise = &self.noise;
+        let lateness = if is_about_an_election { noise.lateness_in_elections } else { noise.lateness };
+        if self.chance.happens(lateness) {
+            return (self.chance.between(1_000..=self.noise.late_us_max.max(1_000)), true);
+        }
+        (self.chance.between(self.noise.delay_us.clone()), false)
+    }
+
+    fn deliver(&mut self, envelope: Envelope, number: u64, why: DeliveryFault) {
+        let link = (envelope.from, envelope.to);
+        let Some(station) = self.network.listening_host(link.1) else { return };
+        self.checks.on_arrival(&envelope);
+        self.record_foreign_message(&envelope);
+        self.tally.add(FaultKind::Delay, u64::from(why.is_late));
+        self.tally.add(FaultKind::Repetition, u64::from(why.is_again));
+        if self.network.arrives_out_of_order(number, link) {
+            self.tally.count(FaultKind::Reordering);
+        }
+        station.inbound.deliver(envelope, Credit::none());
+    }
+}
+
+/// Returns the index of a node in the simulation's list of servers.
+pub(super) fn node_index(id: NodeId) -> usize {
+    usize::try_from(id.get()).expect("there are few nodes") - 1
+}
+
+fn is_about_an_election(envelope: &Envelope) -> bool {
+    let Body::Raft(message) = &envelope.body else { return false };
+    match message {
+        Message::PreVote(_)
+        | Message::PreVoteReply(_)
+        | Message::RequestVote(_)
+        | Message::RequestVoteReply(_)
+        | Message::TimeoutNow(_) => true,
+        Message::AppendEntries(_) | Message::AppendEntriesReply(_) | Message::InstallSnapshot(_) => false,
+    }
+}

@@ -1,0 +1,60 @@
+//! Restarts the checks with a new history, after a server was recovered from the loss of the majority.
+
+use raft_actor::consensus::{GroupId, LogIndex, LogPosition, NodeId};
+use raft_actor::log_storage::sim_disk::SimDisk;
+
+use super::{ClusterChecks, DiskReaders, unreadable_log_violation};
+use crate::checker::Durable as _;
+use crate::group_lifecycle::GROUPS_MAX;
+use crate::lost_majority::RecoverySource;
+
+impl ClusterChecks {
+    /// Creates a checker that ignores all violations. It observes a server that belongs to another history.
+    pub(crate) fn ignoring_violations() -> Self {
+        let checks = Self::default();
+        checks.lock_state().ignores_violations = true;
+        (1..=GROUPS_MAX as u64).for_each(|group| checks.add_group(GroupId::new(group)));
+        checks
+    }
+
+    /// Begins a new history of the first group after `node` was recovered or restored, with the disks of all servers. Returns the
+    /// last command that has survived. `is_damaged` says whether the node's disk had lost data before. `applied` is the
+    /// last entry in the state that the node's state machine keeps on disk.
+    pub(crate) fn begin_new_history<'a>(
+        &self,
+        (node, source): (NodeId, RecoverySource),
+        disks: impl Iterator<Item = (NodeId, &'a SimDisk)>,
+        is_damaged: bool,
+        applied: LogIndex,
+    ) -> LogIndex {
+        self.trace_event(Some(node), "was recovered", 0);
+        let state = &mut *self.lock_state();
+        let case = state.of(GroupId::new(1));
+        case.disks = DiskReaders::default();
+        disks.for_each(|(id, disk)| case.disks.add(id, disk));
+        let read = case.disks.follow(node).map(|_| ()).map_err(|damage| unreadable_log_violation(node, &damage));
+        let verdict = read.and_then(|()| match (case.disks.reader(node), source) {
+            (Some(disk), RecoverySource::OwnDisk) => {
+                case.checker.begins_anew_with_state(node, disk, is_damaged, applied)
+            }
+            (Some(disk), RecoverySource::Backup(end)) => {
+                case.checker.begins_from_backup(node, end, disk.snapshot(), disk.snapshot_configuration())
+            }
+            (None, _) => Ok(()),
+        });
+        case.oracle.begins_anew(|position| case.checker.is_committed(position));
+        let end = case.oracle.end();
+        case.seen.clear();
+        case.machines.clear();
+        case.states.split_off(&end.next());
+        case.responses.roll_back_to(end);
+        state.record_result(verdict);
+        end
+    }
+
+    /// Returns whether the log of the first group on this server's disk contains or has contained an entry.
+    pub(crate) fn has_log(&self, node: NodeId) -> bool {
+        let state = &mut *self.lock_state();
+        state.of(GroupId::new(1)).disks.reader(node).is_some_and(|disk| disk.last() != LogPosition::ZERO)
+    }
+}

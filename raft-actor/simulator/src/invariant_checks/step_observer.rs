@@ -1,0 +1,66 @@
+//! Passes each step of a core to the checks.
+
+use std::sync::Arc;
+
+use raft_actor::clock::TimeSource as _;
+use raft_actor::consensus::notation::Moment;
+use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft, Role};
+use raft_actor::observer::Observer;
+
+use super::{ClusterChecks, ObservedState, unreadable_log_violation};
+use crate::virtual_time::NodeClock;
+
+impl ClusterChecks {
+    pub(crate) fn observer(&self, node: NodeId, clock: Arc<NodeClock>) -> Arc<dyn Observer> {
+        Arc::new(StepObserver { checks: self.clone(), node, clock })
+    }
+}
+
+/// Passes the steps of one server's Raft cores to the checks.
+struct StepObserver {
+    checks: ClusterChecks,
+    node: NodeId,
+    clock: Arc<NodeClock>,
+}
+
+impl Observer for StepObserver {
+    fn before(&self, group: GroupId, raft: &Raft, input: &Input) {
+        let state = &mut *self.checks.lock_state();
+        let case = state.of(group);
+        let looked = case.disks.reread(self.node);
+        state.record_result(looked.map_err(|damage| unreadable_log_violation(self.node, &damage)));
+        state.follow(group, self.node);
+        let case = state.of(group);
+        if !case.checker.is_running(self.node)
+            && let Some(disk) = case.disks.reader(self.node)
+        {
+            let verdict = case.checker.started(self.node, raft, disk);
+            state.record_result(verdict);
+        }
+        state.of(group).checker.before(self.node, input, self.clock.now());
+        state.before = Some(Moment::from(raft));
+    }
+
+    fn after(&self, group: GroupId, raft: &Raft, effects: &[Effect]) {
+        let state = &mut *self.checks.lock_state();
+        let case = state.of(group);
+        let verdict = case.checker.after(self.node, raft, effects, &case.disks);
+        state.record_result(verdict);
+        let verdict = state.replacing.check_leader_step(self.node, raft, effects, state.now);
+        state.record_result(verdict);
+        let after = Moment::from(raft);
+        if let Some(before) = state.before.take() {
+            state.trace.step(state.now, before, after, effects);
+        }
+        let Moment { role, term, commit, .. } = after;
+        let (applied, last) = (raft.applied(), raft.log().last().index);
+        let seen = ObservedState { node: self.node, role, term, commit, applied, last };
+        let case = state.of(group);
+        if let Some(before) =
+            case.seen.insert(self.node, seen).filter(|before| role == Role::Leader && before.last < last)
+        {
+            case.oracle.stamps.record_append(before.last, raft.log().last(), self.clock.fastest());
+        }
+        state.steps += 1;
+    }
+}

@@ -1,0 +1,199 @@
+//! Restores a backup or recovers a server amid the faults. The old members run on for a while, although the manual
+//! forbids that. Then they are emptied and join, and the new cluster grows like any other.
+
+use std::io::Read as _;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::task::Poll;
+
+use raft_actor::StateMachine;
+use raft_actor::backup::{Backup, BackupFile, BackupWriter, NewCluster, restore_on};
+use raft_actor::consensus::{LogIndex, NodeId};
+use raft_actor::log_storage::sim_disk::SimDisk;
+
+use super::{LifeEvent, OperatorRequest, VOTERS_MIN};
+use crate::checker::Violation;
+use crate::disk_readers::GROUP;
+use crate::event_loop::Sim;
+use crate::lost_majority::RecoverySource;
+use crate::seeded_rng::Chance;
+use crate::server_lifecycle::DATA_DIRECTORY;
+
+/// The earliest time for the backup or the recovery, in microseconds. It does not depend on the length of the run.
+const BEGINS_US: RangeInclusive<u64> = 3_000_000..=12_000_000;
+/// Time between a backup and its restore, and how long old members keep running, in microseconds.
+const WAITS_US: RangeInclusive<u64> = 500_000..=5_000_000;
+/// Maximum number of indexes that a restore skips. The checks need memory for each.
+const SKIPS_MAX: u64 = 300;
+/// The directory and the path of the backup, on a disk of its own.
+const BACKUPS: &str = "/backups";
+const BACKUP: &str = "/backups/latest";
+
+/// A restore or recovery that is planned or in progress.
+pub(super) struct ClusterRebuild {
+    next: RebuildStep,
+    from_us: u64,
+    /// Number of voters to which the new cluster grows.
+    servers: u64,
+}
+
+enum RebuildStep {
+    /// Make a backup. A request for it may be in progress, with the last index that was committed before it.
+    BackUp(Option<(LogIndex, OperatorRequest<Backup>)>),
+    Restore(Box<BackupFile>),
+    Recover,
+    /// Empty the disks of the old members. This one is forgotten at first, and added with its old disk.
+    EndOldCluster(Option<NodeId>),
+}
+
+impl ClusterRebuild {
+    pub(super) fn has_happened(&self) -> bool {
+        matches!(self.next, RebuildStep::EndOldCluster(_))
+    }
+}
+
+impl<S: StateMachine> Sim<S> {
+    pub(super) fn plan_rebuild(&mut self, servers: u64) {
+        let next = match () {
+            () if self.setup.groups > 1 => return,
+            () if self.setup.life.contains(&LifeEvent::Restore) => RebuildStep::BackUp(None),
+            () if self.setup.life.contains(&LifeEvent::Recovery) => RebuildStep::Recover,
+            () => return,
+        };
+        self.life.rebuild = Some(ClusterRebuild { next, from_us: self.life.chance.between(BEGINS_US), servers });
+    }
+
+    /// Takes the next step of the restore or recovery, if it is due.
+    pub(super) fn advance_rebuild(&mut self) -> Result<(), Violation> {
+        let now_us = self.now_us();
+        if self.life.rebuild.as_ref().is_some_and(|rebuild| rebuild.has_happened() && rebuild.from_us <= now_us) {
+            self.end_old_cluster();
+        }
+        let Some(rebuild) = self.life.rebuild.take_if(|rebuild| rebuild.from_us <= now_us) else { return Ok(()) };
+        let (next, waits) = match rebuild.next {
+            RebuildStep::BackUp(pending) => {
+                let next = self.back_up(pending)?;
+                let is_done = matches!(next, RebuildStep::Restore(_));
+                (next, is_done)
+            }
+            RebuildStep::Restore(backup) => (self.rebuild_cluster(Some(&backup))?, true),
+            RebuildStep::Recover if self.checks.voters_min(GROUP) >= VOTERS_MIN => (self.rebuild_cluster(None)?, true),
+            next @ (RebuildStep::Recover | RebuildStep::EndOldCluster(_)) => (next, false),
+        };
+        let from_us = if waits { now_us + self.life.chance.between(WAITS_US) } else { now_us };
+        self.life.rebuild = Some(ClusterRebuild { next, from_us, servers: rebuild.servers });
+        Ok(())
+    }
+
+    /// Asks any server for a backup, or looks at its answer.
+    fn back_up(&mut self, pending: Option<(LogIndex, OperatorRequest<Backup>)>) -> Result<RebuildStep, Violation> {
+        let now_us = self.now_us();
+        let Some((committed, mut pending)) = pending else {
+            let ids = self.ids();
+            let id = *self.life.chance.pick(&ids);
+            let Some(backup) = self.handle(id).map(|handle| handle.admin().backup()) else {
+                return Ok(RebuildStep::BackUp(None));
+            };
+            let committed = self.running().iter().map(|seen| seen.applied).max().unwrap_or_default();
+            return Ok(RebuildStep::BackUp(Some((
+                committed,
+                OperatorRequest::new(now_us, async move { backup.await.ok() }),
+            ))));
+        };
+        let Poll::Ready(answer) = pending.poll(now_us) else {
+            return Ok(RebuildStep::BackUp(Some((committed, pending))));
+        };
+        let Some(file) = answer.and_then(store_backup) else { return Ok(RebuildStep::BackUp(None)) };
+        let end = file.info().position;
+        if end.index < committed {
+            let what = format!("a backup ends at {end}, but {committed} was applied before it was requested");
+            return Err(Violation { invariant: "backup_is_complete", node: None, what });
+        }
+        Ok(RebuildStep::Restore(Box::new(file)))
+    }
+
+    /// Stops all servers, and begins a new cluster from a backup or from the disk of a server.
+    fn rebuild_cluster(&mut self, backup: Option<&BackupFile>) -> Result<RebuildStep, Violation> {
+        let mut chance = Chance::new(self.life.chance.number());
+        // An old member that needs others to be elected cannot send its log to the empty disks that join.
+        let needs_others = self.checks.voters_min(GROUP) >= VOTERS_MIN;
+        self.crash_all_servers(&mut chance)?;
+        let ids = self.ids();
+        let (first, source) = match backup {
+            Some(backup) => (Some(*chance.pick(&ids)), RecoverySource::Backup(backup.info().position)),
+            None => (self.recover_any_server(&mut chance)?, RecoverySource::OwnDisk),
+        };
+        let Some(first) = first else {
+            ids.into_iter().for_each(|id| self.schedule_restart(id));
+            return Ok(RebuildStep::Recover);
+        };
+        let others = ids.iter().copied().filter(|id| *id != first);
+        let (old, empty): (Vec<_>, Vec<_>) =
+            others.partition(|id| self.checks.has_log(*id) && !self.node(*id).is_wiped);
+        let may_stay = |id: &NodeId| needs_others && self.node(*id).is_intact() && self.checks.is_voter(*id);
+        let stays = Some(*chance.pick(&ids)).filter(|id| old.contains(id) && may_stay(id));
+        match backup {
+            Some(backup) => self.restore(first, backup)?,
+            None => self.situations.recovered_amid_faults += 1,
+        }
+        self.begin_new_history(first, source, &old);
+        // An empty disk would join whichever cluster reaches it first, so it stays down while the old one runs.
+        empty.into_iter().for_each(|id| self.node_mut(id).is_lost = true);
+        self.life.reborn = Some(first);
+        self.life.joiners.remove(&first);
+        ids.into_iter().for_each(|id| self.schedule_restart(id));
+        Ok(RebuildStep::EndOldCluster(stays))
+    }
+
+    /// Restores a backup on an empty disk. The machine loses its power right afterwards.
+    fn restore(&mut self, id: NodeId, backup: &BackupFile) -> Result<(), Violation> {
+        self.wipe(id);
+        let disk = self.node(id).disk.clone();
+        disk.clear_orders();
+        disk.set_room(None);
+        let cluster = NewCluster::of(id).address(format!("sim:{id}")).seed(self.life.chance.number());
+        let above = LogIndex::new(backup.info().position.index.get() + self.life.chance.between(1..=SKIPS_MAX));
+        let cluster = if self.life.chance.happens(500_000) { cluster.above(above) } else { cluster };
+        let restored = restore_on(&disk.process(), std::slice::from_ref(backup), Path::new(DATA_DIRECTORY), &cluster);
+        restored.map_err(|error| {
+            let what = format!("a backup cannot be restored on n{id}: {error}");
+            Violation { invariant: "restore", node: Some(id), what }
+        })?;
+        disk.crash_machine();
+        self.situations.restored_amid_faults += 1;
+        Ok(())
+    }
+
+    /// Empties the disks of the old members, so that they join the new cluster.
+    pub(super) fn end_old_cluster(&mut self) {
+        let Some(ClusterRebuild { next: RebuildStep::EndOldCluster(stays), servers, .. }) = self.life.rebuild.take()
+        else {
+            return;
+        };
+        for id in self.ids().into_iter().filter(|id| Some(*id) != stays) {
+            self.remove_foreign_disk(id);
+            self.node_mut(id).is_lost = false;
+            self.schedule_restart(id);
+        }
+        self.grow_to(servers);
+        if let Some(id) = stays {
+            // It may still lead the old cluster, and would then send its log to the empty disks.
+            self.crash(id);
+            self.schedule_restart(id);
+            let added_us = self.now_us() + self.life.chance.between(WAITS_US);
+            let emptied_us = added_us + self.life.chance.between(WAITS_US);
+            self.begin_replacement(id, added_us, Some(emptied_us), false);
+        }
+    }
+}
+
+/// Stores a backup in a file. Returns `None` if it cannot be read, or is damaged.
+fn store_backup(mut backup: Backup) -> Option<BackupFile> {
+    let (disk, mut bytes) = (SimDisk::new(0).process(), Vec::new());
+    backup.read_to_end(&mut bytes).ok()?;
+    disk.create_directory(Path::new(BACKUPS)).expect("the disk is empty");
+    let mut writer = BackupWriter::create_on(disk.clone(), Path::new(BACKUP), false).expect("the disk is empty");
+    writer.append(&bytes).ok()?;
+    writer.finish().ok()?;
+    BackupFile::open_on(disk.as_ref(), Path::new(BACKUP), drop).ok()
+}

@@ -1,0 +1,105 @@
+//! Lets test scripts drop, hold back or duplicate single messages.
+
+use raft_actor::StateMachine;
+use raft_actor::consensus::NodeId;
+use raft_actor::envelope::Envelope;
+
+use super::event_loop::{Event, Sim};
+use super::faults::FaultKind;
+
+/// What happens to a message that is sent; see [`Sim::intercept`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Transit {
+    /// The message arrives.
+    Arrives,
+    /// The message is lost, without notice.
+    Lost,
+    /// The message is held back until the script [releases](Sim::let_go) it.
+    Held,
+    /// The message arrives, and a copy is held back. The script can inspect the copy, or let it arrive later as a
+    /// duplicate.
+    Copied,
+}
+
+type InterceptRule = Box<dyn FnMut(&Envelope) -> Transit>;
+
+/// A script's rule for messages, and the messages that it holds back.
+#[derive(Default)]
+pub(super) struct Interception {
+    rule: Option<InterceptRule>,
+    /// The messages that are held back, in the order in which they were sent.
+    held: Vec<Envelope>,
+}
+
+impl<S: StateMachine> Sim<S> {
+    /// Sets the rule that decides what happens to each message when it is sent, unless a [cut](Self::cut) link drops
+    /// it. It replaces the previous rule.
+    pub fn intercept(&mut self, rule: impl FnMut(&Envelope) -> Transit + 'static) {
+        self.interception.rule = Some(Box::new(rule));
+    }
+
+    /// Removes the script's rule for intercepting messages, so that all messages arrive. Messages that are already held
+    /// back are not released.
+    pub fn intercept_nothing(&mut self) {
+        self.interception.rule = None;
+    }
+
+    /// Returns the messages that are held back, in the order in which they were sent.
+    pub fn held(&self) -> impl Iterator<Item = &Envelope> {
+        self.interception.held.iter()
+    }
+
+    /// Sends all messages that are held back. From now on, they take as long to arrive as any other message.
+    pub fn let_go(&mut self) {
+        self.let_go_if(|_| true);
+    }
+
+    /// Sends those of the held messages that are `wanted`.
+    pub fn let_go_if(&mut self, mut wanted: impl FnMut(&Envelope) -> bool) {
+        let released: Vec<Envelope> = self.interception.held.extract_if(.., |envelope| wanted(envelope)).collect();
+        for envelope in released {
+            self.schedule_delivery(Box::new(envelope));
+        }
+    }
+
+    /// Sends the newest of the held messages.
+    pub fn let_newest_go(&mut self) {
+        if let Some(envelope) = self.interception.held.pop() {
+            self.schedule_delivery(Box::new(envelope));
+        }
+    }
+
+    /// Drops the messages that are held back.
+    pub fn forget_held(&mut self) {
+        self.interception.held.clear();
+    }
+
+    /// Applies the script's rule to a message. Returns the message if it is to arrive.
+    pub(super) fn apply_intercept_rule(&mut self, envelope: Box<Envelope>) -> Option<Box<Envelope>> {
+        let Some(rule) = &mut self.interception.rule else { return Some(envelope) };
+        match rule(&envelope) {
+            Transit::Arrives => Some(envelope),
+            Transit::Lost => {
+                self.tally.count(FaultKind::Loss);
+                self.checks.on_drop(&envelope);
+                None
+            }
+            Transit::Held => {
+                self.tally.count(FaultKind::Delay);
+                self.interception.held.push(*envelope);
+                None
+            }
+            Transit::Copied => {
+                self.interception.held.push((*envelope).clone());
+                Some(envelope)
+            }
+        }
+    }
+
+    /// Drops all messages from and to a server, because its connections are closed.
+    pub(super) fn drop_messages_of(&mut self, id: NodeId) {
+        let is_of = |envelope: &Envelope| envelope.from == id || envelope.to == id;
+        self.interception.held.retain(|envelope| !is_of(envelope));
+        self.schedule.retain(|event| !matches!(event, Event::Deliver { envelope, .. } if is_of(envelope)));
+    }
+}

@@ -1,0 +1,199 @@
+//! Wraps the user's state machine to report each command that it applies, on which member, with its response.
+
+use std::fmt;
+use std::hash::Hasher;
+use std::io::{self, Read, Write};
+use std::sync::Arc;
+
+use raft_actor::consensus::{LogIndex, LogPosition};
+use raft_actor::log_storage::disk::Disk;
+use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::{ApplyContext, OnDisk, Snapshot, StateMachine, View};
+use serde::{Deserialize, Serialize};
+
+use super::invariant_checks::{ClusterChecks, GroupMemberKey};
+use super::stable_hash::HashWriter;
+
+/// A command for the user's state machine, with the number of its request.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct CommandWithRequestId<C> {
+    pub(super) request: u64,
+    pub(super) command: C,
+}
+
+/// A response or answer, with the index of the state that it comes from.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct IndexedValue<R> {
+    pub(super) index: LogIndex,
+    pub(super) value: R,
+}
+
+/// How state machines are created.
+pub(super) enum MachineFactory<S> {
+    InMemory(fn() -> S),
+    /// Opens the state that is on the server's disk.
+    OnDisk(fn(Arc<dyn Disk>) -> S),
+}
+
+impl<S> Clone for MachineFactory<S> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<S> Copy for MachineFactory<S> {}
+
+impl<S> fmt::Debug for MachineFactory<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::InMemory(_) => "InMemory",
+            Self::OnDisk(_) => "OnDisk",
+        })
+    }
+}
+
+impl<S> MachineFactory<S> {
+    pub(super) fn open(self, disk: &Arc<dyn Disk>) -> S {
+        match self {
+            Self::InMemory(make) => make(),
+            Self::OnDisk(open) => open(Arc::clone(disk)),
+        }
+    }
+
+    /// Creates a state machine that has applied nothing.
+    pub(super) fn fresh(self) -> S {
+        self.open(&SimDisk::new(0).process())
+    }
+}
+
+/// Number of entries between two comparisons of the whole state.
+const COMPARE_EVERY: u64 = 256;
+
+/// A wrapper around the user's state machine that reports each applied command to the checks.
+pub(super) struct ObservedMachine<S> {
+    machine: S,
+    whose: GroupMemberKey,
+    applied: LogIndex,
+    checks: ClusterChecks,
+    /// Whether equal states have equal snapshots.
+    saves_alike: bool,
+    /// The version of commands that the server's build understands, if the script has chosen one.
+    version: Option<u32>,
+    /// Whether clients may read from the views of its state that the state machine publishes, if it publishes any.
+    has_views: bool,
+}
+
+impl<S: StateMachine> ObservedMachine<S> {
+    /// Wraps a state machine. `run` is how often the server was started. Reads use published views of the state after
+    /// every other start, so that both ways of reading are tested, also side by side in one cluster.
+    pub(super) fn new(machine: S, whose: GroupMemberKey, run: u64, checks: ClusterChecks, saves_alike: bool) -> Self {
+        let has_views = (whose.1.get() + run).is_multiple_of(2);
+        let held = machine.durable_through();
+        if let Some(held) = held {
+            checks.on_state_opened(whose, held);
+        }
+        let applied = held.unwrap_or(LogIndex::ZERO);
+        Self { machine, whose, applied, checks, saves_alike, has_views, version: None }
+    }
+
+    /// Sets the version of commands that the server's build understands.
+    pub(super) fn of_version(self, version: Option<u32>) -> Self {
+        Self { version, ..self }
+    }
+
+    /// Reports a hash of the state to the checks, which compare it with the hashes of other members after the same
+    /// entry.
+    fn report_state_hash(&self) {
+        if !self.saves_alike {
+            return;
+        }
+        match state_hash(&self.machine) {
+            Ok(state) => self.checks.compare_state_hash(self.whose, self.applied, state),
+            Err(error) => self.checks.on_save_error(self.whose.1, &error),
+        }
+    }
+}
+
+/// Returns a hash of the state. Equal states have equal hashes.
+pub(super) fn state_hash<S: Snapshot>(machine: &S) -> io::Result<u64> {
+    let mut hasher = HashWriter::default();
+    S::save(machine.freeze(), &mut hasher)?;
+    Ok(hasher.0.finish())
+}
+
+impl<S: StateMachine> StateMachine for ObservedMachine<S> {
+    type Command = CommandWithRequestId<S::Command>;
+    type Response = IndexedValue<S::Response>;
+    type Query = S::Query;
+    type Answer = IndexedValue<S::Answer>;
+
+    fn apply(
+        &mut self,
+        ctx: &mut ApplyContext<'_>,
+        CommandWithRequestId { request, command }: Self::Command,
+    ) -> Self::Response {
+        let value = self.machine.apply(ctx, command);
+        let after = std::mem::replace(&mut self.applied, ctx.index());
+        let position = LogPosition::new(ctx.term(), ctx.index());
+        self.checks.on_apply(self.whose, after, (position, ctx.time(), ctx.version()), request, &value);
+        if self.checks.compares_every_state(self.whose.0) || self.applied.get().is_multiple_of(COMPARE_EVERY) {
+            self.report_state_hash();
+        }
+        let answer = IndexedValue { index: ctx.index(), value };
+        self.checks.on_answer(self.whose.0, ctx.index(), &answer);
+        answer
+    }
+
+    fn query(&self, query: S::Query) -> IndexedValue<S::Answer> {
+        IndexedValue { index: self.applied, value: self.machine.query(query) }
+    }
+
+    fn frees_space(tagged: &Self::Command) -> bool {
+        S::frees_space(&tagged.command)
+    }
+
+    fn version(&self) -> u32 {
+        self.version.unwrap_or_else(|| self.machine.version())
+    }
+
+    fn view(&self) -> Option<View<Self>> {
+        let (index, view) = (self.applied, self.machine.view().filter(|_| self.has_views)?);
+        Some(View::new(move |query| IndexedValue { index, value: view.query(query) }))
+    }
+
+    fn durable_through(&self) -> Option<LogIndex> {
+        self.machine.durable_through()
+    }
+
+    fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
+        self.machine.on_disk()
+    }
+}
+
+impl<S: StateMachine> Snapshot for ObservedMachine<S> {
+    type Frozen = (LogIndex, S::Frozen);
+
+    fn freeze(&self) -> Self::Frozen {
+        (self.applied, self.machine.freeze())
+    }
+
+    fn save((applied, frozen): Self::Frozen, out: &mut dyn Write) -> io::Result<()> {
+        out.write_all(&applied.get().to_le_bytes())?;
+        S::save(frozen, out)
+    }
+
+    fn load(&mut self, input: &mut dyn Read) -> io::Result<()> {
+        let mut applied = [0; 8];
+        input.read_exact(&mut applied)?;
+        self.machine.load(input)?;
+        self.applied = LogIndex::new(u64::from_le_bytes(applied));
+        self.checks.on_snapshot_loaded(self.whose, self.applied);
+        self.report_state_hash();
+        Ok(())
+    }
+
+    fn check_saved(saved: &mut dyn Read) -> io::Result<()> {
+        saved.read_exact(&mut [0; 8])?;
+        S::check_saved(saved)
+    }
+}

@@ -1,0 +1,170 @@
+//! Checks after the faults that the cluster recovers and serves requests.
+
+use std::time::Duration;
+
+use raft_actor::StateMachine;
+use raft_actor::consensus::NodeId;
+
+use super::checker::Violation;
+use super::cluster::Report;
+use super::event_loop::{Node, Sim};
+use super::faults::FaultKind;
+use super::group_lifecycle::Group;
+
+/// How long a group may take to settle. By then, it has elected a leader if it can, and the leader treats all servers
+/// that do not answer as unreachable.
+const SETTLES_AFTER: Duration = Duration::from_secs(10);
+
+impl<S: StateMachine> Sim<S> {
+    /// Ends all faults, and checks that each group recovers. A leader must be elected, and every healthy server must
+    /// serve a new write. The leader must keep the leadership, and be replaced when it crashes. The clients' last
+    /// requests must end, and all servers must agree.
+    ///
+    /// # Errors
+    /// If that does not happen within `limit` of virtual time, or another check fails.
+    pub fn recover(&mut self, limit: Duration) -> Result<(), Violation> {
+        self.heal_all();
+        if self.setup.majority_may_be_lost {
+            return self.record_availability();
+        }
+        self.maybe_stop_clients()?;
+        for group in 0..self.groups.len() {
+            if !self.groups[group].is_over {
+                self.with_group(group, |sim| sim.recover_group(limit))?;
+            }
+        }
+        self.check_tombstones(limit)
+    }
+
+    fn recover_group(&mut self, limit: Duration) -> Result<(), Violation> {
+        if self.intact_servers().len() * 2 <= self.nodes.len() {
+            // Too many disks were lost for an election, so the cluster cannot recover. Its answers were checked during
+            // the run.
+            return Ok(());
+        }
+        self.await_pending_syncs()?;
+        self.check_rot_is_detected(limit)?;
+        self.check(limit, "a server leads after the faults", |sim| {
+            sim.leader().is_some_and(|leader| sim.may_lead(leader))
+        })?;
+        self.check(limit, "damaged logs of voters are repaired after the faults", |sim| {
+            let voters = sim.voters();
+            // Servers on which the group was destroyed need no repair, even if other members still count on them.
+            let is_there = |node: &Node<S>| !sim.group().ends.contains_key(&node.id);
+            let is_damaged = |node: &Node<S>| is_there(node) && node.may_be_repaired() && !sim.is_intact(node);
+            !sim.nodes.iter().any(|node| voters.contains(&node.id) && is_damaged(node))
+        })?;
+        self.check_idle_repair(limit)?;
+        let sound = self.intact_servers();
+        self.make_all_voters(limit)?;
+        self.group_mut().acked_at.clear();
+        self.check(limit, "every server accepts new writes after the faults", |sim| {
+            sim.stop_clients() || sound.iter().all(|id| sim.group().acked_at.contains(id))
+        })?;
+        self.check_stable_leader(limit)?;
+        self.check_failover(Self::crash)?;
+        // Compare the whole state of all members after each of the following commands.
+        self.checks.compare_every_state(self.group().id);
+        self.group_mut().acked_at.clear();
+        self.check(limit, "a last write is applied after the faults", |sim| {
+            sim.stop_clients() || !sim.group().acked_at.is_empty()
+        })?;
+        self.quiet_clients();
+        self.check(limit, "every request ends after the faults", |sim| {
+            let mut clients = sim.clients.of(sim.selected);
+            clients.all(|client| sim.clients.is_idle(client) && !sim.sessions.must_retry(client))
+        })?;
+        self.maybe_run_long_idle(limit)?;
+        self.check_quiescent_failover(limit)?;
+        self.check(limit, "all servers agree after the faults", |sim| {
+            let seen: Vec<_> = sim.running().into_iter().filter(|seen| sound.contains(&seen.node)).collect();
+            seen.len() == sound.len()
+                && seen.iter().all(|seen| (seen.last, seen.commit) == (seen.applied, seen.applied))
+                && seen.windows(2).all(|pair| pair[0].applied == pair[1].applied)
+        })?;
+        self.checks.check_nothing_lost(self.group().id, &sound)
+    }
+
+    fn stop_clients(&self) -> bool {
+        self.group().is_quiet || self.clients.of(self.selected).next().is_none()
+    }
+
+    /// Waits for stalled syncs, which continue after their disk was repaired. Until they end, these servers cannot
+    /// work, and the others may be too few.
+    fn await_pending_syncs(&mut self) -> Result<(), Violation> {
+        let longest = self.nodes.iter().map(|node| node.clock.sync_time_left()).max();
+        self.run_for(longest.unwrap_or_default())
+    }
+
+    /// Records in the statistics whether the cluster still accepts writes after so many disks were lost that no
+    /// majority is left. The cluster may stop accepting them, but its answers must stay correct.
+    fn record_availability(&mut self) -> Result<(), Violation> {
+        self.run_for(SETTLES_AFTER)?;
+        let before = self.acked_writes;
+        self.run_for(SETTLES_AFTER)?;
+        self.tally.standstills += u64::from(self.acked_writes == before);
+        Ok(())
+    }
+
+    pub(super) fn check(
+        &mut self,
+        limit: Duration,
+        claim: &str,
+        wanted: impl FnMut(&mut Self) -> bool,
+    ) -> Result<(), Violation> {
+        if self.run_until(limit, wanted)? {
+            return Ok(());
+        }
+        let state: Vec<String> = self.running().iter().map(ToString::to_string).collect();
+        let whose = self.group().group_label();
+        let what = format!("it does not hold within {}s that {claim}{whose}: {}", limit.as_secs(), state.join("; "));
+        Err(Violation { invariant: "liveness", node: None, what })
+    }
+
+    /// Returns the servers whose disks have lost nothing of the group, and on which it was not destroyed.
+    pub(super) fn intact_servers(&self) -> Vec<NodeId> {
+        self.nodes.iter().filter(|node| self.is_intact(node)).map(|node| node.id).collect()
+    }
+
+    fn is_intact(&self, node: &Node<S>) -> bool {
+        // Damage to other Raft groups on this server does not matter here.
+        let is_whole = || node.may_be_repaired() && self.checks.is_intact_in(self.group().id, node.id);
+        let is_member = self.group().runs_on(node.id) && !self.is_foreign(node.id);
+        is_member && (node.is_intact() || is_whole())
+    }
+
+    /// Returns whether a server may be elected when all faults are over. That includes a server whose disk was emptied
+    /// before it became a voter, because it has forgotten no vote that counted.
+    fn may_lead(&self, node: NodeId) -> bool {
+        let node = self.node(node);
+        self.is_intact(node) || (node.is_wiped && !node.has_lost_its_vote && !node.is_lost)
+    }
+
+    /// Runs the checks that are possible only at the end of a run.
+    pub(super) fn finish(&mut self) -> Result<(), Violation> {
+        for Group { id, replay, .. } in &mut self.groups {
+            self.checks.with_log(*id, |log, words| replay.follow(log, words));
+            self.checks.with_states(*id, |log, states| replay.finish(log, states));
+        }
+        self.checks.finish()?;
+        let finished = if self.workload_is_over { Ok(()) } else { self.workload.finished() };
+        finished.map_err(|what| Violation { invariant: "workload", node: None, what })
+    }
+
+    pub(super) fn report(&self) -> Report {
+        let mut tally = self.tally.clone();
+        self.count_disk_faults(&mut tally);
+        tally.add(FaultKind::MembershipChange, self.checks.replaced_voters());
+        Report {
+            seed: self.setup.seed,
+            lasted: self.now(),
+            events: self.events,
+            acked_writes: self.acked_writes,
+            answered_reads: self.answered_reads,
+            tally,
+            steps: self.checks.steps(),
+            situations: self.situations(),
+            hash: self.checks.hash(),
+        }
+    }
+}

@@ -1,0 +1,358 @@
+//! Starts, stops, crashes and pauses servers.
+
+use std::sync::Arc;
+
+use raft_actor::clock::Clock;
+use raft_actor::consensus::NodeId;
+use raft_actor::log_storage::LogError;
+use raft_actor::state_machine::SnapshotError;
+use raft_actor::{Placement, RaftHost, StartError, StateMachine, StopReason};
+
+use super::disk_readers::GROUP;
+use super::event_loop::{Event, Node, Sim, node_index};
+use super::faults::{FaultKind, Tally};
+use super::observed_machine::ObservedMachine;
+use super::server_process::{Handle, Process, ProcessReport};
+
+/// The server's data directory on its simulated disk.
+pub(super) const DATA_DIRECTORY: &str = "/data";
+/// Maximum size of a log segment. It is small, so that a short run uses many segments.
+pub(super) const SEGMENT_BYTES: u64 = 64 << 10;
+/// How long the supervisor of a process takes to start it again, in microseconds.
+const RESTART_DELAY_US: std::ops::RangeInclusive<u64> = 5_000..=400_000;
+/// Probability that a server stays down for a long time before it restarts, in parts per million. It applies only if
+/// leaders replace absent voters.
+const LONG_ABSENCE_PARTS: u32 = 200_000;
+
+impl<S: StateMachine> Node<S> {
+    pub(super) fn is_up(&self) -> bool {
+        self.process.is_some()
+    }
+
+    /// Returns whether this server's disk has lost nothing.
+    pub(super) fn is_intact(&self) -> bool {
+        !self.is_lost && !self.is_wiped && !self.disk_is_damaged && !self.rot.is_in_snapshot()
+    }
+
+    /// Returns whether this server has lost data that its peers can restore.
+    pub(super) fn may_be_repaired(&self) -> bool {
+        self.disk_is_damaged && !self.is_lost && !self.is_wiped
+    }
+
+    pub(super) fn is_runnable(&self) -> bool {
+        self.pauses == 0 && self.process.as_ref().is_some_and(Process::is_runnable)
+    }
+}
+
+impl<S: StateMachine> Sim<S> {
+    /// Returns the ids of all servers, running or not.
+    pub fn ids(&self) -> Vec<NodeId> {
+        self.nodes.iter().map(|node| node.id).collect()
+    }
+
+    /// Returns whether a process runs on this server.
+    pub fn is_up(&self, node: impl Into<NodeId>) -> bool {
+        self.node(node.into()).is_up()
+    }
+
+    /// Returns whether this server cannot start because its disk is damaged and its peers cannot repair it. Only an
+    /// operator could help.
+    pub fn is_lost(&self, node: impl Into<NodeId>) -> bool {
+        self.node(node.into()).is_lost
+    }
+
+    /// Returns why this server's process last ended by itself or refused to start.
+    pub fn exit_reason(&self, node: impl Into<NodeId>) -> Option<&str> {
+        self.node(node.into()).exit_reason.as_deref()
+    }
+
+    /// Starts a server's process, if it does not run.
+    pub fn start(&mut self, node: impl Into<NodeId>) {
+        self.start_in(node, "simulated");
+    }
+
+    /// Starts a server's process with the name of another cluster and the addresses of this one, as if an operator had
+    /// confused them.
+    pub fn start_in(&mut self, node: impl Into<NodeId>, cluster: &str) {
+        let id = node.into();
+        if self.node(id).is_up() || self.node(id).is_lost {
+            return;
+        }
+        let seed = self.chance.number();
+        let (founders, joins) = self.start_options(id);
+        let peers: Vec<_> = founders.into_iter().map(|peer| (peer, format!("sim:{peer}"))).collect();
+        let (checks, observer) = (self.checks_of(id), self.observer_of(id));
+        let node = &mut self.nodes[node_index(id)];
+        node.run += 1;
+        node.failures_before = node.disk_failures();
+        node.rot.on_process_start();
+        let (run, disk) = (node.run, node.disk.process());
+        checks.on_start(id, run);
+        let maker = self.setup.machine;
+        let is_upgraded_later = self.setup.upgrades && node.run == 1 && !joins;
+        let version = node.version;
+        let machine = |disk| {
+            let machine = maker.open(disk);
+            let version = version.or(is_upgraded_later.then(|| machine.version().saturating_sub(1)));
+            ObservedMachine::new(machine, (GROUP, id), run, checks.clone(), self.setup.saves_alike).of_version(version)
+        };
+        let machine = (self.setup.groups == 1).then(|| machine(&disk));
+        let builder = RaftHost::builder()
+            .node(id)
+            .cluster(cluster)
+            .transport(self.network.with_checks(checks.clone()).transport(id, node.run, self.setup.piece_bytes_max))
+            .peers(peers)
+            .disk(Arc::clone(&disk))
+            .data_dir(DATA_DIRECTORY)
+            .log_segment_bytes(SEGMENT_BYTES)
+            .log_cache_bytes(self.setup.log_cache_bytes)
+            .clock(Clock::of(Arc::clone(&node.clock) as _))
+            .observer(observer)
+            .settings(self.setup.settings.clone())
+            .lease_reads(self.setup.lease_drift_percent_max)
+            .session_lifetime(self.setup.session_lifetime)
+            .add_nodes(self.setup.autopilot.adds_nodes)
+            .replace_after(self.setup.autopilot.replaces_after)
+            .placement(Placement::current_thread())
+            .seed(seed);
+        let builder = if joins { builder.join() } else { builder };
+        node.process = Some(match machine {
+            Some(machine) => Process::new(builder, disk, machine),
+            None => Process::with_groups(builder, disk),
+        });
+        if self.setup.groups > 1 {
+            self.send_groups_to_host(id);
+        }
+        // The connections of an earlier run are closed. Connect this server to all others, and all others to this one.
+        for other in self.ids() {
+            if other != id {
+                self.network.request_connection((id, other));
+                self.network.request_connection((other, id));
+            }
+        }
+    }
+
+    /// Installs another build on a server: from its next start on, its state machine understands commands up to this
+    /// [`version`](StateMachine::version). Only for clusters with one group.
+    pub fn install_version(&mut self, node: impl Into<NodeId>, version: u32) {
+        self.node_mut(node.into()).version = Some(version);
+    }
+
+    /// Kills the process, as with SIGKILL. The page cache survives.
+    pub fn crash(&mut self, node: impl Into<NodeId>) {
+        let id = node.into();
+        if self.node(id).is_up() {
+            self.node(id).disk.kill_process();
+            self.end_process(id, true);
+        }
+    }
+
+    /// Kills the process like [`crash`](Self::crash), but its peers are not notified, as if the network to it had
+    /// failed as well.
+    pub fn crash_in_silence(&mut self, node: impl Into<NodeId>) {
+        let id = node.into();
+        if self.node(id).is_up() {
+            self.node(id).disk.kill_process();
+            self.end_process(id, false);
+        }
+    }
+
+    /// Asks the process to stop, as with SIGTERM. Its supervisor will start it again. Returns whether one runs.
+    pub fn shut_down(&mut self, node: impl Into<NodeId>) -> bool {
+        let id = node.into();
+        let Some(process) = self.node(id).process.as_ref().filter(|process| process.has_started()) else {
+            return false;
+        };
+        process.shut_down();
+        self.node_mut(id).is_leaving = true;
+        true
+    }
+
+    /// Crashes the whole machine. Any part of the unsynced data may be lost.
+    pub fn crash_machine(&mut self, node: impl Into<NodeId>) {
+        let id = node.into();
+        self.node(id).disk.crash_machine();
+        self.checks.trace_event(Some(id), "loses its power", 0);
+        self.end_process(id, false);
+    }
+
+    /// Erases the server's disk. The server is empty when it is started again.
+    pub fn wipe(&mut self, node: impl Into<NodeId>) {
+        let id = node.into();
+        let had_vote = id.get() <= self.setup.founders || self.checks.is_voter(id);
+        let node = self.node_mut(id);
+        node.is_wiped = true;
+        node.has_lost_its_vote |= had_vote;
+        self.end_process(id, true);
+        self.node(id).disk.wipe();
+        self.checks.on_wipe(id);
+        self.forget_tombstones(id);
+        self.drop_messages_of(id);
+    }
+
+    /// Returns the handle to the group's member on this server. Returns `None` if no member runs there, or if the
+    /// server has the disk of another history.
+    pub(super) fn handle(&self, id: NodeId) -> Option<Handle<S>> {
+        if self.is_foreign(id) {
+            return None;
+        }
+        self.node(id).process.as_ref()?.handles.get(&self.group().id).cloned()
+    }
+
+    /// Adds the failures that occurred on the simulated disks to `tally`.
+    pub(super) fn count_disk_faults(&self, tally: &mut Tally) {
+        for node in &self.nodes {
+            let happened = node.disk.happened();
+            tally.add(FaultKind::FailedSync, happened.failed_syncs);
+            tally.add(FaultKind::FailedRead, happened.failed_reads);
+            tally.add(FaultKind::FullDisk, happened.full_writes);
+            tally.add(FaultKind::BitFlip, happened.flipped_bits);
+            tally.add(FaultKind::WipedDisk, happened.wipes);
+            tally.lost_sectors += happened.lost_sectors;
+        }
+    }
+
+    /// Ends a process. Its disk and its network are disconnected before or right after this, so nothing that it still
+    /// does has an effect.
+    pub(super) fn end_process(&mut self, id: NodeId, peers_are_told: bool) {
+        self.forward_exit(id);
+        self.network.remove_node(id, peers_are_told);
+        self.checks.on_crash(id);
+        let node = &mut self.nodes[node_index(id)];
+        let process = node.process.take();
+        drop(process);
+        node.is_leaving = false;
+        node.clock.drop_timers();
+        node.pauses = 0;
+    }
+
+    /// Pauses the process, as with SIGSTOP, while time goes on. If a process was paused several times, it continues
+    /// after as many calls of [`resume`](Self::resume).
+    pub fn pause(&mut self, node: impl Into<NodeId>) {
+        self.node_mut(node.into()).pauses += 1;
+    }
+
+    /// Undoes one [`pause`](Self::pause).
+    pub fn resume(&mut self, node: impl Into<NodeId>) {
+        let node = self.node_mut(node.into());
+        node.pauses = node.pauses.saturating_sub(1);
+    }
+
+    /// Schedules a restart of the server after a random delay.
+    pub(super) fn schedule_restart(&mut self, id: NodeId) {
+        if self.node(id).start_is_planned || self.node(id).is_lost {
+            return;
+        }
+        self.node_mut(id).start_is_planned = true;
+        let mut delay = self.chance.between(RESTART_DELAY_US);
+        if let Some(after) = self.setup.autopilot.replaces_after
+            && self.chance.happens(LONG_ABSENCE_PARTS)
+        {
+            // Stay down for so long that the leader may replace this server with another one.
+            delay += self.chance.between(1..=3) * after.as_micros() as u64;
+        }
+        self.schedule_in(delay, Event::Start { node: id });
+    }
+
+    /// Handles what has happened while a node's process ran, for example that it has started or stopped.
+    pub(super) fn handle_reports(&mut self, at: usize) {
+        let node = &mut self.nodes[at];
+        let id = node.id;
+        if node.process.is_some() && node.disk.has_died_of_order() {
+            node.exit_reason = Some("it died in the middle of a change to its disk".to_owned());
+            self.tally.count(FaultKind::Crash);
+            return self.restart_failed_process(id);
+        }
+        // After its peers have restored what it had lost, the disk counts as healthy.
+        node.disk_is_damaged = node.disk_is_damaged && (node.rot.is_in_log() || !self.checks.is_intact(id));
+        self.check_snapshot_rot(id);
+        while let Some(report) = self.nodes[at].process.as_mut().and_then(Process::take_report) {
+            if self.is_foreign(id) { self.on_foreign_report(id, report) } else { self.on_report(id, report) }
+        }
+    }
+
+    /// Ends a process that cannot continue, and schedules its restart.
+    fn restart_failed_process(&mut self, id: NodeId) {
+        self.end_process(id, true);
+        self.schedule_restart(id);
+    }
+
+    fn on_report(&mut self, id: NodeId, report: ProcessReport<S>) {
+        match report {
+            ProcessReport::Started(groups) => self.check_hosted_groups(id, &groups),
+            ProcessReport::Fails(error) => {
+                self.on_start_failure(id, &error);
+                self.restart_failed_process(id);
+            }
+            ProcessReport::Stopped(reason) => self.on_stopped(id, &reason),
+            ProcessReport::Runs(group, handle) => {
+                if let Some(process) = &mut self.node_mut(id).process {
+                    process.handles.insert(group, handle);
+                }
+                self.listen(id, group);
+            }
+            ProcessReport::GroupStopped(group, reason) => {
+                if let Some(process) = &mut self.node_mut(id).process {
+                    process.handles.remove(&group);
+                }
+                self.on_group_stopped(id, group, &reason);
+            }
+            ProcessReport::GroupFails(group, error) => {
+                if self.on_group_start_failure(id, group, &error) {
+                    self.node_mut(id).exit_reason = Some(error.to_string());
+                    self.node(id).disk.kill_process();
+                    self.restart_failed_process(id);
+                }
+            }
+            ProcessReport::Destroyed(group, result) => {
+                if self.on_group_destroyed(id, group, result) {
+                    self.node(id).disk.kill_process();
+                    self.restart_failed_process(id);
+                }
+            }
+            ProcessReport::Revived(group, result) => self.check_revival_refused(id, group, result),
+        }
+    }
+
+    fn on_start_failure(&mut self, id: NodeId, error: &StartError) {
+        let node = &mut self.nodes[node_index(id)];
+        let is_refused = matches!(
+            &error,
+            StartError::Log(LogError::Damaged { .. })
+                | StartError::Snapshot(SnapshotError::Damaged { .. })
+                | StartError::NobodyToRepair { .. }
+        );
+        let may_be = match &error {
+            StartError::Log(LogError::Damaged { .. }) | StartError::NobodyToRepair { .. } => node.disk_is_damaged,
+            StartError::Snapshot(error) => node.may_report_snapshot_damage(error),
+            StartError::Log(_) | StartError::Machine(_) => node.disk_has_failed(),
+            _ => false,
+        };
+        if !may_be {
+            self.checks.report_violation("start", Some(id), format!("n{id} does not start: {error}"));
+        }
+        node.is_lost |= is_refused && may_be;
+        node.exit_reason = Some(error.to_string());
+    }
+
+    fn on_stopped(&mut self, id: NodeId, reason: &StopReason) {
+        let node = &mut self.nodes[node_index(id)];
+        let may_be = match &reason {
+            StopReason::Log(error) => node.may_stop_for_log(error),
+            StopReason::Snapshot(error) => node.may_report_snapshot_damage(error),
+            StopReason::Machine(_) => node.disk_has_failed(),
+            StopReason::ShutDown => true,
+            _ => false,
+        };
+        let is_for_rot = matches!(&reason, StopReason::Log(error) if matches!(**error, LogError::Damaged { .. }));
+        self.tally.stops_for_rot += u64::from(is_for_rot);
+        if !may_be {
+            self.checks.report_violation("stop", Some(id), format!("n{id} stopped: {reason}"));
+        }
+        self.tally.stops += 1;
+        self.tally.add(FaultKind::CleanShutdown, u64::from(matches!(reason, StopReason::ShutDown)));
+        node.exit_reason = Some(reason.to_string());
+        node.disk.kill_process();
+        self.restart_failed_process(id);
+    }
+}

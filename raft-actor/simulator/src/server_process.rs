@@ -1,0 +1,232 @@
+//! One run of a simulated server's process: its tasks, and nothing that survives a crash.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Wake, Waker};
+
+use raft_actor::consensus::GroupId;
+use raft_actor::events::Events;
+use raft_actor::log_storage::disk::Disk;
+use raft_actor::{GroupError, GroupOptions, HostBuilder, RaftHandle, RaftHost, StartError, StateMachine, StopReason};
+use tokio::sync::mpsc::{Sender, channel};
+use tokio::task::{LocalSet, spawn_local};
+
+use super::disk_readers::GROUP;
+use super::observed_machine::ObservedMachine;
+
+/// Maximum number of times that the tasks of a process are polled at one moment. If they need more, they are in an
+/// endless loop.
+const TURNS_MAX: u32 = 100_000;
+/// Maximum number of orders from the simulation, such as to run or destroy a group, that can wait for a process.
+const ORDERS_MAX: usize = 256;
+
+/// A handle to a member of a simulated group.
+pub(super) type Handle<S> = RaftHandle<ObservedMachine<S>>;
+
+/// Reports of a process about itself and its groups.
+pub(super) enum ProcessReport<S: StateMachine> {
+    /// The process has started, and its log contains these Raft groups. If the host has a single group, that group runs
+    /// as well.
+    Started(Vec<GroupId>),
+    /// The process cannot start.
+    Fails(StartError),
+    /// The process has stopped.
+    Stopped(StopReason),
+    /// A group runs.
+    Runs(GroupId, Handle<S>),
+    /// A group cannot start.
+    GroupFails(GroupId, GroupError),
+    /// A group has stopped.
+    GroupStopped(GroupId, StopReason),
+    /// The result of an order to destroy a group.
+    Destroyed(GroupId, Result<(), GroupError>),
+    /// The result of an attempt to create a destroyed group again.
+    Revived(GroupId, Result<(), GroupError>),
+}
+
+/// Orders for a host of several groups.
+pub(super) enum HostCommand<S: StateMachine> {
+    /// Run this group: open it if it exists, otherwise create it.
+    Serve(GroupId, Box<ObservedMachine<S>>, GroupOptions),
+    /// Destroy this group.
+    Destroy(GroupId),
+    /// Try to create a group again that was destroyed.
+    Revive(GroupId, Box<ObservedMachine<S>>, GroupOptions),
+    /// Shut down, as after a SIGTERM.
+    ShutDown,
+}
+
+/// Reports in the order in which they were made.
+type ReportQueue<S> = Rc<RefCell<VecDeque<ProcessReport<S>>>>;
+
+/// A simulated process. Dropping it is a crash: everything that runs in it ends at once.
+///
+/// The tasks of the process run in their own `LocalSet`. Not polling that set pauses the process, like SIGSTOP.
+pub(super) struct Process<S: StateMachine> {
+    // The handles are dropped first, because dropping one may still send a message to the tasks.
+    pub(super) handles: BTreeMap<GroupId, Handle<S>>,
+    /// The event stream of each group's member, if the simulation has a listener for events.
+    pub(super) events: BTreeMap<GroupId, Events>,
+    commands: Option<Sender<HostCommand<S>>>,
+    /// The disk of the server, as this process sees it.
+    disk: Arc<dyn Disk>,
+    reports: ReportQueue<S>,
+    tasks: LocalSet,
+    flag: Arc<WakeFlag>,
+    waker: Waker,
+}
+
+/// Whether a task of the process can continue.
+struct WakeFlag(AtomicBool);
+
+impl Wake for WakeFlag {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// The error of a process whose tasks never finish their work.
+pub(super) struct Livelock;
+
+impl<S: StateMachine> Process<S> {
+    /// Creates a process that will start a host with one group.
+    pub(super) fn new(builder: HostBuilder, disk: Arc<dyn Disk>, machine: ObservedMachine<S>) -> Self {
+        let process = Self::without_tasks(disk, None);
+        let reports = Rc::clone(&process.reports);
+        process.tasks.spawn_local(async move {
+            let handle = match builder.start(machine).await {
+                Ok(handle) => handle,
+                Err(error) => return reports.borrow_mut().push_back(ProcessReport::Fails(error)),
+            };
+            let end = handle.admin().stopped();
+            reports.borrow_mut().extend([ProcessReport::Started(vec![GROUP]), ProcessReport::Runs(GROUP, handle)]);
+            let reason = end.await;
+            reports.borrow_mut().push_back(ProcessReport::Stopped(reason));
+        });
+        process
+    }
+
+    /// Creates a process that will start a host with several groups, and then carries out its [orders](Self::send_command).
+    pub(super) fn with_groups(builder: HostBuilder, disk: Arc<dyn Disk>) -> Self {
+        let (commands, mut told) = channel(ORDERS_MAX);
+        let process = Self::without_tasks(disk, Some(commands));
+        let reports = Rc::clone(&process.reports);
+        process.tasks.spawn_local(async move {
+            let host = match builder.start_host().await {
+                Ok(host) => host,
+                Err(error) => return reports.borrow_mut().push_back(ProcessReport::Fails(error)),
+            };
+            reports.borrow_mut().push_back(ProcessReport::Started(host.groups().into_keys().collect()));
+            let (end, of_the_end) = (host.stopped(), Rc::clone(&reports));
+            spawn_local(async move {
+                let reason = end.await;
+                of_the_end.borrow_mut().push_back(ProcessReport::Stopped(reason));
+            });
+            while let Some(order) = told.recv().await {
+                execute(&host, order, &reports).await;
+            }
+        });
+        process
+    }
+
+    fn without_tasks(disk: Arc<dyn Disk>, commands: Option<Sender<HostCommand<S>>>) -> Self {
+        let flag = Arc::new(WakeFlag(AtomicBool::new(true)));
+        let waker = Waker::from(Arc::clone(&flag));
+        let (handles, events, reports) = (BTreeMap::new(), BTreeMap::new(), ReportQueue::default());
+        Self { handles, events, commands, disk, reports, tasks: LocalSet::new(), flag, waker }
+    }
+
+    pub(super) fn disk(&self) -> &Arc<dyn Disk> {
+        &self.disk
+    }
+
+    /// Adds an order to the queue of a host with several groups. Returns false if the host has a single group.
+    pub(super) fn send_command(&self, order: HostCommand<S>) -> bool {
+        self.commands.as_ref().is_some_and(|commands| commands.try_send(order).is_ok())
+    }
+
+    /// Returns whether a task can continue.
+    pub(super) fn is_runnable(&self) -> bool {
+        self.flag.0.load(Ordering::Relaxed)
+    }
+
+    /// Runs the tasks until none can continue.
+    pub(super) fn run(&mut self) -> Result<(), Livelock> {
+        let mut cx = Context::from_waker(&self.waker);
+        for _ in 0..TURNS_MAX {
+            if !self.flag.0.swap(false, Ordering::Relaxed) {
+                return Ok(());
+            }
+            // Ignore the result. The set of tasks never completes, because some actors wait for ever.
+            let _ = Pin::new(&mut self.tasks).poll(&mut cx);
+        }
+        Err(Livelock)
+    }
+
+    /// Returns whether a group is running, so that the process can be asked to shut down.
+    pub(super) fn has_started(&self) -> bool {
+        !self.handles.is_empty()
+    }
+
+    /// Asks the process to stop, like SIGTERM.
+    pub(super) fn shut_down(&self) {
+        if !self.send_command(HostCommand::ShutDown)
+            && let Some(handle) = self.handles.get(&GROUP)
+        {
+            // Dropping the future does not cancel the shutdown.
+            drop(handle.shutdown());
+        }
+    }
+
+    /// Removes and returns the oldest report.
+    pub(super) fn take_report(&mut self) -> Option<ProcessReport<S>> {
+        self.reports.borrow_mut().pop_front()
+    }
+}
+
+async fn execute<S: StateMachine>(host: &RaftHost, order: HostCommand<S>, reports: &ReportQueue<S>) {
+    let new = match order {
+        HostCommand::Serve(group, machine, options) => match serve(host, group, *machine, options).await {
+            Ok(handle) => {
+                let (end, of_the_end) = (handle.admin().stopped(), Rc::clone(reports));
+                spawn_local(async move {
+                    let reason = end.await;
+                    of_the_end.borrow_mut().push_back(ProcessReport::GroupStopped(group, reason));
+                });
+                ProcessReport::Runs(group, handle)
+            }
+            Err(error) => ProcessReport::GroupFails(group, error),
+        },
+        HostCommand::Destroy(group) => ProcessReport::Destroyed(group, host.destroy_group(group).await),
+        HostCommand::Revive(group, machine, options) => {
+            ProcessReport::Revived(group, host.create_group(group, *machine, options).await.map(drop))
+        }
+        HostCommand::ShutDown => {
+            // Dropping the future does not cancel the shutdown.
+            drop(host.shutdown());
+            return;
+        }
+    };
+    reports.borrow_mut().push_back(new);
+}
+
+async fn serve<S: StateMachine>(
+    host: &RaftHost,
+    group: GroupId,
+    machine: ObservedMachine<S>,
+    options: GroupOptions,
+) -> Result<Handle<S>, GroupError> {
+    if host.groups().contains_key(&group) {
+        host.open_group(group, machine, options).await
+    } else {
+        host.create_group(group, machine, options).await
+    }
+}

@@ -1,0 +1,61 @@
+//! `raftctl can-stop`, and `--force` for changes of the members.
+
+use clap::{Arg, ArgAction, ArgMatches, value_parser};
+use serde_json::json;
+
+use super::node_client::NodeClient;
+use super::{Failure, Printer};
+
+/// The name of the subcommand.
+pub(super) const CAN_STOP: &str = "can-stop";
+
+const EXAMPLE: &str = "\
+Example, before each restart of a node:
+  until raftctl can-stop 2; do sleep 1; done";
+
+/// What the command line says about the majority.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct MajorityOptions {
+    /// The node of `raftctl can-stop`.
+    pub(super) can_stop: Option<u64>,
+    pub(super) is_forced: bool,
+}
+
+impl MajorityOptions {
+    /// Adds the subcommand and the option to a command line.
+    pub(super) fn augment(command: clap::Command) -> clap::Command {
+        let id =
+            Arg::new("id").value_name("ID").required(true).value_parser(value_parser!(u64)).help("Number of the node");
+        let about = "Says whether a node can be stopped now. The exit code is 0 only if the others keep a majority";
+        let force = Arg::new("force").long("force").action(ArgAction::SetTrue).help(
+            "Change the members even if the voters that answer are no majority afterwards. The cluster then stands still \
+             until enough voters are back",
+        );
+        command
+            .subcommand(clap::Command::new(CAN_STOP).about(about).after_help(EXAMPLE).arg(id))
+            .mut_subcommand("add", |add| add.arg(force.clone()))
+            .mut_subcommand("remove", |remove| remove.arg(force))
+    }
+
+    pub(super) fn of(matches: &ArgMatches) -> Self {
+        let can_stop = matches.subcommand_matches(CAN_STOP).and_then(|matches| matches.get_one("id").copied());
+        let is_forced = matches!(matches.subcommand(), Some(("add" | "remove", matches)) if matches.get_flag("force"));
+        Self { can_stop, is_forced }
+    }
+}
+
+/// Asks whether node `id` can be stopped. With `--json`, a refusal is printed as an object, too.
+pub(super) fn can_stop(node: &NodeClient, out: Printer, id: u64) -> Result<(), Failure> {
+    match node.get(&format!("/raft/can-stop?id={id}&{}", node.leader_timeout_ms())) {
+        Ok(answer) => out.print(|| format!("node {id} can be stopped: the others keep a majority"), [answer]),
+        Err(Failure::Refused { error, detail }) => {
+            if out.json {
+                // Ignore a closed output, because the exit code has to report the refusal in any case.
+                let _ =
+                    out.print(String::new, [json!({ "id": id, "can_stop": false, "error": error, "detail": detail })]);
+            }
+            Err(Failure::Refused { error, detail })
+        }
+        Err(failure) => Err(failure),
+    }
+}

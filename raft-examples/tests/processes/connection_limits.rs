@@ -1,0 +1,80 @@
+//! A node with more connections than it may open files, and several large responses on one connection.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use serde_json::json;
+use tempfile::TempDir;
+
+use crate::client::{Client, DEADLINE, PendingResponse, eventually};
+use crate::cluster::Cluster;
+use crate::dev_cluster;
+use crate::process::{PortBlock, Process};
+
+/// Maximum number of open files of the node.
+const FILES_MAX: u64 = 200;
+/// Number of clients that connect.
+const LISTENERS: usize = 240;
+
+fn limit_open_files(node: &Process) {
+    let pid = Pid::from_raw(i32::try_from(node.id()).expect("the number of a process"));
+    let limit = Rlimit { current: Some(FILES_MAX), maximum: Some(FILES_MAX) };
+    prlimit(pid, Resource::Nofile, limit).expect("a lower limit is always allowed");
+}
+
+/// A node refuses HTTP clients before it runs out of file descriptors, because its log, the other nodes, and people who
+/// look for the cause need some as well.
+#[test]
+fn node_out_of_descriptors_refuses_new_clients() {
+    let mut cluster = Cluster::start(3);
+    let at = cluster.await_leader();
+    limit_open_files(&cluster.nodes[at]);
+    let leader = cluster.clients[at].clone();
+    assert_eq!(leader.put("x", "before", 5_000).expect("it leads").status, 200);
+    let listeners: Vec<PendingResponse> =
+        (0..LISTENERS).map(|_| PendingResponse::get(&leader, "/raft/events")).collect();
+
+    let newcomer = || Client::new(leader.base());
+    let refused = eventually("a newcomer is refused", || newcomer().put("x", "refused", 5_000).ok());
+    assert_eq!((refused.status, &refused.json()["error"]), (503, &json!("overloaded")), "{refused:?}");
+    assert!(!refused.maybe_applied());
+    let live = eventually("a supervisor is answered", || newcomer().send("GET", "/health/live", b"").ok());
+    assert_eq!(live.status, 200, "{live:?}");
+    assert_eq!(leader.put("x", "by a client that was there", 5_000).expect("it is still served").status, 200);
+    let other = &cluster.clients[(at + 1) % 3];
+    assert_eq!(other.put("x", "by another node", 5_000).expect("it forwards the write").status, 200);
+
+    drop(listeners);
+    eventually("newcomers are served again", || {
+        newcomer().put("x", "after", 5_000).ok().filter(|answer| answer.status == 200)
+    });
+    assert!(cluster.nodes.iter_mut().all(Process::is_running));
+}
+
+/// The client asks for many large values before it reads the first one. They do not fit into the buffers of the
+/// operating system, so the node has to wait for the client.
+#[test]
+fn large_responses_arrive_complete_and_in_order() {
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
+    let (_process, nodes) = dev_cluster::start(&dir, &ports, 1);
+    let values: Vec<String> = ('a'..='l').map(|letter| letter.to_string().repeat(1 << 20)).collect();
+    for (at, value) in values.iter().enumerate() {
+        assert_eq!(nodes[0].put(&at.to_string(), value, 20_000).expect("an answer").status, 200);
+    }
+    let address = nodes[0].base().strip_prefix("http://").expect("a plain address");
+    let mut connection = TcpStream::connect(address).expect("the node listens");
+    connection.set_read_timeout(Some(DEADLINE)).expect("a socket");
+    for at in 0..values.len() {
+        let end = if at + 1 == values.len() { "Connection: close\r\n" } else { "" };
+        write!(connection, "GET /kv/{at} HTTP/1.1\r\nHost: node\r\n{end}\r\n").expect("a socket");
+    }
+    // Give the node enough time to fill these buffers.
+    std::thread::sleep(Duration::from_millis(200));
+    let mut answers = String::new();
+    connection.read_to_string(&mut answers).expect("all answers, and the end of the connection");
+    let places: Vec<Option<usize>> = values.iter().map(|value| answers.find(value.as_str())).collect();
+    assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{places:?} of {} bytes", answers.len());
+    assert_eq!(answers.matches("HTTP/1.1 200").count(), values.len());
+}

@@ -1,0 +1,131 @@
+//! The page at `/` in a real browser: it shows the cluster that serves it, causes faults in nodes, and plays
+//! recordings.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_tests::raft_sim::{Recording, RunConfig, attempt_recorded};
+use raft_tests::register::Register;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::client::{Client, eventually};
+use crate::dev_cluster;
+use crate::process::PortBlock;
+use crate::tab::Tab;
+
+/// What the page draws of each server: its role and term, the last entry of its log, and the last committed one.
+const READ_PICTURE_JS: &str = r#"[...document.querySelectorAll("[data-node]")].map((server) => {
+    const entries = [...document.querySelectorAll(`[data-log="${server.dataset.node}"] [data-index]`)].map((one) => one.dataset);
+    const last = (list) => list.length ? [Number(list.at(-1).index), Number(list.at(-1).entryTerm)] : null;
+    return { node: Number(server.dataset.node), role: server.dataset.role, term: Number(server.dataset.term),
+        last: last(entries), committed: last(entries.filter((one) => one.committed === "true")) };
+})"#;
+
+/// Returns the same values from the status of each node. For a stopped node, it only returns that the node is stopped.
+fn reported_statuses(nodes: &[Client]) -> Vec<Value> {
+    let report = |(id, node): (u64, &Client)| {
+        let status = node.send("GET", "/raft/status", b"").expect("an answer");
+        let status = if status.status == 200 { status.json() } else { return json!({ "node": id, "role": "stopped" }) };
+        let entry = |field: &str| {
+            let index = &status[field];
+            let begins_before = |first: &&Value| first["index"].as_u64() <= index.as_u64();
+            let term = status["log_terms"].as_array().expect("a list").iter().rfind(begins_before);
+            term.map(|first| json!([index, first["term"]]))
+        };
+        json!({ "node": id, "role": status["role"], "term": status["term"], "last": entry("last_log_index"),
+            "committed": entry("commit_index") })
+    };
+    (1..).zip(nodes).map(report).collect()
+}
+
+/// Waits until the page draws what the nodes report.
+#[track_caller]
+fn assert_shows(tab: &mut Tab, nodes: &[Client]) {
+    eventually("the page draws what the nodes report", || {
+        let before = reported_statuses(nodes);
+        let mut drawn: Vec<Value> = tab.get(READ_PICTURE_JS);
+        for server in drawn.iter_mut().filter(|server| server["role"] == "stopped") {
+            *server = json!({ "node": server["node"], "role": "stopped" });
+        }
+        (drawn == before && reported_statuses(nodes) == before).then_some(())
+    });
+}
+
+/// Clicks on a button of the selected server. The page may replace the button at any time, so this is done in one step.
+fn click_server_button(tab: &mut Tab, label: &str) {
+    let click = format!(
+        "(() => {{ const all = [...document.querySelectorAll('#details button')]; \
+         const button = all.find((one) => one.textContent === '{label}'); button?.click(); return Boolean(button); }})()"
+    );
+    eventually("the page shows the button", || tab.get::<bool>(&click).then_some(()));
+}
+
+/// The picture equals the status of the nodes while a user stops them on the page.
+#[test]
+fn live_picture_matches_node_status() {
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
+    let (_process, nodes) = dev_cluster::start(&dir, &ports, 3);
+    let Some(mut tab) = Tab::navigate(nodes[1].base(), 1280, 800) else { return };
+    assert_eq!(nodes[0].put("x", "1", 20_000).expect("an answer").status, 200);
+    assert_shows(&mut tab, &nodes);
+    tab.wait_for("document.querySelector('#source').textContent.includes('cluster dev')");
+
+    let leader = nodes[0].status().expect("an answer")["leader_id"].clone();
+    tab.click(&format!("[data-node='{leader}'] .disc"));
+    click_server_button(&mut tab, "Stop");
+    tab.wait_for(&format!("document.querySelector(`[data-node='{leader}']`).dataset.role === 'stopped'"));
+    let others: Vec<&Client> = (1..).zip(&nodes).filter(|(id, _)| leader != json!(id)).map(|(_, node)| node).collect();
+    eventually("the others serve", || others[0].put("x", "2", 5000).ok().filter(|put| put.status == 200));
+    assert_shows(&mut tab, &nodes);
+    click_server_button(&mut tab, "Resume");
+    eventually("it runs", || reported_statuses(&nodes).iter().all(|node| node["role"] != "stopped").then_some(()));
+    assert_shows(&mut tab, &nodes);
+
+    // The button switches to the lab, which simulates five servers, and back to the real cluster.
+    tab.click("#live-button");
+    tab.wait_for("raft.player.view.servers.length === 5 && !document.body.dataset.source");
+    tab.click("#live-button");
+    assert_shows(&mut tab, &nodes);
+}
+
+#[test]
+fn simulation_recording_plays_forward_and_back() {
+    let (dir, ports) = (TempDir::new().expect("a temporary directory"), PortBlock::reserve());
+    let (_process, nodes) = dev_cluster::start(&dir, &ports, 1);
+    let Some(mut tab) = Tab::navigate(nodes[0].base(), 1280, 800) else { return };
+    let file = dir.path().join("run.jsonl");
+    let faults = "crash,loss".parse().expect("kinds of faults");
+    let run = RunConfig { nodes: 3, groups: 1, lasting: Duration::from_secs(3), faults, ..RunConfig::of(5) };
+    let recording = Arc::new(Recording::create(&file, "a test").expect("a file"));
+    assert!(attempt_recorded::<Register>(&run, false, Some(Arc::clone(&recording))).failed.is_none());
+    recording.finish().expect("there is room");
+    let text = std::fs::read_to_string(&file).expect("it was written");
+
+    let _: bool = tab.get(&format!(
+        "(() => {{ const data = new DataTransfer(); data.items.add(new File([{}], 'run.jsonl')); \
+         return document.dispatchEvent(new DragEvent('drop', {{ dataTransfer: data, bubbles: true }})) || true; }})()",
+        json!(text)
+    ));
+    tab.wait_for("document.body.dataset.source === 'recording'");
+    let _: bool = tab.get("raft.player.pause(), true");
+    let events: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).expect("an object")).collect();
+    let end_us = events.last().and_then(|event| event["at_us"].as_u64()).expect("a time");
+    for at_us in [end_us / 2, end_us, end_us / 3, end_us] {
+        tab.seek(at_us);
+        for node in 1..=3 {
+            let of_node = |event: &&Value| event["at_us"].as_u64() <= Some(at_us) && event["node"] == node;
+            let last = |name: &str, field: &str| {
+                events.iter().filter(of_node).rfind(|event| event["event"] == name).map(|event| event[field].clone())
+            };
+            let drawn: Value =
+                tab.get(&format!("raft.player.view.servers.find((one) => one.node_id === {node}) ?? null"));
+            let term = events.iter().filter(of_node).rfind(|event| event["term"].is_u64());
+            assert_eq!(Some(&drawn["term"]), term.map(|event| &event["term"]), "node {node} at {at_us} us");
+            if at_us == end_us {
+                assert_eq!(Some(drawn["commit_index"].clone()), last("committed", "index"), "node {node}");
+                assert_eq!(Some(drawn["last_applied"].clone()), last("applied", "index"), "node {node}");
+            }
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Runs one simulation.
+
+use std::any::Any;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_simulator::{Failure, Report};
+
+use super::event_recording::Recording;
+use super::member_replacement;
+use super::run_config::{Machine, RunConfig};
+use crate::register::{CheckCounts, RegisterClients};
+
+/// The result of a simulated run.
+#[derive(Debug)]
+pub struct RunResult {
+    /// The seed and the parameters of the simulated run.
+    pub run: RunConfig,
+    /// The statistics of the run, up to a failure. `None` if the simulator itself has panicked.
+    pub report: Option<Report>,
+    /// The violated invariant, if a check of the run has failed.
+    pub failed: Option<Box<RunFailure>>,
+    /// Counts the client histories that were checked for linearizability.
+    pub judged: Arc<CheckCounts>,
+}
+
+/// Number of last events to show with a failure.
+const LAST_EVENTS: usize = 40;
+
+/// A violation in a run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RunFailure {
+    /// The name of the invariant.
+    pub invariant: String,
+    /// A description with the values that were found.
+    pub what: String,
+    /// When the violation happened, in virtual time.
+    pub at: Duration,
+    /// The last events before the violation.
+    pub trace: Vec<String>,
+}
+
+impl fmt::Display for RunFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at {:.6}s: {}", self.invariant, self.at.as_secs_f64(), self.what)
+    }
+}
+
+impl RunFailure {
+    /// Returns whether both failures violate the same invariant.
+    pub fn is_like(&self, other: &Self) -> bool {
+        self.invariant == other.invariant
+    }
+
+    /// Returns the last events before the violation, to print with it.
+    pub fn last_events(&self) -> &[String] {
+        &self.trace[self.trace.len().saturating_sub(LAST_EVENTS)..]
+    }
+}
+
+/// Runs a simulation with this state machine. If `traced`, every event goes to standard output.
+pub fn attempt<S: Machine>(run: &RunConfig, traced: bool) -> RunResult {
+    attempt_recorded::<S>(run, traced, None)
+}
+
+/// Runs a simulation like [`attempt`], and saves the events that the nodes report.
+pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Option<Arc<Recording>>) -> RunResult {
+    let (clients, judged) = RegisterClients::new();
+    let mut cluster = run.cluster::<S>();
+    if traced {
+        cluster = cluster.traced();
+    }
+    if let Some(recording) = recording {
+        cluster = cluster.listener(move |at, heard| recording.record(at, heard));
+    }
+    let attempt = |report, failed| RunResult { run: run.clone(), report, failed, judged };
+    // A panic counts as a violation, and does not end the other runs.
+    let simulate = || {
+        let mut report = cluster.run(run.seed, clients)?;
+        if member_replacement::runs_for_seed(run) {
+            report.situations.add(&member_replacement::run(run.seed, traced)?.situations);
+        }
+        Ok::<_, Box<Failure>>(report)
+    };
+    match catch_unwind(AssertUnwindSafe(simulate)) {
+        Ok(Ok(report)) => attempt(Some(report), None),
+        Ok(Err(failure)) => {
+            let Failure { at, violation, trace, report, .. } = *failure;
+            let failed = RunFailure { invariant: violation.invariant.to_owned(), what: violation.what, at, trace };
+            attempt(Some(report), Some(Box::new(failed)))
+        }
+        Err(panic) => {
+            let (at, trace) = (Duration::ZERO, Vec::new());
+            let failed = RunFailure { invariant: "panic".to_owned(), what: panic_message(&*panic), at, trace };
+            attempt(None, Some(Box::new(failed)))
+        }
+    }
+}
+
+fn panic_message(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+    format!("the simulator panicked: {}", text.unwrap_or("without a message"))
+}

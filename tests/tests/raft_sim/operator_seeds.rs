@@ -1,0 +1,38 @@
+//! Seeds in which an operator works amid the faults.
+
+use crate::passing_seeds::assert_seeds_pass;
+
+/// Runs a few seeds with these faults and groups. Each of the situations must come up.
+fn assert_pass_and_cover(faults: &str, groups: &str, situations: &[&str]) {
+    let Some(summary) = assert_seeds_pass(0..8, &["--virtual-seconds", "30", "--faults", faults, "--groups", groups])
+    else {
+        return;
+    };
+    for situation in situations {
+        assert!(summary["situations"][situation].as_u64() >= Some(1), "{situation}: {summary}");
+    }
+}
+
+#[test]
+fn founder_of_grown_cluster_stops_on_refounding() {
+    assert_pass_and_cover("all,growth,new_disks", "1", &["grown_from_one_node", "second_founder_stopped"]);
+}
+
+#[test]
+fn new_disk_counts_only_in_groups_that_have_added_it() {
+    let situations = ["group_on_some_hosts", "new_disk_in_only_some_groups", "groups_created_again"];
+    assert_pass_and_cover("net,crash,different_hosts,new_disks", "3", &situations);
+}
+
+#[test]
+fn volumes_of_earlier_same_name_cluster_are_refused() {
+    assert_pass_and_cover("all,second_founding", "1", &["old_volume_added", "new_disk_got_its_votes"]);
+}
+
+/// Restored and recovered clusters survive the return of old members and the loss of disks.
+#[test]
+fn restored_clusters_outlive_old_members_and_disks() {
+    let after = ["old_member_reached_new_cluster", "disk_lost_after_restore_or_recovery"];
+    assert_pass_and_cover("all,restore,new_disks", "1", &["restored_amid_faults", after[0], after[1]]);
+    assert_pass_and_cover("all,early_recovery,new_disks", "1", &["recovered_amid_faults", after[0], after[1]]);
+}

@@ -1,0 +1,65 @@
+//! Nodes of released builds and of this one can communicate.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Duration;
+
+use raft_actor::envelope::codec::decode;
+use raft_actor::{Membership, NodeId};
+use raft_tests::released::{LABELS, frame_bytes, frame_digits, greeted_host, messages};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::data_compatibility::files;
+
+/// Returns the name and the frame of each message that earlier builds have recorded.
+fn recorded_frames() -> Vec<(String, String)> {
+    let files = files("frames.txt").into_iter().map(|file| fs::read_to_string(file).expect("it is there"));
+    let mut recorded = Vec::new();
+    for file in files {
+        recorded
+            .extend(file.lines().filter_map(|line| line.split_once(' ')).map(|(a, b)| (a.to_owned(), b.to_owned())));
+    }
+    assert!(recorded.len() > 30, "{} frames", recorded.len());
+    recorded
+}
+
+#[test]
+fn frames_of_a_released_build_are_understood() {
+    let messages = messages();
+    for (name, digits) in recorded_frames() {
+        let (_, message) = messages.iter().find(|(known, _)| *known == name).expect("names never change");
+        assert_eq!(decode(&frame_bytes(&digits)).expect(&name), *message, "{name}");
+    }
+}
+
+/// A released build may ignore new messages or refuse them. The messages that it knows must not change.
+#[test]
+fn released_messages_keep_their_bytes() {
+    let messages = messages();
+    for (name, digits) in recorded_frames() {
+        let (_, message) = messages.iter().find(|(known, _)| *known == name).expect("names never change");
+        assert_eq!(frame_digits(message), digits, "{name}");
+    }
+}
+
+#[actix_rt::test]
+async fn released_joiner_is_admitted_with_its_labels() {
+    for file in files("greeting.bin") {
+        let (raft, address) = greeted_host().await;
+        let mut connection = TcpStream::connect(address).await.expect("it listens");
+        connection.write_all(&fs::read(file).expect("it is there")).await.expect("it is connected");
+        // The length of the frame, its version and its kind.
+        let mut answer = [0; 6];
+        connection.read_exact(&mut answer).await.expect("it answers");
+        assert_eq!(answer[4..], [0, 2], "a Welcome");
+        let joining: Vec<_> = raft.admin().joining().iter().map(|node| node.node_id.get()).collect();
+        assert_eq!(joining, [2]);
+        let learner = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+        let wanted = Membership::of_voters([1]).learners([2]).address(2, learner.local_addr().unwrap().to_string());
+        raft.with_timeout(Duration::from_secs(60)).change_membership(wanted).await.expect("the learner is added");
+        let labels = BTreeMap::from(LABELS.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        assert_eq!(raft.admin().labels(), BTreeMap::from([(NodeId::from(2), labels)]));
+        raft.shutdown().await;
+    }
+}
