@@ -195,7 +195,7 @@ impl<S: StateMachine> Sim<S> {
         let asked = self.node(node);
         if asked.is_up() && asked.pauses == 0 && asked.run == due.run && asked.clock.now() > due.at {
             let what = format!("n{node} has not answered request {request}, whose deadline has passed");
-            self.checks.report_violation("every_caller_is_answered", Some(node), what);
+            self.checks.flag_violation("every_caller_is_answered", Some(node), what);
         }
         if let Some(returned) = self.clients.give_up(client) {
             self.on_request_finished(returned);
@@ -234,7 +234,7 @@ impl<S: StateMachine> Sim<S> {
         let is_numbered = number.is_some();
         let outcome = match number {
             None => Some(outcome),
-            Some(_) if self.is_scripted(client) => self.record_script_attempt(request, outcome),
+            Some(_) if self.is_scripted(client) => self.on_script_try(request, outcome),
             Some(number) => self.on_attempt_outcome(client, request, number, outcome, is_forgotten),
         };
         if let Some(outcome) = outcome {
@@ -280,7 +280,7 @@ impl<S: StateMachine> Sim<S> {
         if !self.workload_is_over
             && let Err(what) = self.workload.returned(&back)
         {
-            self.checks.report_violation("workload", None, what);
+            self.checks.flag_violation("workload", None, what);
         }
         match &mut self.scripted {
             Some(scripted) if scripted.clients.contains(&client) => {

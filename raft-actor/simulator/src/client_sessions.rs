@@ -289,7 +289,7 @@ impl<S: StateMachine> Sim<S> {
                 "session {} was forgotten after {silent_us} us under leaders, but its lifetime is {lifetime_us} us",
                 number.client
             );
-            self.checks.report_violation("outages_do_not_count", None, what);
+            self.checks.flag_violation("outages_do_not_count", None, what);
         }
     }
 

@@ -428,7 +428,7 @@ impl<S: StateMachine> Sim<S> {
         let node = &mut self.nodes[at];
         let Some(process) = &mut node.process else { return };
         if process.run().is_err() {
-            self.checks.report_violation(
+            self.checks.flag_violation(
                 "rest",
                 Some(node.id),
                 format!("the tasks of n{} never finish their work", node.id),

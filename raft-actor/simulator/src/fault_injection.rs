@@ -125,7 +125,7 @@ impl<S: StateMachine> Sim<S> {
         Some(FaultUndo::Noise)
     }
 
-    fn slow_down_syncs(&mut self, fault: &Fault, id: NodeId, pace: WorkDuration, kind: Option<FaultKind>) -> FaultUndo {
+    fn slow_syncs(&mut self, fault: &Fault, id: NodeId, pace: WorkDuration, kind: Option<FaultKind>) -> FaultUndo {
         let node = self.node_mut(id);
         node.broken.sync.activate(fault.number, pace);
         node.apply_slowdowns();
@@ -273,7 +273,7 @@ impl<S: StateMachine> Sim<S> {
             return repair;
         }
         let max_us = 200_000 + more % 1_500_000;
-        let slow = self.slow_down_syncs(fault, leader, WorkDuration { min_us: max_us / 2, max_us }, None);
+        let slow = self.slow_syncs(fault, leader, WorkDuration { min_us: max_us / 2, max_us }, None);
         FaultUndo::Both(Box::new((repair, slow)))
     }
 
@@ -296,7 +296,7 @@ impl<S: StateMachine> Sim<S> {
             FaultKind::PowerLoss => {
                 // Slow the disk down, so that the power probably fails in the middle of a sync.
                 let pace = WorkDuration { min_us: POWER_LOSS_DELAY_US / 2, max_us: POWER_LOSS_DELAY_US };
-                self.slow_down_syncs(fault, victim, pace, None);
+                self.slow_syncs(fault, victim, pace, None);
                 Some(FaultUndo::Power(victim))
             }
             FaultKind::RestartStorm => {
@@ -342,16 +342,11 @@ impl<S: StateMachine> Sim<S> {
             }
             FaultKind::StalledSync => {
                 let min_us = 1_000_000 + how % 4_000_000;
-                Some(self.slow_down_syncs(fault, victim, WorkDuration { min_us, max_us: min_us }, Some(fault.kind)))
+                Some(self.slow_syncs(fault, victim, WorkDuration { min_us, max_us: min_us }, Some(fault.kind)))
             }
             FaultKind::SlowDisk => {
                 let max_us = 2_000 + how % 100_000;
-                Some(self.slow_down_syncs(
-                    fault,
-                    victim,
-                    WorkDuration { min_us: max_us / 10, max_us },
-                    Some(fault.kind),
-                ))
+                Some(self.slow_syncs(fault, victim, WorkDuration { min_us: max_us / 10, max_us }, Some(fault.kind)))
             }
             FaultKind::FullDisk => {
                 let node = self.node_mut(victim);

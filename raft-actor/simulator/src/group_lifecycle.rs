@@ -255,7 +255,7 @@ impl<S: StateMachine> Sim<S> {
         for group in &self.groups {
             if group.ends.get(&node) == Some(&DestroyProgress::Done) && groups.contains(&group.id) {
                 let what = format!("n{node} had destroyed group {}, but has it when it starts", group.id);
-                self.checks.report_violation("destroyed_for_good", Some(node), what);
+                self.checks.flag_violation("destroyed_for_good", Some(node), what);
             }
         }
     }
@@ -276,7 +276,7 @@ impl<S: StateMachine> Sim<S> {
             _ => false,
         };
         if !may_be {
-            self.checks.report_violation("stop", Some(node), format!("group {group} of n{node} stopped: {reason}"));
+            self.checks.flag_violation("stop", Some(node), format!("group {group} of n{node} stopped: {reason}"));
         }
         let is_held = is_held && !std::mem::take(&mut self.groups[place].opens_again);
         if !is_held {
@@ -299,7 +299,7 @@ impl<S: StateMachine> Sim<S> {
             _ => false,
         };
         if !may_be {
-            self.checks.report_violation(
+            self.checks.flag_violation(
                 "start",
                 Some(node),
                 format!("group {group} of n{node} does not start: {error}"),
@@ -343,7 +343,7 @@ impl<S: StateMachine> Sim<S> {
             Ok(()) => "it was created again".to_owned(),
         };
         let what = format!("n{node} had destroyed group {group}, and was asked to create it again: {what}");
-        self.checks.report_violation("destroyed_for_good", Some(node), what);
+        self.checks.flag_violation("destroyed_for_good", Some(node), what);
     }
 
     /// Records that a server no longer remembers its destroyed groups, because its disk was emptied.

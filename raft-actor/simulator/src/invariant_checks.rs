@@ -24,7 +24,7 @@ use super::oracle::{Fate, Kind, Oracle};
 use super::responses::{ADVICE, RecentResponses};
 use super::stable_hash::hash_of;
 use super::trace::{Trace, Travel};
-use super::voter_replacement_check::VoterReplacementCheck;
+use super::voter_replacement_check::ReplacementCheck;
 
 /// Hashes of the state machines' states, by the index of the last entry, with the node that reached each state first.
 pub(super) type StateHashes = BTreeMap<LogIndex, (NodeId, u64)>;
@@ -43,14 +43,14 @@ pub(super) struct ClusterChecks {
 
 struct ChecksState {
     /// Whether violations are ignored, because this checker only observes a server that belongs to no cluster any more.
-    ignores_violations: bool,
+    is_muted: bool,
     now: Time,
     violation: Option<Violation>,
     /// The state of a server before its current step.
     before: Option<Moment>,
     trace: Trace,
     steps: u64,
-    replacing: VoterReplacementCheck,
+    replacing: ReplacementCheck,
     /// The checks of each group. The first group has the id 1.
     cases: Vec<GroupChecks>,
 }
@@ -73,17 +73,8 @@ struct GroupChecks {
 
 impl Default for ChecksState {
     fn default() -> Self {
-        let (now, trace, replacing) = (Time::ZERO, Trace::keeping(0), VoterReplacementCheck::default());
-        Self {
-            ignores_violations: false,
-            now,
-            violation: None,
-            before: None,
-            trace,
-            steps: 0,
-            replacing,
-            cases: Vec::new(),
-        }
+        let (now, trace, replacing) = (Time::ZERO, Trace::keeping(0), ReplacementCheck::default());
+        Self { is_muted: false, now, violation: None, before: None, trace, steps: 0, replacing, cases: Vec::new() }
     }
 }
 
@@ -91,7 +82,7 @@ impl ChecksState {
     /// Records a violation. Only the first one counts, because later ones may be its consequences.
     fn record_result(&mut self, verdict: Verdict) {
         if let Err(violation) = verdict
-            && !self.ignores_violations
+            && !self.is_muted
         {
             self.violation.get_or_insert(violation);
         }
@@ -187,7 +178,7 @@ impl ClusterChecks {
         self.lock_state().violation.clone()
     }
 
-    pub(super) fn report_violation(&self, invariant: &'static str, node: Option<NodeId>, what: String) {
+    pub(super) fn flag_violation(&self, invariant: &'static str, node: Option<NodeId>, what: String) {
         self.lock_state().record_result(Err(Violation { invariant, node, what }));
     }
 
@@ -469,7 +460,7 @@ impl ClusterChecks {
         let case = state.of(group);
         case.responses.record(node, position.index, || rmp_serde::to_vec_named(value).ok());
         let verdict = case.checker.applied(node, position, request, response);
-        let verdict = verdict.map_err(|violation| case.responses.add_responses_to(violation, position, value));
+        let verdict = verdict.map_err(|violation| case.responses.annotate(violation, position, value));
         let told = case.oracle.applied(node, after, position, request, response);
         let told = told.and_then(|()| case.oracle.told_time(node, position.index, time));
         let told = told.and_then(|()| case.oracle.told_version(node, position.index, version));
@@ -528,7 +519,7 @@ impl ClusterChecks {
     }
 
     pub(super) fn on_save_error(&self, node: NodeId, error: &io::Error) {
-        self.report_violation("snapshot", Some(node), format!("the state of n{node} cannot be saved: {error}"));
+        self.flag_violation("snapshot", Some(node), format!("the state of n{node} cannot be saved: {error}"));
     }
 
     /// Checks all logs again from the beginning.

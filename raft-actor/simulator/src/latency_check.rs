@@ -70,7 +70,7 @@ impl<S: StateMachine> Sim<S> {
             let how = if is_answered { "is answered" } else { "fails" };
             let took = Duration::from_micros(took_us);
             let what = format!("request {request} {how} after {took:?} at n{node} although nothing is broken");
-            self.checks.report_violation("answers_promptly", Some(node), what);
+            self.checks.flag_violation("answers_promptly", Some(node), what);
         }
     }
 }

@@ -286,23 +286,13 @@ impl Oracle {
             (Fate::Done { index, .. }, Kind::Read) => {
                 let floor = asked.floor;
                 ensure!("linearizable_read", None, index >= floor, "{floor} had been seen when it was called: {who}");
-                ensure!(
-                    "reads_see_a_state",
-                    None,
-                    is_command_index(&self.log, index),
-                    "no state ends with {index}: {who}"
-                );
+                ensure!("reads_see_a_state", None, has_state(&self.log, index), "no state ends with {index}: {who}");
                 self.seen = self.seen.max(index);
             }
             (Fate::Done { index, .. }, Kind::LocalRead(node)) => {
                 let (at, floor) = (Some(node), asked.floor);
                 ensure!("local_reads_go_forward", at, index >= floor, "{floor} had been seen there before: {who}");
-                ensure!(
-                    "reads_see_a_state",
-                    at,
-                    is_command_index(&self.log, index),
-                    "no state ends with {index}: {who}"
-                );
+                ensure!("reads_see_a_state", at, has_state(&self.log, index), "no state ends with {index}: {who}");
                 let seen = self.seen_locally.entry(node).or_insert(index);
                 *seen = index.max(*seen);
             }
@@ -380,7 +370,7 @@ impl Oracle {
 }
 
 /// Returns whether there is a state whose last command is at `index`. Index 0 means the state before all commands.
-fn is_command_index(log: &BTreeMap<LogIndex, Applied>, index: LogIndex) -> bool {
+fn has_state(log: &BTreeMap<LogIndex, Applied>, index: LogIndex) -> bool {
     index == LogIndex::ZERO || log.contains_key(&index)
 }
 

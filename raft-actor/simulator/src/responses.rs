@@ -45,12 +45,7 @@ impl RecentResponses {
     }
 
     /// If the violation is that two members responded differently to one entry, adds both responses to its message.
-    pub(super) fn add_responses_to(
-        &self,
-        violation: Violation,
-        position: LogPosition,
-        response: &impl Serialize,
-    ) -> Violation {
+    pub(super) fn annotate(&self, violation: Violation, position: LogPosition, response: &impl Serialize) -> Violation {
         let Some(node) = violation.node.filter(|_| violation.invariant == "same_response_everywhere") else {
             return violation;
         };

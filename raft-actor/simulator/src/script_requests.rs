@@ -76,11 +76,7 @@ impl<S: StateMachine> Sim<S> {
 
     /// Records the outcome of an attempt to send a numbered command. Only an answer ends the command. After any other
     /// outcome, the script can send it again.
-    pub(super) fn record_script_attempt(
-        &mut self,
-        request: u64,
-        outcome: ClientOutcome<S>,
-    ) -> Option<ClientOutcome<S>> {
+    pub(super) fn on_script_try(&mut self, request: u64, outcome: ClientOutcome<S>) -> Option<ClientOutcome<S>> {
         if matches!(outcome, Outcome::Applied(_)) {
             return Some(outcome);
         }

@@ -329,7 +329,7 @@ impl<S: StateMachine> Sim<S> {
             _ => false,
         };
         if !may_be {
-            self.checks.report_violation("start", Some(id), format!("n{id} does not start: {error}"));
+            self.checks.flag_violation("start", Some(id), format!("n{id} does not start: {error}"));
         }
         node.is_lost |= is_refused && may_be;
         node.exit_reason = Some(error.to_string());
@@ -347,7 +347,7 @@ impl<S: StateMachine> Sim<S> {
         let is_for_rot = matches!(&reason, StopReason::Log(error) if matches!(**error, LogError::Damaged { .. }));
         self.tally.stops_for_rot += u64::from(is_for_rot);
         if !may_be {
-            self.checks.report_violation("stop", Some(id), format!("n{id} stopped: {reason}"));
+            self.checks.flag_violation("stop", Some(id), format!("n{id} stopped: {reason}"));
         }
         self.tally.stops += 1;
         self.tally.add(FaultKind::CleanShutdown, u64::from(matches!(reason, StopReason::ShutDown)));

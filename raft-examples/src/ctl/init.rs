@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::credentials::Credentials;
 use super::node_client::NodeClient;
-use super::{Failure, Printer, RaftCtl, format_tables, members};
+use super::{Failure, Printer, RaftCtl, members, tables};
 use crate::kv::options::Peer;
 
 /// Returns the subcommand.
@@ -36,7 +36,7 @@ pub(super) fn run(options: &RaftCtl) -> Result<(), Failure> {
     let status = node.latest_status()?;
     let (cluster, voters) = (&status["cluster"], &status["voters"]);
     let text = || {
-        let voters = format_tables::format_ids(voters).unwrap_or_default();
+        let voters = tables::format_ids(voters).unwrap_or_default();
         format!("node {founder} has founded cluster {cluster}; voters {voters}. Further nodes join with raftctl add")
     };
     Printer { json: options.json }.print(text, [json!({ "node_id": founder, "cluster": cluster, "voters": voters })])

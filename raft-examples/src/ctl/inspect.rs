@@ -8,7 +8,7 @@ use raft_actor::recovery::{GroupFound, IdentityFound, Inspection, SegmentFound, 
 use serde_json::json;
 
 use super::progress::format_size;
-use super::{Failure, Printer, backup_file, format_tables};
+use super::{Failure, Printer, backup_file, tables};
 
 /// Options of `raftctl inspect`.
 #[derive(Debug, Args)]
@@ -45,7 +45,7 @@ fn describe_backup(path: &Path, info: &BackupInfo, out: Printer) -> Result<(), F
             position.index,
             position.term,
             format_size(*size_bytes),
-            format_tables::format_id_set(&configuration.voters),
+            tables::format_id_set(&configuration.voters),
         )
     };
     let object = json!({ "file": path, "cluster": cluster, "group": group, "index": position.index,
@@ -81,24 +81,16 @@ fn text(found: &Inspection) -> String {
 }
 
 fn format_groups(groups: &[GroupFound]) -> String {
-    let mut table = format_tables::table_with_header([
-        "GROUP",
-        "TERM",
-        "VOTE",
-        "VOTERS",
-        "LEARNERS",
-        "LAST ENTRY",
-        "IN LOG",
-        "SNAPSHOT",
-    ]);
+    let mut table =
+        tables::new_table(["GROUP", "TERM", "VOTE", "VOTERS", "LEARNERS", "LAST ENTRY", "IN LOG", "SNAPSHOT"]);
     for group in groups {
         if group.is_destroyed {
             table.add_row([group.group.to_string(), "destroyed".to_owned()]);
             continue;
         }
-        let mut voters = format_tables::format_id_set(&group.voters);
+        let mut voters = tables::format_id_set(&group.voters);
         if !group.voters_outgoing.is_empty() {
-            voters.push_str(&format!(" (changing from {})", format_tables::format_id_set(&group.voters_outgoing)));
+            voters.push_str(&format!(" (changing from {})", tables::format_id_set(&group.voters_outgoing)));
         }
         let snapshot = group.snapshots.iter().find(|snapshot| snapshot.is_intact);
         table.add_row([
@@ -106,7 +98,7 @@ fn format_groups(groups: &[GroupFound]) -> String {
             group.term.to_string(),
             group.vote.map_or("-".to_owned(), |vote| vote.to_string()),
             voters,
-            format_tables::format_id_set(&group.learners),
+            tables::format_id_set(&group.learners),
             format!("{} of term {}", group.last_log_index, group.last_log_term),
             format!("from {}", group.first_log_index),
             snapshot.map_or("-".to_owned(), |snapshot| format!("through {}", snapshot.last_index)),
@@ -116,7 +108,7 @@ fn format_groups(groups: &[GroupFound]) -> String {
 }
 
 fn format_segments(found: &Inspection) -> String {
-    let mut table = format_tables::table_with_header(["FILE", "BYTES", "USED", "ENTRIES"]);
+    let mut table = tables::new_table(["FILE", "BYTES", "USED", "ENTRIES"]);
     for SegmentFound { file, bytes, used_bytes, entries, .. } in &found.segments {
         let name = file.strip_prefix(&found.path).unwrap_or(file).display().to_string();
         let mut ranges: Vec<String> = entries

@@ -11,8 +11,8 @@
 //! - `backup` and `restore` save the state of a cluster to a file, and begin a new cluster with it.
 //! - `record_events` saves the events of all nodes to a file.
 //! - `inspect` and `recover` work on the data directory of a stopped node.
-//! - `format_tables` and `watch_events` print results for people. With `--json`, the program prints the node's answers, one object per
-//!   line.
+//! - `tables` and `watch_events` print results for people. With `--json`, the program prints the node's answers, one
+//!   object per line.
 
 use std::io::{self, ErrorKind, Write};
 use std::thread;
@@ -28,7 +28,6 @@ mod command_line;
 mod credentials;
 mod errors;
 mod file_owner;
-mod format_tables;
 mod init;
 pub mod inspect;
 pub mod log_level;
@@ -40,6 +39,7 @@ mod progress;
 mod record_events;
 pub mod recover;
 mod restore;
+mod tables;
 pub mod token;
 mod unfinished_file;
 mod watch_events;
@@ -88,15 +88,13 @@ fn run_command(options: &RaftCtl, indexes: &restore::IndexOptions, majority: Maj
     match &options.command {
         Command::Status => {
             let status = node.status()?;
-            out.print(|| format_tables::format_status(&status), [status.clone()])
+            out.print(|| tables::format_status(&status), [status.clone()])
         }
         Command::Members => {
             let (status, is_latest) = node.latest_status_if_any()?;
             let (members, waiting) = (members::list(&status), members::joining_nodes(&status));
-            let text = || {
-                format_tables::format_members(&status, &members, is_latest)
-                    + &format_tables::format_joining(&waiting, node.url())
-            };
+            let text =
+                || tables::format_members(&status, &members, is_latest) + &tables::format_joining(&waiting, node.url());
             let objects = members.iter().map(|member| member.json(is_latest));
             out.print(text, objects.chain(waiting.iter().map(JoiningMember::json)))
         }
@@ -218,7 +216,7 @@ fn change_membership(
 }
 
 fn format_membership(answer: &Value) -> String {
-    let list = |field: &str| format_tables::format_ids(&answer[field]).unwrap_or_else(|| "none".to_owned());
+    let list = |field: &str| tables::format_ids(&answer[field]).unwrap_or_else(|| "none".to_owned());
     format!("voters {}, learners {} (committed as entry {})", list("voters"), list("learners"), answer["index"])
 }
 

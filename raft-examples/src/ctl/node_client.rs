@@ -30,7 +30,7 @@ pub(super) struct NodeClient {
 
 impl NodeClient {
     pub(super) fn new(url: &str, timeout: Duration, reach: Credentials) -> Result<Self, Failure> {
-        let (url, host) = parse_base_url(url).ok_or_else(|| Failure::BadNode { url: url.to_owned() })?;
+        let (url, host) = base_url(url).ok_or_else(|| Failure::BadNode { url: url.to_owned() })?;
         let mut config = Agent::config_builder().http_status_as_error(false).timeout_connect(Some(CONNECT_TIMEOUT));
         if is_loopback(&host) {
             // With HTTP_PROXY, the request would go to another machine, where the loopback address means that machine.
@@ -52,23 +52,20 @@ impl NodeClient {
 
     /// Returns the present status of the node, without waiting for other nodes.
     pub(super) fn status(&self) -> Result<Value, Failure> {
-        self.request_json(Method::GET, "/raft/status", "")
+        self.call_api(Method::GET, "/raft/status", "")
     }
 
     /// Returns the status of the node after it has applied everything that is committed now.
     pub(super) fn latest_status(&self) -> Result<Value, Failure> {
-        self.request_json(Method::GET, &format!("/raft/status?consistency=linearizable&{}", self.timeout_ms()), "")
+        self.call_api(Method::GET, &format!("/raft/status?consistency=linearizable&{}", self.timeout_ms()), "")
     }
 
     /// Returns the node's status after it has applied everything that is committed, and `true`. Without a leader,
     /// returns its present status, which may be old, and `false`.
     pub(super) fn latest_status_if_any(&self) -> Result<(Value, bool), Failure> {
         let timeout_ms = self.time_left().min(LEADER_TIMEOUT).as_millis().max(1);
-        match self.request_json(
-            Method::GET,
-            &format!("/raft/status?consistency=linearizable&timeout_ms={timeout_ms}"),
-            "",
-        ) {
+        match self.call_api(Method::GET, &format!("/raft/status?consistency=linearizable&timeout_ms={timeout_ms}"), "")
+        {
             Ok(status) => Ok((status, true)),
             // The request is valid, but the node cannot serve it now. Ask for the present status instead.
             Err(Failure::Refused { error, .. }) if error != "bad_parameter" => Ok((self.status()?, false)),
@@ -78,18 +75,18 @@ impl NodeClient {
 
     /// Sends a `GET` for this path to the node, and returns the JSON response.
     pub(super) fn get(&self, path: &str) -> Result<Value, Failure> {
-        self.request_json(Method::GET, path, "")
+        self.call_api(Method::GET, path, "")
     }
 
     /// Sends a `POST` with this text as its body.
     pub(super) fn post_text(&self, path: &str, text: &str) -> Result<Value, Failure> {
-        self.request_json(Method::POST, path, text)
+        self.call_api(Method::POST, path, text)
     }
 
     /// Sends a request with this body. Null means no body.
     pub(super) fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        self.request_json(Method::POST, &format!("{path}?{}", self.timeout_ms()), &body)
+        self.call_api(Method::POST, &format!("{path}?{}", self.timeout_ms()), &body)
     }
 
     /// Returns the parameter for a question that a leader answers within an election timeout. Without a leader, the
@@ -103,7 +100,7 @@ impl NodeClient {
         format!("timeout_ms={}", self.time_left().as_millis().max(1))
     }
 
-    fn request_json(&self, method: Method, path: &str, body: &str) -> Result<Value, Failure> {
+    fn call_api(&self, method: Method, path: &str, body: &str) -> Result<Value, Failure> {
         self.parse_response(self.send(method, path, body, Some(self.time_left() + ANSWER_MARGIN))?)
     }
 
@@ -186,7 +183,7 @@ impl NodeClient {
 
 /// Returns the address of a node as `http://HOST:PORT` or `https://HOST:PORT`, and its host. People omit `http://`, or copy a slash at the
 /// end.
-fn parse_base_url(text: &str) -> Option<(String, String)> {
+fn base_url(text: &str) -> Option<(String, String)> {
     let text = text.trim();
     let url = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
     let uri: Uri = url.trim_end_matches('/').parse().ok()?;
@@ -211,16 +208,12 @@ mod tests {
     #[test]
     fn node_url_accepts_no_scheme_and_trailing_slash() {
         for text in ["http://localhost:8101", "localhost:8101", "http://localhost:8101/", " HTTP://localhost:8101"] {
-            assert_eq!(
-                parse_base_url(text),
-                Some(("http://localhost:8101".to_owned(), "localhost".to_owned())),
-                "{text}"
-            );
+            assert_eq!(base_url(text), Some(("http://localhost:8101".to_owned(), "localhost".to_owned())), "{text}");
         }
-        assert_eq!(parse_base_url("[::1]:8101"), Some(("http://[::1]:8101".to_owned(), "::1".to_owned())));
-        assert_eq!(parse_base_url("https://db-1:8101/"), Some(("https://db-1:8101".to_owned(), "db-1".to_owned())));
+        assert_eq!(base_url("[::1]:8101"), Some(("http://[::1]:8101".to_owned(), "::1".to_owned())));
+        assert_eq!(base_url("https://db-1:8101/"), Some(("https://db-1:8101".to_owned(), "db-1".to_owned())));
         for text in ["ftp://localhost:8101", "http://localhost:8101/raft/status", "", "http://", "a b", "::1:8101"] {
-            assert_eq!(parse_base_url(text), None, "{text}");
+            assert_eq!(base_url(text), None, "{text}");
         }
     }
 

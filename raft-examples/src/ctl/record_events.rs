@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::credentials::Credentials;
 use super::node_client::NodeClient;
 use super::options::Recording;
-use super::{Failure, Printer, format_tables};
+use super::{Failure, Printer, tables};
 use crate::kv::serve::shutdown_signal;
 
 /// Maximum number of events that wait to be written to the file. If the disk is slower than that, the nodes drop events
@@ -90,7 +90,7 @@ struct RecordedNodes<'a> {
 
 impl RecordedNodes<'_> {
     fn ids(&self) -> String {
-        format_tables::format_ids(&json!(self.known)).unwrap_or_default()
+        tables::format_ids(&json!(self.known)).unwrap_or_default()
     }
 
     /// Starts recording the events of the node that reported this status, unless they are recorded already.

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::file_owner::keeping_owner;
 use super::inspect::ENDS_ABRUPTLY;
 use super::new_cluster_commands::{NewClusterPlan, shell_quote};
-use super::{Failure, Printer, format_tables};
+use super::{Failure, Printer, tables};
 
 /// Options of `raftctl recover`.
 #[derive(Debug, Args)]
@@ -72,7 +72,7 @@ To go on: raftctl recover --data-dir {path} --yes"
 /// Returns a description of the data that this node has for one Raft group.
 fn describe_group_data(recovery: &Recovery, group: &GroupRecovery) -> String {
     let of_group = if recovery.groups.len() == 1 { String::new() } else { format!("Group {}: ", group.group) };
-    let voters = format_tables::format_id_set(&group.voters);
+    let voters = tables::format_id_set(&group.voters);
     let GroupRecovery { last_log_index, last_log_term, .. } = group;
     let mut text = format!(
         "{of_group}The last entry that it has is {last_log_index} of term {last_log_term}. The voters were {voters}.\n"

@@ -168,8 +168,7 @@ fn check_baseline(copy: &mut WorkspaceCopy, limits: &SearchLimits, beside: &[Mut
 
 fn test_mutation(mutation: Mutation, beside: &[Mutation], copy: &mut WorkspaceCopy, limits: &SearchLimits) -> Row {
     let begun = Instant::now();
-    let outcome =
-        mutation_outcome(&mutation, beside, copy, limits).unwrap_or_else(|reason| Outcome::Failed { reason });
+    let outcome = mutation_outcome(&mutation, beside, copy, limits).unwrap_or_else(|reason| Outcome::Failed { reason });
     Row { mutation, outcome, took: begun.elapsed() }
 }
 

@@ -150,7 +150,7 @@ fn forwarded_and_applied_unanswered(sim: &mut Script) -> Result<Ticket, Violatio
 fn forward_with_lost_reply_is_unknown() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        intercept_if(sim, Transit::Lost, |sent| is_from_to(sent, 1, 2) && matches!(sent.body, Body::ForwardReply(_)));
+        intercept_if(sim, Transit::Lost, |sent| is_link(sent, 1, 2) && matches!(sent.body, Body::ForwardReply(_)));
         let ticket = begin_write(sim, 2, "through 2");
         await_outcome(sim, ticket, Outcome::Unknown)?;
         sim.intercept_nothing();

@@ -81,8 +81,8 @@ fn sync_of_overwritten_entries_confirms_no_others() {
         // the second sync, the entries arrive that replace the first leader's entry.
         sim.heal_network();
         sim.intercept(|sent| match as_append(sent) {
-            Some(_) if is_from_to(sent, 2, 1) => Transit::Held,
-            Some(_) if is_from_to(sent, 1, 2) || is_from_to(sent, 1, 3) => Transit::Lost,
+            Some(_) if is_link(sent, 2, 1) => Transit::Held,
+            Some(_) if is_link(sent, 1, 2) || is_link(sent, 1, 3) => Transit::Lost,
             _ => Transit::Arrives,
         });
         elect(sim, 2)?;
@@ -90,7 +90,7 @@ fn sync_of_overwritten_entries_confirms_no_others() {
         sim.expect("1 knows the term", |sim| sim.seen(1).is_some_and(|seen| seen.term == term))?;
         sim.expect("the second sync is in progress", |sim| last_durable_index(sim, 1) == line)?;
         sim.require(durable_terms(sim, 1).last() < Some(&term.get()), "the first sync has written the line")?;
-        intercept_if(sim, Transit::Copied, |sent| is_from_to(sent, 1, 2) && as_append_reply(sent).is_some());
+        intercept_if(sim, Transit::Copied, |sent| is_link(sent, 1, 2) && as_append_reply(sent).is_some());
         sim.let_go();
 
         let acknowledges = |sim: &Script| {

@@ -20,16 +20,16 @@ fn vote_survives_power_loss_and_is_given_once() {
         let term = state_of(sim, 2).term;
         let campaigns = |id: u64| sim.seen(id).is_some_and(|seen| (seen.role, seen.term) == (Role::Candidate, term));
         sim.require(campaigns(2) && campaigns(3), "both campaign in the same term")?;
-        sim.expect("both ask 4", |sim| [2, 3].into_iter().all(|id| sim.held().any(|held| is_from_to(held, id, 4))))?;
+        sim.expect("both ask 4", |sim| [2, 3].into_iter().all(|id| sim.held().any(|held| is_link(held, id, 4))))?;
 
-        sim.intercept(|sent| match as_granted_vote(sent) {
+        sim.intercept(|sent| match as_vote(sent) {
             Some(_) => Transit::Copied,
             None if is_vote_request(sent) => Transit::Held,
             None => Transit::Arrives,
         });
         sim.slow_disk(4, ms(50));
-        sim.let_go_if(|held| is_from_to(held, 2, 4));
-        sim.expect("4 votes for 2", |sim| sim.held().any(|sent| as_granted_vote(sent).is_some()))?;
+        sim.let_go_if(|held| is_link(held, 2, 4));
+        sim.expect("4 votes for 2", |sim| sim.held().any(|sent| as_vote(sent).is_some()))?;
         let hard_state = sim.durable(4).expect("the log is intact").state(1.into()).hard_state();
         sim.require((hard_state.term, hard_state.vote) == (term, Some(2.into())), "by then that is on its disk")?;
 
@@ -37,13 +37,10 @@ fn vote_survives_power_loss_and_is_given_once() {
         sim.heal_disk(4);
         sim.start(4);
         sim.expect("4 is back", |sim| sim.seen(4).is_some())?;
-        sim.let_go_if(|held| is_from_to(held, 3, 4));
+        sim.let_go_if(|held| is_link(held, 3, 4));
         sim.run_for(ms(100))?;
-        sim.require(
-            !sim.held().any(|sent| is_from_to(sent, 4, 3) && as_granted_vote(sent).is_some()),
-            "4 does not vote for 3",
-        )?;
-        sim.require(!sim.held().any(|held| is_from_to(held, 3, 4)), "although it was asked")?;
+        sim.require(!sim.held().any(|sent| is_link(sent, 4, 3) && as_vote(sent).is_some()), "4 does not vote for 3")?;
+        sim.require(!sim.held().any(|held| is_link(held, 3, 4)), "although it was asked")?;
         sim.intercept_nothing();
         sim.heal_network();
         sim.await_leader()?;
@@ -89,7 +86,7 @@ fn better_log_is_elected_despite_lowest_term() {
         sim.crash(1);
         sim.heal_network();
         // Servers 2 and 3 campaign without success in term after term.
-        intercept_if(sim, Transit::Lost, |sent| as_granted_vote(sent).is_some());
+        intercept_if(sim, Transit::Lost, |sent| as_vote(sent).is_some());
         let term = state_of(sim, 2).term;
         sim.expect("terms grow", |sim| sim.seen(2).is_some_and(|seen| seen.term.get() > term.get() + 3))?;
         sim.crash(3);
@@ -169,7 +166,7 @@ fn simultaneous_candidates_yield_one_leader() {
         elect_and_converge(sim, 1)?;
         sim.crash(1);
         // Neither candidate receives the other's request before both have sent theirs, so each votes for itself.
-        intercept_if(sim, Transit::Held, |sent| is_from_to(sent, 2, 3) || is_from_to(sent, 3, 2));
+        intercept_if(sim, Transit::Held, |sent| is_link(sent, 2, 3) || is_link(sent, 3, 2));
         sim.run_for(TIMEOUT + ms(1))?;
         sim.jump_clock(2, TIMEOUT * 2);
         sim.jump_clock(3, TIMEOUT * 2);

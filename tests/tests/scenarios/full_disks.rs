@@ -52,11 +52,7 @@ impl StateMachine for TextMachine {
 type Script = Sim<TextMachine>;
 
 /// Runs a script on servers whose disks have these sizes, in segments. It begins when each group has a leader.
-fn run_on_sized_disks(
-    segments: &[u64],
-    groups: u64,
-    script: impl FnOnce(&mut Script) -> ScriptResult + Send,
-) -> Report {
+fn run_on_disks(segments: &[u64], groups: u64, script: impl FnOnce(&mut Script) -> ScriptResult + Send) -> Report {
     let cluster = SimCluster::<TextMachine>::of(segments.len() as u64).groups(groups).settings(settings());
     let played = cluster.direct(7, |sim| {
         (1..).zip(segments).for_each(|(node, count): (u64, _)| sim.size_disk(node, Some(count * SEGMENT)));
@@ -95,7 +91,7 @@ fn has_space(sim: &Script, node: u64, room: DiskSpace) -> bool {
 #[test]
 fn overwriting_one_value_never_fills_disk() {
     for segments in [&[6][..], &[6, 6, 6], &[1_000, 4, 5]] {
-        run_on_sized_disks(segments, 1, |sim| {
+        run_on_disks(segments, 1, |sim| {
             overwrite(sim, 1_000)?;
             sim.run_for(Duration::from_secs(3))?;
             let taken = sim.situations().snapshot_taken;
@@ -112,18 +108,18 @@ fn overwriting_one_value_never_fills_disk() {
 
 #[test]
 fn large_disk_causes_no_snapshot() {
-    assert_eq!(run_on_sized_disks(&[100], 1, |sim| overwrite(sim, 1_000)).situations.snapshot_taken, 0);
+    assert_eq!(run_on_disks(&[100], 1, |sim| overwrite(sim, 1_000)).situations.snapshot_taken, 0);
 }
 
 /// The few entries of the idle groups are in the oldest segment, and are not worth a snapshot.
 #[test]
 fn idle_groups_keep_no_space_from_a_busy_one() {
-    run_on_sized_disks(&[5, 5, 5], 3, |sim| overwrite(sim, 1_000));
+    run_on_disks(&[5, 5, 5], 3, |sim| overwrite(sim, 1_000));
 }
 
 #[test]
 fn groups_sharing_full_disk_free_it_together() {
-    run_on_sized_disks(&[4], 20, |sim| {
+    run_on_disks(&[4], 20, |sim| {
         (0..1_000).try_for_each(|number: u64| {
             sim.select_group(number % 20 + 1);
             sim.run_for(Duration::from_millis(20))?;
@@ -137,7 +133,7 @@ fn groups_sharing_full_disk_free_it_together() {
 #[test]
 fn externally_filled_disk_is_freed_by_snapshot() {
     for restarts in [false, true] {
-        run_on_sized_disks(&[1_000, 1_000, 1_000], 1, |sim| {
+        run_on_disks(&[1_000, 1_000, 1_000], 1, |sim| {
             overwrite(sim, 300)?;
             for node in 1..=3 {
                 let used = sim.durable(node).expect("the log is intact").disk().bytes();
@@ -155,7 +151,7 @@ fn externally_filled_disk_is_freed_by_snapshot() {
 
 #[test]
 fn state_that_has_outgrown_its_disks_can_be_deleted() {
-    run_on_sized_disks(&[8, 8, 8], 1, |sim| {
+    run_on_disks(&[8, 8, 8], 1, |sim| {
         // A snapshot that hardly fits lets writes fail while it is written, so go on after a pause.
         while try_write(sim, 1, Edit::Add(kilobyte_text()))? {
             while try_write(sim, 1, Edit::Add(kilobyte_text()))? {}
@@ -176,7 +172,7 @@ fn state_that_has_outgrown_its_disks_can_be_deleted() {
 /// The leader has space, so only its followers can tell it to stop taking commands.
 #[test]
 fn full_follower_disks_block_writes_but_not_reads() {
-    run_on_sized_disks(&[1_000, 1_000, 1_000], 1, |sim| {
+    run_on_disks(&[1_000, 1_000, 1_000], 1, |sim| {
         let leader = sim.await_leader()?.get();
         (1..=3).filter(|node| *node != leader).for_each(|node| sim.size_disk(node, Some(0)));
         let mut written = 0;

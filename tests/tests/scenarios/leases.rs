@@ -148,7 +148,7 @@ fn late_timeout_now_does_not_break_lease() {
         write(sim, leader, "the leader accepts commands again")?;
         // From here on, the leader receives no messages, so it does not notice the election of another server.
         intercept_if(sim, Transit::Lost, move |sent| {
-            is_from_to(sent, target, leader) || is_from_to(sent, followers_of(leader)[1], leader)
+            is_link(sent, target, leader) || is_link(sent, followers_of(leader)[1], leader)
         });
         sim.let_go();
         sim.expect("the target leads", |sim| has_role(sim, target, Role::Leader))?;

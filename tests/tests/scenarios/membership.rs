@@ -137,14 +137,11 @@ fn server_believing_itself_learner_still_votes() {
         sim.crash(1);
         sim.intercept(move |sent| match as_append(sent) {
             Some(message) if sent.to == 4.into() && !message.entries.is_empty() => Transit::Held,
-            _ if as_granted_vote(sent).is_some() && sent.from == 4.into() => Transit::Copied,
+            _ if as_vote(sent).is_some() && sent.from == 4.into() => Transit::Copied,
             _ => Transit::Arrives,
         });
         let leader = sim.await_leader()?;
-        sim.require(
-            sim.held().any(|sent| as_granted_vote(sent).is_some() && sent.to == leader),
-            "it voted for the leader",
-        )?;
+        sim.require(sim.held().any(|sent| as_vote(sent).is_some() && sent.to == leader), "it voted for the leader")?;
         sim.require(state_of(sim, 4).role == Role::Learner, "4 considers itself a learner")?;
         sim.intercept_nothing();
         write(sim, 2, "with the vote of 4")
@@ -192,7 +189,7 @@ fn competing_membership_changes_converge_on_one() {
         sim.run_for(TIMEOUT * 10)?;
         sim.require([2, 3, 5].into_iter().all(|id| voters_at(sim, id) == [2, 3, 5]), "it stays in force")?;
         sim.require(sim.leader().is_some_and(|leader| [2, 3, 5].contains(&leader.get())), "one of its voters leads")?;
-        let from_first = |sent: &raft_actor::envelope::Envelope| is_from_to(sent, 1, 4) && as_append(sent).is_some();
+        let from_first = |sent: &raft_actor::envelope::Envelope| is_link(sent, 1, 4) && as_append(sent).is_some();
         intercept_if(sim, Transit::Copied, move |sent| from_first(sent));
         sim.run_for(TIMEOUT * 10)?;
         sim.require(sim.held().next().is_none(), "1 has no followers")?;

@@ -61,7 +61,7 @@ fn late_messages_of_old_leader_change_nothing() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
         intercept_if(sim, Transit::Held, |sent| {
-            is_from_to(sent, 1, 3) && (as_append(sent).is_some() || as_append_reply(sent).is_some())
+            is_link(sent, 1, 3) && (as_append(sent).is_some() || as_append_reply(sent).is_some())
         });
         begin_write(sim, 1, "of the past");
         sim.run_for(ms(100))?;

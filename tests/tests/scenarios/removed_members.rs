@@ -54,7 +54,7 @@ fn removed_members_term_deposes_no_leader() {
         remove_the_only_follower(sim)?;
         let term = state_of(sim, 1).term;
         sim.intercept(move |sent| match as_append_reply(sent) {
-            Some(reply) if is_from_to(sent, 4, 1) && reply.term > term => Transit::Copied,
+            Some(reply) if is_link(sent, 4, 1) && reply.term > term => Transit::Copied,
             _ => Transit::Arrives,
         });
         sim.jump_clock(3, TIMEOUT);
@@ -75,7 +75,7 @@ fn lost_removal_notice_is_resent() {
         let removed_by = last_index(sim, 1).plus(2);
         let is_lost = Cell::new(false);
         intercept_if(sim, Transit::Lost, move |sent| {
-            is_from_to(sent, 1, 4)
+            is_link(sent, 1, 4)
                 && as_append(sent).is_some_and(|notice| notice.commit >= removed_by)
                 && !is_lost.replace(true)
         });
@@ -92,7 +92,7 @@ fn next_leader_sends_removal_notice() {
         elect_and_converge(sim, 1)?;
         let removed_by = last_index(sim, 1).plus(2);
         intercept_if(sim, Transit::Lost, move |sent| {
-            !is_from_to(sent, 1, 2) && carries_entry(sent, |at| at.index >= removed_by)
+            !is_link(sent, 1, 2) && carries_entry(sent, |at| at.index >= removed_by)
         });
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("2 has the configuration without 4 and 5", |sim| last_index(sim, 2) >= removed_by)?;

@@ -69,7 +69,7 @@ fn older_term_entry_on_majority_can_be_overwritten() {
 fn late_duplicate_append_truncates_nothing() {
     run_script(3, |sim| {
         elect_and_converge(sim, 1)?;
-        intercept_if(sim, Transit::Copied, |sent| as_append(sent).is_some() && is_from_to(sent, 1, 2));
+        intercept_if(sim, Transit::Copied, |sent| as_append(sent).is_some() && is_link(sent, 1, 2));
         write(sim, 1, "first")?;
         sim.intercept_nothing();
         write(sim, 1, "second")?;
@@ -135,7 +135,7 @@ fn later_entries_are_never_sent_under_older_term() {
         let first_term = state_of(sim, 1).term;
         // When server 1 is paused, one message is on its way to server 3, and three more entries wait behind it.
         sim.cut(1, 2);
-        intercept_if(sim, Transit::Held, |sent| is_from_to(sent, 3, 1));
+        intercept_if(sim, Transit::Held, |sent| is_link(sent, 3, 1));
         for number in 0..4 {
             begin_write(sim, 1, &format!("of the first leader {number}"));
             sim.run_for(ms(3))?;
@@ -169,7 +169,7 @@ fn paused_follower_costs_at_most_one_window() {
     run_script_on(&SimCluster::of(3).settings(narrow), |sim| {
         elect_and_converge(sim, 1)?;
         sim.pause(3);
-        intercept_if(sim, Transit::Copied, |sent| is_from_to(sent, 1, 3));
+        intercept_if(sim, Transit::Copied, |sent| is_link(sent, 1, 3));
         for number in 0..200 {
             write(sim, 1, &format!("{number} {}", "x".repeat(500)))?;
         }

@@ -147,7 +147,7 @@ pub(crate) fn durable_terms(sim: &Script, node: u64) -> Vec<u64> {
     disk.state(1.into()).entries().map(|record| record.position.term.get()).collect()
 }
 
-pub(crate) fn is_from_to(envelope: &Envelope, from: u64, to: u64) -> bool {
+pub(crate) fn is_link(envelope: &Envelope, from: u64, to: u64) -> bool {
     (envelope.from, envelope.to) == (NodeId::from(from), NodeId::from(to))
 }
 
@@ -171,7 +171,7 @@ pub(crate) fn is_vote_request(envelope: &Envelope) -> bool {
 }
 
 /// Returns the reply if it grants a vote.
-pub(crate) fn as_granted_vote(envelope: &Envelope) -> Option<&RequestVoteReply> {
+pub(crate) fn as_vote(envelope: &Envelope) -> Option<&RequestVoteReply> {
     match &envelope.body {
         Body::Raft(Message::RequestVoteReply(message)) if message.granted => Some(message),
         _ => None,

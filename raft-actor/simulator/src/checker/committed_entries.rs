@@ -6,7 +6,7 @@ use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Term};
 
 use super::ClusterHistory;
 use super::disk_interface::Disks;
-use super::member_record::{CoreState, ProcessRecord, Step};
+use super::member_record::{CoreState, RunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// A committed entry.
@@ -70,7 +70,7 @@ impl CommittedLog {
 impl ClusterHistory {
     /// Checks that committed entries are the same on all members, never change, and are durable on a majority when they
     /// are committed.
-    pub(super) fn check_commit(&mut self, step: Step<'_>, run: &ProcessRecord, disks: &dyn Disks) -> Verdict {
+    pub(super) fn check_commit(&mut self, step: Step<'_>, run: &RunRecord, disks: &dyn Disks) -> Verdict {
         let Step { id, before, after } = step;
         if after.commit == before.commit {
             return Ok(());
@@ -115,7 +115,7 @@ impl ClusterHistory {
     fn check_quorum(
         &self,
         id: NodeId,
-        run: &ProcessRecord,
+        run: &RunRecord,
         before: &CoreState,
         led: bool,
         newest: LogPosition,

@@ -4,7 +4,7 @@ use raft_actor::consensus::{HardState, LogIndex, LogPosition, NodeId, Raft};
 
 use super::ClusterHistory;
 use super::disk_interface::Durable;
-use super::member_record::{CoreState, DurableSummary, MemberRecord, ProcessRecord};
+use super::member_record::{CoreState, DurableSummary, MemberRecord, RunRecord};
 use super::step_invariants::next_recheck;
 use super::violation::{Verdict, ensure};
 
@@ -147,7 +147,7 @@ impl ClusterHistory {
         ensure!("committed_is_immutable", id, is_committed, "n{id} starts with {} committed", state.commit);
         self.limits = raft.settings().clone();
         self.record_lease_promise(id);
-        let mut run = ProcessRecord::new(raft, log.clone());
+        let mut run = RunRecord::new(raft, log.clone());
         run.recheck_at = next_recheck(0, state.last.index);
         member.run = Some(run);
         member.runs += 1;
@@ -195,7 +195,7 @@ impl ClusterHistory {
     }
 
     /// Checks the whole log of a running member again, not only its latest changes.
-    pub(super) fn recheck_running_log(&self, id: NodeId, run: &ProcessRecord, raft: &Raft) -> Verdict {
+    pub(super) fn recheck_running_log(&self, id: NodeId, run: &RunRecord, raft: &Raft) -> Verdict {
         let mut at = run.log.last();
         while at.index > run.log.base().index {
             let is_there = raft.log().contains(at) && run.log.contains(at);

@@ -6,7 +6,7 @@ use raft_actor::consensus::{Effect, LogPosition, Message, NodeId, Raft, Role, Te
 
 use super::ClusterHistory;
 use super::disk_interface::Disks;
-use super::member_record::{CoreState, InputSummary, ProcessRecord, Step};
+use super::member_record::{CoreState, InputSummary, RunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// The leaders, votes and vote requests that the checker has seen so far.
@@ -61,7 +61,7 @@ impl ElectionRecords {
 impl ClusterHistory {
     /// Checks that a vote goes only to a candidate that has requested it and whose log is at least as up-to-date
     /// (§5.4.1).
-    pub(super) fn check_vote(&mut self, step: Step<'_>, run: &mut ProcessRecord) -> Verdict {
+    pub(super) fn check_vote(&mut self, step: Step<'_>, run: &mut RunRecord) -> Verdict {
         let Step { id, before, after } = step;
         if after.role == Role::Candidate && after.vote == Some(id) && after.term > before.term {
             run.campaign = Some((after.term, after.last));
@@ -161,7 +161,7 @@ impl ClusterHistory {
     pub(super) fn check_leader(
         &mut self,
         step: Step<'_>,
-        run: &mut ProcessRecord,
+        run: &mut RunRecord,
         raft: &Raft,
         disks: &dyn Disks,
     ) -> Verdict {
@@ -190,7 +190,7 @@ impl ClusterHistory {
     }
 
     /// Checks that a majority of durable votes has elected this leader.
-    fn check_elected(&self, id: NodeId, run: &ProcessRecord, after: &CoreState, disks: &dyn Disks) -> Verdict {
+    fn check_elected(&self, id: NodeId, run: &RunRecord, after: &CoreState, disks: &dyn Disks) -> Verdict {
         let term = after.term;
         let own = disks.disk(id).is_some_and(|disk| {
             let held = disk.hard_state();

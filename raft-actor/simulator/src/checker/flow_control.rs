@@ -3,10 +3,10 @@
 use raft_actor::consensus::{LogIndex, NodeId, ReplicationOrder};
 
 use super::ClusterHistory;
-use super::member_record::{ProcessRecord, SentBatch, Step};
+use super::member_record::{RunRecord, SentBatch, Step};
 use super::violation::{Verdict, ensure};
 
-impl ProcessRecord {
+impl RunRecord {
     /// Records that a peer has acknowledged all entries through `durable`.
     pub(super) fn acknowledged(&mut self, peer: NodeId, durable: LogIndex) {
         if let Some(window) = self.windows.get_mut(&peer) {
@@ -20,7 +20,7 @@ impl ProcessRecord {
 impl ClusterHistory {
     /// Checks that a leader stops accepting commands while nothing is committed. Otherwise its log would grow without
     /// limit.
-    pub(super) fn check_proposal(&self, step: Step<'_>, run: &ProcessRecord, commands: usize) -> Verdict {
+    pub(super) fn check_proposal(&self, step: Step<'_>, run: &RunRecord, commands: usize) -> Verdict {
         let Step { id, before, after } = step;
         if after.last == before.last || !before.leads() || commands == 0 {
             return Ok(());
@@ -38,7 +38,7 @@ impl ClusterHistory {
     }
 
     /// Checks that the unacknowledged entries for a peer do not exceed the limits.
-    pub(super) fn check_window(&self, id: NodeId, run: &mut ProcessRecord, order: &ReplicationOrder) -> Verdict {
+    pub(super) fn check_window(&self, id: NodeId, run: &mut RunRecord, order: &ReplicationOrder) -> Verdict {
         let bytes_before = self.written.bytes_through(order.prev);
         let bytes = self.written.bytes_through(order.through).saturating_sub(bytes_before);
         let is_single = order.through.index == order.prev.index.next();

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use raft_actor::consensus::{Effect, Input, Message, NodeId, Raft, Role, Term, Time};
 
 use super::ClusterHistory;
-use super::member_record::{CoreState, InputSummary, ProcessRecord, Step};
+use super::member_record::{CoreState, InputSummary, RunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// The data of one server for the checks of its leadership. Times are by its own clock, unless stated otherwise.
@@ -61,13 +61,13 @@ impl ClusterHistory {
     pub(super) fn check_leadership(
         &mut self,
         step: Step<'_>,
-        run: &mut ProcessRecord,
+        run: &mut RunRecord,
         waits_since: Option<Time>,
         raft: &Raft,
         effects: &[Effect],
     ) -> Verdict {
         let Step { id, before, after } = step;
-        let elects = votes_or_campaigns(run.cause, before, after, effects);
+        let elects = helps_to_elect(run.cause, before, after, effects);
         self.check_stuck_disk(id, run, after, waits_since, elects)?;
         ensure!(
             "the_wiped_do_not_vote",
@@ -88,7 +88,7 @@ impl ClusterHistory {
     fn check_stuck_disk(
         &self,
         id: NodeId,
-        run: &ProcessRecord,
+        run: &RunRecord,
         after: &CoreState,
         waits_since: Option<Time>,
         elects: bool,
@@ -126,14 +126,14 @@ impl ClusterHistory {
     /// Returns whether a server's log ends before the configuration that made it a voter. A new disk with such a log looks
     /// like a learner that has missed its promotion, which has to vote. `only_granted_disks_count` checks that no
     /// candidate counts this vote.
-    fn is_before_its_promotion(&self, id: NodeId, run: &ProcessRecord, state: &CoreState) -> bool {
+    fn is_before_its_promotion(&self, id: NodeId, run: &RunRecord, state: &CoreState) -> bool {
         let latest = run.log.configurations().iter().rev().find(|at| at.index == state.configured_at);
         latest.is_some_and(|at| !self.written.configuration(Some(*at)).is_voter(id))
     }
 
     /// Checks that replies from servers outside the latest configuration have no effect, and above all do not raise the
     /// term (dissertation 4.2.3).
-    fn check_non_member(&self, step: Step<'_>, run: &ProcessRecord) -> Verdict {
+    fn check_non_member(&self, step: Step<'_>, run: &RunRecord) -> Verdict {
         let Step { id, before, after } = step;
         let Some((from, term)) = run.leadership.answer.filter(|_| after.term != before.term) else { return Ok(()) };
         let all = run.log.configurations().iter().rev();
@@ -152,7 +152,7 @@ impl ClusterHistory {
 
     /// Checks that a leader becomes quiescent only when all other members do. A member that is awake expects
     /// heartbeats.
-    fn check_quiescence(&mut self, step: Step<'_>, run: &mut ProcessRecord, raft: &Raft) -> Verdict {
+    fn check_quiescence(&mut self, step: Step<'_>, run: &mut RunRecord, raft: &Raft) -> Verdict {
         let Step { id, before, after } = step;
         if !still_leads(before, after) || before.last != after.last {
             run.leadership.grew_at = self.now;
@@ -182,7 +182,7 @@ impl ClusterHistory {
 
     /// Checks that a leader steps down when it has not heard from a quorum for a minimum election timeout, because it
     /// may have been replaced (dissertation 6.2).
-    fn check_quorum_contact(&self, step: Step<'_>, run: &mut ProcessRecord, raft: &Raft) -> Verdict {
+    fn check_quorum_contact(&self, step: Step<'_>, run: &mut RunRecord, raft: &Raft) -> Verdict {
         let Step { id, before, after } = step;
         let now = run.leadership.now;
         let did_without = std::mem::replace(&mut run.leadership.was_quiescent, raft.is_quiescent());
@@ -244,12 +244,7 @@ fn reply_sender_and_term(input: &Input) -> Option<(NodeId, Term)> {
 }
 
 /// Returns whether a step helps to elect a leader, by a vote, a pre-vote or a campaign.
-pub(super) fn votes_or_campaigns(
-    cause: InputSummary,
-    before: &CoreState,
-    after: &CoreState,
-    effects: &[Effect],
-) -> bool {
+pub(super) fn helps_to_elect(cause: InputSummary, before: &CoreState, after: &CoreState, effects: &[Effect]) -> bool {
     let votes = after.vote.is_some() && (after.vote != before.vote || after.term != before.term);
     let campaigns = after.role == Role::Candidate && (before.role != Role::Candidate || after.term > before.term);
     let is_granted =

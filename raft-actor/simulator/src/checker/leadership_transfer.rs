@@ -8,7 +8,7 @@ use raft_actor::consensus::{
 
 use super::ClusterHistory;
 use super::disk_interface::Disks;
-use super::member_record::{MemberRecord, ProcessRecord, Step};
+use super::member_record::{MemberRecord, RunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// The members that were told to campaign, with the term of the leader.
@@ -88,7 +88,7 @@ impl ClusterHistory {
     pub(super) fn check_transfer_answer(
         &mut self,
         id: NodeId,
-        run: &mut ProcessRecord,
+        run: &mut RunRecord,
         transfer: ProposalId,
         outcome: &TransferOutcome,
     ) -> Verdict {
@@ -108,7 +108,7 @@ impl ClusterHistory {
     }
 
     /// Checks that a leader appends nothing while it transfers the leadership.
-    pub(super) fn check_no_commands_during_transfer(&self, step: Step<'_>, run: &ProcessRecord) -> Verdict {
+    pub(super) fn check_no_commands_during_transfer(&self, step: Step<'_>, run: &RunRecord) -> Verdict {
         let Step { id, before, after } = step;
         let leads_on = before.leads() && after.leads() && before.term == after.term;
         let is_quiet = run.handing_over.is_empty() || !leads_on || before.last == after.last;

@@ -10,8 +10,8 @@ use raft_actor::consensus::{Effect, LeaseReads, LogPosition, NodeId, Time};
 
 use super::ClusterHistory;
 use super::disk_interface::{Disks, holds};
-use super::leadership::votes_or_campaigns;
-use super::member_record::{CoreState, InputSummary, ProcessRecord, Step};
+use super::leadership::helps_to_elect;
+use super::member_record::{CoreState, InputSummary, RunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// When each member last promised to help no other leader to be elected. It renews this promise whenever it hears from
@@ -26,7 +26,7 @@ fn promise_duration(lease_reads: LeaseReads) -> Duration {
 }
 
 impl ClusterHistory {
-    fn lease_reads(&self, run: &ProcessRecord) -> Option<(LogPosition, LeaseReads)> {
+    fn lease_reads(&self, run: &RunRecord) -> Option<(LogPosition, LeaseReads)> {
         let configured_at = run.log.configurations().last().copied()?;
         Some((configured_at, self.written.configuration(Some(configured_at)).lease_reads?))
     }
@@ -38,16 +38,16 @@ impl ClusterHistory {
 
     /// Checks that a member keeps its promise: it helps no candidate, unless the leader itself has requested the
     /// election.
-    pub(super) fn check_lease_promise(
+    pub(super) fn check_promise(
         &self,
         step: Step<'_>,
-        run: &ProcessRecord,
+        run: &RunRecord,
         cause: InputSummary,
         effects: &[Effect],
     ) -> Verdict {
         let Step { id, before, after } = step;
         let is_wanted = matches!(cause, InputSummary::VoteAsked { is_handed_over: true, .. });
-        if !votes_or_campaigns(cause, before, after, effects) || is_wanted || self.told.contains(before.term, id) {
+        if !helps_to_elect(cause, before, after, effects) || is_wanted || self.told.contains(before.term, id) {
             return Ok(());
         }
         let (Some((_, lease_reads)), Some(given_at)) = (self.lease_reads(run), self.promises.get(&id)) else {
@@ -71,7 +71,7 @@ impl ClusterHistory {
     pub(super) fn check_served_by_lease(
         &mut self,
         id: NodeId,
-        run: &ProcessRecord,
+        run: &RunRecord,
         after: &CoreState,
         disks: &dyn Disks,
     ) -> Verdict {

@@ -82,7 +82,7 @@ impl Checker {
         known.written.record_stored_entry(node, &entry, 0, before)?;
         known.kept_state = None;
         if applied > before.index {
-            known.adopt_machine_state(node, applied, (before, end))?;
+            known.adopt_state(node, applied, (before, end))?;
         } else {
             known.commits.truncate_to_kept(&kept);
             let committed = known.commits.last().index;
@@ -157,12 +157,7 @@ impl Checker {
 impl ClusterHistory {
     /// Begins a new history from the state machine's state after entry `applied`, because the log has lost some of the
     /// applied entries. The recovered log ends with the entry `before`, followed by the new configuration at `end`.
-    fn adopt_machine_state(
-        &mut self,
-        node: NodeId,
-        applied: LogIndex,
-        (before, end): (LogPosition, LogPosition),
-    ) -> Verdict {
+    fn adopt_state(&mut self, node: NodeId, applied: LogIndex, (before, end): (LogPosition, LogPosition)) -> Verdict {
         let committed = self.commits.list().iter().map(|commit| commit.position);
         let entries: BTreeSet<LogPosition> = committed.take_while(|position| position.index <= applied).collect();
         let is_committed = entries.last().is_some_and(|last| last.index == applied);

@@ -20,7 +20,7 @@ pub(super) struct MemberRecord {
     /// Writes of the server's latest run that may not be durable yet, oldest first.
     pub(super) writes: VecDeque<PendingWrite>,
     /// The server's current run. `None` if its process does not run.
-    pub(super) run: Option<ProcessRecord>,
+    pub(super) run: Option<RunRecord>,
     /// How often the server was started.
     pub(super) runs: u64,
     /// Whether the server's disk was damaged since the last start.
@@ -69,7 +69,7 @@ pub(super) struct PendingWrite {
 
 /// One run of a server, from its start to its end.
 #[derive(Debug)]
-pub(super) struct ProcessRecord {
+pub(super) struct RunRecord {
     /// The state of the server's core after its latest step.
     pub(super) state: CoreState,
     /// The input of the core's current step.
@@ -246,7 +246,7 @@ impl InputSummary {
     }
 }
 
-impl ProcessRecord {
+impl RunRecord {
     pub(super) fn new(raft: &Raft, log: LogShape) -> Self {
         let state = CoreState::of(raft);
         Self {

@@ -9,7 +9,7 @@
 //! |---|---|
 //! | rules for each step, and for progress that must not be undone | `step_invariants`, `log_write_durability` |
 //! | Election Safety, Leader Completeness, one vote in a term | `elections` |
-//! | Log Matching | `written`, with `log_positions` for the log of one server |
+//! | Log Matching | `log_matching`, with `log_positions` for the log of one server |
 //! | which entries are committed, by which leader, and whether a majority has them | `committed_entries` |
 //! | State Machine Safety | `state_machine_safety` |
 //! | commands of sessions are applied once | `sessions` |

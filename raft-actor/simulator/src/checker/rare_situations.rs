@@ -10,7 +10,7 @@ use raft_actor::state_machine::SnapshotId;
 use super::disk_interface::{Disks, holds};
 use super::log_matching::WrittenEntries;
 use super::log_positions::LogShape;
-use super::member_record::{CoreState, InputSummary, MemberRecord, PendingWrite, ProcessRecord};
+use super::member_record::{CoreState, InputSummary, MemberRecord, PendingWrite, RunRecord};
 
 macro_rules! situations {
     ($($(#[doc = $doc:literal])* $name:ident,)*) => {
@@ -183,7 +183,7 @@ impl RareSituationCounter {
     }
 
     /// Checks whether the entries that a new leader has inherited are on a majority before it commits one of its own.
-    pub(super) fn look_for_figure_8(&mut self, run: &ProcessRecord, written: &WrittenEntries, disks: &dyn Disks) {
+    pub(super) fn look_for_figure_8(&mut self, run: &RunRecord, written: &WrittenEntries, disks: &dyn Disks) {
         let Some(inherited) = run.inherited.filter(|at| !self.figure_8.contains(at)) else { return };
         let own = run.log.position_at(inherited.index.next()).unwrap_or(inherited);
         let configuration = written.configuration(run.log.configurations().last().copied());
@@ -200,7 +200,7 @@ impl RareSituationCounter {
     /// `newest`.
     pub(super) fn on_commit(
         &mut self,
-        run: &ProcessRecord,
+        run: &RunRecord,
         written: &WrittenEntries,
         known: LogPosition,
         newest: LogPosition,
@@ -245,7 +245,7 @@ impl RareSituationCounter {
     /// Records a step of a member.
     pub(super) fn on_step(
         &mut self,
-        run: &ProcessRecord,
+        run: &RunRecord,
         writes: &VecDeque<PendingWrite>,
         before: &CoreState,
         after: &CoreState,

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use raft_actor::consensus::{Configuration, LogPosition, NodeId};
 
-use super::member_record::ProcessRecord;
+use super::member_record::RunRecord;
 use super::violation::{Verdict, ensure};
 use super::{Checker, ClusterHistory};
 
@@ -39,7 +39,7 @@ impl ClusterHistory {
     }
 
     /// Returns whether the configuration at `at` in this log has given its vote to the present disk of `voter`.
-    fn has_voting_right(&self, voter: NodeId, run: &ProcessRecord, at: LogPosition) -> bool {
+    fn has_voting_right(&self, voter: NodeId, run: &RunRecord, at: LogPosition) -> bool {
         let is_purged = |at: &LogPosition| at.index <= run.log.base().index && self.commits.contains(*at);
         let of_log = self.written.configurations().rev().filter(|other| run.log.contains(*other) || is_purged(other));
         let as_voter = |at: &LogPosition| self.written.configuration(Some(*at)).is_voter(voter);
@@ -51,7 +51,7 @@ impl ClusterHistory {
     /// were given no vote. `agrees` says whether the present disk of a voter agrees, and whether a lost one did.
     pub(super) fn check_voting_rights(
         &self,
-        (id, run): (NodeId, &ProcessRecord),
+        (id, run): (NodeId, &RunRecord),
         at: Option<LogPosition>,
         decision: &str,
         agrees: impl Fn(NodeId) -> (bool, bool),

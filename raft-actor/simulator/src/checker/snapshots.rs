@@ -6,7 +6,7 @@ use raft_actor::envelope::SnapshotChunk;
 use super::ClusterHistory;
 use super::disk_interface::{Disks, Durable};
 use super::log_positions::LogShape;
-use super::member_record::{CoreState, MemberRecord, ProcessRecord, Step};
+use super::member_record::{CoreState, MemberRecord, RunRecord, Step};
 use super::violation::{Verdict, ensure};
 
 /// Returns the last entry that the newest durable snapshot of a server covers.
@@ -131,7 +131,7 @@ impl ClusterHistory {
     pub(super) fn check_installation(
         &self,
         id: NodeId,
-        run: &ProcessRecord,
+        run: &RunRecord,
         after: &CoreState,
         snapshot: &SnapshotMeta,
         disks: &dyn Disks,
@@ -219,7 +219,7 @@ impl ClusterHistory {
     }
 
     /// Checks that the state machine lacks no command when the core is told that a snapshot is loaded.
-    pub(super) fn check_installed(&mut self, id: NodeId, run: &mut ProcessRecord, position: LogPosition) -> Verdict {
+    pub(super) fn check_installed(&mut self, id: NodeId, run: &mut RunRecord, position: LogPosition) -> Verdict {
         self.situations.snapshot_installed += 1;
         // If the log already continues after the end of the snapshot, the snapshot does not replace it.
         self.situations.appends_overtook_snapshot += u64::from(run.log.last().index > position.index);
@@ -258,18 +258,12 @@ impl ClusterHistory {
             "n{from} sends a snapshot through {position}, but its disk has one through {stored}"
         );
         self.situations.on_snapshot_chunk((from, to), chunk);
-        self.check_snapshot_send_start(from, to, chunk, disks)
+        self.check_send_start(from, to, chunk, disks)
     }
 
     /// Checks that a snapshot is intact when a server begins to send it. If it is damaged later, the receiver will
     /// notice.
-    fn check_snapshot_send_start(
-        &mut self,
-        from: NodeId,
-        to: NodeId,
-        chunk: &SnapshotChunk,
-        disks: &dyn Disks,
-    ) -> Verdict {
+    fn check_send_start(&mut self, from: NodeId, to: NodeId, chunk: &SnapshotChunk, disks: &dyn Disks) -> Verdict {
         let sending = (chunk.term, chunk.round);
         if chunk.is_question() || self.sendings.insert((from, to), sending) == Some(sending) {
             return Ok(());

@@ -3,7 +3,7 @@
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId};
 
 use super::ClusterHistory;
-use super::member_record::ProcessRecord;
+use super::member_record::RunRecord;
 use super::violation::{Verdict, ensure};
 use crate::durable::PayloadKind;
 
@@ -20,7 +20,7 @@ impl ClusterHistory {
     pub(super) fn check_applied(
         &mut self,
         id: NodeId,
-        run: &mut ProcessRecord,
+        run: &mut RunRecord,
         position: LogPosition,
         command: u64,
         response: u64,
@@ -61,7 +61,7 @@ impl ClusterHistory {
     }
 
     /// Checks a state machine's report to its node that it has applied all commands through `index`.
-    pub(super) fn check_applied_report(&mut self, id: NodeId, run: &mut ProcessRecord, index: LogIndex) -> Verdict {
+    pub(super) fn check_applied_report(&mut self, id: NodeId, run: &mut RunRecord, index: LogIndex) -> Verdict {
         if !self.watches_machines {
             return Ok(());
         }

@@ -4,7 +4,7 @@ use raft_actor::consensus::{Effect, LogIndex, LogPosition, NodeId, Raft, Replica
 
 use super::ClusterHistory;
 use super::disk_interface::Disks;
-use super::member_record::{CoreState, InputSummary, MemberRecord, ProcessRecord, Step};
+use super::member_record::{CoreState, InputSummary, MemberRecord, RunRecord, Step};
 use super::snapshots::check_snapshot_order;
 use super::violation::{Verdict, ensure};
 
@@ -35,7 +35,7 @@ impl ClusterHistory {
         self.check_snapshot(step, is_installed, disks)?;
         check_durable_index(step, run, disks)?;
         self.check_vote(step, run)?;
-        self.check_lease_promise(step, run, cause, effects)?;
+        self.check_promise(step, run, cause, effects)?;
         Self::check_vote_is_given(step, cause, owes, raft, effects)?;
         self.check_input(step, run, cause)?;
         if after.leads() {
@@ -60,7 +60,7 @@ impl ClusterHistory {
         Ok(())
     }
 
-    fn check_effect(&mut self, step: Step<'_>, run: &mut ProcessRecord, effect: &Effect, disks: &dyn Disks) -> Verdict {
+    fn check_effect(&mut self, step: Step<'_>, run: &mut RunRecord, effect: &Effect, disks: &dyn Disks) -> Verdict {
         let Step { id, before, after } = step;
         match effect {
             Effect::Halt { violation } => {
@@ -143,7 +143,7 @@ impl ClusterHistory {
     }
 
     /// Checks the consequences of the input that caused this step.
-    fn check_input(&mut self, step: Step<'_>, run: &mut ProcessRecord, cause: InputSummary) -> Verdict {
+    fn check_input(&mut self, step: Step<'_>, run: &mut RunRecord, cause: InputSummary) -> Verdict {
         let Step { id, after, .. } = step;
         match cause {
             InputSummary::Read(read) | InputSummary::ReadByLease(read) => {
@@ -182,7 +182,7 @@ impl ClusterHistory {
 
 /// Checks that a member's term, commit index and applied index never decrease, and that its indexes are in the right
 /// order.
-fn check_monotonic_state(step: Step<'_>, run: &ProcessRecord) -> Verdict {
+fn check_monotonic_state(step: Step<'_>, run: &RunRecord) -> Verdict {
     let Step { id, before, after } = step;
     ensure!("term_never_falls", id, after.term >= before.term, "the term of n{id} decreases: {before:?} to {after:?}");
     let is_same_term = after.term == before.term;
@@ -219,7 +219,7 @@ fn check_monotonic_state(step: Step<'_>, run: &ProcessRecord) -> Verdict {
 }
 
 /// Checks that the entries that a member considers durable are on its disk.
-fn check_durable_index(step: Step<'_>, run: &ProcessRecord, disks: &dyn Disks) -> Verdict {
+fn check_durable_index(step: Step<'_>, run: &RunRecord, disks: &dyn Disks) -> Verdict {
     let Step { id, before, after } = step;
     // When a snapshot has just replaced the log, no entry of the new log is durable yet.
     if after.durable == before.durable || after.durable < after.base.index {
@@ -239,7 +239,7 @@ fn check_durable_index(step: Step<'_>, run: &ProcessRecord, disks: &dyn Disks) -
 }
 
 /// Checks that an order to replicate entries to a peer names only entries that are in the log.
-fn check_replication_order(step: Step<'_>, run: &ProcessRecord, order: &ReplicationOrder) -> Verdict {
+fn check_replication_order(step: Step<'_>, run: &RunRecord, order: &ReplicationOrder) -> Verdict {
     let Step { id, before, after } = step;
     let is_there = run.log.contains(order.prev) && run.log.contains(order.through);
     let is_some = order.prev.index < order.through.index;

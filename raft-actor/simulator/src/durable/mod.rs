@@ -47,7 +47,7 @@ pub struct Damage {
     pub what: &'static str,
 }
 
-fn damage_error(path: &Path, (offset, what): FormatError) -> Damage {
+fn damage_at(path: &Path, (offset, what): FormatError) -> Damage {
     Damage { path: path.to_owned(), offset: offset as u64, what }
 }
 
@@ -142,13 +142,11 @@ impl DurableReader {
         }
         if let Some(last) = self.segments.back() {
             let checked = self.disk.with_durable(&last.path, |bytes| last.check_can_be_last(bytes));
-            checked.unwrap_or(Ok(())).map_err(|fault| damage_error(&last.path, fault))?;
+            checked.unwrap_or(Ok(())).map_err(|fault| damage_at(&last.path, fault))?;
         }
         match self.groups.values().find_map(DurableState::first_missing_entry) {
             None => Ok(()),
-            Some(_) => {
-                Err(damage_error(&self.directory, (0, "entries are missing to which the oldest segment refers")))
-            }
+            Some(_) => Err(damage_at(&self.directory, (0, "entries are missing to which the oldest segment refers"))),
         }
     }
 
@@ -167,11 +165,7 @@ impl DurableReader {
                 .iter()
                 .zip(&recovered.groups)
                 .all(|(ours, theirs)| ours.0 == theirs.0 && ours.1.is_same(theirs.1));
-        if is_same {
-            Ok(())
-        } else {
-            Err(damage_error(&self.directory, (0, "durable data has changed without a sync")))
-        }
+        if is_same { Ok(()) } else { Err(damage_at(&self.directory, (0, "durable data has changed without a sync"))) }
     }
 
     /// Returns where the durable log entries and hard states (term and vote) are on the disk, except those in the last
@@ -233,7 +227,7 @@ impl DurableReader {
         }
         for retired in self.segments.drain(..retired) {
             if self.groups.values().any(|group| group.first_entry_in(retired.number).is_some()) {
-                return Err(damage_error(&retired.path, (0, "a segment with needed entries was removed")));
+                return Err(damage_at(&retired.path, (0, "a segment with needed entries was removed")));
             }
         }
         Ok(true)
@@ -254,7 +248,7 @@ impl DurableReader {
             let (groups, is_oldest) = (&mut self.groups, self.segments.is_empty());
             let begun = self.disk.with_durable(&path, |bytes| SegmentCursor::begin(&path, bytes, groups, is_oldest));
             let begun = begun.unwrap_or(Err((0, "the segment vanished while it was read")));
-            self.segments.push_back(begun.map_err(|fault| damage_error(&path, fault))?);
+            self.segments.push_back(begun.map_err(|fault| damage_at(&path, fault))?);
         }
     }
 
@@ -263,8 +257,8 @@ impl DurableReader {
         let follows = |last: &&SegmentCursor| segment_number(next) == Some(last.number + 1);
         match self.segments.back().filter(follows) {
             // A segment is completely durable before the next one begins, so a missing record is damage.
-            Some(last) => damage_error(&last.path, (last.end, "a record of an earlier batch cannot be read")),
-            None => damage_error(next, (0, "the segment before is missing")),
+            Some(last) => damage_at(&last.path, (last.end, "a record of an earlier batch cannot be read")),
+            None => damage_at(next, (0, "the segment before is missing")),
         }
     }
 
@@ -273,12 +267,12 @@ impl DurableReader {
     fn read_up_to(&mut self, next: &Path) -> Result<bool, Damage> {
         let link = self.disk.with_durable(next, |bytes| segment_reader::link_to_previous(next, bytes));
         let link = link.unwrap_or(Err((0, "the segment vanished while it was read")));
-        let link = link.map_err(|fault| damage_error(next, fault))?;
+        let link = link.map_err(|fault| damage_at(next, fault))?;
         let Some(last) = self.segments.back_mut() else { return Ok(true) };
         let limit = link.previous_end.map_or(0, |end| end as usize);
         let (path, groups) = (Arc::clone(&last.path), &mut self.groups);
         let read = self.disk.with_durable(&path, |bytes| last.read(bytes, limit, groups));
-        read.unwrap_or(Ok(())).map_err(|fault| damage_error(&path, fault))?;
+        read.unwrap_or(Ok(())).map_err(|fault| damage_at(&path, fault))?;
         Ok(segment_number(next) == Some(last.number + 1) && last.is_continued_by(&link))
     }
 
@@ -287,6 +281,6 @@ impl DurableReader {
         let Some(last) = self.segments.back_mut() else { return Ok(()) };
         let (path, groups) = (Arc::clone(&last.path), &mut self.groups);
         let read = self.disk.with_durable(&path, |bytes| last.read(bytes, usize::MAX, groups));
-        read.unwrap_or(Ok(())).map_err(|fault| damage_error(&path, fault))
+        read.unwrap_or(Ok(())).map_err(|fault| damage_at(&path, fault))
     }
 }

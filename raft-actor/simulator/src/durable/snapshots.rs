@@ -9,7 +9,7 @@ use raft_actor::log_storage::sim_disk::SimDisk;
 use serde::Deserialize;
 
 use super::segment_reader::FormatError;
-use super::{Damage, damage_error};
+use super::{Damage, damage_at};
 
 const MAGIC: &[u8; 8] = b"raft-sn\n";
 /// The versions of the snapshot format. Version 2 marks snapshots of Raft groups whose commands are versioned.
@@ -117,7 +117,7 @@ impl SnapshotReader {
             Some(path) => {
                 let read = self.disk.with_durable(&path, |bytes| read(&path, bytes, self.group));
                 let read = read.unwrap_or(Err((0, "the snapshot vanished while it was read")));
-                let snapshot = read.map_err(|fault| damage_error(&path, fault))?;
+                let snapshot = read.map_err(|fault| damage_at(&path, fault))?;
                 Some((path, snapshot))
             }
             None => None,

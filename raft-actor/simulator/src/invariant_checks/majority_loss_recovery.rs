@@ -12,7 +12,7 @@ impl ClusterChecks {
     /// Creates a checker that ignores all violations. It observes a server that belongs to another history.
     pub(crate) fn ignoring_violations() -> Self {
         let checks = Self::default();
-        checks.lock_state().ignores_violations = true;
+        checks.lock_state().is_muted = true;
         (1..=GROUPS_MAX as u64).for_each(|group| checks.add_group(GroupId::new(group)));
         checks
     }

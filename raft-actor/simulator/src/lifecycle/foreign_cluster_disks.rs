@@ -92,7 +92,7 @@ impl Observer for IsolationCheck {
             if self.crossings.list().iter().any(is_it) {
                 let node = self.node;
                 let what = format!("n{node} takes a message of n{from}, whose disk is of another cluster: {message:?}");
-                self.checks.report_violation("one_history", Some(node), what);
+                self.checks.flag_violation("one_history", Some(node), what);
             }
         }
         self.next.before(group, raft, input);
@@ -211,7 +211,7 @@ impl<S: StateMachine> Sim<S> {
                 *since_us = now_us;
             } else if now_us > *since_us + STOPS_WITHIN_US {
                 let what = format!("n{id} has founded a second cluster, and serves although a member has reached it");
-                self.checks.report_violation("second_founder_stops", Some(*id), what);
+                self.checks.flag_violation("second_founder_stops", Some(*id), what);
             }
         }
     }
@@ -225,7 +225,7 @@ impl<S: StateMachine> Sim<S> {
             ProcessReport::Runs(group, handle) => {
                 if outsider.has_stopped {
                     let what = format!("n{id} had stopped as the founder of a second cluster, but serves again");
-                    self.checks.report_violation("second_founder_stops", Some(id), what);
+                    self.checks.flag_violation("second_founder_stops", Some(id), what);
                 }
                 if let Some(process) = &mut self.node_mut(id).process {
                     process.handles.insert(group, handle);

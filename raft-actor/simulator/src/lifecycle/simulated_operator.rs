@@ -220,7 +220,7 @@ impl<S: StateMachine> Sim<S> {
             && self.is_foreign(id)
         {
             let what = format!("n{id} has the disk of another cluster, but was added{}", self.group().group_label());
-            return self.checks.report_violation("one_history", Some(id), what);
+            return self.checks.flag_violation("one_history", Some(id), what);
         }
         let Some(DiskReplacement { due, .. }) = &mut self.life.operator.replacement else { return };
         match change {

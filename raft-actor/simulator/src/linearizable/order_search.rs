@@ -80,7 +80,7 @@ impl UnknownEffect {
         }
     }
 
-    const fn resulting_value(self) -> Option<Value> {
+    const fn result(self) -> Option<Value> {
         match self {
             Self::Set(value) => value,
             Self::Swap { value, .. } => Some(value),
@@ -123,8 +123,7 @@ fn needed_values(steps: &[AnsweredOp], unknown: &BTreeMap<UnknownEffect, Vec<u64
 /// only after trying every order.
 fn has_phantom_value(steps: &[AnsweredOp], unknown: &BTreeMap<UnknownEffect, Vec<u64>>) -> bool {
     let changes = steps.iter().filter(|step| !step.changes_nothing()).map(|step| step.leaves);
-    let written: BTreeSet<Option<Value>> =
-        changes.chain(unknown.keys().map(|effect| effect.resulting_value())).collect();
+    let written: BTreeSet<Option<Value>> = changes.chain(unknown.keys().map(|effect| effect.result())).collect();
     steps.iter().any(|step| step.requires.is_some() && !written.contains(&step.requires))
 }
 
@@ -136,9 +135,7 @@ pub(super) fn relevant_operations(operations: &[Operation]) -> Vec<Operation> {
     let matters = |operation: &&Operation| match operation.outcome {
         Outcome::Done(_) => true,
         Outcome::Failed => false,
-        Outcome::Unknown => {
-            UnknownEffect::of(operation.action).is_some_and(|effect| wanted.contains(&effect.resulting_value()))
-        }
+        Outcome::Unknown => UnknownEffect::of(operation.action).is_some_and(|effect| wanted.contains(&effect.result())),
     };
     operations.iter().filter(matters).copied().collect()
 }
@@ -221,7 +218,7 @@ impl LinearizationSearch {
             return None; // Two commands have the same position in the log.
         }
         let wanted = needed_values(&steps, &unknown);
-        unknown.retain(|effect, _| wanted.contains(&effect.resulting_value()));
+        unknown.retain(|effect, _| wanted.contains(&effect.result()));
         if has_phantom_value(&steps, &unknown) {
             return None;
         }
@@ -325,7 +322,7 @@ impl LinearizationSearch {
                 UnknownEffect::Set(_) => !self.dangling,
                 UnknownEffect::Swap { expect, .. } => expect == self.value,
             };
-            let leaves = unknown.effect.resulting_value();
+            let leaves = unknown.effect.result();
             follows && leaves != self.value && needed.contains(&leaves) && can_happen(unknown)
         };
         let groups = (0..self.unknown.len()).filter(|group| useful(&self.unknown[*group]));
@@ -353,7 +350,7 @@ impl LinearizationSearch {
             SearchMove::Use(group) => {
                 self.placed ^= pair_hash(2 + group as u64, self.unknown[group].used as u64);
                 self.unknown[group].used += 1;
-                self.value = self.unknown[group].effect.resulting_value();
+                self.value = self.unknown[group].effect.result();
                 self.dangling = true;
             }
         }

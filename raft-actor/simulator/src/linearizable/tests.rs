@@ -28,7 +28,7 @@ fn put_at(index: u64, called: u64, returned: u64, value: Value, previous: Option
     operation(index, called, returned, Action::Put(value), Outcome::Done(answer))
 }
 
-fn unanswered(client: u64, called: u64, action: Action) -> Operation {
+fn unknown(client: u64, called: u64, action: Action) -> Operation {
     Operation { client, key: 1, action, called_us: called, returned_us: None, outcome: Outcome::Unknown }
 }
 
@@ -37,7 +37,7 @@ fn cas(expect: Option<Value>, value: Value) -> Action {
 }
 
 #[track_caller]
-fn assert_linearizable(history: &[Operation]) {
+fn assert_valid(history: &[Operation]) {
     if let Err(refused) = check(history) {
         panic!("refused, but should not have been:\n{refused}");
     }
@@ -65,7 +65,7 @@ fn stale_read_is_caught() {
 
 #[test]
 fn read_that_overlaps_a_write_may_find_either_value() {
-    assert_linearizable(&[
+    assert_valid(&[
         put(1, 10, 20, 5, None),
         put(1, 30, 60, 6, Some(5)),
         get(2, 40, 50, Some(5)),
@@ -87,51 +87,41 @@ fn phantom_value_is_caught() {
 #[test]
 fn value_of_failed_write_is_a_phantom() {
     let failed = operation(1, 10, 20, Action::Put(5), Outcome::Failed);
-    assert_linearizable(&[failed, get(2, 30, 40, None)]);
+    assert_valid(&[failed, get(2, 30, 40, None)]);
     counterexample(&[failed, get(2, 30, 40, Some(5))]);
 }
 
 #[test]
 fn unknown_write_may_happen_late_or_never() {
-    let write = unanswered(1, 10, Action::Put(5));
-    assert_linearizable(&[write, get(2, 30, 40, None), get(2, 50, 60, Some(5)), put(3, 70, 80, 6, Some(5))]);
-    assert_linearizable(&[write, get(2, 30, 40, None), put(3, 70, 80, 6, None)]);
+    let write = unknown(1, 10, Action::Put(5));
+    assert_valid(&[write, get(2, 30, 40, None), get(2, 50, 60, Some(5)), put(3, 70, 80, 6, Some(5))]);
+    assert_valid(&[write, get(2, 30, 40, None), put(3, 70, 80, 6, None)]);
     // The outcome of a timeout is as unknown as that of a missing answer.
     let told = operation(1, 10, 20, Action::Put(5), Outcome::Unknown);
-    assert_linearizable(&[told, get(2, 30, 40, None), get(2, 50, 60, Some(5))]);
+    assert_valid(&[told, get(2, 30, 40, None), get(2, 50, 60, Some(5))]);
 }
 
 #[test]
 fn unknown_write_that_happens_twice_is_caught() {
-    let write = unanswered(1, 10, Action::Put(5));
+    let write = unknown(1, 10, Action::Put(5));
     let history = [write, get(2, 20, 30, Some(5)), put(2, 40, 50, 6, Some(5)), get(2, 60, 70, Some(5))];
     assert_eq!(counterexample(&history).len(), 4 - 1, "the first read does not matter");
 }
 
 #[test]
 fn unknown_write_does_not_happen_before_it_was_called() {
-    counterexample(&[get(2, 20, 30, Some(5)), unanswered(1, 40, Action::Put(5))]);
+    counterexample(&[get(2, 20, 30, Some(5)), unknown(1, 40, Action::Put(5))]);
 }
 
 #[test]
 fn unknown_swaps_and_deletes_explain_only_own_effects() {
     let first = put(1, 10, 20, 5, None);
-    assert_linearizable(&[
-        first,
-        unanswered(2, 30, cas(Some(5), 6)),
-        unanswered(3, 40, cas(Some(6), 7)),
-        get(1, 50, 60, Some(7)),
-    ]);
-    counterexample(&[first, unanswered(2, 30, cas(Some(4), 6)), get(1, 50, 60, Some(6))]);
-    assert_linearizable(&[
-        first,
-        unanswered(2, 30, Action::Delete),
-        unanswered(3, 40, cas(None, 7)),
-        get(1, 50, 60, Some(7)),
-    ]);
+    assert_valid(&[first, unknown(2, 30, cas(Some(5), 6)), unknown(3, 40, cas(Some(6), 7)), get(1, 50, 60, Some(7))]);
+    counterexample(&[first, unknown(2, 30, cas(Some(4), 6)), get(1, 50, 60, Some(6))]);
+    assert_valid(&[first, unknown(2, 30, Action::Delete), unknown(3, 40, cas(None, 7)), get(1, 50, 60, Some(7))]);
     counterexample(&[
         first,
-        unanswered(2, 30, Action::Delete),
+        unknown(2, 30, Action::Delete),
         get(1, 50, 60, None),
         put(1, 70, 80, 5, None),
         get(1, 90, 95, None),
@@ -149,13 +139,13 @@ fn answer_that_no_state_explains_is_caught() {
 
 #[test]
 fn writes_take_effect_in_log_order() {
-    assert_linearizable(&[put_at(3, 10, 50, 5, None), put_at(4, 20, 40, 6, Some(5))]);
+    assert_valid(&[put_at(3, 10, 50, 5, None), put_at(4, 20, 40, 6, Some(5))]);
     counterexample(&[put_at(4, 10, 50, 5, None), put_at(3, 20, 40, 6, Some(5))]);
     let delete = |at, index| {
         let answer = Answer::Changed { index: Some(index), previous: None };
         operation(index, at, at + 5, Action::Delete, Outcome::Done(answer))
     };
-    assert_linearizable(&[delete(10, 3), delete(20, 4)]);
+    assert_valid(&[delete(10, 3), delete(20, 4)]);
     counterexample(&[delete(10, 4), delete(20, 3)]);
     counterexample(&[delete(10, 4), delete(20, 4)]);
 }
@@ -163,7 +153,7 @@ fn writes_take_effect_in_log_order() {
 #[test]
 fn keys_are_checked_independently() {
     let other = Operation { key: 2, ..put(1, 10, 20, 5, None) };
-    assert_linearizable(&[other, get(2, 30, 40, None)]);
+    assert_valid(&[other, get(2, 30, 40, None)]);
     counterexample(&[other, get(2, 30, 40, Some(5))]);
 }
 
@@ -174,7 +164,7 @@ fn counterexample_is_minimal_and_readable() {
         history.push(put(at, 100 * at, 100 * at + 50, at, at.checked_sub(1)));
         history.push(get(at, 100 * at + 60, 100 * at + 70, Some(at)));
     }
-    history.push(unanswered(30, 15, Action::Put(1_000)));
+    history.push(unknown(30, 15, Action::Put(1_000)));
     history.push(get(31, 1_965, 1_990, Some(3)));
     history.push(get(32, 2_100, 2_200, Some(19)));
     let text = check(&history).unwrap_err().to_string();
@@ -186,9 +176,9 @@ fn counterexample_is_minimal_and_readable() {
 
 #[test]
 fn overlong_search_is_reported() {
-    let mut history: Vec<Operation> = (0..40).map(|value| unanswered(value, value, Action::Put(value))).collect();
+    let mut history: Vec<Operation> = (0..40).map(|value| unknown(value, value, Action::Put(value))).collect();
     history.extend((0..40).map(|value| get(100, 1_000 + value * 10, 1_001 + value * 10, Some(value))));
-    assert_linearizable(&history);
+    assert_valid(&history);
     let undecided = check_within(&history, 20).unwrap_err();
     assert_eq!(undecided, Refused::Undecided { key: 1, operations: 80, steps_max: 20 });
 }
@@ -200,7 +190,7 @@ fn prefix_of_linearizable_history_is_accepted() {
         HistoryParameters { operations: 120, ..HistoryParameters::HARD },
     );
     for end in (0..history.last().unwrap().called_us).step_by(97) {
-        assert_linearizable(&history_until(&history, end));
+        assert_valid(&history_until(&history, end));
     }
 }
 

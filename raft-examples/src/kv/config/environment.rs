@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use super::option_catalog::{self, OptionValue, is_switch, to_arguments};
-use super::{ConfigError, OptionAssignment, OptionCatalog, Origin};
+use super::{ConfigError, OptionCatalog, OptionEntry, Origin};
 
 /// The prefix of the environment variables that set options.
 const PREFIX: &str = "RAFT_KV_";
@@ -13,7 +13,7 @@ const PREFIX: &str = "RAFT_KV_";
 /// The configuration that was read from environment variables.
 pub(super) struct EnvConfig {
     /// The options that environment variables set, by option name.
-    pub(super) given: BTreeMap<String, OptionAssignment>,
+    pub(super) given: BTreeMap<String, OptionEntry>,
     /// The path of the configuration file, and the variable that names it.
     path: Option<(PathBuf, Origin)>,
     /// Variables with the prefix `RAFT_KV_` that match no option. Other programs have some, and Kubernetes sets more
@@ -63,7 +63,7 @@ pub(super) fn read(
         };
         let args =
             to_arguments(option, value).map_err(|reason| ConfigError::Value { origin: origin.clone(), reason })?;
-        found.given.insert(name, OptionAssignment { args, origin });
+        found.given.insert(name, OptionEntry { args, origin });
     }
     found.unknown.sort();
     Ok(found)

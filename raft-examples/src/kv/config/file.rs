@@ -10,14 +10,14 @@ use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
 use super::option_catalog::{self, OptionValue, to_arguments};
-use super::{ConfigError, OptionAssignment, OptionCatalog, Origin};
+use super::{ConfigError, OptionCatalog, OptionEntry, Origin};
 
 /// Reads the file that this option or variable names.
 pub(super) fn read(
     known: &OptionCatalog,
     path: &Path,
     named_by: &Origin,
-) -> Result<BTreeMap<String, OptionAssignment>, ConfigError> {
+) -> Result<BTreeMap<String, OptionEntry>, ConfigError> {
     let text = fs::read_to_string(path).map_err(|source| ConfigError::File {
         path: path.to_owned(),
         named_by: named_by.clone(),
@@ -31,7 +31,7 @@ pub(super) fn parse(
     known: &OptionCatalog,
     path: &Path,
     text: &str,
-) -> Result<BTreeMap<String, OptionAssignment>, ConfigError> {
+) -> Result<BTreeMap<String, OptionEntry>, ConfigError> {
     let at = |place: Range<usize>| {
         let line = 1 + text.bytes().take(place.start).filter(|byte| *byte == b'\n').count();
         Origin::File { path: path.to_owned(), line }
@@ -49,7 +49,7 @@ pub(super) fn parse(
             to_arguments(option, value)
         });
         let args = given.map_err(|reason| ConfigError::Value { origin: origin.clone(), reason })?;
-        found.insert(name, OptionAssignment { args, origin });
+        found.insert(name, OptionEntry { args, origin });
     }
     Ok(found)
 }

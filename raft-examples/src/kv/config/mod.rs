@@ -33,7 +33,7 @@ mod tests;
 mod value_origins;
 
 pub use error::ConfigError;
-use option_catalog::{OptionAssignment, OptionCatalog};
+use option_catalog::{OptionCatalog, OptionEntry};
 use value_origins::OptionOrigins;
 pub use value_origins::{Origin, Setting};
 

@@ -41,7 +41,7 @@ pub(super) enum OptionValue {
 
 /// An option with a value from a file or a variable.
 #[derive(Debug)]
-pub(super) struct OptionAssignment {
+pub(super) struct OptionEntry {
     /// The command-line arguments that give the option the same value. There are none if the option is switched off.
     pub(super) args: Vec<OsString>,
     pub(super) origin: Origin,
@@ -80,7 +80,7 @@ impl OptionCatalog {
     }
 
     /// Checks a value by itself, so that the error can say where it comes from.
-    pub(super) fn validate_value(&self, given: &OptionAssignment) -> Result<(), ConfigError> {
+    pub(super) fn validate_value(&self, given: &OptionEntry) -> Result<(), ConfigError> {
         let args = ["raft-kv", &self.name].map(OsString::from).into_iter().chain(given.args.iter().cloned());
         match self.program.clone().try_get_matches_from(args) {
             Ok(_) => Ok(()),

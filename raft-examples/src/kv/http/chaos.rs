@@ -45,7 +45,7 @@ pub(super) async fn post_action(http: HttpRequest, body: web::Payload) -> actix_
         http.app_data::<NodeSlots>().filter(|slots| slots.own.allows_chaos()).ok_or(Problem::ChaosNotAllowed)?;
     check_sender(&http)?;
     let bad = |detail: String| Problem::BadAct { detail };
-    let body = body::read_short_body(body, bad).await?;
+    let body = body::read_short(body, bad).await?;
     let ChaosRequest { act, node } = serde_json::from_slice(&body).map_err(|error| bad(error.to_string()))?;
     let id = node.unwrap_or(slots.own.id());
     let slot = slots.all.iter().find(|slot| slot.id() == id).cloned();

@@ -29,7 +29,7 @@ pub(super) fn is_key_route(request: &GuardContext<'_>) -> bool {
 }
 
 /// Answers a request about a key.
-pub(super) async fn handle_key_request(
+pub(super) async fn dispatch(
     http: HttpRequest,
     raft: RaftHandle<Kv>,
     body: web::Payload,

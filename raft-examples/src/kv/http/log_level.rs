@@ -29,7 +29,7 @@ pub(super) async fn change(http: HttpRequest, body: web::Payload) -> Result<Http
     let filter = filter(&http)?;
     let time = time(&http)?;
     let bad = |detail| Problem::BadLogLevel { detail };
-    let level = body::read_short_body(body, bad).await?;
+    let level = body::read_short(body, bad).await?;
     let level = std::str::from_utf8(&level).map_err(|_| bad("the body is not UTF-8".into()))?;
     let level = filter.set(level, time).map_err(|error| bad(error.to_string()))?;
     tracing::info!("logging {}", level.level);

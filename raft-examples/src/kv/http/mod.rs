@@ -49,9 +49,7 @@ pub use request_errors::Problem;
 pub fn routes(config: &mut web::ServiceConfig) {
     config
         .service(
-            web::scope("/kv")
-                .guard(fn_guard(key_routes::is_key_route))
-                .default_service(web::to(key_routes::handle_key_request)),
+            web::scope("/kv").guard(fn_guard(key_routes::is_key_route)).default_service(web::to(key_routes::dispatch)),
         )
         // This route replaces the one for the same path in `admin_routes`, because it is registered first.
         .service(

@@ -46,13 +46,7 @@ impl ModelCluster {
     }
 
     /// Lets a server process a message, change its state as `change` says, and emit these effects.
-    fn fake_state_change(
-        &mut self,
-        n: u64,
-        input: &Input,
-        effects: &[Effect],
-        change: impl Fn(&mut CoreState),
-    ) -> Verdict {
+    fn fake_step(&mut self, n: u64, input: &Input, effects: &[Effect], change: impl Fn(&mut CoreState)) -> Verdict {
         self.checker.at(self.now);
         self.checker.before(node(n), input, self.now);
         let member = self.checker.members.get_mut(&node(n)).unwrap();
@@ -65,20 +59,18 @@ impl ModelCluster {
     }
 
     fn fake_vote(&mut self, n: u64) -> Verdict {
-        self.fake_state_change(n, &Input::Stirred, &[], |after| {
-            (after.term, after.vote) = (Term::new(9), Some(node(1)))
-        })
+        self.fake_step(n, &Input::Stirred, &[], |after| (after.term, after.vote) = (Term::new(9), Some(node(1))))
     }
 
     fn fake_pre_vote(&mut self, n: u64) -> Verdict {
         let asked = Message::PreVote(PreVote { term: Term::new(9), last: at(9, 8) });
         let granted = Message::PreVoteReply(PreVoteReply { term: Term::new(9), granted: true });
         let input = Input::Received { from: node(1), message: asked };
-        self.fake_state_change(n, &input, &[Effect::Send { to: node(1), message: granted }], |_| {})
+        self.fake_step(n, &input, &[Effect::Send { to: node(1), message: granted }], |_| {})
     }
 
     fn fake_campaign(&mut self, n: u64) -> Verdict {
-        self.fake_state_change(n, &Input::Deadline, &[], |after| after.role = Role::Candidate)
+        self.fake_step(n, &Input::Deadline, &[], |after| after.role = Role::Candidate)
     }
 
     fn fake_all_election_acts(&mut self, n: u64) -> [Verdict; 3] {
@@ -116,10 +108,10 @@ fn leader_staying_without_quorum_is_caught() {
     let outcome = AppendOutcome::Matched { durable: at(3, 2).index };
     let reply = |term| AppendEntriesReply { term: Term::new(term), round: Round::new(1), outcome, damage: None };
     let answer = |term| Input::Received { from: node(2), message: Message::AppendEntriesReply(reply(term)) };
-    world.fake_state_change(1, &answer(2), &[], |_| {}).unwrap();
+    world.fake_step(1, &answer(2), &[], |_| {}).unwrap();
     world.advance_time(timeout_us - 1);
     world.ignore_deadline(1).unwrap();
-    world.fake_state_change(1, &answer(1), &[], |_| {}).unwrap();
+    world.fake_step(1, &answer(1), &[], |_| {}).unwrap();
     world.advance_time(1);
     assert_violation(world.ignore_deadline(1), "who_lost_its_quorum_leads_no_more");
 }
@@ -156,7 +148,7 @@ fn term_raised_by_non_member_is_caught() {
     let mut world = stable_cluster();
     let ends = |world: &mut ModelCluster, from: u64| {
         let message = Message::PreVoteReply(PreVoteReply { term: Term::new(9), granted: false });
-        world.fake_state_change(1, &Input::Received { from: node(from), message }, &[], |after| {
+        world.fake_step(1, &Input::Received { from: node(from), message }, &[], |after| {
             (after.role, after.term, after.vote) = (Role::Follower, Term::new(9), None);
         })
     };

@@ -62,7 +62,7 @@ pub(super) fn format_status(status: &Value) -> String {
     }
     let mut text = table.trim_fmt();
     let peers = status["peers"].as_object().into_iter().flatten();
-    let mut table = table_with_header(["PEER", "MATCH", "STATE", "LAST CONTACT"]);
+    let mut table = new_table(["PEER", "MATCH", "STATE", "LAST CONTACT"]);
     table.add_rows(peers.map(|(id, peer)| [vec![id.clone()], format_progress(peer)].concat()));
     if !table.is_empty() {
         text.push_str("\n\n");
@@ -81,8 +81,8 @@ pub(super) fn format_members(status: &Value, members: &[Member], is_latest: bool
     }
     let has_labels = members.iter().any(|member| member.labels.is_object());
     let mut table = match has_labels {
-        true => table_with_header(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT", "LABELS"]),
-        false => table_with_header(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT"]),
+        true => new_table(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT", "LABELS"]),
+        false => new_table(["ID", "ROLE", "ADDRESS", "MATCH", "STATE", "LAST CONTACT"]),
     };
     for member in members {
         let mut role = member.role().to_owned();
@@ -165,7 +165,7 @@ pub(super) fn format_id_set(ids: &BTreeSet<NodeId>) -> String {
     if ids.is_empty() { "-".to_owned() } else { ids.join(", ") }
 }
 
-pub(super) fn table_with_header<const N: usize>(header: [&str; N]) -> Table {
+pub(super) fn new_table<const N: usize>(header: [&str; N]) -> Table {
     let mut table = borderless_table();
     table.set_header(header);
     if let Some(column) = header.iter().position(|name| *name == "MATCH").and_then(|at| table.column_mut(at)) {
