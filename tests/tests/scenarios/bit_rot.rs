@@ -26,8 +26,7 @@ fn has_caught_up(sim: &Script, node: u64, other: u64) -> bool {
 /// The server never reads the damaged record, so it continues. Its next process finds the damage.
 #[test]
 fn bit_rot_is_found_at_restart_and_repaired() {
-    run_script_on(&uncached_cluster(3), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&uncached_cluster(3), |sim| {
         write_long_lines(sim)?;
         assert!(sim.rot_disk(3, 15), "a bit flips");
         write(sim, 1, "with 3")?;
@@ -44,8 +43,7 @@ fn bit_rot_is_found_at_restart_and_repaired() {
 /// of another group as an error of the server.
 #[test]
 fn new_group_is_not_blamed_for_earlier_bit_rot() {
-    run_script_on(&uncached_cluster(3).groups(2), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&uncached_cluster(3).groups(2), |sim| {
         write_long_lines(sim)?;
         assert!(sim.rot_disk(1, 15), "a bit flips");
         let group = sim.create_group(sim.ids());
@@ -65,8 +63,7 @@ fn new_group_is_not_blamed_for_earlier_bit_rot() {
 /// the damage and what to do, and stops. Another server takes over, and repairs it when it restarts.
 #[test]
 fn leader_with_unreadable_log_is_replaced() {
-    run_script_on(&uncached_cluster(3), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&uncached_cluster(3), |sim| {
         sim.isolate(3);
         write_long_lines(sim)?;
         restart(sim, 1);
@@ -169,8 +166,7 @@ fn corrupt_snapshot_is_retaken_when_space_returns() {
 /// and does not start again by itself. The others continue.
 #[test]
 fn corrupt_snapshot_is_refused_at_start_with_advice() {
-    run_script_on(&with_snapshots(3), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&with_snapshots(3), |sim| {
         write_many(sim, 1, 15)?;
         await_converged(sim)?;
         sim.run_for(ms(500))?;

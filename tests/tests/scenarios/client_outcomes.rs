@@ -13,8 +13,7 @@ use crate::support::*;
 /// may have the entries and commit them.
 #[test]
 fn deposed_leader_acks_write_that_survived() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         // Server 2 receives the entry. Its acknowledgement does not reach server 1.
         drop_acks_to(sim, 1);
         let ticket = begin_write(sim, 1, "of the first leader");
@@ -36,8 +35,7 @@ fn deposed_leader_acks_write_that_survived() {
 /// applied, and never will be.
 #[test]
 fn overwritten_writes_are_never_acked() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(1);
         let lost: Vec<_> = (0..3).map(|number| begin_write(sim, 1, &format!("lost {number}"))).collect();
         sim.run_for(ms(10))?;
@@ -59,8 +57,7 @@ fn overwritten_writes_are_never_acked() {
 /// failed if it may have been applied. The client decides whether to retry, and then the command may be applied twice.
 #[test]
 fn retry_of_unknown_write_can_apply_it_twice() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         drop_acks_to(sim, 1);
         let first = begin_write(sim, 1, "add one");
         sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
@@ -77,8 +74,7 @@ fn retry_of_unknown_write_can_apply_it_twice() {
 /// A follower forwards a write, and the network delivers it twice. It must not be applied twice.
 #[test]
 fn duplicated_forward_is_applied_once() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         intercept_if(sim, Transit::Copied, |sent| matches!(sent.body, Body::Forward(_)));
         write(sim, 2, "through 2")?;
         sim.require(sim.held().count() == 1, "it was forwarded once")?;
@@ -148,8 +144,7 @@ fn forwarded_and_applied_unanswered(sim: &mut Script) -> Result<Ticket, Violatio
 /// failed.
 #[test]
 fn forward_with_lost_reply_is_unknown() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         intercept_if(sim, Transit::Lost, |sent| is_link(sent, 1, 2) && matches!(sent.body, Body::ForwardReply(_)));
         let ticket = begin_write(sim, 2, "through 2");
         await_outcome(sim, ticket, Outcome::Unknown)?;
@@ -161,8 +156,7 @@ fn forward_with_lost_reply_is_unknown() {
 /// The write was never sent to a server that could apply it, so the client is told that it certainly failed.
 #[test]
 fn unappended_write_is_certainly_not_applied() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.crash(1);
         sim.crash(3);
         let ticket = begin_write(sim, 2, "to nobody");
@@ -179,8 +173,7 @@ fn unappended_write_is_certainly_not_applied() {
 /// seconds. A write without a session may have been applied, so it is not repeated.
 #[test]
 fn lost_reply_fails_no_retryable_request() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write(sim, 2, "before")?;
         let lose_one_answer = |sim: &mut Script| {
             let lost = Cell::new(false);

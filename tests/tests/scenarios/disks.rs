@@ -11,8 +11,7 @@ use crate::support::*;
 /// #13527, hashicorp/raft #503).
 #[test]
 fn leader_with_stuck_disk_is_replaced() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.slow_disk(1, Duration::from_secs(3_600));
         begin_write(sim, 1, "which finds out");
         sim.expect("another server leads", |sim| sim.leader().is_some_and(|leader| leader != 1.into()))?;
@@ -27,8 +26,7 @@ fn leader_with_stuck_disk_is_replaced() {
 /// Slow disks of followers must not depose a healthy leader.
 #[test]
 fn followers_with_slow_disks_keep_their_leader() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         let term = state_of(sim, 1).term;
         sim.slow_disk(2, ms(900));
         sim.slow_disk(3, ms(900));
@@ -41,8 +39,7 @@ fn followers_with_slow_disks_keep_their_leader() {
 /// to wait for this sync. The check after the faults must tolerate that.
 #[test]
 fn recovery_waits_for_stalled_sync() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.slow_disk(3, Duration::from_secs(20));
         begin_write(sim, 1, "which 3 is busy with");
         sim.run_for(ms(50))?;
@@ -55,8 +52,7 @@ fn recovery_waits_for_stalled_sync() {
 /// for a moment. The check after the faults must tolerate that.
 #[test]
 fn recovery_waits_for_server_shutting_down() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.slow_disk(2, ms(150));
         begin_write(sim, 1, "which 2 is busy with");
         sim.run_for(ms(20))?;
@@ -170,8 +166,7 @@ fn torn_tail_is_cut_and_server_continues() {
 /// others continue.
 #[test]
 fn server_with_possibly_lost_vote_refuses_to_start() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write_many(sim, 1, 3)?;
         sim.run_for(ms(500))?;
         assert!(sim.damage_disk(3), "a bit flips");
@@ -190,8 +185,7 @@ fn server_with_possibly_lost_vote_refuses_to_start() {
 /// The leader restores the entries of a damaged follower without any action by an operator.
 #[test]
 fn damaged_follower_is_repaired_automatically() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write_long_lines(sim)?;
         assert!(sim.damage_disk(3), "a bit flips");
         write(sim, 1, "without 3")?;
@@ -210,8 +204,7 @@ fn damaged_follower_is_repaired_automatically() {
 /// A leader restarts with a damaged log, and so loses the leadership. The next leader restores the entries.
 #[test]
 fn damaged_leader_is_repaired_by_successor() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write_long_lines(sim)?;
         assert!(sim.damage_disk(1), "a bit flips");
         let leader = sim.await_leader()?;
@@ -226,8 +219,7 @@ fn damaged_leader_is_repaired_by_successor() {
 /// vote, server 2 could lead without that entry.
 #[test]
 fn damaged_server_does_not_vote_until_repaired() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write_long_lines(sim)?;
         sim.isolate(2);
         write(sim, 1, "on 1 and 3")?;
@@ -254,8 +246,7 @@ fn damaged_server_does_not_vote_until_repaired() {
 /// acknowledgements, so its vote must not count.
 #[test]
 fn server_returning_with_empty_disk_gets_no_vote() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(2);
         write(sim, 1, "on 1 and 3")?;
         sim.wipe(3);
@@ -282,8 +273,7 @@ fn server_returning_with_empty_disk_gets_no_vote() {
 /// elected have the entry.
 #[test]
 fn ack_from_before_wipe_still_counts() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.cut(1, 2);
         // Slow down the leader's disk, so that it is the last one to confirm the entry.
         sim.slow_disk(1, ms(200));

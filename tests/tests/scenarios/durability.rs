@@ -39,8 +39,7 @@ fn single_server_acks_survive_power_loss() {
 /// A follower's acknowledgement counts towards a majority, so the entry must be on its disk (tikv #994).
 #[test]
 fn follower_acks_survive_power_loss() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(3);
         let before = state_of(sim, 2).last;
         sim.slow_disk(2, ms(150));
@@ -67,8 +66,7 @@ fn follower_acks_survive_power_loss() {
 /// confirm the entries that have replaced it.
 #[test]
 fn sync_of_overwritten_entries_confirms_no_others() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         let before = state_of(sim, 1).last;
         let sync = ms(400);
         sim.isolate(1);
@@ -109,8 +107,7 @@ fn sync_of_overwritten_entries_confirms_no_others() {
 /// that data.
 #[test]
 fn restarted_server_syncs_page_cache_before_acking() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(3);
         let before = state_of(sim, 2).last;
         sim.slow_disk(2, Duration::from_secs(60));
@@ -154,8 +151,7 @@ fn failed_sync_stops_server_without_ack() {
 /// If a sync fails in a cluster, the other servers continue, and the failed server catches up.
 #[test]
 fn leader_with_failed_sync_is_replaced_without_loss() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write(sim, 1, "before")?;
         sim.fail_next_sync(1);
         let ticket = begin_write(sim, 1, "while the sync fails");

@@ -9,8 +9,7 @@ use crate::support::*;
 /// of one server. Its machine crashes in between, and returns with the content of its disk.
 #[test]
 fn vote_survives_power_loss_and_is_given_once() {
-    run_script(5, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(5, |sim| {
         sim.crash(1);
         // Neither candidate receives messages from the other.
         cut_both(sim, 2, 3);
@@ -51,8 +50,7 @@ fn vote_survives_power_loss_and_is_given_once() {
 /// §5.4.1: the log with the later last term wins, and the length counts only if these terms are equal.
 #[test]
 fn longer_log_of_an_older_term_is_not_elected() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(1);
         for number in 0..5 {
             begin_write(sim, 1, &format!("lost {number}"));
@@ -78,8 +76,7 @@ fn longer_log_of_an_older_term_is_not_elected() {
 /// #8243).
 #[test]
 fn better_log_is_elected_despite_lowest_term() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(1);
         begin_write(sim, 1, "only 1 has it");
         sim.run_for(ms(10))?;
@@ -102,8 +99,7 @@ fn better_log_is_elected_despite_lowest_term() {
 /// term must stay.
 #[test]
 fn partial_partition_causes_no_election() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         let term = state_of(sim, 1).term;
         cut_both(sim, 1, 3);
         // At first, server 3 has all entries, so its log is no reason to refuse a vote. Server 2 refuses only because
@@ -124,8 +120,7 @@ fn partial_partition_causes_no_election() {
 /// If only one server can reach a majority, that server must become the leader, whichever servers campaign most often.
 #[test]
 fn only_server_hearing_a_majority_is_elected() {
-    run_script(5, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(5, |sim| {
         let hub = 3;
         let others = [1, 2, 4, 5];
         for from in others {
@@ -146,8 +141,7 @@ fn only_server_hearing_a_majority_is_elected() {
 /// (dissertation 9.6).
 #[test]
 fn long_isolated_server_returns_without_election() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         let term = state_of(sim, 1).term;
         sim.isolate(3);
         sim.run_for(TIMEOUT * 50)?;
@@ -162,8 +156,7 @@ fn long_isolated_server_returns_without_election() {
 /// Two servers request the same votes at the same time. The loser must not prevent the winner from leading.
 #[test]
 fn simultaneous_candidates_yield_one_leader() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.crash(1);
         // Neither candidate receives the other's request before both have sent theirs, so each votes for itself.
         intercept_if(sim, Transit::Held, |sent| is_link(sent, 2, 3) || is_link(sent, 3, 2));

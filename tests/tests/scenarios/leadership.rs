@@ -5,8 +5,7 @@ use crate::support::*;
 /// A rolling restart. The other servers do not need an election timeout to notice that the leader has stopped.
 #[test]
 fn graceful_leader_stop_loses_no_time_or_write() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         let term = state_of(sim, 1).term;
         // When the leader is told to stop, these writes are in its queue, in its log, or on their way from followers.
         let before: Vec<_> = (1..=3).map(|node| begin_write(sim, node, "before")).collect();
@@ -24,8 +23,7 @@ fn graceful_leader_stop_loses_no_time_or_write() {
 /// The operating system closes the connections of a process that ends.
 #[test]
 fn dead_leader_is_replaced_before_election_timeout() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.crash(1);
         sim.run_for(TIMEOUT / 5)?;
         sim.require(sim.leader().is_some_and(|leader| leader != 1.into()), "another server leads")?;
@@ -38,8 +36,7 @@ fn dead_leader_is_replaced_before_election_timeout() {
 /// 4.2.3).
 #[test]
 fn closed_connection_between_two_deposes_no_leader() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         let term = state_of(sim, 1).term;
         for line in 0..20 {
             sim.hang_up(1, 2);
@@ -55,8 +52,7 @@ fn closed_connection_between_two_deposes_no_leader() {
 /// an election timeout at the latest. Until then they wait.
 #[test]
 fn transfer_to_isolated_server_times_out() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.cut(1, 3);
         write(sim, 1, "of which 3 does not hear")?;
         assert!(sim.transfer_leadership(2, Some(3.into())), "2 runs");
@@ -76,8 +72,7 @@ fn transfer_to_isolated_server_times_out() {
 /// them.
 #[test]
 fn transfer_target_catches_up_before_timeout_now() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.cut(1, 3);
         write(sim, 1, "of which 3 does not hear")?;
         let last = state_of(sim, 1).last;

@@ -2,18 +2,22 @@
 
 use std::time::Duration;
 
-use raft_actor::consensus::{NodeId, Role};
+use raft_actor::consensus::Role;
 use raft_actor::envelope::Body;
 use raft_simulator::Transit;
 
 use crate::support::*;
 
+/// Returns whether a server runs and reports exactly these learners.
+fn has_learners(sim: &Script, node: u64, learners: &[u64]) -> bool {
+    sim.status(node).is_some_and(|status| status.learners.iter().map(|id| id.get()).eq(learners.iter().copied()))
+}
+
 /// A bug in Raft's membership changes that was found in 2015: two disjoint majorities are possible if a new leader
 /// changes the membership before it knows which configuration is committed.
 #[test]
 fn new_leader_commits_own_entry_before_any_change() {
-    run_script_on(&cluster_of(4, 1), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(4, 1), |sim| {
         // The first leader appends a configuration with server 5, and no other server receives it.
         [2, 3, 4].into_iter().for_each(|other| sim.cut(1, other));
         sim.force_membership(1, of_voters(&[1, 2, 3, 4, 5]));
@@ -63,22 +67,17 @@ fn configuration_takes_effect_on_append() {
 /// If a configuration is truncated from the log, the previous one is in force again, also after each restart.
 #[test]
 fn overwritten_configuration_stays_gone_on_restart() {
-    run_script_on(&cluster_of(3, 2), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(3, 2), |sim| {
         sim.isolate(1);
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("it is in force at once", |sim| sim.status(1).is_some_and(|status| !status.learners.is_empty()))?;
         sim.run_for(ms(20))?;
         restart(sim, 1);
-        sim.expect("it is in force after a restart", |sim| {
-            sim.status(1).is_some_and(|status| status.learners == [NodeId::from(4)])
-        })?;
+        sim.expect("it is in force after a restart", |sim| has_learners(sim, 1, &[4]))?;
         elect(sim, 2)?;
         write(sim, 2, "that takes its place")?;
         sim.heal_network();
-        sim.expect("it is no longer in force", |sim| {
-            sim.status(1).is_some_and(|status| status.learners.is_empty() && voters_at(sim, 1) == [1, 2, 3])
-        })?;
+        sim.expect("it is no longer in force", |sim| has_learners(sim, 1, &[]) && voters_at(sim, 1) == [1, 2, 3])?;
         await_converged_on(sim, &[1, 2, 3])?;
         sim.crash_machine(1);
         sim.start(1);
@@ -91,8 +90,7 @@ fn overwritten_configuration_stays_gone_on_restart() {
 /// A server that was removed and does not know it campaigns for ever (hashicorp/raft #524).
 #[test]
 fn unaware_removed_server_causes_no_election() {
-    run_script_on(&cluster_of(4, 0), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(4, 0), |sim| {
         sim.isolate(4);
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 is removed", |sim| [1, 2, 3].into_iter().all(|id| voters_at(sim, id) == [1, 2, 3]))?;
@@ -115,8 +113,7 @@ fn unaware_removed_server_causes_no_election() {
 /// A learner that has become a voter without knowing it is needed for a majority, so it must not refuse to vote.
 #[test]
 fn server_believing_itself_learner_still_votes() {
-    run_script_on(&cluster_of(3, 1), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(3, 1), |sim| {
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("4 learns", |sim| {
             sim.seen(4).is_some_and(|seen| seen.role == Role::Learner && seen.last.get() >= 3)
@@ -151,8 +148,7 @@ fn server_believing_itself_learner_still_votes() {
 /// A majority must not depend on a server that has nothing of the log yet.
 #[test]
 fn majority_never_depends_on_lagging_joiner() {
-    run_script_on(&cluster_of(3, 1), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(3, 1), |sim| {
         write(sim, 1, "before")?;
         sim.cut(1, 4);
         sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
@@ -172,12 +168,11 @@ fn majority_never_depends_on_lagging_joiner() {
 /// second.
 #[test]
 fn competing_membership_changes_converge_on_one() {
-    run_script_on(&cluster_of(3, 2), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(3, 2), |sim| {
         sim.cut(1, 2);
         sim.cut(1, 3);
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
-        sim.expect("1 considers 4 a member", |sim| sim.status(1).is_some_and(|s| s.learners == [NodeId::from(4)]))?;
+        sim.expect("1 considers 4 a member", |sim| has_learners(sim, 1, &[4]))?;
         sim.isolate(1);
         elect(sim, 2)?;
         sim.change_membership(2, of_voters(&[2, 3, 5]));
@@ -211,8 +206,7 @@ fn await_converged_on(sim: &mut Script, ids: &[u64]) -> ScriptResult {
 /// disk, and it could return with another one and vote.
 #[test]
 fn server_that_was_added_again_is_known_by_its_disk() {
-    run_script_on(&cluster_of(4, 0), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(4, 0), |sim| {
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 is removed", |sim| (1..=3).all(|id| voters_at(sim, id) == [1, 2, 3]))?;
         sim.run_for(Duration::from_secs(2))?;
@@ -238,9 +232,7 @@ fn crash_while_recording_peer_is_recoverable() {
         sim.cut(4, 3);
         elect_and_converge(sim, 1)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
-        sim.expect("3 knows that 4 is a member", |sim| {
-            sim.status(3).is_some_and(|status| status.learners.contains(&4.into()))
-        })?;
+        sim.expect("3 knows that 4 is a member", |sim| has_learners(sim, 3, &[4]))?;
         sim.run_for(Duration::from_secs(1))?;
         sim.kill_after(3, 0);
         sim.run_for(Duration::from_secs(1))?;
@@ -274,20 +266,15 @@ fn joiner_wiped_before_being_added_may_lead() {
 /// Meanwhile the change was undone.
 #[test]
 fn change_repeated_after_restart_is_made_once() {
-    run_script_on(&cluster_of(3, 1), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(3, 1), |sim| {
         intercept_if(sim, Transit::Copied, |sent| matches!(sent.body, Body::Forward(_)));
         sim.change_membership(2, of_voters(&[1, 2, 3]).learners([4]));
-        let learners_are = |sim: &Script, learners: &[u64]| {
-            let status = sim.status(1).expect("it runs");
-            status.learners.iter().map(|id| id.get()).eq(learners.iter().copied())
-        };
-        sim.expect("4 is a learner", |sim| learners_are(sim, &[4]))?;
+        sim.expect("4 is a learner", |sim| has_learners(sim, 1, &[4]))?;
         sim.require(sim.held().count() == 1, "the change was forwarded once")?;
         sim.intercept_nothing();
         await_converged(sim)?;
         sim.change_membership(1, of_voters(&[1, 2, 3]));
-        sim.expect("4 was removed", |sim| learners_are(sim, &[]))?;
+        sim.expect("4 was removed", |sim| has_learners(sim, 1, &[]))?;
         await_converged(sim)?;
         sim.crash_in_silence(1);
         sim.start(1);
@@ -295,6 +282,6 @@ fn change_repeated_after_restart_is_made_once() {
         await_converged(sim)?;
         sim.let_go();
         sim.run_for(ms(500))?;
-        sim.require(learners_are(sim, &[]), "4 is not added again")
+        sim.require(has_learners(sim, 1, &[]), "4 is not added again")
     });
 }

@@ -8,8 +8,7 @@ use crate::support::*;
 /// All messages to one peer are lost without notice. The other servers are not affected.
 #[test]
 fn black_holed_link_does_not_delay_others() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         let term = state_of(sim, 1).term;
         sim.cut(1, 3);
         for number in 0..50 {
@@ -33,8 +32,7 @@ fn black_holed_link_does_not_delay_others() {
 /// has no effect here.
 #[test]
 fn server_of_other_cluster_is_refused_with_reason() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write(sim, 1, "ours")?;
         let term = state_of(sim, 1).term;
         sim.wipe(3);
@@ -58,8 +56,7 @@ fn server_of_other_cluster_is_refused_with_reason() {
 /// sender's current state.
 #[test]
 fn late_messages_of_old_leader_change_nothing() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         intercept_if(sim, Transit::Held, |sent| {
             is_link(sent, 1, 3) && (as_append(sent).is_some() || as_append_reply(sent).is_some())
         });

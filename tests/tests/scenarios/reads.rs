@@ -7,8 +7,7 @@ use crate::support::*;
 /// §8: a leader does not know what is committed before an entry of its own term is committed (tikv #9239).
 #[test]
 fn new_leader_serves_no_read_before_no_op_commits() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         // Servers 2 and 3 have the entry, but only server 1 knows that it is committed.
         intercept_if(sim, Transit::Lost, |sent| as_append(sent).is_some_and(|message| message.entries.is_empty()));
         write(sim, 1, "acknowledged by 1")?;
@@ -35,8 +34,7 @@ fn new_leader_serves_no_read_before_no_op_commits() {
 /// A leader that was paused (SIGSTOP, or a long pause of its machine) does not know that there is a new leader.
 #[test]
 fn paused_leader_answers_no_read_locally() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write(sim, 1, "old")?;
         await_converged(sim)?;
         // One read arrives before the pause, one during the pause, and one when the leader continues.
@@ -62,16 +60,10 @@ fn paused_leader_answers_no_read_locally() {
 /// A leader that is cut off cannot know whether it still leads, so it must not answer.
 #[test]
 fn isolated_leader_answers_no_linearizable_read() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write(sim, 1, "old")?;
         sim.isolate(1);
-        let tickets: Vec<_> = (0..5)
-            .map(|_| {
-                let ticket = sim.read(1, ()).expect("it runs");
-                sim.run_for(ms(20)).map(|()| ticket)
-            })
-            .collect::<Result<_, _>>()?;
+        let tickets = send_paced(sim, 5, ms(20), |sim, _| sim.read(1, ()).expect("it runs"))?;
         elect(sim, 2)?;
         write(sim, 2, "new")?;
         sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_done(*ticket)))?;

@@ -22,9 +22,7 @@ fn remove_the_only_follower(sim: &mut Script) -> ScriptResult {
     sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
     sim.expect("4 learns", |sim| sim.status(1).is_some_and(|status| status.learners.len() == 1))?;
     await_converged(sim)?;
-    for other in [2, 3] {
-        cut_both(sim, 1, other);
-    }
+    [2, 3].into_iter().for_each(|other| cut_both(sim, 1, other));
     let before = last_index(sim, 1);
     sim.change_membership(1, of_voters(&[1, 2, 3]));
     sim.expect("4 has the configuration without it", |sim| last_index(sim, 4) > before)?;
@@ -38,9 +36,7 @@ fn remove_the_only_follower(sim: &mut Script) -> ScriptResult {
 fn removed_member_does_not_count_for_check_quorum() {
     run_script_on(&cluster_of(3, 1), |sim| {
         remove_the_only_follower(sim)?;
-        for other in [2, 3] {
-            sim.cut(other, 4);
-        }
+        [2, 3].into_iter().for_each(|other| sim.cut(other, 4));
         let is_over = sim.run_until(TIMEOUT * 2, |sim| sim.seen(1).is_some_and(|seen| seen.role != Role::Leader))?;
         sim.require(is_over, "1 no longer leads")
     });
@@ -69,8 +65,7 @@ fn removed_members_term_deposes_no_leader() {
 /// The notice that tells a server of its removal may be lost, so it must be repeated.
 #[test]
 fn lost_removal_notice_is_resent() {
-    run_script_on(&cluster_of(4, 0), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(4, 0), |sim| {
         // The removal appends two entries: the joint configuration, and then the configuration without server 4.
         let removed_by = last_index(sim, 1).plus(2);
         let is_lost = Cell::new(false);
@@ -88,8 +83,7 @@ fn lost_removal_notice_is_resent() {
 /// The leader crashes before it can notify the removed servers.
 #[test]
 fn next_leader_sends_removal_notice() {
-    run_script_on(&cluster_of(5, 0), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(5, 0), |sim| {
         let removed_by = last_index(sim, 1).plus(2);
         intercept_if(sim, Transit::Lost, move |sent| {
             !is_link(sent, 1, 2) && carries_entry(sent, |at| at.index >= removed_by)
@@ -110,8 +104,7 @@ fn next_leader_sends_removal_notice() {
 /// forward writes to the leader, whose answer then has to open a connection.
 #[test]
 fn write_that_a_removed_server_forwards_is_answered() {
-    run_script_on(&cluster_of(4, 0), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(4, 0), |sim| {
         let removed_by = last_index(sim, 1).plus(2);
         sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 knows that it was removed", |sim| commit_index(sim, 4) >= removed_by)?;

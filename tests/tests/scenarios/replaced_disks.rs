@@ -100,8 +100,7 @@ fn wiped_joiner_votes_with_disk_that_caught_up() {
 /// with its old disk. So it tells server 3 to campaign, which has no effect.
 #[test]
 fn transfer_to_wiped_server_keeps_the_leader() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write(sim, 1, "which 3 has on its disk")?;
         await_converged(sim)?;
         let term = state_of(sim, 1).term;
@@ -123,8 +122,7 @@ fn transfer_to_wiped_server_keeps_the_leader() {
 /// The old disk holds every entry of the idle group, so it looks as if it had caught up.
 #[test]
 fn wiped_learner_is_promoted_with_its_new_disk() {
-    run_script_on(&cluster_of(3, 1), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster_of(3, 1), |sim| {
         sim.change_membership(1, of_voters(&[1, 2, 3]).learners([4]));
         sim.expect("4 is a learner", |sim| voters_at(sim, 4) == [1, 2, 3])?;
         await_converged(sim)?;

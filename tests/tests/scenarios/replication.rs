@@ -10,8 +10,7 @@ use crate::support::*;
 fn older_term_entry_on_majority_can_be_overwritten() {
     // With one entry in each message, an old entry can arrive without the one that would commit it.
     let one_by_one = Settings { append_batch_bytes_max: 1, ..settings() };
-    run_script_on(&SimCluster::of(5).settings(one_by_one), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&SimCluster::of(5).settings(one_by_one), |sim| {
         let committed = state_of(sim, 1).commit;
 
         // (a) S1 leads and replicates an entry to S2 only.
@@ -67,8 +66,7 @@ fn older_term_entry_on_majority_can_be_overwritten() {
 /// §5.3: only an entry that conflicts is a reason to truncate the log.
 #[test]
 fn late_duplicate_append_truncates_nothing() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         intercept_if(sim, Transit::Copied, |sent| as_append(sent).is_some() && is_link(sent, 1, 2));
         write(sim, 1, "first")?;
         sim.intercept_nothing();
@@ -98,17 +96,11 @@ fn late_duplicate_append_truncates_nothing() {
 /// The commit index never decreases, whatever the order in which acknowledgements arrive.
 #[test]
 fn reordered_acks_commit_monotonically() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(3);
         intercept_if(sim, Transit::Held, |sent| as_append_reply(sent).is_some());
         let before = state_of(sim, 1).commit;
-        let tickets: Vec<_> = (0..4)
-            .map(|number| {
-                let ticket = begin_write(sim, 1, &format!("line {number}"));
-                sim.run_for(ms(5)).map(|()| ticket)
-            })
-            .collect::<Result<_, _>>()?;
+        let tickets = send_paced(sim, 4, ms(5), |sim, number| begin_write(sim, 1, &format!("line {number}")))?;
         sim.require(sim.held().count() >= 4, "each was acknowledged on its own")?;
         sim.require(state_of(sim, 1).commit == before, "no acknowledgement arrived")?;
         let mut commit = before;
@@ -130,8 +122,7 @@ fn reordered_acks_commit_monotonically() {
 #[test]
 fn later_entries_are_never_sent_under_older_term() {
     let one_by_one = Settings { inflight_appends_max: 1, ..settings() };
-    run_script_on(&SimCluster::of(3).settings(one_by_one), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&SimCluster::of(3).settings(one_by_one), |sim| {
         let first_term = state_of(sim, 1).term;
         // When server 1 is paused, one message is on its way to server 3, and three more entries wait behind it.
         sim.cut(1, 2);
@@ -166,8 +157,7 @@ fn later_entries_are_never_sent_under_older_term() {
 #[test]
 fn paused_follower_costs_at_most_one_window() {
     let narrow = Settings { inflight_appends_max: 4, append_batch_bytes_max: 1_000, ..settings() };
-    run_script_on(&SimCluster::of(3).settings(narrow), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&SimCluster::of(3).settings(narrow), |sim| {
         sim.pause(3);
         intercept_if(sim, Transit::Copied, |sent| is_link(sent, 1, 3));
         for number in 0..200 {
@@ -185,16 +175,10 @@ fn paused_follower_costs_at_most_one_window() {
 #[test]
 fn stalled_leader_bounds_uncommitted_entries() {
     let tight = Settings { uncommitted_bytes_max: 10_000, ..settings() };
-    run_script_on(&SimCluster::of(3).settings(tight), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&SimCluster::of(3).settings(tight), |sim| {
         let before = state_of(sim, 1).last;
         intercept_if(sim, Transit::Lost, |sent| as_append(sent).is_some_and(|message| !message.entries.is_empty()));
-        let tickets: Vec<_> = (0..100)
-            .map(|_| {
-                let ticket = begin_write(sim, 1, &"x".repeat(1_000));
-                sim.run_for(ms(1)).map(|()| ticket)
-            })
-            .collect::<Result<_, _>>()?;
+        let tickets = send_paced(sim, 100, ms(1), |sim, _| begin_write(sim, 1, &"x".repeat(1_000)))?;
         let leader = state_of(sim, 1);
         sim.require(leader.role == Role::Leader, "it is still in contact with its followers")?;
         let refused = tickets.iter().filter(|ticket| sim.is_done(**ticket)).count();
@@ -210,8 +194,7 @@ fn stalled_leader_bounds_uncommitted_entries() {
 /// A server that lacks committed entries must not be elected while the leader is cut off from it.
 #[test]
 fn follower_whose_log_is_behind_is_not_elected() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(3);
         write(sim, 1, "that 3 does not have")?;
         sim.crash(1);

@@ -14,8 +14,7 @@ fn sequence_number(sequence: u64, acknowledged: u64) -> Sequence<'static> {
 /// The leader crashes before it answers, and the next leader has the command. Repeating the command is safe (§8).
 #[test]
 fn command_retried_after_leader_death_applies_once() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         drop_acks_to(sim, 1);
         let ticket = sim.write_sequenced(1, sequence_number(1, 0), "add one".to_owned()).expect("it runs");
         sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == state_of(sim, 1).last))?;
@@ -35,8 +34,7 @@ fn command_retried_after_leader_death_applies_once() {
 /// command has failed.
 #[test]
 fn maybe_applied_command_never_fails_as_no_leader() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         drop_acks_to(sim, 1);
         let before = sim.seen(3).map(|seen| seen.last);
         let ticket = sim.write_sequenced(2, sequence_number(1, 0), "add one".to_owned()).expect("it runs");
@@ -74,8 +72,7 @@ fn maybe_applied_command_never_fails_as_no_leader() {
 /// The network delivers a copy after the client has confirmed the answer. The copy must not count as a new command.
 #[test]
 fn duplicate_after_ack_is_not_applied() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         intercept_if(sim, Transit::Held, |sent| matches!(sent.body, Body::Forward(_)));
         let ticket = sim.write_sequenced(2, sequence_number(1, 0), "add one".to_owned()).expect("it runs");
         sim.expect("it is on its way", |sim| sim.held().count() == 1)?;
@@ -96,8 +93,7 @@ fn duplicate_after_ack_is_not_applied() {
 fn retry_after_snapshot_install_applies_once() {
     let settings =
         raft_actor::Settings { snapshot_entries: 10, log_tail_entries: 0, log_tail_bytes_max: 0, ..settings() };
-    run_script_on(&SimCluster::of(3).settings(settings), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&SimCluster::of(3).settings(settings), |sim| {
         sim.isolate(3);
         let ticket = sim.write_sequenced(1, sequence_number(1, 0), "once".to_owned()).expect("it runs");
         sim.expect("it is answered", |sim| is_applied(sim, ticket))?;
@@ -114,8 +110,7 @@ fn retry_after_snapshot_install_applies_once() {
 fn session_survives_outage_longer_than_lifetime() {
     let lifetime = ms(2_000);
     let cluster = SimCluster::of(3).settings(settings()).session_lifetime(lifetime);
-    run_script_on(&cluster, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster, |sim| {
         let first = sim.write_sequenced(1, sequence_number(1, 0), "one".to_owned()).expect("it runs");
         sim.expect("it is answered", |sim| is_applied(sim, first))?;
         // Cut off all servers from each other, so that there is no leader. Their clocks continue.

@@ -60,6 +60,18 @@ pub(crate) fn run_script_on(
     cluster.direct(7, script).unwrap_or_else(|failure| panic!("{failure}"))
 }
 
+/// Runs a script with this number of servers, after server 1 was elected and all have applied its log.
+pub(crate) fn run_led_by_1(nodes: u64, script: impl FnOnce(&mut Script) -> ScriptResult + Send) -> Report {
+    run_led_by_1_on(&cluster_of(nodes, 0), script)
+}
+
+pub(crate) fn run_led_by_1_on(
+    cluster: &SimCluster<Journal>,
+    script: impl FnOnce(&mut Script) -> ScriptResult + Send,
+) -> Report {
+    run_script_on(cluster, |sim| elect_and_converge(sim, 1).and_then(|()| script(sim)))
+}
+
 /// Makes `id` begin an election, before any other server does. It repeats its pre-vote until the others have not heard
 /// from a leader for long enough to grant it.
 pub(crate) fn campaign(sim: &mut Script, id: u64) -> ScriptResult {
@@ -262,4 +274,18 @@ pub(crate) fn await_outcome(sim: &mut Script, ticket: Ticket, wanted: Outcome<&u
 pub(crate) fn require_exit_reason(sim: &Script, node: u64, parts: &[&str], claim: &str) -> ScriptResult {
     let reason = sim.exit_reason(node).unwrap_or_default();
     sim.require(parts.iter().all(|part| reason.contains(part)), &format!("{claim}: {reason}"))
+}
+
+/// Sends `count` requests, with a pause after each.
+pub(crate) fn send_paced(
+    sim: &mut Script,
+    count: u64,
+    pause: Duration,
+    send: fn(&mut Script, u64) -> Ticket,
+) -> Result<Vec<Ticket>, Violation> {
+    let send_one = |number| {
+        let ticket = send(sim, number);
+        sim.run_for(pause).map(|()| ticket)
+    };
+    (0..count).map(send_one).collect()
 }
