@@ -2,15 +2,15 @@
 //!
 //! `raft-released` writes them to `tests/released/BUILD/` with the build that it belongs to. For each [`Scenario`], it
 //! writes the packed disks of the hosts, and a JSON file with their content and the answers to clients. It also writes
-//! one frame for each kind of [`messages`], and the [`join_handshake`] of a host with labels. The test `released` opens
+//! one frame for each kind of [`messages`], and the [`greeting`] of a host with labels. The test `released` opens
 //! copies of all of them with the current build. After a change of a format, add another directory that is written with
 //! the new build. Existing directories never change, so older ones lack the later scenarios.
 //!
 //! | scenario | hosts | special features |
 //! |---|---|---|
-//! | `single_group_fixture` | voters 1 to 3, learner 4 | addresses, lease reads, a snapshot and the log after it; shut down in order |
-//! | `multi_group_fixture` | 1 | a group in memory, one with a state machine on disk, one that was destroyed; the process was killed |
-//! | `grown_cluster_fixtures` | voters 1, 5 and 6 | node 1 was the only founder; the disk of node 6 was replaced |
+//! | `members` | voters 1 to 3, learner 4 | addresses, lease reads, a snapshot and the log after it; shut down in order |
+//! | `groups` | 1 | a group in memory, one with a state machine on disk, one that was destroyed; the process was killed |
+//! | `grown` | voters 1, 5 and 6 | node 1 was the only founder; the disk of node 6 was replaced |
 //! | `restored` | voters 1 and 5; node 3 of the old cluster | node 1 was restored from the backup that is on the disk of node 3 |
 //! | `recovered` | voters 1 and 5; node 3 of the old cluster | node 1 was recovered |
 use std::collections::BTreeMap;

@@ -24,7 +24,9 @@ pub(super) fn run(options: &RaftCtl) -> Result<(), Failure> {
     for other in founded["joining"].as_array().into_iter().flatten() {
         let Some((id, address)) = other["node_id"].as_u64().zip(other["address"].as_str()) else { continue };
         let peer = Peer { id, address: address.to_owned() };
-        if let Err(failure) = super::change(&node, false, |status| members::add_request(status, &peer, false)) {
+        if let Err(failure) =
+            super::change_membership(&node, false, |status| members::add_request(status, &peer, false))
+        {
             let address = if address.is_empty() { "HOST:PORT" } else { address };
             left_out.push(format!("Node {id} was not added: {failure}. To try again: raftctl add {id}={address}"));
         }

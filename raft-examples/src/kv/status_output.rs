@@ -25,13 +25,13 @@ impl Reporter {
 
     /// Prints `object` if JSON output was selected, and `sentence` otherwise.
     pub(super) fn print(&self, sentence: &str, object: &Value) {
-        if self.json { self.out.print(object) } else { self.out.print(sentence) }
+        if self.json { self.out.say(object) } else { self.out.say(sentence) }
     }
 
     /// Prints a text for people. Programs that read JSON do not get it.
     pub(super) fn hint(&self, text: &str) {
         if !self.json {
-            self.out.print(text);
+            self.out.say(text);
         }
     }
 

@@ -5,7 +5,7 @@
 //! | to see | read |
 //! |---|---|
 //! | how a cluster grows, and how disks are replaced | `simulated_operator` |
-//! | servers of another history, and the checks that they stay out | `foreign` |
+//! | servers of another history, and the checks that they stay out | `foreign_cluster_disks` |
 //! | an earlier cluster of the same name, whose volumes return | `earlier_cluster` |
 //! | a restore or a recovery, after which the faults go on | `restore_and_recovery` |
 

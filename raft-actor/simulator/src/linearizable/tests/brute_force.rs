@@ -39,7 +39,7 @@ fn random_operation(rng: &mut StdRng, client: u64, last_index: &mut u64) -> Oper
     };
     let called = rng.random_range(0..30);
     match rng.random_range(0..10) {
-        0..3 => unanswered(client, called, action),
+        0..3 => unknown(client, called, action),
         3 => operation(client, called, called + 3, action, Outcome::Failed),
         _ => operation(client, called, called + rng.random_range(1..15), action, Outcome::Done(answer)),
     }
