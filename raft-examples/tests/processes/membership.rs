@@ -68,7 +68,7 @@ fn replacing_all_members_fails_no_write() {
     let peers = json!({ "4": addresses[0], "5": addresses[1], "6": addresses[2] });
     change_membership(&cluster.clients[1], json!({ "voters": [1, 2, 3, 4, 5, 6], "peers": peers }));
     // Let the clients use the new nodes before the old ones lose their votes. The leader is one of the old ones.
-    let new = &cluster.clients[3..];
+    let new = &cluster.clients[3..].to_vec();
     load.move_to(new);
     change_membership(&new[0], json!({ "voters": [4, 5, 6] }));
     load.progress();

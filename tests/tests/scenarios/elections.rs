@@ -13,7 +13,7 @@ fn vote_survives_power_loss_and_is_given_once() {
         sim.crash(1);
         // Neither candidate receives messages from the other.
         cut_both(sim, 2, 3);
-        intercept_if(sim, Transit::Held, |sent| is_vote_request(sent));
+        intercept_if(sim, Transit::Held, is_vote_request);
         campaign(sim, 2)?;
         campaign(sim, 3)?;
         let term = state_of(sim, 2).term;

@@ -141,7 +141,7 @@ fn late_timeout_now_does_not_break_lease() {
     run_script_on(&with_leases(), |sim| {
         let leader = await_stable_leader(sim)?;
         let [target, _] = followers_of(leader);
-        intercept_if(sim, Transit::Held, |sent| is_timeout_now(sent));
+        intercept_if(sim, Transit::Held, is_timeout_now);
         assert!(sim.transfer_leadership(leader, Some(target.into())), "it runs");
         sim.run_for(TIMEOUT + ms(50))?;
         sim.require(sim.leader() == Some(leader.into()), "the transfer has failed")?;

@@ -162,7 +162,7 @@ fn failed_snapshot_transfer_costs_no_term_or_write() {
     run_led_by_1_on(&cluster(3, 0), |sim| {
         sim.isolate(3);
         write_many(sim, 1, 30)?;
-        intercept_if(sim, Transit::Lost, |sent| is_snapshot_chunk(sent));
+        intercept_if(sim, Transit::Lost, is_snapshot_chunk);
         sim.heal_network();
         sim.run_for(ms(1_000))?;
         let term = state_of(sim, 1).term;
