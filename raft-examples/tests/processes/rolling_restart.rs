@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
+use crate::background_writers::Writers;
 use crate::client::{Client, NoResponse, eventually};
 use crate::cluster::Cluster;
-use crate::writers::Writers;
 
 /// Sends a write to one node after another until one accepts it. A node that is stopping refuses the write, or its
 /// socket is closed. The write then goes to the next node with the same number, so that it cannot be applied twice. Any
@@ -31,8 +31,7 @@ pub(crate) fn write(clients: &[Client], writer: usize, turn: usize, key: &str) {
 
 /// Stops a node and starts it again, with these arguments. Returns when the next one can be stopped.
 pub(crate) fn restart(cluster: &mut Cluster, load: &Writers, at: usize, args: Vec<String>) {
-    let status = cluster.nodes[at].terminate();
-    assert!(status.success(), "{status}: {}", cluster.nodes[at].printed());
+    cluster.terminate(at);
     load.progress();
     cluster.nodes[at].restart_with(args);
     eventually("the node follows again", || {
@@ -53,7 +52,7 @@ fn rolling_restart_under_load_shows_no_failed_write() {
         for at in 0..3 {
             // The leader is restarted as well. In the second round, each node is made the leader before it is
             // restarted.
-            let leader = cluster.settled();
+            let leader = cluster.await_leader();
             if round == 1 && leader != at {
                 let wish = json!({ "to": at + 1 }).to_string();
                 let answer = cluster.clients[(at + 1) % 3].send("POST", "/raft/transfer", wish.as_bytes());

@@ -63,15 +63,15 @@ pub struct Client {
 impl Client {
     /// Returns a client of the node with this URL.
     pub fn new(base: &str) -> Self {
-        Self::with_patience(base, Duration::from_secs(30))
+        Self::with_timeout(base, Duration::from_secs(30))
     }
 
     /// Returns a client of the same node with another timeout, and with connections of its own.
     pub fn impatient(&self, patience: Duration) -> Self {
-        Self::with_patience(&self.base, patience)
+        Self::with_timeout(&self.base, patience)
     }
 
-    fn with_patience(base: &str, patience: Duration) -> Self {
+    fn with_timeout(base: &str, patience: Duration) -> Self {
         let config = Agent::config_builder().timeout_global(Some(patience)).http_status_as_error(false).proxy(None);
         Self { agent: config.build().new_agent(), base: base.to_owned() }
     }
@@ -117,12 +117,6 @@ impl Client {
     /// Reads a key from the state of this node.
     pub fn get_stale(&self, key: &str) -> Result<Response, NoResponse> {
         self.send("GET", &format!("/kv/{key}?consistency=stale"), b"")
-    }
-
-    /// Writes a key if it has the expected value.
-    pub fn cas(&self, key: &str, expect: Option<&str>, value: &str, timeout_ms: u64) -> Result<Response, NoResponse> {
-        let body = serde_json::json!({ "expect": expect, "value": value }).to_string();
-        self.send("POST", &format!("/kv/{key}/cas?timeout_ms={timeout_ms}"), body.as_bytes())
     }
 
     /// Returns the status of the node.

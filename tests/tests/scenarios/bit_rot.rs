@@ -6,13 +6,10 @@ use raft_actor::Membership;
 use raft_actor::consensus::{NodeId, Settings};
 use raft_simulator::SimCluster;
 
-use crate::support::{
-    Journal, Script, ScriptResult, all_agree, begin_write, elect, elect_and_converge, is_applied, ms, read,
-    run_script_on, settings, write,
-};
+use crate::support::*;
 
 /// Configures a cluster whose servers keep so little in memory that they read most entries from disk.
-fn cluster(founders: u64) -> SimCluster<Journal> {
+fn uncached_cluster(founders: u64) -> SimCluster<Journal> {
     SimCluster::of(founders).settings(Settings { log_tail_bytes_max: 0, ..settings() })
 }
 
@@ -22,31 +19,20 @@ fn with_snapshots(founders: u64) -> SimCluster<Journal> {
     SimCluster::of(founders).settings(settings)
 }
 
-/// Writes enough that later records also contain the term and the vote of each server.
-pub(crate) fn write_much(sim: &mut Script) -> ScriptResult {
-    for number in 0..20 {
-        write(sim, 1, &format!("line {number} {}", "long ".repeat(200)))?;
-    }
-    sim.run_for(ms(500))
-}
-
-fn has_all_of(sim: &Script, node: u64, other: u64) -> bool {
+fn has_caught_up(sim: &Script, node: u64, other: u64) -> bool {
     sim.seen(node).map(|seen| seen.applied) >= sim.seen(other).map(|seen| seen.applied)
 }
 
 /// The server never reads the damaged record, so it continues. Its next process finds the damage.
 #[test]
 fn bit_rot_is_found_at_restart_and_repaired() {
-    run_script_on(&cluster(3), |sim| {
-        elect_and_converge(sim, 1)?;
-        write_much(sim)?;
-        let rots = sim.rot_disk(3, 15);
-        sim.require(rots, "a bit flips")?;
+    run_led_by_1_on(&uncached_cluster(3), |sim| {
+        write_long_lines(sim)?;
+        assert!(sim.rot_disk(3, 15), "a bit flips");
         write(sim, 1, "with 3")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         sim.require(sim.is_up(3) && sim.situations().damage_repaired == 0, "it has not noticed")?;
-        sim.crash(3);
-        sim.start(3);
+        restart(sim, 3);
         sim.expect("it is repaired", |sim| sim.situations().damage_repaired == 1)?;
         let lines = read(sim, 3)?;
         sim.require(lines.len() == 21, "it has all lines")
@@ -57,18 +43,15 @@ fn bit_rot_is_found_at_restart_and_repaired() {
 /// of another group as an error of the server.
 #[test]
 fn new_group_is_not_blamed_for_earlier_bit_rot() {
-    run_script_on(&cluster(3).groups(2), |sim| {
-        elect_and_converge(sim, 1)?;
-        write_much(sim)?;
-        let rots = sim.rot_disk(1, 15);
-        sim.require(rots, "a bit flips")?;
+    run_led_by_1_on(&uncached_cluster(3).groups(2), |sim| {
+        write_long_lines(sim)?;
+        assert!(sim.rot_disk(1, 15), "a bit flips");
         let group = sim.create_group(sim.ids());
         sim.select_group(group);
         sim.await_leader()?;
         write(sim, 1, "in the new group")?;
-        all_agree(sim)?;
-        sim.crash(1);
-        sim.start(1);
+        await_converged(sim)?;
+        restart(sim, 1);
         sim.expect("it is repaired", |sim| sim.situations().damage_repaired == 2)?;
         write(sim, 1, "in a group that needed no repair")?;
         let lines = read(sim, 1)?;
@@ -80,29 +63,25 @@ fn new_group_is_not_blamed_for_earlier_bit_rot() {
 /// the damage and what to do, and stops. Another server takes over, and repairs it when it restarts.
 #[test]
 fn leader_with_unreadable_log_is_replaced() {
-    run_script_on(&cluster(3), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&uncached_cluster(3), |sim| {
         sim.isolate(3);
-        write_much(sim)?;
-        sim.crash(1);
-        sim.start(1);
+        write_long_lines(sim)?;
+        restart(sim, 1);
         elect(sim, 1)?;
-        let term = sim.seen(1).expect("it runs").term;
-        let rots = sim.rot_disk(1, 15);
-        sim.require(rots, "a bit flips")?;
+        let term = state_of(sim, 1).term;
+        assert!(sim.rot_disk(1, 15), "a bit flips");
         sim.heal_network();
         sim.expect("it stops", |sim| !sim.is_up(1))?;
-        let words = sim.exit_reason(1).unwrap_or_default().to_owned();
-        sim.require(words.contains("/data/wal/segment-"), &format!("it says where: {words}"))?;
-        sim.require(words.contains("is damaged at byte"), &format!("it names the damage: {words}"))?;
-        sim.require(words.contains("Start the node again: it gets back"), &format!("it says what to do: {words}"))?;
+        require_exit_reason(sim, 1, &["/data/wal/segment-"], "it says where")?;
+        require_exit_reason(sim, 1, &["is damaged at byte"], "it names the damage")?;
+        require_exit_reason(sim, 1, &["Start the node again: it gets back"], "it says what to do")?;
         sim.expect("another server leads", |sim| {
             sim.leader()
                 .is_some_and(|leader| leader != 1.into() && sim.seen(leader).is_some_and(|seen| seen.term > term))
         })?;
-        sim.expect("3 has all", |sim| has_all_of(sim, 3, 2))?;
+        sim.expect("3 has all", |sim| has_caught_up(sim, 3, 2))?;
         sim.expect("1 is repaired", |sim| sim.situations().damage_repaired == 1)?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         for node in [1, 3] {
             let lines = read(sim, node)?;
             sim.require(lines.len() == 20, &format!("{node} has all lines"))?;
@@ -114,31 +93,31 @@ fn leader_with_unreadable_log_is_replaced() {
 /// A single voter has no other member that could repair it or take over. Its message must say so.
 #[test]
 fn sole_voter_with_damage_advises_backup() {
-    run_script_on(&cluster(1).joiners(1), |sim| {
+    run_script_on(&uncached_cluster(1).joiners(1), |sim| {
         sim.await_leader()?;
-        write_much(sim)?;
-        sim.crash(1);
-        sim.start(1);
+        write_long_lines(sim)?;
+        restart(sim, 1);
         sim.await_leader()?;
-        all_agree(sim)?;
-        let rots = sim.rot_disk(1, 15);
-        sim.require(rots, "a bit flips")?;
+        await_converged(sim)?;
+        assert!(sim.rot_disk(1, 15), "a bit flips");
         write(sim, 1, "which nobody has to read")?;
         sim.change_membership(1, Membership::of_voters([1]).learners([2]).address(2, "sim:2"));
         sim.expect("it stops", |sim| sim.exit_reason(1).is_some())?;
-        let words = sim.exit_reason(1).unwrap_or_default().to_owned();
-        sim.require(words.contains("is damaged at byte"), &format!("it names the damage: {words}"))?;
-        sim.require(
-            words.contains("no other voter") && words.contains("backup"),
-            &format!("it says what to do: {words}"),
-        )?;
+        require_exit_reason(sim, 1, &["is damaged at byte"], "it names the damage")?;
+        require_exit_reason(sim, 1, &["no other voter", "backup"], "it says what to do")?;
         sim.expect("it refuses to start with that", |sim| sim.is_lost(1))?;
-        let words = sim.exit_reason(1).unwrap_or_default().to_owned();
-        sim.require(
-            words.contains("no other voter") && words.contains("backup"),
-            &format!("it says what to do: {words}"),
-        )
+        require_exit_reason(sim, 1, &["no other voter", "backup"], "it says what to do")
     });
+}
+
+/// Cuts off server 3 until it needs a snapshot, and flips a bit in that of the leader.
+fn corrupt_needed_snapshot(sim: &mut Script) -> ScriptResult {
+    elect_and_converge(sim, 1)?;
+    sim.isolate(3);
+    write_many(sim, 1, 35)?;
+    sim.run_for(ms(500))?;
+    assert!(sim.rot_snapshot(1), "a bit flips");
+    Ok(())
 }
 
 /// A snapshot on the leader's disk is damaged, and the entries before it were purged from the log. The leader's state
@@ -148,27 +127,19 @@ fn sole_voter_with_damage_advises_backup() {
 fn corrupt_snapshot_is_retaken_instead_of_sent() {
     for writes_more in [false, true] {
         let report = run_script_on(&with_snapshots(3), |sim| {
-            elect_and_converge(sim, 1)?;
-            sim.isolate(3);
-            for number in 0..35 {
-                write(sim, 1, &format!("line {number}"))?;
-            }
-            sim.run_for(ms(500))?;
-            let rots = sim.rot_snapshot(1);
-            sim.require(rots, "a bit flips")?;
+            corrupt_needed_snapshot(sim)?;
             if writes_more {
                 write(sim, 1, "one more")?;
             }
             sim.heal_network();
-            sim.expect("3 has all", |sim| has_all_of(sim, 3, 1))?;
+            sim.expect("3 has all", |sim| has_caught_up(sim, 3, 1))?;
             sim.require(sim.leader() == Some(1.into()), "the leader keeps the leadership")?;
             let lines = read(sim, 3)?;
             sim.require(lines.len() == 35 + usize::from(writes_more), "3 has all lines")?;
             // The new snapshot has replaced the damaged one on the disk, so the server can start with it.
-            sim.crash(1);
-            sim.start(1);
+            restart(sim, 1);
             sim.expect("it runs again", |sim| sim.seen(1).is_some() && sim.leader().is_some())?;
-            all_agree(sim)
+            await_converged(sim)
         });
         assert_eq!((report.tally.rotten_snapshots, report.tally.snapshots_replaced), (1, 1));
         assert!(report.situations.snapshot_installed >= 1, "{:?}", report.situations);
@@ -180,21 +151,14 @@ fn corrupt_snapshot_is_retaken_instead_of_sent() {
 #[test]
 fn corrupt_snapshot_is_retaken_when_space_returns() {
     run_script_on(&with_snapshots(3), |sim| {
-        elect_and_converge(sim, 1)?;
-        sim.isolate(3);
-        for number in 0..35 {
-            write(sim, 1, &format!("line {number}"))?;
-        }
-        sim.run_for(ms(500))?;
-        let rots = sim.rot_snapshot(1);
-        sim.require(rots, "a bit flips")?;
+        corrupt_needed_snapshot(sim)?;
         sim.fill_disk(1, 100);
         sim.heal_network();
         sim.run_for(Duration::from_secs(3))?;
-        sim.require(sim.is_up(1) && !has_all_of(sim, 3, 1), "there is no space for another snapshot")?;
+        sim.require(sim.is_up(1) && !has_caught_up(sim, 3, 1), "there is no space for another snapshot")?;
         sim.heal_disk(1);
-        sim.expect("3 has all", |sim| has_all_of(sim, 3, 1))?;
-        all_agree(sim)
+        sim.expect("3 has all", |sim| has_caught_up(sim, 3, 1))?;
+        await_converged(sim)
     });
 }
 
@@ -202,25 +166,16 @@ fn corrupt_snapshot_is_retaken_when_space_returns() {
 /// and does not start again by itself. The others continue.
 #[test]
 fn corrupt_snapshot_is_refused_at_start_with_advice() {
-    run_script_on(&with_snapshots(3), |sim| {
-        elect_and_converge(sim, 1)?;
-        for number in 0..15 {
-            write(sim, 1, &format!("line {number}"))?;
-        }
-        all_agree(sim)?;
+    run_led_by_1_on(&with_snapshots(3), |sim| {
+        write_many(sim, 1, 15)?;
+        await_converged(sim)?;
         sim.run_for(ms(500))?;
-        let rots = sim.rot_snapshot(3);
-        sim.require(rots, "a bit flips")?;
+        assert!(sim.rot_snapshot(3), "a bit flips");
         write(sim, 1, "with 3")?;
-        sim.crash(3);
-        sim.start(3);
+        restart(sim, 3);
         sim.expect("it refuses", |sim| sim.is_lost(3))?;
-        let words = sim.exit_reason(3).unwrap_or_default().to_owned();
-        sim.require(
-            words.contains("/data/snapshots/") && words.contains("at byte"),
-            &format!("it says where: {words}"),
-        )?;
-        sim.require(words.contains("remove this node from the cluster"), &format!("it says what to do: {words}"))?;
+        require_exit_reason(sim, 3, &["/data/snapshots/", "at byte"], "it says where")?;
+        require_exit_reason(sim, 3, &["remove this node from the cluster"], "it says what to do")?;
         sim.start(3);
         sim.run_for(Duration::from_secs(5))?;
         sim.require(!sim.is_up(3), "it does not start by itself")?;

@@ -5,13 +5,10 @@ use std::time::Duration;
 use raft_actor::consensus::{AppendOutcome, LogIndex};
 use raft_simulator::{Keep, Outcome, Transit};
 
-use crate::support::{
-    Script, all_agree, append, append_reply, begin_write, durable_terms, elect, elect_and_converge, is_applied, is_on,
-    ms, read, run_script, write,
-};
+use crate::support::*;
 
 /// Returns the last entry that would remain on this server after a power loss. Its log begins with entry 1.
-fn on_disk(sim: &Script, id: u64) -> LogIndex {
+fn last_durable_index(sim: &Script, id: u64) -> LogIndex {
     LogIndex::new(durable_terms(sim, id).len() as u64)
 }
 
@@ -20,13 +17,12 @@ fn on_disk(sim: &Script, id: u64) -> LogIndex {
 fn single_server_acks_survive_power_loss() {
     run_script(1, |sim| {
         sim.await_leader()?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         write(sim, 1, "acknowledged")?;
         sim.crash_machine_keeping(1, Keep::Nothing);
         sim.start(1);
         sim.await_leader()?;
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["acknowledged"], "the line that was just acknowledged is there")?;
+        require_lines(sim, 1, &["acknowledged"], "the line that was just acknowledged is there")?;
 
         sim.slow_disk(1, ms(500));
         let ticket = begin_write(sim, 1, "on its way to the disk");
@@ -36,26 +32,24 @@ fn single_server_acks_survive_power_loss() {
         sim.heal_disk(1);
         sim.start(1);
         sim.await_leader()?;
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["acknowledged"], "only the unacknowledged line was lost")
+        require_lines(sim, 1, &["acknowledged"], "only the unacknowledged line was lost")
     });
 }
 
 /// A follower's acknowledgement counts towards a majority, so the entry must be on its disk (tikv #994).
 #[test]
 fn follower_acks_survive_power_loss() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(3);
-        let before = sim.seen(2).expect("it runs").last;
+        let before = state_of(sim, 2).last;
         sim.slow_disk(2, ms(150));
         let ticket = begin_write(sim, 1, "on two disks");
         sim.expect("2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last > before))?;
-        sim.require(on_disk(sim, 2) == before, "it is not on its disk")?;
+        sim.require(last_durable_index(sim, 2) == before, "it is not on its disk")?;
         sim.run_for(ms(100))?;
         sim.require(!sim.is_done(ticket), "it is not acknowledged during the sync of 2")?;
         sim.expect("it is acknowledged", |sim| is_applied(sim, ticket))?;
-        sim.require(on_disk(sim, 2) > before, "by then it is on 2's disk")?;
+        sim.require(last_durable_index(sim, 2) > before, "by then it is on 2's disk")?;
 
         // The leader crashes and does not return, so only the copy on server 2 remains.
         sim.crash_machine_keeping(2, Keep::Nothing);
@@ -64,8 +58,7 @@ fn follower_acks_survive_power_loss() {
         sim.heal_network();
         sim.start(2);
         sim.expect("2 leads", |sim| sim.leader() == Some(2.into()))?;
-        let lines = read(sim, 3)?;
-        sim.require(lines == ["on two disks"], "nothing acknowledged is lost")
+        require_lines(sim, 3, &["on two disks"], "nothing acknowledged is lost")
     });
 }
 
@@ -73,36 +66,33 @@ fn follower_acks_survive_power_loss() {
 /// confirm the entries that have replaced it.
 #[test]
 fn sync_of_overwritten_entries_confirms_no_others() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
-        let before = sim.seen(1).expect("it runs").last;
+    run_led_by_1(3, |sim| {
+        let before = state_of(sim, 1).last;
         let sync = ms(400);
         sim.isolate(1);
         sim.slow_disk(1, sync);
         begin_write(sim, 1, "of the first leader");
         sim.run_for(ms(1))?;
-        let line = sim.seen(1).expect("it runs").last;
+        let line = state_of(sim, 1).last;
 
         // Server 1 votes for server 2 while its first sync is in progress, so the vote waits for a second sync. During
         // the second sync, the entries arrive that replace the first leader's entry.
         sim.heal_network();
-        sim.intercept(|sent| match append(sent) {
-            Some(_) if is_on(sent, 2, 1) => Transit::Held,
-            Some(_) if is_on(sent, 1, 2) || is_on(sent, 1, 3) => Transit::Lost,
+        sim.intercept(|sent| match as_append(sent) {
+            Some(_) if is_link(sent, 2, 1) => Transit::Held,
+            Some(_) if is_link(sent, 1, 2) || is_link(sent, 1, 3) => Transit::Lost,
             _ => Transit::Arrives,
         });
         elect(sim, 2)?;
-        let term = sim.seen(2).expect("it runs").term;
+        let term = state_of(sim, 2).term;
         sim.expect("1 knows the term", |sim| sim.seen(1).is_some_and(|seen| seen.term == term))?;
-        sim.expect("the second sync is in progress", |sim| on_disk(sim, 1) == line)?;
+        sim.expect("the second sync is in progress", |sim| last_durable_index(sim, 1) == line)?;
         sim.require(durable_terms(sim, 1).last() < Some(&term.get()), "the first sync has written the line")?;
-        sim.intercept(|sent| {
-            if is_on(sent, 1, 2) && append_reply(sent).is_some() { Transit::Copied } else { Transit::Arrives }
-        });
+        intercept_if(sim, Transit::Copied, |sent| is_link(sent, 1, 2) && as_append_reply(sent).is_some());
         sim.let_go();
 
         let acknowledges = |sim: &Script| {
-            sim.held().filter_map(append_reply).any(|reply| {
+            sim.held().filter_map(as_append_reply).any(|reply| {
                 reply.term == term && matches!(reply.outcome, AppendOutcome::Matched { durable } if durable > before)
             })
         };
@@ -117,20 +107,19 @@ fn sync_of_overwritten_entries_confirms_no_others() {
 /// that data.
 #[test]
 fn restarted_server_syncs_page_cache_before_acking() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(3);
-        let before = sim.seen(2).expect("it runs").last;
+        let before = state_of(sim, 2).last;
         sim.slow_disk(2, Duration::from_secs(60));
         let ticket = begin_write(sim, 1, "in 2's page cache");
         sim.run_for(ms(5))?;
-        sim.require(on_disk(sim, 2) == before, "it is not on its disk")?;
+        sim.require(last_durable_index(sim, 2) == before, "it is not on its disk")?;
         sim.crash(2);
         sim.heal_disk(2);
         sim.start(2);
         sim.expect("it is acknowledged", |sim| is_applied(sim, ticket))?;
         sim.crash_machine_keeping(2, Keep::Nothing);
-        sim.require(on_disk(sim, 2) > before, "2 had it on its disk")
+        sim.require(last_durable_index(sim, 2) > before, "2 had it on its disk")
     });
 }
 
@@ -139,12 +128,11 @@ fn restarted_server_syncs_page_cache_before_acking() {
 fn failed_sync_stops_server_without_ack() {
     run_script(1, |sim| {
         sim.await_leader()?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         write(sim, 1, "before")?;
         sim.fail_next_sync(1);
         let ticket = begin_write(sim, 1, "not on the disk");
-        sim.expect("the request ends", |sim| sim.is_done(ticket))?;
-        sim.require(sim.outcome(ticket) == Some(Outcome::Unknown), "its outcome is unknown")?;
+        await_outcome(sim, ticket, Outcome::Unknown)?;
         sim.require(sim.happened_to_disk(1).failed_syncs == 1, "the sync failed")?;
         sim.expect("the server stops", |sim| sim.exit_reason(1).is_some())?;
 
@@ -163,8 +151,7 @@ fn failed_sync_stops_server_without_ack() {
 /// If a sync fails in a cluster, the other servers continue, and the failed server catches up.
 #[test]
 fn leader_with_failed_sync_is_replaced_without_loss() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write(sim, 1, "before")?;
         sim.fail_next_sync(1);
         let ticket = begin_write(sim, 1, "while the sync fails");
@@ -173,7 +160,7 @@ fn leader_with_failed_sync_is_replaced_without_loss() {
         sim.await_leader()?;
         write(sim, 2, "after")?;
         sim.expect("1 is back", |sim| sim.is_up(1) && sim.seen(1).is_some())?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         let lines = read(sim, 1)?;
         sim.require(lines.first().is_some_and(|line| line == "before"), "nothing acknowledged is lost")?;
         sim.require(lines.last().is_some_and(|line| line == "after"), "the last acknowledged line is there")?;

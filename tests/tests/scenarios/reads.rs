@@ -1,32 +1,23 @@
 //! Reads that must not return old data.
 
-use raft_actor::consensus::Term;
 use raft_simulator::Transit;
 
-use crate::support::{TIMEOUT, all_agree, answer, append, elect, elect_and_converge, ms, read, run_script, write};
+use crate::support::*;
 
 /// §8: a leader does not know what is committed before an entry of its own term is committed (tikv #9239).
 #[test]
 fn new_leader_serves_no_read_before_no_op_commits() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         // Servers 2 and 3 have the entry, but only server 1 knows that it is committed.
-        sim.intercept(|sent| match append(sent) {
-            Some(message) if message.entries.is_empty() => Transit::Lost,
-            _ => Transit::Arrives,
-        });
+        intercept_if(sim, Transit::Lost, |sent| as_append(sent).is_some_and(|message| message.entries.is_empty()));
         write(sim, 1, "acknowledged by 1")?;
         sim.crash(1);
         sim.require(sim.seen(2).is_some_and(|seen| seen.commit < seen.last), "2 does not know that it is committed")?;
 
-        let first_term = sim.seen(2).expect("it runs").term;
+        let first_term = state_of(sim, 2).term;
         // The heartbeats of the new leader arrive, so the other servers confirm that it leads. Its first entry, the
         // no-op, does not arrive.
-        let is_of_second = move |term: Term| term > first_term;
-        sim.intercept(move |sent| match append(sent) {
-            Some(message) if message.entries.iter().any(|entry| is_of_second(entry.position.term)) => Transit::Held,
-            _ => Transit::Arrives,
-        });
+        intercept_if(sim, Transit::Held, move |sent| carries_entry(sent, |at| at.term > first_term));
         elect(sim, 2)?;
         let ticket = sim.read(2, ()).expect("it runs");
         sim.run_for(TIMEOUT)?;
@@ -35,7 +26,7 @@ fn new_leader_serves_no_read_before_no_op_commits() {
         sim.intercept_nothing();
         sim.let_go();
         sim.expect("it answers then", |sim| sim.is_done(ticket))?;
-        let lines = answer(sim, ticket);
+        let lines = read_result(sim, ticket);
         sim.require(lines.as_deref() == Some(&["acknowledged by 1".to_owned()]), "2 knows the line")
     });
 }
@@ -43,10 +34,9 @@ fn new_leader_serves_no_read_before_no_op_commits() {
 /// A leader that was paused (SIGSTOP, or a long pause of its machine) does not know that there is a new leader.
 #[test]
 fn paused_leader_answers_no_read_locally() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write(sim, 1, "old")?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         // One read arrives before the pause, one during the pause, and one when the leader continues.
         let mut tickets = vec![sim.read(1, ()).expect("it runs")];
         sim.pause(1);
@@ -57,33 +47,26 @@ fn paused_leader_answers_no_read_locally() {
         tickets.push(sim.read(1, ()).expect("it runs"));
         sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_done(*ticket)))?;
         for ticket in &tickets[1..] {
-            let lines = answer(sim, *ticket);
+            let lines = read_result(sim, *ticket);
             sim.require(
                 lines.is_none_or(|lines| lines == ["old", "new"]),
                 "no read misses a line that was acknowledged before it",
             )?;
         }
-        let lines = read(sim, 1)?;
-        sim.require(lines == ["old", "new"], "finally, 1 answers as well")
+        require_lines(sim, 1, &["old", "new"], "finally, 1 answers as well")
     });
 }
 
 /// A leader that is cut off cannot know whether it still leads, so it must not answer.
 #[test]
 fn isolated_leader_answers_no_linearizable_read() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         write(sim, 1, "old")?;
         sim.isolate(1);
-        let tickets: Vec<_> = (0..5)
-            .map(|_| {
-                let ticket = sim.read(1, ()).expect("it runs");
-                sim.run_for(ms(20)).map(|()| ticket)
-            })
-            .collect::<Result<_, _>>()?;
+        let tickets = send_paced(sim, 5, ms(20), |sim, _| sim.read(1, ()).expect("it runs"))?;
         elect(sim, 2)?;
         write(sim, 2, "new")?;
         sim.expect("all requests end", |sim| tickets.iter().all(|ticket| sim.is_done(*ticket)))?;
-        sim.require(tickets.iter().all(|ticket| answer(sim, *ticket).is_none()), "none gets an answer")
+        sim.require(tickets.iter().all(|ticket| read_result(sim, *ticket).is_none()), "none gets an answer")
     });
 }

@@ -3,49 +3,39 @@
 use raft_actor::consensus::{AppendEntries, LogIndex, Role, Settings};
 use raft_simulator::{SimCluster, Transit};
 
-use crate::support::{
-    TIMEOUT, all_agree, append, append_reply, begin_write, durable_terms, elect, elect_and_converge, is_applied, is_on,
-    ms, read, run_script, run_script_on, settings, write,
-};
+use crate::support::*;
 
 /// Figure 8: an entry of an older term is on a majority, but that does not commit it (§5.4.2).
 #[test]
 fn older_term_entry_on_majority_can_be_overwritten() {
     // With one entry in each message, an old entry can arrive without the one that would commit it.
     let one_by_one = Settings { append_batch_bytes_max: 1, ..settings() };
-    run_script_on(&SimCluster::of(5).settings(one_by_one), |sim| {
-        elect_and_converge(sim, 1)?;
-        let committed = sim.seen(1).expect("it runs").commit;
+    run_led_by_1_on(&SimCluster::of(5).settings(one_by_one), |sim| {
+        let committed = state_of(sim, 1).commit;
 
         // (a) S1 leads and replicates an entry to S2 only.
         [3, 4, 5].into_iter().for_each(|other| sim.cut(1, other));
         let lost = begin_write(sim, 1, "of S1");
         sim.run_for(ms(1))?;
-        let old = sim.seen(1).expect("it runs").last;
+        let old = state_of(sim, 1).last;
         sim.expect("S2 has it", |sim| sim.seen(2).is_some_and(|seen| seen.last == old))?;
-        let first_term = sim.seen(1).expect("it runs").term;
+        let first_term = state_of(sim, 1).term;
         sim.run_for(ms(5))?;
 
         // (b) S1 crashes. S5 is elected by S3 and S4, and has a different entry at that index, which reaches no other
         // server.
         sim.crash_in_silence(1);
         sim.heal_network();
-        sim.intercept(|sent| match append(sent) {
-            Some(message) if !message.entries.is_empty() => Transit::Lost,
-            _ => Transit::Arrives,
-        });
+        intercept_if(sim, Transit::Lost, |sent| as_append(sent).is_some_and(|message| !message.entries.is_empty()));
         sim.isolate(2);
         elect(sim, 5)?;
         sim.run_for(ms(5))?;
-        let overwriting_term = sim.seen(5).expect("it runs").term;
+        let overwriting_term = state_of(sim, 5).term;
         sim.crash_in_silence(5);
         sim.heal_network();
 
         // (c) S1 restarts, is elected, and replicates its old entry to S3 and S4. No entry of its new term arrives.
-        sim.intercept(move |sent| match append(sent) {
-            Some(message) if message.entries.iter().any(|entry| entry.position.term > first_term) => Transit::Lost,
-            _ => Transit::Arrives,
-        });
+        intercept_if(sim, Transit::Lost, move |sent| carries_entry(sent, |at| at.term > first_term));
         sim.start(1);
         elect(sim, 1)?;
         sim.expect("S1 knows that the old entry is on a majority", |sim| {
@@ -64,7 +54,7 @@ fn older_term_entry_on_majority_can_be_overwritten() {
         sim.start(5);
         sim.expect("S5 runs", |sim| sim.seen(5).is_some())?;
         elect(sim, 5)?;
-        all_agree(sim)?;
+        await_converged(sim)?;
         let overwritten = |id| durable_terms(sim, id).get(old.get() as usize - 1) >= Some(&overwriting_term.get());
         sim.require([2, 3, 4, 5].into_iter().all(overwritten), "the old entry is overwritten everywhere")?;
         sim.require(!is_applied(sim, lost), "no client was told that it was applied")?;
@@ -76,24 +66,23 @@ fn older_term_entry_on_majority_can_be_overwritten() {
 /// §5.3: only an entry that conflicts is a reason to truncate the log.
 #[test]
 fn late_duplicate_append_truncates_nothing() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
-        sim.intercept(
-            |sent| if append(sent).is_some() && is_on(sent, 1, 2) { Transit::Copied } else { Transit::Arrives },
-        );
+    run_led_by_1(3, |sim| {
+        intercept_if(sim, Transit::Copied, |sent| as_append(sent).is_some() && is_link(sent, 1, 2));
         write(sim, 1, "first")?;
         sim.intercept_nothing();
         write(sim, 1, "second")?;
         write(sim, 1, "third")?;
-        all_agree(sim)?;
-        let (before, terms) = (sim.seen(2).expect("it runs"), durable_terms(sim, 2));
-        sim.require(sim.held().any(|late| !append(late).expect("only such").entries.is_empty()), "the first is held")?;
+        await_converged(sim)?;
+        let (before, terms) = (state_of(sim, 2), durable_terms(sim, 2));
+        sim.require(
+            sim.held().any(|late| !as_append(late).expect("only such").entries.is_empty()),
+            "the first is held",
+        )?;
 
         // Server 2 restarts and receives nothing from other servers, so it knows neither what is committed nor what it
         // has acknowledged.
         sim.isolate(2);
-        sim.crash(2);
-        sim.start(2);
+        restart(sim, 2);
         sim.expect("2 is back", |sim| {
             sim.seen(2).is_some_and(|seen| (seen.last, seen.term) == (before.last, before.term))
         })?;
@@ -107,29 +96,23 @@ fn late_duplicate_append_truncates_nothing() {
 /// The commit index never decreases, whatever the order in which acknowledgements arrive.
 #[test]
 fn reordered_acks_commit_monotonically() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(3);
-        sim.intercept(|sent| if append_reply(sent).is_some() { Transit::Held } else { Transit::Arrives });
-        let before = sim.seen(1).expect("it runs").commit;
-        let tickets: Vec<_> = (0..4)
-            .map(|number| {
-                let ticket = begin_write(sim, 1, &format!("line {number}"));
-                sim.run_for(ms(5)).map(|()| ticket)
-            })
-            .collect::<Result<_, _>>()?;
+        intercept_if(sim, Transit::Held, |sent| as_append_reply(sent).is_some());
+        let before = state_of(sim, 1).commit;
+        let tickets = send_paced(sim, 4, ms(5), |sim, number| begin_write(sim, 1, &format!("line {number}")))?;
         sim.require(sim.held().count() >= 4, "each was acknowledged on its own")?;
-        sim.require(sim.seen(1).expect("it runs").commit == before, "no acknowledgement arrived")?;
+        sim.require(state_of(sim, 1).commit == before, "no acknowledgement arrived")?;
         let mut commit = before;
         while sim.held().next().is_some() {
             sim.let_newest_go();
-            sim.intercept(|sent| if append_reply(sent).is_some() { Transit::Lost } else { Transit::Arrives });
+            intercept_if(sim, Transit::Lost, |sent| as_append_reply(sent).is_some());
             sim.run_for(ms(1))?;
-            let now = sim.seen(1).expect("it runs").commit;
+            let now = state_of(sim, 1).commit;
             sim.require(now >= commit, "the commit index never decreases")?;
             commit = now;
         }
-        sim.require(commit == sim.seen(1).expect("it runs").last, "all acknowledged entries are committed")?;
+        sim.require(commit == state_of(sim, 1).last, "all acknowledged entries are committed")?;
         sim.require(tickets.iter().all(|ticket| is_applied(sim, *ticket)), "the clients know")
     });
 }
@@ -139,12 +122,11 @@ fn reordered_acks_commit_monotonically() {
 #[test]
 fn later_entries_are_never_sent_under_older_term() {
     let one_by_one = Settings { inflight_appends_max: 1, ..settings() };
-    run_script_on(&SimCluster::of(3).settings(one_by_one), |sim| {
-        elect_and_converge(sim, 1)?;
-        let first_term = sim.seen(1).expect("it runs").term;
+    run_led_by_1_on(&SimCluster::of(3).settings(one_by_one), |sim| {
+        let first_term = state_of(sim, 1).term;
         // When server 1 is paused, one message is on its way to server 3, and three more entries wait behind it.
         sim.cut(1, 2);
-        sim.intercept(|sent| if is_on(sent, 3, 1) { Transit::Held } else { Transit::Arrives });
+        intercept_if(sim, Transit::Held, |sent| is_link(sent, 3, 1));
         for number in 0..4 {
             begin_write(sim, 1, &format!("of the first leader {number}"));
             sim.run_for(ms(3))?;
@@ -154,7 +136,7 @@ fn later_entries_are_never_sent_under_older_term() {
         // message of the new leader.
         sim.let_go();
         sim.run_for(ms(3))?;
-        sim.intercept(|sent| if append(sent).is_some() { Transit::Copied } else { Transit::Arrives });
+        intercept_if(sim, Transit::Copied, |sent| as_append(sent).is_some());
         sim.jump_clock(2, TIMEOUT);
         sim.jump_clock(3, TIMEOUT * 2);
         sim.expect("3 leads", |sim| sim.leader() == Some(3.into()))?;
@@ -162,9 +144,9 @@ fn later_entries_are_never_sent_under_older_term() {
             write(sim, 3, &format!("of the second leader {number}"))?;
         }
         sim.resume(1);
-        sim.expect("1 follows", |sim| sim.seen(1).is_some_and(|seen| seen.role == Role::Follower))?;
-        all_agree(sim)?;
-        let sent: Vec<_> = sim.held().filter_map(append).collect();
+        sim.expect("1 follows", |sim| has_role(sim, 1, Role::Follower))?;
+        await_converged(sim)?;
+        let sent: Vec<_> = sim.held().filter_map(as_append).collect();
         sim.require(sent.iter().any(|message| message.term > first_term), "3 led in a later term")?;
         let fits = |message: &AppendEntries| message.entries.iter().all(|entry| entry.position.term <= message.term);
         sim.require(sent.into_iter().all(fits), "no message contains an entry of a later term than its own")
@@ -175,18 +157,17 @@ fn later_entries_are_never_sent_under_older_term() {
 #[test]
 fn paused_follower_costs_at_most_one_window() {
     let narrow = Settings { inflight_appends_max: 4, append_batch_bytes_max: 1_000, ..settings() };
-    run_script_on(&SimCluster::of(3).settings(narrow), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&SimCluster::of(3).settings(narrow), |sim| {
         sim.pause(3);
-        sim.intercept(|sent| if is_on(sent, 1, 3) { Transit::Copied } else { Transit::Arrives });
+        intercept_if(sim, Transit::Copied, |sent| is_link(sent, 1, 3));
         for number in 0..200 {
             write(sim, 1, &format!("{number} {}", "x".repeat(500)))?;
         }
-        let with_entries = sim.held().filter(|sent| append(sent).is_some_and(|m| !m.entries.is_empty())).count();
+        let with_entries = sim.held().filter(|sent| as_append(sent).is_some_and(|m| !m.entries.is_empty())).count();
         sim.require((1..=4).contains(&with_entries), "the paused follower gets no more than the window allows")?;
         sim.intercept_nothing();
         sim.resume(3);
-        all_agree(sim)
+        await_converged(sim)
     });
 }
 
@@ -194,20 +175,11 @@ fn paused_follower_costs_at_most_one_window() {
 #[test]
 fn stalled_leader_bounds_uncommitted_entries() {
     let tight = Settings { uncommitted_bytes_max: 10_000, ..settings() };
-    run_script_on(&SimCluster::of(3).settings(tight), |sim| {
-        elect_and_converge(sim, 1)?;
-        let before = sim.seen(1).expect("it runs").last;
-        sim.intercept(|sent| match append(sent) {
-            Some(message) if !message.entries.is_empty() => Transit::Lost,
-            _ => Transit::Arrives,
-        });
-        let tickets: Vec<_> = (0..100)
-            .map(|_| {
-                let ticket = begin_write(sim, 1, &"x".repeat(1_000));
-                sim.run_for(ms(1)).map(|()| ticket)
-            })
-            .collect::<Result<_, _>>()?;
-        let leader = sim.seen(1).expect("it runs");
+    run_led_by_1_on(&SimCluster::of(3).settings(tight), |sim| {
+        let before = state_of(sim, 1).last;
+        intercept_if(sim, Transit::Lost, |sent| as_append(sent).is_some_and(|message| !message.entries.is_empty()));
+        let tickets = send_paced(sim, 100, ms(1), |sim, _| begin_write(sim, 1, &"x".repeat(1_000)))?;
+        let leader = state_of(sim, 1);
         sim.require(leader.role == Role::Leader, "it is still in contact with its followers")?;
         let refused = tickets.iter().filter(|ticket| sim.is_done(**ticket)).count();
         sim.require(refused >= 90, "it refused at once what exceeds its limit")?;
@@ -222,8 +194,7 @@ fn stalled_leader_bounds_uncommitted_entries() {
 /// A server that lacks committed entries must not be elected while the leader is cut off from it.
 #[test]
 fn follower_whose_log_is_behind_is_not_elected() {
-    run_script(3, |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1(3, |sim| {
         sim.isolate(3);
         write(sim, 1, "that 3 does not have")?;
         sim.crash(1);
@@ -234,7 +205,6 @@ fn follower_whose_log_is_behind_is_not_elected() {
             sim.require(sim.leader() != Some(3.into()), "3 does not lead")?;
         }
         sim.expect("2 leads", |sim| sim.leader() == Some(2.into()))?;
-        let lines = read(sim, 2)?;
-        sim.require(lines == ["that 3 does not have"], "nothing is lost")
+        require_lines(sim, 2, &["that 3 does not have"], "nothing is lost")
     });
 }

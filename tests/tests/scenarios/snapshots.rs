@@ -1,14 +1,10 @@
 //! Snapshots: installation, crashes, and members that were away or are new.
 
-use raft_actor::Membership;
 use raft_actor::consensus::{LogIndex, Settings};
 use raft_actor::envelope::{Body, Envelope};
 use raft_simulator::{FaultKind, SimCluster, Transit};
 
-use crate::support::{
-    Journal, Script, ScriptResult, begin_write, elect, elect_and_converge, is_applied, ms, read, run_script_on,
-    settings, write,
-};
+use crate::support::*;
 
 /// Configures servers that often take a snapshot, and keep no entries that it covers.
 fn cluster(founders: u64, joiners: u64) -> SimCluster<Journal> {
@@ -16,22 +12,18 @@ fn cluster(founders: u64, joiners: u64) -> SimCluster<Journal> {
     SimCluster::of(founders).joiners(joiners).settings(settings)
 }
 
-fn is_piece(sent: &Envelope) -> bool {
+fn is_snapshot_chunk(sent: &Envelope) -> bool {
     matches!(&sent.body, Body::SnapshotChunk(chunk) if !chunk.is_question())
 }
 
-fn write_many(sim: &mut Script, node: u64, count: u64) -> ScriptResult {
-    (0..count).try_for_each(|number| write(sim, node, &format!("line {number}")))
-}
-
-fn applied(sim: &Script, node: u64) -> LogIndex {
+fn applied_index(sim: &Script, node: u64) -> LogIndex {
     sim.seen(node).map(|seen| seen.applied).unwrap_or_default()
 }
 
-fn catches_up(sim: &mut Script, node: u64, with: u64) -> ScriptResult {
+fn await_catch_up(sim: &mut Script, node: u64, with: u64) -> ScriptResult {
     sim.expect(&format!("n{node} catches up"), |sim| {
-        let goal = applied(sim, with);
-        goal > LogIndex::ZERO && applied(sim, node) == goal
+        let goal = applied_index(sim, with);
+        goal > LogIndex::ZERO && applied_index(sim, node) == goal
     })
 }
 
@@ -39,8 +31,7 @@ fn catches_up(sim: &mut Script, node: u64, with: u64) -> ScriptResult {
 /// 7).
 #[test]
 fn snapshot_discards_longer_conflicting_log() {
-    let report = run_script_on(&cluster(3, 0), |sim| {
-        elect_and_converge(sim, 1)?;
+    let report = run_led_by_1_on(&cluster(3, 0), |sim| {
         write_many(sim, 1, 3)?;
         sim.isolate(1);
         // These are many more entries than the other servers will have written when they take a snapshot.
@@ -48,10 +39,10 @@ fn snapshot_discards_longer_conflicting_log() {
         sim.run_for(ms(100))?;
         elect(sim, 2)?;
         write_many(sim, 2, 25)?;
-        let end = sim.seen(1).expect("it runs").last;
-        sim.require(end > sim.seen(2).expect("it runs").last, "the log that will be replaced is the longer one")?;
+        let end = state_of(sim, 1).last;
+        sim.require(end > state_of(sim, 2).last, "the log that will be replaced is the longer one")?;
         sim.heal_network();
-        catches_up(sim, 1, 2)?;
+        await_catch_up(sim, 1, 2)?;
         sim.require(!lost.iter().any(|ticket| is_applied(sim, *ticket)), "nothing of it was acknowledged")?;
         let lines = read(sim, 1)?;
         sim.require(!lines.iter().any(|line| line.starts_with("lost")), "none of its lines is left")
@@ -89,14 +80,11 @@ fn crash_while_snapshotting_leaves_valid_snapshot() {
 
 #[test]
 fn joiner_catches_up_by_snapshot() {
-    let report = run_script_on(&cluster(3, 1), |sim| {
-        elect_and_converge(sim, 1)?;
+    let report = run_led_by_1_on(&cluster(3, 1), |sim| {
         write_many(sim, 1, 35)?;
-        let members = (1..=4_u64)
-            .fold(Membership::of_voters([1, 2, 3, 4]), |members, id| members.address(id, format!("sim:{id}")));
-        sim.change_membership(1, members);
+        sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("4 is a voter", |sim| sim.status(4).is_some_and(|status| status.voters.len() == 4))?;
-        catches_up(sim, 4, 1)?;
+        await_catch_up(sim, 4, 1)?;
         let lines = read(sim, 4)?;
         sim.require(lines.len() == 35, "it has all lines")
     });
@@ -106,22 +94,17 @@ fn joiner_catches_up_by_snapshot() {
 /// The server is first removed, so that its forgotten promises no longer count, and then added like a new one.
 #[test]
 fn wiped_server_catches_up_by_snapshot() {
-    let report = run_script_on(&cluster(4, 0), |sim| {
-        let of = |voters: &[u64]| {
-            let members = Membership::of_voters(voters.iter().copied());
-            (1..=4_u64).fold(members, |members, id| members.address(id, format!("sim:{id}")))
-        };
-        elect_and_converge(sim, 1)?;
+    let report = run_led_by_1_on(&cluster(4, 0), |sim| {
         write_many(sim, 1, 5)?;
         sim.crash(4);
-        sim.change_membership(1, of(&[1, 2, 3]));
+        sim.change_membership(1, of_voters(&[1, 2, 3]));
         sim.expect("4 is removed", |sim| sim.status(1).is_some_and(|status| status.voters.len() == 3))?;
         write_many(sim, 1, 30)?;
         sim.wipe(4);
         sim.start(4);
-        sim.change_membership(1, of(&[1, 2, 3, 4]));
+        sim.change_membership(1, of_voters(&[1, 2, 3, 4]));
         sim.expect("4 is back", |sim| sim.status(4).is_some_and(|status| status.voters.len() == 4))?;
-        catches_up(sim, 4, 1)
+        await_catch_up(sim, 4, 1)
     });
     assert!(report.situations.snapshot_installed >= 1, "{:?}", report.situations);
 }
@@ -129,17 +112,16 @@ fn wiped_server_catches_up_by_snapshot() {
 /// Parts of the snapshot are lost. Those that have arrived are not sent again.
 #[test]
 fn snapshot_transfer_survives_lost_chunks() {
-    let report = run_script_on(&cluster(3, 0), |sim| {
-        elect_and_converge(sim, 1)?;
+    let report = run_led_by_1_on(&cluster(3, 0), |sim| {
         sim.isolate(3);
         write_many(sim, 1, 30)?;
         let mut count = 0;
         sim.intercept(move |sent| {
-            count += u64::from(is_piece(sent));
-            if is_piece(sent) && count < 6 { Transit::Lost } else { Transit::Arrives }
+            count += u64::from(is_snapshot_chunk(sent));
+            if is_snapshot_chunk(sent) && count < 6 { Transit::Lost } else { Transit::Arrives }
         });
         sim.heal_network();
-        catches_up(sim, 3, 1)?;
+        await_catch_up(sim, 3, 1)?;
         write(sim, 3, "and serves")
     });
     assert!(report.situations.snapshot_installed >= 1, "{:?}", report.situations);
@@ -151,8 +133,7 @@ fn snapshot_transfer_survives_lost_chunks() {
 fn crash_during_snapshot_install_is_recoverable() {
     let mut deaths = 0;
     for changes in 0..24 {
-        let report = run_script_on(&cluster(3, 0), |sim| {
-            elect_and_converge(sim, 1)?;
+        let report = run_led_by_1_on(&cluster(3, 0), |sim| {
             sim.isolate(3);
             write_many(sim, 1, 30)?;
             // Server 3 has nothing else to write, so `kill_after` counts only the changes for the snapshot.
@@ -165,7 +146,7 @@ fn crash_during_snapshot_install_is_recoverable() {
             }
             sim.heal_disk(3);
             sim.start(3);
-            catches_up(sim, 3, 1)?;
+            await_catch_up(sim, 3, 1)?;
             let lines = read(sim, 3)?;
             sim.require(lines.len() == 30 && lines[29] == "line 29", "it has all lines")
         });
@@ -178,22 +159,21 @@ fn crash_during_snapshot_install_is_recoverable() {
 /// All parts are lost for so long that the leader gives up and starts again, more than once (canonical/raft #174).
 #[test]
 fn failed_snapshot_transfer_costs_no_term_or_write() {
-    run_script_on(&cluster(3, 0), |sim| {
-        elect_and_converge(sim, 1)?;
+    run_led_by_1_on(&cluster(3, 0), |sim| {
         sim.isolate(3);
         write_many(sim, 1, 30)?;
-        sim.intercept(|sent| if is_piece(sent) { Transit::Lost } else { Transit::Arrives });
+        intercept_if(sim, Transit::Lost, is_snapshot_chunk);
         sim.heal_network();
         sim.run_for(ms(1_000))?;
-        let term = sim.seen(1).expect("it runs").term;
+        let term = state_of(sim, 1).term;
         for number in 0..40 {
             write(sim, 1, &format!("meanwhile {number}"))?;
             sim.run_for(ms(500))?;
         }
         let is_quiet = sim.running().len() == 3 && sim.running().iter().all(|seen| seen.term == term);
         sim.require(is_quiet && sim.leader() == Some(1.into()), "there was no election")?;
-        sim.require(applied(sim, 3) < applied(sim, 1), "3 has not got it yet")?;
+        sim.require(applied_index(sim, 3) < applied_index(sim, 1), "3 has not got it yet")?;
         sim.intercept(|_| Transit::Arrives);
-        catches_up(sim, 3, 1)
+        await_catch_up(sim, 3, 1)
     });
 }

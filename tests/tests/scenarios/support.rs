@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use raft_actor::consensus::{AppendEntries, AppendEntriesReply, Message, NodeId, RequestVoteReply, Settings};
+use raft_actor::consensus::{
+    AppendEntries, AppendEntriesReply, LogPosition, Message, NodeId, RequestVoteReply, Role, Settings,
+};
 use raft_actor::envelope::{Body, Envelope};
-use raft_actor::{ApplyContext, StateMachine, View};
-use raft_simulator::{ObservedState, Outcome, Report, Sim, SimCluster, Ticket, Violation};
+use raft_actor::{ApplyContext, Membership, StateMachine, View};
+use raft_simulator::{ObservedState, Outcome, Report, Sim, SimCluster, Ticket, Transit, Violation};
 use serde::{Deserialize, Serialize};
 
 /// Remembers every command in the order in which it was applied.
@@ -48,7 +50,7 @@ pub(crate) fn settings() -> Settings {
 
 /// Runs a script with this number of servers, none of which has run yet.
 pub(crate) fn run_script(nodes: u64, script: impl FnOnce(&mut Script) -> ScriptResult + Send) -> Report {
-    run_script_on(&SimCluster::of(nodes).settings(settings()), script)
+    run_script_on(&cluster_of(nodes, 0), script)
 }
 
 pub(crate) fn run_script_on(
@@ -56,6 +58,18 @@ pub(crate) fn run_script_on(
     script: impl FnOnce(&mut Script) -> ScriptResult + Send,
 ) -> Report {
     cluster.direct(7, script).unwrap_or_else(|failure| panic!("{failure}"))
+}
+
+/// Runs a script with this number of servers, after server 1 was elected and all have applied its log.
+pub(crate) fn run_led_by_1(nodes: u64, script: impl FnOnce(&mut Script) -> ScriptResult + Send) -> Report {
+    run_led_by_1_on(&cluster_of(nodes, 0), script)
+}
+
+pub(crate) fn run_led_by_1_on(
+    cluster: &SimCluster<Journal>,
+    script: impl FnOnce(&mut Script) -> ScriptResult + Send,
+) -> Report {
+    run_script_on(cluster, |sim| elect_and_converge(sim, 1).and_then(|()| script(sim)))
 }
 
 /// Makes `id` begin an election, before any other server does. It repeats its pre-vote until the others have not heard
@@ -87,11 +101,11 @@ pub(crate) fn elect(sim: &mut Script, id: u64) -> ScriptResult {
 /// Makes `id` the leader, and waits until all running members are up-to-date.
 pub(crate) fn elect_and_converge(sim: &mut Script, id: u64) -> ScriptResult {
     elect(sim, id)?;
-    all_agree(sim)
+    await_converged(sim)
 }
 
 /// Waits until all running members have applied the whole log.
-pub(crate) fn all_agree(sim: &mut Script) -> ScriptResult {
+pub(crate) fn await_converged(sim: &mut Script) -> ScriptResult {
     sim.expect("all members have applied the whole log", |sim| {
         let Some(leader) = sim.leader().and_then(|leader| sim.status(leader)) else { return false };
         let is_member =
@@ -128,11 +142,11 @@ pub(crate) fn read(sim: &mut Script, node: u64) -> Result<Vec<String>, Violation
             false
         }
     })?;
-    Ok(answer(sim, ticket.expect("it was answered")).expect("it was answered"))
+    Ok(read_result(sim, ticket.expect("it was answered")).expect("it was answered"))
 }
 
 /// Returns the answer to a read.
-pub(crate) fn answer(sim: &Script, ticket: Ticket) -> Option<Vec<String>> {
+pub(crate) fn read_result(sim: &Script, ticket: Ticket) -> Option<Vec<String>> {
     match sim.outcome(ticket) {
         Some(Outcome::Answered(lines)) => Some(lines.clone()),
         _ => None,
@@ -145,18 +159,18 @@ pub(crate) fn durable_terms(sim: &Script, node: u64) -> Vec<u64> {
     disk.state(1.into()).entries().map(|record| record.position.term.get()).collect()
 }
 
-pub(crate) fn is_on(envelope: &Envelope, from: u64, to: u64) -> bool {
+pub(crate) fn is_link(envelope: &Envelope, from: u64, to: u64) -> bool {
     (envelope.from, envelope.to) == (NodeId::from(from), NodeId::from(to))
 }
 
-pub(crate) fn append(envelope: &Envelope) -> Option<&AppendEntries> {
+pub(crate) fn as_append(envelope: &Envelope) -> Option<&AppendEntries> {
     match &envelope.body {
         Body::Raft(Message::AppendEntries(message)) => Some(message),
         _ => None,
     }
 }
 
-pub(crate) fn append_reply(envelope: &Envelope) -> Option<&AppendEntriesReply> {
+pub(crate) fn as_append_reply(envelope: &Envelope) -> Option<&AppendEntriesReply> {
     match &envelope.body {
         Body::Raft(Message::AppendEntriesReply(message)) => Some(message),
         _ => None,
@@ -164,14 +178,114 @@ pub(crate) fn append_reply(envelope: &Envelope) -> Option<&AppendEntriesReply> {
 }
 
 /// Returns whether the message is a vote request.
-pub(crate) fn is_request(envelope: &Envelope) -> bool {
+pub(crate) fn is_vote_request(envelope: &Envelope) -> bool {
     matches!(envelope.body, Body::Raft(Message::RequestVote(_)))
 }
 
 /// Returns the reply if it grants a vote.
-pub(crate) fn vote(envelope: &Envelope) -> Option<&RequestVoteReply> {
+pub(crate) fn as_vote(envelope: &Envelope) -> Option<&RequestVoteReply> {
     match &envelope.body {
         Body::Raft(Message::RequestVoteReply(message)) if message.granted => Some(message),
         _ => None,
     }
+}
+
+/// Configures a cluster with this number of founders, and of servers that wait to be added.
+pub(crate) fn cluster_of(founders: u64, joiners: u64) -> SimCluster<Journal> {
+    SimCluster::of(founders).joiners(joiners).settings(settings())
+}
+
+/// Returns a membership with these voters and the addresses of all servers.
+pub(crate) fn of_voters(voters: &[u64]) -> Membership {
+    let membership = Membership::of_voters(voters.iter().copied());
+    (1..=5_u64).fold(membership, |membership, id| membership.address(id, format!("sim:{id}")))
+}
+
+/// Returns the voters that a server reports.
+pub(crate) fn voters_at(sim: &Script, node: u64) -> Vec<u64> {
+    sim.status(node).map(|status| status.voters.iter().map(|id| id.get()).collect()).unwrap_or_default()
+}
+
+/// Cuts the link between two servers in both directions.
+pub(crate) fn cut_both(sim: &mut Script, a: u64, b: u64) {
+    sim.cut(a, b);
+    sim.cut(b, a);
+}
+
+/// Writes enough that later records also contain the term and the vote of each server.
+pub(crate) fn write_long_lines(sim: &mut Script) -> ScriptResult {
+    for number in 0..20 {
+        write(sim, 1, &format!("line {number} {}", "long ".repeat(200)))?;
+    }
+    sim.run_for(ms(500))
+}
+
+/// Writes "line 0", "line 1" and so on, one after another.
+pub(crate) fn write_many(sim: &mut Script, node: u64, count: u64) -> ScriptResult {
+    (0..count).try_for_each(|number| write(sim, node, &format!("line {number}")))
+}
+
+/// Crashes the process of a server, and starts it again at once.
+pub(crate) fn restart<S: StateMachine>(sim: &mut Sim<S>, node: u64) {
+    sim.crash(node);
+    sim.start(node);
+}
+
+/// Gives `transit` to the messages that are `chosen`. All others arrive.
+pub(crate) fn intercept_if(sim: &mut Script, transit: Transit, mut chosen: impl FnMut(&Envelope) -> bool + 'static) {
+    sim.intercept(move |sent| if chosen(sent) { transit } else { Transit::Arrives });
+}
+
+/// Drops the replies to the AppendEntries of this server.
+pub(crate) fn drop_acks_to(sim: &mut Script, node: u64) {
+    intercept_if(sim, Transit::Lost, move |sent| as_append_reply(sent).is_some() && sent.to == node.into());
+}
+
+/// Returns whether the message is an AppendEntries with an entry whose position is `wanted`.
+pub(crate) fn carries_entry(envelope: &Envelope, wanted: impl Fn(LogPosition) -> bool) -> bool {
+    as_append(envelope).is_some_and(|message| message.entries.iter().any(|entry| wanted(entry.position)))
+}
+
+/// Returns the state of a server that runs.
+#[track_caller]
+pub(crate) fn state_of(sim: &Script, node: impl Into<NodeId>) -> ObservedState {
+    sim.seen(node).expect("it runs")
+}
+
+/// Returns whether a server runs and has this role.
+pub(crate) fn has_role(sim: &Script, node: u64, role: Role) -> bool {
+    sim.seen(node).is_some_and(|seen| seen.role == role)
+}
+
+/// Requires that a linearizable read returns exactly these lines.
+pub(crate) fn require_lines(sim: &mut Script, node: u64, wanted: &[&str], claim: &str) -> ScriptResult {
+    let lines = read(sim, node)?;
+    sim.require(lines == wanted, &format!("{claim}: {lines:?}"))
+}
+
+/// Waits for the end of a request, and requires this outcome.
+pub(crate) fn await_outcome(sim: &mut Script, ticket: Ticket, wanted: Outcome<&usize, &Vec<String>>) -> ScriptResult {
+    sim.expect("the request ends", |sim| sim.is_done(ticket))?;
+    let outcome = sim.outcome(ticket);
+    sim.require(outcome.as_ref() == Some(&wanted), &format!("its outcome {outcome:?} is {wanted:?}"))
+}
+
+/// Requires that the reason for the last exit of a server contains all these parts.
+pub(crate) fn require_exit_reason(sim: &Script, node: u64, parts: &[&str], claim: &str) -> ScriptResult {
+    let reason = sim.exit_reason(node).unwrap_or_default();
+    sim.require(parts.iter().all(|part| reason.contains(part)), &format!("{claim}: {reason}"))
+}
+
+/// Sends `count` requests, with a pause after each.
+pub(crate) fn send_paced(
+    sim: &mut Script,
+    count: u64,
+    pause: Duration,
+    send: fn(&mut Script, u64) -> Ticket,
+) -> Result<Vec<Ticket>, Violation> {
+    let send_one = |number| {
+        let ticket = send(sim, number);
+        sim.run_for(pause).map(|()| ticket)
+    };
+    (0..count).map(send_one).collect()
 }

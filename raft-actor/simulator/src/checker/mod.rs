@@ -7,49 +7,49 @@
 //!
 //! | to see | read |
 //! |---|---|
-//! | rules for each step, and for progress that must not be undone | `step`, `writes` |
+//! | rules for each step, and for progress that must not be undone | `step_invariants`, `log_write_durability` |
 //! | Election Safety, Leader Completeness, one vote in a term | `elections` |
-//! | Log Matching | `written`, with `shape` for the log of one server |
-//! | which entries are committed, by which leader, and whether a majority has them | `commits` |
-//! | State Machine Safety | `machines` |
+//! | Log Matching | `log_matching`, with `log_positions` for the log of one server |
+//! | which entries are committed, by which leader, and whether a majority has them | `committed_entries` |
+//! | State Machine Safety | `state_machine_safety` |
 //! | commands of sessions are applied once | `sessions` |
 //! | reads by lease | `leases` |
 //! | which members may lead, be quiescent and vote, considering their disks, quorums and promises | `leadership` |
-//! | what a server may send | `messages` |
-//! | what a disk must keep, what a server starts with, and the complete check | `stored` |
+//! | what a server may send | `outgoing_messages` |
+//! | what a disk must keep, what a server starts with, and the complete check | `durable_state` |
 //! | snapshots: which are valid, what may be purged, what is loaded and sent | `snapshots` |
-//! | what a damaged disk may lose, and when its log counts as repaired | `repair` |
+//! | what a damaged disk may lose, and when its log counts as repaired | `log_repair` |
 //! | the membership | `membership` |
-//! | which disk of a voter counts | `grants` |
+//! | which disk of a voter counts | `replaced_disk_votes` |
 //! | limits of memory | `flow_control` |
-//! | destroyed groups stay destroyed | `tombstones` |
-//! | which rare situations have occurred | `situations` |
-//! | what counts after a node was recovered | `new_history` |
+//! | destroyed groups stay destroyed | `destroyed_groups` |
+//! | which rare situations have occurred | `rare_situations` |
+//! | what counts after a node was recovered | `majority_loss_recovery` |
 
-mod commits;
-mod disks;
+mod committed_entries;
+mod destroyed_groups;
+mod disk_interface;
+mod durable_state;
 mod elections;
 mod flow_control;
-mod grants;
 mod leadership;
+mod leadership_transfer;
 mod leases;
 mod log_matching;
-mod machines;
-mod member;
+mod log_positions;
+mod log_repair;
+mod log_write_durability;
+mod majority_loss_recovery;
+mod member_record;
 mod membership;
-mod messages;
-mod new_history;
-mod repair;
+mod outgoing_messages;
+mod rare_situations;
+mod replaced_disk_votes;
 mod sessions;
-mod shape;
-mod situations;
 mod snapshots;
-mod step;
-mod stored;
-mod tombstones;
-mod transfer;
-mod verdict;
-mod writes;
+mod state_machine_safety;
+mod step_invariants;
+mod violation;
 
 use std::collections::BTreeMap;
 
@@ -57,20 +57,20 @@ use raft_actor::Settings;
 use raft_actor::consensus::{Effect, Input, LogIndex, LogPosition, NodeId, Raft, Round, Term, Time};
 use raft_actor::envelope::{Body, Envelope};
 
-pub use disks::{Disks, Durable, Stored};
-pub use situations::Situations;
-pub use verdict::{Verdict, Violation};
+pub use disk_interface::{Disks, Durable, Stored};
+pub use rare_situations::Situations;
+pub use violation::{Verdict, Violation};
 
-use commits::CommittedLog;
+use committed_entries::CommittedLog;
+use destroyed_groups::Tombstone;
 use elections::ElectionRecords;
 use log_matching::WrittenEntries;
-use machines::AppliedResult;
-use member::{DiskImage, InputSummary, MemberRecord};
+use member_record::{DurableSummary, InputSummary, MemberRecord};
+use rare_situations::RareSituationCounter;
 use sessions::SessionTable;
-use situations::SituationTracker;
-use step::next_recheck;
-use tombstones::Tombstone;
-use verdict::ensure;
+use state_machine_safety::AppliedResult;
+use step_invariants::next_recheck;
+use violation::ensure;
 
 /// Checks one group from its beginning.
 ///
@@ -78,12 +78,12 @@ use verdict::ensure;
 #[derive(Debug, Default)]
 pub struct Checker {
     members: BTreeMap<NodeId, MemberRecord>,
-    known: ClusterRecords,
+    known: ClusterHistory,
 }
 
 /// The checker's records about the cluster as a whole, as opposed to those about single servers.
 #[derive(Debug, Default)]
-struct ClusterRecords {
+struct ClusterHistory {
     now: Time,
     written: WrittenEntries,
     commits: CommittedLog,
@@ -94,22 +94,22 @@ struct ClusterRecords {
     watches_machines: bool,
     limits: Settings,
     /// The contents that wiped disks had before.
-    wiped: BTreeMap<NodeId, DiskImage>,
+    wiped: BTreeMap<NodeId, DurableSummary>,
     /// For each disk whose log is marked as damaged: the content before the damage.
-    lost: BTreeMap<NodeId, DiskImage>,
+    lost: BTreeMap<NodeId, DurableSummary>,
     /// The term and round in which a snapshot was last sent, for each sender and receiver.
     sendings: BTreeMap<(NodeId, NodeId), (Term, Round)>,
-    situations: SituationTracker,
-    told: transfer::TransferTargets,
+    situations: RareSituationCounter,
+    told: leadership_transfer::TransferTargets,
     promises: leases::LeasePromises,
     /// Servers whose disks were wiped after they had been voters. For each of them, the position of the last
     /// configuration in which it was a voter.
     forgetful: BTreeMap<NodeId, LogPosition>,
-    lost_grants: grants::LostGrants,
-    rests: leadership::QuiescenceTimes,
+    lost_grants: replaced_disk_votes::LostVotingRights,
+    quiescent_at: leadership::QuiescenceTimes,
     sessions: SessionTable,
     /// The state with which the state machine of a recovered server must start, if its log has lost applied entries.
-    kept_state: Option<new_history::KeptState>,
+    kept_state: Option<majority_loss_recovery::RecoveredMachineState>,
 }
 
 impl Checker {
@@ -141,38 +141,38 @@ impl Checker {
     pub fn crashed(&mut self, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
             let run = member.run.take();
-            member.covered = run.map_or(member.covered, |run| run.facts.snapshot.index);
+            member.covered = run.map_or(member.covered, |run| run.state.snapshot.index);
             (member.held, member.loaded) = (None, None);
         }
     }
 
     /// Records that a server's disk was wiped. Its content and its promises no longer count.
     pub fn wiped(&mut self, node: NodeId) {
-        self.note_unnoticed_loss(node);
+        self.record_undetected_data_loss(node);
         if let Some(member) = self.members.get_mut(&node) {
             let gone = std::mem::take(&mut member.durable);
             let gone = self.known.lost.remove(&node).unwrap_or(gone);
             // A disk that has replaced a lost one and was given no vote has acknowledged nothing that counts.
-            if !member.tombstone.is_closed() && self.known.remembers(node) {
+            if !member.tombstone.is_destroyed() && self.known.has_all_durable_state(node) {
                 self.known.wiped.insert(node, gone);
             }
             member.writes.clear();
             member.covered = LogIndex::ZERO;
-            if member.tombstone.is_closed() {
+            if member.tombstone.is_destroyed() {
                 member.tombstone = Tombstone::Forgotten;
                 return;
             }
-            self.known.elections.forget(node);
+            self.known.elections.forget_votes(node);
             self.known.record_wipe(node, member.had_suffrage);
             if member.had_suffrage {
-                self.known.loses_grants(node);
+                self.known.record_lost_voting_rights(node);
             }
         }
     }
 
     /// Records that a server was ordered to destroy its part of the group.
     pub fn destroys(&mut self, node: NodeId) {
-        self.members.entry(node).or_default().is_to_end();
+        self.members.entry(node).or_default().record_destroy_request();
     }
 
     /// Checks a server's confirmation that it has destroyed its part of the group.
@@ -200,24 +200,24 @@ impl Checker {
     /// damage.
     pub fn damaged(&mut self, node: NodeId) {
         let member = self.members.entry(node).or_default();
-        if member.tombstone.is_closed() {
+        if member.tombstone.is_destroyed() {
             return;
         }
         member.may_have_lost = true;
         // If the disk was damaged before, keep the older content. The server has acknowledged nothing that it stored
         // since then.
         self.known.lost.entry(node).or_insert_with(|| member.durable.clone());
-        self.note_unnoticed_loss(node);
+        self.record_undetected_data_loss(node);
     }
 
     /// Records that the current leaders do not know yet that this disk was wiped or damaged.
-    fn note_unnoticed_loss(&mut self, node: NodeId) {
-        let Some(DiskImage { hard_state, log, .. }) = self.members.get(&node).map(|member| &member.durable) else {
+    fn record_undetected_data_loss(&mut self, node: NodeId) {
+        let Some(DurableSummary { hard_state, log, .. }) = self.members.get(&node).map(|member| &member.durable) else {
             return;
         };
         let held = (hard_state.term, log.last());
         let leading = self.members.values_mut().filter_map(|member| member.run.as_mut());
-        leading.filter(|run| run.facts.leads()).for_each(|run| run.unheard.record_damage(node, held));
+        leading.filter(|run| run.state.leads()).for_each(|run| run.unheard.record_damage(node, held));
     }
 
     /// Returns whether this server runs and its disk reports no damage.
@@ -227,7 +227,7 @@ impl Checker {
 
     /// Returns whether this server runs and is quiescent.
     pub fn is_quiescent(&self, node: NodeId) -> bool {
-        self.members.get(&node).and_then(|member| member.run.as_ref()).is_some_and(|run| run.leadership.rests)
+        self.members.get(&node).and_then(|member| member.run.as_ref()).is_some_and(|run| run.leadership.was_quiescent)
     }
 
     /// Returns whether this server runs.
@@ -258,14 +258,14 @@ impl Checker {
         let Some(run) = &mut member.run else { return Ok(()) };
         if run.inherited.is_some() {
             self.known.situations.look_for_figure_8(run, &self.known.written, disks);
-            if run.facts.commit.next() > run.inherited.map_or(LogIndex::ZERO, |at| at.index.next()) {
+            if run.state.commit.next() > run.inherited.map_or(LogIndex::ZERO, |at| at.index.next()) {
                 run.inherited = None;
             }
         }
         run.steps += 1;
         if run.steps >= run.recheck_at {
             run.recheck_at = next_recheck(run.steps, run.log.last().index);
-            self.known.recheck_run(node, run, raft)?;
+            self.known.recheck_running_log(node, run, raft)?;
             if let Some(disk) = disks.disk(node) {
                 self.known.recheck_disk(node, member, disk)?;
             }
@@ -279,7 +279,7 @@ impl Checker {
     /// If the message relies on state that is not durable, or makes a false claim.
     pub fn leaves(&mut self, envelope: &Envelope, disks: &dyn Disks) -> Verdict {
         let tombstone = self.members.get(&envelope.from).map_or(Tombstone::None, |member| member.tombstone);
-        self.known.check_lives(envelope.from, tombstone, "sends messages")?;
+        self.known.check_not_destroyed(envelope.from, tombstone, "sends messages")?;
         match &envelope.body {
             Body::Raft(message) => self.known.check_outgoing(&self.members, envelope.from, envelope.to, message, disks),
             // Nothing to check: servers forward these requests, and the log shows their effects.
@@ -310,7 +310,7 @@ impl Checker {
     /// Records the answer of the state machine to the command at `index`. `bytes` returns its size, and is called only
     /// if it is needed.
     pub fn answered(&mut self, index: LogIndex, bytes: impl FnOnce() -> u64) {
-        self.known.sessions.answered(index, bytes);
+        self.known.sessions.record_answer(index, bytes);
     }
 
     /// Checks that a session has really expired, after its client got that answer to the command with this sequence

@@ -8,8 +8,8 @@
 //! |---|---|
 //! | `known` | the options of the command that runs, and how values become arguments |
 //! | `file`, `variables` | read the values |
-//! | `origin` | where each value comes from, for errors and for `--check` |
-//! | `overview` | what `--check` prints |
+//! | `value_origins` | where each value comes from, for errors and for `--check` |
+//! | `check_output` | what `--check` prints |
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -19,23 +19,23 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 
 use super::failure::Failure;
 use super::options::{Command, RaftKv};
-use super::snapshots::SnapshotPolicy;
+use super::snapshot_policy::SnapshotPolicy;
 use super::{dev, node};
 use crate::output::Lines;
 
+mod check_output;
 mod environment;
 mod error;
 mod file;
-mod known_options;
-mod origin;
-mod overview;
+mod option_catalog;
 #[cfg(test)]
 mod tests;
+mod value_origins;
 
 pub use error::ConfigError;
-use known_options::{KnownOptions, SetOption};
-use origin::OptionOrigins;
-pub use origin::{Origin, Setting};
+use option_catalog::{OptionCatalog, OptionEntry};
+use value_origins::OptionOrigins;
+pub use value_origins::{Origin, Setting};
 
 /// A valid configuration.
 #[derive(Debug)]
@@ -66,18 +66,18 @@ impl Start {
         variables: impl IntoIterator<Item = (OsString, OsString)>,
     ) -> Result<Self, ConfigError> {
         let mut args: Vec<OsString> = args.into_iter().collect();
-        let lenient = known_options::without_required();
+        let lenient = option_catalog::without_required();
         let all = lenient.clone().try_get_matches_from(&args).map_err(|error| {
             // Report the error of the parser that still has its required options, because its messages and its help
             // show the complete usage.
             ConfigError::usage(RaftKv::try_parse_from(&args).err().unwrap_or(error), String::new())
         })?;
         let (command, typed) = all.subcommand().unwrap_or(("dev", &all));
-        let known = KnownOptions::new(lenient, command);
+        let known = OptionCatalog::new(lenient, command);
 
         let variables = environment::read(&known, variables)?;
         let mut origins = OptionOrigins::default();
-        let path = match typed.get_one::<PathBuf>(known_options::CONFIG) {
+        let path = match typed.get_one::<PathBuf>(option_catalog::CONFIG) {
             Some(path) => Some((path.clone(), Origin::CommandLine)),
             None => variables.path(),
         };
@@ -87,23 +87,23 @@ impl Start {
             if typed.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine) {
                 origins.insert(name, Origin::CommandLine);
             } else if let Some(given) = variables.given.get(name).or_else(|| file.get(name)) {
-                known.check(given)?;
+                known.validate_value(given)?;
                 args.extend(given.args.iter().cloned());
                 origins.insert(name, given.origin.clone());
             }
         }
-        Self::complete(&args, &known, &origins, variables.unknown)
+        Self::parse_merged(&args, &known, &origins, variables.unknown)
     }
 
     /// Parses the command line after the values from the configuration file and the environment have been added to it.
-    fn complete(
+    fn parse_merged(
         args: &[OsString],
-        known: &KnownOptions,
+        known: &OptionCatalog,
         origins: &OptionOrigins,
         unknown_variables: Vec<String>,
     ) -> Result<Self, ConfigError> {
         let explained = |error: clap::Error| {
-            let origins = origins.named_in(&error.to_string());
+            let origins = origins.describe_origins(&error.to_string());
             ConfigError::usage(error, origins)
         };
         let all = RaftKv::command().try_get_matches_from(args).map_err(explained)?;
@@ -115,7 +115,7 @@ impl Start {
             Command::Node(node) => node.check(),
         };
         checked.map_err(|error| {
-            let origins = origins.named_in(&error.to_string());
+            let origins = origins.describe_origins(&error.to_string());
             ConfigError::Options { error, origins }
         })?;
         Ok(Self { command, settings, unknown_variables })

@@ -5,7 +5,7 @@ use actix_web::HttpRequest;
 use raft_actor::RaftHandle;
 use raft_actor::web::Metrics;
 
-use crate::kv::network::TransportStatus;
+use crate::kv::raft_transport_setup::TransportStatus;
 use crate::kv::state_machine::Kv;
 use crate::output::Lines;
 
@@ -20,7 +20,7 @@ pub(super) async fn metrics(http: HttpRequest, raft: RaftHandle<Kv>) -> Metrics 
         );
     }
     if let Some(network) = http.app_data::<TransportStatus>() {
-        network.describe(&mut metrics);
+        network.add_metrics(&mut metrics);
     }
     metrics
 }

@@ -7,15 +7,14 @@
 //! The seed chooses the nodes, times and details of the faults. It makes runs differ, but does not make them
 //! repeatable, because the processes and the kernel are real.
 
-mod disk;
+mod disk_faults;
 mod fault;
 mod network_faults;
-mod watch;
+mod status_poller;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use raft_tests::kv::checks;
 use raft_tests::kv::load::{Load, LoadPlan};
 use raft_tests::length::scaled;
 use rand::rngs::StdRng;
@@ -24,8 +23,9 @@ use rand::{RngExt, SeedableRng};
 
 use crate::client::{DEADLINE, eventually};
 use crate::cluster::Cluster;
+use crate::process::Process;
 use fault::Fault;
-use watch::StatusPoller;
+use status_poller::StatusPoller;
 
 const NODES: usize = 5;
 /// Number of combinations of two faults in each round.
@@ -34,21 +34,21 @@ const DOUBLE_FAULTS: u64 = 6;
 /// The faults strike nodes, connections and disks.
 #[test]
 fn history_is_linearizable_under_all_faults() {
-    let seed = setting("RAFT_KV_NEMESIS_SEED").unwrap_or_else(rand::random);
-    let at_least = Duration::from_secs(setting("RAFT_KV_NEMESIS_SECONDS").unwrap_or(0));
+    let seed = env_number("RAFT_KV_NEMESIS_SEED").unwrap_or_else(rand::random);
+    let at_least = Duration::from_secs(env_number("RAFT_KV_NEMESIS_SECONDS").unwrap_or(0));
     println!("RAFT_KV_NEMESIS_SEED={seed}");
     let mut nemesis = Nemesis::start(seed);
     let started = Instant::now();
     let mut rounds = 0;
     while rounds == 0 || started.elapsed() < at_least {
-        nemesis.round();
+        nemesis.run_round();
         rounds += 1;
     }
     println!("{rounds} rounds in {:?}", started.elapsed());
-    nemesis.end();
+    nemesis.check_run();
 }
 
-fn setting(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|value| value.parse().unwrap_or_else(|_| panic!("{name}={value:?} is not a number")))
 }
 
@@ -73,42 +73,42 @@ impl Nemesis {
     }
 
     /// Causes every kind of fault once, and then some combinations. A short test run takes a few of each.
-    fn round(&mut self) {
+    fn run_round(&mut self) {
         let mut faults = Fault::ALL.to_vec();
         faults.shuffle(&mut self.chance);
         faults.truncate(scaled(faults.len() as u64) as usize);
         for fault in faults {
             self.load.next_keys();
             self.inject_fault(fault);
-            self.recovered(&format!("{fault:?}"));
+            self.await_recovery(&format!("{fault:?}"));
         }
         for _ in 0..scaled(DOUBLE_FAULTS) {
             self.load.next_keys();
             let line = self.pick(&Fault::NETWORK_FAULTS);
             let process = self.pick(&Fault::COMBINABLE);
-            self.begin(line);
+            self.begin_network_fault(line);
             // Do not wait for new writes during both faults, because they may leave no majority.
             self.inject_process_fault(process, false);
-            self.random_duration();
-            self.finish(line);
-            self.recovered(&format!("{line:?} and {process:?}"));
+            self.sleep_fault_duration();
+            self.end_network_fault(line);
+            self.await_recovery(&format!("{line:?} and {process:?}"));
         }
     }
 
     /// Causes one fault. A majority of the nodes is left, and must continue to commit writes.
     fn inject_fault(&mut self, fault: Fault) {
         if Fault::NETWORK_FAULTS.contains(&fault) {
-            self.begin(fault);
+            self.begin_network_fault(fault);
             self.load.progress();
-            self.random_duration();
-            self.finish(fault);
+            self.sleep_fault_duration();
+            self.end_network_fault(fault);
         } else {
             self.inject_process_fault(fault, true);
         }
     }
 
     fn inject_process_fault(&mut self, fault: Fault, alone: bool) {
-        let victim = self.victim();
+        let victim = self.pick_victim();
         match fault {
             Fault::Pause => self.pause(victim, alone),
             Fault::Kill => self.kill(victim, alone),
@@ -122,7 +122,7 @@ impl Nemesis {
                 unreachable!("{fault:?} is one of the lines")
             }
         }
-        self.note(fault);
+        self.count_fault(fault);
     }
 
     fn pause(&mut self, victim: usize, alone: bool) {
@@ -132,7 +132,7 @@ impl Nemesis {
         if alone {
             self.load.progress();
         }
-        self.random_duration();
+        self.sleep_fault_duration();
         self.cluster.nodes[victim].resume();
     }
 
@@ -145,23 +145,18 @@ impl Nemesis {
     }
 
     fn kill_all(&mut self) {
-        for node in &mut self.cluster.nodes {
-            node.kill();
-        }
-        for node in &mut self.cluster.nodes {
-            node.restart();
-        }
+        self.cluster.nodes.iter_mut().for_each(Process::kill);
+        self.cluster.nodes.iter_mut().for_each(Process::restart);
     }
 
     fn terminate(&mut self, victim: usize) {
-        let status = self.cluster.nodes[victim].terminate();
-        assert!(status.success(), "{status}: {}", self.cluster.nodes[victim].printed());
+        self.cluster.terminate(victim);
         self.load.progress();
         self.cluster.nodes[victim].restart();
     }
 
     /// Returns the leader, or a random node.
-    fn victim(&mut self) -> usize {
+    fn pick_victim(&mut self) -> usize {
         let anybody = self.chance.random_range(0..NODES);
         if self.chance.random() { self.cluster.leader().unwrap_or(anybody) } else { anybody }
     }
@@ -170,18 +165,18 @@ impl Nemesis {
         faults[self.chance.random_range(0..faults.len())]
     }
 
-    fn note(&mut self, fault: Fault) {
+    fn count_fault(&mut self, fault: Fault) {
         *self.happened.entry(fault).or_default() += 1;
     }
 
     /// Waits for the duration of a fault, from less than an election timeout to several. This is not a wait for an
     /// event.
-    fn random_duration(&mut self) {
+    fn sleep_fault_duration(&mut self) {
         std::thread::sleep(Duration::from_millis(self.chance.random_range(50..1_500)));
     }
 
     /// Waits until all nodes run and the clients are served.
-    fn recovered(&mut self, after: &str) {
+    fn await_recovery(&mut self, after: &str) {
         eventually(&format!("all nodes run after {after}"), || {
             for node in &mut self.cluster.nodes {
                 assert!(node.is_running(), "a node ended by itself after {after}:\n{}", node.printed());
@@ -194,19 +189,13 @@ impl Nemesis {
     }
 
     /// Checks everything that must be true of the whole run.
-    fn end(mut self) {
+    fn check_run(mut self) {
         for fault in Fault::ALL.iter().filter(|_| scaled(100) >= 100) {
             assert!(self.happened.contains_key(fault), "{fault:?} did not happen: {:?}", self.happened);
         }
         println!("faults: {:?}", self.happened);
         println!("lines: {:?}", self.cluster.mesh.as_ref().expect("a cluster under fire").counts());
-        self.cluster.settled();
-        println!("{}", self.load.summary());
-        let nodes = &self.cluster.clients;
-        let record = self.load.stop(nodes);
-        eventually("all nodes have applied everything", || checks::have_applied_all(nodes).then_some(()));
-        let wrong = [checks::differing_values(nodes, &record), checks::wrong_answers(&record)].concat();
-        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+        self.cluster.stop_and_check(self.load);
         println!("terms: {}", self.watch.stop());
     }
 }

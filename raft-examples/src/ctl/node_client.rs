@@ -1,0 +1,247 @@
+//! Sends requests to a node.
+
+use std::io::{BufRead, BufReader, Read};
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use ureq::Agent;
+use ureq::http::{Method, Request, Response, Uri};
+
+use super::Failure;
+use super::credentials::Credentials;
+
+/// How long to wait for the answer after a request's timeout has passed. The node also knows the timeout, and then
+/// answers with an error.
+const ANSWER_MARGIN: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for a leader, for commands that also work without one.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long to wait for the leader's answer to a question. This is enough for an election and for asking all members.
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The node that gets the requests of a command, and the time when the command has to end.
+pub(super) struct NodeClient {
+    agent: Agent,
+    url: String,
+    give_up_at: Instant,
+    reach: Credentials,
+}
+
+impl NodeClient {
+    pub(super) fn new(url: &str, timeout: Duration, reach: Credentials) -> Result<Self, Failure> {
+        let (url, host) = base_url(url).ok_or_else(|| Failure::BadNode { url: url.to_owned() })?;
+        let mut config = Agent::config_builder().http_status_as_error(false).timeout_connect(Some(CONNECT_TIMEOUT));
+        if is_loopback(&host) {
+            // With HTTP_PROXY, the request would go to another machine, where the loopback address means that machine.
+            config = config.proxy(None);
+        }
+        let config = reach.configure_tls(config);
+        Ok(Self { agent: config.build().new_agent(), url, give_up_at: Instant::now() + timeout, reach })
+    }
+
+    /// Returns the token and TLS settings, so that the caller can use them for other nodes of the same cluster.
+    pub(super) fn credentials(&self) -> &Credentials {
+        &self.reach
+    }
+
+    /// Returns how much time is left for all further requests together.
+    pub(super) fn time_left(&self) -> Duration {
+        self.give_up_at.saturating_duration_since(Instant::now())
+    }
+
+    /// Returns the present status of the node, without waiting for other nodes.
+    pub(super) fn status(&self) -> Result<Value, Failure> {
+        self.call_api(Method::GET, "/raft/status", "")
+    }
+
+    /// Returns the status of the node after it has applied everything that is committed now.
+    pub(super) fn latest_status(&self) -> Result<Value, Failure> {
+        self.call_api(Method::GET, &format!("/raft/status?consistency=linearizable&{}", self.timeout_ms()), "")
+    }
+
+    /// Returns the node's status after it has applied everything that is committed, and `true`. Without a leader,
+    /// returns its present status, which may be old, and `false`.
+    pub(super) fn latest_status_if_any(&self) -> Result<(Value, bool), Failure> {
+        let timeout_ms = self.time_left().min(LEADER_TIMEOUT).as_millis().max(1);
+        match self.call_api(Method::GET, &format!("/raft/status?consistency=linearizable&timeout_ms={timeout_ms}"), "")
+        {
+            Ok(status) => Ok((status, true)),
+            // The request is valid, but the node cannot serve it now. Ask for the present status instead.
+            Err(Failure::Refused { error, .. }) if error != "bad_parameter" => Ok((self.status()?, false)),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Sends a `GET` for this path to the node, and returns the JSON response.
+    pub(super) fn get(&self, path: &str) -> Result<Value, Failure> {
+        self.call_api(Method::GET, path, "")
+    }
+
+    /// Sends a `POST` with this text as its body.
+    pub(super) fn post_text(&self, path: &str, text: &str) -> Result<Value, Failure> {
+        self.call_api(Method::POST, path, text)
+    }
+
+    /// Sends a request with this body. Null means no body.
+    pub(super) fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
+        let body = if body.is_null() { String::new() } else { body.to_string() };
+        self.call_api(Method::POST, &format!("{path}?{}", self.timeout_ms()), &body)
+    }
+
+    /// Returns the parameter for a question that a leader answers within an election timeout. Without a leader, the
+    /// command need not use up all its time to say so.
+    pub(super) fn leader_timeout_ms(&self) -> String {
+        format!("timeout_ms={}", self.time_left().min(QUESTION_TIMEOUT).as_millis().max(1))
+    }
+
+    fn timeout_ms(&self) -> String {
+        // A node refuses a timeout of zero, so use at least a millisecond.
+        format!("timeout_ms={}", self.time_left().as_millis().max(1))
+    }
+
+    fn call_api(&self, method: Method, path: &str, body: &str) -> Result<Value, Failure> {
+        self.parse_response(self.send(method, path, body, Some(self.time_left() + ANSWER_MARGIN))?)
+    }
+
+    fn parse_response(&self, mut response: Response<ureq::Body>) -> Result<Value, Failure> {
+        let status = response.status();
+        let text = response.body_mut().read_to_string().map_err(|error| self.connection_error(error))?;
+        match serde_json::from_str(&text) {
+            Ok(answer) if status.is_success() => Ok(answer),
+            Ok(_) | Err(_) => Err(self.error_from_response(status.as_u16(), text)),
+        }
+    }
+
+    /// Converts an HTTP error response into a `Failure`: a node's refusal, or an answer of something that is not a
+    /// node.
+    fn error_from_response(&self, status: u16, text: String) -> Failure {
+        let answer: Value = serde_json::from_str(&text).unwrap_or_default();
+        match (answer["error"].as_str(), answer["detail"].as_str()) {
+            (Some(error), Some(detail)) => Failure::Refused { error: error.to_owned(), detail: detail.to_owned() },
+            _ => Failure::NoNode { url: self.url.clone(), status, text },
+        }
+    }
+
+    /// Asks for a backup. Returns its size and its bytes, which arrive without a time limit.
+    pub(super) fn backup(&self) -> Result<(u64, impl Read + Send + 'static), Failure> {
+        let patience = Some(self.time_left() + ANSWER_MARGIN);
+        let request = Request::get(format!("{}/raft/backup?{}", self.url, self.timeout_ms()));
+        let request = self.reach.authorize(request).body(());
+        let request = request.map_err(|_| Failure::BadNode { url: self.url.clone() })?;
+        let request = self.agent.configure_request(request).timeout_recv_response(patience).build();
+        let response = self.agent.run(request).map_err(|error| self.connection_error(error))?;
+        let status = response.status();
+        if let Some(size_bytes) = response.body().content_length().filter(|_| status.is_success()) {
+            return Ok((size_bytes, response.into_body().into_reader()));
+        }
+        let answer = self.parse_response(response)?;
+        Err(Failure::NoNode { url: self.url.clone(), status: status.as_u16(), text: answer.to_string() })
+    }
+
+    /// Returns the events of the node as JSON, as they happen. Ends with the stream.
+    pub(super) fn events(&self) -> Result<impl Iterator<Item = Value>, Failure> {
+        Ok(self.event_lines(None)?.filter_map(|line| serde_json::from_str(&line).ok()))
+    }
+
+    /// Returns the events of the node as text, each a JSON object on one line. With a limit, the node leaves out the
+    /// events that exceed it.
+    pub(super) fn event_lines(&self, per_second: Option<u32>) -> Result<impl Iterator<Item = String>, Failure> {
+        let limit = per_second.map(|per_second| format!("?per_second={per_second}")).unwrap_or_default();
+        let response = self.send(Method::GET, &format!("/raft/events{limit}"), "", None)?;
+        let status = response.status();
+        if !status.is_success() {
+            let text = response.into_body().read_to_string().unwrap_or_default();
+            return Err(self.error_from_response(status.as_u16(), text));
+        }
+        let lines = BufReader::new(response.into_body().into_reader()).lines().map_while(Result::ok);
+        Ok(lines.filter_map(|line| line.strip_prefix("data: ").map(str::to_owned)))
+    }
+
+    pub(super) fn url(&self) -> &str {
+        &self.url
+    }
+
+    fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: &str,
+        timeout: Option<Duration>,
+    ) -> Result<Response<ureq::Body>, Failure> {
+        let request = Request::builder().method(method).uri(format!("{}{path}", self.url));
+        let request = self.reach.authorize(request);
+        let request = request.body(body.to_owned()).map_err(|_| Failure::BadNode { url: self.url.clone() })?;
+        let request = self.agent.configure_request(request).timeout_global(timeout).build();
+        self.agent.run(request).map_err(|error| self.connection_error(error))
+    }
+
+    fn connection_error(&self, error: ureq::Error) -> Failure {
+        Failure::Unreachable { url: self.url.clone(), source: Box::new(error) }
+    }
+}
+
+/// Returns the address of a node as `http://HOST:PORT` or `https://HOST:PORT`, and its host. People omit `http://`, or copy a slash at the
+/// end.
+fn base_url(text: &str) -> Option<(String, String)> {
+    let text = text.trim();
+    let url = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
+    let uri: Uri = url.trim_end_matches('/').parse().ok()?;
+    let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
+    let is_base = uri.path() == "/" && uri.query().is_none();
+    let authority = uri.authority().filter(|_| is_base)?;
+    let host = authority.host().trim_matches(['[', ']']).to_lowercase();
+    (!host.is_empty()).then(|| (format!("{scheme}://{authority}"), host))
+}
+
+/// Returns whether the host is this machine. People copy `0.0.0.0` from the output of a node.
+fn is_loopback(host: &str) -> bool {
+    host == "localhost"
+        || host.ends_with(".localhost")
+        || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_url_accepts_no_scheme_and_trailing_slash() {
+        for text in ["http://localhost:8101", "localhost:8101", "http://localhost:8101/", " HTTP://localhost:8101"] {
+            assert_eq!(base_url(text), Some(("http://localhost:8101".to_owned(), "localhost".to_owned())), "{text}");
+        }
+        assert_eq!(base_url("[::1]:8101"), Some(("http://[::1]:8101".to_owned(), "::1".to_owned())));
+        assert_eq!(base_url("https://db-1:8101/"), Some(("https://db-1:8101".to_owned(), "db-1".to_owned())));
+        for text in ["ftp://localhost:8101", "http://localhost:8101/raft/status", "", "http://", "a b", "::1:8101"] {
+            assert_eq!(base_url(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn local_requests_bypass_proxy() {
+        for host in ["localhost", "127.0.0.1", "127.1.2.3", "::1"] {
+            assert!(is_loopback(host), "{host}");
+        }
+        assert!(!is_loopback("10.0.0.1") && !is_loopback("db-1.local"));
+        let has_proxy = |url| {
+            NodeClient::new(url, Duration::ZERO, Credentials::default())
+                .expect("a node")
+                .agent
+                .config()
+                .proxy()
+                .is_some()
+        };
+        assert!(!has_proxy("localhost:8101"));
+    }
+
+    /// A command may send several requests. If each had the whole timeout, the command could take three times as long
+    /// as the user allowed.
+    #[test]
+    fn requests_of_a_command_share_its_timeout() {
+        let mut node =
+            NodeClient::new("http://127.0.0.1:8101", Duration::from_secs(60), Credentials::default()).expect("a node");
+        // Pretend that the earlier requests have used all the time.
+        node.give_up_at = Instant::now();
+        assert_eq!(node.timeout_ms(), "timeout_ms=1");
+    }
+}

@@ -1,0 +1,108 @@
+//! Links that accept all data and deliver nothing.
+
+use raft_tests::proxy::{Flow, LinkFaults};
+use raft_transport::Count;
+
+use crate::cluster::{Cluster, FAST_ELECTIONS, SLOW_ELECTIONS, TermAndLeader, eventually, options};
+
+#[tokio::test]
+async fn black_holed_follower_is_harmless_and_catches_up() {
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.await_leader().await;
+    let [lost, friend] = Cluster::followers(reign.leader);
+    cluster.set_flows_of(lost, Flow::Swallow, Flow::Swallow);
+    for at in [reign.leader, friend] {
+        cluster.commit_lines(at, 100, 1000).await;
+    }
+    // The node that is cut off campaigns without success, because the others hear their leader.
+    eventually("the lost node gives up its leader", async || {
+        cluster.nodes[lost].status().leader_id.is_none().then_some(())
+    })
+    .await;
+    cluster.commit_lines(friend, 20, 100).await;
+    cluster.assert_still_leads(reign);
+    assert!(cluster.mesh.counts().swallowed_there_bytes > 0);
+    cluster.mesh.heal();
+    eventually("it follows again", async || (cluster.await_leader().await == reign).then_some(())).await;
+    cluster.assert_still_leads(reign);
+    cluster.check().await;
+}
+
+#[tokio::test]
+async fn black_holed_leader_is_replaced_and_acks_nothing() {
+    assert_leader_replaced(Flow::Swallow, Flow::Swallow).await;
+}
+
+#[tokio::test]
+async fn leader_unable_to_send_is_replaced() {
+    assert_leader_replaced(Flow::Swallow, Flow::Pass).await;
+}
+
+/// The leader's messages arrive, but it gets no replies. Without the quorum check, it would lead for ever and commit
+/// nothing.
+#[tokio::test]
+async fn leader_unable_to_receive_is_replaced() {
+    assert_leader_replaced(Flow::Pass, Flow::Swallow).await;
+}
+
+async fn assert_leader_replaced(from_it: Flow, to_it: Flow) {
+    let cluster = Cluster::start(FAST_ELECTIONS, options()).await;
+    let TermAndLeader { leader: lost, term } = cluster.await_leader().await;
+    let others = Cluster::followers(lost);
+    cluster.set_flows_of(lost, from_it, to_it);
+    let new = eventually("the others elect another", async || {
+        let reign = cluster.await_leader_among(&others).await;
+        (reign.term > term).then_some(reign)
+    })
+    .await;
+    for at in others {
+        cluster.commit_lines(at, 50, 100).await;
+    }
+    assert!(!cluster.write(lost, 100).await, "a node that is cut off acknowledged a write");
+    eventually("the lost one steps down", async || {
+        (cluster.nodes[lost].status().role != raft_actor::Role::Leader).then_some(())
+    })
+    .await;
+    cluster.mesh.heal();
+    assert!(cluster.await_leader().await.term >= new.term);
+    cluster.check().await;
+}
+
+/// Two of three nodes cannot communicate, but both can communicate with the third. The leader must keep the leadership.
+#[tokio::test]
+async fn black_hole_between_two_deposes_no_leader() {
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.await_leader().await;
+    let [lost, bridge] = Cluster::followers(reign.leader);
+    for (from, to) in [(reign.leader, lost), (lost, reign.leader)] {
+        cluster.mesh.link(from, to).set(LinkFaults::black_hole());
+    }
+    eventually("the lost node gives up its leader", async || {
+        cluster.nodes[lost].status().leader_id.is_none().then_some(())
+    })
+    .await;
+    cluster.commit_lines(bridge, 50, 100).await;
+    cluster.assert_still_leads(reign);
+    cluster.check().await;
+}
+
+#[tokio::test]
+async fn refusing_port_costs_only_connection_attempts() {
+    let cluster = Cluster::start(SLOW_ELECTIONS, options()).await;
+    let reign = cluster.await_leader().await;
+    let [refusing, friend] = Cluster::followers(reign.leader);
+    let line = cluster.mesh.link(reign.leader, refusing);
+    let leader = &cluster.nodes[reign.leader];
+    let (failed, unsent) = (leader.count(Count::ConnectFailed), leader.count(Count::DroppedUnconnected));
+    // The leader also tries the address at which the other follower reaches the node.
+    for line in [line, cluster.mesh.link(friend, refusing)] {
+        line.set(LinkFaults { refuse: true, ..LinkFaults::default() });
+        eventually("the port refuses connections", async || (line.counts().deaf == 1).then_some(())).await;
+    }
+    line.reset();
+    cluster.commit_lines(friend, 50, 100).await;
+    cluster.await_count(reign.leader, Count::ConnectFailed, failed, 20).await;
+    cluster.await_count(reign.leader, Count::DroppedUnconnected, unsent, 1).await;
+    cluster.assert_still_leads(reign);
+    cluster.check().await;
+}
