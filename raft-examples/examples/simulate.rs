@@ -1,6 +1,6 @@
 //! Finds a bug in a state machine. It runs whole clusters in a simulation, one seed after another.
 //!
-//! Run it with: cargo run -p raft-examples --example simulate
+//! Run it with: cargo run --release -p raft-examples --example simulate [SEEDS]
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -69,9 +69,10 @@ fn main() {
     println!("the last events before it:\n  {}", failure.trace[failure.trace.len().saturating_sub(5)..].join("\n  "));
 
     println!("\nThe smallest job is taken first:");
+    let seeds = std::env::args().nth(1).map_or(20, |seeds| seeds.parse().expect("a number of seeds"));
     let runs: Vec<Report> =
-        (0..20).map(|seed| simulate::<true>(seed).unwrap_or_else(|failure| panic!("{failure}"))).collect();
+        (0..seeds).map(|seed| simulate::<true>(seed).unwrap_or_else(|failure| panic!("{failure}"))).collect();
     let writes: u64 = runs.iter().map(|run| run.acked_writes).sum();
     let faults: u64 = runs.iter().flat_map(|run| run.tally.faults()).map(|(_, count)| count).sum();
-    println!("20 seeds, {writes} writes answered, {faults} faults: nothing found");
+    println!("{seeds} seeds, {writes} writes answered, {faults} faults: nothing found");
 }

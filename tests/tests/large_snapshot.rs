@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use raft_actor::transport::Transport;
 use raft_actor::{ApplyContext, RaftHandle, RaftHost, Settings, Snapshot, StateMachine};
+use raft_tests::length::scaled;
 use raft_tests::proxy::ProxyMesh;
 use raft_transport::{Count, Tcp, TcpCounters, TcpOptions};
 use tempfile::TempDir;
@@ -148,7 +149,8 @@ fn peak_mib() -> Option<u64> {
 /// The network keeps breaking, and heartbeats go on.
 #[tokio::test]
 async fn large_snapshot_transfers_in_bounded_memory() {
-    let mib = std::env::var("RAFT_LARGE_SNAPSHOT_MIB").map_or(STATE_MIB, |mib| mib.parse().expect("a number"));
+    let mib =
+        std::env::var("RAFT_LARGE_SNAPSHOT_MIB").map_or(scaled(STATE_MIB).max(8), |mib| mib.parse().expect("a number"));
     let transports: Vec<Tcp> = (0..3).map(|_| Tcp::bind("127.0.0.1:0").expect("a port")).collect();
     let addresses: Vec<_> = transports.iter().map(Tcp::local_addr).collect();
     let mesh = ProxyMesh::start(&addresses).expect("ports");

@@ -12,6 +12,7 @@ use raft_actor::{
 use serde::{Deserialize, Serialize};
 
 use crate::counter::Counter;
+use crate::length::scaled;
 
 /// A second type of state machine besides [`Counter`]. It remembers the last word.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -270,7 +271,7 @@ async fn leader_of<S: StateMachine>(members: &[RaftHandle<S>]) -> u64 {
 async fn thousand_groups_elect_quiesce_and_serve() {
     let hosts = MultiGroupCluster::in_memory().await;
     let mut groups = Vec::new();
-    for group in 1..=1000 {
+    for group in 1..=scaled(1000) {
         groups.push(hosts.create::<Counter>(group).await);
     }
     for round in 1..=2 {
@@ -293,6 +294,8 @@ async fn quiescent_groups_fail_over_on_host_loss() {
     }
     for members in &groups {
         members[0].write(1).await.expect("a majority is there");
+    }
+    for members in &groups {
         wait_until_quiescent(members).await;
     }
     let lost = leader_of(&groups[0]).await;

@@ -9,6 +9,8 @@ mod follower_reads;
 mod full_disk;
 mod groups;
 mod leadership_transfer;
+#[path = "../../../tests/src/length.rs"]
+mod length;
 mod local_cluster;
 mod log_repair;
 mod log_time;

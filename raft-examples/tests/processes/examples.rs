@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use raft_tests::length::scaled;
 use tempfile::TempDir;
 
 use crate::client::{Client, eventually};
@@ -63,10 +64,11 @@ fn database_example_reapplies_nothing_on_restart() {
 
 #[test]
 fn simulation_example_finds_only_planted_bug() {
-    let printed = run("simulate", &[]);
+    let seeds = scaled(20);
+    let printed = run("simulate", &[seeds.to_string()]);
     let verdict = printed.lines().find(|line| line.contains("apply must depend on the state and the command alone"));
     assert!(verdict.is_some_and(|verdict| verdict.contains("responded")), "{printed}");
-    assert!(printed.contains("20 seeds") && printed.contains("nothing found"), "{printed}");
+    assert!(printed.contains(&format!("{seeds} seeds")) && printed.contains("nothing found"), "{printed}");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use raft_tests::length::scaled;
 use tempfile::TempDir;
 
 use crate::examples::seats_are_reserved_once;
@@ -64,10 +65,15 @@ tokio = {{ version = "1", features = ["macros"] }}
     write("Cargo.toml", manifest.as_bytes());
     write("Cargo.lock", &read("Cargo.lock"));
     write("src/main.rs", &read("raft-examples/examples/web_service.rs"));
+    if scaled(100) < 100 {
+        // A short run only packs, because the application builds all its dependencies again.
+        return;
+    }
     // Keep this directory, so that only the first run has to build the dependencies.
     let target = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("packages");
     run(cargo(place.path(), &["build", "--quiet"])
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
+        .env_remove("CARGO_PROFILE_DEV_OPT_LEVEL")
         .arg("--target-dir")
         .arg(&target));
     seats_are_reserved_once(&target.join("debug/seats"));

@@ -173,7 +173,8 @@ async fn timeout_reports_maybe_applied() {
         matches!(error, RemoteError::TimedOut { trouble: WaitingFor::Unanswered, maybe_applied: true, .. });
     assert!(unanswered, "{error}");
     drop(client);
-    node.join().unwrap();
+    // The runtime must keep running, because the client's task closes the connection.
+    tokio::task::spawn_blocking(|| node.join().unwrap()).await.unwrap();
 }
 
 #[tokio::test]

@@ -302,8 +302,12 @@ mod tests {
     #[test]
     fn clusters_restore_members_without_operator() {
         let mut seen = raft_simulator::Situations::default();
-        for seed in 0..30 {
+        let seeds = crate::length::scaled(30);
+        for seed in 0..seeds {
             seen.add(&run(seed, false).unwrap_or_else(|failure| panic!("{failure}")).situations);
+        }
+        if seeds < 30 {
+            return;
         }
         assert!(seen.automatic_replacements_in_a_row >= 15, "{seen:?}");
         assert!(seen.leader_changed_in_automatic_change >= 15 && seen.change_that_needs_a_dead_voter >= 3, "{seen:?}");

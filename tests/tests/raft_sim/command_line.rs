@@ -2,7 +2,11 @@
 
 use std::process::{Command, Output};
 
+use raft_tests::length::scaled;
 use serde_json::Value;
+
+/// A small cluster, for tests of the output.
+const SMALL: [&str; 6] = ["--nodes", "3", "--groups", "1", "--clients", "2"];
 
 fn raft_sim(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_raft-sim")).args(arguments).output().expect("it was built")
@@ -25,7 +29,8 @@ fn summary(arguments: &[&str]) -> Value {
 
 #[test]
 fn seed_range_ends_with_summary() {
-    let summary = summary(&["--seeds", "0..6", "--virtual-seconds", "5", "--faults", "net,crash", "--json"]);
+    let run = ["--seeds", "0..6", "--virtual-seconds", "5", "--faults", "net,crash", "--json"];
+    let summary = summary(&[run.as_slice(), &SMALL].concat());
     assert_eq!(summary["seeds"], 6);
     assert!(summary["virtual_seconds"].as_f64() >= Some(30.0), "{summary}");
     for count in ["events", "steps", "acked_writes", "answered_reads"] {
@@ -39,13 +44,14 @@ fn seed_range_ends_with_summary() {
 
 #[test]
 fn runs_do_not_depend_on_parallelism() {
-    let seeds = ["--seeds", "3..9", "--virtual-seconds", "3", "--json", "--jobs"];
+    let range = format!("3..{}", 3 + scaled(6).max(2));
+    let seeds = ["--seeds", &range, "--virtual-seconds", "3", "--json", "--jobs"];
     assert_eq!(summary(&[&seeds[..], &["1"]].concat()), summary(&[&seeds[..], &["3"]].concat()));
 }
 
 #[test]
 fn single_seed_prints_readable_report() {
-    let output = raft_sim(&["--seed", "1", "--virtual-seconds", "2"]);
+    let output = raft_sim(&[["--seed", "1", "--virtual-seconds", "2"].as_slice(), &SMALL].concat());
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let lines = lines(&output);
     assert!(lines[0].starts_with("1 seed, "), "{lines:?}");
@@ -73,7 +79,7 @@ fn recording_has_node_events_and_keeps_run_equal() {
 
 #[test]
 fn trace_prints_every_event() {
-    let lines = lines(&raft_sim(&["--seed", "1", "--virtual-seconds", "2", "--trace"]));
+    let lines = lines(&raft_sim(&[["--seed", "1", "--virtual-seconds", "2", "--trace"].as_slice(), &SMALL].concat()));
     assert!(lines.iter().any(|line| line.contains("candidate => leader")), "{lines:?}");
     assert!(lines.iter().any(|line| line.contains("AppendEntries")), "{lines:?}");
 }

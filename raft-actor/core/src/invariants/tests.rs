@@ -50,7 +50,7 @@ fn each_broken_invariant_is_named() {
         break_it(&mut broken);
         let violation = check_state(&broken).expect_err(named);
         assert!(violation.contains(named), "{violation}");
-        assert!(violation.contains("CheckedState {"), "the violation contains the values: {violation}");
+        assert!(violation.contains("InvariantState {"), "the violation contains the values: {violation}");
     }
 }
 

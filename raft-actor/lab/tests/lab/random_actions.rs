@@ -48,8 +48,8 @@ impl Random {
 
 #[test]
 fn random_runs_break_no_safety_rule() {
-    let mut committed = 0;
-    for seed in 0..300 {
+    let (mut committed, seeds) = (0, crate::length::scaled(300));
+    for seed in 0..seeds {
         let mut random = Random(seed);
         let mut lab = JsonLab::with(seed, 1 + seed % 6);
         lab.act(json!({"act": "clients", "count": 3, "every_us": 60_000}));
@@ -65,7 +65,7 @@ fn random_runs_break_no_safety_rule() {
         committed += view["committed"].as_array().map_or(0, Vec::len);
         assert_eq!(view["violations"], json!([]), "seed {seed}: {}", lab.ask(&json!({"do": "run"})));
     }
-    assert!(committed > 5_000, "{committed} entries were committed");
+    assert!(committed as u64 > 5_000 * (seeds / 300), "{committed} entries were committed");
 }
 
 #[test]
