@@ -149,7 +149,7 @@ impl<S: StateMachine> Sim<S> {
         }
         self.group_mut().ends.insert(node, DestroyProgress::Wanted);
         let id = self.group().id;
-        self.checks.on_destroy(id, node);
+        self.checks.on_order_to_destroy_group(id, node);
         self.send_to_host(node, |_, id, _| HostCommand::Destroy(id));
     }
 

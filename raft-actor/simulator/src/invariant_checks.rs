@@ -274,7 +274,7 @@ impl ClusterChecks {
     }
 
     /// Records that a server was ordered to destroy a group.
-    pub(super) fn on_destroy(&self, group: GroupId, node: NodeId) {
+    pub(super) fn on_order_to_destroy_group(&self, group: GroupId, node: NodeId) {
         self.trace_event(Some(node), "is to destroy the group", group.get());
         self.lock_state().of(group).checker.destroys(node);
     }

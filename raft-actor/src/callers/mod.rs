@@ -7,9 +7,9 @@
 
 mod answers;
 mod barrier;
-pub(crate) mod caller_queue;
 mod error;
 mod failure;
+pub(crate) mod incoming_callers;
 mod lent_capacity;
 mod membership_error;
 pub(crate) mod permits;

@@ -17,7 +17,7 @@ use raft_actor_core::{CommandPacker, Commands, Time};
 
 use super::ClientQueue;
 use crate::busy_poll;
-use crate::callers::caller_queue::CallerQueue;
+use crate::callers::incoming_callers::IncomingCallers;
 use crate::callers::permits::{AdmissionControl, Permit, QueueLimits, RequestLoad};
 use crate::callers::slots::{CallerFuture, ResumeQuery, SlotPage, Waiter};
 use crate::callers::{Failure, RequestKind, WaitingCallers};
@@ -53,12 +53,12 @@ struct QueueState<S: StateMachine> {
     /// The reason why the queue is closed. Once it is set, every new caller is refused with it.
     closed: Option<Failure>,
     admission: AdmissionControl,
-    writes: CallerQueue<WriteRequests<S>>,
+    writes: IncomingCallers<WriteRequests<S>>,
     /// The commands of the callers in `writes`, in the same order.
     commands: CommandPacker,
-    reads: CallerQueue<ReadRequests<S>>,
-    lease_reads: CallerQueue<ReadRequests<S>>,
-    local_reads: CallerQueue<ReadRequests<S>>,
+    reads: IncomingCallers<ReadRequests<S>>,
+    lease_reads: IncomingCallers<ReadRequests<S>>,
+    local_reads: IncomingCallers<ReadRequests<S>>,
     /// The waker of the node's task. Set when the node has found the queue empty. The push that makes the queue
     /// non-empty takes the waker out and wakes the node.
     node: Option<Waker>,
@@ -110,11 +110,11 @@ impl<S: StateMachine> RequestQueue<S> {
         let inner = QueueState {
             closed: None,
             admission: AdmissionControl::new(limits),
-            writes: CallerQueue::new(None),
+            writes: IncomingCallers::new(None),
             commands: CommandPacker::default(),
-            reads: CallerQueue::new(resume.clone()),
-            lease_reads: CallerQueue::new(resume.clone()),
-            local_reads: CallerQueue::new(resume),
+            reads: IncomingCallers::new(resume.clone()),
+            lease_reads: IncomingCallers::new(resume.clone()),
+            local_reads: IncomingCallers::new(resume),
             node: None,
             gatherer: None,
             is_watched: Arc::clone(&is_watched),
@@ -466,7 +466,7 @@ impl<S: StateMachine> AnyQueue for RequestQueue<S> {
 
     fn earliest_deadline(&self) -> Time {
         let inner = self.lock();
-        let reads = [&inner.reads, &inner.lease_reads, &inner.local_reads].map(CallerQueue::earliest_deadline);
+        let reads = [&inner.reads, &inner.lease_reads, &inner.local_reads].map(IncomingCallers::earliest_deadline);
         reads.into_iter().fold(inner.writes.earliest_deadline(), Time::min)
     }
 

@@ -190,7 +190,7 @@ impl Handler<MembersChanged> for HostActor {
 
     fn handle(&mut self, changed: MembersChanged, _: &mut Context<Self>) {
         let replaced = self.inbound.gate.on_members_changed(&changed);
-        self.inbound.pending_joins.on_members_changed(changed.group, &changed.members, &changed.placed);
+        self.inbound.joining_hosts.on_members_changed(changed.group, &changed.members, &changed.placed);
         if let Some(outbound) = &self.outbound {
             for peer in replaced {
                 // This node id was used with two disks. The host that is connected may have the wrong disk, and the

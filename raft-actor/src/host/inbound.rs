@@ -11,9 +11,9 @@ use raft_actor_core::{GroupId, Message, MovedServer, NodeId, Time};
 use super::actor::{Disconnect, HostActor, Shutdown};
 use super::admission::{AdmissionGate, GateActions, SenderRole};
 use super::cluster_conflicts::ClusterConflicts;
+use super::joining_hosts::{ForgetJoiner, JoiningHosts};
 use super::keep_alive::{PulseReceived, ReportLossAt};
 use super::labels::{KnownLabels, Labels};
-use super::pending_joins::{ForgetJoiner, PendingJoins};
 use crate::clock::Clock;
 use crate::envelope::{Body, Envelope, ForwardError};
 use crate::handle::{JoiningNode, StopReason};
@@ -81,7 +81,7 @@ macro_rules! log_limited {
 pub(crate) struct HostInbound {
     pub(super) gate: AdmissionGate,
     pub(super) groups: Registry<GroupId, Addr<RaftNode>>,
-    pub(super) pending_joins: PendingJoins,
+    pub(super) joining_hosts: JoiningHosts,
     pub(super) conflicts: Arc<ClusterConflicts>,
     labels: KnownLabels,
     /// Limits log messages about other hosts that this one refuses.
@@ -147,10 +147,10 @@ impl LossThrottle {
 impl HostInbound {
     pub(super) fn new(gate: AdmissionGate, clock: Clock, labels: Labels) -> Self {
         let (refusing, refused) = (RefusalThrottles::new(), RefusalThrottles::new());
-        let (groups, pending_joins, labels) = (Registry::default(), PendingJoins::default(), KnownLabels::new(labels));
+        let (groups, joining_hosts, labels) = (Registry::default(), JoiningHosts::default(), KnownLabels::new(labels));
         let (losses, host) = (Mutex::default(), Mutex::default());
         let conflicts = Arc::new(ClusterConflicts::new(clock.clone()));
-        Self { gate, groups, pending_joins, conflicts, labels, refusing, refused, losses, host, clock }
+        Self { gate, groups, joining_hosts, conflicts, labels, refusing, refused, losses, host, clock }
     }
 
     /// Sets the host's actor.
@@ -194,7 +194,7 @@ impl HostInbound {
 
     /// Returns the hosts that wait to be added to this group.
     pub(super) fn joining(&self, group: GroupId) -> Vec<JoiningNode> {
-        let mut joining = self.pending_joins.of(group, self.clock.now());
+        let mut joining = self.joining_hosts.of(group, self.clock.now());
         joining.extend(self.gate.joiners_with_new_disk(group));
         joining
     }
@@ -243,7 +243,7 @@ impl HostInbound {
 
     /// Decides whether another host may connect. `presented` is `None` if the transport carries no credentials.
     fn check_admission(&self, hello: &Hello, presented: Option<&Credentials>) -> Result<(), Refusal> {
-        let (verdict, orders) = self.gate.admit(hello, presented, self.pending_joins.answering_directory(hello.node));
+        let (verdict, orders) = self.gate.admit(hello, presented, self.joining_hosts.answering_directory(hello.node));
         let none = Credentials::default();
         let credentials = presented.unwrap_or(&none);
         self.conflicts.record_verdict(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
@@ -252,12 +252,12 @@ impl HostInbound {
             for (group, node) in self.groups.entries() {
                 node.do_send(self.gate.peer_info(group, hello.node, hello.directory));
             }
-            if let Some(meet) = self.pending_joins.admitted(hello, credentials.joining.clone()) {
+            if let Some(meet) = self.joining_hosts.admitted(hello, credentials.joining.clone()) {
                 self.send_to_host(meet);
             }
         }
         if let Err(Refusal::Wiped { .. }) = &verdict {
-            self.pending_joins.refused(hello, credentials.joining.clone(), self.clock.now());
+            self.joining_hosts.refused(hello, credentials.joining.clone(), self.clock.now());
         }
         if let Err(refusal) = &verdict {
             log_limited!(warn, self, self.refusing.of(refusal), node = %self.gate.hello().node, from = %hello.node, "this node refuses another one: {refusal}");
@@ -281,7 +281,7 @@ impl Inbound for HostInbound {
     }
 
     fn confirmed(&self, by: &Hello) {
-        self.pending_joins.record_connected(by);
+        self.joining_hosts.record_connected(by);
         self.conflicts.admitted_by(by.node);
         self.execute(self.gate.confirmed(by));
     }
@@ -313,7 +313,7 @@ impl Inbound for HostInbound {
     }
 
     fn unreachable(&self, peer: NodeId) {
-        self.pending_joins.record_disconnected(peer);
+        self.joining_hosts.record_disconnected(peer);
         if self.groups.len() <= 1 {
             return self.report_loss(peer);
         }
@@ -331,7 +331,7 @@ impl Inbound for HostInbound {
     }
 
     fn hung_up(&self, peer: NodeId) {
-        if self.pending_joins.on_exit(peer) {
+        if self.joining_hosts.on_exit(peer) {
             self.send_to_host(ForgetJoiner(peer));
         }
         self.groups.values().iter().for_each(|group| group.do_send(PeerExited(peer)));

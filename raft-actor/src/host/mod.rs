@@ -15,7 +15,7 @@
 //! | `inbound`, `outbound` | pass messages between the transport and the groups |
 //! | `cluster_conflicts` | the hosts that belong to another cluster than this one |
 //! | `labels` | the labels of this host and of the others |
-//! | `pending_joins` | the hosts that wait to be added to a group |
+//! | `joining_hosts` | the hosts that wait to be added to a group |
 //! | `liveness`, `keep_alive` | tell quiescent groups whether the hosts of their leaders are alive |
 
 mod actor;
@@ -30,13 +30,13 @@ mod group_lifecycle;
 mod group_options;
 mod group_table;
 mod inbound;
+mod joining_hosts;
 mod keep_alive;
 mod labels;
 mod liveness;
 mod member_options;
 mod open_storage;
 mod outbound;
-mod pending_joins;
 mod raft_host;
 mod restore_group;
 mod start;

@@ -54,7 +54,7 @@ mod status;
 mod time;
 mod versions;
 
-use membership::{changes, leadership, peers, removal};
+use membership::{changes, leadership, peer_addresses, removal};
 use parts::{Part, Parts, RoleChange};
 use questions::Question;
 use requests::{RequestIds, forwarding, incoming, proposals, reads};
@@ -166,7 +166,7 @@ impl RaftNode {
             self.client_side.events.after(before, now, &self.raft, effects.as_slice());
         }
         status::warn_of_loss(self, now);
-        peers::follow_members(self, now);
+        peer_addresses::follow_members(self, now);
         for effect in effects.drain() {
             self.carry_out(effect, ctx);
         }
@@ -328,7 +328,7 @@ impl Actor for RaftNode {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         self.address = Some(ctx.address().downgrade());
-        peers::follow_members(self, self.clock.now());
+        peer_addresses::follow_members(self, self.clock.now());
         snapshots::report_size(self);
         self.alarm = Some(self.timer.alarm(ctx.address().recipient()));
         Self::add_stream(self.client_side.client_batches(self.scheduler.register()), ctx);

@@ -123,7 +123,7 @@ parts! {
     changes: membership::changes::Changes,
     snapshots: snapshots::Snapshots,
     leadership: membership::leadership::LeadershipTransfers,
-    peers: membership::peers::Peers,
+    peer_addresses: membership::peer_addresses::PeerAddresses,
     autopilot: membership::autopilot::AutopilotDriver,
     versions: versions::Versions,
     log_time: time::log_time::LogTime,

@@ -46,7 +46,7 @@ impl Question {
     pub(super) fn answer(self, node: &RaftNode, from: NodeId, id: u64) {
         let answer = match self {
             Self::Version => node.parts.versions.answer(),
-            Self::Membership => removal::answer(&node.raft, from),
+            Self::Membership => removal::answer_whether_removed(&node.raft, from),
         };
         node.send(from, Body::ForwardReply(ForwardReply { id, first: 0, outcomes: vec![Ok(answer.into())] }));
     }

@@ -10,6 +10,7 @@ mod full_disk;
 mod groups;
 mod leadership_transfer;
 #[path = "../../../tests/src/length.rs"]
+
 mod length;
 mod local_cluster;
 mod log_repair;

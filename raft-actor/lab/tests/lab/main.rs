@@ -4,6 +4,7 @@ mod actions;
 mod docs_match_code;
 mod event_hashes;
 #[path = "../../../../tests/src/length.rs"]
+
 mod length;
 mod random_actions;
 mod scenes;

@@ -1,11 +1,11 @@
 //! The members of the group, and which of them leads.
 //!
 //! Callers ask for `changes` of the members and for transfers of the `leadership`, and the `autopilot` makes changes
-//! without a caller. `peers` tells the host and the transport the outcome. `removal` knows whether this node was
+//! without a caller. `peer_addresses` tells the host and the transport the outcome. `removal` knows whether this node was
 //! removed.
 
 pub(super) mod autopilot;
 pub(super) mod changes;
 pub(super) mod leadership;
-pub(super) mod peers;
+pub(super) mod peer_addresses;
 pub(super) mod removal;

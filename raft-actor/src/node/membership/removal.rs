@@ -141,7 +141,7 @@ fn has_started_removed(node: &mut RaftNode) -> bool {
 }
 
 /// Returns this node's answer to the [`Question::Membership`] of another one.
-pub(crate) fn answer(raft: &Raft, from: NodeId) -> Vec<u8> {
+pub(crate) fn answer_whether_removed(raft: &Raft, from: NodeId) -> Vec<u8> {
     let (log, commit) = (raft.log(), raft.commit());
     // A configuration above the commit index may add the node again, or may be lost.
     if log.configured_at().index > commit || log.members_from(commit).contains(&from) {

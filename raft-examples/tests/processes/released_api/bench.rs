@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use super::{any, local_future};
 
-fn bench_error_api() {
+fn compile_check_of_bench_error() {
     let _ = BenchError::Start { node: any::<u64>(), source: any::<StartError>() };
     let _ = BenchError::Stopped { node: any::<u64>(), reason: any::<StopReason>() };
     let _ = BenchError::NoLeader { seconds: any::<u64>() };
@@ -42,24 +42,24 @@ fn bench_error_api() {
     implements!(BenchError: From<std::io::Error> + Error + From<GroupError> + From<LogError> + Send + Sync);
 }
 
-fn axis_api() {
+fn compile_check_of_axis() {
     let (Axis::Clients | Axis::Nodes | Axis::Payload | Axis::Reads | Axis::Groups) = any::<Axis>();
     implements!(Axis: Copy + Debug + Eq + Send + Sync + clap::ValueEnum);
 }
 
-fn command_api() {
+fn compile_check_of_command() {
     let _ = Command::Plot { files: any::<Vec<PathBuf>>(), to: any::<PathBuf>(), x: any::<Axis>() };
     let _ = Command::Storage(any::<StorageBench>());
     let (Command::Plot { .. } | Command::Storage { .. }) = any::<Command>();
     implements!(Command: Clone + Debug + Send + clap::Subcommand + Sync);
 }
 
-fn peer_api() {
+fn compile_check_of_peer() {
     let (Peer::Openraft | Peer::Etcd) = any::<Peer>();
     implements!(Peer: Copy + Debug + Eq + Send + Serialize + Sync + clap::ValueEnum);
 }
 
-fn raft_bench_api() {
+fn compile_check_of_raft_bench() {
     let _ = RaftBench {
         command: any::<Option<Command>>(),
         clients: any::<Vec<usize>>(),
@@ -93,19 +93,19 @@ fn raft_bench_api() {
     implements!(RaftBench: clap::Args + Clone + Debug + clap::Parser + Send + Sync);
 }
 
-fn rate_api() {
+fn compile_check_of_rate() {
     let _ = Rate::PerSecond(any::<f64>());
     let _ = Rate::PercentOfPeak(any::<f64>());
     let (Rate::PerSecond { .. } | Rate::PercentOfPeak { .. }) = any::<Rate>();
     implements!(Rate: Copy + Debug + FromStr + PartialEq + Send + Sync);
 }
 
-fn read_kind_api() {
+fn compile_check_of_read_kind() {
     let (ReadKind::Linearizable | ReadKind::Lease | ReadKind::Stale) = any::<ReadKind>();
     implements!(ReadKind: Copy + Debug + Eq + Send + Serialize + Sync + clap::ValueEnum);
 }
 
-fn storage_bench_api() {
+fn compile_check_of_storage_bench() {
     let _ = StorageBench {
         batch: any::<Vec<u64>>(),
         payload: any::<usize>(),
@@ -118,22 +118,22 @@ fn storage_bench_api() {
     implements!(StorageBench: clap::Args + Clone + Debug + Send + Sync);
 }
 
-fn store_api() {
+fn compile_check_of_store() {
     let (Store::Memory | Store::Wal) = any::<Store>();
     implements!(Store: Copy + Debug + Eq + Send + Serialize + Sync + clap::ValueEnum);
 }
 
-fn threads_api() {
+fn compile_check_of_threads() {
     let (Threads::Nodes | Threads::One | Threads::Separate | Threads::Processes) = any::<Threads>();
     implements!(Threads: Copy + Debug + Eq + Send + Serialize + Sync + clap::ValueEnum);
 }
 
-fn through_api() {
+fn compile_check_of_through() {
     let (Through::Client | Through::Http) = any::<Through>();
     implements!(Through: Copy + Debug + Eq + Send + Sync + clap::ValueEnum);
 }
 
-fn transport_api() {
+fn compile_check_of_transport() {
     let (Transport::Local | Transport::Tcp) = any::<Transport>();
     implements!(Transport: Copy + Debug + Eq + Send + Serialize + Sync + clap::ValueEnum);
 }

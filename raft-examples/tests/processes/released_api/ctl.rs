@@ -21,7 +21,7 @@ use raft_transport::tls::TlsError;
 
 use super::any;
 
-fn failure_api() {
+fn compile_check_of_failure() {
     let _ = Failure::BadNode { url: any::<String>() };
     let _ = Failure::Unreachable { url: any::<String>(), source: any::<Box<ureq::Error>>() };
     let _ = Failure::NoNode { url: any::<String>(), status: any::<u16>(), text: any::<String>() };
@@ -49,7 +49,7 @@ fn failure_api() {
     implements!(Failure: From<BackupError> + Error + From<RecoveryError> + Send + Sync);
 }
 
-fn raft_ctl_api() {
+fn compile_check_of_raft_ctl() {
     let _ = RaftCtl {
         node: any::<String>(),
         json: any::<bool>(),
@@ -64,12 +64,12 @@ fn raft_ctl_api() {
     implements!(RaftCtl: clap::Args + Debug + clap::Parser + Send + Sync);
 }
 
-fn cert_api() {
+fn compile_check_of_cert() {
     let _ = Cert { kind: any::<Kind>() };
     implements!(Cert: clap::Args + Debug + Send + Sync);
 }
 
-fn kind_api() {
+fn compile_check_of_kind() {
     let _ = Kind::Ca(any::<Place>());
     let _ = Kind::Node { ids: any::<Vec<u64>>(), host: any::<Vec<String>>(), terms: any::<Terms>() };
     let _ = Kind::Client { name: any::<String>(), terms: any::<Terms>() };
@@ -77,32 +77,32 @@ fn kind_api() {
     implements!(Kind: Debug + Send + clap::Subcommand + Sync);
 }
 
-fn place_api() {
+fn compile_check_of_place() {
     let _ = Place { dir: any::<PathBuf>() };
     implements!(Place: clap::Args + Debug + Send + Sync);
 }
 
-fn terms_api() {
+fn compile_check_of_terms() {
     let _ =
         Terms { cluster: any::<String>(), days: any::<u32>(), place: any::<Place>(), out: any::<Option<PathBuf>>() };
     implements!(Terms: clap::Args + Debug + Send + Sync);
 }
 
-fn inspecting_api() {
+fn compile_check_of_inspecting() {
     implements!(Inspecting: clap::Args + Debug + Send + Sync);
 }
 
-fn log_level_api() {
+fn compile_check_of_log_level() {
     let _ = LogLevel { level: any::<Option<String>>(), time: any::<Option<Duration>>() };
     implements!(LogLevel: clap::Args + Debug + Send + Sync);
 }
 
-fn backup_api() {
+fn compile_check_of_backup() {
     let _ = Backup { file: any::<PathBuf>(), force: any::<bool>() };
     implements!(Backup: clap::Args + Debug + Send + Sync);
 }
 
-fn command_api() {
+fn compile_check_of_command() {
     let _ = Command::Status;
     let _ = Command::Members;
     let _ = Command::Add { peer: any::<Peer>(), learner: any::<bool>() };
@@ -136,7 +136,7 @@ fn command_api() {
     implements!(Command: Debug + Send + clap::Subcommand + Sync);
 }
 
-fn recording_api() {
+fn compile_check_of_recording() {
     let _ = Recording {
         file: any::<PathBuf>(),
         max_bytes: any::<u64>(),
@@ -146,7 +146,7 @@ fn recording_api() {
     implements!(Recording: clap::Args + Debug + Send + Sync);
 }
 
-fn restore_api() {
+fn compile_check_of_restore() {
     let _ = Restore {
         file: any::<PathBuf>(),
         data_dir: any::<PathBuf>(),
@@ -157,7 +157,7 @@ fn restore_api() {
     implements!(Restore: clap::Args + Debug + Send + Sync);
 }
 
-fn recovering_api() {
+fn compile_check_of_recovering() {
     implements!(Recovering: clap::Args + Debug + Send + Sync);
 }
 
@@ -165,7 +165,7 @@ fn functions_of_ctl() {
     let _: Result<(), Failure> = ctl::run(any::<&RaftCtl>());
 }
 
-fn token_api() {
+fn compile_check_of_token() {
     let _ = Token { role: any::<Role>(), name: any::<String>(), tokens: any::<PathBuf>() };
     implements!(Token: clap::Args + Debug + Send + Sync);
 }

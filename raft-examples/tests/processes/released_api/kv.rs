@@ -28,14 +28,14 @@ use serde::de::DeserializeOwned;
 
 use super::{any, future};
 
-fn access_error_api() {
+fn compile_check_of_access_error() {
     let _ = AccessError::Unreadable { path: any::<PathBuf>(), source: any::<std::io::Error>() };
     let _ = AccessError::Invalid { path: any::<PathBuf>(), source: any::<AccessListError>() };
     let _ = AccessError::Empty { path: any::<PathBuf>() };
     implements!(AccessError: Error + Send + Sync);
 }
 
-fn access_list_api() {
+fn compile_check_of_access_list() {
     let _: String = AccessList::line(any::<Role>(), any::<&str>(), any::<&str>());
     let _: bool = AccessList::is_empty(any::<&AccessList>());
     let _: Option<&Holder> = AccessList::holder_of_token(any::<&AccessList>(), any::<&str>());
@@ -43,39 +43,39 @@ fn access_list_api() {
     implements!(AccessList: Clone + Debug + FromStr + Send + Sync);
 }
 
-fn access_list_error_api() {
+fn compile_check_of_access_list_error() {
     let _ = AccessListError { line: any::<usize>(), reason: any::<String>() };
     implements!(AccessListError: Clone + Eq + Error + Send + Sync);
 }
 
-fn guard_api() {
+fn compile_check_of_guard() {
     let _: Result<Guard, AccessError> = Guard::open(any::<&Path>());
     let _: Arc<AccessList> = Guard::list(any::<&Guard>());
     future::<Infallible>(Guard::keep_current(any::<Arc<Guard>>()));
     implements!(Guard: Debug + Send + Sync);
 }
 
-fn holder_api() {
+fn compile_check_of_holder() {
     let _ = Holder { name: any::<String>(), role: any::<Role>() };
     implements!(Holder: Clone + Debug + Eq + Send + Sync);
 }
 
-fn role_api() {
+fn compile_check_of_role() {
     let (Role::Read | Role::Write | Role::Administer) = any::<Role>();
     implements!(Role: Copy + Debug + Display + FromStr + Ord + Send + Sync);
 }
 
-fn http_peer_api() {
+fn compile_check_of_http_peer() {
     let _ = HttpPeer { id: any::<u64>(), url: any::<String>() };
     implements!(HttpPeer: Clone + Debug + Eq + FromStr + Send + Sync);
 }
 
-fn readers_api() {
+fn compile_check_of_readers() {
     let _ = Readers { allowed_origins: any::<Vec<String>>() };
     implements!(Readers: clap::Args + Clone + Debug + Default + Send + Sync);
 }
 
-fn config_error_api() {
+fn compile_check_of_config_error() {
     let _ = ConfigError::Usage { error: any::<Box<clap::Error>>(), origins: any::<String>() };
     let _ = ConfigError::Options { error: any::<OptionsError>(), origins: any::<String>() };
     let _ = ConfigError::Value { origin: any::<Origin>(), reason: any::<String>() };
@@ -85,7 +85,7 @@ fn config_error_api() {
     implements!(ConfigError: Error + Send + Sync);
 }
 
-fn origin_api() {
+fn compile_check_of_origin() {
     let _ = Origin::Default;
     let _ = Origin::File { path: any::<PathBuf>(), line: any::<usize>() };
     let _ = Origin::Variable(any::<String>());
@@ -93,12 +93,12 @@ fn origin_api() {
     implements!(Origin: Clone + Debug + Display + Eq + Send + Sync);
 }
 
-fn setting_api() {
+fn compile_check_of_setting() {
     let _ = Setting { name: any::<String>(), values: any::<Vec<String>>(), origin: any::<Origin>() };
     implements!(Setting: Clone + Debug + Eq + Send + Sync);
 }
 
-fn start_api<A: IntoIterator<Item = OsString>, B: IntoIterator<Item = (OsString, OsString)>>() {
+fn compile_check_of_start<A: IntoIterator<Item = OsString>, B: IntoIterator<Item = (OsString, OsString)>>() {
     let _ = Start {
         command: any::<raft_examples::kv::options::Command>(),
         settings: any::<Vec<Setting>>(),
@@ -118,7 +118,7 @@ fn functions_of_dev() {
     future::<Result<(), Failure>>(dev::run_with_log(any::<Dev>(), any::<Option<Lines>>()));
 }
 
-fn failure_api() {
+fn compile_check_of_failure() {
     let _ = Failure::Options(any::<OptionsError>());
     let _ = Failure::Access(any::<AccessError>());
     let _ =
@@ -140,7 +140,7 @@ fn functions_of_http() {
     http::routes(any::<&mut actix_web::web::ServiceConfig>());
 }
 
-fn problem_api() {
+fn compile_check_of_problem() {
     let _ = Problem::BadKey;
     let _ = Problem::KeyTooLong { bytes: any::<usize>() };
     let _ = Problem::BadValue;
@@ -172,13 +172,13 @@ fn functions_of_node() {
     future::<Result<(), Failure>>(node::run_with_log(any::<Node>(), any::<Option<Lines>>()));
 }
 
-fn access_api() {
+fn compile_check_of_access() {
     let _ = Access { tokens: any::<Option<PathBuf>>() };
     let _: Result<Option<Arc<Guard>>, AccessError> = Access::guard(any::<&Access>());
     implements!(Access: clap::Args + Clone + Debug + Default + Send + Sync);
 }
 
-fn command_api() {
+fn compile_check_of_command() {
     let _ = raft_examples::kv::options::Command::Dev(any::<Dev>());
     let _ = raft_examples::kv::options::Command::Node(any::<Node>());
     let (raft_examples::kv::options::Command::Dev { .. } | raft_examples::kv::options::Command::Node { .. }) =
@@ -186,7 +186,7 @@ fn command_api() {
     implements!(raft_examples::kv::options::Command: Debug + Send + clap::Subcommand + Sync);
 }
 
-fn dev_api() {
+fn compile_check_of_dev() {
     let _ = Dev {
         nodes: any::<u16>(),
         data_dir: any::<PathBuf>(),
@@ -204,31 +204,31 @@ fn dev_api() {
     implements!(Dev: clap::Args + Clone + Debug + Send + Sync);
 }
 
-fn https_api() {
+fn compile_check_of_https() {
     let _ = Https { https: any::<bool>(), https_cert: any::<Option<PathBuf>>(), https_key: any::<Option<PathBuf>>() };
     let _: Result<Option<HttpsFiles<'_>>, OptionsError> = Https::files(any::<&Https>(), any::<&Tls>());
     implements!(Https: clap::Args + Clone + Debug + Default + Send + Sync);
 }
 
-fn https_files_api() {
+fn compile_check_of_https_files() {
     let _: HttpsFiles<'_> = HttpsFiles::OfNode;
     let _: HttpsFiles<'_> = HttpsFiles::Own(any::<[&PathBuf; 2]>());
     let (HttpsFiles::OfNode | HttpsFiles::Own { .. }) = any::<HttpsFiles<'_>>();
     implements!(HttpsFiles<'_>: Copy + Debug + Eq + Send + Sync);
 }
 
-fn joining_api() {
+fn compile_check_of_joining() {
     let _ =
         Joining { join: any::<Option<Vec<String>>>(), auto: any::<bool>(), replace_after: any::<Option<Duration>>() };
     implements!(Joining: clap::Args + Clone + Debug + Default + Send + Sync);
 }
 
-fn label_api() {
+fn compile_check_of_label() {
     let _ = Label { name: any::<String>(), value: any::<String>() };
     implements!(Label: Clone + Debug + Eq + FromStr + Send + Sync);
 }
 
-fn node_api() {
+fn compile_check_of_node() {
     let _ = Node {
         id: any::<u64>(),
         cluster: any::<String>(),
@@ -254,7 +254,7 @@ fn node_api() {
     implements!(Node: clap::Args + Clone + Debug + Send + Sync);
 }
 
-fn options_error_api() {
+fn compile_check_of_options_error() {
     let _ = OptionsError::NoPeers;
     let _ = OptionsError::NotAmongPeers { id: any::<u64>(), listen: any::<SocketAddr>() };
     let _ = OptionsError::PeerTwice { id: any::<u64>() };
@@ -270,22 +270,22 @@ fn options_error_api() {
     implements!(OptionsError: Eq + Error + Send + Sync);
 }
 
-fn peer_api() {
+fn compile_check_of_peer() {
     let _ = Peer { id: any::<u64>(), address: any::<String>() };
     implements!(Peer: Clone + Debug + Eq + FromStr + Send + Sync);
 }
 
-fn raft_kv_api() {
+fn compile_check_of_raft_kv() {
     let _ = RaftKv { command: any::<Option<raft_examples::kv::options::Command>>(), dev: any::<Dev>() };
     implements!(RaftKv: clap::Args + Debug + clap::Parser + Send + Sync);
 }
 
-fn source_api() {
+fn compile_check_of_source() {
     let _ = Source { config: any::<Option<PathBuf>>(), check: any::<bool>() };
     implements!(Source: clap::Args + Clone + Debug + Default + Send + Sync);
 }
 
-fn timing_api() {
+fn compile_check_of_timing() {
     let _ = Timing {
         election_timeout_ms: any::<u64>(),
         heartbeat_ms: any::<u64>(),
@@ -295,7 +295,7 @@ fn timing_api() {
     implements!(Timing: clap::Args + Copy + Debug + Send + Sync);
 }
 
-fn tls_api() {
+fn compile_check_of_tls() {
     let _ = Tls {
         tls_ca: any::<Option<PathBuf>>(),
         tls_cert: any::<Option<PathBuf>>(),
@@ -306,12 +306,12 @@ fn tls_api() {
     implements!(Tls: clap::Args + Clone + Debug + Default + Send + Sync);
 }
 
-fn tls_mode_api() {
+fn compile_check_of_tls_mode() {
     let (TlsMode::Require | TlsMode::Prefer) = any::<TlsMode>();
     implements!(TlsMode: Copy + Debug + Default + Eq + Send + Sync + clap::ValueEnum);
 }
 
-fn state_machine_command_api() {
+fn compile_check_of_state_machine_command() {
     let _ = raft_examples::kv::state_machine::Command::Put { key: any::<String>(), value: any::<String>() };
     let _ = raft_examples::kv::state_machine::Command::Delete { key: any::<String>() };
     let _ = raft_examples::kv::state_machine::Command::CompareAndSwap {
@@ -326,18 +326,18 @@ fn state_machine_command_api() {
     implements!(raft_examples::kv::state_machine::Command: Clone + Debug + DeserializeOwned + Eq + Send + Serialize + Sync);
 }
 
-fn kv_api() {
+fn compile_check_of_kv() {
     implements!(Kv: Clone + Debug + Default + DeserializeOwned + Eq + Send + Serialize + StateMachine + Sync);
 }
 
-fn outcome_api() {
+fn compile_check_of_outcome() {
     let _ = Outcome::Done { index: any::<u64>(), previous: any::<Option<Arc<str>>>() };
     let _ = Outcome::Mismatch { current: any::<Option<Arc<str>>>() };
     let (Outcome::Done { .. } | Outcome::Mismatch { .. }) = any::<Outcome>();
     implements!(Outcome: Clone + Debug + DeserializeOwned + Eq + Send + Serialize + Sync);
 }
 
-fn query_api() {
+fn compile_check_of_query() {
     let _ = Query::Get { key: any::<String>() };
     let Query::Get { .. } = any::<Query>();
     implements!(Query: Clone + Debug + DeserializeOwned + Eq + Send + Serialize + Sync);

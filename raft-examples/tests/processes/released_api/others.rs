@@ -20,25 +20,25 @@ use serde::de::DeserializeOwned;
 
 use super::{any, future};
 
-fn accounts_api<A: AsRef<Path>>() {
+fn compile_check_of_accounts<A: AsRef<Path>>() {
     let _: std::io::Result<Accounts> = Accounts::open(any::<A>());
     let _: Arc<AtomicU64> = Accounts::applied(any::<&Accounts>());
     implements!(Accounts: OnDisk + Send + Snapshot + StateMachine + Sync);
 }
 
-fn deposit_api() {
+fn compile_check_of_deposit() {
     let _ = Deposit { account: any::<String>(), amount: any::<u64>() };
     implements!(Deposit: Clone + Debug + DeserializeOwned + Send + Serialize + Sync);
 }
 
-fn lines_api<A: Display>() {
+fn compile_check_of_lines<A: Display>() {
     Lines::say(any::<&Lines>(), any::<A>());
     let _: Option<LogFilter> = Lines::filter(any::<&Lines>());
     let _: u64 = Lines::dropped(any::<&Lines>());
     implements!(Lines: Clone + Debug + Send + Sync + Write);
 }
 
-fn log_filter_api() {
+fn compile_check_of_log_filter() {
     let _: Result<LogLevel, LogLevelError> =
         LogFilter::set(any::<&LogFilter>(), any::<&str>(), any::<Option<Duration>>());
     let _: LogLevel = LogFilter::present(any::<&LogFilter>());
@@ -46,16 +46,16 @@ fn log_filter_api() {
     implements!(LogFilter: Clone + Debug + Send + Sync);
 }
 
-fn log_level_api() {
+fn compile_check_of_log_level() {
     let _ = LogLevel { level: any::<String>(), usual: any::<String>(), left: any::<Option<Duration>>() };
     implements!(LogLevel: Clone + Debug + Eq + Send + Sync);
 }
 
-fn log_level_error_api() {
+fn compile_check_of_log_level_error() {
     implements!(LogLevelError: Clone + Eq + Error + Send + Sync);
 }
 
-fn output_api() {
+fn compile_check_of_output() {
     let _: Output = Output::stdout();
     let _: Lines = Output::lines(any::<&Output>());
     implements!(Output: Debug + Send + Sync);
@@ -65,7 +65,7 @@ fn functions_of_output() {
     let _: Output = output::log_to_stderr(any::<&str>());
 }
 
-fn rebuild_api() {
+fn compile_check_of_rebuild() {
     let _: Rebuild<'_> = Rebuild {
         programs: any::<&[&str]>(),
         features: any::<&str>(),

@@ -14,7 +14,7 @@ use raft_transport::{Tcp, tls};
 
 use super::{Machine, any};
 
-fn certificate_name_api<A: Into<String>, B: Into<NodeId>>() {
+fn compile_check_of_certificate_name<A: Into<String>, B: Into<NodeId>>() {
     let _: CertificateName = CertificateName::node(any::<A>(), any::<B>());
     let _: CertificateName = CertificateName::client(any::<A>(), any::<A>());
     let _: bool = CertificateName::is_node(any::<&CertificateName>(), any::<&str>(), any::<NodeId>());
@@ -22,12 +22,12 @@ fn certificate_name_api<A: Into<String>, B: Into<NodeId>>() {
     implements!(CertificateName: Clone + Debug + Display + Eq + FromStr + Send + Sync);
 }
 
-fn name_error_api() {
+fn compile_check_of_name_error() {
     let _ = NameError;
     implements!(NameError: Clone + Eq + Error + Send + Sync);
 }
 
-fn tls_api<A: Into<PathBuf>>() {
+fn compile_check_of_tls<A: Into<PathBuf>>() {
     let _: raft_transport::tls::rustls::ServerConfig = Tls::server_config(any::<&Tls>());
     let _: Result<Tls, TlsError> = Tls::from_files(any::<A>(), any::<A>(), any::<A>());
     let _: Tls = Tls::mode(any::<Tls>(), any::<TlsMode>());
@@ -37,7 +37,7 @@ fn tls_api<A: Into<PathBuf>>() {
     implements!(Tls: Clone + Debug + Send + Sync);
 }
 
-fn tls_error_api() {
+fn compile_check_of_tls_error() {
     let _ = TlsError::Unreadable { path: any::<PathBuf>(), source: any::<std::io::Error>() };
     let _ = TlsError::Malformed { path: any::<PathBuf>(), wanted: any::<&'static str>() };
     let _ = TlsError::OtherKey { key: any::<PathBuf>(), certificate: any::<PathBuf>() };
@@ -47,13 +47,13 @@ fn tls_error_api() {
     implements!(TlsError: Error + Send + Sync);
 }
 
-fn tls_mode_api() {
+fn compile_check_of_tls_mode() {
     let _ = TlsMode::Require;
     let _ = TlsMode::Prefer;
     implements!(TlsMode: Copy + Debug + Default + Eq + Hash + Send + Sync);
 }
 
-fn tls_problem_api() {
+fn compile_check_of_tls_problem() {
     let _ = TlsProblem::Expired;
     let _ = TlsProblem::ForeignCa;
     let _ = TlsProblem::WrongName { names: any::<String>(), claimed: any::<String>() };
@@ -70,15 +70,15 @@ fn functions_of_tls() {
     let _: Vec<CertificateName> = tls::names_of(any::<&raft_transport::tls::rustls::pki_types::CertificateDer<'_>>());
 }
 
-fn tcp_api() {
+fn compile_check_of_tcp() {
     let _: Tcp = Tcp::tls(any::<Tcp>(), any::<Tls>());
 }
 
-fn attempt_error_api() {
+fn compile_check_of_attempt_error() {
     let _ = AttemptError::Tls(any::<TlsProblem>());
     implements!(AttemptError: From<TlsProblem>);
 }
 
-fn client_builder_api() {
+fn compile_check_of_client_builder() {
     let _: ClientBuilder<Machine> = ClientBuilder::<Machine>::tls(any::<ClientBuilder<Machine>>(), any::<Tls>());
 }

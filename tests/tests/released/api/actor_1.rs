@@ -28,44 +28,44 @@ use serde::de::DeserializeOwned;
 
 use super::{Machine, any, future, local_future, take};
 
-fn busy_poll_api() {
+fn compile_check_of_busy_poll() {
     local_future::<()>(raft_actor::busy_poll(any::<Duration>()));
 }
 
-fn became_candidate_api() {
+fn compile_check_of_became_candidate() {
     let it: BecameCandidate = BecameCandidate { term: any::<Term>() };
     let BecameCandidate { term: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Message + RaftEvent + Debug>() {}
     is::<BecameCandidate>();
 }
 
-fn became_follower_api() {
+fn compile_check_of_became_follower() {
     let it: BecameFollower = BecameFollower { term: any::<Term>(), leader: any::<Option<NodeId>>() };
     let BecameFollower { term: _, leader: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Message + RaftEvent + Debug>() {}
     is::<BecameFollower>();
 }
 
-fn became_leader_api() {
+fn compile_check_of_became_leader() {
     let it: BecameLeader = BecameLeader { term: any::<Term>() };
     let BecameLeader { term: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Message + RaftEvent + Debug>() {}
     is::<BecameLeader>();
 }
 
-fn gateway_api() {
+fn compile_check_of_gateway() {
     fn is<T: Send + Sync + Actor + Handler<Read<Machine>> + Handler<Write<Machine>>>() {}
     is::<Gateway<Machine>>();
 }
 
-fn leadership_api() {
+fn compile_check_of_leadership() {
     let it: Leadership = Leadership { leader: any::<NodeId>(), term: any::<Term>() };
     let Leadership { leader: _, term: _ } = it;
     fn is<T: Clone + Copy + Eq + PartialEq + Send + Sync + Serialize + DeserializeOwned + Debug>() {}
     is::<Leadership>();
 }
 
-fn membership_error_api() {
+fn compile_check_of_membership_error() {
     match any::<MembershipError>() {
         MembershipError::Invalid(a) => take::<(InvalidMembership,)>((a,)),
         MembershipError::InProgress { .. } => {}
@@ -87,14 +87,14 @@ fn membership_error_api() {
     is::<MembershipError>();
 }
 
-fn node_stopped_api() {
+fn compile_check_of_node_stopped() {
     let it: NodeStopped = NodeStopped { reason: any::<StopReason>() };
     let NodeStopped { reason: _ } = it;
     fn is<T: Clone + Send + Sync + Message + RaftEvent + Debug>() {}
     is::<NodeStopped>();
 }
 
-fn queue_limits_api() {
+fn compile_check_of_queue_limits() {
     let it: QueueLimits =
         QueueLimits { requests_max: any::<u64>(), bytes_max: any::<u64>(), command_bytes_max: any::<u64>() };
     let QueueLimits { requests_max: _, bytes_max: _, command_bytes_max: _ } = it;
@@ -102,7 +102,7 @@ fn queue_limits_api() {
     is::<QueueLimits>();
 }
 
-fn raft_admin_api() {
+fn compile_check_of_raft_admin() {
     let _: RaftAdmin = RaftAdmin::with_timeout(any::<&RaftAdmin>(), any::<Duration>());
     let _: Arc<Status> = RaftAdmin::status(any::<&RaftAdmin>());
     let _: LogCounts = RaftAdmin::log_counts(any::<&RaftAdmin>());
@@ -127,7 +127,7 @@ fn raft_admin_api() {
     is::<RaftAdmin>();
 }
 
-fn raft_handle_api() {
+fn compile_check_of_raft_handle() {
     let _: PendingWrite<Machine> =
         RaftHandle::<Machine>::write(any::<&RaftHandle<Machine>>(), any::<<Machine as StateMachine>::Command>());
     let _: PendingWrites<Machine> = RaftHandle::<Machine>::write_many(
@@ -173,13 +173,13 @@ fn raft_handle_api() {
     is::<RaftHandle<Machine>>();
 }
 
-fn read_api() {
+fn compile_check_of_read() {
     let Read(_) = Read::<Machine>(any::<<Machine as StateMachine>::Query>());
     fn is<T: Send + Sync + Message>() {}
     is::<Read<Machine>>();
 }
 
-fn read_error_api() {
+fn compile_check_of_read_error() {
     match any::<ReadError>() {
         ReadError::NoLeader { leader, .. } => take::<(Option<NodeId>,)>((leader,)),
         ReadError::Overloaded { .. } => {}
@@ -197,7 +197,7 @@ fn read_error_api() {
     is::<ReadError>();
 }
 
-fn session_api() {
+fn compile_check_of_session() {
     let _: SessionWrite<Machine> =
         Session::<Machine>::write(any::<&Session<Machine>>(), any::<<Machine as StateMachine>::Command>());
     let _: Arc<str> = Session::<Machine>::client(any::<&Session<Machine>>());
@@ -205,13 +205,13 @@ fn session_api() {
     is::<Session<Machine>>();
 }
 
-fn session_write_api() {
+fn compile_check_of_session_write() {
     fn is<T: Future<Output = Result<<Machine as StateMachine>::Response, WriteError>> + Send + Sync + Unpin + Debug>() {
     }
     is::<SessionWrite<Machine>>();
 }
 
-fn status_api() {
+fn compile_check_of_status() {
     let Status {
         node_id,
         cluster,
@@ -279,7 +279,7 @@ fn status_api() {
     is::<Status>();
 }
 
-fn stop_reason_api() {
+fn compile_check_of_stop_reason() {
     match any::<StopReason>() {
         StopReason::ShutDown => {}
         StopReason::Dropped => {}
@@ -305,7 +305,7 @@ fn stop_reason_api() {
     is::<StopReason>();
 }
 
-fn take_snapshot_error_api() {
+fn compile_check_of_take_snapshot_error() {
     match any::<TakeSnapshotError>() {
         TakeSnapshotError::Failed(a) => take::<(Arc<SnapshotError>,)>((a,)),
         TakeSnapshotError::TimedOut { .. } => {}
@@ -317,7 +317,7 @@ fn take_snapshot_error_api() {
     is::<TakeSnapshotError>();
 }
 
-fn transfer_error_api() {
+fn compile_check_of_transfer_error() {
     match any::<TransferError>() {
         TransferError::NotVoter { to, .. } => take::<(NodeId,)>((to,)),
         TransferError::NobodyElse { .. } => {}
@@ -332,13 +332,13 @@ fn transfer_error_api() {
     is::<TransferError>();
 }
 
-fn write_api() {
+fn compile_check_of_write() {
     let Write(_) = Write::<Machine>(any::<<Machine as StateMachine>::Command>());
     fn is<T: Send + Sync + Message>() {}
     is::<Write<Machine>>();
 }
 
-fn write_error_api() {
+fn compile_check_of_write_error() {
     match any::<WriteError>() {
         WriteError::NoLeader { leader, .. } => take::<(Option<NodeId>,)>((leader,)),
         WriteError::Overloaded { .. } => {}
@@ -358,7 +358,7 @@ fn write_error_api() {
     is::<WriteError>();
 }
 
-fn group_error_api() {
+fn compile_check_of_group_error() {
     match any::<GroupError>() {
         GroupError::Exists { group } => take::<(GroupId,)>((group,)),
         GroupError::Unknown { group } => take::<(GroupId,)>((group,)),
@@ -382,7 +382,7 @@ fn group_error_api() {
     is::<GroupError>();
 }
 
-fn group_options_api() {
+fn compile_check_of_group_options() {
     let _: GroupOptions = GroupOptions::members(any::<GroupOptions>(), any::<Vec<(u64, &str)>>());
     let _: GroupOptions = GroupOptions::join(any::<GroupOptions>());
     let _: GroupOptions = GroupOptions::settings(any::<GroupOptions>(), any::<Settings>());

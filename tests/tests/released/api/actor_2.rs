@@ -20,7 +20,7 @@ use raft_actor::{
 
 use super::{Machine, any, future, iterator, take};
 
-fn host_builder_api() {
+fn compile_check_of_host_builder() {
     let _: HostBuilder = HostBuilder::node(any::<HostBuilder>(), any::<u64>());
     let _: HostBuilder = HostBuilder::cluster(any::<HostBuilder>(), any::<&str>());
     let _: HostBuilder = HostBuilder::data_dir(any::<HostBuilder>(), any::<&str>());
@@ -51,14 +51,14 @@ fn host_builder_api() {
     is::<HostBuilder>();
 }
 
-fn node_thread_api() {
+fn compile_check_of_node_thread() {
     let _: std::io::Result<NodeThread> = NodeThread::spawn(any::<&str>());
     let _: bool = NodeThread::run(any::<&NodeThread>(), any::<fn()>());
     fn is<T: Clone + Send + Sync + Debug>() {}
     is::<NodeThread>();
 }
 
-fn placement_api() {
+fn compile_check_of_placement() {
     let _: Placement = Placement::own_threads();
     let _: Placement = Placement::on_thread(any::<&NodeThread>());
     let _: Placement = Placement::current_thread();
@@ -68,7 +68,7 @@ fn placement_api() {
     is::<Placement>();
 }
 
-fn raft_host_api() {
+fn compile_check_of_raft_host() {
     let _: HostBuilder = RaftHost::builder();
     let _: NodeId = RaftHost::node(any::<&RaftHost>());
     let _: BTreeMap<GroupId, bool> = RaftHost::groups(any::<&RaftHost>());
@@ -91,7 +91,7 @@ fn raft_host_api() {
     is::<RaftHost>();
 }
 
-fn start_error_api() {
+fn compile_check_of_start_error() {
     match any::<StartError>() {
         StartError::Settings { what } => take::<(String,)>((what,)),
         StartError::NotAPeer { node, peers } => take::<(NodeId, Vec<u64>)>((node, peers)),
@@ -145,7 +145,7 @@ fn start_error_api() {
     is::<StartError>();
 }
 
-fn local_cluster_api() {
+fn compile_check_of_local_cluster() {
     future::<Result<LocalCluster<Machine>, StartError>>(LocalCluster::<Machine>::start(any::<u64>()));
     let _: LocalClusterBuilder = LocalCluster::<Machine>::builder(any::<u64>());
     let _: Vec<NodeId> = LocalCluster::<Machine>::ids(any::<&LocalCluster<Machine>>());
@@ -164,7 +164,7 @@ fn local_cluster_api() {
     is::<LocalCluster<Machine>>();
 }
 
-fn local_cluster_builder_api() {
+fn compile_check_of_local_cluster_builder() {
     let _: LocalClusterBuilder = LocalClusterBuilder::settings(any::<LocalClusterBuilder>(), any::<Settings>());
     let _: LocalClusterBuilder = LocalClusterBuilder::lease_reads(any::<LocalClusterBuilder>(), any::<u8>());
     let _: LocalClusterBuilder = LocalClusterBuilder::snapshot_every(any::<LocalClusterBuilder>(), any::<u64>());
@@ -183,7 +183,7 @@ fn local_cluster_builder_api() {
     is::<LocalClusterBuilder>();
 }
 
-fn apply_context_api() {
+fn compile_check_of_apply_context() {
     let _: ApplyContext<'_> = ApplyContext::at(any::<LogPosition>());
     let _: LogIndex = ApplyContext::index(any::<&ApplyContext<'_>>());
     let _: Term = ApplyContext::term(any::<&ApplyContext<'_>>());
@@ -192,7 +192,7 @@ fn apply_context_api() {
     is::<ApplyContext<'_>>();
 }
 
-fn machine_error_api() {
+fn compile_check_of_machine_error() {
     match any::<MachineError>() {
         MachineError::Failed { action, source } => take::<(&str, std::io::Error)>((action, source)),
         MachineError::Apply { index, source } => take::<(LogIndex, std::io::Error)>((index, source)),
@@ -214,14 +214,14 @@ fn machine_error_api() {
     is::<MachineError>();
 }
 
-fn records_api() {
+fn compile_check_of_records() {
     iterator::<(&[u8], Option<&[u8]>)>(Records::iter(any::<&Records>()));
     let _: LogIndex = Records::through(any::<&Records>());
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Debug>() {}
     is::<Records>();
 }
 
-fn snapshot_error_api() {
+fn compile_check_of_snapshot_error() {
     match any::<SnapshotError>() {
         SnapshotError::Io { action, path, source } => take::<(&str, PathBuf, std::io::Error)>((action, path, source)),
         SnapshotError::Machine { action, source } => take::<(&str, std::io::Error)>((action, source)),

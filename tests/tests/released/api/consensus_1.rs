@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 
 use super::{any, iterator, take};
 
-fn command_packer_api() {
+fn compile_check_of_command_packer() {
     let _: usize = CommandPacker::COPIED_BYTES_MAX;
     let _: CommandPacker = CommandPacker::with_room(any::<usize>(), any::<usize>());
     let _: bool = CommandPacker::is_empty(any::<&CommandPacker>());
@@ -27,7 +27,7 @@ fn command_packer_api() {
     is::<CommandPacker>();
 }
 
-fn command_run_api() {
+fn compile_check_of_command_run() {
     let _: usize = CommandRun::len(any::<&CommandRun>());
     let _: bool = CommandRun::is_empty(any::<&CommandRun>());
     iterator::<&[u8]>(CommandRun::iter(any::<&CommandRun>()));
@@ -37,7 +37,7 @@ fn command_run_api() {
     is::<CommandRun>();
 }
 
-fn commands_api() {
+fn compile_check_of_commands() {
     let _: usize = Commands::len(any::<&Commands>());
     let _: bool = Commands::is_empty(any::<&Commands>());
     iterator::<&[u8]>(Commands::iter(any::<&Commands>()));
@@ -49,7 +49,7 @@ fn commands_api() {
     is::<Commands>();
 }
 
-fn configuration_api() {
+fn compile_check_of_configuration() {
     let it: Configuration = Configuration {
         voters: any::<BTreeSet<NodeId>>(),
         voters_outgoing: any::<BTreeSet<NodeId>>(),
@@ -82,14 +82,14 @@ fn configuration_api() {
     is::<Configuration>();
 }
 
-fn wish_api() {
+fn compile_check_of_wish() {
     let it: Wish = Wish { voters: any::<BTreeSet<NodeId>>(), learners: any::<BTreeSet<NodeId>>() };
     let Wish { voters: _, learners: _ } = it;
     fn is<T: Clone + Default + Eq + PartialEq + Send + Sync + Serialize + DeserializeOwned + Debug>() {}
     is::<Wish>();
 }
 
-fn effect_api() {
+fn compile_check_of_effect() {
     match any::<Effect>() {
         Effect::Persist { seq, hard_state, log } => {
             take::<(WriteSeq, Option<HardState>, Option<LogWrite>)>((seq, hard_state, log))
@@ -143,7 +143,7 @@ fn effect_api() {
     is::<Effect>();
 }
 
-fn effects_api() {
+fn compile_check_of_effects() {
     let _: Effects = Effects::new();
     Effects::push(any::<&mut Effects>(), any::<Effect>());
     iterator::<Effect>(Effects::drain(any::<&mut Effects>()));
@@ -154,7 +154,7 @@ fn effects_api() {
     is::<Effects>();
 }
 
-fn log_write_api() {
+fn compile_check_of_log_write() {
     match any::<LogWrite>() {
         LogWrite::Append(a) => take::<(Entries,)>((a,)),
         LogWrite::Replace(a) => take::<(Entries,)>((a,)),
@@ -171,7 +171,7 @@ fn log_write_api() {
     is::<LogWrite>();
 }
 
-fn proposal_outcome_api() {
+fn compile_check_of_proposal_outcome() {
     match any::<ProposalOutcome>() {
         ProposalOutcome::Appended { first } => take::<(LogPosition,)>((first,)),
         ProposalOutcome::NotLeader { leader } => take::<(Option<NodeId>,)>((leader,)),
@@ -188,7 +188,7 @@ fn proposal_outcome_api() {
     is::<ProposalOutcome>();
 }
 
-fn replication_order_api() {
+fn compile_check_of_replication_order() {
     let it: ReplicationOrder = ReplicationOrder {
         peer: any::<NodeId>(),
         term: any::<Term>(),
@@ -202,7 +202,7 @@ fn replication_order_api() {
     is::<ReplicationOrder>();
 }
 
-fn snapshot_order_api() {
+fn compile_check_of_snapshot_order() {
     let it: SnapshotOrder = SnapshotOrder {
         peer: any::<NodeId>(),
         term: any::<Term>(),
@@ -214,7 +214,7 @@ fn snapshot_order_api() {
     is::<SnapshotOrder>();
 }
 
-fn entries_api() {
+fn compile_check_of_entries() {
     let _: Entries = Entries::new();
     let _: Entries = Entries::of_commands(any::<LogPosition>(), any::<Commands>());
     let _: usize = Entries::len(any::<&Entries>());
@@ -248,7 +248,7 @@ fn entries_api() {
     is::<Entries>();
 }
 
-fn entry_packer_api() {
+fn compile_check_of_entry_packer() {
     let _: EntryPacker = EntryPacker::with_room(any::<usize>(), any::<usize>());
     let _: &mut CommandPacker = EntryPacker::at(any::<&mut EntryPacker>(), any::<LogPosition>());
     EntryPacker::noop(any::<&mut EntryPacker>(), any::<LogPosition>());
@@ -258,7 +258,7 @@ fn entry_packer_api() {
     is::<EntryPacker>();
 }
 
-fn run_api() {
+fn compile_check_of_run() {
     match any::<Run<'_>>() {
         Run::Commands(a, b) => take::<(LogPosition, &CommandRun)>((a, b)),
         Run::Noop(a) => take::<(LogPosition,)>((a,)),
@@ -276,7 +276,7 @@ fn run_api() {
     is::<Run<'_>>();
 }
 
-fn entry_api() {
+fn compile_check_of_entry() {
     let it: Entry = Entry { position: any::<LogPosition>(), payload: any::<Payload>() };
     let Entry { position: _, payload: _ } = it;
     let _: u32 = Entry::size_bytes(any::<&Entry>());
@@ -285,7 +285,7 @@ fn entry_api() {
     is::<Entry>();
 }
 
-fn hard_state_api() {
+fn compile_check_of_hard_state() {
     let it: HardState =
         HardState { term: any::<Term>(), vote: any::<Option<NodeId>>(), damage: any::<Option<DamageId>>() };
     let HardState { term: _, vote: _, damage: _ } = it;
@@ -293,7 +293,7 @@ fn hard_state_api() {
     is::<HardState>();
 }
 
-fn payload_api() {
+fn compile_check_of_payload() {
     match any::<Payload>() {
         Payload::Noop => {}
         Payload::Command(a) => take::<(Bytes,)>((a,)),
@@ -308,7 +308,7 @@ fn payload_api() {
     is::<Payload>();
 }
 
-fn damage_id_api() {
+fn compile_check_of_damage_id() {
     let DamageId(_) = DamageId(any::<u64>());
     fn is<
         T: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Serialize + DeserializeOwned + Debug + Hash,
@@ -317,7 +317,7 @@ fn damage_id_api() {
     is::<DamageId>();
 }
 
-fn directory_id_api() {
+fn compile_check_of_directory_id() {
     let DirectoryId(_) = DirectoryId(any::<u64>());
     fn is<
         T: Clone
@@ -338,7 +338,7 @@ fn directory_id_api() {
     is::<DirectoryId>();
 }
 
-fn group_id_api() {
+fn compile_check_of_group_id() {
     let _: GroupId = GroupId::new(any::<u64>());
     let _: u64 = GroupId::get(any::<GroupId>());
     fn is<
@@ -361,7 +361,7 @@ fn group_id_api() {
     is::<GroupId>();
 }
 
-fn log_index_api() {
+fn compile_check_of_log_index() {
     let _: LogIndex = LogIndex::ZERO;
     let _: LogIndex = LogIndex::new(any::<u64>());
     let _: u64 = LogIndex::get(any::<LogIndex>());
@@ -390,7 +390,7 @@ fn log_index_api() {
     is::<LogIndex>();
 }
 
-fn log_position_api() {
+fn compile_check_of_log_position() {
     let it: LogPosition = LogPosition { term: any::<Term>(), index: any::<LogIndex>() };
     let LogPosition { term: _, index: _ } = it;
     let _: LogPosition = LogPosition::ZERO;
@@ -416,7 +416,7 @@ fn log_position_api() {
     is::<LogPosition>();
 }
 
-fn node_id_api() {
+fn compile_check_of_node_id() {
     let _: NodeId = NodeId::new(any::<u64>());
     let _: u64 = NodeId::get(any::<NodeId>());
     fn is<
@@ -439,19 +439,19 @@ fn node_id_api() {
     is::<NodeId>();
 }
 
-fn proposal_id_api() {
+fn compile_check_of_proposal_id() {
     let ProposalId(_) = ProposalId(any::<u64>());
     fn is<T: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Debug + Hash>() {}
     is::<ProposalId>();
 }
 
-fn read_id_api() {
+fn compile_check_of_read_id() {
     let ReadId(_) = ReadId(any::<u64>());
     fn is<T: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Debug + Hash>() {}
     is::<ReadId>();
 }
 
-fn round_api() {
+fn compile_check_of_round() {
     let _: Round = Round::ZERO;
     let _: Round = Round::new(any::<u64>());
     let _: u64 = Round::get(any::<Round>());

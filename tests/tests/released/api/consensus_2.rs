@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 
 use super::{any, iterator, take};
 
-fn term_api() {
+fn compile_check_of_term() {
     let _: Term = Term::ZERO;
     let _: Term = Term::new(any::<u64>());
     let _: u64 = Term::get(any::<Term>());
@@ -43,7 +43,7 @@ fn term_api() {
     is::<Term>();
 }
 
-fn time_api() {
+fn compile_check_of_time() {
     let _: Time = Time::ZERO;
     let _: Time = Time::NEVER;
     let _: Time = Time::from_micros(any::<u64>());
@@ -55,7 +55,7 @@ fn time_api() {
     is::<Time>();
 }
 
-fn write_seq_api() {
+fn compile_check_of_write_seq() {
     let _: WriteSeq = WriteSeq::ZERO;
     let _: WriteSeq = WriteSeq::new(any::<u64>());
     let _: u64 = WriteSeq::get(any::<WriteSeq>());
@@ -64,7 +64,7 @@ fn write_seq_api() {
     is::<WriteSeq>();
 }
 
-fn ignored_api() {
+fn compile_check_of_ignored() {
     match any::<Ignored>() {
         Ignored::FromSelf => {}
         Ignored::Malformed => {}
@@ -102,7 +102,7 @@ fn ignored_api() {
     is::<Ignored>();
 }
 
-fn ignored_counts_api() {
+fn compile_check_of_ignored_counts() {
     let _: u64 = IgnoredCounts::count(any::<&IgnoredCounts>(), any::<Ignored>());
     let _: u64 = IgnoredCounts::total(any::<&IgnoredCounts>());
     iterator::<(Ignored, u64)>(IgnoredCounts::iter(any::<&IgnoredCounts>()));
@@ -110,7 +110,7 @@ fn ignored_counts_api() {
     is::<IgnoredCounts>();
 }
 
-fn input_api() {
+fn compile_check_of_input() {
     match any::<Input>() {
         Input::Deadline => {}
         Input::Received { from, message } => take::<(NodeId, Message)>((from, message)),
@@ -161,15 +161,15 @@ fn input_api() {
     is::<Input>();
 }
 
-fn lease_drift_percent_max_api() {
+fn compile_check_of_lease_drift_percent_max() {
     let _: u8 = LEASE_DRIFT_PERCENT_MAX;
 }
 
-fn lease_timeout_ms_max_api() {
+fn compile_check_of_lease_timeout_ms_max() {
     let _: u64 = LEASE_TIMEOUT_MS_MAX;
 }
 
-fn lease_change_api() {
+fn compile_check_of_lease_change() {
     match any::<LeaseChange>() {
         LeaseChange::Keep => {}
         LeaseChange::Off => {}
@@ -181,7 +181,7 @@ fn lease_change_api() {
     is::<LeaseChange>();
 }
 
-fn lease_reads_api() {
+fn compile_check_of_lease_reads() {
     let it: LeaseReads = LeaseReads { election_timeout_ms_min: any::<u64>(), drift_percent_max: any::<u8>() };
     let LeaseReads { election_timeout_ms_min: _, drift_percent_max: _ } = it;
     let _: bool = LeaseReads::is_sound(any::<&LeaseReads>());
@@ -191,7 +191,7 @@ fn lease_reads_api() {
     is::<LeaseReads>();
 }
 
-fn log_api() {
+fn compile_check_of_log() {
     let _: Log = Log::new(any::<LogPosition>(), any::<Configuration>());
     let _: LogPosition = Log::base(any::<&Log>());
     let _: LogIndex = Log::first_index(any::<&Log>());
@@ -213,7 +213,7 @@ fn log_api() {
     is::<Log>();
 }
 
-fn change_state_api() {
+fn compile_check_of_change_state() {
     match any::<ChangeState>() {
         ChangeState::UnderWay => {}
         ChangeState::Done(a) => take::<(LogPosition,)>((a,)),
@@ -232,7 +232,7 @@ fn change_state_api() {
     is::<ChangeState>();
 }
 
-fn invalid_membership_api() {
+fn compile_check_of_invalid_membership() {
     match any::<InvalidMembership>() {
         InvalidMembership::NoVoters => {}
         InvalidMembership::VoterAndLearner { id } => take::<(NodeId,)>((id,)),
@@ -250,7 +250,7 @@ fn invalid_membership_api() {
     is::<InvalidMembership>();
 }
 
-fn membership_api() {
+fn compile_check_of_membership() {
     let it: Membership = Membership {
         voters: any::<BTreeSet<NodeId>>(),
         learners: any::<BTreeSet<NodeId>>(),
@@ -266,7 +266,7 @@ fn membership_api() {
     is::<Membership>();
 }
 
-fn membership_refusal_api() {
+fn compile_check_of_membership_refusal() {
     match any::<MembershipRefusal>() {
         MembershipRefusal::NotLeader { leader } => take::<(Option<NodeId>,)>((leader,)),
         MembershipRefusal::NotReady => {}
@@ -288,7 +288,7 @@ fn membership_refusal_api() {
     is::<MembershipRefusal>();
 }
 
-fn append_entries_api() {
+fn compile_check_of_append_entries() {
     let it: AppendEntries = AppendEntries {
         term: any::<Term>(),
         prev: any::<LogPosition>(),
@@ -303,7 +303,7 @@ fn append_entries_api() {
     is::<AppendEntries>();
 }
 
-fn append_entries_reply_api() {
+fn compile_check_of_append_entries_reply() {
     let it: AppendEntriesReply = AppendEntriesReply {
         term: any::<Term>(),
         round: any::<Round>(),
@@ -315,7 +315,7 @@ fn append_entries_reply_api() {
     is::<AppendEntriesReply>();
 }
 
-fn append_outcome_api() {
+fn compile_check_of_append_outcome() {
     match any::<AppendOutcome>() {
         AppendOutcome::Matched { durable } => take::<(LogIndex,)>((durable,)),
         AppendOutcome::Conflict { refused, hint } => take::<(LogIndex, LogPosition)>((refused, hint)),
@@ -330,7 +330,7 @@ fn append_outcome_api() {
     is::<AppendOutcome>();
 }
 
-fn install_snapshot_api() {
+fn compile_check_of_install_snapshot() {
     let it: InstallSnapshot =
         InstallSnapshot { term: any::<Term>(), round: any::<Round>(), snapshot: any::<SnapshotMeta>() };
     let InstallSnapshot { term: _, round: _, snapshot: _ } = it;
@@ -338,7 +338,7 @@ fn install_snapshot_api() {
     is::<InstallSnapshot>();
 }
 
-fn message_api() {
+fn compile_check_of_message() {
     match any::<Message>() {
         Message::PreVote(a) => take::<(PreVote,)>((a,)),
         Message::PreVoteReply(a) => take::<(PreVoteReply,)>((a,)),
@@ -365,21 +365,21 @@ fn message_api() {
     is::<Message>();
 }
 
-fn pre_vote_api() {
+fn compile_check_of_pre_vote() {
     let it: PreVote = PreVote { term: any::<Term>(), last: any::<LogPosition>() };
     let PreVote { term: _, last: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Serialize + DeserializeOwned + Debug>() {}
     is::<PreVote>();
 }
 
-fn pre_vote_reply_api() {
+fn compile_check_of_pre_vote_reply() {
     let it: PreVoteReply = PreVoteReply { term: any::<Term>(), granted: any::<bool>() };
     let PreVoteReply { term: _, granted: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Serialize + DeserializeOwned + Debug>() {}
     is::<PreVoteReply>();
 }
 
-fn repair_target_api() {
+fn compile_check_of_repair_target() {
     let it: RepairTarget = RepairTarget { damage: any::<DamageId>(), through: any::<LogIndex>() };
     let RepairTarget { damage: _, through: _ } = it;
     fn is<T: Clone + Copy + Eq + PartialEq + Send + Sync + Serialize + DeserializeOwned + Debug>() {}

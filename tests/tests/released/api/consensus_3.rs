@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 
 use super::{any, iterator, take};
 
-fn request_vote_api() {
+fn compile_check_of_request_vote() {
     let it: RequestVote =
         RequestVote { term: any::<Term>(), last: any::<LogPosition>(), leadership_transfer: any::<bool>() };
     let RequestVote { term: _, last: _, leadership_transfer: _ } = it;
@@ -26,21 +26,21 @@ fn request_vote_api() {
     is::<RequestVote>();
 }
 
-fn request_vote_reply_api() {
+fn compile_check_of_request_vote_reply() {
     let it: RequestVoteReply = RequestVoteReply { term: any::<Term>(), granted: any::<bool>() };
     let RequestVoteReply { term: _, granted: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Serialize + DeserializeOwned + Debug>() {}
     is::<RequestVoteReply>();
 }
 
-fn timeout_now_api() {
+fn compile_check_of_timeout_now() {
     let it: TimeoutNow = TimeoutNow { term: any::<Term>() };
     let TimeoutNow { term: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Serialize + DeserializeOwned + Debug>() {}
     is::<TimeoutNow>();
 }
 
-fn raft_api() {
+fn compile_check_of_raft() {
     let _: Option<&SnapshotMeta> = Raft::snapshot(any::<&Raft>());
     let _: bool = Raft::is_taking_snapshot(any::<&Raft>());
     let _: Option<LogPosition> = Raft::installing(any::<&Raft>());
@@ -75,7 +75,7 @@ fn raft_api() {
     is::<Raft>();
 }
 
-fn start_api() {
+fn compile_check_of_start() {
     let it: Start = Start {
         id: any::<NodeId>(),
         settings: any::<Settings>(),
@@ -104,15 +104,15 @@ fn start_api() {
     is::<Start>();
 }
 
-fn term_jump_max_api() {
+fn compile_check_of_term_jump_max() {
     let _: u64 = TERM_JUMP_MAX;
 }
 
-fn election_priority_max_api() {
+fn compile_check_of_election_priority_max() {
     let _: u8 = ELECTION_PRIORITY_MAX;
 }
 
-fn settings_api() {
+fn compile_check_of_settings() {
     let it: Settings = Settings {
         election_timeout_ms_min: any::<u64>(),
         election_timeout_ms_max: any::<u64>(),
@@ -159,7 +159,7 @@ fn settings_api() {
     is::<Settings>();
 }
 
-fn log_at_start_api() {
+fn compile_check_of_log_at_start() {
     match any::<LogAtStart>() {
         LogAtStart::Continues => {}
         LogAtStart::LacksSnapshot { reset_to } => take::<(LogPosition,)>((reset_to,)),
@@ -175,7 +175,7 @@ fn log_at_start_api() {
     is::<LogAtStart>();
 }
 
-fn snapshot_meta_api() {
+fn compile_check_of_snapshot_meta() {
     let it: SnapshotMeta = SnapshotMeta {
         position: any::<LogPosition>(),
         configuration: any::<Configuration>(),
@@ -187,7 +187,7 @@ fn snapshot_meta_api() {
     is::<SnapshotMeta>();
 }
 
-fn peer_state_api() {
+fn compile_check_of_peer_state() {
     match any::<PeerState>() {
         PeerState::Probe => {}
         PeerState::Replicate => {}
@@ -198,7 +198,7 @@ fn peer_state_api() {
     is::<PeerState>();
 }
 
-fn peer_status_api() {
+fn compile_check_of_peer_status() {
     let it: PeerStatus =
         PeerStatus { matched: any::<LogIndex>(), state: any::<PeerState>(), last_contact: any::<Option<Time>>() };
     let PeerStatus { matched: _, state: _, last_contact: _ } = it;
@@ -206,7 +206,7 @@ fn peer_status_api() {
     is::<PeerStatus>();
 }
 
-fn role_api() {
+fn compile_check_of_role() {
     match any::<Role>() {
         Role::Follower => {}
         Role::Candidate => {}
@@ -218,7 +218,7 @@ fn role_api() {
     is::<Role>();
 }
 
-fn status_api() {
+fn compile_check_of_status() {
     let it: Status = Status {
         id: any::<NodeId>(),
         role: any::<Role>(),
@@ -257,7 +257,7 @@ fn status_api() {
     is::<Status>();
 }
 
-fn transfer_outcome_api() {
+fn compile_check_of_transfer_outcome() {
     match any::<TransferOutcome>() {
         TransferOutcome::Done { leader, term } => take::<(NodeId, Term)>((leader, term)),
         TransferOutcome::TimedOut => {}
@@ -274,7 +274,7 @@ fn transfer_outcome_api() {
     is::<TransferOutcome>();
 }
 
-fn transfer_refusal_api() {
+fn compile_check_of_transfer_refusal() {
     match any::<TransferRefusal>() {
         TransferRefusal::NotLeader { leader } => take::<(Option<NodeId>,)>((leader,)),
         TransferRefusal::NotVoter { to } => take::<(NodeId,)>((to,)),
@@ -292,7 +292,7 @@ fn transfer_refusal_api() {
     is::<TransferRefusal>();
 }
 
-fn moment_api() {
+fn compile_check_of_moment() {
     let it: Moment =
         Moment { id: any::<NodeId>(), role: any::<Role>(), term: any::<Term>(), commit: any::<LogIndex>() };
     let Moment { id: _, role: _, term: _, commit: _ } = it;
@@ -303,35 +303,35 @@ fn moment_api() {
     is::<Moment>();
 }
 
-fn notation_role_api() {
+fn compile_check_of_notation_role() {
     let _: &str = raft_actor::consensus::notation::role(any::<Role>());
 }
 
-fn message_api() {
+fn compile_check_of_message() {
     let _: String = raft_actor::consensus::notation::message(any::<Term>(), any::<&Message>());
 }
 
-fn effect_api() {
+fn compile_check_of_effect() {
     let _: Option<String> =
         raft_actor::consensus::notation::effect(any::<&Moment>(), any::<&Moment>(), any::<&Effect>());
 }
 
-fn commit_api() {
+fn compile_check_of_commit() {
     let _: String = raft_actor::consensus::notation::commit(any::<&Moment>(), any::<LogIndex>());
 }
 
-fn applied_api() {
+fn compile_check_of_applied() {
     let _: String = raft_actor::consensus::notation::applied(any::<NodeId>(), any::<&[Entry]>());
 }
 
-fn void_order_api() {
+fn compile_check_of_void_order() {
     let _: String = raft_actor::consensus::notation::void_order(any::<NodeId>(), any::<&ReplicationOrder>());
 }
 
-fn name_of_api() {
+fn compile_check_of_name_of() {
     let _: String = raft_actor::consensus::notation::name_of(any::<&Payload>());
 }
 
-fn members_of_api() {
+fn compile_check_of_members_of() {
     let _: String = raft_actor::consensus::notation::members_of(any::<&Configuration>(), any::<&str>());
 }

@@ -23,15 +23,15 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{any, take};
 
-fn length_bytes_api() {
+fn compile_check_of_length_bytes() {
     let _: usize = LENGTH_BYTES;
 }
 
-fn frame_bytes_min_api() {
+fn compile_check_of_frame_bytes_min() {
     let _: usize = FRAME_BYTES_MIN;
 }
 
-fn frame_api() {
+fn compile_check_of_frame() {
     let it: Frame<'_> = Frame { kind: any::<u8>(), header: any::<&[u8]>(), payload: any::<&[u8]>() };
     let Frame { kind: _, header: _, payload: _ } = it;
     let _: Result<Frame<'_>, FrameError> = Frame::parse(any::<&[u8]>(), any::<u8>());
@@ -40,7 +40,7 @@ fn frame_api() {
     is::<Frame<'_>>();
 }
 
-fn frame_error_api() {
+fn compile_check_of_frame_error() {
     match any::<FrameError>() {
         FrameError::Version { expected, found } => take::<(u8, u8)>((expected, found)),
         FrameError::TooShort { bytes } => take::<(usize,)>((bytes,)),
@@ -56,14 +56,14 @@ fn frame_error_api() {
     is::<FrameError>();
 }
 
-fn too_large_api() {
+fn compile_check_of_too_large() {
     let it: TooLarge = TooLarge { bytes: any::<usize>(), bytes_max: any::<u32>() };
     let TooLarge { bytes: _, bytes_max: _ } = it;
     fn is<T: Clone + Copy + Eq + PartialEq + Send + Sync + std::error::Error + Debug + Display>() {}
     is::<TooLarge>();
 }
 
-fn frame_writer_api() {
+fn compile_check_of_frame_writer() {
     let _: FrameWriter<'_> =
         FrameWriter::begin(any::<&mut Vec<u8>>(), any::<u8>(), any::<u8>(), any::<&u64>(), any::<u32>());
     let _: Result<(), TooLarge> = FrameWriter::reserve(any::<&mut FrameWriter<'_>>(), any::<usize>());
@@ -73,19 +73,19 @@ fn frame_writer_api() {
     is::<FrameWriter<'_>>();
 }
 
-fn version_api() {
+fn compile_check_of_version() {
     let _: u8 = VERSION;
 }
 
-fn version_min_api() {
+fn compile_check_of_version_min() {
     let _: u8 = VERSION_MIN;
 }
 
-fn items_max_api() {
+fn compile_check_of_items_max() {
     let _: u32 = ITEMS_MAX;
 }
 
-fn encode_error_api() {
+fn compile_check_of_encode_error() {
     match any::<EncodeError>() {
         EncodeError::TooLarge(a) => take::<(TooLarge,)>((a,)),
         EncodeError::TooMany { count } => take::<(usize,)>((count,)),
@@ -103,7 +103,7 @@ fn encode_error_api() {
     is::<EncodeError>();
 }
 
-fn decode_error_api() {
+fn compile_check_of_decode_error() {
     match any::<DecodeError>() {
         DecodeError::Frame(a) => take::<(FrameError,)>((a,)),
         DecodeError::UnknownKind { kind } => take::<(u8,)>((kind,)),
@@ -121,23 +121,23 @@ fn decode_error_api() {
     is::<DecodeError>();
 }
 
-fn encode_api() {
+fn compile_check_of_encode() {
     let _: Result<(), EncodeError> =
         raft_actor::envelope::codec::encode(any::<&Envelope>(), any::<u32>(), any::<&mut Vec<u8>>());
 }
 
-fn decode_api() {
+fn compile_check_of_decode() {
     let _: Result<Envelope, DecodeError> = raft_actor::envelope::codec::decode(any::<&[u8]>());
 }
 
-fn pulse_api() {
+fn compile_check_of_pulse() {
     let it: Pulse = Pulse { run: any::<u64>(), stops: any::<u64>(), stopped: any::<Vec<GroupId>>() };
     let Pulse { run: _, stops: _, stopped: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Serialize + DeserializeOwned + Debug>() {}
     is::<Pulse>();
 }
 
-fn snapshot_chunk_api() {
+fn compile_check_of_snapshot_chunk() {
     let it: SnapshotChunk = SnapshotChunk {
         term: any::<Term>(),
         round: any::<Round>(),
@@ -152,7 +152,7 @@ fn snapshot_chunk_api() {
     is::<SnapshotChunk>();
 }
 
-fn snapshot_outcome_api() {
+fn compile_check_of_snapshot_outcome() {
     match any::<SnapshotOutcome>() {
         SnapshotOutcome::Continue => {}
         SnapshotOutcome::Gap => {}
@@ -171,7 +171,7 @@ fn snapshot_outcome_api() {
     is::<SnapshotOutcome>();
 }
 
-fn snapshot_reply_api() {
+fn compile_check_of_snapshot_reply() {
     let it: SnapshotReply = SnapshotReply {
         id: any::<SnapshotId>(),
         round: any::<Round>(),
@@ -183,7 +183,7 @@ fn snapshot_reply_api() {
     is::<SnapshotReply>();
 }
 
-fn envelope_api() {
+fn compile_check_of_envelope() {
     let it: Envelope =
         Envelope { from: any::<NodeId>(), to: any::<NodeId>(), group: any::<GroupId>(), body: any::<Body>() };
     let Envelope { from: _, to: _, group: _, body: _ } = it;
@@ -192,7 +192,7 @@ fn envelope_api() {
     is::<Envelope>();
 }
 
-fn body_api() {
+fn compile_check_of_body() {
     match any::<Body>() {
         Body::Raft(a) => take::<(Message,)>((a,)),
         Body::Forward(a) => take::<(Forward,)>((a,)),
@@ -213,7 +213,7 @@ fn body_api() {
     is::<Body>();
 }
 
-fn forward_api() {
+fn compile_check_of_forward() {
     let it: Forward = Forward {
         id: any::<u64>(),
         timeout_ms: any::<u32>(),
@@ -226,7 +226,7 @@ fn forward_api() {
     is::<Forward>();
 }
 
-fn forward_kind_api() {
+fn compile_check_of_forward_kind() {
     match any::<ForwardKind>() {
         ForwardKind::Write => {}
         ForwardKind::Read => {}
@@ -251,7 +251,7 @@ fn forward_kind_api() {
     is::<ForwardKind>();
 }
 
-fn forward_reply_api() {
+fn compile_check_of_forward_reply() {
     let it: ForwardReply =
         ForwardReply { id: any::<u64>(), first: any::<u32>(), outcomes: any::<Vec<Result<Bytes, ForwardError>>>() };
     let ForwardReply { id: _, first: _, outcomes: _ } = it;
@@ -259,7 +259,7 @@ fn forward_reply_api() {
     is::<ForwardReply>();
 }
 
-fn forward_error_api() {
+fn compile_check_of_forward_error() {
     match any::<ForwardError>() {
         ForwardError::NotLeader { leader } => take::<(Option<NodeId>,)>((leader,)),
         ForwardError::Overloaded => {}
@@ -282,7 +282,7 @@ fn forward_error_api() {
     is::<ForwardError>();
 }
 
-fn local_network_api() {
+fn compile_check_of_local_network() {
     let _: LocalTransport = LocalNetwork::transport(any::<&LocalNetwork>(), any::<u64>());
     LocalNetwork::cut(any::<&LocalNetwork>(), any::<u64>(), any::<u64>());
     LocalNetwork::heal(any::<&LocalNetwork>(), any::<u64>(), any::<u64>());
@@ -292,12 +292,12 @@ fn local_network_api() {
     is::<LocalNetwork>();
 }
 
-fn local_transport_api() {
+fn compile_check_of_local_transport() {
     fn is<T: Send + Sync + Transport + Debug>() {}
     is::<LocalTransport>();
 }
 
-fn transport_api() {
+fn compile_check_of_transport() {
     struct Mine;
     impl Transport for Mine {
         fn start(self: Box<Self>, _: Hello, _: Arc<dyn Inbound>) -> std::io::Result<Rc<dyn Outbound>> {
@@ -314,7 +314,7 @@ fn transport_api() {
     let _: u64 = <Mine as Transport>::snapshot_message_bytes_max(any::<&Mine>());
 }
 
-fn outbound_api() {
+fn compile_check_of_outbound() {
     struct Mine;
     impl Outbound for Mine {
         fn send(&self, _: Envelope) -> bool {
@@ -332,7 +332,7 @@ fn outbound_api() {
     <Mine as Outbound>::forget(any::<&Mine>(), any::<NodeId>());
 }
 
-fn inbound_api() {
+fn compile_check_of_inbound() {
     struct Mine;
     impl Inbound for Mine {
         fn admit(&self, _: &Hello) -> Result<(), Refusal> {
@@ -360,7 +360,7 @@ fn inbound_api() {
     <Mine as Inbound>::asked(any::<&Mine>(), any::<ClientRequest>(), any::<Credit>());
 }
 
-fn client_request_api() {
+fn compile_check_of_client_request() {
     let it: ClientRequest = ClientRequest {
         group: any::<GroupId>(),
         forward: any::<Forward>(),
@@ -372,14 +372,14 @@ fn client_request_api() {
     is::<ClientRequest>();
 }
 
-fn credit_api() {
+fn compile_check_of_credit() {
     let _: Credit = Credit::none();
     let _: Credit = Credit::new(any::<OwnedSemaphorePermit>());
     fn is<T: Default + Send + Sync + Debug>() {}
     is::<Credit>();
 }
 
-fn hello_api() {
+fn compile_check_of_hello() {
     let it: Hello = Hello {
         node: any::<NodeId>(),
         cluster: any::<String>(),
@@ -392,13 +392,13 @@ fn hello_api() {
     is::<Hello>();
 }
 
-fn incarnation_api() {
+fn compile_check_of_incarnation() {
     let Incarnation(_) = Incarnation(any::<u64>());
     fn is<T: Clone + Copy + Default + Eq + PartialEq + Send + Sync + Serialize + DeserializeOwned + Debug + Hash>() {}
     is::<Incarnation>();
 }
 
-fn refusal_api() {
+fn compile_check_of_refusal() {
     match any::<Refusal>() {
         Refusal::Cluster { ours } => take::<(String,)>((ours,)),
         Refusal::Incarnation => {}

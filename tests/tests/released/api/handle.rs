@@ -24,7 +24,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Machine, any, future, take};
 
-fn clock_api() {
+fn compile_check_of_clock() {
     let _: Clock = Clock::start();
     let _: Clock = Clock::of(any::<Arc<dyn TimeSource>>());
     let _: Time = Clock::now(any::<&Clock>());
@@ -34,7 +34,7 @@ fn clock_api() {
     is::<Clock>();
 }
 
-fn time_source_api() {
+fn compile_check_of_time_source() {
     struct Mine;
     impl TimeSource for Mine {
         fn now(&self) -> Time {
@@ -53,7 +53,7 @@ fn time_source_api() {
     let _: bool = <Mine as TimeSource>::takes_no_time(any::<&Mine>());
 }
 
-fn work_api() {
+fn compile_check_of_work() {
     match any::<Work>() {
         Work::Sync => {}
         Work::Apply { entries } => take::<(usize,)>((entries,)),
@@ -65,14 +65,14 @@ fn work_api() {
     is::<Work>();
 }
 
-fn events_api() {
+fn compile_check_of_events() {
     future::<Option<Arc<Event>>>(Events::next(any::<&mut Events>()));
     let _: Option<Arc<Event>> = Events::try_next(any::<&mut Events>());
     fn is<T: Send + Sync + Debug>() {}
     is::<Events>();
 }
 
-fn message_summary_api() {
+fn compile_check_of_message_summary() {
     match any::<MessageSummary>() {
         MessageSummary::PreVote { term, last, .. } => take::<(Term, LogPosition)>((term, last)),
         MessageSummary::PreVoteReply { term, granted, .. } => take::<(Term, bool)>((term, granted)),
@@ -114,7 +114,7 @@ fn message_summary_api() {
     is::<MessageSummary>();
 }
 
-fn event_api() {
+fn compile_check_of_event() {
     let Event { node, group, term, at, kind, .. } = any::<Event>();
     let _: (NodeId, GroupId, Term, Time, EventKind) = (node, group, term, at, kind);
     let _: &str = Event::name(any::<&Event>());
@@ -122,7 +122,7 @@ fn event_api() {
     is::<Event>();
 }
 
-fn event_kind_api() {
+fn compile_check_of_event_kind() {
     match any::<EventKind>() {
         EventKind::RoleChanged { from, role, leader_id, .. } => {
             take::<(Role, Role, Option<NodeId>)>((from, role, leader_id))
@@ -161,7 +161,7 @@ fn event_kind_api() {
     is::<EventKind>();
 }
 
-fn configuration_summary_api() {
+fn compile_check_of_configuration_summary() {
     let ConfigurationSummary { index, committed, voters, voters_outgoing, learners, addresses, .. } =
         any::<ConfigurationSummary>();
     let _: (LogIndex, bool, BTreeSet<NodeId>, BTreeSet<NodeId>, BTreeSet<NodeId>, BTreeMap<NodeId, String>) =
@@ -170,7 +170,7 @@ fn configuration_summary_api() {
     is::<ConfigurationSummary>();
 }
 
-fn status_watch_api() {
+fn compile_check_of_status_watch() {
     let _: Arc<Status> = StatusWatch::latest(any::<&StatusWatch>());
     future::<Result<Arc<Status>, StopReason>>(StatusWatch::changed(any::<&mut StatusWatch>()));
     future::<Result<Arc<Status>, StopReason>>(StatusWatch::wait_for(
@@ -182,36 +182,36 @@ fn status_watch_api() {
     is::<StatusWatch>();
 }
 
-fn pending_read_api() {
+fn compile_check_of_pending_read() {
     fn is<T: Future<Output = Result<<Machine as StateMachine>::Answer, ReadError>> + Send + Sync>() {}
     is::<PendingRead<Machine>>();
 }
 
-fn pending_write_api() {
+fn compile_check_of_pending_write() {
     fn is<T: Future<Output = Result<<Machine as StateMachine>::Response, WriteError>> + Send + Sync>() {}
     is::<PendingWrite<Machine>>();
 }
 
-fn pending_writes_api() {
+fn compile_check_of_pending_writes() {
     fn is<T: Future<Output = Vec<Result<<Machine as StateMachine>::Response, WriteError>>> + Send + Sync + Unpin>() {}
     is::<PendingWrites<Machine>>();
 }
 
-fn membership_status_api() {
+fn compile_check_of_membership_status() {
     let MembershipStatus { voters, learners, .. } = any::<MembershipStatus>();
     let _: (Vec<NodeId>, Vec<NodeId>) = (voters, learners);
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Serialize + Debug>() {}
     is::<MembershipStatus>();
 }
 
-fn peer_status_api() {
+fn compile_check_of_peer_status() {
     let PeerStatus { match_index, state, last_contact, .. } = any::<PeerStatus>();
     let _: (LogIndex, PeerState, Option<Duration>) = (match_index, state, last_contact);
     fn is<T: Clone + Copy + Eq + PartialEq + Send + Sync + Serialize + Debug>() {}
     is::<PeerStatus>();
 }
 
-fn observer_api() {
+fn compile_check_of_observer() {
     struct Mine;
     impl Observer for Mine {
         fn before(&self, _: GroupId, _: &Raft, _: &Input) {
@@ -225,28 +225,28 @@ fn observer_api() {
     <Mine as Observer>::after(any::<&Mine>(), any::<GroupId>(), any::<&Raft>(), any::<&[Effect]>());
 }
 
-fn group_api() {
+fn compile_check_of_group() {
     let _: GroupId = GROUP;
 }
 
-fn session_window_api() {
+fn compile_check_of_session_window() {
     let _: u64 = SESSION_WINDOW;
 }
 
-fn malformed_api() {
+fn compile_check_of_malformed() {
     fn is<T: Clone + Copy + Eq + PartialEq + Send + Sync + Error + Debug + Display>() {}
     is::<Malformed>();
 }
 
-fn encode_api() {
+fn compile_check_of_encode() {
     let _: Result<Bytes, Malformed> = raft_actor::remote::encode(any::<&u64>());
 }
 
-fn decode_api() {
+fn compile_check_of_decode() {
     let _: Result<u64, Malformed> = raft_actor::remote::decode(any::<&[u8]>());
 }
 
-fn sequence_api() {
+fn compile_check_of_sequence() {
     let it: Sequence<'_> =
         Sequence { client: any::<&str>(), sequence: any::<u64>(), acknowledged: any::<u64>(), may_open: any::<bool>() };
     let Sequence { client: _, sequence: _, acknowledged: _, may_open: _ } = it;
@@ -254,22 +254,22 @@ fn sequence_api() {
     is::<Sequence<'_>>();
 }
 
-fn frame_api() {
+fn compile_check_of_frame() {
     let _: Result<Bytes, Malformed> = raft_actor::remote::frame(any::<Option<Sequence<'_>>>(), any::<&[u8]>());
 }
 
-fn keep_alive_api() {
+fn compile_check_of_keep_alive() {
     let _: Result<Bytes, Malformed> = raft_actor::remote::keep_alive(any::<&str>(), any::<u64>());
 }
 
-fn owner_api() {
+fn compile_check_of_owner() {
     let it: Owner = Owner { cluster: any::<Arc<str>>(), group: any::<GroupId>() };
     let Owner { cluster: _, group: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Debug + Display>() {}
     is::<Owner>();
 }
 
-fn snapshot_id_api() {
+fn compile_check_of_snapshot_id() {
     let it: SnapshotId =
         SnapshotId { position: any::<LogPosition>(), size_bytes: any::<u64>(), checksum: any::<u32>() };
     let SnapshotId { position: _, size_bytes: _, checksum: _ } = it;

@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 
 use super::{any, take};
 
-fn model_api() {
+fn compile_check_of_model() {
     Model::write(any::<&mut Model>(), any::<&[GroupWrite]>());
     let _: (LogPosition, LogPosition) = Model::bounds(any::<&Model>(), any::<GroupId>());
     let _: Model = Model::of(any::<&mut dyn LogStorage>());
@@ -30,15 +30,15 @@ fn model_api() {
     is::<Model>();
 }
 
-fn check_api() {
+fn compile_check_of_check() {
     raft_actor::log_storage::contract::check(any::<fn(usize) -> MemoryLog>());
 }
 
-fn commands_api() {
+fn compile_check_of_commands() {
     let _: Entries = raft_actor::log_storage::contract::commands(any::<u64>(), any::<RangeInclusive<u64>>());
 }
 
-fn disk_api() {
+fn compile_check_of_disk() {
     #[derive(Debug)]
     struct Mine;
     impl Disk for Mine {
@@ -78,7 +78,7 @@ fn disk_api() {
     let _: bool = <Mine as Disk>::takes_no_time(any::<&Mine>());
 }
 
-fn disk_file_api() {
+fn compile_check_of_disk_file() {
     #[derive(Debug)]
     struct Mine;
     impl DiskFile for Mine {
@@ -101,19 +101,19 @@ fn disk_file_api() {
     let _: std::io::Result<()> = <Mine as DiskFile>::sync_data(any::<&Mine>());
 }
 
-fn lock_api() {
+fn compile_check_of_lock() {
     #[derive(Debug)]
     struct Mine;
     impl Lock for Mine {}
 }
 
-fn real_disk_api() {
+fn compile_check_of_real_disk() {
     let RealDisk = RealDisk;
     fn is<T: Clone + Copy + Default + Send + Sync + Disk + Debug>() {}
     is::<RealDisk>();
 }
 
-fn sim_disk_api() {
+fn compile_check_of_sim_disk() {
     let _: SimDisk = SimDisk::new(any::<u64>());
     let _: SimDisk = SimDisk::in_no_time(any::<SimDisk>());
     let _: SimDisk = SimDisk::fork(any::<&SimDisk>());
@@ -140,7 +140,7 @@ fn sim_disk_api() {
     is::<SimDisk>();
 }
 
-fn keep_api() {
+fn compile_check_of_keep() {
     match any::<Keep>() {
         Keep::Nothing => {}
         Keep::Everything => {}
@@ -151,7 +151,7 @@ fn keep_api() {
     is::<Keep>();
 }
 
-fn loss_api() {
+fn compile_check_of_loss() {
     let it: Loss = Loss {
         sectors_lost: any::<u64>(),
         sectors_kept: any::<u64>(),
@@ -163,7 +163,7 @@ fn loss_api() {
     is::<Loss>();
 }
 
-fn happened_api() {
+fn compile_check_of_happened() {
     let it: Happened = Happened {
         failed_syncs: any::<u64>(),
         failed_reads: any::<u64>(),
@@ -177,7 +177,7 @@ fn happened_api() {
     is::<Happened>();
 }
 
-fn synced_api() {
+fn compile_check_of_synced() {
     let it: Synced =
         Synced { version: any::<u64>(), emptied: any::<bool>(), names: any::<bool>(), files: any::<Vec<PathBuf>>() };
     let Synced { version: _, emptied: _, names: _, files: _ } = it;
@@ -185,14 +185,14 @@ fn synced_api() {
     is::<Synced>();
 }
 
-fn log_counts_api() {
+fn compile_check_of_log_counts() {
     let LogCounts { syncs, writes, entries, .. } = any::<LogCounts>();
     let _: (u64, u64, u64) = (syncs, writes, entries);
     fn is<T: Clone + Copy + Default + Eq + PartialEq + Send + Sync + Serialize + Debug>() {}
     is::<LogCounts>();
 }
 
-fn data_directory_api() {
+fn compile_check_of_data_directory() {
     let _: Result<DataDirectory, LogError> = DataDirectory::open(any::<&str>());
     let _: Result<DataDirectory, LogError> = DataDirectory::open_on(any::<Arc<dyn Disk>>(), any::<&str>());
     let _: &Path = DataDirectory::path(any::<&DataDirectory>());
@@ -204,7 +204,7 @@ fn data_directory_api() {
     is::<DataDirectory>();
 }
 
-fn log_error_api() {
+fn compile_check_of_log_error() {
     match any::<LogError>() {
         LogError::Io { action, path, source } => take::<(&str, PathBuf, std::io::Error)>((action, path, source)),
         LogError::Damaged { path, offset, what, advice } => {
@@ -228,7 +228,7 @@ fn log_error_api() {
     is::<LogError>();
 }
 
-fn identity_api() {
+fn compile_check_of_identity() {
     let it: Identity = Identity {
         node: any::<NodeId>(),
         cluster: any::<String>(),
@@ -256,27 +256,27 @@ fn identity_api() {
     is::<Identity>();
 }
 
-fn memory_log_api() {
+fn compile_check_of_memory_log() {
     let _: MemoryLog = MemoryLog::new();
     fn is<T: Default + Send + Sync + LogStorage + Debug>() {}
     is::<MemoryLog>();
 }
 
-fn wal_api() {
+fn compile_check_of_wal() {
     let _: Result<Wal, LogError> = Wal::open(any::<&str>(), any::<WalOptions>());
     let _: Result<Wal, LogError> = Wal::open_on(any::<Arc<dyn Disk>>(), any::<&str>(), any::<WalOptions>());
     fn is<T: Send + Sync + LogStorage + Debug>() {}
     is::<Wal>();
 }
 
-fn wal_options_api() {
+fn compile_check_of_wal_options() {
     let it: WalOptions = WalOptions { segment_bytes: any::<u64>(), create: any::<bool>(), repair: any::<bool>() };
     let WalOptions { segment_bytes: _, create: _, repair: _ } = it;
     fn is<T: Clone + Default + Eq + PartialEq + Send + Sync + Debug>() {}
     is::<WalOptions>();
 }
 
-fn log_storage_api() {
+fn compile_check_of_log_storage() {
     struct Mine;
     impl LogStorage for Mine {
         fn groups(&self) -> Vec<GroupId> {
@@ -305,7 +305,7 @@ fn log_storage_api() {
     let _: Result<(), LogError> = <Mine as LogStorage>::close(any::<&mut Mine>());
 }
 
-fn log_reader_api() {
+fn compile_check_of_log_reader() {
     struct Mine;
     impl LogReader for Mine {
         fn read(&self, _: GroupId, _: LogIndex, _: LogIndex, _: u64) -> Result<Entries, LogError> {
@@ -316,7 +316,7 @@ fn log_reader_api() {
         <Mine as LogReader>::read(any::<&Mine>(), any::<GroupId>(), any::<LogIndex>(), any::<LogIndex>(), any::<u64>());
 }
 
-fn group_write_api() {
+fn compile_check_of_group_write() {
     let it: GroupWrite =
         GroupWrite { group: any::<GroupId>(), hard_state: any::<Option<HardState>>(), log: any::<Option<LogWrite>>() };
     let GroupWrite { group: _, hard_state: _, log: _ } = it;
@@ -325,7 +325,7 @@ fn group_write_api() {
     is::<GroupWrite>();
 }
 
-fn recovered_group_api() {
+fn compile_check_of_recovered_group() {
     let it: RecoveredGroup = RecoveredGroup { hard_state: any::<HardState>(), log: any::<Log>() };
     let RecoveredGroup { hard_state: _, log: _ } = it;
     let _: bool = RecoveredGroup::is_destroyed(any::<&RecoveredGroup>());

@@ -20,7 +20,7 @@ use raft_transport::sim::linearizable::{Counterexample, Refused, STEPS_MAX};
 
 use super::{any, iterator, take};
 
-fn disks_api() {
+fn compile_check_of_disks() {
     struct Mine;
     impl Disks for Mine {
         fn disk(&self, _: NodeId) -> Option<&dyn Durable> {
@@ -30,7 +30,7 @@ fn disks_api() {
     let _: Option<&dyn Durable> = <Mine as Disks>::disk(any::<&Mine>(), any::<NodeId>());
 }
 
-fn durable_api() {
+fn compile_check_of_durable() {
     struct Mine;
     impl Durable for Mine {
         fn hard_state(&self) -> HardState {
@@ -64,7 +64,7 @@ fn durable_api() {
     let _: Option<Stored<'_>> = <Mine as Durable>::entry(any::<&Mine>(), any::<LogIndex>());
 }
 
-fn stored_api() {
+fn compile_check_of_stored() {
     let it: Stored<'_> = Stored {
         position: any::<LogPosition>(),
         kind: any::<PayloadKind>(),
@@ -77,7 +77,7 @@ fn stored_api() {
     is::<Stored<'_>>();
 }
 
-fn situations_api() {
+fn compile_check_of_situations() {
     let Situations {
         leader_elected,
         figure_8,
@@ -180,18 +180,18 @@ fn situations_api() {
     is::<Situations>();
 }
 
-fn verdict_api() {
+fn compile_check_of_verdict() {
     let _: Verdict = any::<Result<(), Violation>>();
 }
 
-fn violation_api() {
+fn compile_check_of_violation() {
     let it: Violation = Violation { invariant: any::<&str>(), node: any::<Option<NodeId>>(), what: any::<String>() };
     let Violation { invariant: _, node: _, what: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Error + Debug + Display>() {}
     is::<Violation>();
 }
 
-fn checker_api() {
+fn compile_check_of_checker() {
     let _: Checker = Checker::new();
     let _: bool = Checker::is_voter(any::<&Checker>(), any::<NodeId>());
     Checker::at(any::<&mut Checker>(), any::<Time>());
@@ -222,7 +222,7 @@ fn checker_api() {
     is::<Checker>();
 }
 
-fn record_place_api() {
+fn compile_check_of_record_place() {
     let it: RecordPlace = RecordPlace {
         path: any::<PathBuf>(),
         offset: any::<u64>(),
@@ -235,7 +235,7 @@ fn record_place_api() {
     is::<RecordPlace>();
 }
 
-fn record_subject_api() {
+fn compile_check_of_record_subject() {
     match any::<RecordSubject>() {
         RecordSubject::HardState(a) => take::<(HardState,)>((a,)),
         RecordSubject::Entry(a) => take::<(LogPosition,)>((a,)),
@@ -248,7 +248,7 @@ fn record_subject_api() {
     is::<RecordSubject>();
 }
 
-fn durable_snapshot_api() {
+fn compile_check_of_durable_snapshot() {
     let it: DurableSnapshot = DurableSnapshot {
         position: any::<LogPosition>(),
         configuration: any::<Configuration>(),
@@ -261,7 +261,7 @@ fn durable_snapshot_api() {
     is::<DurableSnapshot>();
 }
 
-fn snapshot_reader_api() {
+fn compile_check_of_snapshot_reader() {
     let _: SnapshotReader = SnapshotReader::new(any::<SimDisk>(), any::<&str>(), any::<GroupId>());
     let _: Option<&DurableSnapshot> = SnapshotReader::newest(any::<&SnapshotReader>());
     let _: Option<&Path> = SnapshotReader::newest_file(any::<&SnapshotReader>());
@@ -271,7 +271,7 @@ fn snapshot_reader_api() {
     is::<SnapshotReader>();
 }
 
-fn durable_state_api() {
+fn compile_check_of_durable_state() {
     let _: HardState = DurableState::hard_state(any::<&DurableState>());
     let _: LogPosition = DurableState::base(any::<&DurableState>());
     let _: LogPosition = DurableState::last(any::<&DurableState>());
@@ -285,7 +285,7 @@ fn durable_state_api() {
     is::<DurableState>();
 }
 
-fn payload_kind_api() {
+fn compile_check_of_payload_kind() {
     match any::<PayloadKind>() {
         PayloadKind::Noop => {}
         PayloadKind::Command => {}
@@ -296,7 +296,7 @@ fn payload_kind_api() {
     is::<PayloadKind>();
 }
 
-fn record_api() {
+fn compile_check_of_record() {
     let it: Record = Record {
         position: any::<LogPosition>(),
         kind: any::<PayloadKind>(),
@@ -308,18 +308,18 @@ fn record_api() {
     is::<Record>();
 }
 
-fn payload_hash_api() {
+fn compile_check_of_payload_hash() {
     let _: u64 = raft_transport::sim::durable::payload_hash(any::<&[u8]>());
 }
 
-fn damage_api() {
+fn compile_check_of_damage() {
     let it: Damage = Damage { path: any::<PathBuf>(), offset: any::<u64>(), what: any::<&str>() };
     let Damage { path: _, offset: _, what: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Error + Debug + Display>() {}
     is::<Damage>();
 }
 
-fn durable_reader_api() {
+fn compile_check_of_durable_reader() {
     let _: DurableReader = DurableReader::new(any::<SimDisk>(), any::<&str>());
     let _: &SimDisk = DurableReader::disk(any::<&DurableReader>());
     let _: &DurableState = DurableReader::state(any::<&DurableReader>(), any::<GroupId>());
@@ -333,15 +333,15 @@ fn durable_reader_api() {
     is::<DurableReader>();
 }
 
-fn key_api() {
+fn compile_check_of_key() {
     let _: Key = any::<u64>();
 }
 
-fn value_api() {
+fn compile_check_of_value() {
     let _: Value = any::<u64>();
 }
 
-fn action_api() {
+fn compile_check_of_action() {
     match any::<Action>() {
         Action::Get => {}
         Action::Put(a) => take::<(Value,)>((a,)),
@@ -358,7 +358,7 @@ fn action_api() {
     is::<Action>();
 }
 
-fn answer_api() {
+fn compile_check_of_answer() {
     match any::<Answer>() {
         Answer::Found(a) => take::<(Option<Value>,)>((a,)),
         Answer::Changed { index, previous } => take::<(Option<u64>, Option<Value>)>((index, previous)),
@@ -373,7 +373,7 @@ fn answer_api() {
     is::<Answer>();
 }
 
-fn outcome_api() {
+fn compile_check_of_outcome() {
     match any::<Outcome>() {
         Outcome::Done(a) => take::<(Answer,)>((a,)),
         Outcome::Failed => {}
@@ -384,7 +384,7 @@ fn outcome_api() {
     is::<Outcome>();
 }
 
-fn operation_api() {
+fn compile_check_of_operation() {
     let it: Operation = Operation {
         client: any::<u64>(),
         key: any::<Key>(),
@@ -398,12 +398,12 @@ fn operation_api() {
     is::<Operation>();
 }
 
-fn operation_id_api() {
+fn compile_check_of_operation_id() {
     fn is<T: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Debug>() {}
     is::<OperationId>();
 }
 
-fn history_api() {
+fn compile_check_of_history() {
     let _: OperationId =
         History::called(any::<&mut History>(), any::<u64>(), any::<Key>(), any::<Action>(), any::<u64>());
     History::returned(any::<&mut History>(), any::<OperationId>(), any::<u64>(), any::<Outcome>());
@@ -412,11 +412,11 @@ fn history_api() {
     is::<History>();
 }
 
-fn steps_max_api() {
+fn compile_check_of_steps_max() {
     let _: u64 = STEPS_MAX;
 }
 
-fn refused_api() {
+fn compile_check_of_refused() {
     match any::<Refused>() {
         Refused::NotLinearizable(a) => take::<(Counterexample,)>((a,)),
         Refused::Undecided { key, operations, steps_max } => take::<(Key, usize, u64)>((key, operations, steps_max)),
@@ -430,7 +430,7 @@ fn refused_api() {
     is::<Refused>();
 }
 
-fn counterexample_api() {
+fn compile_check_of_counterexample() {
     let it: Counterexample =
         Counterexample { key: any::<Key>(), operations: any::<Vec<Operation>>(), of: any::<usize>() };
     let Counterexample { key: _, operations: _, of: _ } = it;
@@ -438,10 +438,10 @@ fn counterexample_api() {
     is::<Counterexample>();
 }
 
-fn check_api() {
+fn compile_check_of_check() {
     let _: Result<(), Refused> = raft_transport::sim::linearizable::check(any::<&[Operation]>());
 }
 
-fn check_within_api() {
+fn compile_check_of_check_within() {
     let _: Result<(), Refused> = raft_transport::sim::linearizable::check_within(any::<&[Operation]>(), any::<u64>());
 }

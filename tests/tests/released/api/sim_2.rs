@@ -27,7 +27,7 @@ use raft_transport::sim::{
 
 use super::{Clients, Machine, any, iterator, take};
 
-fn kind_api() {
+fn compile_check_of_kind() {
     match any::<Kind>() {
         Kind::Write => {}
         Kind::Read => {}
@@ -38,7 +38,7 @@ fn kind_api() {
     is::<Kind>();
 }
 
-fn fate_api() {
+fn compile_check_of_fate() {
     match any::<Fate>() {
         Fate::Done { index, answer } => take::<(LogIndex, u64)>((index, answer)),
         Fate::Failed => {}
@@ -49,14 +49,14 @@ fn fate_api() {
     is::<Fate>();
 }
 
-fn applied_api() {
+fn compile_check_of_applied() {
     let Applied { request, position, response, .. } = any::<Applied>();
     let _: (u64, LogPosition, u64) = (request, position, response);
     fn is<T: Clone + Copy + Eq + PartialEq + Send + Sync + Debug>() {}
     is::<Applied>();
 }
 
-fn oracle_api() {
+fn compile_check_of_oracle() {
     Oracle::called(any::<&mut Oracle>(), any::<u64>(), any::<u64>(), any::<Kind>());
     Oracle::started(any::<&mut Oracle>(), any::<NodeId>());
     let _: Verdict = Oracle::applied(
@@ -76,7 +76,7 @@ fn oracle_api() {
     is::<Oracle>();
 }
 
-fn replay_api() {
+fn compile_check_of_replay() {
     let _: Replay<Machine> = Replay::<Machine>::new(any::<fn() -> Machine>());
     Replay::<Machine>::called(
         any::<&mut Replay<Machine>>(),
@@ -100,7 +100,7 @@ fn replay_api() {
     is::<Replay<Machine>>();
 }
 
-fn event_api() {
+fn compile_check_of_event() {
     match any::<Event>() {
         Event::Effect { before, after, effect } => take::<(Moment, Moment, Effect)>((before, after, effect)),
         Event::Commits { after, from } => take::<(Moment, LogIndex)>((after, from)),
@@ -119,7 +119,7 @@ fn event_api() {
     is::<Event>();
 }
 
-fn travel_api() {
+fn compile_check_of_travel() {
     match any::<Travel>() {
         Travel::Leaves => {}
         Travel::Arrives => {}
@@ -130,7 +130,7 @@ fn travel_api() {
     is::<Travel>();
 }
 
-fn trace_api() {
+fn compile_check_of_trace() {
     let _: Trace = Trace::keeping(any::<usize>());
     Trace::about(any::<&mut Trace>(), any::<GroupId>());
     Trace::write_to(any::<&mut Trace>(), any::<Box<dyn Write + Send>>());
@@ -145,16 +145,16 @@ fn trace_api() {
     is::<Trace>();
 }
 
-fn line_api() {
+fn compile_check_of_line() {
     let _: Option<String> = raft_transport::sim::trace::line(any::<Time>(), any::<&Event>());
 }
 
-fn words_api() {
+fn compile_check_of_words() {
     fn is<T: Default + Send + Sync + Debug>() {}
     is::<Words>();
 }
 
-fn chance_api() {
+fn compile_check_of_chance() {
     let _: Chance = Chance::new(any::<u64>());
     let _: u64 = Chance::number(any::<&mut Chance>());
     let _: u64 = Chance::between(any::<&mut Chance>(), any::<RangeInclusive<u64>>());
@@ -164,7 +164,7 @@ fn chance_api() {
     is::<Chance>();
 }
 
-fn outcome_api() {
+fn compile_check_of_outcome() {
     match any::<Outcome<Machine, Machine>>() {
         Outcome::Applied(a) => take::<(Machine,)>((a,)),
         Outcome::Answered(a) => take::<(Machine,)>((a,)),
@@ -181,7 +181,7 @@ fn outcome_api() {
     is::<Outcome<Machine, Machine>>();
 }
 
-fn request_api() {
+fn compile_check_of_request() {
     match any::<Request<Machine, Machine>>() {
         Request::Write(a) => take::<(Machine,)>((a,)),
         Request::Read(a) => take::<(Machine,)>((a,)),
@@ -198,7 +198,7 @@ fn request_api() {
     is::<Request<Machine, Machine>>();
 }
 
-fn failure_api() {
+fn compile_check_of_failure() {
     let it: Failure = Failure {
         seed: any::<u64>(),
         at: any::<Duration>(),
@@ -212,7 +212,7 @@ fn failure_api() {
     is::<Failure>();
 }
 
-fn report_api() {
+fn compile_check_of_report() {
     let it: Report = Report {
         seed: any::<u64>(),
         lasted: any::<Duration>(),
@@ -239,7 +239,7 @@ fn report_api() {
     is::<Report>();
 }
 
-fn sim_cluster_api() {
+fn compile_check_of_sim_cluster() {
     let _: SimCluster<Machine> = SimCluster::<Machine>::of(any::<u64>());
     let _: SimCluster<Machine> = SimCluster::<Machine>::with(any::<u64>(), any::<fn() -> Machine>());
     let _: SimCluster<Machine> = SimCluster::<Machine>::on_disk(any::<u64>(), any::<fn(Arc<dyn Disk>) -> Machine>());
@@ -266,14 +266,14 @@ fn sim_cluster_api() {
     is::<SimCluster<Machine>>();
 }
 
-fn fault_api() {
+fn compile_check_of_fault() {
     let Fault { number, kind, at_us, duration_us, .. } = any::<Fault>();
     let _: (usize, FaultKind, u64, u64) = (number, kind, at_us, duration_us);
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Debug + Display>() {}
     is::<Fault>();
 }
 
-fn fault_family_api() {
+fn compile_check_of_fault_family() {
     match any::<FaultFamily>() {
         FaultFamily::Network => {}
         FaultFamily::Disk => {}
@@ -295,7 +295,7 @@ fn fault_family_api() {
     is::<FaultFamily>();
 }
 
-fn fault_kind_api() {
+fn compile_check_of_fault_kind() {
     match any::<FaultKind>() {
         FaultKind::Loss => {}
         FaultKind::Repetition => {}
@@ -360,7 +360,7 @@ fn fault_kind_api() {
     is::<FaultKind>();
 }
 
-fn faults_api() {
+fn compile_check_of_faults() {
     let _: Faults = Faults::none();
     let _: Faults = Faults::all();
     let _: Faults = Faults::lost();
@@ -374,7 +374,7 @@ fn faults_api() {
     is::<Faults>();
 }
 
-fn tally_api() {
+fn compile_check_of_tally() {
     let Tally {
         messages_cut,
         stops,
@@ -411,14 +411,14 @@ fn tally_api() {
     is::<Tally>();
 }
 
-fn unknown_fault_api() {
+fn compile_check_of_unknown_fault() {
     let it: UnknownFault = UnknownFault { word: any::<String>() };
     let UnknownFault { word: _ } = it;
     fn is<T: Clone + Eq + PartialEq + Send + Sync + Error + Debug + Display>() {}
     is::<UnknownFault>();
 }
 
-fn seen_api() {
+fn compile_check_of_seen() {
     let it: Seen = Seen {
         node: any::<NodeId>(),
         role: any::<Role>(),

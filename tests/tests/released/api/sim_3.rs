@@ -17,7 +17,7 @@ use raft_transport::sim::{Call, Chance, Outcome, Request, Return, Seen, Sim, Tic
 
 use super::{Machine, any, iterator, take};
 
-fn transit_api() {
+fn compile_check_of_transit() {
     match any::<Transit>() {
         Transit::Arrives => {}
         Transit::Lost => {}
@@ -29,12 +29,12 @@ fn transit_api() {
     is::<Transit>();
 }
 
-fn ticket_api() {
+fn compile_check_of_ticket() {
     fn is<T: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Debug>() {}
     is::<Ticket>();
 }
 
-fn call_api() {
+fn compile_check_of_call() {
     let it: Call<'_, Machine> = Call {
         request: any::<u64>(),
         group: any::<GroupId>(),
@@ -48,7 +48,7 @@ fn call_api() {
     is::<Call<'_, Machine>>();
 }
 
-fn return_api() {
+fn compile_check_of_return() {
     let it: Return<'_, Machine> = Return {
         request: any::<u64>(),
         group: any::<GroupId>(),
@@ -63,7 +63,7 @@ fn return_api() {
     is::<Return<'_, Machine>>();
 }
 
-fn workload_api() {
+fn compile_check_of_workload() {
     struct Mine;
     impl Workload<Machine> for Mine {
         fn next(
@@ -82,7 +82,7 @@ fn workload_api() {
     let _: Result<(), String> = <Mine as Workload<Machine>>::finished(any::<&mut Mine>());
 }
 
-fn sim_api() {
+fn compile_check_of_sim() {
     Sim::<Machine>::add_clients(any::<&mut Sim<Machine>>(), any::<usize>());
     Sim::<Machine>::quiet_clients(any::<&mut Sim<Machine>>());
     Sim::<Machine>::slow_disk(any::<&mut Sim<Machine>>(), any::<u64>(), any::<Duration>());

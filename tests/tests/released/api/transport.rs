@@ -16,7 +16,7 @@ use raft_transport::{Count, RemoteClient, Tcp, TcpCounters, TcpOptions};
 
 use super::{Machine, any, future, iterator, take};
 
-fn remote_client_api() {
+fn compile_check_of_remote_client() {
     future::<Result<RemoteClient<Machine>, ConnectError>>(RemoteClient::<Machine>::connect(
         any::<&str>(),
         any::<Vec<&str>>(),
@@ -47,7 +47,7 @@ fn remote_client_api() {
     is::<RemoteClient<Machine>>();
 }
 
-fn count_api() {
+fn compile_check_of_count() {
     match any::<Count>() {
         Count::MessagesIn => {}
         Count::BytesIn => {}
@@ -146,7 +146,7 @@ fn count_api() {
     is::<Count>();
 }
 
-fn tcp_api() {
+fn compile_check_of_tcp() {
     let _: std::io::Result<Tcp> = Tcp::bind(any::<&str>());
     let _: Tcp = Tcp::advertise(any::<Tcp>(), any::<&str>());
     let _: Tcp = Tcp::options(any::<Tcp>(), any::<TcpOptions>());
@@ -156,7 +156,7 @@ fn tcp_api() {
     is::<Tcp>();
 }
 
-fn tcp_counters_api() {
+fn compile_check_of_tcp_counters() {
     let _: u64 = TcpCounters::queue_bytes_peak(any::<&TcpCounters>());
     let _: u64 = TcpCounters::bulk_queue_bytes_peak(any::<&TcpCounters>());
     let _: u64 = TcpCounters::get(any::<&TcpCounters>(), any::<Count>());
@@ -165,7 +165,7 @@ fn tcp_counters_api() {
     is::<TcpCounters>();
 }
 
-fn tcp_options_api() {
+fn compile_check_of_tcp_options() {
     let it: TcpOptions = TcpOptions {
         frame_bytes_max: any::<u32>(),
         queue_bytes_max: any::<usize>(),
@@ -204,17 +204,17 @@ fn tcp_options_api() {
     is::<TcpOptions>();
 }
 
-fn remote_answer_api() {
+fn compile_check_of_remote_answer() {
     fn is<T: Future<Output = Result<Machine, RemoteError>> + Send + Sync + Debug>() {}
     is::<RemoteAnswer<Machine>>();
 }
 
-fn remote_answers_api() {
+fn compile_check_of_remote_answers() {
     fn is<T: Future<Output = Vec<Result<Machine, RemoteError>>> + Send + Sync + Unpin + Debug>() {}
     is::<RemoteAnswers<Machine>>();
 }
 
-fn attempt_error_api() {
+fn compile_check_of_attempt_error() {
     match any::<AttemptError>() {
         AttemptError::TimedOut(a) => take::<(Duration,)>((a,)),
         AttemptError::Io(a) => take::<(Arc<std::io::Error>,)>((a,)),
@@ -234,13 +234,13 @@ fn attempt_error_api() {
     is::<AttemptError>();
 }
 
-fn connect_error_api() {
+fn compile_check_of_connect_error() {
     let _: &[(String, AttemptError)] = ConnectError::attempts(any::<&ConnectError>());
     fn is<T: Clone + Send + Sync + std::error::Error + Debug + Display>() {}
     is::<ConnectError>();
 }
 
-fn remote_error_api() {
+fn compile_check_of_remote_error() {
     match any::<RemoteError>() {
         RemoteError::TimedOut { trouble, maybe_applied, .. } => take::<(Trouble, bool)>((trouble, maybe_applied)),
         RemoteError::Overloaded { .. } => {}
@@ -257,7 +257,7 @@ fn remote_error_api() {
     is::<RemoteError>();
 }
 
-fn trouble_api() {
+fn compile_check_of_trouble() {
     match any::<Trouble>() {
         Trouble::Unconnected => {}
         Trouble::NoLeader => {}
@@ -270,7 +270,7 @@ fn trouble_api() {
     is::<Trouble>();
 }
 
-fn client_options_api() {
+fn compile_check_of_client_options() {
     let it: ClientOptions = ClientOptions {
         timeout: any::<Duration>(),
         group: any::<GroupId>(),

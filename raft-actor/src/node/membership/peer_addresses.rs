@@ -17,7 +17,7 @@ use crate::transport::Outbound;
 /// gets both addresses of a member. It first tries the address that it gets last, so that has to be the more promising
 /// one. At the start, this is the operator's address. Later, it is the address in a configuration that moves the
 /// member.
-pub(crate) struct Peers {
+pub(crate) struct PeerAddresses {
     /// The addresses given at the start, of members that have not moved since.
     operator: BTreeMap<NodeId, String>,
     /// The members other than this node, with their addresses in the log.
@@ -31,7 +31,7 @@ pub(crate) struct Peers {
     committed: LogIndex,
 }
 
-impl Peers {
+impl PeerAddresses {
     /// `operator`: the addresses given at the start. `committed`: the last committed configuration that this host
     /// handled in an earlier run.
     fn new(operator: BTreeMap<NodeId, String>, committed: LogIndex) -> Self {
@@ -110,7 +110,7 @@ impl Peers {
     }
 }
 
-impl Part for Peers {
+impl Part for PeerAddresses {
     fn from_setup(setup: &NodeSetup) -> Self {
         Self::new(setup.addresses.clone(), setup.configured)
     }
@@ -120,13 +120,13 @@ impl Part for Peers {
     }
 
     fn expire(node: &mut RaftNode, now: Time) {
-        node.parts.peers.disconnect_removed(now, &*node.context.outbound);
+        node.parts.peer_addresses.disconnect_removed(now, &*node.context.outbound);
     }
 }
 
 /// Tells the other parts, the host and the transport if the members have changed. To be called after every step.
 pub(crate) fn follow_members(node: &mut RaftNode, now: Time) {
-    if let Some(change) = node.parts.peers.follow(node.group, &node.raft, now, &*node.context.outbound) {
+    if let Some(change) = node.parts.peer_addresses.follow(node.group, &node.raft, now, &*node.context.outbound) {
         node.streams.retain(|peer, _| !change.is_gone(*peer));
         node.parts.on_members_change(&change);
         removal::follow_members(node, &change);
@@ -202,7 +202,7 @@ mod tests {
     #[test]
     fn transport_gets_all_addresses_best_last() {
         let transport = RecordingTransport::default();
-        let mut peers = Peers::new([(NodeId::from(2), "flag".to_owned())].into(), LogIndex::ZERO);
+        let mut peers = PeerAddresses::new([(NodeId::from(2), "flag".to_owned())].into(), LogIndex::ZERO);
         let first = of(&[(1, "a"), (2, "log"), (3, "c")]);
         peers.follow(GROUP, &node(std::slice::from_ref(&first), 1), Time::ZERO, &transport);
         assert_eq!(transport.take(), ["2 at log", "2 at flag", "3 at c"]);
@@ -221,7 +221,7 @@ mod tests {
     #[test]
     fn removed_member_is_forgotten_soon_after_commit() {
         let transport = RecordingTransport::default();
-        let mut peers = Peers::new(BTreeMap::new(), LogIndex::ZERO);
+        let mut peers = PeerAddresses::new(BTreeMap::new(), LogIndex::ZERO);
         let configurations = [of(&[(1, "a"), (2, "b"), (3, "c")]), of(&[(1, "a"), (2, "b")])];
         peers.follow(GROUP, &node(&configurations[..1], 1), Time::ZERO, &transport);
         assert_eq!(
@@ -247,7 +247,7 @@ mod tests {
         let configurations = [with.clone(), of(&[(1, "a")]), with];
         for steps in [vec![1, 2, 3], vec![1, 3]] {
             let transport = RecordingTransport::default();
-            let mut peers = Peers::new(BTreeMap::new(), LogIndex::ZERO);
+            let mut peers = PeerAddresses::new(BTreeMap::new(), LogIndex::ZERO);
             for count in steps {
                 let changed =
                     peers.follow(GROUP, &node(&configurations[..count], count as u64), Time::ZERO, &transport);
@@ -264,7 +264,7 @@ mod tests {
         let transport = RecordingTransport::default();
         let with = of(&[(1, "a"), (3, "c")]);
         let configurations = [with.clone(), of(&[(1, "a")]), with];
-        let mut peers = Peers::new(BTreeMap::new(), LogIndex::new(3));
+        let mut peers = PeerAddresses::new(BTreeMap::new(), LogIndex::new(3));
         peers.follow(GROUP, &node(&configurations, 0), Time::ZERO, &transport);
         assert_eq!(left(peers.follow(GROUP, &node(&configurations, 3), Time::ZERO, &transport)), [0_u64; 0]);
         assert_eq!(transport.take(), ["3 at c"]);

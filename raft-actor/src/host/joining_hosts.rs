@@ -31,7 +31,7 @@ const REFUSED_FOR_MAX: Duration = Duration::from_secs(10);
 
 /// All known hosts that wait to be added to a group. Any thread may use this.
 #[derive(Debug, Default)]
-pub(super) struct PendingJoins(Mutex<JoinState>);
+pub(super) struct JoiningHosts(Mutex<JoinState>);
 
 #[derive(Debug, Default)]
 struct JoinState {
@@ -60,7 +60,7 @@ struct PendingJoin {
     refused_at: Option<Time>,
 }
 
-impl PendingJoins {
+impl JoiningHosts {
     fn state(&self) -> MutexGuard<'_, JoinState> {
         // Every change is a single insertion, removal or assignment, so continue with a poisoned mutex.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -200,75 +200,75 @@ mod tests {
     }
 
     /// Returns the nodes that wait to be added to the group, and whether this host is connected to each of them.
-    fn waiting(pending_joins: &PendingJoins) -> Vec<(u64, bool)> {
-        pending_joins.of(GROUP, Time::ZERO).iter().map(|node| (node.node_id.get(), node.is_reached)).collect()
+    fn waiting(joining_hosts: &JoiningHosts) -> Vec<(u64, bool)> {
+        joining_hosts.of(GROUP, Time::ZERO).iter().map(|node| (node.node_id.get(), node.is_reached)).collect()
     }
 
     #[test]
     fn join_is_pending_until_host_is_member_or_gone() {
-        let pending_joins = PendingJoins::default();
-        assert!(pending_joins.admitted(&hello(3, 33), BTreeSet::new()).is_none(), "it waits for nothing");
+        let joining_hosts = JoiningHosts::default();
+        assert!(joining_hosts.admitted(&hello(3, 33), BTreeSet::new()).is_none(), "it waits for nothing");
         for node in [4, 5] {
-            pending_joins.admitted(&hello(node, node), [GROUP].into()).expect("it is to be met");
+            joining_hosts.admitted(&hello(node, node), [GROUP].into()).expect("it is to be met");
         }
-        assert_eq!(waiting(&pending_joins), [(4, false), (5, false)]);
-        pending_joins.record_connected(&hello(4, 4));
-        pending_joins.record_connected(&hello(5, 55));
-        assert_eq!(waiting(&pending_joins), [(4, true), (5, false)], "another process answers as node 5");
+        assert_eq!(waiting(&joining_hosts), [(4, false), (5, false)]);
+        joining_hosts.record_connected(&hello(4, 4));
+        joining_hosts.record_connected(&hello(5, 55));
+        assert_eq!(waiting(&joining_hosts), [(4, true), (5, false)], "another process answers as node 5");
         let (without, with) = ([1.into()].into(), [1.into(), 4.into()].into());
-        pending_joins.on_members_changed(GROUP, &with, &without);
-        assert_eq!(waiting(&pending_joins), [(5, false)], "node 4 catches up");
-        pending_joins.on_members_changed(GROUP, &without, &without);
-        assert_eq!(waiting(&pending_joins), [(4, true), (5, false)], "its addition was called off");
-        pending_joins.on_members_changed(GROUP, &with, &with);
-        pending_joins.on_members_changed(GROUP, &without, &without);
-        assert_eq!(waiting(&pending_joins), [(5, false)]);
-        assert!(pending_joins.on_exit(5.into()) && !pending_joins.on_exit(5.into()));
-        assert_eq!(waiting(&pending_joins), []);
+        joining_hosts.on_members_changed(GROUP, &with, &without);
+        assert_eq!(waiting(&joining_hosts), [(5, false)], "node 4 catches up");
+        joining_hosts.on_members_changed(GROUP, &without, &without);
+        assert_eq!(waiting(&joining_hosts), [(4, true), (5, false)], "its addition was called off");
+        joining_hosts.on_members_changed(GROUP, &with, &with);
+        joining_hosts.on_members_changed(GROUP, &without, &without);
+        assert_eq!(waiting(&joining_hosts), [(5, false)]);
+        assert!(joining_hosts.on_exit(5.into()) && !joining_hosts.on_exit(5.into()));
+        assert_eq!(waiting(&joining_hosts), []);
     }
 
     #[test]
     fn pending_join_shows_lost_connection() {
-        let pending_joins = PendingJoins::default();
-        pending_joins.admitted(&hello(4, 4), [GROUP].into());
-        pending_joins.record_connected(&hello(4, 4));
-        pending_joins.admitted(&hello(4, 4), [GROUP].into());
-        assert_eq!(waiting(&pending_joins), [(4, true)], "it has connected again, and our connection is still there");
-        pending_joins.record_disconnected(4.into());
-        assert_eq!(waiting(&pending_joins), [(4, false)]);
-        pending_joins.record_connected(&hello(4, 4));
-        pending_joins.admitted(&hello(4, 44), [GROUP].into());
-        assert_eq!(waiting(&pending_joins), [(4, false)], "it has another disk");
+        let joining_hosts = JoiningHosts::default();
+        joining_hosts.admitted(&hello(4, 4), [GROUP].into());
+        joining_hosts.record_connected(&hello(4, 4));
+        joining_hosts.admitted(&hello(4, 4), [GROUP].into());
+        assert_eq!(waiting(&joining_hosts), [(4, true)], "it has connected again, and our connection is still there");
+        joining_hosts.record_disconnected(4.into());
+        assert_eq!(waiting(&joining_hosts), [(4, false)]);
+        joining_hosts.record_connected(&hello(4, 4));
+        joining_hosts.admitted(&hello(4, 44), [GROUP].into());
+        assert_eq!(waiting(&joining_hosts), [(4, false)], "it has another disk");
     }
 
     #[test]
     fn new_disk_is_pending_only_while_old_one_is_silent() {
-        let pending_joins = PendingJoins::default();
+        let joining_hosts = JoiningHosts::default();
         let waits_at = |seconds: u64| {
-            let nodes = pending_joins.of(GROUP, Time::from_millis(seconds * 1_000));
+            let nodes = joining_hosts.of(GROUP, Time::from_millis(seconds * 1_000));
             nodes.first().map(|node| node.has_other_disk)
         };
-        pending_joins.record_connected(&hello(3, 33));
-        pending_joins.refused(&hello(3, 34), [GROUP].into(), Time::ZERO);
+        joining_hosts.record_connected(&hello(3, 33));
+        joining_hosts.refused(&hello(3, 34), [GROUP].into(), Time::ZERO);
         assert_eq!(waits_at(1), None, "the old disk answers");
         let members = [1.into(), 3.into()].into();
-        pending_joins.on_members_changed(GROUP, &members, &members);
-        pending_joins.record_disconnected(3.into());
+        joining_hosts.on_members_changed(GROUP, &members, &members);
+        joining_hosts.record_disconnected(3.into());
         assert_eq!(waits_at(1), Some(true));
         assert_eq!(waits_at(11), None, "its process has probably ended");
-        pending_joins.refused(&hello(3, 34), [GROUP].into(), Time::from_millis(11_000));
-        pending_joins.record_connected(&hello(3, 34));
+        joining_hosts.refused(&hello(3, 34), [GROUP].into(), Time::from_millis(11_000));
+        joining_hosts.record_connected(&hello(3, 34));
         assert_eq!(waits_at(11), Some(true), "it answers at the member's address");
-        pending_joins.admitted(&hello(3, 33), BTreeSet::new());
+        joining_hosts.admitted(&hello(3, 33), BTreeSet::new());
         assert_eq!(waits_at(11), None, "the old disk is back");
     }
 
     #[test]
     fn pending_joins_are_bounded() {
-        let pending_joins = PendingJoins::default();
+        let joining_hosts = JoiningHosts::default();
         for node in 1..=2 * JOINS_MAX as u64 {
-            pending_joins.admitted(&hello(node, node), [GROUP].into());
+            joining_hosts.admitted(&hello(node, node), [GROUP].into());
         }
-        assert_eq!(waiting(&pending_joins).len(), JOINS_MAX);
+        assert_eq!(waiting(&joining_hosts).len(), JOINS_MAX);
     }
 }

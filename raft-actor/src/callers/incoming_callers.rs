@@ -13,7 +13,7 @@ use super::waiting::WaitingCallers;
 
 /// The queued callers of one kind of request, in the order in which they came, and the page of slots in which the next
 /// caller will wait.
-pub(crate) struct CallerQueue<R: RequestKind> {
+pub(crate) struct IncomingCallers<R: RequestKind> {
     page: Arc<SlotPage<R>>,
     /// The index of the next free slot of `page`.
     next: usize,
@@ -27,7 +27,7 @@ pub(crate) struct CallerQueue<R: RequestKind> {
     came_lately: usize,
 }
 
-impl<R: RequestKind> CallerQueue<R> {
+impl<R: RequestKind> IncomingCallers<R> {
     pub(crate) fn new(resume: Option<ResumeQuery<R>>) -> Self {
         // Allocate nothing until there is a request of this kind.
         let (page, segments) = (SlotPage::new(0, resume), VecDeque::new());
