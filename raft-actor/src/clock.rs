@@ -160,6 +160,16 @@ impl Clock {
     }
 }
 
+/// Returns the whole milliseconds of a duration.
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Returns the milliseconds of a deadline, rounded up, so that nothing happens before it.
+pub(crate) fn deadline_millis(deadline: Duration) -> u64 {
+    millis(deadline.saturating_add(Duration::from_nanos(999_999)))
+}
+
 /// Returns the time since the machine was booted, including the time when it was suspended.
 #[cfg(target_os = "linux")]
 fn boot_time() -> Option<Duration> {

@@ -116,7 +116,23 @@ pub(crate) fn decode_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, deco
 /// # Errors
 /// If the value cannot be encoded, or if plain MessagePack may lose it and no other form keeps it.
 pub(crate) fn encode_answer<T: Encodable>(answer: &mut T) -> Result<Bytes, encode::Error> {
-    to_exact_buffer(|out| encode(answer, ReadBackPolicy::Doubtful, out))
+    with_encoded_answer(answer, Bytes::copy_from_slice)
+}
+
+/// Like [`encode_answer`], but only lends the bytes to `look`.
+pub(crate) fn with_encoded_answer<T: Encodable, R>(
+    answer: &mut T,
+    look: impl FnOnce(&[u8]) -> R,
+) -> Result<R, encode::Error> {
+    with_scratch(|out| encode(answer, ReadBackPolicy::Doubtful, out).map(|()| look(out)))
+}
+
+/// Returns how many bytes a value has in plain MessagePack. Counting ends at a part that is nested too deeply for any
+/// thread's stack.
+pub(crate) fn encoded_size<T: Serialize>(value: &T) -> u64 {
+    let mut bytes = ByteCounter(0);
+    drop(write(value, EncodingForm::Plain, SHALLOW, &mut bytes));
+    bytes.0
 }
 
 /// Appends an encoded command or query to `out`. It takes the value, because dropping a deeply nested one also needs a

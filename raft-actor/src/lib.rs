@@ -36,6 +36,8 @@
 //! | to | see |
 //! |---|---|
 //! | write the state machine that is replicated | [`StateMachine`], and [`OnDisk`] if its state lives in a database |
+//! | let it handle actix messages, set timers, call workers and publish events | [`messages`], [`collections`], and [`prelude`] for the imports |
+//! | send such messages, and wait for changes | [`RaftClient`] |
 //! | start a durable node on each machine | [`RaftHost::builder`], with the transport `Tcp` of the crate `raft-transport` |
 //! | write, read, and use sessions | [`RaftHandle`] |
 //! | watch and operate a node | [`RaftAdmin`], [`events`]; over HTTP `web::admin_routes` (feature `actix-web`) |
@@ -109,18 +111,25 @@ compile_error!(
 pub mod backup;
 mod busy_poll;
 mod callers;
+pub mod client;
 pub mod clock;
+pub mod collections;
 mod encoding;
 pub mod envelope;
 pub mod events;
 pub mod handle;
 pub mod host;
 mod latency;
+#[cfg(test)]
+#[path = "../../tests/src/length.rs"]
+pub mod length;
 mod local_cluster;
 pub mod log_storage;
 mod machine_errors;
+pub mod messages;
 mod node;
 pub mod observer;
+pub mod prelude;
 pub mod recovery;
 mod registry;
 pub mod remote;
@@ -134,6 +143,7 @@ pub mod transport;
 pub mod web;
 
 pub use busy_poll::busy_poll;
+pub use client::RaftClient;
 pub use handle::{
     BecameCandidate, BecameFollower, BecameLeader, CanStopError, Gateway, Leadership, MembershipError, NodeStopped,
     QueueLimits, RaftAdmin, RaftHandle, Read, ReadError, Session, SessionWrite, Status, StopReason, TakeSnapshotError,
@@ -147,16 +157,18 @@ pub use raft_actor_core::{
     Absence, ELECTION_PRIORITY_MAX, GroupId, InvalidMembership, LEASE_DRIFT_PERCENT_MAX, LeaseChange, LeaseReads,
     LogIndex, LogPosition, Membership, NodeId, Role, Settings, Shortfall, Term,
 };
-pub use state_machine::{ApplyContext, MachineError, OnDisk, Records, Snapshot, SnapshotError, StateMachine, View};
+pub use state_machine::{
+    ApplyContext, MachineError, OnDisk, QueryContext, Records, Snapshot, SnapshotError, Stamped, StateMachine, View,
+};
 
 /// Compiles the program in `docs/internals/LAB.md` as a doctest.
 #[cfg(all(doctest, feature = "actix-web"))]
 #[doc = include_str!("../../docs/internals/LAB.md")]
 struct LabDoctests;
 
-/// Compiles the program in `docs/guide/READS.md` as a doctest.
+/// Compiles the program in `docs/reference/LEASE_READS.md` as a doctest.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/READS.md")]
+#[doc = include_str!("../../docs/reference/LEASE_READS.md")]
 struct ReadsDoctests;
 
 #[cfg(doctest)]
@@ -166,3 +178,7 @@ struct PageOnStateMachines;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/GROUPS.md")]
 struct PageOnGroups;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/ACTORS.md")]
+struct PageOnActors;

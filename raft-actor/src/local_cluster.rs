@@ -3,10 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use raft_actor_core::{NodeId, Settings};
+use raft_actor_core::{GroupId, NodeId, Settings};
 
 use crate::handle::RaftHandle;
-use crate::host::{MemberOptions, NodeThread, Placement, RaftHost, StartError, member_option_setters};
+use crate::host::{
+    GROUP, GroupError, GroupOptions, HostBuilder, MemberOptions, NodeThread, Placement, RaftHost, StartError,
+    member_option_setters,
+};
 use crate::log_storage::LogError;
 use crate::state_machine::StateMachine;
 use crate::transport::LocalNetwork;
@@ -56,7 +59,10 @@ pub struct LocalCluster<S: StateMachine> {
     thread: NodeThread,
     builder: LocalClusterBuilder,
     machine: Box<dyn Fn() -> S + Send + Sync>,
-    nodes: BTreeMap<NodeId, RaftHandle<S>>,
+    /// The members of the groups on the nodes that run.
+    members: BTreeMap<(GroupId, NodeId), RaftHandle<S>>,
+    /// The hosts of the nodes that run, if there are several groups.
+    hosts: BTreeMap<NodeId, RaftHost>,
     /// The nodes that did not found the cluster.
     joined: BTreeSet<NodeId>,
     /// Counts how often a node was started, so that each run gets another seed.
@@ -75,6 +81,7 @@ const LOG_SEGMENT_BYTES: u64 = 4 << 20;
 #[must_use]
 pub struct LocalClusterBuilder {
     nodes: u64,
+    groups: u64,
     member: MemberOptions,
     durable: bool,
     data_dir: Option<PathBuf>,
@@ -84,6 +91,13 @@ pub struct LocalClusterBuilder {
 
 impl LocalClusterBuilder {
     member_option_setters!();
+
+    /// Runs this many groups on every node, each with a state machine of its own. Their ids begin at 1; see
+    /// [`LocalCluster::member`]. Default: 1.
+    pub fn groups(mut self, groups: u64) -> Self {
+        self.groups = groups.max(1);
+        self
+    }
 
     /// Keeps the logs in a temporary directory, so that nodes can be restarted.
     pub fn durable(mut self) -> Self {
@@ -125,7 +139,8 @@ impl LocalClusterBuilder {
             network: LocalNetwork::default(),
             thread: NodeThread::spawn("raft-cluster").map_err(StartError::Thread)?,
             machine: Box::new(machine),
-            nodes: BTreeMap::new(),
+            members: BTreeMap::new(),
+            hosts: BTreeMap::new(),
             joined: BTreeSet::new(),
             starts: 0,
             directory,
@@ -159,6 +174,7 @@ impl<S: StateMachine> LocalCluster<S> {
         let settings = Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() };
         LocalClusterBuilder {
             nodes,
+            groups: 1,
             member: MemberOptions { settings: Some(settings), ..MemberOptions::default() },
             durable: false,
             data_dir: None,
@@ -203,18 +219,45 @@ impl<S: StateMachine> LocalCluster<S> {
         self.restart(id).await
     }
 
-    /// Returns the handle of a node.
+    /// Returns the handle of a node. With several groups, it is that of the first one.
     ///
     /// # Panics
     /// Panics if the cluster has no node with this id, or if that node does not run.
     pub fn node(&self, id: impl Into<NodeId>) -> &RaftHandle<S> {
-        let id = id.into();
-        self.nodes.get(&id).unwrap_or_else(|| panic!("node {id} does not run in this cluster"))
+        self.member(GROUP, id)
     }
 
-    /// Returns the handles of all nodes that run.
+    /// Returns the handle of a group's member on a node.
+    ///
+    /// # Panics
+    /// Panics if the cluster has no such group, or if that node does not run.
+    ///
+    /// ```
+    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # #[actix_rt::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let cluster = LocalCluster::<Counter>::builder(3).groups(8).start(Counter::default).await?;
+    /// cluster.member(5, 1).write(2).await?;
+    /// assert_eq!((cluster.member(5, 3).read(()).await?, cluster.member(6, 3).read(()).await?), (2, 0));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn member(&self, group: impl Into<GroupId>, node: impl Into<NodeId>) -> &RaftHandle<S> {
+        let (group, node, groups) = (group.into(), node.into(), self.builder.groups);
+        assert!(
+            (1..=groups).contains(&group.get()),
+            "there is no group {group}; this cluster has the groups 1 to {groups}"
+        );
+        self.members.get(&(group, node)).unwrap_or_else(|| panic!("node {node} does not run in this cluster"))
+    }
+
+    /// Returns the handles of all nodes that run. With several groups, they are those of the first one.
     pub fn running(&self) -> impl Iterator<Item = &RaftHandle<S>> {
-        self.nodes.values()
+        self.members_of(GROUP)
+    }
+
+    fn members_of(&self, group: GroupId) -> impl Iterator<Item = &RaftHandle<S>> {
+        self.members.range((group, NodeId::new(0))..=(group, NodeId::new(u64::MAX))).map(|(_, handle)| handle)
     }
 
     /// Waits until the cluster has a leader, and returns its handle. The new leader may not be ready to serve requests
@@ -223,7 +266,15 @@ impl<S: StateMachine> LocalCluster<S> {
     /// # Panics
     /// Panics if no node of the cluster runs.
     pub async fn leader(&self) -> &RaftHandle<S> {
-        let leading = self.nodes.values().map(|node| {
+        self.leader_of(GROUP).await
+    }
+
+    /// Like [`leader`](Self::leader), for one of several groups.
+    ///
+    /// # Panics
+    /// Panics if no member of the group runs.
+    pub async fn leader_of(&self, group: impl Into<GroupId>) -> &RaftHandle<S> {
+        let leading = self.members_of(group.into()).map(|node| {
             let mut watch = node.watch();
             Box::pin(async move {
                 match watch.leading().await {
@@ -243,8 +294,12 @@ impl<S: StateMachine> LocalCluster<S> {
 
     /// Shuts a node down. Does nothing if it does not run.
     pub async fn stop(&mut self, id: impl Into<NodeId>) {
-        if let Some(node) = self.nodes.remove(&id.into()) {
-            node.shutdown().await;
+        let id = id.into();
+        let members: Vec<_> = self.members.extract_if(.., |(_, node), _| *node == id).collect();
+        match (self.hosts.remove(&id), members.first()) {
+            (Some(host), _) => host.shutdown().await,
+            (None, Some((_, node))) => node.shutdown().await,
+            (None, None) => {}
         }
     }
 
@@ -263,7 +318,7 @@ impl<S: StateMachine> LocalCluster<S> {
             .node(id)
             .cluster("local")
             .transport(self.network.transport(id))
-            .peers(self.founders().map(|peer| (peer, format!("local:{peer}"))))
+            .peers(self.addresses())
             .member(self.builder.member.clone())
             .placement(if self.builder.apply_inline { placement.apply_inline() } else { placement });
         let builder = if self.joined.contains(&id) { builder.join() } else { builder };
@@ -276,9 +331,38 @@ impl<S: StateMachine> LocalCluster<S> {
             None => builder,
         };
         self.starts += 1;
-        let handle = builder.start((self.machine)()).await?;
-        self.nodes.insert(id, handle);
+        if self.builder.groups > 1 {
+            return self.start_groups(id, builder).await;
+        }
+        self.members.insert((GROUP, id), builder.start((self.machine)()).await?);
         Ok(())
+    }
+
+    /// Starts a host with all groups.
+    async fn start_groups(&mut self, id: NodeId, builder: HostBuilder) -> Result<(), StartError> {
+        let host = builder.start_host().await?;
+        // Only the first start of a founder founds the groups. If it has lost them since, it has to join them.
+        let founds = self.starts <= self.builder.nodes && !self.joined.contains(&id);
+        let known = host.groups();
+        for group in (1..=self.builder.groups).map(GroupId::new) {
+            let (machine, options) = ((self.machine)(), GroupOptions::of_member(self.builder.member.clone()));
+            let started = match (known.contains_key(&group), founds) {
+                (true, _) => host.open_group(group, machine, options).await,
+                (false, true) => host.create_group(group, machine, options.members(self.addresses())).await,
+                (false, false) => host.create_group(group, machine, options.join()).await,
+            };
+            let handle = started.map_err(|error| match error {
+                GroupError::Start(error) => error,
+                error => StartError::Settings { what: error.to_string() },
+            })?;
+            self.members.insert((group, id), handle);
+        }
+        self.hosts.insert(id, host);
+        Ok(())
+    }
+
+    fn addresses(&self) -> impl Iterator<Item = (NodeId, String)> + use<S> {
+        self.founders().map(|peer| (peer, format!("local:{peer}")))
     }
 
     fn data_dir(&self) -> Option<&Path> {
@@ -287,8 +371,8 @@ impl<S: StateMachine> LocalCluster<S> {
 
     /// Shuts all nodes down, and waits until all threads have ended.
     pub async fn shutdown(mut self) {
-        for node in std::mem::take(&mut self.nodes).into_values() {
-            node.shutdown().await;
+        for node in self.ids() {
+            self.stop(node).await;
         }
         self.thread.stop_and_join();
     }

@@ -9,10 +9,12 @@ use raft_actor_core::GroupId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use crate::callers::observation::{Observed, Seen, encode_observation, encode_ping};
 use crate::encoding;
 pub use crate::state_machine::command::Sequence;
 use crate::state_machine::command::{self, SessionHeader};
 use crate::state_machine::sessions;
+pub use crate::state_machine::waiters::HOLD_MAX;
 
 /// The id of the group in a cluster that has only one group.
 pub const GROUP: GroupId = crate::host::GROUP;

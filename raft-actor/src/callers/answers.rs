@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::Failure;
 use super::barrier::ReadBarrier;
 use super::lent_capacity::LentCapacity;
+use super::observation::{self, Observations};
 use super::request::RequestKind;
 use super::slot_range::{AnySlotPage, SlotOwner, SlotRange};
 use super::slots::{ReturnedQueries, SlotPage};
@@ -71,6 +72,16 @@ impl AnswerSink {
                     None
                 }
             },
+            SlotOwner::Gone => None,
+        }
+    }
+
+    /// Returns the encoded query of the next caller, if that asks for an [`Observed`](observation::Observed) answer.
+    pub(crate) fn observed_query(&mut self) -> Option<Bytes> {
+        let segment = self.segments.front()?;
+        match &segment.callers {
+            SlotOwner::Local(page) => page_of::<Observations>(page)?.take_input(segment.start),
+            SlotOwner::Remote(page) => observation::decode_read(&page.request(segment.start)?),
             SlotOwner::Gone => None,
         }
     }

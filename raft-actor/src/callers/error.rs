@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_actor_core::{LogIndex, NodeId};
+use raft_actor_core::{LogIndex, NodeId, Term};
 
 use super::{Failure, StopReason};
 
@@ -133,6 +133,18 @@ pub enum WriteError {
     )]
     #[non_exhaustive]
     Unknown {},
+    /// The command was [only to be written](crate::RaftHandle::write_as_leader) if this node leads in this term. Nothing
+    /// was applied.
+    #[error("this node does not lead in term {term}, and did not write the command; stop the work of that term")]
+    #[non_exhaustive]
+    NotLeading {
+        /// The term that the caller has named.
+        term: Term,
+    },
+    /// The command was applied, but its response is not the result of the [message](crate::messages) that was sent.
+    #[error("the command was applied, but its response belongs to another message; check the impl of HandlesCommand")]
+    #[non_exhaustive]
+    BadResponse {},
 }
 
 impl WriteError {
@@ -141,8 +153,9 @@ impl WriteError {
     pub fn maybe_applied(&self) -> bool {
         match self {
             Self::TimedOut { maybe_applied } | Self::NodeStopped { maybe_applied, .. } => *maybe_applied,
-            Self::CannotApply { .. } | Self::SessionExpired {} | Self::Unknown {} => true,
+            Self::CannotApply { .. } | Self::SessionExpired {} | Self::Unknown {} | Self::BadResponse {} => true,
             Self::NoLeader { .. }
+            | Self::NotLeading { .. }
             | Self::Overloaded {}
             | Self::DiskFull { .. }
             | Self::ShuttingDown {}
@@ -157,8 +170,11 @@ impl WriteError {
         match self {
             Self::TimedOut { maybe_applied: _ } => Self::TimedOut { maybe_applied: true },
             Self::NodeStopped { reason, maybe_applied: _ } => Self::NodeStopped { reason, maybe_applied: true },
-            known @ (Self::CannotApply { .. } | Self::SessionExpired {} | Self::Unknown {}) => known,
+            known @ (Self::CannotApply { .. } | Self::SessionExpired {} | Self::Unknown {} | Self::BadResponse {}) => {
+                known
+            }
             Self::NoLeader { .. }
+            | Self::NotLeading { .. }
             | Self::Overloaded {}
             | Self::DiskFull { .. }
             | Self::ShuttingDown {}
@@ -182,6 +198,8 @@ impl WriteError {
             | Self::TooLarge { .. }
             | Self::CannotApply { .. }
             | Self::SessionExpired {}
+            | Self::NotLeading { .. }
+            | Self::BadResponse {}
             | Self::Unknown {} => None,
         }
     }
@@ -237,6 +255,15 @@ pub enum ReadError {
     #[error("the state machine panicked on this query; see the log")]
     #[non_exhaustive]
     QueryPanicked {},
+    /// This node has as many waiting reads as its [limit](crate::HostBuilder::waiters_max) allows.
+    #[error(
+        "this node allows {max} waiting reads, and a query counts once for each KiB; end some, or raise waiters_max"
+    )]
+    #[non_exhaustive]
+    TooManyWaiters {
+        /// The limit.
+        max: u32,
+    },
 }
 
 impl ReadError {
@@ -250,6 +277,7 @@ impl ReadError {
             | Self::NodeStopped { .. }
             | Self::BadRequest {}
             | Self::CannotApply { .. }
+            | Self::TooManyWaiters { .. }
             | Self::QueryPanicked {} => None,
         }
     }
@@ -296,6 +324,7 @@ impl From<Failure> for WriteError {
         match failure {
             Failure::NoLeader { leader } => Self::NoLeader { leader, is_member: true },
             Failure::NotMember => Self::NoLeader { leader: None, is_member: false },
+            Failure::NotLeading { term } => Self::NotLeading { term },
             Failure::Overloaded => Self::Overloaded {},
             Failure::DiskFull { free_bytes } => Self::DiskFull { free_bytes },
             Failure::TimedOut { maybe_applied } => Self::TimedOut { maybe_applied },
@@ -319,6 +348,7 @@ impl From<Failure> for ReadError {
         match failure {
             Failure::NoLeader { leader } => Self::NoLeader { leader, is_member: true },
             Failure::NotMember => Self::NoLeader { leader: None, is_member: false },
+            Failure::NotLeading { .. } => Self::NoLeader { leader: None, is_member: true },
             // Reads have no limit in bytes, so they do not get `TooLarge`. They need no space on the disk either.
             Failure::Overloaded | Failure::DiskFull { .. } | Failure::TooLarge { .. } => Self::Overloaded {},
             // For a read, the leader only returns an index, which every build can do. So this cannot be an unknown

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{LogIndex, NodeId};
+use raft_actor_core::{LogIndex, NodeId, Term};
 
 use super::StopReason;
 use crate::envelope::ForwardError;
@@ -19,6 +19,11 @@ pub(crate) enum Failure {
     },
     /// This node is no longer a member, so it knows no leader or may not answer itself. Nothing was appended.
     NotMember,
+    /// The command was only to be written if this node leads in this term. Nothing was appended.
+    NotLeading {
+        /// The term that the caller has named.
+        term: Term,
+    },
     /// A queue was full. Nothing was appended.
     Overloaded,
     /// The disk is nearly full. Nothing was appended.
@@ -82,7 +87,7 @@ impl Failure {
     pub(crate) fn to_wire(&self) -> ForwardError {
         match self {
             Self::NoLeader { leader } => ForwardError::NotLeader { leader: *leader },
-            Self::NotMember => ForwardError::NotLeader { leader: None },
+            Self::NotMember | Self::NotLeading { .. } => ForwardError::NotLeader { leader: None },
             Self::Overloaded | Self::DiskFull { .. } | Self::TooLarge { .. } => ForwardError::Overloaded,
             Self::TimedOut { maybe_applied: true } | Self::NodeStopped { maybe_applied: true, .. } => {
                 ForwardError::Unknown

@@ -12,6 +12,7 @@ mod failure;
 pub(crate) mod incoming_callers;
 mod lent_capacity;
 mod membership_error;
+pub(crate) mod observation;
 pub(crate) mod permits;
 mod request;
 mod slot_range;

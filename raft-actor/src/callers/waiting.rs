@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
+use actix::dev::OneshotSender;
 use bytes::Bytes;
 use raft_actor_core::{NodeId, Time};
 
@@ -11,7 +12,9 @@ use super::Failure;
 use super::answers::AnswerSink;
 use super::lent_capacity::LentCapacity;
 use super::permits::{Permit, RequestLoad};
+use super::request::RequestKind;
 use super::slot_range::{RemoteCallers, ReplySink, SlotOwner, SlotRange};
+use super::slots::{Outcome, SlotPage, Waiter};
 use crate::envelope::ForwardError;
 
 /// Consecutive callers that wait for an answer. The node holds this value as long as it is responsible for them.
@@ -46,6 +49,20 @@ pub(crate) struct ForwardProgress {
 impl WaitingCallers {
     pub(crate) fn new(segments: VecDeque<SlotRange>, permit: Permit) -> Self {
         Self { segments, permit: HeldCapacity::Own(permit) }
+    }
+
+    /// Returns a single caller whose request does not go through the client queue. `bytes`: the size in its `permit`.
+    pub(crate) fn single<R: RequestKind>(
+        input: R::Input,
+        answer: OneshotSender<Outcome<R>>,
+        deadline: Time,
+        (permit, bytes): (Permit, u64),
+    ) -> Self {
+        let page = SlotPage::<R>::new(1, None);
+        page.fill(0, deadline, input, Waiter::Sender(answer), bytes);
+        let segment =
+            SlotRange { callers: SlotOwner::Local(page), start: 0, end: 1, earliest: deadline, latest: deadline };
+        Self::new(VecDeque::from([segment]), permit)
     }
 
     /// Returns callers at another node, for the node that serves a Forward. `requests` contains the queries of reads.

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use futures_core::stream::BoxStream;
+use futures_util::stream::unfold;
 use raft_actor_core::{Term, Time};
 use tokio::sync::broadcast::{self, error::RecvError, error::TryRecvError};
 
@@ -51,6 +53,11 @@ impl Events {
             Err(RecvError::Closed) => return self.end(),
         };
         Some(self.receive(next))
+    }
+
+    /// Returns the same events as a stream.
+    pub fn into_stream(self) -> BoxStream<'static, Arc<Event>> {
+        Box::pin(unfold(self, |mut events| async move { Some((events.next().await?, events)) }))
     }
 
     /// Returns the next event if one is buffered.

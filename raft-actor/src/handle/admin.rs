@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use actix::WeakRecipient;
 use actix::prelude::Recipient;
-use raft_actor_core::{ChangeOrigin, LogIndex, LogPosition, Membership, NodeId, Role};
+use raft_actor_core::{ChangeOrigin, LogIndex, LogPosition, Membership, NodeId};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::conflict::ConflictReport;
@@ -18,13 +18,14 @@ use super::membership::{ChangeMembership, ChangePurpose, check_addresses};
 use super::responder::Responder;
 use super::transfer::{Leadership, TransferLeadership};
 use super::{
-    AskForSnapshot, AskForSnapshotFile, AwaitBarrier, JoiningNode, MembershipError, ReadError, Status, StopReason,
-    TakeSnapshotError, TransferError,
+    AskForSnapshot, AskForSnapshotFile, DirectRequest, JoiningNode, MembershipError, ReadError, Status, StatusWatch,
+    StopReason, TakeSnapshotError, TransferError,
 };
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::events::{EventFeed, Events};
 use crate::latency::{GroupLatencies, Latencies};
 use crate::log_storage::{LogCounters, LogCounts};
+use crate::state_machine::waiters::WaiterLimit;
 use crate::transport::AddressRule;
 
 /// Lets the handles shut down their host. When the last handle is dropped, the host stops at once, without a clean
@@ -63,7 +64,7 @@ pub(crate) struct NodeChannels {
     pub(crate) take_snapshot: WeakRecipient<AskForSnapshot>,
     pub(crate) read_snapshot: WeakRecipient<AskForSnapshotFile>,
     pub(crate) transfer_leadership: WeakRecipient<TransferLeadership>,
-    pub(crate) await_barrier: WeakRecipient<AwaitBarrier>,
+    pub(crate) requests: WeakRecipient<DirectRequest>,
     pub(crate) listen_from_status: WeakRecipient<SubscribeWithStatus>,
     /// The actors that have subscribed to events. The node publishes the events to them.
     pub(crate) subscriptions: Subscriptions,
@@ -73,6 +74,7 @@ pub(crate) struct NodeChannels {
     pub(crate) address_rule: Option<AddressRule>,
     /// The disk of the host, or `None` if its log is in memory.
     pub(crate) disk: Option<DiskCheck>,
+    pub(crate) waiter_limit: WaiterLimit,
     /// A semaphore with one permit, so that only one backup is made at a time.
     pub(crate) backups: Arc<Semaphore>,
     /// Keeps the host running and can shut it down. The host's own actors must not hold this, or the host would never
@@ -364,8 +366,8 @@ impl RaftAdmin {
     /// ```
     pub fn read_barrier(&self) -> impl Future<Output = Result<(), ReadError>> + Send + use<> {
         let (answer, answered) = oneshot::channel();
-        if let Some(node) = self.node.await_barrier.upgrade() {
-            node.do_send(AwaitBarrier { timeout: self.timeout, answer });
+        if let Some(node) = self.node.requests.upgrade() {
+            node.do_send(DirectRequest::Barrier { timeout: self.timeout, answer });
         }
         let (listen, mut stopped) = (self.node.listen_from_status.clone(), self.node.stopped.clone());
         async move {
@@ -500,7 +502,7 @@ pub(super) async fn answer_or_stop<O>(
     }
 }
 
-async fn wait_for_stop(stopped: &mut watch::Receiver<Option<StopReason>>) -> StopReason {
+pub(super) async fn wait_for_stop(stopped: &mut watch::Receiver<Option<StopReason>>) -> StopReason {
     let reason = stopped.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
     reason.unwrap_or(StopReason::Lost { part: "node" })
 }
@@ -509,64 +511,5 @@ impl fmt::Debug for RaftAdmin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let status = self.status();
         f.debug_struct("RaftAdmin").field("node", &status.node_id).field("role", &status.role).finish_non_exhaustive()
-    }
-}
-
-/// Waits for changes of a node's status. It skips a status that was replaced before the caller looked.
-///
-/// ```
-/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
-/// # #[actix_rt::main]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let cluster = LocalCluster::<Counter>::start(3).await?;
-/// let raft = cluster.node(1);
-/// let mut watch = raft.watch();
-/// println!("now: {:?}", watch.changed().await?);
-/// raft.write(5).await?;
-/// watch.wait_for(|status| status.last_applied.get() >= 2).await?;
-/// # Ok(())
-/// # }
-/// ```
-#[derive(Debug, Clone)]
-pub struct StatusWatch {
-    receiver: watch::Receiver<Arc<Status>>,
-    stopped: watch::Receiver<Option<StopReason>>,
-}
-
-impl StatusWatch {
-    /// Returns the latest status. Never waits.
-    pub fn latest(&self) -> Arc<Status> {
-        Arc::clone(&self.receiver.borrow())
-    }
-
-    /// Waits for the next status. The first call returns the present status at once. Every later call waits for one
-    /// that this watch has not returned.
-    ///
-    /// # Errors
-    /// If the node has stopped, the reason why.
-    pub async fn changed(&mut self) -> Result<Arc<Status>, StopReason> {
-        if self.receiver.changed().await.is_err() {
-            return Err(wait_for_stop(&mut self.stopped).await);
-        }
-        Ok(Arc::clone(&self.receiver.borrow_and_update()))
-    }
-
-    /// Waits until the status fulfils the condition. Returns at once if it already does.
-    ///
-    /// # Errors
-    /// If the node stops before the condition is fulfilled, the reason why it stopped.
-    pub async fn wait_for(&mut self, mut wanted: impl FnMut(&Status) -> bool) -> Result<Arc<Status>, StopReason> {
-        if let Ok(status) = self.receiver.wait_for(|status| wanted(status)).await {
-            return Ok(Arc::clone(&status));
-        }
-        Err(wait_for_stop(&mut self.stopped).await)
-    }
-
-    /// Waits until this node is the leader.
-    ///
-    /// # Errors
-    /// If the node stops before it becomes the leader, the reason why it stopped.
-    pub async fn leading(&mut self) -> Result<Arc<Status>, StopReason> {
-        self.wait_for(|status| status.role == Role::Leader).await
     }
 }

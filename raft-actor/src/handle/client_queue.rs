@@ -3,14 +3,15 @@
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
+use actix::dev::OneshotSender;
 use bytes::Bytes;
 use raft_actor_core::{CommandPacker, Commands, Time};
 
-use super::AwaitBarrier;
 use super::queue::{AnyQueue, DrainedRequests};
 use crate::callers::permits::RequestLoad;
-use crate::callers::{Failure, ReadBarrier, ReplySink, WaitingCallers};
+use crate::callers::{Failure, ReadBarrier, ReadError, ReplySink, WaitingCallers};
 use crate::envelope::{Forward, ForwardKind};
 use crate::state_machine::views::SharedLease;
 
@@ -138,7 +139,7 @@ impl ClientQueue {
         if forward.requests.is_empty() {
             return ClientBatch::default();
         }
-        let deadline = now.after(std::time::Duration::from_millis(u64::from(forward.timeout_ms)));
+        let deadline = now.after(Duration::from_millis(u64::from(forward.timeout_ms)));
         let amount = RequestLoad {
             requests: forward.requests.len() as u64,
             bytes: forward.requests.iter().map(|request| request.len() as u64).sum(),
@@ -185,7 +186,7 @@ impl ClientQueue {
     /// Accepts a request of another node for the read index. If the queue is full, sends that node an error and returns
     /// `None`.
     pub(crate) fn accept_index_read(&self, forward: &Forward, now: Time, outlet: ReplySink) -> Option<WaitingCallers> {
-        let deadline = now.after(std::time::Duration::from_millis(u64::from(forward.timeout_ms)));
+        let deadline = now.after(Duration::from_millis(u64::from(forward.timeout_ms)));
         let waiting = WaitingCallers::remote(forward.id, 0, deadline, vec![Bytes::new()], outlet);
         match self.queue.admit(RequestLoad { requests: 1, bytes: 0 }) {
             Ok(permit) => Some(waiting.with_capacity_held(permit)),
@@ -198,9 +199,15 @@ impl ClientQueue {
 
     /// Accepts a caller that waits until this node is up to date. If the queue is full, sends the caller an error and
     /// returns `None`.
-    pub(crate) fn accept_barrier(&self, AwaitBarrier { timeout, answer }: AwaitBarrier) -> Option<WaitingCallers> {
+    pub(crate) fn accept_barrier(
+        &self,
+        timeout: Duration,
+        answer: OneshotSender<Result<(), ReadError>>,
+    ) -> Option<WaitingCallers> {
         match self.queue.admit(RequestLoad { requests: 1, bytes: 0 }) {
-            Ok(permit) => Some(ReadBarrier::waiting(answer, self.queue.deadline(timeout), permit)),
+            Ok(permit) => {
+                Some(WaitingCallers::single::<ReadBarrier>((), answer, self.queue.deadline(timeout), (permit, 0)))
+            }
             Err(failure) => {
                 // The receiver may have been dropped; ignore the error.
                 let _ = answer.send(Err(failure.into()));
@@ -233,6 +240,11 @@ impl ClientQueue {
         }
         accept(&mut commands, &mut waiting);
         accepted.writes
+    }
+
+    /// Returns whether these bytes are a command of the state machine that is not too large.
+    pub(crate) fn is_command(&self, command: &Bytes) -> bool {
+        self.queue.are_commands(std::slice::from_ref(command)) == [true]
     }
 
     /// Returns whether these bytes are a command that makes the state smaller.

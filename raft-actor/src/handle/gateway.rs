@@ -5,14 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::dev::{MessageResponse, OneshotSender, channel};
-use actix::prelude::{Actor, Addr, Context, Handler, Message};
+use actix::prelude::{Actor, Addr, Context, Handler, Message, ResponseFuture};
 
 use super::admin::HostControl;
 use super::queue::RequestQueue;
+use super::session::SessionState;
 use super::{ReadError, WriteError};
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::callers::RequestKind;
 use crate::callers::slots::{Outcome, Waiter};
+use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::StateMachine;
 use crate::state_machine::views::Consistency;
 
@@ -45,7 +47,49 @@ const MAILBOX_CAPACITY: usize = 16;
 /// ```
 pub struct Gateway<S: StateMachine> {
     queue: Arc<RequestQueue<S>>,
+    session: Arc<SessionState>,
     timeout: Duration,
+}
+
+/// Message to a [`Gateway`]: apply this [typed message](crate::messages) once, as
+/// [`RaftClient::call`](crate::RaftClient::call) does. A `Recipient<Call<M>>` does not name the state machine.
+#[derive(Debug)]
+pub struct Call<M>(pub M);
+
+/// Message to a [`Gateway`]: answer this [typed query](crate::messages) linearizably, as
+/// [`RaftClient::ask`](crate::RaftClient::ask) does.
+#[derive(Debug)]
+pub struct Ask<Q>(pub Q);
+
+impl<M: Message> Message for Call<M> {
+    type Result = Result<M::Result, WriteError>;
+}
+
+impl<Q: Message> Message for Ask<Q> {
+    type Result = Result<Q::Result, ReadError>;
+}
+
+impl<S: HandlesCommand<M>, M: Message> Handler<Call<M>> for Gateway<S> {
+    type Result = ResponseFuture<Result<M::Result, WriteError>>;
+
+    fn handle(&mut self, Call(message): Call<M>, _: &mut Self::Context) -> Self::Result {
+        // The user's code encodes the command. If it panics, the gateway must keep running for all other senders.
+        let write =
+            catch_unwind(AssertUnwindSafe(|| self.session.write(&self.queue, self.timeout, S::wrap_command(message))));
+        Box::pin(async {
+            let write = write.map_err(|_| WriteError::BadRequest { reason: Some("it panicked".into()) })?;
+            S::unwrap_response(write.await?).ok_or(WriteError::BadResponse {})
+        })
+    }
+}
+
+impl<S: HandlesQuery<Q>, Q: Message> Handler<Ask<Q>> for Gateway<S> {
+    type Result = ResponseFuture<Result<Q::Result, ReadError>>;
+
+    fn handle(&mut self, Ask(query): Ask<Q>, _: &mut Self::Context) -> Self::Result {
+        let read = self.queue.read(S::wrap_query(query), Consistency::Linearizable, self.timeout);
+        Box::pin(async { S::unwrap_answer(read.await?).ok_or(ReadError::BadRequest {}) })
+    }
 }
 
 /// Message to a [`Gateway`]: replicate and apply this command. The answer is that of
@@ -90,17 +134,17 @@ impl<S: StateMachine> Message for Read<S> {
 
 impl<S: StateMachine> Gateway<S> {
     /// Returns a gateway to this queue.
-    pub(super) fn new(queue: Arc<RequestQueue<S>>) -> Self {
-        Self { queue, timeout: DEFAULT_TIMEOUT }
+    pub(super) fn new(queue: Arc<RequestQueue<S>>, session: Arc<SessionState>) -> Self {
+        Self { queue, session, timeout: DEFAULT_TIMEOUT }
     }
 
-    /// Starts a gateway to this queue on the thread of the node. Only [`RaftHandle::addr`](super::RaftHandle::addr)
+    /// Starts the gateway on the thread of the node. Only [`RaftHandle::addr`](super::RaftHandle::addr)
     /// does that: the compiler generates the actor again for each type of state machine, and most programs never ask
     /// for it.
-    pub(super) fn start(queue: Arc<RequestQueue<S>>, host: &dyn HostControl) -> Addr<Self> {
+    pub(super) fn start_on(self, host: &dyn HostControl) -> Addr<Self> {
         let (sender, receiver) = channel::channel(MAILBOX_CAPACITY);
         host.run(Box::new(move || {
-            actix_rt::spawn(Context::with_receiver(receiver).into_future(Self::new(queue)));
+            actix_rt::spawn(Context::with_receiver(receiver).into_future(self));
         }));
         Addr::new(sender)
     }

@@ -10,9 +10,10 @@
 
 mod admin;
 mod backup;
-mod barrier;
+mod client;
 mod client_queue;
 mod conflict;
+mod direct_request;
 pub(crate) mod disk_check;
 mod events;
 mod gateway;
@@ -24,6 +25,7 @@ mod responder;
 mod session;
 mod snapshot;
 mod status;
+mod status_watch;
 mod transfer;
 #[cfg(feature = "actix-web")]
 mod web;
@@ -34,22 +36,23 @@ mod tests;
 pub use crate::callers::{
     MembershipError, QueueLimits, ReadError, StopReason, TakeSnapshotError, TransferError, WriteError,
 };
-pub use admin::{RaftAdmin, StatusWatch};
+pub use admin::RaftAdmin;
 pub use conflict::{Conflict, ConflictReason};
 pub use events::{BecameCandidate, BecameFollower, BecameLeader, NodeStopped, RaftEvent};
-pub use gateway::{Gateway, Read, Write};
+pub use gateway::{Ask, Call, Gateway, Read, Write};
 pub use majority::CanStopError;
 pub use raft_handle::{PendingRead, PendingWrite, PendingWrites, RaftHandle};
 pub use session::{Session, SessionWrite};
 pub use status::{CannotApply, JoiningNode, MembershipStatus, PeerStatus, Status};
+pub use status_watch::StatusWatch;
 pub use transfer::Leadership;
 
 #[cfg(feature = "actix-web")]
 pub(crate) use admin::EventStreamFactory;
 pub(crate) use admin::{HostControl, NodeChannels, SubscribeWithStatus};
-pub(crate) use barrier::AwaitBarrier;
 pub(crate) use client_queue::{ClientBatch, ClientQueue, WriteBatch};
 pub(crate) use conflict::ConflictReport;
+pub(crate) use direct_request::DirectRequest;
 pub(crate) use events::Subscriptions;
 pub(crate) use membership::{
     ChangeMembership, ChangePurpose, decode_wanted, encode as encode_wanted, from_wire as change_from_wire,
@@ -57,7 +60,7 @@ pub(crate) use membership::{
 pub(crate) use queue::RequestQueue;
 pub(crate) use raft_handle::HandleParts;
 pub(crate) use responder::Responder;
-pub(crate) use session::{DEFAULT_LIFETIME, SessionNameGenerator};
+pub(crate) use session::{DEFAULT_LIFETIME, SessionState};
 pub(crate) use snapshot::{AskForSnapshot, AskForSnapshotFile};
 pub(crate) use transfer::{
     TransferLeadership, decode_wanted as decode_transfer, encode as encode_transfer, from_wire as transfer_from_wire,

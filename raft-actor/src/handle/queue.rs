@@ -183,6 +183,14 @@ impl<S: StateMachine> RequestQueue<S> {
         })
     }
 
+    /// Encodes a command that does not go through the queue.
+    pub(crate) fn frame_plain(&self, command: S::Command) -> Result<Bytes, Failure> {
+        to_exact_buffer(|framed| {
+            command::begin_plain(framed);
+            self.encode(command, framed, 0)
+        })
+    }
+
     /// Enqueues a command that [`frame_in_session`](Self::frame_in_session) has encoded.
     pub(crate) fn write_framed(&self, framed: Bytes, deadline: Time) -> CallerFuture<WriteRequests<S>> {
         let mut inner = self.lock();
@@ -282,6 +290,10 @@ impl<S: StateMachine> RequestQueue<S> {
         let place = (Arc::clone(page), index);
         inner.wake_node();
         Ok(place)
+    }
+
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.clock
     }
 
     /// Returns the present time of the node's clock.

@@ -9,12 +9,15 @@ use std::time::Duration;
 use actix::prelude::{Addr, Recipient};
 use raft_actor_core::{LogIndex, LogPosition, Membership, NodeId};
 
-use super::admin::{NodeChannels, RaftAdmin, StatusWatch};
+use super::admin::{NodeChannels, RaftAdmin};
 use super::events::RaftEvent;
 use super::gateway::Gateway;
 use super::queue::RequestQueue;
-use super::session::SessionNameGenerator;
-use super::{Leadership, MembershipError, ReadError, Status, StopReason, TakeSnapshotError, TransferError, WriteError};
+use super::session::SessionState;
+use super::{
+    Leadership, MembershipError, ReadError, Status, StatusWatch, StopReason, TakeSnapshotError, TransferError,
+    WriteError,
+};
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::callers::slots::CallerFuture;
 use crate::events::Events;
@@ -27,6 +30,9 @@ use crate::state_machine::{ReadRequests, WriteRequests};
 /// The node runs as long as at least one handle of it exists.
 ///
 /// The futures work on any runtime, because they contain no timer and spawn no task. The node enforces the deadlines.
+///
+/// Typed messages, waiting reads, outboxes and feeds are methods of [`RaftClient`](crate::RaftClient), which a remote
+/// client has, too.
 ///
 /// The examples use the `Counter` of [`StateMachine`].
 #[must_use = "the node runs as long as there is a handle"]
@@ -43,7 +49,8 @@ pub(crate) struct HandleParts<S: StateMachine> {
     pub(crate) gateway: Mutex<Option<Addr<Gateway<S>>>>,
     /// Everything that does not depend on the type of the state machine.
     pub(crate) node: Arc<NodeChannels>,
-    pub(crate) sessions: Arc<SessionNameGenerator>,
+    /// The session that all handles of the node share for commands that are applied once by default.
+    pub(crate) session: Arc<SessionState>,
 }
 
 impl<S: StateMachine> RaftHandle<S> {
@@ -55,8 +62,12 @@ impl<S: StateMachine> RaftHandle<S> {
         self.timeout
     }
 
-    pub(super) fn session_names(&self) -> &Arc<SessionNameGenerator> {
-        &self.shared.sessions
+    pub(super) fn shared_session(&self) -> &Arc<SessionState> {
+        &self.shared.session
+    }
+
+    pub(super) fn node(&self) -> &NodeChannels {
+        &self.shared.node
     }
 
     pub(crate) fn new(parts: HandleParts<S>) -> Self {
@@ -205,9 +216,11 @@ impl<S: StateMachine> RaftHandle<S> {
     /// # }
     /// ```
     pub fn addr(&self) -> Addr<Gateway<S>> {
-        let HandleParts { queue, gateway, node, .. } = &*self.shared;
+        let HandleParts { queue, gateway, node, session } = &*self.shared;
         let mut gateway = gateway.lock().unwrap_or_else(PoisonError::into_inner);
-        gateway.get_or_insert_with(|| Gateway::start(Arc::clone(queue), &*node.host)).clone()
+        gateway
+            .get_or_insert_with(|| Gateway::new(Arc::clone(queue), Arc::clone(session)).start_on(&*node.host))
+            .clone()
     }
 
     /// Takes a snapshot of this node's state machine now; see [`RaftAdmin::snapshot`].
@@ -303,6 +316,16 @@ impl<S: StateMachine> RaftHandle<S> {
     /// See [`StateMachine::version`].
     pub fn version(&self) -> u32 {
         self.status().commands_version
+    }
+
+    /// Waits until the group uses this [`version`](Self::version) of commands or a later one. In a new group that takes
+    /// a moment, and during an upgrade it takes until the last member has the new build.
+    ///
+    /// # Errors
+    /// If the node stops first, the reason why it stopped.
+    pub fn wait_for_version(&self, version: u32) -> impl Future<Output = Result<(), StopReason>> + Send + use<S> {
+        let mut watch = self.watch();
+        async move { watch.wait_for(|status| status.commands_version >= version).await.map(drop) }
     }
 
     /// Returns how many entries, writes and syncs the host's log has made durable since the host started, for all

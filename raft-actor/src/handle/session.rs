@@ -55,9 +55,12 @@ pub struct Session<S: StateMachine> {
 }
 
 /// The state that all clones of a session share.
-struct SessionState {
+pub(crate) struct SessionState {
     names: Arc<SessionNameGenerator>,
-    /// The client names of the session; at least one. A later name is used while all earlier ones have as many commands
+    /// Whether this is the session that a node's handles share. No caller has opened it, so none should have to handle
+    /// its expiry: it takes a new name before the cluster could forget an idle one.
+    is_shared: bool,
+    /// The client names of the session. A later name is used while all earlier ones have as many commands
     /// in progress as the cluster remembers answers.
     numbers: Mutex<Vec<SequenceNumbers>>,
 }
@@ -89,6 +92,26 @@ impl SequenceNumbers {
 }
 
 impl SessionState {
+    /// Returns the session that the handles of a node share. `run`: a number that differs for each run of the node.
+    /// `lifetime`: how long the cluster remembers an idle client.
+    pub(crate) fn shared(run: u64, lifetime: Duration) -> Arc<Self> {
+        let names = Arc::new(SessionNameGenerator { run, count: AtomicU64::new(0), lifetime });
+        Arc::new(Self { names, is_shared: true, numbers: Mutex::default() })
+    }
+
+    /// Writes a command of this session.
+    pub(super) fn write<S: StateMachine>(
+        self: &Arc<Self>,
+        queue: &Arc<RequestQueue<S>>,
+        timeout: Duration,
+        command: S::Command,
+    ) -> SessionWrite<S> {
+        let (name, sequence, acknowledged, may_open) = self.begin(queue.now());
+        let once = SessionHeader { client: &name, sequence, acknowledged, may_open };
+        let outstanding = OutstandingCommand { client: Arc::clone(self), name: Arc::clone(&name), sequence };
+        SessionWrite::new(queue, (timeout, self.names.lifetime), &once, command, Some(outstanding))
+    }
+
     fn numbers(&self) -> MutexGuard<'_, Vec<SequenceNumbers>> {
         // No user code runs while this lock is held, so the data is consistent even if the lock is poisoned.
         self.numbers.lock().unwrap_or_else(PoisonError::into_inner)
@@ -102,7 +125,7 @@ impl SessionState {
         let is_stale = |numbers: &SequenceNumbers| now.since(numbers.used_at) > self.names.lifetime / 2;
         if place == all.len() {
             all.push(SequenceNumbers::new(self.names.next()));
-        } else if place > 0 && all[place].outstanding.is_empty() && is_stale(&all[place]) {
+        } else if (place > 0 || self.is_shared) && all[place].outstanding.is_empty() && is_stale(&all[place]) {
             // This name was not used for long, so the cluster may soon forget it. Continue with a new name.
             all[place] = SequenceNumbers::new(self.names.next());
         }
@@ -117,9 +140,9 @@ impl SessionState {
 
 impl<S: StateMachine> Session<S> {
     pub(super) fn new(raft: RaftHandle<S>) -> Self {
-        let names = Arc::clone(raft.session_names());
+        let names = Arc::clone(&raft.shared_session().names);
         let numbers = Mutex::new(vec![SequenceNumbers::new(names.next())]);
-        Self { raft, client: Arc::new(SessionState { names, numbers }) }
+        Self { raft, client: Arc::new(SessionState { names, is_shared: false, numbers }) }
     }
 
     /// Writes a command, which is applied exactly once. It is in the queue when this method returns. Until the timeout
@@ -129,10 +152,7 @@ impl<S: StateMachine> Session<S> {
     /// The errors of [`RaftHandle::write`]. The outcome is unknown only if the deadline passes or this node stops.
     /// [`WriteError::SessionExpired`] if the cluster has forgotten the session.
     pub fn write(&self, command: S::Command) -> SessionWrite<S> {
-        let (name, sequence, acknowledged, may_open) = self.client.begin(self.raft.queue().now());
-        let once = SessionHeader { client: &name, sequence, acknowledged, may_open };
-        let outstanding = OutstandingCommand { client: Arc::clone(&self.client), name: Arc::clone(&name), sequence };
-        SessionWrite::new(&self.raft, &once, command, Some(outstanding))
+        self.client.write(self.raft.queue(), self.raft.timeout(), command)
     }
 
     /// Returns the name by which the cluster knows this client, unless it has forgotten it. If the session uses several
@@ -210,7 +230,14 @@ impl<S: StateMachine> RaftHandle<S> {
     /// ```
     pub fn write_sequenced(&self, sequence: Sequence<'_>, command: S::Command) -> SessionWrite<S> {
         let Sequence { client, sequence, acknowledged, may_open } = sequence;
-        SessionWrite::new(self, &SessionHeader { client, sequence, acknowledged, may_open }, command, None)
+        let limits = (self.timeout(), self.shared_session().names.lifetime);
+        SessionWrite::new(
+            self.queue(),
+            limits,
+            &SessionHeader { client, sequence, acknowledged, may_open },
+            command,
+            None,
+        )
     }
 }
 
@@ -261,14 +288,15 @@ impl Drop for OutstandingCommand {
 
 impl<S: StateMachine> SessionWrite<S> {
     fn new(
-        raft: &RaftHandle<S>,
+        queue: &Arc<RequestQueue<S>>,
+        (timeout, lifetime): (Duration, Duration),
         once: &SessionHeader<'_>,
         command: S::Command,
         outstanding: Option<OutstandingCommand>,
     ) -> Self {
-        let queue = Arc::clone(raft.queue());
-        let deadline = queue.deadline(raft.timeout());
-        let may_begin_until = queue.now().after(raft.session_names().lifetime / 2);
+        let queue = Arc::clone(queue);
+        let deadline = queue.deadline(timeout);
+        let may_begin_until = queue.now().after(lifetime / 2);
         // If a copy of the command waited longer, perhaps for a leader, it could open the session a second time after
         // the cluster had forgotten the first one.
         let first_deadline = if once.may_open { deadline.min(may_begin_until) } else { deadline };
@@ -348,7 +376,7 @@ impl<S: StateMachine> fmt::Debug for SessionWrite<S> {
 
 /// Makes names for the sessions of one node. All names are different, also across restarts.
 #[derive(Debug)]
-pub(crate) struct SessionNameGenerator {
+struct SessionNameGenerator {
     /// A number that differs for each run of the node.
     run: u64,
     count: AtomicU64,
@@ -357,10 +385,6 @@ pub(crate) struct SessionNameGenerator {
 }
 
 impl SessionNameGenerator {
-    pub(crate) fn new(run: u64, lifetime: Duration) -> Self {
-        Self { run, count: AtomicU64::new(0), lifetime }
-    }
-
     fn next(&self) -> Arc<str> {
         format!("{:016x}-{}", self.run, self.count.fetch_add(1, Ordering::Relaxed)).into()
     }
@@ -374,9 +398,21 @@ mod tests {
     use super::*;
 
     fn client() -> SessionState {
-        let names = Arc::new(SessionNameGenerator::new(7, Duration::from_secs(10)));
+        let names = Arc::clone(&SessionState::shared(7, Duration::from_secs(10)).names);
         let numbers = Mutex::new(vec![SequenceNumbers::new(names.next())]);
-        SessionState { names, numbers }
+        SessionState { names, is_shared: false, numbers }
+    }
+
+    #[test]
+    fn shared_session_is_renamed_before_it_could_expire() {
+        let client = SessionState::shared(7, Duration::from_secs(10));
+        let write = |at_ms| {
+            let (name, sequence, ..) = client.begin(Time::from_millis(at_ms));
+            OutstandingCommand { client: Arc::clone(&client), name: Arc::clone(&name), sequence }.answered(true);
+            (name.to_string(), sequence)
+        };
+        let name = |count| format!("0000000000000007-{count}");
+        assert_eq!([0, 5_000, 10_001].map(write), [(name(0), 1), (name(0), 2), (name(1), 1)]);
     }
 
     /// If more commands were in progress under one client name than the cluster remembers answers, a retry after a lost

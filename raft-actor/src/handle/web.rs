@@ -64,13 +64,14 @@ impl Body {
 }
 
 /// Responds with status 503 and the JSON fields `{"error", "maybe_applied", "leader_id", "detail"}`. The status is 400
-/// or 413 for a command that cannot be accepted, and 409 for a session that has expired.
+/// or 413 for a command that cannot be accepted, and 409 for a session that has expired or a leadership that is over.
 impl ResponseError for WriteError {
     fn status_code(&self) -> StatusCode {
         match self {
             Self::BadRequest { .. } => StatusCode::BAD_REQUEST,
             Self::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
-            Self::SessionExpired {} => StatusCode::CONFLICT,
+            Self::SessionExpired {} | Self::NotLeading { .. } => StatusCode::CONFLICT,
+            Self::BadResponse {} => StatusCode::INTERNAL_SERVER_ERROR,
             Self::NoLeader { .. }
             | Self::Overloaded {}
             | Self::DiskFull { .. }
@@ -95,6 +96,8 @@ impl ResponseError for WriteError {
             Self::UnknownToLeader {} => "unknown_to_leader",
             Self::TooLarge { .. } => "too_large",
             Self::SessionExpired {} => "session_expired",
+            Self::NotLeading { .. } => "not_leading",
+            Self::BadResponse {} => "bad_response",
         };
         let body =
             Body { error, maybe_applied: self.maybe_applied(), leader_id: self.leader(), detail: self.to_string() };
@@ -224,6 +227,7 @@ impl ResponseError for ReadError {
             | Self::TimedOut {}
             | Self::ShuttingDown {}
             | Self::NodeStopped { .. }
+            | Self::TooManyWaiters { .. }
             | Self::CannotApply { .. } => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
@@ -231,7 +235,7 @@ impl ResponseError for ReadError {
     fn error_response(&self) -> HttpResponse<BoxBody> {
         let error = match self {
             Self::NoLeader { .. } => "no_leader",
-            Self::Overloaded {} => "overloaded",
+            Self::Overloaded {} | Self::TooManyWaiters { .. } => "overloaded",
             Self::TimedOut {} => "timeout",
             Self::ShuttingDown {} => "shutting_down",
             Self::NodeStopped { .. } | Self::CannotApply { .. } => "node_stopped",

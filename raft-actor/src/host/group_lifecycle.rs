@@ -21,13 +21,14 @@ use super::threads::on_a_thread;
 use crate::events::EventFeed;
 use crate::handle::{
     ClientQueue, Conflict, ConflictReport, HandleParts, HostControl, NodeChannels, RaftHandle, RequestQueue,
-    SessionNameGenerator, Status, StopReason, Subscriptions,
+    SessionState, Status, StopReason, Subscriptions,
 };
 use crate::latency::GroupLatencies;
 use crate::log_storage::{LogCache, LogClient};
 use crate::node::{ClientSide, MachineAddresses, NodeSetup, RaftNode, StopNode};
 use crate::replication::{SnapshotLimits, StreamContext};
 use crate::state_machine::snapshots::SnapshotStore;
+use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{MachineParts, MachineReports, SharedSessions, StateMachine, StateMachineActor};
 
 /// A group that is about to run.
@@ -57,6 +58,7 @@ struct StartedNode {
     subscriptions: Subscriptions,
     events: EventFeed,
     latencies: GroupLatencies,
+    waiter_limit: WaiterLimit,
     /// This channel closes when the state machine has been dropped, because the state machine's actor owns the sender.
     machine: watch::Receiver<()>,
 }
@@ -71,9 +73,9 @@ impl HostActor {
         let into_actor = Box::new(|parts| StateMachineActor::new(machine, views, parts));
         let machine = MachineToStart { version, queue: node_queue, into_actor };
         let opened = OpenedGroup { machine, owner, recovered, snapshots };
-        let sessions = Arc::new(SessionNameGenerator::new(seed, config.session_lifetime));
+        let session = SessionState::shared(seed, config.session_lifetime);
         let node = self.run_group(host, GroupToStart { group, opened, loaded, config, seed, lifetime, hold });
-        RaftHandle::new(HandleParts { gateway: Mutex::default(), queue, node, sessions })
+        RaftHandle::new(HandleParts { gateway: Mutex::default(), queue, node, session })
     }
 
     /// Starts a group, and returns the part of its handle that does not depend on the state machine.
@@ -115,7 +117,8 @@ impl HostActor {
             read_snapshot: node.downgrade().recipient(),
             backups: Arc::new(Semaphore::new(1)),
             listen_from_status: node.downgrade().recipient(),
-            await_barrier: node.downgrade().recipient(),
+            requests: node.downgrade().recipient(),
+            waiter_limit: started.waiter_limit,
             address_rule: self.resources.address_rule,
             disk: self.resources.disk_check.clone(),
             subscriptions: started.subscriptions,
@@ -165,7 +168,7 @@ impl HostActor {
             cluster,
         };
         let sessions = SharedSessions::from(loaded.sessions);
-        let latencies = GroupLatencies::default();
+        let (latencies, waiter_limit) = (GroupLatencies::default(), WaiterLimit::new(config.waiters_max));
         let (exists, machine_exists) = watch::channel(());
         let inbound = Arc::clone(&self.inbound);
         let joining = move || inbound.joining(group);
@@ -207,14 +210,15 @@ impl HostActor {
                 commit_times: Arc::clone(&latencies.commit),
                 upkeep: config.upkeep,
                 joining: Rc::new(joining),
-                commands_version_max: versions.1,
+                commands_version_max: versions.1.min(config.commands_version_max),
                 sessions,
+                waiter_limit: waiter_limit.clone(),
                 session_lifetime: config.session_lifetime,
                 snapshot_expansion: config.snapshot_expansion,
                 run: seed,
             })
         });
-        StartedNode { node, status, subscriptions, events, latencies, machine: machine_exists }
+        StartedNode { node, status, subscriptions, events, latencies, waiter_limit, machine: machine_exists }
     }
 
     /// Returns the context that the replication streams to the group's other members need.
@@ -294,6 +298,8 @@ fn start_machine(
         inline,
         apply: addr.clone().recipient(),
         query: addr.clone().recipient(),
+        waiters: addr.clone().recipient(),
+        alarm: addr.clone().recipient(),
         take_snapshot: addr.clone().recipient(),
         restore: addr.recipient(),
     }

@@ -21,6 +21,10 @@ pub struct GroupOptions {
 }
 
 impl GroupOptions {
+    pub(crate) fn of_member(member: MemberOptions) -> Self {
+        Self { member, ..Self::default() }
+    }
+
     /// Sets the first members of the group with their addresses, including this host. The list must be the same on all
     /// of them. It has an effect only when the group is created; after that, the group's log contains the members.
     pub fn members<I, N, A>(mut self, members: I) -> Self

@@ -10,6 +10,7 @@ use raft_actor_core::{AutopilotRules, LeaseReads, Settings};
 
 use super::StartError;
 use crate::handle::{DEFAULT_LIFETIME, QueueLimits};
+use crate::state_machine::waiters::DEFAULT_WAITERS_MAX;
 
 /// How many bytes of its newest log entries a group keeps in memory, if it is the only one of its host.
 const ONLY_GROUP_CACHE_BYTES: u64 = 16 << 20;
@@ -34,6 +35,8 @@ pub(crate) struct MemberOptions {
     pub(crate) lease_drift_percent_max: Option<Option<u8>>,
     pub(crate) log_cache_bytes: Option<u64>,
     pub(crate) queue_limits: QueueLimits,
+    pub(crate) commands_version_max: Option<u32>,
+    pub(crate) waiters_max: Option<u32>,
     pub(crate) session_lifetime: Option<Duration>,
     pub(crate) adds_nodes: Option<bool>,
     /// How long a voter must be gone before the leader replaces it. `Some(None)`: no voter is replaced.
@@ -52,6 +55,8 @@ pub(super) struct MemberConfig {
     /// snapshot.
     pub(super) snapshot_expansion: u32,
     pub(super) queue_limits: QueueLimits,
+    pub(super) commands_version_max: u32,
+    pub(super) waiters_max: u32,
     pub(super) session_lifetime: Duration,
     /// The membership changes that the leader may make without an operator.
     pub(super) upkeep: AutopilotRules,
@@ -76,6 +81,8 @@ impl MemberOptions {
             lease_drift_percent_max: self.lease_drift_percent_max.or(host.lease_drift_percent_max),
             log_cache_bytes: self.log_cache_bytes.or(host.log_cache_bytes),
             snapshot_expansion: self.snapshot_expansion.or(host.snapshot_expansion),
+            commands_version_max: self.commands_version_max.or(host.commands_version_max),
+            waiters_max: self.waiters_max.or(host.waiters_max),
             adds_nodes: self.adds_nodes.or(host.adds_nodes),
             replaces_after: self.replaces_after.or(host.replaces_after),
             ..self.clone()
@@ -105,6 +112,8 @@ impl MemberOptions {
             log_cache_bytes: self.log_cache_bytes.unwrap_or(log_cache_bytes),
             snapshot_expansion: self.snapshot_expansion.unwrap_or(0),
             queue_limits: self.queue_limits,
+            commands_version_max: self.commands_version_max.unwrap_or(u32::MAX),
+            waiters_max: self.waiters_max.unwrap_or(DEFAULT_WAITERS_MAX),
             session_lifetime: self.session_lifetime.unwrap_or(DEFAULT_LIFETIME),
             upkeep: AutopilotRules {
                 adds_servers: self.adds_nodes.unwrap_or(false),
@@ -238,7 +247,8 @@ macro_rules! member_option_setters {
         /// `drift_percent_max` is the maximum error of any host's clock over a minimum election timeout, in percent of
         /// that timeout. If a clock deviates more, a read may return old data. The maximum is
         /// [`LEASE_DRIFT_PERCENT_MAX`](crate::LEASE_DRIFT_PERCENT_MAX). Use 10, because chrony changes the speed of
-        /// clocks by up to 8.3 % by default; docs/guide/READS.md says when less is safe. No value covers clocks that stop
+        /// clocks by up to 8.3 % by default; docs/reference/LEASE_READS.md says when less is safe. No value covers
+        /// clocks that stop
         /// while a machine is suspended.
         pub fn lease_reads(mut self, drift_percent_max: impl Into<Option<u8>>) -> Self {
             self.member.lease_drift_percent_max = Some(drift_percent_max.into());
@@ -257,6 +267,21 @@ macro_rules! member_option_setters {
         /// Limits how many requests of clients may be in progress at a time, and their size.
         pub fn queue_limits(mut self, limits: $crate::QueueLimits) -> Self {
             self.member.queue_limits = limits;
+            self
+        }
+
+        /// Keeps the group from using a later [version of commands](crate::StateMachine::version) than this one, even if
+        /// all members understand it. So an upgrade can be undone until you remove this option. A version that the group
+        /// already uses stays in use. Default: no limit.
+        pub fn commands_version_max(mut self, version: u32) -> Self {
+            self.member.commands_version_max = Some(version);
+            self
+        }
+
+        /// Limits how many [waiting reads](crate::RaftClient::wait_for) a member has at a time, those of remote clients
+        /// included. A waiter counts once for each KiB of its query. Default: 65 536.
+        pub fn waiters_max(mut self, waiters: u32) -> Self {
+            self.member.waiters_max = Some(waiters);
             self
         }
 

@@ -14,7 +14,8 @@
 //! | `apply`, `versions` | feed the state machine, and agree on the version of its commands |
 //! | `membership` | changes of the members and of the leader, and the addresses of peers |
 //! | `snapshots` | takes, sends and installs snapshots, and frees disk space with them |
-//! | `time` | the timer, the log time, and leases |
+//! | `time` | the timer, the log time, the state machine's alarm, and leases |
+//! | `commit_notices` | tell followers of a commit before the next heartbeat |
 //! | `status`, `shutdown` | what the node reports, and how it stops in order |
 //! | `setup`, `client_side`, `messages`, `connections` | what it shares with its host and its handles |
 //! | `questions` | what members ask each other outside of Raft |
@@ -41,6 +42,7 @@ use crate::state_machine::Applied;
 
 mod apply;
 mod client_side;
+mod commit_notices;
 mod connections;
 mod membership;
 mod messages;
@@ -357,6 +359,10 @@ impl Handler<Received> for RaftNode {
                 Some(Question::Version) => self.parts.versions.receive_answer(from, &reply),
                 Some(Question::Membership) => removal::receive_answer(self, from, &reply),
                 None if reply.id == log_time::READING_ID => log_time::receive_reading(self, from, &reply),
+                None if reply.id == commit_notices::NOTICE_ID => {
+                    commit_notices::receive_notice(self, from, &reply, ctx)
+                }
+                None if reply.id == commit_notices::HAS_WAITERS_ID => commit_notices::follower_has_waiters(self),
                 None => forwarding::receive_reply(self, from, reply, ctx),
             },
             Body::SnapshotReply(reply) => transfers::receive_reply(self, from, reply),

@@ -7,7 +7,8 @@ use actix::Context;
 use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 
 use super::{
-    MembersChanged, NodeSetup, RaftNode, apply, membership, requests, shutdown, snapshots, status, time, versions,
+    MembersChanged, NodeSetup, RaftNode, apply, commit_notices, membership, requests, shutdown, snapshots, status,
+    time, versions,
 };
 use crate::handle::StopReason;
 use crate::state_machine::Applied;
@@ -129,6 +130,10 @@ parts! {
     log_time: time::log_time::LogTime,
     suspension: time::suspension::Suspension,
     removal: membership::removal::Removal,
+    leader_only: requests::leader_only::LeaderOnlyWrites,
+    machine_alarm: time::alarm::MachineAlarm,
+    waiting_reads: requests::waiting_reads::WaitingReads,
+    commit_notices: commit_notices::CommitNotices,
     shutdown: shutdown::Shutdown,
     status: status::StatusPublisher,
 }

@@ -15,7 +15,8 @@ use crate::log_storage::LogWriter;
 use crate::observer::Observer;
 use crate::replication::StreamContext;
 use crate::scheduler::WakeScheduler;
-use crate::state_machine::{Apply, InlineMachine, Query, RestoreSnapshot, SharedSessions, TakeSnapshot};
+use crate::state_machine::waiters::{WaiterLimit, WaiterOrder};
+use crate::state_machine::{Apply, AskAlarm, InlineMachine, Query, RestoreSnapshot, SharedSessions, TakeSnapshot};
 
 /// The state machine's actor, without the types that the application defines.
 #[derive(Clone)]
@@ -24,6 +25,8 @@ pub(crate) struct MachineAddresses {
     pub(crate) inline: Option<Rc<dyn InlineMachine>>,
     pub(crate) apply: Recipient<Apply>,
     pub(crate) query: Recipient<Query>,
+    pub(crate) waiters: Recipient<WaiterOrder>,
+    pub(crate) alarm: Recipient<AskAlarm>,
     pub(crate) take_snapshot: Recipient<TakeSnapshot>,
     pub(crate) restore: Recipient<RestoreSnapshot>,
 }
@@ -55,6 +58,7 @@ pub(crate) struct NodeSetup {
     pub(crate) commands_version_max: u32,
     /// The sessions that the state machine has applied.
     pub(crate) sessions: SharedSessions,
+    pub(crate) waiter_limit: WaiterLimit,
     /// How long an unused session is remembered.
     pub(crate) session_lifetime: Duration,
     /// The factor that makes snapshots rarer as the state grows; see

@@ -12,6 +12,9 @@
 //! version stays as it is while a member is down. If that member does not return, it has to be removed from the
 //! cluster. Learners count, too, because they apply the same log.
 //!
+//! The first command of a new group waits for the answers, for half an election timeout at most. So it sees the version
+//! that all members understand, and not 0.
+//!
 //! A version never falls. A member that comes back with an older build applies nothing from the entry with the version
 //! on, until a newer build runs there. It still votes and stores the log.
 
@@ -19,7 +22,7 @@ use std::time::Duration;
 
 use actix::Context;
 use litemap::LiteMap;
-use raft_actor_core::{GroupId, NodeId, Role, Time};
+use raft_actor_core::{Commands, GroupId, NodeId, Role, Time};
 
 use super::parts::{Part, RoleChange};
 use super::questions::Question;
@@ -45,6 +48,10 @@ pub(super) struct Versions {
     others: LiteMap<NodeId, PeerVersion>,
     /// Whether the leader has to check again if it can raise the version of commands, because something has changed.
     must_check: bool,
+    /// Until when the first command of the group waits for a version. [`Time::NEVER`] if it does not wait.
+    first_waits_until: Time,
+    /// Half of the minimum election timeout.
+    first_wait_max: Duration,
 }
 
 /// What the leader knows about the state machine of another member.
@@ -60,7 +67,16 @@ impl Versions {
     /// `own`: the version of commands that this node's state machine understands. `in_use`: the version that the group
     /// used before this node started.
     fn new(member: (NodeId, GroupId), own: u32, in_use: u32) -> Self {
-        Self { member, own, in_use, appended: 0, others: LiteMap::new(), must_check: true }
+        Self {
+            member,
+            own,
+            in_use,
+            appended: 0,
+            others: LiteMap::new(),
+            must_check: true,
+            first_waits_until: Time::NEVER,
+            first_wait_max: Duration::ZERO,
+        }
     }
 
     pub(super) fn own(&self) -> u32 {
@@ -69,6 +85,10 @@ impl Versions {
 
     pub(super) fn in_use(&self) -> u32 {
         self.in_use
+    }
+
+    pub(super) fn delays_first_command(&self) -> bool {
+        self.first_waits_until != Time::NEVER
     }
 
     /// Returns whether this node understands a later version of commands than the group uses or this leader has
@@ -137,35 +157,28 @@ impl Versions {
 impl Part for Versions {
     fn from_setup(setup: &NodeSetup) -> Self {
         let (_, in_use) = setup.sessions.time_and_version();
-        Self::new((setup.context.node, setup.context.group), setup.commands_version_max, in_use)
-    }
-
-    /// Appends an entry with a later version, if this node leads and all members understand that version.
-    fn poll(node: &mut RaftNode, _: Time, ctx: &mut Context<RaftNode>) {
-        if !node.parts.versions.must_check || node.raft.role() != Role::Leader {
-            return;
-        }
-        // Until the leader has applied the entries of its predecessors, it may not know the version in use.
-        if node.parts.proposals.has_unapplied_noop() || !proposals::may_propose_own(node) {
-            return;
-        }
-        node.parts.versions.must_check = false;
-        if !node.parts.versions.can_upgrade() {
-            return;
-        }
-        let others = node.raft.log().configuration().members().into_iter().filter(|id| *id != node.context.node);
-        let Some(version) = node.parts.versions.next(others) else { return };
-        node.wake_group(ctx);
-        if proposals::propose_own(node, command::use_version(version).into(), ctx) {
-            node.parts.versions.appended = version;
-        } else {
-            // The leader has too many entries that are not committed yet. Try again soon.
-            node.parts.versions.must_check = true;
+        let first_wait_max = setup.raft.settings().election_timeout_min() / 2;
+        Self {
+            first_wait_max,
+            ..Self::new((setup.context.node, setup.context.group), setup.commands_version_max, in_use)
         }
     }
 
-    fn on_role_change(&mut self, _: &RoleChange) {
+    fn next_deadline(&self, _: &RaftNode) -> Time {
+        self.first_waits_until
+    }
+
+    fn poll(node: &mut RaftNode, now: Time, ctx: &mut Context<RaftNode>) {
+        raise_if_possible(node, ctx);
+        if node.parts.versions.delays_first_command() {
+            end_wait_of_first_command(node, now);
+        }
+    }
+
+    fn on_role_change(&mut self, change: &RoleChange) {
         self.leader_changed();
+        let waits = change.role == Role::Leader && self.in_use == 0 && self.can_upgrade();
+        self.first_waits_until = if waits { change.now.after(self.first_wait_max) } else { Time::NEVER };
     }
 
     fn on_members_change(&mut self, _: &MembersChanged) {
@@ -190,6 +203,45 @@ impl Part for Versions {
 
     fn on_snapshot_installed(&mut self, applied: &Applied, now: Time) {
         self.on_applied(applied, now);
+    }
+}
+
+/// Appends an entry with a later version, if this node leads and all members understand that version.
+fn raise_if_possible(node: &mut RaftNode, ctx: &mut Context<RaftNode>) {
+    if !node.parts.versions.must_check || node.raft.role() != Role::Leader {
+        return;
+    }
+    // Until the leader has applied the entries of its predecessors, it may not know the version in use.
+    if node.parts.proposals.has_unapplied_noop() || !proposals::may_propose_own(node) {
+        return;
+    }
+    node.parts.versions.must_check = false;
+    if !node.parts.versions.can_upgrade() {
+        return;
+    }
+    let others = node.raft.log().configuration().members().into_iter().filter(|id| *id != node.context.node);
+    let Some(version) = node.parts.versions.next(others) else { return };
+    node.wake_group(ctx);
+    if proposals::propose_own(node, Commands::from(vec![command::use_version(version).into()]), ctx) {
+        node.parts.versions.appended = version;
+    } else {
+        // The leader has too many entries that are not committed yet. Try again soon.
+        node.parts.versions.must_check = true;
+    }
+}
+
+/// Lets commands pass once the version is decided or the time for that is over, or if they are not the first ones.
+fn end_wait_of_first_command(node: &mut RaftNode, now: Time) {
+    let versions = &node.parts.versions;
+    let has_answered =
+        |id| id == node.context.node || matches!(versions.others.get(&id), Some(PeerVersion::Understands(_)));
+    let is_decided = !versions.must_check && node.raft.log().configuration().members().into_iter().all(has_answered);
+    if is_decided || !versions.can_upgrade() || node.parts.log_time.has_commands() || now >= versions.first_waits_until
+    {
+        node.parts.versions.first_waits_until = Time::NEVER;
+        if !node.parts.forwarding.is_empty() {
+            node.parts.forwarding.retry_after_this_step();
+        }
     }
 }
 

@@ -3,17 +3,19 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::prelude::{Actor, AsyncContext, Context, Handler, Message, Recipient, WrapFuture};
-use raft_actor_core::{Entries, LogIndex, LogPosition, SnapshotMeta};
+use raft_actor_core::{Entries, LogIndex, LogPosition, SnapshotMeta, Time};
 use tokio::sync::{oneshot, watch};
 
-use super::StateMachine;
 use super::on_disk::{Owner, StoredRecords};
 use super::runner::MachineRunner;
 use super::saving::SnapshotFuture;
 use super::sessions::SharedSessions;
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
+use super::waiters::Waiters;
+use super::{DueAlarm, StateMachine};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::{Clock, Work};
 use crate::latency::Histogram;
@@ -48,6 +50,8 @@ pub(crate) struct Applied {
     pub(crate) time_ms: u64,
     /// The version of commands that the group uses after that entry.
     pub(crate) version: u32,
+    /// The deadline of the state machine's alarm after that entry, in milliseconds of log time.
+    pub(crate) alarm_ms: Option<u64>,
 }
 
 /// Tells the node, at most once, that no more entries are applied.
@@ -138,6 +142,8 @@ pub(crate) struct StateMachineActor {
     pub(super) clock: Clock,
     /// Whether snapshots are written and loaded on this thread, because no other thread may be started.
     pub(super) saves_here: bool,
+    /// Whether the task runs that checks waiting reads. The first waiter starts it.
+    pub(super) has_waiter_task: bool,
 }
 
 /// The state machine. `None` while it loads a snapshot on another thread: messages to the actor then wait, and the node
@@ -153,6 +159,15 @@ pub(super) trait AnyMachine: Send {
 
     /// Answers queries from the current state.
     fn answer_queries(&mut self, callers: &mut AnswerSink);
+
+    /// Returns the waiting reads.
+    fn waiters(&mut self) -> &mut Waiters;
+
+    /// Checks some waiting reads against the current state. Returns when to continue.
+    fn check_waiters(&mut self) -> Time;
+
+    /// Returns the alarm, with the number of its commands that are due at this log time.
+    fn due_alarm(&self, time: Duration) -> Option<DueAlarm>;
 
     /// Publishes a view of the present state that callers can read on their own threads. Does so only if the state
     /// machine supports views and callers use them.
@@ -193,7 +208,7 @@ impl StateMachineActor {
         let (feedback, clock, saves_here) = (parts.feedback.clone(), parts.clock.clone(), parts.saves_here);
         let mut owned = Box::new(MachineRunner::new(machine, views, parts));
         owned.publish_view();
-        Self { owned: Rc::new(RefCell::new(Some(owned))), feedback, clock, saves_here }
+        Self { owned: Rc::new(RefCell::new(Some(owned))), feedback, clock, saves_here, has_waiter_task: false }
     }
 
     /// Lets a node on this thread apply entries with a function call. Returns `None` if applying has to take virtual

@@ -14,8 +14,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 mod actor;
+mod alarm;
 mod background;
 pub(crate) mod command;
+mod context;
 pub(crate) mod on_disk;
 mod replies;
 mod requests;
@@ -26,6 +28,7 @@ mod snapshot;
 pub(crate) mod snapshots;
 mod view;
 pub(crate) mod views;
+pub(crate) mod waiters;
 
 #[cfg(test)]
 mod tests;
@@ -34,6 +37,8 @@ pub(crate) use actor::{
     Applied, Apply, InlineMachine, MachineParts, MachineReports, Query, RestoreSnapshot, SnapshotDone,
     StateMachineActor, StateMachineStopped, TakeSnapshot,
 };
+pub(crate) use alarm::{AskAlarm, DueAlarm};
+pub use context::{QueryContext, Stamped};
 pub use on_disk::{MachineError, OnDisk, Owner, Records};
 pub(crate) use requests::{ReadRequests, WriteRequests};
 pub(crate) use runner::{check_version, panic_message, run_query};
@@ -99,6 +104,82 @@ pub trait StateMachine: Snapshot + Send + 'static {
 
     /// Answers a query from the current state. If it panics, only this query fails.
     fn query(&self, query: Self::Query) -> Self::Answer;
+
+    /// Answers a query that needs the index or the log time of the state. The framework calls this method for every
+    /// query, and by default it calls [`query`](Self::query).
+    fn query_at(&self, ctx: &QueryContext, query: Self::Query) -> Self::Answer {
+        let _ = ctx;
+        self.query(query)
+    }
+
+    /// Returns the state's next deadline in [log time](ApplyContext::time), and the command to write then. Called after
+    /// each batch of commands, so it must be quick.
+    ///
+    /// The leader writes the command when the deadline has come: never earlier, and at most 20 ms later, unless the group
+    /// has no leader or the previous alarm is still being committed. The alarm follows from the state, so it survives
+    /// failovers, restarts and snapshots. [`Timers`](crate::collections::Timers) keeps many deadlines.
+    ///
+    /// Other commands may be applied first, so this one must check what is due at its `ctx.time()`, and remove that.
+    /// An alarm that stays the same after its command is logged as a mistake, and repeated only ten times a second.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use raft_actor::{ApplyContext, LocalCluster, QueryContext, RaftClient, StateMachine};
+    /// use serde::{Deserialize, Serialize};
+    ///
+    /// #[derive(Clone, Default, Serialize, Deserialize)]
+    /// struct Light {
+    ///     on_until: Option<Duration>,
+    /// }
+    ///
+    /// #[derive(Serialize, Deserialize)]
+    /// enum Command {
+    ///     SwitchOn(Duration),
+    ///     TimeIsUp,
+    /// }
+    ///
+    /// impl StateMachine for Light {
+    ///     type Command = Command;
+    ///     type Response = ();
+    ///     type Query = ();
+    ///     type Answer = bool;
+    ///
+    ///     fn apply(&mut self, ctx: &mut ApplyContext<'_>, command: Command) {
+    ///         self.on_until = match command {
+    ///             Command::SwitchOn(duration) => Some(ctx.time().saturating_add(duration)),
+    ///             Command::TimeIsUp => self.on_until.filter(|until| *until > ctx.time()),
+    ///         };
+    ///     }
+    ///
+    ///     fn query(&self, (): ()) -> bool {
+    ///         self.on_until.is_some()
+    ///     }
+    ///
+    ///     fn alarm(&self, _: &QueryContext) -> Option<(Duration, Command)> {
+    ///         Some((self.on_until?, Command::TimeIsUp))
+    ///     }
+    /// }
+    ///
+    /// # #[actix_rt::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let cluster = LocalCluster::<Light>::start(3).await?;
+    /// cluster.node(1).write(Command::SwitchOn(Duration::from_millis(50))).await?;
+    /// cluster.node(2).wait_for((), |is_on| !is_on).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    fn alarm(&self, ctx: &QueryContext) -> Option<(Duration, Self::Command)> {
+        let _ = ctx;
+        None
+    }
+
+    /// Returns how many times the leader writes the [alarm](Self::alarm)'s command at this log time: by default once,
+    /// and at most 1 024 times. For a command that handles a single deadline, so that each has an index of its own, return
+    /// the number of deadlines that have passed.
+    fn alarms_due(&self, time: Duration) -> usize {
+        let _ = time;
+        1
+    }
 
     /// Returns the newest version of its commands that this build understands. Always return the same number, and
     /// increase it in each release that adds a command, or that applies an existing one in another way.
@@ -169,20 +250,22 @@ impl ApplyContext<'_> {
         Self { position, time, version, failed: None, _scope: std::marker::PhantomData }
     }
 
+    /// Creates the context of a command with this index and log time, in term 1, for a unit test of `apply`.
+    pub const fn for_test(index: u64, time: Duration) -> Self {
+        Self::new(LogPosition::new(Term::new(1), LogIndex::new(index)), time, 0)
+    }
+
     /// Creates the context of the entry at `position`, at time zero, for applying a command outside of a cluster.
-    #[cfg(feature = "sim")]
     pub const fn at(position: LogPosition) -> Self {
         Self::new(position, Duration::ZERO, 0)
     }
 
     /// Like [`at`](Self::at), with a given [`time`](Self::time).
-    #[cfg(feature = "sim")]
     pub const fn at_time(position: LogPosition, time: Duration) -> Self {
         Self::new(position, time, 0)
     }
 
     /// Returns the same context with another [`version`](Self::version).
-    #[cfg(feature = "sim")]
     #[must_use]
     pub const fn with_version(mut self, version: u32) -> Self {
         self.version = version;
@@ -242,6 +325,12 @@ impl ApplyContext<'_> {
     /// ```
     pub const fn version(&self) -> u32 {
         self.version
+    }
+
+    /// Returns a result together with the index and the time of this command. A command that a session repeats gets the
+    /// same ones again.
+    pub const fn stamp<T>(&self, value: T) -> Stamped<T> {
+        Stamped::new(value, self.position.index, self.time)
     }
 
     /// Reports that this machine's disk failed, so the command was not applied on this node. The return value of

@@ -5,7 +5,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{Entries, LogIndex, LogPosition, Run, SnapshotMeta};
+use bytes::Bytes;
+use raft_actor_core::{Entries, LogIndex, LogPosition, Run, SnapshotMeta, Time};
 
 use super::actor::{AnyMachine, Applied, Apply, MachineParts, MachineReports, StateMachineStopped};
 use super::command::{self, LeaderStamp, SessionHeader};
@@ -14,10 +15,12 @@ use super::replies::{BatchReplies, CommandOutcome};
 use super::saving::SnapshotFuture;
 use super::sessions::{DuplicateCheck, SharedSessions};
 use super::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
-use super::{ApplyContext, ReadRequests, StateMachine};
+use super::waiters::Waiters;
+use super::{ApplyContext, DueAlarm, QueryContext, ReadRequests, StateMachine, alarm};
+use crate::callers::observation::{Observations, Observed, fingerprint};
 use crate::callers::{AnswerSink, Failure, StopReason};
 use crate::clock::Clock;
-use crate::encoding::{decode, encode_answer, to_remember};
+use crate::encoding::{decode, encode_answer, to_remember, with_encoded_answer};
 use crate::latency::Histogram;
 use crate::state_machine::views::{ViewPublisher, Views};
 
@@ -47,6 +50,7 @@ pub(super) struct MachineRunner<S: StateMachine> {
     pub(super) feedback: MachineReports,
     pub(super) clock: Clock,
     apply_times: Arc<Histogram>,
+    waiters: Waiters,
     /// Declared after `machine`, because fields are dropped in the order of their declaration. So the channel that tells
     /// whether the state machine exists closes only when it no longer does.
     publisher: ViewPublisher<S>,
@@ -55,13 +59,14 @@ pub(super) struct MachineRunner<S: StateMachine> {
 impl<S: StateMachine> MachineRunner<S> {
     pub(super) fn new(machine: S, views: Arc<Views<S>>, parts: MachineParts) -> Self {
         let MachineParts { owner, covered, sessions, stored, snapshots, saves_here, feedback, clock, .. } = parts;
+        let (time_ms, version) = sessions.time_and_version();
         Self {
             owner,
             machine,
             covered,
             sessions,
-            time_ms: 0,
-            version: 0,
+            time_ms,
+            version,
             stored,
             snapshots,
             saves_here,
@@ -69,6 +74,7 @@ impl<S: StateMachine> MachineRunner<S> {
             feedback,
             clock,
             apply_times: parts.apply_times,
+            waiters: Waiters::new(),
             publisher: ViewPublisher::new(views, parts.exists),
         }
     }
@@ -77,10 +83,13 @@ impl<S: StateMachine> MachineRunner<S> {
         self.covered.position.index
     }
 
+    fn query_context(&self) -> QueryContext {
+        QueryContext::new(self.applied(), Duration::from_millis(self.time_ms), self.version)
+    }
+
     /// Applies the entries in order, and stops at the first one that cannot be applied. A panic in the user's code
     /// propagates to the caller.
     fn apply(&mut self, entries: &Entries, replies: &mut BatchReplies<S>) -> Result<(), HaltReason> {
-        (self.time_ms, self.version) = self.sessions.time_and_version();
         // Skip earlier entries. A state machine on disk or a loaded snapshot already contains them, or they were sent
         // twice.
         for run in entries.range(self.applied().next(), LogIndex::new(u64::MAX)).runs() {
@@ -187,7 +196,12 @@ impl<S: StateMachine> MachineRunner<S> {
 
     fn report(&self) -> Applied {
         let (time_ms, version) = self.sessions.time_and_version();
-        Applied { through: self.applied(), time_ms, version }
+        Applied {
+            through: self.applied(),
+            time_ms,
+            version,
+            alarm_ms: alarm::deadline_ms(&self.machine, &self.query_context()),
+        }
     }
 
     /// Stops the group because the state machine's own storage failed.
@@ -205,13 +219,28 @@ impl<S: StateMachine> MachineRunner<S> {
     pub(super) fn halt(&mut self, failure: Failure, news: StateMachineStopped) {
         self.halted = Some(failure);
         self.publisher.withdraw();
+        self.waiters.interrupt();
         self.feedback.stopped.do_send(news);
     }
 }
 
 impl<S: StateMachine> AnyMachine for MachineRunner<S> {
     fn publish_view(&mut self) {
-        self.publisher.publish(&self.machine, self.covered.position.index);
+        let ctx = self.query_context();
+        self.publisher.publish(&self.machine, ctx);
+    }
+
+    fn waiters(&mut self) -> &mut Waiters {
+        &mut self.waiters
+    }
+
+    fn check_waiters(&mut self) -> Time {
+        let ctx = self.query_context();
+        self.waiters.check(ctx.index(), &self.clock, &|query, seen| observe(&self.machine, &ctx, query, seen))
+    }
+
+    fn due_alarm(&self, time: Duration) -> Option<DueAlarm> {
+        alarm::due(&self.machine, &self.query_context(), time)
     }
 
     fn publish_missing_view(&mut self) {
@@ -242,7 +271,13 @@ impl<S: StateMachine> AnyMachine for MachineRunner<S> {
                 (_, Err(error)) | (Ok(Err(HaltReason::Failed(error))), Ok(())) => self.fail(error),
                 // Every caller waits for one of these entries, so all callers have been answered. If any were left,
                 // dropping `replies` would send them an error.
-                (Ok(Ok(())), Ok(())) => return Some(self.report()),
+                (Ok(Ok(())), Ok(())) => {
+                    if self.waiters.state_changed() {
+                        let next = self.check_waiters();
+                        self.waiters.continue_at(next);
+                    }
+                    return Some(self.report());
+                }
                 (Ok(Err(HaltReason::Poison { index, error })), Ok(())) => {
                     tracing::error!(%index, %error, "this build cannot decode a committed command, which another build has written; this node applies nothing any more until it is updated");
                     self.feedback.applied.do_send(self.report());
@@ -263,17 +298,25 @@ impl<S: StateMachine> AnyMachine for MachineRunner<S> {
     }
 
     fn answer_queries(&mut self, callers: &mut AnswerSink) {
+        let ctx = self.query_context();
         while !callers.is_empty() {
             // Let the caller answer its query from the published view. The view contains everything that was applied,
             // so it is at least as new as the present state.
             if self.publisher.return_query(callers) {
                 continue;
             }
+            if let Some(query) = callers.observed_query() {
+                match observe(&self.machine, &ctx, &query, 0).and_then(|observed| observed.ok_or(Failure::Unknown)) {
+                    Ok(observed) => callers.answer::<Observations>(observed),
+                    Err(failure) => callers.fail_next(&failure),
+                }
+                continue;
+            }
             let Some(query) = callers.input::<ReadRequests<S>>() else {
                 callers.skip();
                 continue;
             };
-            match run_query(|| self.machine.query(query)) {
+            match run_query(|| self.machine.query_at(&ctx, query)) {
                 Ok(answer) => callers.answer::<ReadRequests<S>>(answer),
                 Err(failure) => callers.fail_next(&failure),
             }
@@ -292,6 +335,8 @@ impl<S: StateMachine> AnyMachine for MachineRunner<S> {
         match outcome {
             Ok(position) => {
                 self.halted = None;
+                (self.time_ms, self.version) = self.sessions.time_and_version();
+                self.waiters.state_replaced();
                 self.publish_view();
                 self.feedback.restored(position);
             }
@@ -302,6 +347,20 @@ impl<S: StateMachine> AnyMachine for MachineRunner<S> {
     fn halted(&self) -> Option<&Failure> {
         self.halted.as_ref()
     }
+}
+
+/// Runs an encoded query. Returns its encoded answer, unless that has the fingerprint `seen`.
+fn observe<S: StateMachine>(
+    machine: &S,
+    ctx: &QueryContext,
+    query: &[u8],
+    seen: u64,
+) -> Result<Option<Observed>, Failure> {
+    let if_changed = |answer: &[u8]| {
+        (fingerprint(answer) != seen).then(|| Observed::new(Bytes::copy_from_slice(answer), ctx.index(), ctx.time()))
+    };
+    run_query(|| with_encoded_answer(&mut machine.query_at(ctx, decode(query).ok()?), if_changed).ok())?
+        .ok_or(Failure::BadRequest)
 }
 
 /// Why the state machine applies no more entries.

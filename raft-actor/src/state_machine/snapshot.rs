@@ -25,6 +25,9 @@ use crate::encoding;
 /// machine [on disk](super::OnDisk) freezes a read transaction, and loads within the transaction that its next commit
 /// ends.
 ///
+/// Import this trait only where you implement it. Nearly every type has its methods, so in its scope `load` of an
+/// `Arc<AtomicU64>` means `Snapshot::load`. The [prelude](crate::prelude) leaves it out.
+///
 /// # Example
 /// ```
 /// use raft_actor::Snapshot;

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::StateMachine;
+use super::{QueryContext, StateMachine};
 
 /// A function that answers queries from one state.
-type QueryFn<S> = dyn Fn(<S as StateMachine>::Query) -> <S as StateMachine>::Answer + Send + Sync;
+type QueryFn<S> = dyn Fn(&QueryContext, <S as StateMachine>::Query) -> <S as StateMachine>::Answer + Send + Sync;
 
 /// The state of a state machine at one moment, for threads that read it while later commands are applied. A state machine
 /// publishes it with [`StateMachine::view`]. Clones share one view.
@@ -54,6 +54,11 @@ pub struct View<S: StateMachine> {
 impl<S: StateMachine> View<S> {
     /// Returns a view that answers queries with this function, for example from a read transaction of a database.
     pub fn new(answer: impl Fn(S::Query) -> S::Answer + Send + Sync + 'static) -> Self {
+        Self::with_context(move |_, query| answer(query))
+    }
+
+    /// Like [`new`](Self::new), for queries that need the index or the log time at which the view was taken.
+    pub fn with_context(answer: impl Fn(&QueryContext, S::Query) -> S::Answer + Send + Sync + 'static) -> Self {
         Self { answering: Arc::new(answer) }
     }
 
@@ -62,12 +67,17 @@ impl<S: StateMachine> View<S> {
     where
         S: Sync,
     {
-        Self::new(move |query| copy.query(query))
+        Self::with_context(move |ctx, query| copy.query_at(ctx, query))
     }
 
     /// Answers a query.
     pub fn query(&self, query: S::Query) -> S::Answer {
-        (self.answering)(query)
+        self.query_at(&QueryContext::default(), query)
+    }
+
+    /// Answers a query that needs the index or the log time of the state.
+    pub fn query_at(&self, ctx: &QueryContext, query: S::Query) -> S::Answer {
+        (self.answering)(ctx, query)
     }
 }
 

@@ -10,13 +10,13 @@ mod full_disk;
 mod groups;
 mod leadership_transfer;
 #[path = "../../../tests/src/length.rs"]
-
-mod length;
+pub mod length;
 mod local_cluster;
 mod log_repair;
 mod log_time;
 mod lost_disks;
 mod membership;
+mod replicated_actors;
 mod restart;
 mod rolling_upgrades;
 mod sessions;
@@ -25,3 +25,4 @@ mod snapshots;
 mod support;
 mod undecodable_command;
 mod value_encoding;
+mod waiting_reads;

@@ -13,6 +13,7 @@ use crate::tcp::handshake::ClientWelcome;
 const ADDRESSES_MAX: usize = 256;
 
 /// The addresses from the user and from nodes, and the result of the last attempt at each.
+#[derive(Clone)]
 pub(super) struct AddressBook {
     /// The addresses, which are tried in turn.
     addresses: Vec<String>,

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_actor::client::RequestError;
 use raft_actor::transport::Refusal;
 
 use crate::dial::DialError;
@@ -71,6 +72,31 @@ pub enum RemoteError {
         /// Whether the request may have been applied, or may still be applied.
         maybe_applied: bool,
     },
+    /// This client or its node has too many waiting reads.
+    #[error("too many reads are waiting; end some, or raise waiters_max of the nodes and requests_max of this client")]
+    #[non_exhaustive]
+    TooManyWaiters {},
+}
+
+impl RequestError for RemoteError {
+    fn maybe_applied(&self) -> bool {
+        Self::maybe_applied(self)
+    }
+
+    fn is_temporary(&self) -> bool {
+        match self {
+            Self::TimedOut { .. }
+            | Self::Overloaded {}
+            | Self::SessionExpired { .. }
+            | Self::Unknown { .. }
+            | Self::TooManyWaiters {} => true,
+            Self::BadRequest {} | Self::TooLarge { .. } | Self::BadAnswer { .. } | Self::Closed { .. } => false,
+        }
+    }
+
+    fn malformed(maybe_applied: bool) -> Self {
+        if maybe_applied { Self::BadAnswer { maybe_applied } } else { Self::BadRequest {} }
+    }
 }
 
 impl RemoteError {
@@ -83,7 +109,7 @@ impl RemoteError {
             | Self::Unknown { maybe_applied }
             | Self::BadAnswer { maybe_applied }
             | Self::Closed { maybe_applied } => *maybe_applied,
-            Self::Overloaded {} | Self::BadRequest {} | Self::TooLarge { .. } => false,
+            Self::Overloaded {} | Self::BadRequest {} | Self::TooLarge { .. } | Self::TooManyWaiters {} => false,
         }
     }
 }
@@ -115,6 +141,11 @@ pub enum WaitingFor {
     /// The leader did not answer.
     #[error("the leader did not answer")]
     Unanswered,
+    /// The nodes that were asked do not run the group, or are shutting down.
+    #[error(
+        "no node that was asked serves the group; check its id, and that the nodes have started it and keep running"
+    )]
+    NoSuchGroup,
 }
 
 /// Why a client could not connect: the result of the last attempt at each address.

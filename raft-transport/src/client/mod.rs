@@ -7,7 +7,9 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `background_task` | the background task: connects, reads answers, handles deadlines |
+//! | `background_task` | follows the leader, and handles deadlines |
+//! | `connection_pool` | the connections, which the clients of several groups share |
+//! | `raft_client` | typed messages and waiting reads |
 //! | `requests` | all unanswered requests, and what happens to them |
 //! | `session` | sequence numbers for commands, so that each is applied once |
 //! | `book` | the addresses of nodes |
@@ -16,22 +18,23 @@
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use raft_actor::envelope::ForwardKind;
-use raft_actor::{NodeId, StateMachine, remote};
+use raft_actor::{GroupId, NodeId, StateMachine, remote};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
-use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
 mod address_book;
 mod background_task;
 mod builder;
+mod connection_pool;
 mod error;
 mod options;
+mod raft_client;
 mod requests;
 mod response_future;
 mod session;
@@ -46,6 +49,7 @@ pub use options::ClientOptions;
 
 use address_book::AddressBook;
 use background_task::ClientState;
+use connection_pool::{AbortOnDrop, ConnectionPool};
 use requests::{Outcome, PendingRequest, PendingRequests, ResponseWaiter};
 
 /// Maximum duration until a deadline. It is so long that it makes no difference, and cannot overflow the clock.
@@ -65,6 +69,8 @@ const FRAME_OVERHEAD_BYTES: u32 = 4096;
 /// Each command is applied **once**. Whatever happens on the way, the client repeats it within its session until the
 /// deadline. [`without_session`](RemoteClient::without_session) switches that off. `docs/guide/CLIENTS.md` explains the
 /// guarantees.
+///
+/// Typed messages, waiting reads, outboxes and feeds are methods of [`RaftClient`](raft_actor::RaftClient).
 ///
 /// The client runs on the tokio runtime on which [`connect`](RemoteClient::connect) is called, which can be of any
 /// kind, and ends with it. Its futures can be awaited on any runtime.
@@ -93,21 +99,30 @@ const FRAME_OVERHEAD_BYTES: u32 = 4096;
 /// # }
 /// ```
 pub struct RemoteClient<S: StateMachine> {
-    core: Arc<ClientConnection>,
+    core: Arc<GroupClient>,
     session: Option<Arc<SessionGuard>>,
     timeout: Duration,
     machine: PhantomData<fn() -> S>,
 }
 
-/// The connection of a client. It closes when the last handle and the last future are dropped.
-struct ClientConnection {
+/// The client of one group. It ends when the last handle and the last future are dropped.
+struct GroupClient {
     shared: Arc<ClientState>,
-    task: AbortHandle,
+    _task: AbortOnDrop,
 }
 
-impl Drop for ClientConnection {
-    fn drop(&mut self) {
-        self.task.abort();
+impl GroupClient {
+    /// Returns the client of the group that `options` names, and starts it unless it runs.
+    fn of(pool: &Arc<ConnectionPool>, options: ClientOptions, book: AddressBook) -> Arc<Self> {
+        let (mut groups, group) = (connection_pool::lock(&pool.groups), options.group);
+        groups.get(&group).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let shared = Arc::new(ClientState::new(Arc::clone(pool), options, book));
+            let task = pool.runtime.spawn(background_task::run(Arc::clone(&shared)));
+            let client = Arc::new(Self { shared, _task: AbortOnDrop(task.abort_handle()) });
+            groups.retain(|_, client| client.strong_count() > 0);
+            groups.insert(group, Arc::downgrade(&client));
+            client
+        })
     }
 }
 
@@ -172,12 +187,9 @@ impl<S: StateMachine> RemoteClient<S> {
     async fn connect_as_built(builder: ClientBuilder<S>) -> Result<Self, ConnectError> {
         let ClientBuilder { cluster, addresses, options, tls, .. } = builder;
         let deadline = deadline_after(options.timeout, Instant::now());
-        let options = Arc::new(options);
-        let requests = PendingRequests::new(Arc::clone(&options), AddressBook::new(addresses));
-        let shared = Arc::new(ClientState::new(cluster, options, requests, tls));
-        let mut attempts = shared.attempts();
-        let task = tokio::spawn(background_task::run(Arc::clone(&shared))).abort_handle();
-        let core = Arc::new(ClientConnection { shared, task });
+        let core =
+            GroupClient::of(&ConnectionPool::new(cluster, options.clone(), tls), options, AddressBook::new(addresses));
+        let mut attempts = core.shared.attempts();
         while !*attempts.borrow_and_update() {
             if core.shared.lock().book.all_failed_for_good()
                 || !matches!(timeout_at(deadline, attempts.changed()).await, Ok(Ok(())))
@@ -249,6 +261,23 @@ impl<S: StateMachine> RemoteClient<S> {
         Self { session: None, ..self.clone() }
     }
 
+    /// Returns a client of another group of the same cluster, with a session of its own and the same options. The clients of
+    /// all groups share one connection to each node that leads some of them. Keep the client, because each new one opens
+    /// a session. If no node has the group, its requests fail with [`WaitingFor::NoSuchGroup`].
+    #[must_use]
+    pub fn group<T: StateMachine>(&self, group: impl Into<GroupId>) -> RemoteClient<T> {
+        let shared = &self.core.shared;
+        let (options, book) =
+            (ClientOptions { group: group.into(), ..(*shared.options).clone() }, shared.lock().book.clone());
+        let core = GroupClient::of(&shared.pool, options, book);
+        RemoteClient {
+            session: Some(SessionGuard::new(&core.shared)),
+            core,
+            timeout: self.timeout,
+            machine: PhantomData,
+        }
+    }
+
     /// Returns the same client with another timeout for its requests. `Duration::MAX` means no timeout.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
@@ -274,7 +303,10 @@ impl<S: StateMachine> RemoteClient<S> {
     where
         Q: Serialize + DeserializeOwned + Send,
     {
-        let encoded = remote::encode_request(request).map_err(|_| RemoteError::BadRequest {})?;
+        self.check_size(remote::encode_request(request).map_err(|_| RemoteError::BadRequest {})?)
+    }
+
+    fn check_size(&self, encoded: bytes::Bytes) -> Result<bytes::Bytes, RemoteError> {
         let bytes_max = u64::from(self.core.shared.options.frame_bytes_max.saturating_sub(FRAME_OVERHEAD_BYTES));
         let bytes = encoded.len() as u64;
         if bytes > bytes_max { Err(RemoteError::TooLarge { bytes, bytes_max }) } else { Ok(encoded) }

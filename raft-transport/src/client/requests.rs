@@ -22,6 +22,9 @@ use crate::backoff::Backoff;
 use crate::shared_writer::{PushError, SharedWriter};
 use crate::tcp::CLIENT_NODE_ID;
 
+mod timers;
+mod waits;
+
 /// Maximum total size of the requests in one message. A larger request is sent alone.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of requests in one message.
@@ -128,6 +131,8 @@ pub(super) struct PendingRequests {
     /// Whether the latest answer said that there is no known leader.
     leaderless: bool,
     flights: BTreeMap<u64, InflightBatch>,
+    /// The waiting reads, by the ids of their messages.
+    waits: BTreeMap<u64, waits::Wait>,
     line: Option<ActiveConnection>,
     patience: Duration,
     /// The node to which the client should change.
@@ -153,13 +158,14 @@ impl PendingRequests {
             book,
             sessions: BTreeMap::new(),
             next_session: 0,
-            // The ids of messages are valid only within one connection, so they can start at 0.
-            next_flight: 0,
+            // The connection may still carry replies to an earlier client of the same group.
+            next_flight: rand::random::<u32>().into(),
             queues: Default::default(),
             parked: Vec::new(),
             retry_at: None,
             leaderless: false,
             flights: BTreeMap::new(),
+            waits: BTreeMap::new(),
             line: None,
             destination: None,
             redirects: 0,
@@ -243,17 +249,12 @@ impl PendingRequests {
             framed.push(frame);
             requests.push(Some(request));
         }
-        let (Some(line), Some(Some(first))) = (&self.line, requests.first()) else { return };
-        let timeout_ms = u32::try_from((latest - now).as_millis()).unwrap_or(u32::MAX);
-        self.next_flight += 1;
-        let id = self.next_flight;
-        let forward = Forward { id, timeout_ms, kind: first.kind, term: None, requests: framed };
-        let (to, group) = (line.node, self.options.group);
-        let sent = line.pipe.push(&Envelope { from: CLIENT_NODE_ID, to, group, body: Body::Forward(forward) });
+        let Some(Some(first)) = requests.first() else { return };
+        let sent = self.send_forward(first.kind, framed, latest - now);
         let left = requests.len();
         let flight = InflightBatch { sent_at: now, requests, left };
         match sent {
-            Ok(()) => {
+            Ok(id) => {
                 self.flights.insert(id, flight);
                 self.wake_at(deadline_after(self.patience, now));
             }
@@ -275,6 +276,15 @@ impl PendingRequests {
         }
     }
 
+    /// Sends a message with requests, and returns its id.
+    fn send_forward(&mut self, kind: ForwardKind, requests: Vec<Bytes>, timeout: Duration) -> Result<u64, PushError> {
+        let line = self.line.as_ref().ok_or(PushError::Closed)?;
+        self.next_flight += 1;
+        let (id, timeout_ms) = (self.next_flight, u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX));
+        let body = Body::Forward(Forward { id, timeout_ms, kind, term: None, requests });
+        line.pipe.push(&Envelope { from: CLIENT_NODE_ID, to: line.node, group: self.options.group, body }).map(|()| id)
+    }
+
     /// Returns the encoded request with its header, or `None` if its session has ended.
     fn frame(&self, request: &PendingRequest, now: Instant) -> Option<Bytes> {
         match (request.kind, &request.number, &request.waiter) {
@@ -289,10 +299,11 @@ impl PendingRequests {
     }
 
     /// Processes an answer from the node that the client is connected to.
-    pub(super) fn on_reply(&mut self, reply: ForwardReply, now: Instant) {
+    pub(super) fn on_reply(&mut self, mut reply: ForwardReply, now: Instant) {
         if let Some(line) = &mut self.line {
             line.heard_at = now;
         }
+        self.on_wait_reply(&mut reply);
         let ForwardReply { id, first, outcomes } = reply;
         let first = usize::try_from(first).unwrap_or(usize::MAX);
         for (at, outcome) in outcomes.into_iter().enumerate() {
@@ -324,7 +335,12 @@ impl PendingRequests {
             Err(ForwardError::ShuttingDown) => {
                 request.doubts -= 1;
                 self.leaderless = true;
-                self.retry_later(request, WaitingFor::NoLeader, now);
+                // A node gives this answer for a group that it does not have, too.
+                let trouble = request
+                    .trouble
+                    .filter(|trouble| *trouble == WaitingFor::NoLeader)
+                    .unwrap_or(WaitingFor::NoSuchGroup);
+                self.retry_later(request, trouble, now);
             }
             Err(ForwardError::Overloaded) => {
                 request.doubts -= 1;
@@ -432,6 +448,7 @@ impl PendingRequests {
     /// Handles the loss of the connection. The answers to all requests in progress are lost with it.
     pub(super) fn disconnected(&mut self, now: Instant) {
         self.line = None;
+        self.interrupt_waits();
         for flight in std::mem::take(&mut self.flights).into_values() {
             for request in flight.requests.into_iter().flatten() {
                 if request.may_be_repeated() {
@@ -473,6 +490,7 @@ impl PendingRequests {
     /// Fails all requests, because the client or its runtime has ended.
     pub(super) fn close(&mut self, now: Instant) {
         self.closed = true;
+        self.interrupt_waits();
         self.line = None;
         let held = self.sessions.values_mut().flat_map(|session| std::mem::take(session.held_mut()));
         let mut all: Vec<PendingRequest> = held.collect();
@@ -500,8 +518,6 @@ impl PendingRequests {
         self.alarm = Some(self.alarm.map_or(at, |alarm| alarm.min(at)));
     }
 }
-
-mod timers;
 
 /// Returns the index of the queue for this kind of request.
 fn queue_index(kind: ForwardKind) -> usize {

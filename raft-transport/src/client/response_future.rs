@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 use super::error::RemoteError;
 use super::requests::Outcome;
-use super::{ClientConnection, SessionGuard};
+use super::{GroupClient, SessionGuard};
 
 /// The answer to a request in progress. Dropping it does not cancel the request. It works on any runtime.
 #[must_use = "the request was sent, but only the future returns its outcome"]
@@ -19,7 +19,7 @@ pub struct RemoteAnswer<T> {
     state: AnswerState,
     is_write: bool,
     /// Keeps the client and the session alive while a caller waits.
-    _core: Arc<ClientConnection>,
+    _core: Arc<GroupClient>,
     _session: Option<Arc<SessionGuard>>,
     decode: fn(&[u8]) -> Result<T, Malformed>,
 }
@@ -32,7 +32,7 @@ enum AnswerState {
 
 impl<T: DeserializeOwned + Send> RemoteAnswer<T> {
     pub(super) fn new(
-        core: Arc<ClientConnection>,
+        core: Arc<GroupClient>,
         session: Option<Arc<SessionGuard>>,
         is_write: bool,
         pushed: Result<oneshot::Receiver<Outcome>, RemoteError>,
@@ -42,6 +42,13 @@ impl<T: DeserializeOwned + Send> RemoteAnswer<T> {
             Err(error) => AnswerState::Refused(Some(error)),
         };
         Self { state, is_write, _core: core, _session: session, decode: remote::decode_answer }
+    }
+}
+
+impl RemoteAnswer<bytes::Bytes> {
+    /// Returns the answer as it has arrived.
+    pub(super) fn undecoded(self) -> Self {
+        Self { decode: |answer| Ok(bytes::Bytes::copy_from_slice(answer)), ..self }
     }
 }
 

@@ -58,7 +58,7 @@ impl FakeNode {
     pub(crate) fn admit_with_members(&self, others: &[&Self]) -> ClientConnection {
         let (stream, _) = self.listener.accept().unwrap();
         stream.set_read_timeout(Some(WAIT_MAX)).unwrap();
-        let mut line = ClientConnection { node: self.id, stream };
+        let mut line = ClientConnection { node: self.id, group: GroupId::from(1), stream };
         let bytes = line.frame().expect("a greeting");
         let frame = Frame::parse(&bytes, 0).unwrap();
         assert_eq!(frame.kind, CLIENT_GREETING);
@@ -84,6 +84,8 @@ impl FakeNode {
 /// A connection of a client.
 pub(crate) struct ClientConnection {
     node: u64,
+    /// The group of the last request.
+    pub(crate) group: GroupId,
     stream: TcpStream,
 }
 
@@ -100,7 +102,9 @@ impl ClientConnection {
     /// Reads the next request of the client.
     pub(crate) fn next_request(&mut self) -> Forward {
         let bytes = self.frame().expect("the client sends a request");
-        match codec::decode(&bytes).unwrap().body {
+        let envelope = codec::decode(&bytes).unwrap();
+        self.group = envelope.group;
+        match envelope.body {
             Body::Forward(forward) => forward,
             other => panic!("no request: {other:?}"),
         }
@@ -123,7 +127,7 @@ impl ClientConnection {
         let body = Body::ForwardReply(ForwardReply { id: forward.id, first: 0, outcomes });
         let (from, to) = (NodeId::from(self.node), NodeId::from(0));
         let mut out = Vec::new();
-        codec::encode(&Envelope { from, to, group: GroupId::from(1), body }, u32::MAX, &mut out).unwrap();
+        codec::encode(&Envelope { from, to, group: self.group, body }, u32::MAX, &mut out).unwrap();
         self.stream.write_all(&out).unwrap();
     }
 

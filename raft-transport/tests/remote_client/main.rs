@@ -12,3 +12,4 @@ mod real_clusters;
 mod sum_hosts;
 mod test_cluster;
 mod tls;
+mod waiting_reads;

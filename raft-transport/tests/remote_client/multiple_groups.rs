@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use raft_actor::{GroupId, GroupOptions, RaftHandle, RaftHost};
 use raft_transport::RemoteClient;
-use raft_transport::client::ClientOptions;
+use raft_transport::client::{ClientOptions, RemoteError, WaitingFor};
 
+use super::fake_node::FakeNode;
 use super::sum_hosts::{Sum, bind_three, host_builder};
 
 /// Three running hosts with the ids 1 to 3, and handles of their Raft groups.
@@ -47,9 +48,42 @@ async fn client_reaches_only_its_named_group() {
     assert_eq!(nine.write(1).await.unwrap(), 1);
     assert_eq!(seven.read(()).await.unwrap(), 5);
     let nobodys = hosts.client(8, Duration::from_millis(300)).await;
-    nobodys.write(1).await.expect_err("there is no such group");
+    let error = nobodys.write(1).await.expect_err("there is no such group");
+    assert!(!error.maybe_applied(), "{error}");
     assert_eq!((seven.read(()).await.unwrap(), nine.read(()).await.unwrap()), (5, 1));
     for host in hosts.hosts {
         host.shutdown().await;
     }
+}
+
+#[tokio::test]
+async fn client_of_missing_group_names_the_cause() {
+    let hosts = TestCluster::with([7, 9]).await;
+    let seven = hosts.client(7, Duration::from_secs(60)).await;
+    assert_eq!((seven.write(5).await.unwrap(), seven.group::<Sum>(9).write(1).await.unwrap()), (5, 1));
+    let error = seven.group::<Sum>(8).with_timeout(Duration::from_secs(2)).read(()).await.unwrap_err();
+    assert!(matches!(error, RemoteError::TimedOut { trouble: WaitingFor::NoSuchGroup, .. }), "{error}");
+    for host in hosts.hosts {
+        host.shutdown().await;
+    }
+}
+
+/// The node accepts only one connection.
+#[tokio::test]
+async fn clients_of_groups_share_one_connection() {
+    let node = FakeNode::new(1);
+    let address = node.address();
+    let script = std::thread::spawn(move || {
+        let mut line = node.admit();
+        for _ in 0..3 {
+            let forward = line.next_request();
+            line.answer(&forward, Ok(line.group.get()));
+        }
+        line
+    });
+    let client = RemoteClient::<Sum>::connect("sum", [address]).await.unwrap();
+    let read = |group: u64| client.group::<Sum>(group).read(());
+    let (one, two, three) = tokio::join!(read(1), read(2), read(3));
+    assert_eq!([one.unwrap(), two.unwrap(), three.unwrap()], [1, 2, 3]);
+    script.join().unwrap();
 }

@@ -79,10 +79,10 @@ fn framework_does_not_depend_on_its_transports() {
 
 /// The modules of the framework, from the bottom to the top.
 const MODULE_ORDER: &str = "tasks latency clock registry observer busy_poll encoding scheduler events envelope \
-    transport log_storage machine_errors callers state_machine recovery backup handle replication node host remote \
-    local_cluster web";
+    transport log_storage machine_errors callers state_machine messages collections client recovery backup handle \
+    replication node host remote local_cluster web prelude";
 
-/// A module uses only those before it, so there is no cycle. Only the last one may use the crate's re-exports.
+/// A module uses only those before it, so there is no cycle. Only the last two may use the crate's re-exports.
 #[test]
 fn modules_use_only_lower_modules() {
     let order: Vec<&str> = MODULE_ORDER.split_whitespace().collect();
@@ -97,7 +97,7 @@ fn modules_use_only_lower_modules() {
         for (number, line) in source.product_code() {
             // A macro's `$crate::` is resolved where the macro is used.
             let line = line.replace("$crate::", "");
-            if line.split("crate::").skip(1).any(|used| rank(used).unwrap_or(order.len() - 1) > own) {
+            if line.split("crate::").skip(1).any(|used| rank(used).unwrap_or(order.len() - 2) > own) {
                 found.push(format!("{}:{number}: {}", source.path, line.trim()));
             }
         }

@@ -178,8 +178,9 @@ fn lost_reply_fails_no_retryable_request() {
         let lose_one_answer = |sim: &mut Script| {
             let lost = Cell::new(false);
             sim.intercept(move |sent| {
-                let is_answer = matches!(sent.body, Body::ForwardReply(_)) && sent.to == 2.into();
-                if is_answer && !lost.replace(true) { Transit::Lost } else { Transit::Arrives }
+                // The highest ids are those of commit notices and clock readings.
+                let is_answer = matches!(sent.body, Body::ForwardReply(reply) if reply.id < u64::MAX - 2);
+                if is_answer && sent.to == 2.into() && !lost.replace(true) { Transit::Lost } else { Transit::Arrives }
             });
         };
         lose_one_answer(sim);

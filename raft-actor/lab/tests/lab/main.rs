@@ -4,8 +4,7 @@ mod actions;
 mod docs_match_code;
 mod event_hashes;
 #[path = "../../../../tests/src/length.rs"]
-
-mod length;
+pub mod length;
 mod random_actions;
 mod scenes;
 mod support;

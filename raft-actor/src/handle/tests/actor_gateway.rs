@@ -5,11 +5,11 @@ use actix::prelude::*;
 use super::support::*;
 use crate::callers::Failure;
 use crate::handle::queue::RequestQueue;
-use crate::handle::{ClientQueue, Gateway, Read, ReadError, Write, WriteError};
+use crate::handle::{ClientQueue, DEFAULT_LIFETIME, Gateway, Read, ReadError, SessionState, Write, WriteError};
 
 fn gateway() -> (Addr<Gateway<WordList>>, std::sync::Arc<RequestQueue<WordList>>, ClientQueue) {
     let (queue, node) = words();
-    (Gateway::new(queue.clone()).start(), queue, node)
+    (Gateway::new(queue.clone(), SessionState::shared(7, DEFAULT_LIFETIME)).start(), queue, node)
 }
 
 async fn batch(node: &ClientQueue) -> crate::handle::ClientBatch {
@@ -96,7 +96,7 @@ impl crate::StateMachine for PanicsOnEncode {
 async fn gateway_survives_panic_in_encoding() {
     let (queue, node) =
         RequestQueue::<PanicsOnEncode>::new(crate::handle::QueueLimits::default(), crate::clock::Clock::start());
-    let gateway = Gateway::new(queue).start();
+    let gateway = Gateway::new(queue, SessionState::shared(7, DEFAULT_LIFETIME)).start();
     assert!(gateway.send(Write(PanicsOnEncode)).await.is_err(), "told that there will be no answer");
     let request = gateway.send(Read(()));
     let gone = async { drop(batch(&node).await) };

@@ -15,7 +15,7 @@ use crate::events::EventFeed;
 use crate::handle::gateway::{QueuedRead, QueuedWrite};
 use crate::handle::{
     ClientQueue, Gateway, HandleParts, HostControl, NodeChannels, PendingRead, PendingWrite, PendingWrites, RaftAdmin,
-    RaftHandle, SessionNameGenerator, Status, StatusWatch, StopReason, Subscriptions,
+    RaftHandle, SessionState, Status, StatusWatch, StopReason, Subscriptions,
 };
 use crate::latency::GroupLatencies;
 
@@ -124,7 +124,8 @@ fn parts() -> HandleFixture {
         backups: Arc::new(Semaphore::new(1)),
         transfer_leadership: deaf.downgrade().recipient(),
         listen_from_status: deaf.downgrade().recipient(),
-        await_barrier: deaf.downgrade().recipient(),
+        requests: deaf.downgrade().recipient(),
+        waiter_limit: crate::state_machine::waiters::WaiterLimit::new(1),
         address_rule: None,
         disk: None,
         subscriptions: Subscriptions::default(),
@@ -135,7 +136,7 @@ fn parts() -> HandleFixture {
         queue,
         gateway: Mutex::default(),
         node: Arc::new(face),
-        sessions: Arc::new(SessionNameGenerator::new(7, Duration::from_secs(3_600))),
+        session: SessionState::shared(7, Duration::from_secs(3_600)),
     });
     HandleFixture { raft, node, status, stopped, shutdowns, drops, deaf }
 }

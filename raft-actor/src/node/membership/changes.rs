@@ -336,6 +336,7 @@ impl From<Failure> for MembershipError {
         match failure {
             Failure::NoLeader { leader } => Self::NoLeader { leader, is_member: true },
             Failure::NotMember => Self::NoLeader { leader: None, is_member: false },
+            Failure::NotLeading { .. } => Self::NoLeader { leader: None, is_member: true },
             Failure::CannotApply { .. } => Self::NoLeader { leader: None, is_member: true },
             Failure::TimedOut { maybe_applied } => Self::TimedOut { maybe_applied },
             Failure::NodeStopped { reason, maybe_applied } => Self::NodeStopped { reason, maybe_applied },

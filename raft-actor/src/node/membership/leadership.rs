@@ -156,6 +156,7 @@ impl From<Failure> for TransferError {
         match failure {
             Failure::NoLeader { leader } => Self::NoLeader { leader, is_member: true },
             Failure::NotMember => Self::NoLeader { leader: None, is_member: false },
+            Failure::NotLeading { .. } => Self::NoLeader { leader: None, is_member: true },
             Failure::CannotApply { .. } => Self::NoLeader { leader: None, is_member: true },
             Failure::NodeStopped { reason, .. } => Self::NodeStopped { reason },
             // These failures only occur for commands and queries.

@@ -6,8 +6,8 @@ use actix::WeakAddr;
 use actix::prelude::*;
 use raft_actor_core::{NodeId, Role};
 
-use super::{accept_batch, reads};
-use crate::callers::ReplySink;
+use super::{accept_batch, reads, waiting_reads};
+use crate::callers::{ReplySink, observation};
 use crate::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
 use crate::node::membership::{changes, leadership};
 use crate::node::messages::SendEnvelope;
@@ -58,6 +58,11 @@ pub(crate) fn receive(node: &mut RaftNode, origin: NodeId, forward: Forward, ctx
 /// connects to the leader itself, so its next requests take no detour.
 fn serve_remote_client(node: &mut RaftNode, request: ClientRequest, ctx: &mut Context<RaftNode>) {
     match (request.forward.kind, node.raft.role()) {
+        (ForwardKind::ReadLocal, _)
+            if request.forward.requests.first().is_some_and(|first| observation::is_wait(first)) =>
+        {
+            waiting_reads::add_remote(node, request);
+        }
         (ForwardKind::ReadLocal, _)
         | (ForwardKind::Write | ForwardKind::Read | ForwardKind::LeaseRead, Role::Leader) => {
             accept_forward(node, request.forward, request.replies, ctx);

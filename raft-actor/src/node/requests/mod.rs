@@ -14,18 +14,20 @@ use rand::{RngExt, SeedableRng};
 use super::RaftNode;
 use super::membership::{changes, leadership, removal};
 use crate::callers::Failure;
-use crate::handle::{AwaitBarrier, ClientBatch, StopReason};
+use crate::handle::{ClientBatch, DirectRequest, StopReason};
 
 mod commit_times;
 pub(super) mod duplicates;
 pub(super) mod forwarding;
 pub(super) mod incoming;
+pub(super) mod leader_only;
 pub(super) mod leader_request;
 mod new_sessions;
 pub(super) mod pending;
 pub(super) mod proposals;
 pub(super) mod reads;
 mod reply_timeouts;
+pub(super) mod waiting_reads;
 
 use leader_request::LeaderRequest;
 
@@ -62,12 +64,22 @@ impl StreamHandler<ClientBatch> for RaftNode {
     }
 }
 
-impl Handler<AwaitBarrier> for RaftNode {
+impl Handler<DirectRequest> for RaftNode {
     type Result = ();
 
-    fn handle(&mut self, barrier: AwaitBarrier, ctx: &mut Context<Self>) {
-        if let Some(waiting) = self.client_side.queue.accept_barrier(barrier) {
-            dispatch(self, LeaderRequest::Read { waiting, by_lease: false }, ctx);
+    fn handle(&mut self, request: DirectRequest, ctx: &mut Context<Self>) {
+        match request {
+            DirectRequest::Barrier { timeout, answer } => {
+                if let Some(waiting) = self.client_side.queue.accept_barrier(timeout, answer) {
+                    dispatch(self, LeaderRequest::Read { waiting, by_lease: false }, ctx);
+                }
+            }
+            DirectRequest::Read(waiting) => dispatch(self, LeaderRequest::Read { waiting, by_lease: false }, ctx),
+            DirectRequest::Wait(waiter) => waiting_reads::add(self, vec![waiter]),
+            DirectRequest::WriteAsLeader(term, batch) => {
+                self.parts.leader_only.push(term, batch);
+                self.parts.status.mark_stale();
+            }
         }
         self.run_timers(ctx);
     }

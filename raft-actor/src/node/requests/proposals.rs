@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use actix::Context;
-use bytes::Bytes;
 use raft_actor_core::{Commands, Input, LogIndex, LogPosition, ProposalId, ProposalOutcome, Role, Term, Time};
 
 use super::commit_times::CommitTimes;
@@ -70,9 +69,7 @@ impl Part for Proposals {
 
 /// Proposes the commands of callers, or parks or refuses them if this leader cannot take them now.
 pub(super) fn propose(node: &mut RaftNode, batch: WriteBatch, ctx: &mut Context<RaftNode>) {
-    // While leadership is transferred, commands wait until the next leader is known (dissertation 3.10). That takes
-    // a minimum election timeout at most.
-    if node.raft.hands_over_to().is_some() || must_wait_for_noop(node) {
+    if must_wait(node) {
         return node.parts.forwarding.park(LeaderRequest::Write(batch));
     }
     let Some(WriteBatch { mut commands, waiting }) = disk_space::refuse_if_full(node, batch) else { return };
@@ -89,6 +86,13 @@ pub(super) fn propose(node: &mut RaftNode, batch: WriteBatch, ctx: &mut Context<
         node.parts.proposals.new_sessions.proposed(None);
         waiting.fail(node.stop_failure());
     }
+}
+
+/// Returns whether this leader cannot take commands at the moment.
+pub(super) fn must_wait(node: &RaftNode) -> bool {
+    // While leadership is transferred, commands wait until the next leader is known (dissertation 3.10). That takes
+    // a minimum election timeout at most.
+    node.raft.hands_over_to().is_some() || must_wait_for_noop(node) || node.parts.versions.delays_first_command()
 }
 
 /// Returns whether commands have to wait until this leader has applied the entries of its predecessors. Before
@@ -117,7 +121,7 @@ pub(crate) fn answered(node: &mut RaftNode, outcome: ProposalOutcome) {
         ProposalOutcome::Overloaded => Failure::Overloaded,
     };
     node.parts.proposals.new_sessions.proposed(None);
-    node.parts.log_time.stamp_was_refused();
+    node.parts.log_time.forget_last_stamp();
     waiting.fail(failure);
 }
 
@@ -126,10 +130,10 @@ pub(crate) fn may_propose_own(node: &RaftNode) -> bool {
     node.raft.hands_over_to().is_none() && disk_space::disk_full_failure(node).is_none()
 }
 
-/// Proposes a command for which no caller waits. Returns whether it was appended. The group must not be quiescent.
-pub(crate) fn propose_own(node: &mut RaftNode, command: Bytes, ctx: &mut Context<RaftNode>) -> bool {
+/// Proposes commands for which no caller waits. Returns whether they were appended. The group must not be quiescent.
+pub(crate) fn propose_own(node: &mut RaftNode, commands: Commands, ctx: &mut Context<RaftNode>) -> bool {
     let last = node.raft.log().last();
-    node.step(Input::Propose { id: ProposalId(0), commands: Commands::from(vec![command]) }, ctx);
+    node.step(Input::Propose { id: ProposalId(0), commands }, ctx);
     node.raft.log().last() != last
 }
 

@@ -96,16 +96,21 @@ pub(crate) fn disk_full_failure(node: &RaftNode) -> Option<Failure> {
     is_full.then(|| Failure::DiskFull { free_bytes: node.storage.disk_free_bytes() })
 }
 
-/// Refuses the commands that there is no space for, and returns the others, if there are any. Commands that make the
-/// state smaller may use the last free space, but no member's reserve.
+/// Returns whether a leader whose disk is nearly full takes this command. Commands that make the state smaller may use
+/// the last free space, but no member's reserve.
+pub(crate) fn is_taken_anyway(node: &RaftNode, command: &[u8]) -> bool {
+    let is_low = node.raft.disk_space() == DiskSpace::Low && !node.raft.needs_full_followers();
+    is_low && command.len() <= FREEING_BYTES_MAX && node.client_side.queue.frees_space(command)
+}
+
+/// Refuses the commands that there is no space for, and returns the others, if there are any.
 pub(crate) fn refuse_if_full(node: &RaftNode, batch: WriteBatch) -> Option<WriteBatch> {
     let Some(failure) = disk_full_failure(node) else { return Some(batch) };
-    let is_low = node.raft.disk_space() == DiskSpace::Low && !node.raft.needs_full_followers();
     let WriteBatch { commands, mut waiting } = batch;
     let (mut taken, mut their_callers) = (CommandPacker::default(), waiting.split_to(0));
     let mut refused = 0;
     for command in commands.iter() {
-        if is_low && command.len() <= FREEING_BYTES_MAX && node.client_side.queue.frees_space(command) {
+        if is_taken_anyway(node, command) {
             waiting.split_to(std::mem::take(&mut refused)).fail(failure.clone());
             their_callers.append(waiting.split_to(1));
             taken.copy(command);

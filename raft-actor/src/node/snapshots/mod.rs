@@ -148,7 +148,9 @@ fn discard(node: &RaftNode, unwanted: Option<ReceivedSnapshot>) {
 
 fn installed(node: &mut RaftNode, position: LogPosition, ctx: &mut Context<RaftNode>) {
     let (time_ms, version) = node.parts.snapshots.sessions.time_and_version();
-    node.parts.on_snapshot_installed(&Applied { through: position.index, time_ms, version }, node.clock.now());
+    // Only a leader needs the alarm, and it learns of that with its no-op.
+    let applied = Applied { through: position.index, time_ms, version, alarm_ms: None };
+    node.parts.on_snapshot_installed(&applied, node.clock.now());
     node.step(Input::SnapshotInstalled(position), ctx);
     node.continue_after(position.index, ctx);
 }

@@ -9,6 +9,7 @@ use raft_actor_core::{
     ClockReading, Commands, Entries, LogClock, LogIndex, Message as RaftMessage, NodeId, Raft, Run, Time,
 };
 
+use crate::clock::millis;
 use crate::envelope::{Body, ForwardReply};
 use crate::node::parts::{Part, RoleChange};
 use crate::node::requests::proposals;
@@ -35,10 +36,6 @@ pub(crate) struct LogTime {
     /// When each member was last sent a reading, on its present connection.
     readings_sent: LiteMap<NodeId, Time>,
     lifetime_ms: u32,
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl LogTime {
@@ -99,6 +96,16 @@ impl LogTime {
         self.applied(through, time_ms, now);
     }
 
+    /// Returns the log time, if this member leads and has applied its no-op.
+    pub(crate) fn leader_time(&self, now: Time) -> Option<Duration> {
+        self.clock.stamp(now)
+    }
+
+    /// Returns whether the state machine may have been given a command, in this run or an earlier one.
+    pub(crate) fn has_commands(&self) -> bool {
+        self.last_command > LogIndex::ZERO
+    }
+
     /// A leader that cannot apply its no-op does not know the time. It stamps 0, which leaves the log time as it is.
     fn stamp_at(&self, now: Time) -> LeaderStamp {
         LeaderStamp { time_ms: self.clock.stamp(now).map_or(0, millis), lifetime_ms: self.lifetime_ms }
@@ -132,8 +139,8 @@ impl LogTime {
         true
     }
 
-    /// The commands that were stamped last were not appended. So the log may have no recent time stamp.
-    pub(crate) fn stamp_was_refused(&mut self) {
+    /// Makes the next commands get a new time stamp: the last one was not appended, or they need the exact time.
+    pub(crate) fn forget_last_stamp(&mut self) {
         self.stamped_ms = None;
     }
 }
@@ -196,7 +203,7 @@ pub(crate) fn record_if_idle(node: &mut RaftNode, now: Time, ctx: &mut Context<R
     }
     node.wake_group(ctx);
     let stamp = node.parts.log_time.stamp_at(now);
-    if proposals::propose_own(node, command::tick(stamp).into(), ctx) {
+    if proposals::propose_own(node, Commands::from(vec![command::tick(stamp).into()]), ctx) {
         node.parts.log_time.clock.recorded(Duration::from_millis(stamp.time_ms));
     }
 }
@@ -271,7 +278,7 @@ mod tests {
         assert_eq!(tick(&mut time, at_ms(3)), Some(3));
         assert_eq!(tick(&mut time, at_ms(12)), None);
         assert_eq!(tick(&mut time, at_ms(13)), Some(13));
-        time.stamp_was_refused();
+        time.forget_last_stamp();
         assert_eq!(tick(&mut time, at_ms(14)), Some(14), "the last tick is not in the log");
         time.leader_changed(Some(LogIndex::new(1)), at_ms(15));
         assert_eq!(tick(&mut time, at_ms(15)), Some(15), "nor may the ticks of an earlier term be");

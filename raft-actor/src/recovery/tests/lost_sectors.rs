@@ -182,7 +182,8 @@ fn check(disk: &SimDisk, pasts: &BTreeMap<u64, GroupHistory>, is_end_hit: bool, 
 #[test]
 fn recovery_after_sector_loss_invents_no_entries() {
     let mut seen = OutcomeCounts::default();
-    for seed in 0..SEEDS {
+    let seeds = crate::length::scaled(SEEDS).max(4);
+    for seed in 0..seeds {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let (whole, pasts) = write_random_history(&mut random);
         let found = inspect_on(&whole.process(), DATA).expect("it can be read");
@@ -205,7 +206,8 @@ fn recovery_after_sector_loss_invents_no_entries() {
             check(&disk, &pasts, lost.iter().any(is_end), &case, &mut seen);
         }
     }
-    assert!(seen.whole > 500 && seen.exact_losses > 100 && seen.earlier_logs > 20 && seen.refusals < 20, "{seen:?}");
+    let is_varied = seen.whole > 500 && seen.exact_losses > 100 && seen.earlier_logs > 20 && seen.refusals < 20;
+    assert!(is_varied || seeds != SEEDS, "{seen:?}");
 }
 
 #[test]

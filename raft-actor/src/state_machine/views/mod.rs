@@ -32,12 +32,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwapOption;
-use raft_actor_core::LogIndex;
 use tokio::sync::watch;
 
 use crate::callers::slots::Outcome;
 use crate::clock::Clock;
-use crate::state_machine::{ReadRequests, StateMachine, View, run_query};
+use crate::state_machine::{QueryContext, ReadRequests, StateMachine, View, run_query};
 
 mod lease;
 mod publisher;
@@ -70,7 +69,7 @@ pub(crate) struct Views<S: StateMachine> {
 struct PublishedView<S: StateMachine> {
     view: View<S>,
     /// The last entry that is part of the view.
-    through: LogIndex,
+    ctx: QueryContext,
     /// Keeps a channel open as long as the state machine or one of its views exists. Declared after `view`, so that it
     /// is dropped later.
     _exists: Arc<watch::Sender<()>>,
@@ -101,11 +100,11 @@ impl<S: StateMachine> Views<S> {
             return Err(query);
         }
         let latest = self.latest.load();
-        let Some(PublishedView { view, through, .. }) = latest.as_deref() else { return Err(query) };
-        if consistency == Consistency::Lease && !self.lease.covers(*through, clock) {
+        let Some(PublishedView { view, ctx, .. }) = latest.as_deref() else { return Err(query) };
+        if consistency == Consistency::Lease && !self.lease.covers(ctx.index(), clock) {
             return Err(query);
         }
-        Ok(run_query(|| view.query(query)).map_err(Into::into))
+        Ok(run_query(|| view.query_at(ctx, query)).map_err(Into::into))
     }
 
     /// Answers a query that the state machine's actor has given back to its caller. `take` takes it out of its slot.
@@ -113,8 +112,9 @@ impl<S: StateMachine> Views<S> {
         // Take the view first, because it is not withdrawn while the query is in its slot.
         let latest = self.latest.load();
         let query = take();
-        let PublishedView { view, .. } = latest.as_deref().expect("returned queries are answered before a withdrawal");
-        run_query(|| view.query(query)).map_err(Into::into)
+        let PublishedView { view, ctx, .. } =
+            latest.as_deref().expect("returned queries are answered before a withdrawal");
+        run_query(|| view.query_at(ctx, query)).map_err(Into::into)
     }
 
     /// Answers no more reads, because the node refuses requests from now on.

@@ -3,13 +3,12 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use raft_actor_core::LogIndex;
 use tokio::sync::watch;
 
 use super::{PublishedView, Views};
 use crate::callers::AnswerSink;
 use crate::callers::slots::ReturnedQueries;
-use crate::state_machine::{ReadRequests, StateMachine, panic_message};
+use crate::state_machine::{QueryContext, ReadRequests, StateMachine, panic_message};
 
 /// Number of consecutive unread views after which the state machine's actor stops publishing views.
 const UNREAD_MAX: u32 = 256;
@@ -44,9 +43,8 @@ impl<S: StateMachine> ViewPublisher<S> {
         self.has_view && callers.return_query::<ReadRequests<S>>(&mut self.returned)
     }
 
-    /// Publishes the present state of the machine, if it has views and callers read them. `through`: the last entry that it
-    /// has applied.
-    pub(crate) fn publish(&mut self, machine: &S, through: LogIndex) {
+    /// Publishes the present state of the machine, if it has views and callers read them.
+    pub(crate) fn publish(&mut self, machine: &S, ctx: QueryContext) {
         self.unread = if self.views.take_read() { 0 } else { (self.unread + 1).min(UNREAD_MAX) };
         if self.unread == UNREAD_MAX {
             return self.withdraw();
@@ -58,7 +56,7 @@ impl<S: StateMachine> ViewPublisher<S> {
             None
         });
         let Some(view) = view else { return self.withdraw() };
-        let published = PublishedView { view, through, _exists: Arc::clone(&self.exists) };
+        let published = PublishedView { view, ctx, _exists: Arc::clone(&self.exists) };
         self.views.latest.store(Some(Arc::new(published)));
         if !std::mem::replace(&mut self.has_view, true) {
             self.views.lease.want();

@@ -20,6 +20,7 @@ impl PendingRequests {
         self.expire(now);
         self.leave_if_silent(now);
         self.send_keep_alives(now);
+        self.watch_waits(now);
         self.schedule_next_wake();
     }
 

@@ -234,7 +234,7 @@ fn run(steps: &[Step]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: crate::length::scaled(128).max(16) as u32, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn random_crashes_lose_no_ack_and_invent_no_entry(

@@ -1,0 +1,253 @@
+//! [`RaftClient`]: what a node's handle and a remote client have in common.
+
+use std::error::Error;
+use std::time::Duration;
+
+use actix::{Message, Recipient};
+use bytes::Bytes;
+use futures_core::future::BoxFuture;
+use futures_core::stream::BoxStream;
+use raft_actor_core::LogIndex;
+
+use crate::callers::observation::{Observed, Seen};
+use crate::callers::{ReadError, WriteError};
+use crate::collections::{AskOutbox, Delivery, FeedEvent, FeedPage, OutboxStep};
+use crate::messages::{HandlesCommand, HandlesQuery};
+use crate::state_machine::{Stamped, StateMachine};
+
+mod delivery;
+mod follow;
+mod waiting_read;
+
+pub use delivery::DeliveryOptions;
+pub use follow::FollowError;
+
+/// Uses a replicated state machine: through a [`RaftHandle`](crate::RaftHandle) of any member, or through the
+/// `RemoteClient` of the crate `raft-transport`. Code that takes an `impl RaftClient<S>` works with both, and in the
+/// simulator.
+///
+/// `docs/guide/ACTORS.md` shows how the parts work together.
+pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
+    /// Why a command has no response.
+    type WriteError: RequestError;
+    /// Why a query has no answer.
+    type ReadError: RequestError;
+
+    /// Replicates a command and applies it **once**: until the timeout, it is repeated in a session as often as
+    /// necessary. The command is sent even if the future is never polled.
+    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, Self::WriteError>>;
+
+    /// Answers a query linearizably.
+    fn read(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, Self::ReadError>>;
+
+    /// The step from which all waiting reads are made; applications use [`wait_for`](Self::wait_for). Without `seen`, it
+    /// answers an encoded query linearizably. With `seen`, it waits until the answer is another one, and never gives
+    /// that of an older state. It may also return the same answer again, for example after a failover.
+    fn observe(&self, query: Bytes, seen: Option<Seen>) -> BoxFuture<'static, Result<Observed, Self::ReadError>>;
+
+    /// Waits on this client's clock, which is virtual in a simulation. Otherwise it needs a tokio runtime with timers.
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
+
+    /// Applies a [typed message](crate::messages) once, as [`write`](Self::write) does, and returns its result.
+    fn call<M: Message>(&self, message: M) -> BoxFuture<'static, Result<M::Result, Self::WriteError>>
+    where
+        S: HandlesCommand<M>,
+    {
+        let response = self.write(S::wrap_command(message));
+        Box::pin(async { S::unwrap_response(response.await?).ok_or_else(|| RequestError::malformed(true)) })
+    }
+
+    /// Like [`call`](Self::call), and also returns the index and the log time of the command. A state machine that is
+    /// written by hand [stamps](crate::ApplyContext::stamp) its responses for that.
+    fn call_stamped<M: Message, R>(
+        &self,
+        message: M,
+    ) -> BoxFuture<'static, Result<Stamped<M::Result>, Self::WriteError>>
+    where
+        S: HandlesCommand<M, Response = Stamped<R>>,
+        R: 'static,
+    {
+        let response = self.write(S::wrap_command(message));
+        Box::pin(async {
+            let response = response.await?;
+            let (index, time) = (response.index, response.time);
+            let value = S::unwrap_response(response).ok_or_else(|| Self::WriteError::malformed(true))?;
+            Ok(Stamped::new(value, index, time))
+        })
+    }
+
+    /// Answers a [typed query](crate::messages) linearizably.
+    fn ask<Q: Message>(&self, query: Q) -> BoxFuture<'static, Result<Q::Result, Self::ReadError>>
+    where
+        S: HandlesQuery<Q>,
+    {
+        let answer = self.read(S::wrap_query(query));
+        Box::pin(async { S::unwrap_answer(answer.await?).ok_or_else(|| RequestError::malformed(false)) })
+    }
+
+    /// Like [`read`](Self::read), and also returns the index and the log time of the state. A consumer that
+    /// [follows](Self::follow) a feed from that index misses no later change.
+    fn read_stamped(&self, query: S::Query) -> BoxFuture<'static, Result<Stamped<S::Answer>, Self::ReadError>> {
+        Box::pin(waiting_read::read_stamped(self.clone(), query, Some))
+    }
+
+    /// Like [`read_stamped`](Self::read_stamped), for a typed query.
+    fn ask_stamped<Q: Message>(&self, query: Q) -> BoxFuture<'static, Result<Stamped<Q::Result>, Self::ReadError>>
+    where
+        S: HandlesQuery<Q>,
+    {
+        Box::pin(waiting_read::read_stamped(self.clone(), S::wrap_query(query), S::unwrap_answer))
+    }
+
+    /// Waits until the answer to a query satisfies `is_done`, and returns that answer.
+    ///
+    /// The first answer is linearizable. The node then runs the query again after each batch of commands, and wakes the
+    /// caller only if the answer has changed. Answers never go back, also not across a failover. They may skip states, so
+    /// wait for something that stays true, or follow a [`Feed`](crate::collections::Feed).
+    ///
+    /// The wait has no time limit, and dropping the future ends it. It fails like a read: if the node stops, or no leader
+    /// is found within the timeout. It also fails if the node has [too many waiters](crate::HostBuilder::waiters_max).
+    ///
+    /// ```
+    /// use raft_actor::RaftClient;
+    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # #[actix_rt::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = LocalCluster::<Counter>::start(3).await?;
+    /// let waiter = actix_rt::spawn(cluster.node(2).wait_for((), |sum| *sum >= 10));
+    /// cluster.node(1).write(5).await?;
+    /// cluster.node(3).write(7).await?;
+    /// assert_eq!(waiter.await??, 12);
+    /// # Ok(())
+    /// # }
+    /// ```
+    fn wait_for<'a>(
+        &self,
+        query: S::Query,
+        is_done: impl FnMut(&S::Answer) -> bool + Send + 'a,
+    ) -> BoxFuture<'a, Result<S::Answer, Self::ReadError>> {
+        Box::pin(waiting_read::wait_for(self.clone(), query, Some, is_done))
+    }
+
+    /// Like [`wait_for`](Self::wait_for), for a typed query.
+    fn ask_until<'a, Q: Message>(
+        &self,
+        query: Q,
+        is_done: impl FnMut(&Q::Result) -> bool + Send + 'a,
+    ) -> BoxFuture<'a, Result<Q::Result, Self::ReadError>>
+    where
+        S: HandlesQuery<Q>,
+    {
+        Box::pin(waiting_read::wait_for(self.clone(), S::wrap_query(query), S::unwrap_answer, is_done))
+    }
+
+    /// Returns the events of a [`Feed`](crate::collections::Feed) after the command at index `after`, each once and in
+    /// order, and then waits for more. `query` makes the query that the state machine answers with
+    /// [`Feed::after`](crate::collections::Feed::after).
+    ///
+    /// The stream asks for a page of events when the consumer has taken the one before. It ends after an error: one of
+    /// [`wait_for`](Self::wait_for), or because the feed has forgotten the next events. After the first kind, follow
+    /// again from the last index, at any node.
+    fn follow<Q, E>(
+        &self,
+        after: LogIndex,
+        query: impl FnMut(LogIndex) -> Q + Send + 'static,
+    ) -> BoxStream<'static, Result<FeedEvent<E>, FollowError<Self::ReadError>>>
+    where
+        S: HandlesQuery<Q>,
+        Q: Message<Result = FeedPage<E>> + 'static,
+        E: Send + 'static,
+    {
+        follow::events(self.clone(), after, query)
+    }
+
+    /// Passes the messages of an [`Outbox`](crate::collections::Outbox) to a worker, one at a time, while the future
+    /// runs. Spawn it on every node, or in any number of remote clients: each message is claimed through the log, so one
+    /// worker has it at a time, unless that takes longer than its [claim](DeliveryOptions::claim_for).
+    ///
+    /// It continues through elections and outages. It returns `Ok` when the worker has stopped, and an error when this
+    /// client is of no further use, for example because its node was shut down.
+    fn deliver<M>(&self, worker: Recipient<Delivery<M>>) -> BoxFuture<'static, Result<(), Self::ReadError>>
+    where
+        S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
+        M: Send + 'static,
+    {
+        self.deliver_with(worker, DeliveryOptions::default())
+    }
+
+    /// Like [`deliver`](Self::deliver), with other options than the default ones.
+    fn deliver_with<M>(
+        &self,
+        worker: Recipient<Delivery<M>>,
+        options: DeliveryOptions,
+    ) -> BoxFuture<'static, Result<(), Self::ReadError>>
+    where
+        S: HandlesCommand<OutboxStep<M>> + HandlesQuery<AskOutbox<M>>,
+        M: Send + 'static,
+    {
+        Box::pin(delivery::run(self.clone(), worker, options))
+    }
+}
+
+/// What the errors of all clients have in common.
+pub trait RequestError: Error + Send + Sync + 'static {
+    /// Returns whether the command may have been applied, or may still be. Always `false` for reads.
+    fn maybe_applied(&self) -> bool;
+
+    /// Returns whether the same request may succeed through the same client later, for example after an election.
+    fn is_temporary(&self) -> bool;
+
+    /// Returns the error for a request that cannot be encoded, or for a result that is not of its type.
+    fn malformed(maybe_applied: bool) -> Self;
+}
+
+impl RequestError for WriteError {
+    fn maybe_applied(&self) -> bool {
+        Self::maybe_applied(self)
+    }
+
+    fn is_temporary(&self) -> bool {
+        match self {
+            Self::NoLeader { .. }
+            | Self::Overloaded {}
+            | Self::DiskFull { .. }
+            | Self::TimedOut { .. }
+            | Self::UnknownToLeader {}
+            | Self::SessionExpired {}
+            | Self::Unknown {} => true,
+            Self::ShuttingDown {}
+            | Self::NodeStopped { .. }
+            | Self::BadRequest { .. }
+            | Self::TooLarge { .. }
+            | Self::CannotApply { .. }
+            | Self::NotLeading { .. }
+            | Self::BadResponse {} => false,
+        }
+    }
+
+    fn malformed(maybe_applied: bool) -> Self {
+        if maybe_applied { Self::BadResponse {} } else { Self::BadRequest { reason: None } }
+    }
+}
+
+impl RequestError for ReadError {
+    fn maybe_applied(&self) -> bool {
+        false
+    }
+
+    fn is_temporary(&self) -> bool {
+        match self {
+            // A node that is no member may wait to be added.
+            Self::NoLeader { .. } | Self::Overloaded {} | Self::TimedOut {} | Self::TooManyWaiters { .. } => true,
+            Self::ShuttingDown {}
+            | Self::NodeStopped { .. }
+            | Self::BadRequest {}
+            | Self::CannotApply { .. }
+            | Self::QueryPanicked {} => false,
+        }
+    }
+
+    fn malformed(_: bool) -> Self {
+        Self::BadRequest {}
+    }
+}

@@ -1,0 +1,67 @@
+//! Turns the steps of [`RaftClient::observe`] into reads that wait for a condition.
+
+use bytes::Bytes;
+use raft_actor_core::LogIndex;
+
+use super::{RaftClient, RequestError};
+use crate::callers::observation::{Observed, Seen};
+use crate::encoding::{decode, encode_request, to_exact_buffer};
+use crate::state_machine::{Stamped, StateMachine};
+
+/// Takes the result of a message out of an answer.
+type Unwrap<S, T> = fn(<S as StateMachine>::Answer) -> Option<T>;
+
+pub(super) fn encode_query<S: StateMachine, E: RequestError>(query: S::Query) -> Result<Bytes, E> {
+    to_exact_buffer(|out| encode_request(query, out)).map_err(|_| E::malformed(false))
+}
+
+pub(super) fn decode_answer<S: StateMachine, T, E: RequestError>(
+    observed: &Observed,
+    unwrap: Unwrap<S, T>,
+) -> Result<T, E> {
+    decode(observed.answer()).ok().and_then(unwrap).ok_or_else(|| E::malformed(false))
+}
+
+/// Returns the first answer, or the next one that differs from the one that was `seen`.
+pub(super) async fn next_answer<S: StateMachine, C: RaftClient<S>>(
+    client: &C,
+    query: &Bytes,
+    mut seen: Option<Seen>,
+) -> Result<Observed, C::ReadError> {
+    loop {
+        let observed = client.observe(query.clone(), seen).await?;
+        if seen.replace(observed.seen()).is_none_or(|before| before.fingerprint != observed.seen().fingerprint) {
+            return Ok(observed);
+        }
+    }
+}
+
+pub(super) async fn wait_for<S: StateMachine, C: RaftClient<S>, T>(
+    client: C,
+    query: S::Query,
+    unwrap: Unwrap<S, T>,
+    mut is_done: impl FnMut(&T) -> bool,
+) -> Result<T, C::ReadError> {
+    let (query, mut seen) = (encode_query::<S, C::ReadError>(query)?, None);
+    loop {
+        let observed = next_answer(&client, &query, seen).await?;
+        let answer = decode_answer::<S, T, C::ReadError>(&observed, unwrap)?;
+        if is_done(&answer) {
+            return Ok(answer);
+        }
+        seen = Some(observed.seen());
+    }
+}
+
+pub(super) async fn read_stamped<S: StateMachine, C: RaftClient<S>, T>(
+    client: C,
+    query: S::Query,
+    unwrap: Unwrap<S, T>,
+) -> Result<Stamped<T>, C::ReadError> {
+    let observed = client.observe(encode_query::<S, C::ReadError>(query)?, None).await?;
+    if observed.index() == LogIndex::ZERO {
+        // The node's build is too old to tell the index.
+        return Err(C::ReadError::malformed(false));
+    }
+    Ok(Stamped::new(decode_answer::<S, T, C::ReadError>(&observed, unwrap)?, observed.index(), observed.time()))
+}

@@ -1,0 +1,16 @@
+//! Values for the state of a state machine that let it act: [`Timers`], an [`Outbox`] and a [`Feed`].
+//!
+//! They are plain data in the state. So they are the same on all members, and snapshots, backups and the simulator cover
+//! them like any other field. Each operation takes O(log n), and a clone shares everything with the original.
+
+mod feed;
+mod outbox;
+mod timers;
+
+#[cfg(test)]
+mod tests;
+
+pub use feed::{Compacted, Feed, FeedEvent, FeedPage};
+pub(crate) use outbox::FinishedAttempt;
+pub use outbox::{AskOutbox, Delivery, Outbox, OutboxFull, OutboxStatus, OutboxStep, Retry};
+pub use timers::Timers;

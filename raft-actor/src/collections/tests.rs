@@ -1,0 +1,165 @@
+//! Tests the values against simple models, and their stored bytes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use raft_actor_core::LogIndex;
+use rand::rngs::ChaCha8Rng;
+use rand::{RngExt, SeedableRng};
+
+use super::*;
+use crate::state_machine::{ApplyContext, Snapshot};
+
+fn at(index: u64, time_ms: u64) -> ApplyContext<'static> {
+    ApplyContext::for_test(index, Duration::from_millis(time_ms))
+}
+
+/// Returns the value as a member gets it from a snapshot.
+fn reloaded<T: Snapshot + Default>(value: &T) -> T {
+    let (mut file, mut loaded) = (Vec::new(), T::default());
+    T::save(value.freeze(), &mut file).unwrap();
+    T::check_saved(&mut &file[..]).unwrap();
+    Snapshot::load(&mut loaded, &mut &file[..]).unwrap();
+    loaded
+}
+
+#[test]
+fn timers_fire_once_in_order_and_never_early() {
+    let (mut rng, mut timers, mut model) = (ChaCha8Rng::seed_from_u64(1), Timers::default(), BTreeMap::new());
+    for now in 0..5_000_u64 {
+        let (key, delay) = (rng.random_range(0..200_u32), rng.random_range(0..300));
+        match rng.random_range(0..50) {
+            0 => timers = reloaded(&timers),
+            1..10 => assert_eq!(timers.cancel(&key), model.remove(&key).is_some()),
+            10..35 => {
+                timers.set(key, Duration::from_millis(delay), &at(1, now));
+                model.insert(key, now + delay);
+            }
+            _ => {
+                let due =
+                    || model.iter().map(|(key, deadline)| (*deadline, *key)).filter(|(deadline, _)| *deadline <= now);
+                assert_eq!(timers.count_due(Duration::from_millis(now)), due().count());
+                let first = due().min().map(|(_, key)| key);
+                assert_eq!(timers.pop_due(&at(1, now)), first);
+                model.retain(|key, _| Some(*key) != first);
+            }
+        }
+        assert_eq!(timers.next_deadline(), model.values().min().copied().map(Duration::from_millis));
+        assert_eq!(timers.len(), model.len());
+    }
+}
+
+#[test]
+fn deadlines_round_up_and_do_not_overflow() {
+    let mut timers = Timers::default();
+    timers.set(1, Duration::from_micros(1), &at(1, 5));
+    timers.set(2, Duration::MAX, &at(1, 5));
+    assert_eq!([1, 2].map(|key| timers.deadline(&key)), [6, u64::MAX].map(|ms| Some(Duration::from_millis(ms))));
+}
+
+fn step(outbox: &mut Outbox<char>, finished: Option<(u64, u32, Option<u64>)>, now: u64) -> Option<(u64, u32, char)> {
+    let finished = finished.map(|(id, attempt, retry_ms)| FinishedAttempt { id, attempt, retry_ms });
+    outbox.release_due(&at(1, now));
+    let claimed = outbox.step(OutboxStep::new(finished, Some(100)), &at(1, now));
+    claimed.map(|delivery| (delivery.id, delivery.attempt, delivery.message))
+}
+
+#[test]
+fn outbox_repeats_a_message_until_it_has_succeeded() {
+    let mut outbox = Outbox::with_capacity(2);
+    assert_eq!(
+        ['a', 'b', 'c'].map(|message| outbox.push(message, &at(7, 0))),
+        [Ok(7), Ok(8), Err(OutboxFull { capacity: 2 })]
+    );
+    assert_eq!(step(&mut outbox, None, 0), Some((7, 1, 'a')));
+    assert_eq!(step(&mut outbox, Some((7, 1, Some(500))), 0), Some((8, 1, 'b')));
+    assert_eq!(step(&mut outbox, None, 99), None);
+    outbox = reloaded(&outbox);
+    assert_eq!(step(&mut outbox, None, 100), Some((8, 2, 'b')), "its claim is over");
+    assert_eq!(step(&mut outbox, Some((8, 1, Some(0))), 101), None);
+    assert_eq!(step(&mut outbox, Some((8, 3, None)), 102), None, "neither the late failure nor this success counts");
+    assert_eq!(outbox.status(), OutboxStatus { pushed: 2, pending: 2, ready: 0 });
+    assert_eq!(step(&mut outbox, Some((8, 1, None)), 499), None, "a late success counts");
+    assert_eq!(step(&mut outbox, None, 500), Some((7, 2, 'a')));
+    assert_eq!(step(&mut outbox, Some((7, 2, None)), 500), None);
+    assert_eq!((outbox.status().pending, outbox.next_deadline()), (0, None));
+}
+
+/// Consumers read at random moments. Each gets exactly the events after its index, or an error if some are forgotten.
+#[test]
+fn feed_gives_each_event_once_or_says_compacted() {
+    let (mut rng, mut feed, mut all) = (ChaCha8Rng::seed_from_u64(2), Feed::with_limits(2_000, 1 << 20), Vec::new());
+    for index in 1..3_000 {
+        for _ in 0..rng.random_range(0..4) {
+            all.push((index, rng.random_range(0..1_000_u32)));
+            feed.push(all[all.len() - 1].1, &at(index, 0));
+        }
+        if index % 25 > 0 {
+            continue;
+        }
+        feed = if index % 500 == 0 { reloaded(&feed) } else { feed };
+        let (from, below) = (rng.random_range(0..=index), [2, 500, 1_000][rng.random_range(0..3)]);
+        let later = || all.iter().copied().filter(|(index, _)| *index > from);
+        let (mut cursor, mut got) = (LogIndex::new(from), Vec::new());
+        let outcome = loop {
+            let page = feed.after(cursor, |event| *event < below);
+            let is_last = std::mem::replace(&mut cursor, page.through()) == page.through();
+            match page.into_events() {
+                Ok(events) if !is_last => got.extend(events),
+                outcome => break outcome,
+            }
+        };
+        assert_eq!(outcome.is_err(), later().count() > 2_000, "after {from} of {index}");
+        if outcome.is_ok() {
+            assert!(got.iter().map(|got| (got.index.get(), got.event)).eq(later().filter(|(_, event)| *event < below)));
+            assert!(got.windows(2).all(|pair| pair[0].ends_command == (pair[0].index < pair[1].index)));
+        }
+    }
+}
+
+#[test]
+fn quiet_consumer_is_rarely_woken_and_never_compacted() {
+    for (mut feed, event, wakes) in
+        [(Feed::default(), String::new(), 39), (Feed::with_limits(9_999, 4_000), "x".repeat(98), 1_000)]
+    {
+        let mut cursors = vec![LogIndex::ZERO];
+        for index in 1..=10_000 {
+            feed.push(event.clone(), &at(index, 0));
+            let page = feed.after(cursors[cursors.len() - 1], |_| false);
+            cursors.push(page.through());
+            assert_eq!(page.into_events(), Ok(Vec::new()));
+        }
+        cursors.dedup();
+        assert_eq!(cursors.len() - 1, wakes);
+    }
+}
+
+#[test]
+fn feed_and_pages_are_bounded_in_bytes() {
+    let mut feed = Feed::with_limits(1_000, 4 << 20);
+    (1..=20).for_each(|index| feed.push("x".repeat(500_000), &at(index, 0)));
+    assert_eq!(feed.after(LogIndex::new(11), |_| true).into_events(), Err(Compacted { oldest: LogIndex::new(13) }));
+    assert_eq!(feed.after(LogIndex::new(12), |_| true).through(), LogIndex::new(15));
+    feed.clear(&at(30, 0));
+    assert_eq!([28, 29].map(|after| feed.after(LogIndex::new(after), |_| true).into_events().is_ok()), [false, true]);
+}
+
+/// Users' snapshots and logs contain these values, so later builds must read them.
+#[test]
+fn stored_values_keep_their_form() {
+    let (mut timers, mut outbox, mut feed) = (Timers::default(), Outbox::default(), Feed::default());
+    timers.set('t', Duration::from_secs(1), &at(3, 20));
+    assert_eq!(['a', 'b'].map(|message| outbox.push(message, &at(3, 20))), [Ok(3), Ok(4)]);
+    step(&mut outbox, None, 20);
+    feed.push('e', &at(3, 20));
+    let step = OutboxStep::<char>::new(Some(FinishedAttempt { id: 3, attempt: 1, retry_ms: None }), Some(5));
+    let stored = concat!(
+        r#"[[["t",1020]],"#,
+        r#"{"capacity":65536,"pushed":2,"last_id":4,"messages":{"3":["a",1],"4":["b",0]},"ready":[4],"delayed":[[3,120]]},"#,
+        r#"{"events_max":32768,"bytes_max":33554432,"events":[[3,2,"e"]],"bytes":2,"compacted":0},"#,
+        r#"{"finished":{"id":3,"attempt":1,"retry_ms":null},"claim_ms":5},[3,20,"r"]]"#
+    );
+    let values = (timers, outbox, feed, step, at(3, 20).stamp('r'));
+    assert_eq!(serde_json::to_string(&values).unwrap(), stored);
+    assert_eq!(values, serde_json::from_str(stored).unwrap());
+}

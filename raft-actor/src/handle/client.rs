@@ -1,0 +1,143 @@
+//! The handle as a [`RaftClient`], and writes that only a leader may make.
+
+use std::time::Duration;
+
+use actix::Message;
+use bytes::Bytes;
+use futures_core::future::BoxFuture;
+use raft_actor_core::{Commands, Term};
+use tokio::sync::oneshot;
+
+use super::admin::answer_or_stop;
+use super::queue::AnyQueue;
+use super::{DirectRequest, RaftHandle, ReadError, WriteBatch, WriteError};
+use crate::callers::observation::{Observations, Observed, Seen};
+use crate::callers::permits::RequestLoad;
+use crate::callers::{Failure, RequestKind, WaitingCallers};
+use crate::client::RaftClient;
+use crate::messages::HandlesCommand;
+use crate::state_machine::waiters::{Waiter, WaitingCaller};
+use crate::state_machine::{StateMachine, WriteRequests};
+
+impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
+    type WriteError = WriteError;
+    type ReadError = ReadError;
+
+    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
+        Box::pin(self.shared_session().write(self.queue(), self.timeout(), command))
+    }
+
+    fn read(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, ReadError>> {
+        Box::pin(Self::read(self, query))
+    }
+
+    fn observe(&self, query: Bytes, seen: Option<Seen>) -> BoxFuture<'static, Result<Observed, ReadError>> {
+        let raft = self.clone();
+        Box::pin(async move {
+            if let Some(seen) = seen {
+                let _permit = raft.node().waiter_limit.admit(&query)?;
+                let (caller, changed) = oneshot::channel();
+                raft.send(DirectRequest::Wait(Waiter {
+                    query: query.clone(),
+                    seen,
+                    caller: WaitingCaller::Local(caller),
+                }));
+                if let Ok(observed) = changed.await {
+                    return Ok(observed);
+                }
+            }
+            raft.request::<Observations>(query, 0, DirectRequest::Read).await
+        })
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        let clock = self.queue().clock().clone();
+        Box::pin(async move { clock.sleep(duration).await })
+    }
+}
+
+impl<S: StateMachine> RaftHandle<S> {
+    /// Writes a command only if this node still leads in `term`, which [`BecameLeader`](super::BecameLeader) has named.
+    /// If it is applied, it comes before every command of a later leader.
+    ///
+    /// Use it for work that only the leader does. A worker learns a moment late that its node no longer leads, and
+    /// [`write`](Self::write) would forward its commands to the next leader.
+    ///
+    /// # Errors
+    /// [`WriteError::NotLeading`], and the errors of [`write`](Self::write).
+    ///
+    /// ```
+    /// use raft_actor::WriteError;
+    /// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+    /// # #[actix_rt::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let cluster = LocalCluster::<Counter>::start(3).await?;
+    /// let raft = cluster.leader().await;
+    /// let term = raft.status().term;
+    /// assert_eq!(raft.write_as_leader(term, 5).await?, 5);
+    /// raft.transfer_leadership(None).await?;
+    /// assert!(matches!(raft.write_as_leader(term, 5).await, Err(WriteError::NotLeading { .. })));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn write_as_leader(
+        &self,
+        term: Term,
+        command: S::Command,
+    ) -> BoxFuture<'static, Result<S::Response, WriteError>> {
+        match self.queue().frame_plain(command) {
+            Ok(framed) => self.request::<WriteRequests<S>>((), framed.len() as u64, |waiting| {
+                DirectRequest::WriteAsLeader(term, WriteBatch { commands: Commands::from(vec![framed]), waiting })
+            }),
+            Err(failure) => Box::pin(async { Err(failure.into()) }),
+        }
+    }
+
+    /// Like [`write_as_leader`](Self::write_as_leader), for a typed message.
+    ///
+    /// # Errors
+    /// The errors of [`write_as_leader`](Self::write_as_leader).
+    pub fn call_as_leader<M: Message>(
+        &self,
+        term: Term,
+        message: M,
+    ) -> BoxFuture<'static, Result<M::Result, WriteError>>
+    where
+        S: HandlesCommand<M>,
+    {
+        let response = self.write_as_leader(term, S::wrap_command(message));
+        Box::pin(async { S::unwrap_response(response.await?).ok_or(WriteError::BadResponse {}) })
+    }
+
+    /// Sends a request past the queue, but within its limits. `bytes`: the size of its command.
+    fn request<R: RequestKind>(
+        &self,
+        input: R::Input,
+        bytes: u64,
+        wrap: impl FnOnce(WaitingCallers) -> DirectRequest,
+    ) -> BoxFuture<'static, Result<R::Output, R::Error>> {
+        let permit = match self.queue().admit(RequestLoad { requests: 1, bytes }) {
+            Ok(permit) => permit,
+            Err(failure) => return Box::pin(async { Err(failure.into()) }),
+        };
+        let (answer, answered) = oneshot::channel();
+        self.send(wrap(WaitingCallers::single::<R>(
+            input,
+            answer,
+            self.queue().deadline(self.timeout()),
+            (permit, bytes),
+        )));
+        let mut stopped = self.node().stopped.clone();
+        Box::pin(async move {
+            let lost = |reason| Err(Failure::NodeStopped { reason, maybe_applied: true }.into());
+            answer_or_stop(answered, &mut stopped).await.unwrap_or_else(lost)
+        })
+    }
+
+    /// If the node has stopped, the request is dropped, which answers its caller.
+    fn send(&self, request: DirectRequest) {
+        if let Some(node) = self.node().requests.upgrade() {
+            node.do_send(request);
+        }
+    }
+}

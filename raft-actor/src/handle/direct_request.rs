@@ -1,0 +1,27 @@
+//! Requests that reach the node through its mailbox, because the client queue has no lane for them.
+
+use std::time::Duration;
+
+use actix::dev::OneshotSender;
+use actix::prelude::*;
+use raft_actor_core::Term;
+
+use super::WriteBatch;
+use crate::callers::{ReadError, WaitingCallers};
+use crate::state_machine::waiters::Waiter;
+
+/// The limits of the queue and of waiting reads also limit the number of these messages.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) enum DirectRequest {
+    /// Answer as soon as all entries are applied that were committed when this message was sent.
+    Barrier {
+        timeout: Duration,
+        answer: OneshotSender<Result<(), ReadError>>,
+    },
+    /// A linearizable read.
+    Read(WaitingCallers),
+    Wait(Waiter),
+    /// Write the command only if this node leads in this term.
+    WriteAsLeader(Term, WriteBatch),
+}

@@ -1,0 +1,75 @@
+//! Waits for changes of a node's status.
+
+use std::sync::Arc;
+
+use futures_core::stream::BoxStream;
+use futures_util::stream::unfold;
+use raft_actor_core::Role;
+use tokio::sync::watch;
+
+use super::admin::wait_for_stop;
+use super::{Status, StopReason};
+
+/// Waits for changes of a node's status. It skips a status that was replaced before the caller looked.
+///
+/// ```
+/// # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/handle/doc_counter.rs"));
+/// # #[actix_rt::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let cluster = LocalCluster::<Counter>::start(3).await?;
+/// let raft = cluster.node(1);
+/// let mut watch = raft.watch();
+/// println!("now: {:?}", watch.changed().await?);
+/// raft.write(5).await?;
+/// watch.wait_for(|status| status.last_applied.get() >= 2).await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug, Clone)]
+pub struct StatusWatch {
+    pub(super) receiver: watch::Receiver<Arc<Status>>,
+    pub(super) stopped: watch::Receiver<Option<StopReason>>,
+}
+
+impl StatusWatch {
+    /// Returns the latest status. Never waits.
+    pub fn latest(&self) -> Arc<Status> {
+        Arc::clone(&self.receiver.borrow())
+    }
+
+    /// Waits for the next status. The first call returns the present status at once. Every later call waits for one
+    /// that this watch has not returned.
+    ///
+    /// # Errors
+    /// If the node has stopped, the reason why.
+    pub async fn changed(&mut self) -> Result<Arc<Status>, StopReason> {
+        if self.receiver.changed().await.is_err() {
+            return Err(wait_for_stop(&mut self.stopped).await);
+        }
+        Ok(Arc::clone(&self.receiver.borrow_and_update()))
+    }
+
+    /// Waits until the status fulfils the condition. Returns at once if it already does.
+    ///
+    /// # Errors
+    /// If the node stops before the condition is fulfilled, the reason why it stopped.
+    pub async fn wait_for(&mut self, mut wanted: impl FnMut(&Status) -> bool) -> Result<Arc<Status>, StopReason> {
+        if let Ok(status) = self.receiver.wait_for(|status| wanted(status)).await {
+            return Ok(Arc::clone(&status));
+        }
+        Err(wait_for_stop(&mut self.stopped).await)
+    }
+
+    /// Returns the statuses that [`changed`](Self::changed) would return, as a stream. It ends when the node stops.
+    pub fn into_stream(self) -> BoxStream<'static, Arc<Status>> {
+        Box::pin(unfold(self, |mut watch| async move { Some((watch.changed().await.ok()?, watch)) }))
+    }
+
+    /// Waits until this node is the leader.
+    ///
+    /// # Errors
+    /// If the node stops before it becomes the leader, the reason why it stopped.
+    pub async fn leading(&mut self) -> Result<Arc<Status>, StopReason> {
+        self.wait_for(|status| status.role == Role::Leader).await
+    }
+}

@@ -1,0 +1,110 @@
+//! Tells followers of a commit when no further entries carry the news, so that they need not wait for a heartbeat.
+//!
+//! A notice only repeats what the next AppendEntries would say, and the core checks it against the term and the part of
+//! the log that it has verified. So it may be lost, late or repeated. It needs no reply. It travels as a reply to a
+//! request that does not exist, so builds that know no notices ignore it.
+//!
+//! For a client that writes one command after another, notices would add half as many messages again, just before its
+//! next command says the same. So they wait a moment in a busy group, unless a follower has waiting reads.
+
+use std::time::Duration;
+
+use actix::Context;
+use bytes::{Buf, Bytes};
+use raft_actor_core::{Input, LogIndex, NodeId, PeerState, Role, Term, Time};
+
+use super::parts::{Part, RoleChange};
+use super::{NodeSetup, RaftNode};
+use crate::envelope::{Body, ForwardReply};
+
+/// The id of a notice. Its one outcome is the leader's term and commit index, both as `u64` in little-endian.
+pub(super) const NOTICE_ID: u64 = u64::MAX - 1;
+/// The id with which a follower asks for notices without a delay. It has no outcome.
+pub(super) const HAS_WAITERS_ID: u64 = u64::MAX - 2;
+
+/// A group counts as busy for this long after a commit.
+const BUSY_FOR: Duration = Duration::from_millis(2);
+/// How often a follower with waiting reads asks for notices without a delay. The leader remembers that three times as long.
+const ASK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// When the leader sends the next notice, and when a follower asks for them again.
+pub(super) struct CommitNotices {
+    /// The leader's commit index when it last looked, and when that has moved.
+    commit: (LogIndex, Time),
+    send_at: Time,
+    /// Until when a follower is known to have waiting reads.
+    urgent_until: Time,
+    ask_at: Time,
+    /// Whether a notice was sent in this leadership. The first one also goes to peers that have not answered yet.
+    has_sent: bool,
+}
+
+impl Part for CommitNotices {
+    fn from_setup(_: &NodeSetup) -> Self {
+        Self {
+            commit: (LogIndex::ZERO, Time::ZERO),
+            send_at: Time::NEVER,
+            urgent_until: Time::ZERO,
+            ask_at: Time::ZERO,
+            has_sent: false,
+        }
+    }
+
+    fn next_deadline(&self, _: &RaftNode) -> Time {
+        self.send_at
+    }
+
+    fn poll(node: &mut RaftNode, now: Time, _: &mut Context<RaftNode>) {
+        if node.raft.role() == Role::Leader {
+            send_if_due(node, now);
+        } else if node.parts.waiting_reads.has_waiters()
+            && now >= node.parts.commit_notices.ask_at
+            && let Some(leader) = node.raft.leader().filter(|_| !node.raft.is_quiescent())
+        {
+            node.parts.commit_notices.ask_at = now.after(ASK_INTERVAL);
+            node.send(leader, Body::ForwardReply(ForwardReply { id: HAS_WAITERS_ID, first: 0, outcomes: Vec::new() }));
+        }
+    }
+
+    fn on_role_change(&mut self, _: &RoleChange) {
+        (self.send_at, self.ask_at, self.has_sent) = (Time::NEVER, Time::ZERO, false);
+    }
+}
+
+fn send_if_due(node: &mut RaftNode, now: Time) {
+    let (notices, commit) = (&mut node.parts.commit_notices, node.raft.commit());
+    if commit > notices.commit.0 {
+        let is_busy = now.since(notices.commit.1) < BUSY_FOR && now >= notices.urgent_until;
+        notices.send_at = if is_busy { now.after(BUSY_FOR) } else { now };
+        notices.commit = (commit, now);
+    }
+    if commit < node.raft.log().last().index {
+        // More entries are under way. Either they carry this commit index, or their own commit follows soon.
+        notices.send_at = Time::NEVER;
+    }
+    if now < notices.send_at {
+        return;
+    }
+    notices.send_at = Time::NEVER;
+    let is_first = !std::mem::replace(&mut notices.has_sent, true);
+    let notice = Bytes::from([node.raft.term().get(), commit.get()].map(u64::to_le_bytes).concat());
+    for (peer, _) in node.raft.peers().filter(|(_, status)| is_first || status.state == PeerState::Replicate) {
+        node.send(
+            peer,
+            Body::ForwardReply(ForwardReply { id: NOTICE_ID, first: 0, outcomes: vec![Ok(notice.clone())] }),
+        );
+    }
+}
+
+pub(super) fn receive_notice(node: &mut RaftNode, from: NodeId, reply: &ForwardReply, ctx: &mut Context<RaftNode>) {
+    if let Some(Ok(bytes)) = reply.outcomes.first()
+        && let Some(mut bytes) = bytes.get(..16).filter(|_| node.raft.leader() == Some(from))
+    {
+        let term = Term::new(bytes.get_u64_le());
+        node.step(Input::Committed { term, through: LogIndex::new(bytes.get_u64_le()) }, ctx);
+    }
+}
+
+pub(super) fn follower_has_waiters(node: &mut RaftNode) {
+    node.parts.commit_notices.urgent_until = node.clock.now().after(3 * ASK_INTERVAL);
+}

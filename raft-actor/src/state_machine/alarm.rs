@@ -1,0 +1,89 @@
+//! Asks the state machine for its [alarm](StateMachine::alarm). The node decides when to write the command.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use actix::prelude::{Handler, Message};
+use bytes::Bytes;
+use tokio::sync::oneshot;
+
+use super::actor::StateMachineActor;
+use super::{QueryContext, StateMachine, command, panic_message};
+use crate::clock::deadline_millis;
+use crate::encoding::{encode_request, to_exact_buffer};
+
+/// Maximum number of times that the leader writes the command of an alarm at once.
+const COPIES_MAX: usize = 1024;
+/// Maximum total size of these copies, unless there is only one.
+const COPIES_BYTES_MAX: usize = 256 << 10;
+
+/// Asks for the command of the alarm that is due at this log time. Each `Applied` only names the deadline, so that no
+/// command is encoded in vain.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct AskAlarm {
+    pub(crate) time: Duration,
+    /// Dropped without an answer if the state machine has no alarm, or one that cannot be written.
+    pub(crate) answer: oneshot::Sender<DueAlarm>,
+}
+
+/// The command that the state machine wants written.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct DueAlarm {
+    pub(crate) deadline_ms: u64,
+    /// The command as it is stored in the log.
+    pub(crate) command: Bytes,
+    /// How many times to write it. At least 1.
+    pub(crate) copies: usize,
+    /// Whether the state machine has asked for more copies than these.
+    pub(crate) has_more: bool,
+}
+
+/// Returns the state machine's next deadline, in milliseconds of log time.
+pub(super) fn deadline_ms<S: StateMachine>(machine: &S, ctx: &QueryContext) -> Option<u64> {
+    unless_it_panics(|| Some(deadline_millis(machine.alarm(ctx)?.0)))
+}
+
+/// Returns the state machine's alarm, with the number of commands that are due at this log time.
+pub(super) fn due<S: StateMachine>(machine: &S, ctx: &QueryContext, time: Duration) -> Option<DueAlarm> {
+    unless_it_panics(|| {
+        let (deadline, command) = machine.alarm(ctx)?;
+        let framed = to_exact_buffer(|out| {
+            command::begin_plain(out);
+            encode_request(command, out)
+        });
+        let unusable =
+            |error: &_| tracing::error!(%error, "the command of the alarm cannot be encoded; it is not written");
+        let command = framed.inspect_err(unusable).ok()?;
+        let wanted = machine.alarms_due(time);
+        let copies = wanted.min(COPIES_MAX).min(COPIES_BYTES_MAX / command.len()).max(1);
+        Some(DueAlarm {
+            deadline_ms: deadline_millis(deadline),
+            command,
+            copies,
+            has_more: wanted >= COPIES_MAX || wanted > copies,
+        })
+    })
+}
+
+/// The user's code borrows the state immutably here, so a panic in it cannot have changed the state.
+fn unless_it_panics<T>(ask: impl FnOnce() -> Option<T>) -> Option<T> {
+    catch_unwind(AssertUnwindSafe(ask)).unwrap_or_else(|panic| {
+        tracing::error!(message = panic_message(&*panic), "the state machine panicked in alarm; no alarm is set");
+        None
+    })
+}
+
+impl Handler<AskAlarm> for StateMachineActor {
+    type Result = ();
+
+    fn handle(&mut self, AskAlarm { time, answer }: AskAlarm, _: &mut Self::Context) {
+        let slot = self.owned.borrow();
+        if let Some(due) =
+            slot.as_ref().filter(|machine| machine.halted().is_none()).and_then(|machine| machine.due_alarm(time))
+        {
+            // The node may have stopped. Ignore the error.
+            let _ = answer.send(due);
+        }
+    }
+}

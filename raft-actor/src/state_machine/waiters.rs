@@ -1,0 +1,301 @@
+//! Waiting reads: queries that are run again after entries were applied, until their answers change.
+//!
+//! **No wake-up is lost.** A waiter names the answer that it has seen. It is checked against the present state when it
+//! arrives, and again after every later entry. It may skip states, but it always gets to see the last one.
+//!
+//! **A waiter that is dropped is not lost either.** Its caller then reads linearizably, and gets either the reason as an
+//! error or a fresh answer from which it waits again. So there is one way to end waiters, whatever has happened.
+//!
+//! **Writers come first.** Checks run in short slices, and each one earns a pause in proportion to its time. While there
+//! are more waiters than fit into that share of the thread, they take turns, and wake later.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::pin::pin;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::prelude::{Handler, Message};
+use bytes::Bytes;
+use futures_util::future::select;
+use raft_actor_core::{LogIndex, Time};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
+
+use super::actor::{MachineSlot, StateMachineActor};
+use crate::callers::observation::{Observed, Seen};
+use crate::callers::{Failure, ReadError, ReplySink};
+use crate::clock::Clock;
+use crate::encoding::encode_to_bytes;
+use crate::envelope::{ForwardError, ForwardReply};
+
+#[cfg(test)]
+mod tests;
+
+/// Maximum number of waiting reads at a member, unless the builder sets another one.
+pub(crate) const DEFAULT_WAITERS_MAX: u32 = 65_536;
+/// Maximum time for which a node holds the waiting read of a remote client. The client then sends it again, if its caller
+/// still waits.
+pub const HOLD_MAX: Duration = Duration::from_secs(10);
+
+/// Checks that find the same answer get one part in so many of the thread's time.
+const UNCHANGED_SHARE: u32 = 40;
+/// Checks that find another answer get one part in so many of the thread's time.
+const CHANGED_SHARE: u32 = 4;
+/// The pauses that checks may have earned before one is taken. So a group that was idle checks thousands of waiters at once.
+const BURST: Duration = Duration::from_millis(200);
+/// Maximum time for checks before other work gets the thread.
+const SLICE: Duration = Duration::from_micros(200);
+/// Minimum time between two searches for remote waiters whose time is over.
+const PURGE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Limits the number and the size of a member's waiting reads. Clones share the limit.
+#[derive(Debug, Clone)]
+pub(crate) struct WaiterLimit {
+    permits: Arc<Semaphore>,
+    max: u32,
+}
+
+impl WaiterLimit {
+    pub(crate) fn new(max: u32) -> Self {
+        let max = max.min(u32::try_from(Semaphore::MAX_PERMITS).unwrap_or(u32::MAX));
+        Self { permits: Arc::new(Semaphore::new(max as usize)), max }
+    }
+
+    /// Admits a waiter until the permit is dropped. It counts once for each KiB of its query.
+    pub(crate) fn admit(&self, query: &[u8]) -> Result<OwnedSemaphorePermit, ReadError> {
+        let count = u32::try_from(query.len().div_ceil(1024).max(1)).unwrap_or(u32::MAX);
+        let permit = (count <= self.max).then(|| Arc::clone(&self.permits).try_acquire_many_owned(count).ok());
+        permit.flatten().ok_or(ReadError::TooManyWaiters { max: self.max })
+    }
+
+    pub(crate) fn has_waiters(&self) -> bool {
+        self.permits.available_permits() < self.max as usize
+    }
+}
+
+/// A caller that waits for another answer to its query.
+pub(crate) struct Waiter {
+    pub(crate) query: Bytes,
+    pub(crate) seen: Seen,
+    pub(crate) caller: WaitingCaller,
+}
+
+pub(crate) enum WaitingCaller {
+    Local(oneshot::Sender<Observed>),
+    Remote(RemoteWaiter),
+}
+
+/// The request of a remote client. Dropping it sends the outcome, so each request gets exactly one.
+pub(crate) struct RemoteWaiter {
+    pub(crate) replies: ReplySink,
+    /// The id of the client's message, and the position of the request in it.
+    pub(crate) request: (u64, u32),
+    pub(crate) until: Time,
+    pub(crate) outcome: Result<Bytes, ForwardError>,
+    pub(crate) _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl RemoteWaiter {
+    /// `None` tells the client that nothing has changed while the node held the request.
+    fn set_answer(&mut self, observed: Option<&Observed>) {
+        self.outcome = encode_to_bytes(&observed).map_err(|_| ForwardError::Unknown);
+    }
+}
+
+impl Drop for RemoteWaiter {
+    fn drop(&mut self) {
+        let (id, first) = self.request;
+        (self.replies)(ForwardReply { id, first, outcomes: vec![self.outcome.clone()] });
+    }
+}
+
+impl Waiter {
+    fn has_left(&self) -> bool {
+        matches!(&self.caller, WaitingCaller::Local(caller) if caller.is_closed())
+    }
+
+    fn until(&self) -> Time {
+        match &self.caller {
+            WaitingCaller::Local(_) => Time::NEVER,
+            WaitingCaller::Remote(remote) => remote.until,
+        }
+    }
+
+    /// Checks the waiter against the state at `applied`. Returns it if it has to wait on.
+    fn check(self, applied: LogIndex, observe: &ObserveFn<'_>) -> Option<Self> {
+        if self.has_left() {
+            return None;
+        }
+        // The caller may come from a node that is further. An answer from this state would lead it backwards.
+        if applied < self.seen.index || (applied == self.seen.index && self.seen.has_answer()) {
+            return Some(self);
+        }
+        let Some(observed) = observe(&self.query, self.seen.fingerprint).ok()? else { return Some(self) };
+        match self.caller {
+            WaitingCaller::Local(caller) => drop(caller.send(observed)),
+            WaitingCaller::Remote(mut remote) => remote.set_answer(Some(&observed)),
+        }
+        None
+    }
+}
+
+/// Runs an encoded query. Returns `None` if the answer has the given fingerprint.
+type ObserveFn<'a> = dyn Fn(&[u8], u64) -> Result<Option<Observed>, Failure> + 'a;
+
+/// The waiting reads of one state machine.
+pub(super) struct Waiters {
+    /// The waiters that have not been checked against the present state, in the order of their turns.
+    unchecked: VecDeque<Waiter>,
+    checked: VecDeque<Waiter>,
+    /// The end of the pauses that checks have earned.
+    paused_until: Time,
+    /// Waiters that have left are searched at this time, or when there are this many waiters.
+    purge_at: (Time, usize),
+    /// When the [task](check_in_background) will call [`check`](Self::check) next.
+    task_wakes_at: Time,
+    wake_task: Arc<Notify>,
+}
+
+impl Waiters {
+    pub(super) fn new() -> Self {
+        Self {
+            unchecked: VecDeque::new(),
+            checked: VecDeque::new(),
+            paused_until: Time::ZERO,
+            purge_at: (Time::NEVER, 64),
+            task_wakes_at: Time::NEVER,
+            wake_task: Arc::default(),
+        }
+    }
+
+    fn len(&self) -> usize {
+        self.unchecked.len() + self.checked.len()
+    }
+
+    fn add(&mut self, waiter: Waiter) {
+        self.purge_at.0 = self.purge_at.0.min(waiter.until());
+        self.unchecked.push_back(waiter);
+    }
+
+    /// The state has changed. Returns whether there are waiters to check.
+    pub(super) fn state_changed(&mut self) -> bool {
+        if !self.checked.is_empty() {
+            self.unchecked.append(&mut self.checked);
+        }
+        !self.unchecked.is_empty()
+    }
+
+    /// The state machine is back from loading a snapshot. Meanwhile the task could not reach the waiters.
+    pub(super) fn state_replaced(&mut self) {
+        self.state_changed();
+        self.wake_task.notify_one();
+    }
+
+    /// Drops all waiters, so that their callers read linearizably.
+    pub(super) fn interrupt(&mut self) {
+        self.unchecked = VecDeque::new();
+        self.checked = VecDeque::new();
+    }
+
+    /// Checks waiters against the state at `applied`, for one slice of time. Returns when to continue.
+    pub(super) fn check(&mut self, applied: LogIndex, clock: &Clock, observe: &ObserveFn<'_>) -> Time {
+        let mut now = clock.now();
+        if now >= self.purge_at.0 || self.len() >= self.purge_at.1 {
+            self.purge(now);
+        }
+        let slice_ends = now.after(SLICE);
+        while now < slice_ends
+            && self.paused_until <= now.after(BURST)
+            && let Some(waiter) = self.unchecked.pop_front()
+        {
+            let waits_on = waiter.check(applied, observe);
+            let share = if waits_on.is_some() { UNCHANGED_SHARE } else { CHANGED_SHARE };
+            self.checked.extend(waits_on);
+            let began = std::mem::replace(&mut now, clock.now());
+            self.paused_until = self.paused_until.max(began).after(now.since(began) * share);
+        }
+        let pause = self.paused_until.since(now).saturating_sub(BURST);
+        if self.unchecked.is_empty() { self.purge_at.0 } else { now.after(pause).min(self.purge_at.0) }
+    }
+
+    /// Makes sure that the task checks again by this time.
+    pub(super) fn continue_at(&mut self, next: Time) {
+        if next < self.task_wakes_at {
+            self.task_wakes_at = next;
+            self.wake_task.notify_one();
+        }
+    }
+
+    /// Removes the waiters whose callers have left, and those of remote clients whose time is over.
+    fn purge(&mut self, now: Time) {
+        let mut earliest = Time::NEVER;
+        let mut stays = |waiter: &mut Waiter| {
+            if let WaitingCaller::Remote(remote) = &mut waiter.caller
+                && remote.until <= now
+            {
+                remote.set_answer(None);
+                return false;
+            }
+            earliest = earliest.min(waiter.until());
+            !waiter.has_left()
+        };
+        self.unchecked.retain_mut(&mut stays);
+        self.checked.retain_mut(&mut stays);
+        self.purge_at = (earliest.max(now.after(PURGE_INTERVAL)), 2 * self.len() + 64);
+    }
+}
+
+impl Drop for Waiters {
+    /// Lets the task find out that the state machine is gone.
+    fn drop(&mut self) {
+        self.wake_task.notify_one();
+    }
+}
+
+/// Continues the checks for which the handlers of the actor had no time. It is not one of the actor's futures, because
+/// these would keep the actor alive.
+async fn check_in_background(slot: Weak<RefCell<MachineSlot>>, wake: Arc<Notify>, clock: Clock) {
+    let check = |slot: Rc<RefCell<MachineSlot>>| {
+        let mut slot = slot.borrow_mut();
+        let Some(machine) = slot.as_mut() else { return Time::NEVER };
+        let next = machine.check_waiters();
+        machine.waiters().task_wakes_at = next;
+        next
+    };
+    while let Some(next) = slot.upgrade().map(check) {
+        if next <= clock.now() {
+            tokio::task::yield_now().await;
+        } else if next == Time::NEVER {
+            wake.notified().await;
+        } else {
+            select(pin!(clock.sleep_until(next)), pin!(wake.notified())).await;
+        }
+    }
+}
+
+/// What the node tells the state machine's actor about waiting reads.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) enum WaiterOrder {
+    Add(Vec<Waiter>),
+    /// The node has lost its leader or shuts down, so its state may not change any more.
+    Interrupt,
+}
+
+impl Handler<WaiterOrder> for StateMachineActor {
+    type Result = ();
+
+    fn handle(&mut self, order: WaiterOrder, _: &mut Self::Context) {
+        let mut slot = self.owned.borrow_mut();
+        let Some(machine) = slot.as_mut().filter(|machine| machine.halted().is_none()) else { return };
+        let WaiterOrder::Add(added) = order else { return machine.waiters().interrupt() };
+        added.into_iter().for_each(|waiter| machine.waiters().add(waiter));
+        if !std::mem::replace(&mut self.has_waiter_task, true) {
+            let wake = Arc::clone(&machine.waiters().wake_task);
+            actix_rt::spawn(check_in_background(Rc::downgrade(&self.owned), wake, self.clock.clone()));
+        }
+        let next = machine.check_waiters();
+        machine.waiters().continue_at(next);
+    }
+}

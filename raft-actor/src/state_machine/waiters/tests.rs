@@ -1,0 +1,136 @@
+//! Tests the checks of waiters, on a clock that only queries move.
+
+use std::cell::Cell;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Waker;
+
+use super::*;
+use crate::callers::observation::fingerprint;
+use crate::clock::{TimeSource, Work};
+
+#[derive(Default)]
+struct Micros(AtomicU64);
+
+impl TimeSource for Micros {
+    fn now(&self) -> Time {
+        Time::from_micros(self.0.load(Ordering::Relaxed))
+    }
+
+    fn wake_at(&self, _: Time, _: &Waker) {}
+
+    fn duration_of(&self, _: Work) -> Duration {
+        Duration::ZERO
+    }
+}
+
+/// Waiters of a state machine whose queries take 10 us each.
+struct Fixture {
+    waiters: Waiters,
+    micros: Arc<Micros>,
+    queries: Cell<u64>,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        Self { waiters: Waiters::new(), micros: Arc::default(), queries: Cell::new(0) }
+    }
+
+    fn add(&mut self, index: u64, caller: WaitingCaller) {
+        let seen = Seen { index: LogIndex::new(index), fingerprint: fingerprint(b"old") };
+        self.waiters.add(Waiter { query: Bytes::new(), seen, caller });
+    }
+
+    /// Adds a caller that has seen the answer "old" at this index.
+    fn add_local(&mut self, index: u64) -> oneshot::Receiver<Observed> {
+        let (sender, receiver) = oneshot::channel();
+        self.add(index, WaitingCaller::Local(sender));
+        receiver
+    }
+
+    /// Checks the waiters against a new state that gives this answer.
+    fn check(&mut self, index: u64, answer: &'static str) -> Time {
+        self.waiters.state_changed();
+        let (index, clock) = (LogIndex::new(index), Clock::of(Arc::clone(&self.micros) as _));
+        self.waiters.check(index, &clock, &|_, seen| {
+            self.micros.0.fetch_add(10, Ordering::Relaxed);
+            self.queries.update(|count| count + 1);
+            Ok((fingerprint(answer.as_bytes()) != seen).then(|| Observed::new(answer.into(), index, Duration::ZERO)))
+        })
+    }
+}
+
+#[test]
+fn waiter_wakes_only_for_another_answer_of_a_later_state() {
+    let mut fixture = Fixture::new();
+    let mut caller = fixture.add_local(5);
+    for (index, answer) in [(4, "older"), (5, "old"), (6, "old")] {
+        assert_eq!(fixture.check(index, answer), Time::NEVER);
+        assert_eq!(caller.try_recv(), Err(oneshot::error::TryRecvError::Empty));
+    }
+    fixture.check(7, "new");
+    assert_eq!(caller.try_recv(), Ok(Observed::new("new".into(), LogIndex::new(7), Duration::ZERO)));
+}
+
+/// The state changes every 100 us for ten seconds.
+#[test]
+fn unchanged_waiters_get_their_share_of_the_thread_and_all_wake_in_the_end() {
+    let mut fixture = Fixture::new();
+    let mut callers: Vec<_> = (0..10_000).map(|_| fixture.add_local(0)).collect();
+    while fixture.micros.now() < Time::from_millis(10_000) {
+        let began = fixture.micros.0.fetch_add(100, Ordering::Relaxed) + 100;
+        fixture.check(began, "old");
+        assert!(fixture.micros.now().as_micros() - began <= 200, "a slice is short");
+    }
+    assert!((25_000..26_000).contains(&fixture.queries.get()), "{:?} queries in 2.5 % of the time", fixture.queries);
+    while let next = fixture.check(u64::MAX, "new")
+        && next != Time::NEVER
+    {
+        fixture.micros.0.store(next.as_micros(), Ordering::Relaxed);
+    }
+    assert!(callers.iter_mut().all(|caller| caller.try_recv().is_ok()));
+}
+
+#[test]
+fn callers_that_left_cost_bounded_memory_in_an_idle_group() {
+    let mut fixture = Fixture::new();
+    let clock = Clock::of(Arc::clone(&fixture.micros) as _);
+    for _ in 0..10_000 {
+        let _caller = fixture.add_local(1);
+        fixture.waiters.check(LogIndex::new(1), &clock, &|_, _| Ok(None));
+        assert!(fixture.waiters.len() <= 66);
+    }
+}
+
+#[test]
+fn remote_waiter_gets_one_outcome_when_its_time_is_over_or_it_is_interrupted() {
+    let (mut fixture, replies) = (Fixture::new(), Arc::<Mutex<Vec<ForwardReply>>>::default());
+    for (position, until) in [(0, Time::from_millis(1_000)), (1, Time::from_millis(9_000))] {
+        let replies = Arc::clone(&replies);
+        let replies = Arc::new(move |reply| replies.lock().unwrap().push(reply));
+        let outcome = Err(ForwardError::Unknown);
+        fixture.add(
+            1,
+            WaitingCaller::Remote(RemoteWaiter { replies, request: (7, position), until, outcome, _permit: None }),
+        );
+    }
+    assert_eq!(fixture.check(1, "old"), Time::from_millis(1_000));
+    fixture.micros.0.store(1_000_000, Ordering::Relaxed);
+    assert_eq!(fixture.check(1, "old"), Time::from_millis(9_000));
+    fixture.waiters.interrupt();
+    let reply = |first, outcome| ForwardReply { id: 7, first, outcomes: vec![outcome] };
+    assert_eq!(
+        *replies.lock().unwrap(),
+        [reply(0, Ok(Bytes::from_static(b"\xc0"))), reply(1, Err(ForwardError::Unknown))]
+    );
+}
+
+#[test]
+fn large_queries_count_for_each_kib() {
+    let limit = WaiterLimit::new(3);
+    assert!(matches!(limit.admit(&[0; 4_000]), Err(ReadError::TooManyWaiters { max: 3 })));
+    let permits = (limit.admit(&[0; 2_048]).unwrap(), limit.admit(&[]).unwrap());
+    assert!(limit.admit(&[0]).is_err() && limit.has_waiters());
+    drop(permits);
+    assert!(!limit.has_waiters());
+}

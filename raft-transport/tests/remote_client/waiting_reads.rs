@@ -1,0 +1,55 @@
+//! Waiting reads of remote clients.
+
+use std::thread;
+use std::time::Duration;
+
+use raft_actor::RaftClient;
+use raft_actor::envelope::ForwardError;
+use raft_transport::RemoteClient;
+use tokio::sync::mpsc;
+
+use super::fake_node::FakeNode;
+use super::sum_hosts::Sum;
+use super::test_cluster::TestCluster;
+
+#[tokio::test]
+async fn waiter_sees_rising_answers_across_crashes() {
+    let mut hosts = TestCluster::start("waiter").await;
+    let client = hosts.client().await.with_timeout(Duration::from_secs(60));
+    let (seen, mut answers) = mpsc::unbounded_channel();
+    let waiter = tokio::spawn(client.wait_for((), move |sum| seen.send(*sum).is_ok() && *sum == 4));
+    assert_eq!(answers.recv().await, Some(0));
+    for sum in 1..=4 {
+        if sum % 2 == 0 {
+            let leader = client.connected_to().expect("it has just been answered").get();
+            hosts.crash(leader).await;
+            client.write(1).await.unwrap();
+            hosts.restart(leader).await;
+        } else {
+            client.write(1).await.unwrap();
+        }
+        assert_eq!(answers.recv().await, Some(sum));
+    }
+    assert_eq!(waiter.await.unwrap().unwrap(), 4);
+    hosts.end().await;
+}
+
+/// A build without waiting reads refuses everything but the plain query.
+#[tokio::test]
+async fn waiter_polls_node_of_older_build() {
+    let node = FakeNode::new(1);
+    let address = node.address();
+    let script = thread::spawn(move || {
+        let (mut line, mut sum) = (node.admit(), 0);
+        while sum < 3 {
+            let forward = line.next_request();
+            let is_plain = !forward.requests[0].starts_with(&[0xc1]);
+            sum += u64::from(is_plain);
+            line.answer(&forward, if is_plain { Ok(sum) } else { Err(ForwardError::BadRequest) });
+        }
+        line
+    });
+    let client = RemoteClient::<Sum>::connect("sum", [address]).await.unwrap();
+    assert_eq!(client.wait_for((), |sum| *sum == 3).await.unwrap(), 3);
+    script.join().unwrap();
+}
